@@ -17,13 +17,14 @@ import { open, readFile } from 'node:fs/promises'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { isAppend } from '../../protocol/rules/jobs/redirections.ts'
 import { setMode } from '../base/file-modes.ts'
-import { attempt } from '../submit/local-paths.ts'
+import { attempt, isOwn } from '../submit/local-paths.ts'
 import { digestOf, readHashes } from '../submit/share/file-hashes.ts'
 import { appendOutput, readReceipt, writeReceipt } from './append-output.ts'
 import type { ResultFile } from './download-results.ts'
 import type { Merge } from './merge-state.ts'
 import { statusOf } from './result-paths.ts'
-import { requireUnchanged, type SentFile } from './tree-entries.ts'
+import { isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
+import { hasDeleted } from './validation/verdict.ts'
 
 /** Appends once, and leaves the file with this mode. */
 export type AppendResult = (mode: number) => Promise<void>
@@ -37,6 +38,7 @@ interface Candidate {
 }
 
 const holeBytesMax = 64 * 1024 * 1024
+const rewrittenBytesMax = 16 * 1024 * 1024
 const newline = 0x0a
 const headBytes = 64 * 1024
 const searchedBytesMax = 64 * 1024 * 1024
@@ -68,13 +70,48 @@ export async function planExtension(
   // The task may have replaced the file, which would not change its other hard links.
   if (!before || !local?.status.isFile() || local.status.nlink > 1) return undefined
   if (!(await isExtension(candidate)) || isSparse(statSync(part))) return undefined
-  // A running program cannot be opened for writing.
-  if (!attempt(() => (closeSync(openSync(target, 'r+')), true))) return undefined
+  if (!isWritable(target)) return undefined
   const append = appender(merge, candidate, { kept: before.sizeBytes, isOnlyChange: true })
   return (mode) => {
     requireUnchanged(target, local)
     return append(mode)
   }
+}
+
+/**
+ * Returns the function that rewrites a local file in place, as the task did, if it is as it was sent.
+ * A program on another node may have it open. An interrupted attempt leaves a start of the result.
+ */
+export async function planRewrite(
+  merge: Merge,
+  { file, before, part, target }: Candidate,
+): Promise<AppendResult | undefined> {
+  const { uses, records, record, task } = merge
+  const local = merge.local(file.path)
+  if (!before || !local?.status.isFile() || local.status.nlink > 1) return undefined
+  if (!uses?.has(target, 'written') || hasDeleted(uses, target)) return undefined
+  if (file.sizeBytes > rewrittenBytesMax || !isOwn(local.status) || !isWritable(target))
+    return undefined
+  const key = { record, task, key: JSON.stringify(['rewrites', file.path, file.digest]) }
+  const isBegun = async (): Promise<boolean> =>
+    readReceipt(records, key) !== undefined &&
+    startsWith(part, { digest: (await local.digest()) ?? '', sizeBytes: local.status.size })
+  if (!(await isSame(local, { kind: 'file', file: before })) && !(await isBegun())) return undefined
+  return async (mode) => {
+    const content = await readFile(part)
+    writeReceipt(records, key, '')
+    requireUnchanged(target, local)
+    setMode(target, mode | 0o200)
+    writeFileSync(target, content)
+    setMode(target, mode)
+    const time = file.modifiedEpochUs && utimeOf(file.modifiedEpochUs)
+    if (time) utimesSync(target, time, time)
+  }
+}
+
+/** A running program cannot be opened for writing. */
+function isWritable(path: string): boolean {
+  return attempt(() => (closeSync(openSync(path, 'r+')), true)) ?? false
 }
 
 /** @param kept the length of the start of the result that the local file already has */
@@ -140,6 +177,8 @@ async function isAppended(merge: Merge, candidate: Candidate): Promise<boolean> 
   if (before && !(await isExtension(candidate))) return false
   if (isStated(file) || !local || isBegun()) return true
   const start = before?.sizeBytes ?? 0
+  // A header goes to an empty file, and a copy is resumed from the size of a file.
+  if (start > 0 && merge.uses && !merge.uses.has(target, 'examined')) return true
   const own = firstLineOf(await readHead(candidate.part, start))
   const isOneLine = start + own.length === file.sizeBytes && own.at(-1) === newline
   // The record does not show whether a repeated start is a result, a header or a resumed copy.

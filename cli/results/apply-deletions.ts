@@ -7,6 +7,7 @@
 import { readdirSync, rmdirSync, unlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import { attempt } from '../submit/local-paths.ts'
 import { isInUse } from './files-in-use.ts'
 import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import { parentsOf, treeParentsOf } from './result-paths.ts'
@@ -19,6 +20,8 @@ export interface Deletions {
   /** The entries that are not deleted, with the reason. */
   readonly kept: Map<string, string>
 }
+
+const otherFilesText = 'because the directory has other files'
 
 /** @param replaced the directories whose place a file or link of the task takes */
 export async function planDeletions(
@@ -65,7 +68,30 @@ export async function applyDeletions(merge: Merge, { paths, kept }: Deletions): 
     const all = new Set(paths)
     for (const path of paths.toReversed()) if (!all.has(dirname(path))) kept.set(path, why)
   }
-  merge.notes.push(...reasonLines(merge, kept).map((line) => `not deleted, ${line}`))
+  for (const path of kept.keys()) merge.refused.add(path)
+  merge[expectsDeletions(merge) ? 'notes' : 'remarks'].push(...linesOf(merge, kept))
+}
+
+/** Returns the messages about the deletions that `applyDeletions` is going to omit. */
+export function keptDeletionLines(merge: Merge, { paths, kept }: Deletions): string[] {
+  if (!expectsDeletions(merge)) return []
+  const [why, all] = [whyNothingIsDeleted(merge), new Set(paths)]
+  const omitted = paths.flatMap((path) => {
+    const { status, location } = merge.local(path)!
+    const names = status.isDirectory() ? attempt(() => readdirSync(location)) : []
+    const hasOthers = names?.some((name) => !all.has(`${path}/${name}`))
+    return (why ?? hasOthers) ? [[path, why ?? otherFilesText] as const] : []
+  })
+  return linesOf(merge, new Map([...kept, ...omitted]))
+}
+
+/** Other jobs are documented to delete nothing. */
+function expectsDeletions({ tree, record }: Merge): boolean {
+  return tree.changes !== undefined && !record.hasPartialResults
+}
+
+function linesOf(merge: Merge, kept: ReadonlyMap<string, string>): string[] {
+  return reasonLines(merge, kept).map((line) => `not deleted, ${line}`)
 }
 
 export function whyNothingIsDeleted({
@@ -89,5 +115,5 @@ function remove(merge: Merge, path: string, kept: Map<string, string>): void {
     return unlinkSync(location)
   }
   if (readdirSync(location).length === 0) rmdirSync(location)
-  else kept.set(path, 'because the directory has other files')
+  else kept.set(path, otherFilesText)
 }

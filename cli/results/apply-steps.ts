@@ -1,11 +1,12 @@
 // Applies the planned steps of a merge to the local directory.
 //
 // Invariants: an entry is in the undo log before it is replaced. An entry appears atomically,
-// unless it only grows. Files appear last, in the order in which the task wrote them.
+// unless the task has changed it in place. Files appear last, in the order in which the task wrote them.
 
 import {
   constants,
   copyFileSync,
+  linkSync,
   mkdirSync,
   renameSync,
   rmdirSync,
@@ -68,7 +69,6 @@ export async function applySteps(
   for (const [path, publish] of publishers) {
     await tryPath(merge.unapplied, path, publish)
   }
-  noteBrokenLinks(merge, ordered)
 }
 
 /**
@@ -158,6 +158,7 @@ function publisherOf(
   const location = localPath(merge.share, path)
   const replaceWith = (source: string): void => {
     requireUnchanged(location, merge.local(path))
+    if (step.aside !== undefined) keepAside(location, localPath(merge.share, step.aside))
     renameSync(source, location)
   }
   if (after.kind !== 'file') {
@@ -180,13 +181,32 @@ function publisherOf(
   return () => replaceWith(part)
 }
 
-/** Writing in place would change files that the job does not name, and could leave half a file. */
+/** A link also receives what a local program still writes to the file. */
+function keepAside(location: string, aside: string): void {
+  if (statusOf(aside)?.ino === statusOf(location)?.ino) return
+  try {
+    linkSync(location, aside)
+  } catch (error) {
+    // Some file systems have no hard links.
+    if (statusOf(aside)) throw error
+    renameSync(location, aside)
+  }
+}
+
+export function noteInexactResults(merge: Merge, steps: readonly Step[]): void {
+  noteRestrictedModes(merge)
+  noteBrokenLinks(merge, steps)
+}
+
+/** Writing in place would change files that the job does not name. */
 function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
   const broken = new Map<string, string>()
-  for (const { path, action, before, after } of steps) {
+  for (const { path, action, before, after, aside } of steps) {
     const status = merge.local(path)?.status
     const isRewritten = action === 'write' && fileOf(before) && fileOf(after)
-    if (!status || !isRewritten || merge.unapplied.has(path)) continue
+    if (!status || !isRewritten || aside !== undefined) continue
+    // The task has replaced the file too.
+    if (merge.uses?.has(localPath(merge.share, path), 'deleted')) continue
     if (status.isSymbolicLink()) broken.set(path, 'so the target of the symbolic link is unchanged')
     else if (status.nlink > 1) broken.set(path, 'so its other hard links are unchanged')
   }
@@ -196,7 +216,6 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
 /** Applies the times and modes of the entries whose content the task has not changed. */
 export async function applyAttributes(merge: Merge): Promise<void> {
   const { share, rules, sent, tree } = merge
-  noteRestrictedModes(merge)
   const withheld = new Map<string, string>()
   const noteMode = (path: string, { wanted, set }: { wanted: number; set: number }): void => {
     if (set !== wanted) withheld.set(path, withheldModeText)

@@ -6,19 +6,26 @@
 // home has the final report before the job's record is closed.
 
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
+import type { TaskRow } from '../../protocol/api/jobs.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
+import { rangesHave, rangesSize } from '../../protocol/base/ranges.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
+import { commitReasons, uncommittedExitCode } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, messageOf } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
+import { updateNative } from '../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../jobs/task-rows.ts'
 import { attempt } from '../submit/local-paths.ts'
 import { removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
+import type { Task } from './merge-state.ts'
+import { rowsOf } from './open-jobs.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
-import type { JobRecord, Overdue, Records, Totals } from './records.ts'
+import type { JobRecord, Overdue, Records } from './records.ts'
 import {
   appendToErrorFile,
   outcomeText,
@@ -27,10 +34,12 @@ import {
   totalsWith,
 } from './report-outcome.ts'
 import { localPath, statusOf } from './result-paths.ts'
-import { copyTaskBack, unchanged, type Task, type TaskOutcome } from './task-results.ts'
+import { copyTaskBack, unchanged, withShortfall, type TaskOutcome } from './task-results.ts'
+import { unlessRefused } from './validation/abort-run.ts'
 import { markDiscardedRun, writeStreams, type BatchTask } from './write-streams.ts'
 
 const finalStates = ['done', 'failed', 'cancelled']
+const failedText = `it fails with exit code ${uncommittedExitCode}, although its script has succeeded`
 
 /**
  * Copies back the results of all finished tasks. If a copy fails, prints a warning and leaves it
@@ -84,9 +93,16 @@ export function isCopiedBack(record: JobRecord | undefined, task: number): boole
   return record === undefined || record.whole || record.brought.includes(task)
 }
 
+/** [COMMIT-4] A row may be older than the copy-back. */
+export function withRejection<Row extends TaskRow>(row: Row, record: JobRecord | undefined): Row {
+  const isRejected = row.state === 'done' && record?.rejected?.includes(row.task)
+  return isRejected ? { ...row, state: 'failed', exitCode: uncommittedExitCode } : row
+}
+
 function hasNewResults(record: JobRecord, row: BatchRow): boolean {
   return (
     row.endedEpochMs !== undefined ||
+    row.uncommitted !== undefined ||
     row.taskRows.some(
       ({ task, state }) => finalStates.includes(state) && !record.brought.includes(task),
     )
@@ -96,69 +112,129 @@ function hasNewResults(record: JobRecord, row: BatchRow): boolean {
 async function copyJobBack(
   context: Context,
   records: Records,
-  row: BatchRow,
+  known: BatchRow,
   isOutputPath: IsOutputPath,
 ): Promise<void> {
   // Another process may have copied some tasks while this one waited for the lock.
-  let record = records.get(row.job)
+  let record = records.get(known.job)
   if (!record || record.whole) return
+  const [row = known] = known.uncommitted ? await rowsOf(context, [known.job]) : []
+  const uncommitted = taskRanges(row.uncommitted ?? '')
   const rules = openPathRules(record.top ?? record.root, context.terminal)
   const sent = records.listing(row.job)
   const ended = row.taskRows
-    .filter(({ state }) => finalStates.includes(state))
+    .filter(({ state, task }) => finalStates.includes(state) || rangesHave(uncommitted, task))
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
   const overdue = records.overdue(row.job)
   for (const taskRow of ended) {
-    const { task } = taskRow
-    if (record.brought.includes(task)) continue
-    const receivesOutput = (location: string): boolean => isOutputPath(location, row, taskRow)
-    const one: Task = { rules, record, sent, row, task, crowded, receivesOutput }
-    // [FORWARD-5] Slurm runs such a job again.
-    const isDiscarded = row.proxy?.returnedBecause !== undefined
-    if (isDiscarded) await markDiscardedRun(records, one)
-    const copy =
-      taskRow.inPlace || isDiscarded
-        ? copyNothing
-        : overdue && (await isSuperseded(context, records, one, overdue))
-          ? copyOnlyStreams
-          : copyTaskBack
-    const isMerged = copy === copyTaskBack
-    const early = await closeCopies(context, one, isMerged ? taskRow.tranche : undefined)
-    const totals = await copyAndNote(records, one, async () => {
-      const outcome = await copy(context, one)
-      return { ...outcome, notes: [...outcome.notes, ...(early ?? [])] }
-    })
-    record = { ...record, brought: [...record.brought, task], totals }
-    records.put(record)
-    if (early) removeEarlyState(context.terminal, { job: row.job, task })
+    const { task, state, reason } = taskRow
+    const isUncommitted = rangesHave(uncommitted, task)
+    if (!record.brought.includes(task)) {
+      const current: JobRecord = record
+      const one: Task = {
+        rules,
+        record,
+        sent,
+        row,
+        task,
+        crowded,
+        isUncommitted,
+        hasSucceeded:
+          isUncommitted || state === 'done' || commitReasons.some((code) => code === reason),
+        receivesOutput: (location) => isOutputPath(location, row, taskRow),
+        isLast: () => isLastTask(records, current, row),
+      }
+      const copied = await copyOne(context, records, one, overdue)
+      if (!copied) continue
+      record = copied
+    }
+    if (isUncommitted) await updateNative(context, row.job, { checked: { task } })
   }
   if (row.endedEpochMs !== undefined && row.mergeFailure !== undefined) {
     // Under the plain scheduler, these tasks would have run.
     const task = Number.parseInt(row.dropped ?? row.waiting) || 0
     const outcome = unchanged([`the job did not run: ${row.mergeFailure}`])
-    const totals = await copyAndNote(records, { record, row, task }, async () => outcome)
-    record = { ...record, totals }
+    await copyAndNote(records, { record, row, task }, async () => outcome)
+    record = { ...record, totals: totalsWith({ record, row, task }, outcome) }
   }
   const latest = { ...record, whole: row.endedEpochMs !== undefined }
   if ((await reportToHome(context, latest)) && latest.whole) records.put(latest)
+}
+
+/** Returns the job's new record, or undefined if the task runs again. */
+async function copyOne(
+  context: Context,
+  records: Records,
+  one: Task,
+  overdue: Overdue | undefined,
+): Promise<JobRecord | undefined> {
+  const { record, row, task } = one
+  const { inPlace, tranche } = row.taskRows.find((other) => other.task === task)!
+  // [FORWARD-5] Slurm runs such a job again.
+  const isDiscarded = row.proxy?.returnedBecause !== undefined
+  if (isDiscarded) await markDiscardedRun(records, one)
+  const copy =
+    inPlace || isDiscarded
+      ? copyNothing
+      : overdue && (await isSuperseded(context, records, one, overdue))
+        ? copyOnlyStreams
+        : copyTaskBack
+  const early = await closeCopies(context, one, copy === copyTaskBack ? tranche : undefined)
+  // [MISS-8] The exit codes of `gridnode submit` are those of its script.
+  const mayFail = one.hasSucceeded && !record.returnsOnlyRoots
+  const outcome = await copyAndNote(records, one, async () => {
+    const found = await copy(context, one)
+    const code = mayFail && found?.fails ? [failedText] : []
+    return found && { ...found, notes: [...code, ...found.notes, ...(early ?? [])] }
+  })
+  if (!outcome) return undefined
+  const fails = mayFail && outcome.fails
+  // A daemon of version 0.5.0 refuses this, so the batch commands also read `rejected`.
+  if (fails) await updateNative(context, row.job, { checked: { task, fails } }).catch(unlessRefused)
+  const isLate = fails && !one.isUncommitted
+  const copied = {
+    ...record,
+    brought: [...record.brought, task],
+    totals: totalsWith(one, outcome),
+    ...(fails && { rejected: [...(record.rejected ?? []), task] }),
+    ...(isLate && { rejectedEpochMs: context.terminal.nowEpochMs() }),
+  }
+  records.put(copied)
+  if (early) removeEarlyState(context.terminal, { job: row.job, task })
+  return copied
+}
+
+function isLastTask(
+  records: Records,
+  { job, root, brought, snapshot }: JobRecord,
+  row: BatchRow,
+): boolean {
+  const isSibling = (other: JobRecord): boolean =>
+    other.job !== job &&
+    other.root === root &&
+    (other.after === undefined || other.snapshot?.key === snapshot?.key) &&
+    other.brought.length < rangesSize(taskRanges(other.naming?.tasks ?? '0'))
+  const total = row.tasks.total - rangesSize(taskRanges(row.dropped ?? ''))
+  return brought.length + 1 >= total && !records.open().some(isSibling)
 }
 
 /** A repeated merge can have other messages, so the retry of a note uses the stored outcome. */
 async function copyAndNote(
   records: Records,
   one: BatchTask,
-  copy: () => Promise<TaskOutcome>,
-): Promise<Totals> {
+  copy: () => Promise<TaskOutcome | undefined>,
+): Promise<TaskOutcome | undefined> {
   const key = { ...one, key: 'outcome' }
   const stored = lockedReceipt(records, key)
   const outcome = stored ? (JSON.parse(stored) as TaskOutcome) : await copy()
+  if (!outcome) return undefined
   const text = outcomeText(one, outcome)
   if (text !== '' && !stored) writeReceipt(records, key, JSON.stringify(outcome))
   const all = replacedNotes(records, one) + text
   if (all !== '') await appendToErrorFile(records, one, { key: 'notes', text: all })
   if (text !== '') records.addNotes(one.row.job, text)
-  return totalsWith(one, outcome)
+  return outcome
 }
 
 async function copyNothing(): Promise<TaskOutcome> {
@@ -201,14 +277,14 @@ function changedFiles(one: Task, tree: ResultTree): string[] {
 }
 
 /** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */
-async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome> {
+async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome | undefined> {
   const tree = await treeOf(context, one)
   if (!tree) return copyTaskBack(context, one)
   await writeStreams(context, one, tree)
   const note =
     'its changes to files were not copied back, because they arrived after it was cancelled and ' +
     `another job was submitted from its directory or has changed its files; download them with 'gridnode fetch ${jobLabel(one.row)}'`
-  return unchanged([note], changedFiles(one, tree).length)
+  return withShortfall(unchanged([note], changedFiles(one, tree).length))
 }
 
 async function warn(context: Context, text: string): Promise<void> {

@@ -50,7 +50,7 @@ export async function isInUse(merge: Merge, path: string): Promise<boolean> {
  * Sees only the locks of this machine, and reads them once for each `reader`. proc_locks(5) lists a
  * file as MAJOR:MINOR:INODE.
  */
-export function isLocked(reader: object, { dev, ino }: Stats): boolean {
+export function isLocked(reader: object, { dev, ino }: Stats, kind?: 'exclusive'): boolean {
   if (!locksByReader.has(reader)) {
     const lines = attempt(() => readFileSync('/proc/locks', 'utf8').split('\n')) ?? []
     // The leases of a file server do not mean that a program uses the file.
@@ -62,5 +62,6 @@ export function isLocked(reader: object, { dev, ino }: Stats): boolean {
   const device = [(dev >>> 8) & 0xfff, (dev & 0xff) | ((dev >>> 12) & 0xfff00)]
     .map((part) => part.toString(16).padStart(2, '0'))
     .join(':')
-  return locksByReader.get(reader)!.includes(` ${device}:${ino} `)
+  const holder = kind ? 'WRITE +-?\\d+' : ''
+  return new RegExp(`${holder} ${device}:${ino} `).test(locksByReader.get(reader)!)
 }

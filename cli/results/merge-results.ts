@@ -1,30 +1,28 @@
 // Merges the changes that a task made in its copy of the directory into the local directory. This
 // is a three-way comparison by content: as sent to the task, as the task left it, and as it is now.
 //
-// Invariants: a local change is never overwritten or deleted. No file appears before all have been
+// Invariants: a local change is never lost. No file appears before all have been
 // downloaded, and deletions come last. Whatever is not applied is reported. The merge can be
 // interrupted at any point and repeated.
 
 import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { revalidate } from '../base/shared-files.ts'
-import { applyDeletions, planDeletions, whyNothingIsDeleted } from './apply-deletions.ts'
-import { applyAttributes, applySteps } from './apply-steps.ts'
+import {
+  applyDeletions,
+  keptDeletionLines,
+  planDeletions,
+  whyNothingIsDeleted,
+} from './apply-deletions.ts'
+import { applyAttributes, applySteps, noteInexactResults } from './apply-steps.ts'
 import { openDownloads } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
-import { reasonLines, type Merge, type MergeTask } from './merge-state.ts'
+import { changedPaths, reasonLines, type Merge, type MergeTask } from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { openRecords } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
-import {
-  entriesOf,
-  fileOf,
-  openLocalTree,
-  sentEntries,
-  versionOf,
-  type SentFile,
-} from './tree-entries.ts'
+import { entriesOf, fileOf, openLocalTree, sentEntries, type SentFile } from './tree-entries.ts'
 import { openUndoLog } from './undo-log.ts'
 
 export interface MergeOutcome {
@@ -35,15 +33,32 @@ export interface MergeOutcome {
   readonly replaced: number
   /** The number of results that exist only at the home site. */
   readonly unapplied: number
+  /** The first message about a result that is not in place. */
+  readonly shortfall?: string
+}
+
+/** A merge that has not changed any file yet. */
+export interface PlannedMerge extends Disposable {
+  readonly merge: Merge
+  readonly steps: readonly Step[]
+  /** As in the outcome, if the plan already shows it. */
+  readonly shortfall: string | undefined
+  /** The task's output files must be complete, because a result may be joined to one. */
+  apply(): Promise<MergeOutcome>
+}
+
+export async function mergeResults(...args: Parameters<typeof planResults>): Promise<MergeOutcome> {
+  using planned = await planResults(...args)
+  return await planned.apply()
 }
 
 /** @param results the task's results, without the standard streams */
-export async function mergeResults(
+export async function planResults(
   task: MergeTask,
   sent: TreeListing,
   results: ResultTree,
   delivered: readonly SentFile[] = [],
-): Promise<MergeOutcome> {
+): Promise<PlannedMerge> {
   const versions = { sent: sentEntries(sent, results), returned: entriesOf(results) }
   const early = await adoptCopies({ ...task, ...versions })
   const created = new Set([...early.keys()].filter((path) => !versions.sent.has(path)))
@@ -66,33 +81,65 @@ export async function mergeResults(
     undo: openUndoLog(task, created),
     wholeDirectories: new Map(),
     notes: [],
+    remarks: [],
+    refused: new Set(),
     conflicts: [],
     unapplied: new Map(),
   }
   revalidate(changedPaths(merge).map((path) => localPath(merge.share, path)))
   const changes = await selectChanges(merge)
   const files = changes.flatMap(({ after }) => fileOf(after) ?? [])
-  using downloads = openDownloads(merge, files)
+  using resources = new DisposableStack()
+  const downloads = resources.use(openDownloads(merge, files))
   await downloads.add(files)
 
-  const steps = await besideKeptJournals(merge, await planMerge(merge, changes, downloads))
+  const { joined = [], others = [] } = Object.groupBy(changes, ({ path }) =>
+    task.outputFiles.includes(localPath(merge.share, path)) ? 'joined' : 'others',
+  )
+  const steps = await besideKeptJournals(merge, await planMerge(merge, others, downloads))
   const { now = [], deferred = [] } = Object.groupBy(steps, ({ action }) =>
     action === 'defer' ? 'deferred' : 'now',
   )
   const deletions = await planDeletions(merge, new Set(deferred.map(({ path }) => path)))
-  await applyAttributes(merge)
-  await applySteps(merge, now, downloads)
-  await applyDeletions(merge, deletions)
-  await applySteps(merge, await inPlaceOfDirectories(merge, deferred), downloads)
+  noteInexactResults(merge, steps)
+  const held = resources.move()
+  return {
+    merge,
+    steps,
+    shortfall: shortfallOf(merge) ?? keptDeletionLines(merge, deletions)[0],
+    async apply() {
+      const all = [...now, ...(await planMerge(merge, joined, downloads))]
+      await applyAttributes(merge)
+      await applySteps(merge, all, downloads)
+      await applyDeletions(merge, deletions)
+      await applySteps(merge, await inPlaceOfDirectories(merge, deferred), downloads)
+      return outcomeOf(merge)
+    },
+    [Symbol.dispose]: () => held.dispose(),
+  }
+}
 
-  const unapplied = reasonLines(merge, merge.unapplied).map(
-    (line) => `not copied back ${line}; download them with 'gridnode fetch ${merge.job}'`,
+function unappliedLines(merge: Merge): string[] {
+  return reasonLines(merge, merge.unapplied).map((line) => `not copied back ${line}`)
+}
+
+function shortfallOf(merge: Merge): string | undefined {
+  const [path] = merge.unapplied.keys()
+  const other = path && `not copied back: ${path}`
+  return unappliedLines(merge)[0] ?? merge.conflicts[0] ?? merge.notes[0] ?? other
+}
+
+function outcomeOf(merge: Merge): MergeOutcome {
+  const unapplied = unappliedLines(merge).map(
+    (line) => `${line}; download them with 'gridnode fetch ${merge.job}'`,
   )
+  const shortfall = shortfallOf(merge)
   return {
     ...merge.undo.counts(),
-    notes: [...unapplied, ...merge.notes],
+    notes: [...unapplied, ...merge.notes, ...merge.remarks],
     conflicts: [...new Set(merge.conflicts)],
     unapplied: merge.unapplied.size,
+    ...(shortfall !== undefined && { shortfall }),
   }
 }
 
@@ -101,13 +148,6 @@ function withDeleted(tree: ResultTree, missing: readonly string[]): ResultTree {
   const { changes } = tree
   if (!changes?.complete) return tree
   return { ...tree, changes: { ...changes, deleted: [...changes.deleted, ...missing] } }
-}
-
-function changedPaths({ sent, returned, tree }: Merge): string[] {
-  const changed = [...returned.keys()].filter(
-    (path) => versionOf(sent.get(path)) !== versionOf(returned.get(path)),
-  )
-  return [...changed, ...(tree.changes?.deleted.filter((path) => sent.has(path)) ?? [])]
 }
 
 /** SQLite would apply a journal that is not deleted to the task's database, and corrupt it. */

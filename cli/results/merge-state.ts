@@ -1,13 +1,15 @@
 // Holds what the steps of one task's merge share, and words the reports of what was not applied.
 
-import type { ResultTree } from '../../protocol/api/batch.ts'
+import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
+import type { FileUses } from '../../protocol/rules/jobs/data/file-uses.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { protectionOf } from '../submit/share/share.ts'
 import type { ResultFile, TaskSource } from './download-results.ts'
+import { isHarmless } from './misses/harmless-paths.ts'
 import type { JobRecord, Records } from './records.ts'
 import { localPath } from './result-paths.ts'
-import type { Entries, LocalTree } from './tree-entries.ts'
+import { versionOf, type Entries, type LocalTree } from './tree-entries.ts'
 import type { UndoLog } from './undo-log.ts'
 
 export interface MergeTask extends TaskSource {
@@ -19,6 +21,23 @@ export interface MergeTask extends TaskSource {
   readonly receivesOutput: (location: string) => boolean
   /** Paths that have reached this job's limit on conflict copies, and were reported. */
   readonly crowded: Set<string>
+  /** The task's record, if it is complete. */
+  readonly uses?: FileUses | undefined
+  /** [VALID-3] Whether the task's file takes the place of a local change. */
+  readonly supersedes?: ((location: string, wasSent: boolean) => boolean) | undefined
+}
+
+export interface Task extends Pick<MergeTask, 'receivesOutput' | 'rules' | 'record' | 'crowded'> {
+  /** The directory listing that was sent to the task. */
+  readonly sent: TreeListing
+  readonly row: BatchRow
+  readonly task: number
+  /** Its script has exited with 0. */
+  readonly hasSucceeded: boolean
+  /** [COMMIT-1] The home has not decided its outcome yet, so it can run again. */
+  readonly isUncommitted: boolean
+  /** Returns whether all other tasks of its directory have been copied back. */
+  isLast(): boolean
 }
 
 export interface Merge extends MergeTask {
@@ -31,7 +50,12 @@ export interface Merge extends MergeTask {
   readonly undo: UndoLog
   /** For the directories that new links lead to: whether all of their files were sent. */
   readonly wholeDirectories: Map<string, boolean>
+  /** Messages about differences from the files that the task has left. */
   readonly notes: string[]
+  /** Messages that do not fail the task. */
+  readonly remarks: string[]
+  /** The paths that keep a local version instead of the task's. */
+  readonly refused: Set<string>
   /** Messages about results that are stored under another name. */
   readonly conflicts: string[]
   /** The results that are stored nowhere on this machine, with the reason; '' if it is in `notes`. */
@@ -74,6 +98,17 @@ export async function tryPath<T>(
 
 export function protectionAt({ share, rules }: TaskSource, path: string) {
   return protectionOf(share, rules, localPath(share, path))
+}
+
+export function isHarmlessAt({ share, rules }: TaskSource, path: string): boolean {
+  return isHarmless(localPath(share, path), rules.home)
+}
+
+export function changedPaths({ sent, returned, tree }: Merge): string[] {
+  const changed = [...returned.keys()].filter(
+    (path) => versionOf(sent.get(path)) !== versionOf(returned.get(path)),
+  )
+  return [...changed, ...(tree.changes?.deleted.filter((path) => sent.has(path)) ?? [])]
 }
 
 /** Returns `REASON: PATH, PATH and N more` for each reason. */

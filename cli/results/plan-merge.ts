@@ -9,18 +9,20 @@ import { basename, dirname } from 'node:path'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { linesDigestOf } from '../../protocol/rules/jobs/redirections.ts'
 import { readableEntries } from '../submit/share/select-files.ts'
-import { planAppend, planExtension, type AppendResult } from './append-results.ts'
+import { planAppend, planExtension, planRewrite, type AppendResult } from './append-results.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
-import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import { isHarmlessAt, protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { localPath, safePath, seriesName, treeParentsOf } from './result-paths.ts'
 import { fileOf, isAsSent, isSame, type Change, type LocalEntry } from './tree-entries.ts'
+import { openCommitLog } from './validation/commit-log.ts'
 
 /**
  * `keep`: the local entry already equals the task's. `defer`: it replaces a directory, which must be
- * deleted first. `origin` is the path at which the task wrote a conflict copy.
+ * deleted first. `origin` is the path at which the task wrote a conflict copy. `aside` receives the
+ * local version.
  */
-export type Step = Change & { readonly origin?: string } & (
+export type Step = Change & { readonly origin?: string; readonly aside?: string } & (
     | { readonly action: 'keep' | 'write' | 'defer' }
     | { readonly action: 'append'; readonly append: AppendResult; readonly isExtension?: true }
   )
@@ -67,27 +69,67 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
   const append = candidate && (await planAppend(merge, candidate))
   if (append) return { ...change, action: 'append', append }
   if (await isSame(local, after)) return { ...change, action: 'keep' }
-  const conflict = (problem: string): Verdict => ({ ...change, action: 'conflict', problem })
-  if (!local && before?.kind === 'file' && after.kind === 'file') {
+  const conflict = (problem: string): Verdict => {
+    merge.refused.add(path)
+    return isHarmlessAt(merge, path) && local
+      ? { ...change, action: 'keep' }
+      : { ...change, action: 'conflict', problem }
+  }
+  const supersedes = (): boolean => isFile && merge.supersedes?.(target, !!before) === true
+  if (!local && before?.kind === 'file' && after.kind === 'file' && !supersedes()) {
     return conflict('was deleted by another task or program')
   }
-  if (local && !(await isAsSent(local, before)) && !(await hasGivenLines(change, local))) {
-    const wasUnsent = !before && local.status.ctimeMs < merge.record.submittedEpochMs
-    return conflict(
-      wasUnsent
-        ? 'exists but was not sent with the job'
-        : 'was also changed by another task or program',
+  const rewrite = candidate && (await planRewrite(merge, candidate))
+  if (
+    local &&
+    !rewrite &&
+    !(await isAsSent(local, before)) &&
+    !(await hasGivenLines(change, local))
+  ) {
+    if (
+      !before &&
+      local.status.ctimeMs < (merge.record.snapshot?.epochMs ?? merge.record.submittedEpochMs)
+    )
+      return conflict('exists but was not sent with the job')
+    const mayReplace =
+      local.status.isFile() &&
+      !isHarmlessAt(merge, path) &&
+      supersedes() &&
+      !(await isInUse(merge, path))
+    return (
+      (mayReplace && overLocalVersion(merge, change, local)) ||
+      conflict('was also changed by another task or program')
     )
   }
   if (await isInUse(merge, path)) return conflict('is in use by another program')
   const extend =
-    candidate && (await isSame(local, before)) && (await planExtension(merge, candidate))
+    (candidate && (await isSame(local, before)) && (await planExtension(merge, candidate))) ||
+    rewrite
   if (extend) return { ...change, action: 'append', append: extend, isExtension: true }
   return { ...change, action: local?.status.isDirectory() ? 'defer' : 'write' }
 }
 
+/** [VALID-3] Beyond the limit on copies, only a result that `fetch` still has may be replaced. */
+function overLocalVersion(merge: Merge, change: Change, local: LocalEntry): Step | undefined {
+  const aside = conflictCopyNames(change.path, merge).find((name) => {
+    const other = merge.local(name)
+    return other ? other.status.ino === local.status.ino : !merge.returned.has(name)
+  })
+  if (aside === undefined) {
+    const isResult = openCommitLog(merge.context.terminal).has(local.location)
+    return isResult ? { ...change, action: 'write' } : undefined
+  }
+  merge.remarks.push(
+    `${local.location} was also written by another task or program, whose version is now in ${localPath(merge.share, aside)}`,
+  )
+  return { ...change, action: 'write', aside }
+}
+
 /** Lines that earlier tasks appended may be in another order than in the file that was inherited. */
-async function hasGivenLines({ before, after }: Change, local: LocalEntry): Promise<boolean> {
+export async function hasGivenLines(
+  { before, after }: Change,
+  local: LocalEntry,
+): Promise<boolean> {
   const lines = fileOf(after)?.givenLines
   const { status, location } = local
   if (!lines || !status.isFile() || status.size !== fileOf(before)?.sizeBytes) return false

@@ -107,6 +107,8 @@ export interface JobRecord extends Destination, Numbers {
   readonly brought: readonly number[]
   /** The tasks that failed at copy-back. */
   readonly rejected?: readonly number[]
+  /** [COMMIT-4] When a task last failed that its home had already reported as done. */
+  readonly rejectedEpochMs?: number
   /** The copy-back is complete: all files have arrived, or no more will. */
   readonly whole: boolean
 }

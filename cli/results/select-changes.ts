@@ -13,7 +13,7 @@ import { isInside, isRootPath, treePathOf } from '../../protocol/rules/jobs/root
 import { resolveLinks } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
-import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import { isHarmlessAt, protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { isReplaceable } from './plan-merge.ts'
 import { existingParents, localPath, statusOf, treeParentsOf } from './result-paths.ts'
 import { entriesOf, fileOf, isAsSent, isSame, versionOf, type Change } from './tree-entries.ts'
@@ -39,7 +39,7 @@ export async function selectChanges(merge: Merge): Promise<Change[]> {
     if (isNewDirectory && existsLocally(merge, path)) continue
     const protection = protectionAt(merge, path)
     if (protection && !(isNewDirectory && isIgnoredOnly(merge, path))) {
-      unapplied.set(path, protectionTexts[protection])
+      if (!isHarmlessAt(merge, path)) unapplied.set(path, protectionTexts[protection])
       continue
     }
     await tryPath(unapplied, path, () => {

@@ -1,9 +1,9 @@
-// Copies back one finished task: first its output streams, then its changes to files.
+// [COMMIT-1] Copies back one finished task: its output streams, and its changes to files if its run is valid.
 
 import { basename, normalize } from 'node:path'
-import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
+import type { ResultTree } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
-import { shownId } from '../../protocol/base/decimal-id.ts'
+import type { Checked } from '../../protocol/rules/jobs/data/lookups.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
@@ -16,36 +16,38 @@ import {
 import type { Context } from '../base/command.ts'
 import { failure, hasCode } from '../base/failure.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
-import type { PathRules } from '../submit/share/path-rules.ts'
 import { deliveredFiles, runOf } from './delivered-files.ts'
-import { mergeResults, type MergeOutcome } from './merge-results.ts'
-import type { MergeTask } from './merge-state.ts'
-import { missNotes } from './misses/find-misses.ts'
-import { openOutdated } from './misses/outdated-files.ts'
-import { sharedChangeNotes } from './misses/shared-changes.ts'
-import { endRecordName, openRecords, type JobRecord } from './records.ts'
+import { planResults, type MergeOutcome } from './merge-results.ts'
+import { changedPaths, type Task } from './merge-state.ts'
+import { missText } from './misses/find-misses.ts'
+import { endRecordName, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
+import { failureFor, runsAgain, storedVerdict } from './validation/abort-run.ts'
+import { openReview, type Review } from './validation/review-run.ts'
+import type { Verdict } from './validation/verdict.ts'
 import { outputFilesOf, writeStreams } from './write-streams.ts'
 
-export interface Task extends Pick<MergeTask, 'receivesOutput'> {
-  readonly rules: PathRules
-  readonly record: JobRecord
-  /** The directory listing that was sent to the task. */
-  readonly sent: TreeListing
-  readonly row: BatchRow
-  readonly task: number
-  /** Files for which this job has reached the limit on conflict copies. */
-  readonly crowded: Set<string>
+export interface TaskOutcome extends MergeOutcome {
+  /** [COMMIT-3] Set if the task must not count as a success. */
+  readonly fails?: NonNullable<Checked['fails']>
 }
-
-export type TaskOutcome = MergeOutcome
 
 /** Returns the outcome of a task that changes no local file. */
 export function unchanged(notes: readonly string[], unapplied = 0): TaskOutcome {
   return { deleted: 0, replaced: 0, unapplied, notes, conflicts: [] }
 }
 
-export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome> {
+/** Returns the outcome of a task of which some results are not in place. */
+export function withShortfall(outcome: TaskOutcome, shortfall = outcome.notes[0]!): TaskOutcome {
+  return { ...outcome, fails: failureFor(unappliedVerdict(shortfall)) }
+}
+
+function unappliedVerdict(shortfall: string): Verdict {
+  return { code: 'unapplied', text: `left results that cannot be put in place: ${shortfall}` }
+}
+
+/** Returns undefined if the run is discarded, and the task runs again. */
+export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome | undefined> {
   const { rules, record, row, task, crowded, receivesOutput } = one
   const client = context.client()
   const failed = row.taskRows.find((other) => other.task === task && other.state === 'failed')
@@ -55,7 +57,8 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   } catch (error) {
     // The task never ran, or its results could not be fetched. There is nothing to copy.
     if (!hasCode(error, 'not_found')) throw error
-    if (row.isPurged) return unchanged(['its results were purged before they were copied back'])
+    if (row.isPurged)
+      return withShortfall(unchanged(['its results were purged before they were copied back']))
     return unchanged(
       failed ? [`the task failed without results: ${failed.detail ?? 'unknown cause'}`] : [],
     )
@@ -66,9 +69,9 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     const note =
       `nothing was copied back, because ${record.root} no longer exists; download the results ` +
       `with 'gridnode fetch ${jobLabel(row)}'`
-    return unchanged([note], tree.files.length)
+    return withShortfall(unchanged([note], tree.files.length))
   }
-  await writeStreams(context, one, tree)
+  if (!one.isUncommitted) await writeStreams(context, one, tree)
   const files = tree.files.filter(
     ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
   )
@@ -79,12 +82,18 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const results = returnedResults(record, { ...tree, files, ...(links && { links }) })
   const sent = tree.given ?? one.sent
   const { unreturned, uploads } = tree
-  const notes = [
+  // The commands that wait for a job of `gridnode submit`, or fetch it, give its verdict.
+  const review = record.returnsOnlyRoots ? undefined : openReview(context, one, tree)
+  const shortfalls = [
     ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
     ...(unreturned ? unreturnedLines(unreturned) : []),
     ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
-    ...checkNotes(context, one, tree),
+    ...(review?.strays ?? []),
     ...(record.notes ?? []),
+  ]
+  const notes = [
+    ...shortfalls,
+    ...(review ? checkNotes(one, tree, review) : []),
     ...(failed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
@@ -99,31 +108,54 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
   const merge = { ...source, number: row.number, record, outputFiles, crowded, receivesOutput }
   const delivered = deliveredFiles(context.terminal, runOf(row, task))
-  const outcome = await mergeResults(merge, sent, results, delivered)
-  return { ...outcome, notes: [...notes, ...outcome.notes] }
+  const { uses, supersedes } = review ?? {}
+  using planned = await planResults({ ...merge, uses, supersedes }, sent, results, delivered)
+
+  const invalid =
+    storedVerdict(context, one) ?? (await review?.verdictOn(planned.merge, planned.steps))
+  const lacking = record.snapshot?.hasHome && (shortfalls[0] ?? planned.shortfall)
+  const verdict = invalid ?? (lacking ? unappliedVerdict(lacking) : undefined)
+  if (one.isUncommitted) {
+    if (review && !review.isBegun && (await runsAgain(context, one, { tree, review, verdict })))
+      return undefined
+    await writeStreams(context, one, tree)
+  }
+  if (invalid) {
+    // [COMMIT-4] Later tasks may have inherited its files.
+    if (one.hasSucceeded && !one.isUncommitted && !review?.isBegun) review?.end(planned.merge)
+    const note = `its changes to files were not ${review?.isBegun ? 'all ' : ''}applied, because it ${invalid.text}`
+    const advice = `to apply them anyway, run 'gridnode job apply ${jobLabel(row)}'`
+    const count = changedPaths(planned.merge).length
+    return {
+      ...unchanged([note, ...(count > 0 ? [advice] : []), ...notes], count),
+      fails: failureFor(invalid),
+    }
+  }
+  review?.begin()
+  const merged = await planned.apply()
+  review?.end(planned.merge)
+  const outcome = { ...merged, notes: [...notes, ...merged.notes] }
+  const shortfall = shortfalls[0] ?? merged.shortfall
+  return shortfall === undefined ? outcome : withShortfall(outcome, shortfall)
 }
 
-function checkNotes(context: Context, one: Task, tree: ResultTree): string[] {
-  const { terminal } = context
-  const { record, row, task } = one
-  // The commands that wait for such a job, or fetch it, report its misses.
-  if (record.returnsOnlyRoots) return []
-  const { lookups, given } = tree
-  const { startedEpochMs, site } = row.taskRows.find((other) => other.task === task)!
-  if (lookups) {
-    const outdated = openOutdated(context).get(row.job)?.[task]
-    const own = { record, task, sent: given ?? one.sent, tree }
-    return [
-      ...missNotes({ ...lookups, ...(given && { given }) }, { ...one, startedEpochMs, outdated }),
-      ...(row.array ? sharedChangeNotes(openRecords(terminal), own) : []),
-    ]
-  }
-  const { isPartial, hasHome } = record.snapshot ?? {}
+/** Returns what the verdict leaves open. */
+function checkNotes(
+  { record, row, task }: Task,
+  { lookups }: ResultTree,
+  { misses, job }: Review,
+): string[] {
+  if (misses[0]?.isCertain === false)
+    return [`its results may be wrong: it ${missText(misses, job)}`]
+  const { isPartial, hasHome, needsRecord } = record.snapshot ?? {}
+  const has = (wanted: string): boolean => !!lookups?.entries.some(({ kind }) => kind === wanted)
+  if (needsRecord || has('full')) return []
+  if (has('incomplete')) return ['it looked up too many paths to check that it had all its files']
+  if (lookups) return []
+  const { site } = row.taskRows.find((other) => other.task === task)!
   const text = `${site} did not record whether it needed a file that was not sent`
   if (isPartial) return [`it got only part of its files, and ${text}`]
-  if (hasHome && record.brought.length === 0)
-    openRecords(terminal).addNotes(row.job, `gridnode: job ${shownId(row)}: ${text}\n`)
-  return []
+  return hasHome ? [text] : []
 }
 
 function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {

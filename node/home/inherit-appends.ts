@@ -156,7 +156,8 @@ async function joinedText(
       const line = left.slice(start, left.indexOf('\n', start) + 1 || undefined)
       const isOneLine = line.endsWith('\n') && start + line.length === left.length
       // The record does not show whether a repeated start is a result, a header or a resumed copy.
-      if (one.redirection === 'recorded' && starts.has(line) && !isOneLine) return undefined
+      if (one.redirection === 'recorded' && given === '' && starts.has(line) && !isOneLine)
+        return undefined
       if (one.redirection === 'recorded') starts.add(line)
       const header = one.redirection === 'header' ? left.slice(0, left.indexOf('\n') + 1) : ''
       if (given === '' && headers.has(header)) start = header.length

@@ -39,6 +39,8 @@ export interface BatchRow extends JobSummary {
   readonly mergeFailure?: string
   /** [MISS-2] The tasks whose results wait for their owner's check. */
   readonly unchecked?: string
+  /** [COMMIT-1] Those of them whose scripts have succeeded. */
+  readonly uncommitted?: string
   /** Resources per task. */
   readonly cores: number
   readonly memoryMib: number

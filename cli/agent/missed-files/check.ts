@@ -1,29 +1,34 @@
-// [MISS-2] Checks the lookups of the user's tasks, from the agent, and has a task run
-// again if it lacked a file.
+// [MISS-2] Checks the lookups of the user's running and failed tasks, and has a task run again if it
+// lacked a file. The copy-back validates those that have succeeded.
 
 import type { BatchRow, TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
-import { shownId } from '../../../protocol/base/decimal-id.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
-import { minuteMs } from '../../../protocol/base/units.ts'
+import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, isUnreachable } from '../../base/failure.ts'
 import { rememberMisses } from '../../compat/missed-files/memory.ts'
-import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { earliest } from '../../results/follow-streams.ts'
 import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
 import { openOutdated } from '../../results/misses/outdated-files.ts'
-import { expiredJobs, openRecords, type JobRecord } from '../../results/records.ts'
-import { markDiscardedRun, outputFilesOf } from '../../results/write-streams.ts'
-import { resolveLinks } from '../../submit/local-paths.ts'
+import { sendMissed } from '../../results/misses/repair.ts'
+import { openRecords, type JobRecord } from '../../results/records.ts'
+import {
+  currentOutputs,
+  requestRerun,
+  runningPerJob,
+  unlessRefused,
+} from '../../results/validation/abort-run.ts'
+import { markDiscardedRun } from '../../results/write-streams.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import type { Round, TaskWork } from '../duty.ts'
-import { sendMissed } from './repair.ts'
 
 interface Watch {
   readonly row: BatchRow
   readonly task: number
   readonly isFinished: boolean
+  /** The copy-back reports on it, so it needs only the notices of a delay. */
+  readonly isUncommitted: boolean
   readonly dueEpochMs: number
   readonly pauseMs: number
   /** The last check has found a miss. */
@@ -41,7 +46,6 @@ interface RecordedJob extends SentJob {
 const roundMs = 100
 const finishedPerRound = 256
 const runningPerRound = 1
-const runningPerJob = 64
 /** Most programs open their inputs at the start, so the pause between two checks of a task grows. */
 const pauseMsMin = 5_000
 const pauseMsMax = 5 * minuteMs
@@ -49,6 +53,7 @@ const pauseMsMax = 5 * minuteMs
 const failuresMax = 2
 /** The daemon waits 30 s for the check of a job without a home, but an upload can take longer. */
 const delayNoticeMs = 5_000
+const delayMsMax = 7 * dayMs
 
 /** The notice of a delay is separate work, because it is due while a check is still running. */
 export function openChecks(context: Context): Record<'checks' | 'delays', TaskWork> {
@@ -69,7 +74,10 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
     noticeEpochMs = terminal.nowEpochMs() + delayNoticeMs
     const lateEpochMs = terminal.nowEpochMs() - delayNoticeMs
     const late = [...watches.values()].filter(
-      (one) => one.isFinished && one.dueEpochMs <= lateEpochMs,
+      (one) =>
+        one.isFinished &&
+        one.dueEpochMs <= lateEpochMs &&
+        one.dueEpochMs > lateEpochMs - delayMsMax,
     )
     for (const [job, task] of new Map(late.map(({ row, task: one }) => [row.job, one])))
       await updateNative(context, job, { checked: { task, is_delayed: 1 } }).catch(unlessRefused)
@@ -78,7 +86,7 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
     await markEnded()
     const now = terminal.nowEpochMs()
     const due = [...watches]
-      .filter(([, { dueEpochMs }]) => dueEpochMs <= now)
+      .filter(([, { dueEpochMs, isUncommitted }]) => dueEpochMs <= now && !isUncommitted)
       .toSorted(([, a], [, b]) => a.dueEpochMs - b.dueEpochMs)
     const jobs = new Map<string, RecordedJob | undefined>()
     for (const [key, watch] of [
@@ -115,11 +123,12 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
     dueEpochMs: () =>
       [...discarded.keys()].some((key) => !watches.has(key))
         ? 0
-        : Math.max(nextEpochMs, earliest(watches.values())),
+        : Math.max(nextEpochMs, earliest(watches.values().filter((one) => !one.isUncommitted))),
     track(rows) {
       const now = terminal.nowEpochMs()
       const all = rows.flatMap((row) => {
         const unchecked = taskRanges(row.unchecked ?? '')
+        const uncommitted = taskRanges(row.uncommitted ?? '')
         const running = row.taskRows.filter(({ state, inPlace }) => state === 'running' && !inPlace)
         const isWatched = running.length > 0 && records.get(row.job)?.snapshot !== undefined
         return [
@@ -131,7 +140,11 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
             state !== 'running',
           ]
           const first = { dueEpochMs: isFinished ? now : now + pauseMsMin, pauseMs: pauseMsMin }
-          return [key, { ...first, ...watches.get(key), row, task, isFinished }] as const
+          const isUncommitted = rangesHave(uncommitted, task)
+          return [
+            key,
+            { ...first, ...watches.get(key), row, task, isFinished, isUncommitted },
+          ] as const
         })
       })
       watches = new Map(all)
@@ -174,41 +187,17 @@ async function check(
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
   }
-  // [EARLY-5] The task fails when it has ended, and the copy-back reports the miss.
-  if (job.record.earlyNames === 'final') {
-    const miss = asDetail(missText(misses, job))
-    if (isFinished) await updateNative(context, row.job, { checked: { task, miss } })
-    return 'refused'
-  }
   const inputs = await sendMissed(context, job.record, {
     misses,
     missesWith: (given) => findMisses({ ...lookups, given }, { ...job, ...start }),
     repaired: job.repairs.get(row.job),
-    outputs: currentOutputs(job.record, watch),
+    outputs: currentOutputs({ ...watch, record: job.record }),
   }).catch(failures < failuresMax ? unlessRefused : () => undefined)
   if (inputs) job.repairs.set(row.job, inputs)
   const isSent = inputs !== undefined
   const text = missText(misses, job, { advises: !isSent })
-  const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }) }
-  const isRepeated = await updateNative(context, row.job, { checked }).then(
-    () => true,
-    unlessRefused,
-  )
   // The copy-back reports the miss of a task that does not run again.
-  if (!isRepeated) return 'refused'
-  const records = openRecords(context.terminal)
-  const what = row.array ? `task ${task} of job ${shownId(row)}` : `job ${shownId(row)}`
-  const how = isSent ? 'with other inputs' : 'here'
-  records.addNotes(expiredJobs, `gridnode: ${what} runs again ${how}; the first time, it ${text}\n`)
-  return 'repeated'
-}
-
-/** A task would otherwise find the output of its discarded run among its inputs. */
-function currentOutputs(record: JobRecord, { row, task }: Watch): string[] {
-  const running = row.taskRows.filter(({ state }) => state === 'running').slice(0, runningPerJob)
-  return [task, ...running.map((one) => one.task)]
-    .flatMap((one) => outputFilesOf({ record, row, task: one }))
-    .flatMap(({ appends, target }) => (appends ? [] : resolveLinks(target).real))
+  return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
 }
 
 /** The copy-back reports results that the daemon cannot read. */
@@ -216,9 +205,4 @@ function lookupsOf({ client }: Context, { row, task }: Watch): Promise<TaskLooku
   return client()
     .call('GET /v1/jobs/:id/lookups', { id: row.job, query: { task } })
     .catch(unlessRefused)
-}
-
-function unlessRefused(error: unknown): undefined {
-  if (!(error instanceof CommandFailure)) throw error
-  if (['busy', 'inputs_changed'].includes(error.code) || isUnreachable(error)) throw error
 }

@@ -256,7 +256,7 @@ async function finish(acting: Acting, tasks: Ranges): Promise<Outcome> {
     if (row)
       await (
         await acting.placeholder(acting)
-      ).finish(tasks, { unsuccessful: unsuccessfulTasks(row) })
+      ).finish(tasks, { unsuccessful: unsuccessfulTasks(context, row) })
     else if (held) {
       // The ID may belong to another job by now.
       const what = `the site no longer has job ${held.id}; if the scheduler still holds it, cancel it`

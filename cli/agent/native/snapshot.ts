@@ -150,7 +150,12 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
   return {
     context: { ...context, terminal },
     batch: { ...batch, options: { ...options, ...array, place: 'remote' as const }, waits: true },
-    deferred: { owner: context, variables, check: requireNoWarning },
+    deferred: {
+      owner: context,
+      variables,
+      check: requireNoWarning,
+      isSentAway: plan.forwarded?.hasHome === false,
+    },
   }
 }
 

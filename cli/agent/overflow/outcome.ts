@@ -5,6 +5,7 @@ import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import { formatBytes, formatDuration, minuteMs } from '../../../protocol/base/units.ts'
 import { hasCode } from '../../base/failure.ts'
+import { withRejection } from '../../results/copy-back.ts'
 import { openRecords } from '../../results/records.ts'
 import { outputFilesOf, writeAgain } from '../../results/write-streams.ts'
 import { showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
@@ -15,7 +16,8 @@ const timeoutMsMax = 2 * minuteMs
 
 export async function deliver(agent: Agent, one: Tracked, proxy: Proxy, row: BatchRow) {
   const { slurm, context } = agent
-  const [job, [task]] = [one.seen!, row.taskRows]
+  const record = openRecords(context.terminal).get(row.job)
+  const [job, [task]] = [one.seen!, row.taskRows.map((known) => withRejection(known, record))]
   const { minutes } = one.stored!
   const isLost = task?.reason === 'attempts_exhausted' && (await mayRunAgain(agent, one))
   if (row.state !== 'cancelled' && (isLost || !one.hasStarted)) {

@@ -23,7 +23,7 @@ import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { copyBack, isCopiedBack } from '../../results/copy-back.ts'
+import { copyBack, isCopiedBack, withRejection } from '../../results/copy-back.ts'
 import { followsOpen, withOpen } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import { rescanDue } from '../../results/rescan.ts'
@@ -214,7 +214,8 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
           },
         ],
   )
-  const tasks = row.taskRows.map((task): Line => {
+  const tasks = row.taskRows.map((known): Line => {
+    const task = withRejection(known, record)
     const state = stateOf(task, isCopiedBack(record, task.task))
     const failed = state === 'failed' || state === 'walltime' || state === 'memory'
     return {

@@ -104,6 +104,8 @@ interface Deferred {
   readonly owner: Context
   /** The result of `variableOptions` at submission. */
   readonly variables: JobOptions
+  /** The job was submitted only to the overflow partition. */
+  readonly isSentAway: boolean
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
   check(planned: JobShare): void
   /** Receives the final plan, and returns the one that is sent. */
@@ -221,7 +223,12 @@ async function planOnce(
   if (hasHome) requireNoObstacle(unchecked, { script: batch.script, env: terminal.env })
   deferred?.check(unchecked)
   const { planned, ...check } = isChecked
-    ? withCheck(context, unchecked, { ...batch, policy, hasHome, epochMs })
+    ? withCheck(context, unchecked, {
+        ...batch,
+        hasHome,
+        epochMs,
+        isSentAway: deferred?.isSentAway ?? false,
+      })
     : { planned: unchecked }
   return { planned: deferred?.adjust?.(planned) ?? planned, check, directory }
 }

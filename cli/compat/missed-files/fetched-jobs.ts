@@ -69,7 +69,6 @@ export function checkOfSubmission(
     home: true,
     waits: false,
     required: false,
-    fails: false,
     moved,
     full: true,
   })

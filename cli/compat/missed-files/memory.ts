@@ -10,6 +10,8 @@ interface Remembered {
   readonly epochMs: number
   /** Empty if a task has had all its files. */
   readonly misses: readonly Miss[]
+  /** Another reason for which a run did not count, as a clause. */
+  readonly verdict?: string | undefined
 }
 
 /** The script may select other files by then. */
@@ -23,18 +25,33 @@ export function scriptKey(job: { readonly directory: string; readonly script: st
 
 /** Returns undefined if no task of the script has been checked lately. */
 export function knownMisses(context: Context, key: string): readonly Miss[] | undefined {
-  const known = openTable<Remembered>(context, 'misses', scriptsMax).get(key)
-  const isRecent = known && context.terminal.nowEpochMs() - known.epochMs <= rememberedMsMax
-  return isRecent ? known.misses : undefined
+  return remembered(context, key)?.misses
 }
 
-export function rememberMisses(context: Context, key: string, found: readonly Miss[]): void {
-  const known = knownMisses(context, key)
+export function knownVerdict(context: Context, key: string): string | undefined {
+  return remembered(context, key)?.verdict
+}
+
+function remembered(context: Context, key: string): Remembered | undefined {
+  const known = openTable<Remembered>(context, 'misses', scriptsMax).get(key)
+  return known && context.terminal.nowEpochMs() - known.epochMs <= rememberedMsMax
+    ? known
+    : undefined
+}
+
+export function rememberMisses(
+  context: Context,
+  key: string,
+  found: readonly Miss[],
+  verdict?: string,
+): void {
+  const known = remembered(context, key)
   const added = found.filter(({ isCertain }) => isCertain)
-  if (known && added.length === 0) return
-  const all = new Map([...(known ?? []), ...added].map((one) => [one.path, one]))
+  if (known && added.length === 0 && verdict === undefined) return
+  const all = new Map([...(known?.misses ?? []), ...added].map((one) => [one.path, one]))
   openTable<Remembered>(context, 'misses', scriptsMax).put(key, {
     epochMs: context.terminal.nowEpochMs(),
     misses: [...all.values()].slice(-missesMax),
+    verdict: verdict ?? known?.verdict,
   })
 }

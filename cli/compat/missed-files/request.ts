@@ -10,7 +10,6 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
-import { earlyCopiesOf } from '../../results/early/follow-files.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
@@ -18,17 +17,17 @@ import { resolveLinks } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
 import { addMissed } from './add-missed.ts'
-import { knownMisses, scriptKey } from './memory.ts'
+import { knownMisses, knownVerdict, scriptKey } from './memory.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
 interface Job {
   readonly directory: string
   readonly script: string
-  /** Absent for a native job. */
-  readonly policy: SharePolicy | undefined
   /** Whether the job can run in the real directories at its home. */
   readonly hasHome: boolean
+  /** Its owner has asked for other sites, so it also goes to those that do not record. */
+  readonly isSentAway: boolean
   /** The time before its files were listed. */
   readonly epochMs: number
 }
@@ -54,7 +53,7 @@ export function withCheck(
   job: Job,
 ): { readonly planned: JobShare; readonly snapshot?: Snapshot } {
   const { draft, options } = planned
-  const { policy, hasHome, epochMs } = job
+  const { hasHome, isSentAway, epochMs } = job
   const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
   // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
   if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
@@ -73,12 +72,9 @@ export function withCheck(
     draft.selection.withheld.some(
       (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
     )
-  // Otherwise, a task at the home sees the files that were not sent. A partial copy covers them.
-  const home =
-    !!policy && (isPartial || policy.homeAccess === 'sandbox' || !!context.client().remote)
-  const waits = agentMayRun(context.terminal)
-  const fails = earlyCopiesOf(context.terminal).earlyNames === 'final'
-  const request = checkVariable({ home, waits, required: isPartial && hasHome, fails, full: true })
+  const needsRecord = hasHome && !isSentAway && !options.sites?.length && !draft.hasDeclaredInputs
+  const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && hasHome)]
+  const request = checkVariable({ home: true, waits, required, full: true })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
   return {
     planned: { ...planned, share, options: { ...options, environment: [...others, request] } },
@@ -88,6 +84,7 @@ export function withCheck(
       key,
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
+      ...(needsRecord && { needsRecord }),
     },
   }
 }
@@ -141,6 +138,7 @@ export function requireKnownFiles(
   const entries = known.map(({ kind, named }) => ({ kind, path: named }))
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
-  if (misses.length === 0) return
-  throw failure('stays_home', `an earlier job of this script ${missText(misses, job)}`)
+  const verdict = hasHome && key !== undefined ? knownVerdict(context, key) : undefined
+  const text = misses.length > 0 ? missText(misses, job) : verdict
+  if (text !== undefined) throw failure('stays_home', `an earlier job of this script ${text}`)
 }

@@ -9,6 +9,7 @@ import type { DependenciesOption } from '../../../protocol/scripts/options/job-o
 import type { Context } from '../../base/command.ts'
 import { failure, isUnreachable } from '../../base/failure.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
+import { withRejection } from '../../results/copy-back.ts'
 import { openRecords } from '../../results/records.ts'
 import { ownJobs } from '../../submit/start-conditions.ts'
 import { readId, rowsOfIds } from '../batch/job-ids.ts'
@@ -83,7 +84,7 @@ async function argumentsFor(
     })
     .join(needsOne ? '?' : ',')
   for (const row of settled) {
-    const resolved = afterParent(text, { id: row.number!, unsuccessful: unsuccessfulTasks(row) })
+    const resolved = afterParent(text, { id: row.number!, unsuccessful: unsuccessfulTasks(context, row) })
     if (!resolved) continue
     // The daemon cancels such a job with the reason.
     if (resolved.never(undefined) === 'all') return undefined
@@ -95,8 +96,14 @@ async function argumentsFor(
 /** The largest MaxJobId of Slurm. */
 const nativeIdMax = 67_108_863
 
-export function unsuccessfulTasks({ taskRows, taskIndices = '0' }: BatchRow): Ranges {
-  const done = taskRows.filter(({ state }) => state === 'done').map(({ task }) => task)
+export function unsuccessfulTasks(
+  { terminal }: Context,
+  { job, taskRows, taskIndices = '0' }: BatchRow,
+): Ranges {
+  const record = openRecords(terminal).get(job)
+  const done = taskRows
+    .filter((one) => withRejection(one, record).state === 'done')
+    .map(({ task }) => task)
   return subtractRanges(taskRanges(taskIndices), rangesOf(done))
 }
 

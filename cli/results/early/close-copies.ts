@@ -13,8 +13,8 @@ import {
   type EarlyKey,
   type EarlyState,
 } from '../../submit/share/early-copies.ts'
+import type { Task } from '../merge-state.ts'
 import { expiredJobs, type Records } from '../records.ts'
-import type { Task } from '../task-results.ts'
 import { sentEntries } from '../tree-entries.ts'
 import { adoptCopies, keptCopyNotes, revealBackups } from './final-names.ts'
 import { removeProvisional } from './provisional-files.ts'

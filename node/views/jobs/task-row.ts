@@ -4,6 +4,7 @@ import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import type { HomeTask, Preempted } from '../../../protocol/machine/model/home-records.ts'
 import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { metricsOf } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
+import { commitReasons, uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts'
 
 export function taskRow(task: HomeTask): TaskRow {
   const { report } = task
@@ -19,6 +20,7 @@ export function taskRow(task: HomeTask): TaskRow {
     ...((task.isNative ?? task.inPlace) && { inPlace: true }),
     ...(task.nativeId !== undefined && { nativeId: task.nativeId }),
     ...(report?.state === 'ended' && !isRentalOver && { exitCode: report.exit_code }),
+    ...(commitReasons.some((one) => one === reason) && { exitCode: uncommittedExitCode }),
     ...(reason && { reason }),
     ...(detail !== '' && { detail }),
     ...(report && report.started_ms > 0 && { startedEpochMs: report.started_ms }),

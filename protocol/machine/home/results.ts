@@ -18,10 +18,11 @@ import { acceptIfDue, hasAllResults } from './claims.ts'
 import {
   awaitCheck,
   endCheck,
-  failureForMiss,
+  missText,
   needsCheck,
   noteOwnerAbsent,
   repeatsForMiss,
+  revokeSuccess,
   uncheckedIn,
 } from './failures/file-check.ts'
 import { deferFailure, noteSuccess } from './failures/outcomes.ts'
@@ -47,7 +48,7 @@ export function fetchResult(turn: Turn, known: HomeTask): void {
   turn.effects.push({ kind: 'collectResult', job, task, tranche, host, tree: report.tree })
 }
 
-function verdictFor({ view }: Turn, { job, report }: HomeTask): Verdict {
+function verdictFor({ view }: Pick<Turn, 'view'>, { job, report }: HomeTask): Verdict {
   const judge = view.get('jobs', job)?.rental ? rentalVerdictOf : verdictOf
   return judge(report!, view.get('jobNotes', job)?.document)
 }
@@ -61,8 +62,6 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, ta
 }
 
 function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'again' }>): void {
-  const failure = verdict.kind === 'done' && failureForMiss(turn, task)
-  if (failure) return conclude(turn, task, failure)
   if (repeatsForMiss(turn, task)) return
   const isOpen =
     verdict.kind === 'failed' &&
@@ -74,8 +73,17 @@ function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'a
 /** [MISS-2] Decides a task whose owner has checked it, or has not done so in time. */
 export function onChecked(turn: Turn, job: JobId, checked: Checked): void {
   const task = endCheck(turn, job, checked)
-  const verdict = task && verdictFor(turn, task)
-  if (task && verdict && verdict.kind !== 'again') decide(turn, task, verdict)
+  if (!task) return revokeSuccess(turn, job, checked)
+  const [verdict, { fails }] = [verdictFor(turn, task), checked]
+  if (fails && verdict.kind === 'done' && task.miss === undefined) {
+    const detail = missText(task.host, fails.detail)
+    conclude(turn, task, { kind: 'failed', reason: fails.reason, detail })
+  } else if (verdict.kind !== 'again') decide(turn, task, verdict)
+}
+
+/** [COMMIT-1] Returns whether only the commit of its results remains for the task to be done. */
+export function awaitsCommit(view: Turn['view'], task: HomeTask): boolean {
+  return uncheckedIn(task) !== undefined && verdictFor({ view }, task).kind === 'done'
 }
 
 /** Records the final state of a task. */
@@ -186,8 +194,8 @@ export function onResultTaken(turn: Turn, event: EventOf<'resultTaken'>): void {
   const verdict = verdictFor(turn, task)
   const hasOutcome =
     (verdict.kind === 'done' || verdict.kind === 'failed') && task.miss === undefined
-  if (!event.hasLookups || !hasOutcome || !needsCheck(turn, task))
-    return finish(turn, task, verdict)
+  const run = { isDone: verdict.kind === 'done', hasLookups: event.hasLookups === true }
+  if (!hasOutcome || !needsCheck(turn, task, run)) return finish(turn, task, verdict)
   closeRun(turn, task)
   awaitCheck(turn, task)
   releaseTranche(turn, task)

@@ -6,7 +6,8 @@
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
-import { appendedPaths, type Lookup } from './data/lookups.ts'
+import { fileUsesOf } from './data/file-uses.ts'
+import { appendedPaths, isComplete, type Lookup } from './data/lookups.ts'
 import { decodeVariables } from './job-variables.ts'
 import type { JobDocument } from './job.ts'
 import { absolutePathOf } from './roots.ts'
@@ -65,15 +66,26 @@ export function redirectionsOf(document: Source): Stated {
     : releasedRedirections({ ...document, script: `${document.script}\n${value}` })
 }
 
-/** Adds the record of one task, whose tree has its root at `seenAt`, to what its script states. */
+/** A complete record of a task, whose tree has its root at `seenAt`, overrules what its script states. */
 export function withRecordedAppends(
   stated: Redirections | undefined,
   lookups: readonly Lookup[],
   seenAt: string,
 ): Redirections {
-  const appended = appendedPaths(lookups)
-  return (path) =>
-    stated?.(path) ?? (appended.has(absolutePathOf(seenAt, path)) ? 'recorded' : undefined)
+  if (!isComplete(lookups)) {
+    const appended = appendedPaths(lookups)
+    return (path) =>
+      stated?.(path) ?? (appended.has(absolutePathOf(seenAt, path)) ? 'recorded' : undefined)
+  }
+  const uses = fileUsesOf(lookups)
+  return (path) => {
+    const [own, location] = [stated?.(path), absolutePathOf(seenAt, path)]
+    const other = own === 'overwrite' ? own : undefined
+    if (!uses.has(location, 'appended') || uses.has(location, 'opened', 'deleted')) return other
+    if (own === 'header') return own
+    if (uses.has(location, 'written')) return other
+    return own === 'append' ? own : 'recorded'
+  }
 }
 
 export function isAppend(evidence: AppendEvidence | undefined): boolean {

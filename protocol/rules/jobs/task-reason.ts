@@ -2,6 +2,17 @@
 // is for users and may change. The codes are stored and appear in JSON output, so they never
 // change.
 
+/** [COMMIT-3] The script has succeeded, but its run does not count. */
+export const commitReasons = [
+  /** It did not see the files that it would have seen at its home. Nothing was applied. */
+  'invalid_run',
+  /** Some of its results are not in place. */
+  'results_not_applied',
+] as const
+
+/** The exit code for these reasons. It is the first that sysexits.h does not assign. */
+export const uncommittedExitCode = 79
+
 export const taskReasons = [
   /** The script exited with a code other than 0. */
   'exit_code',
@@ -18,7 +29,7 @@ export const taskReasons = [
   'results_not_stored',
   /** Hosts lost or rejected it too often. */
   'attempts_exhausted',
-  /** A host lost it after it had started, or it lacked a file, and the job does not allow reruns. */
+  /** A host lost it after it had started, and the job does not allow reruns. */
   'not_rerunnable',
   /** The home was restored from a backup while the task was placed. */
   'home_restored',
@@ -26,6 +37,7 @@ export const taskReasons = [
   'source_failed',
   /** A machine of a rental did not start [RENT-11]. */
   'machine_lost',
+  ...commitReasons,
 ] as const
 
 export type TaskReason = (typeof taskReasons)[number]

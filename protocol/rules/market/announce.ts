@@ -237,9 +237,11 @@ export function unmetRequirement(
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
   }
   const { offer, own } = candidate
-  if (!own && !offer.data?.lookups && checkOf(job)?.required && !job.sites.includes(offer.site)) {
+  const check = checkOf(job)
+  const records = check?.full ? offer.data?.full_lookups : offer.data?.lookups
+  if (!own && !records && check?.required && !job.sites.includes(offer.site)) {
     const detail =
-      'the job gets only part of a directory, and the site does not report missing files'
+      'the site does not record which files a task uses, so its run could not be checked'
     return { reason: 'requirements', detail }
   }
   return candidate.mismatch && { reason: 'requirements', detail: candidate.mismatch.detail }

@@ -11,6 +11,7 @@ import { checkOf, type Checked } from '../../../rules/jobs/data/lookups.ts'
 import type { HomeTask } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../../model/turn.ts'
+import { restoreJob } from '../archive/move-job.ts'
 import { changeNative, mayRunAgain, returnTask } from '../native/native-tasks.ts'
 import { changeJob, documentOf, keepAtHome, placeAgain } from '../records.ts'
 import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
@@ -27,31 +28,40 @@ function hasHome({ view }: Turn, job: JobId): boolean {
   return (native ?? proxy) !== undefined || asOwner?.in_place !== undefined
 }
 
-/** Returns whether the outcome of a task that has a record waits for its owner's check. */
-export function needsCheck(turn: Turn, task: HomeTask): boolean {
-  const { native, proxy, isOwnerAbsent } = turn.view.get('jobs', task.job) ?? {}
+/** A success waits for its commit [COMMIT-1]. A failure waits only if a miss could explain it. */
+export function needsCheck(
+  turn: Turn,
+  task: HomeTask,
+  { isDone, hasLookups }: { readonly isDone: boolean; readonly hasLookups: boolean },
+): boolean {
+  const { native, proxy, isOwnerAbsent, state } = turn.view.get('jobs', task.job) ?? {}
   const waits =
     (native ?? proxy) !== undefined || checkOf(documentOf(turn, task.job))?.waits === true
-  return waits && !isOwnerAbsent && (mayRunAgain(turn, task) || failsOnMiss(turn, task))
+  if (!waits || isOwnerAbsent || task.inPlace || state?.kind !== 'open') return false
+  return isDone || (hasLookups && mayRunAgain(turn, task))
 }
 
-/** [EARLY-5] */
-function failsOnMiss(turn: Turn, { job, inPlace }: HomeTask): boolean {
-  const isOpen = turn.view.get('jobs', job)?.state.kind === 'open'
-  return isOpen && !inPlace && checkOf(documentOf(turn, job))?.fails === true
-}
-
-/** Returns the failure of a task that has lacked a file and must not run again. */
-export function failureForMiss(turn: Turn, task: HomeTask) {
-  if (task.miss === undefined || !failsOnMiss(turn, task)) return undefined
-  const detail = missText(task.host, task.miss)
-  return { kind: 'failed', reason: 'not_rerunnable', detail } as const
+/** [COMMIT-4] Fails a task that became done while its owner's agent was absent. */
+export function revokeSuccess(turn: Turn, id: JobId, { task, fails }: Checked): void {
+  const known = turn.view.get('homeTasks', taskKey(id, task))
+  if (!fails || known?.state !== 'done' || known.isNative || known.inPlace) return
+  restoreJob(turn, id)
+  const { done, failed, state } = turn.view.get('jobs', id)!
+  const detail = missText(known.host, fails.detail)
+  change(turn, 'homeTasks', taskKey(id, task), { state: 'failed', reason: fails.reason, detail })
+  changeJob(turn, id, {
+    done: done - 1,
+    failed: failed + 1,
+    ...(state.kind === 'ended' &&
+      state.how === 'done' && { state: { ...state, how: 'failed' }, note: detail }),
+  })
+  turn.toPlace.add(id)
 }
 
 export function awaitCheck(turn: Turn, task: HomeTask): void {
   const key = taskKey(task.job, task.task)
   const uncheckedUntilEpochMs = turn.now + (hasHome(turn, task.job) ? uncheckedMsMax : briefMsMax)
-  const detail = "waiting for its owner's agent to check that it had all its files"
+  const detail = "waiting for its owner's agent to check its run and copy its results"
   turn.view.put('homeTasks', key, { ...task, uncheckedUntilEpochMs, detail })
   setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
   changeJob(turn, task.job, {})
@@ -71,11 +81,10 @@ function mayRunAnywhere({ attempts }: HomeTask, { is_sent }: Checked): boolean {
   return is_sent === 1 && attempts < limits.taskAttempts
 }
 
-/** Returns whether the task will run again, or fail, if its owner reports this. */
+/** Returns whether the task will run again if its owner reports this. */
 export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
   const task = turn.view.get('homeTasks', taskKey(job, checked.task))
   if (!task || task.isNative || task.miss || checked.miss === undefined) return false
-  if (failsOnMiss(turn, task)) return uncheckedIn(task) !== undefined
   if (!mayRunAgain(turn, task) || !(mayRunAnywhere(task, checked) || hasHome(turn, job)))
     return false
   return uncheckedIn(task) !== undefined || runningAt(turn, task) !== undefined
@@ -147,7 +156,7 @@ export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
   return true
 }
 
-function missText(host: SiteName, miss: string): string {
+export function missText(host: SiteName, miss: string): string {
   return `at ${host}, it ${miss}`
 }
 

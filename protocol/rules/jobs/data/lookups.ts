@@ -2,8 +2,9 @@
 // needed a file that was not sent. The record is a claim of the host, and grants it nothing.
 
 import { limits } from '../../../base/limits.ts'
-import { integer, optional, record, text, type Shaped } from '../../../base/shape.ts'
+import { integer, oneOf, optional, record, text, type Shaped } from '../../../base/shape.ts'
 import type { JobDocument } from '../job.ts'
+import { commitReasons } from '../task-reason.ts'
 import { dataDirectory } from './data-list.ts'
 
 /** A job with this variable asks its host for the record. Released hosts merely set it. */
@@ -86,15 +87,13 @@ export interface Check {
   readonly waits: boolean
   /** [MISS-6] The job uses only sites that record, and those that it names. */
   readonly required: boolean
-  /** [EARLY-5] A task that has missed a file fails, because it must not run again. */
-  readonly fails: boolean
   /** The job has no `seen_at`, so its record names the directory that the host has chosen. */
   readonly moved?: boolean
   /** The owner reads a full record. */
   readonly full?: boolean
 }
 
-const checkOptions = ['home', 'waits', 'required', 'fails', 'moved', 'full'] as const
+const checkOptions = ['home', 'waits', 'required', 'moved', 'full'] as const
 
 /** [MISS-2] The report of an owner who has checked the lookups of a task. */
 export const checkedShape = record({
@@ -103,6 +102,8 @@ export const checkedShape = record({
   miss: optional(text({ bytesMax: 500 })),
   /** [MISS-5] 1 if the job's inputs now have it. */
   is_sent: optional(integer({ min: 1, max: 1 })),
+  /** [COMMIT-3] How a task whose script has succeeded fails, unless it runs again for `miss`. */
+  fails: optional(record({ reason: oneOf(...commitReasons), detail: text({ bytesMax: 500 }) })),
   /** 1 if this is no report, and the owner needs more time for the job's tasks. */
   is_delayed: optional(integer({ min: 1, max: 1 })),
 })
@@ -111,10 +112,10 @@ export type Checked = Shaped<typeof checkedShape>
 export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Check | undefined {
   const words = job.environment.find(({ name }) => name === lookupsVariable)?.value.split(',')
   if (!words || (job.seen_at === undefined && !words.includes('moved'))) return undefined
-  const [home = false, waits = false, required = false, fails = false] = checkOptions.map((one) =>
+  const [home = false, waits = false, required = false] = checkOptions.map((one) =>
     words.includes(one),
   )
-  return { home, waits, required, fails, full: words.includes('full') }
+  return { home, waits, required, full: words.includes('full') }
 }
 
 export function checkVariable(check: Check): { readonly name: string; readonly value: string } {

@@ -9,16 +9,17 @@ import type { Context } from '../../base/command.ts'
 import { noLine } from '../../base/progress.ts'
 import { addMissed } from '../../compat/missed-files/add-missed.ts'
 import { requestValue } from '../../jobs/job-home.ts'
-import type { Miss } from '../../results/misses/find-misses.ts'
-import { openRecords, type JobRecord } from '../../results/records.ts'
-import { listingOf } from '../../results/rescan.ts'
 import { packSnapshot } from '../../submit/inputs.ts'
 import { listShare, selectorOf } from '../../submit/share/list-share.ts'
 import { addPart } from '../../submit/share/select-files.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
+import { openRecords, type JobRecord } from '../records.ts'
+import { listingOf } from '../rescan.ts'
+import type { Miss } from './find-misses.ts'
 
 export interface Lack {
+  /** Empty if the task needs only the present versions of its files. */
   readonly misses: readonly Miss[]
   /** Returns what the task would still miss with these files. */
   missesWith(given: TreeListing): readonly Miss[]
@@ -47,10 +48,13 @@ export async function sendMissed(
   // Without a home to run at, a debugger works only if the recorder is turned off.
   const isTraced = !snapshot?.hasHome && misses.some(({ kind }) => kind === 'traced')
   const isAddable = ({ path, isCertain }: Miss): boolean => !isCertain || isUnder(path, extensible)
-  const mayHelp = misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible))
+  const mayHelp =
+    misses.length === 0 ||
+    (misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible)))
   if (!rescan?.share || !(isTraced || mayHelp)) return undefined
   // A run without the recorder would hide the other misses, so they must be provided too.
   const suffices = (given: TreeListing): boolean =>
+    misses.length === 0 ||
     missesWith(given).every(({ kind, isCertain }) =>
       kind === 'traced' && isTraced
         ? given.files.some(([path]) => path === unrecordedName)

@@ -1,0 +1,150 @@
+// Compares the paths that a run has used with their present state at its home, for the verdict.
+
+import { readFile } from 'node:fs/promises'
+import { dirname } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import type { FileUses } from '../../../protocol/rules/jobs/data/file-uses.ts'
+import { epochUsOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import {
+  isAppend,
+  linesBytesMax,
+  linesDigestOf,
+} from '../../../protocol/rules/jobs/redirections.ts'
+import { streamNames } from '../../../protocol/rules/jobs/results.ts'
+import { isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
+import { revalidate } from '../../base/shared-files.ts'
+import { readableEntries } from '../../submit/share/select-files.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
+import { layoutOf } from '../../submit/share/share.ts'
+import { resultBytes } from '../download-results.ts'
+import { isLocked } from '../files-in-use.ts'
+import { changedPaths, isHarmlessAt, tryPath, type Merge } from '../merge-state.ts'
+import { hasGivenLines, type Step } from '../plan-merge.ts'
+import { localPath, statusOf } from '../result-paths.ts'
+import { fileOf, isAsSent, type LocalEntry } from '../tree-entries.ts'
+import type { CommitLog } from './commit-log.ts'
+import type { Divergence, Run } from './verdict.ts'
+
+type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'unlisted' | 'contended'>
+
+const entriesMax = 200_000
+/** Conflict copies, partial downloads and the default output files of other jobs. */
+const noResult = /\.gridnode[^/]*$|\/(slurm-[\d_]+\.out|[^/]+\.p?[oe]\d+([.-]\d+)?)$/
+
+export async function localStateOf(
+  merge: Merge,
+  steps: readonly Step[],
+  { uses, log }: { readonly uses: FileUses; readonly log: CommitLog },
+): Promise<LocalState> {
+  const { share, sent, returned, tree, outputFiles } = merge
+  const at = (path: string): string => localPath(share, path)
+  const counts = (path: string): boolean =>
+    !isHarmlessAt(merge, path) &&
+    !streamNames.includes(path) &&
+    !isUnder(at(path), share.covered ?? []) &&
+    !outputFiles.some((one) => isInside(one, at(path)))
+  const changed = new Set(changedPaths(merge).filter(counts))
+  const deleted = new Set(
+    tree.changes?.deleted.filter(
+      (path) => changed.has(path) && (!returned.has(path) || !tree.changes!.complete),
+    ),
+  )
+  const appended = new Set(steps.flatMap(({ path, action }) => (action === 'append' ? path : [])))
+  const ownChange = (path: string): Divergence['own'] => {
+    const after = returned.get(path)
+    if (deleted.has(path)) return 'deletion'
+    if (!after || !(changed.has(path) || uses.has(at(path), 'written'))) return 'nothing'
+    if (after.kind === 'directory') return changed.has(path) ? 'directory' : 'nothing'
+    const evidence = fileOf(after)?.redirection
+    if (!appended.has(path) || !isAppend(evidence)) return 'write'
+    return evidence === 'header' ? 'header' : 'append'
+  }
+
+  const layout = layoutOf(share)
+  const used = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(counts)
+  revalidate(used.map(at))
+  const [divergences, contended] = [[] as Divergence[], [] as string[]]
+  for (const path of new Set([...changed, ...used])) {
+    // The merge reports a result that cannot be accessed.
+    await tryPath(new Map(), path, async () => {
+      const [own, local, given] = [ownChange(path), merge.local(path), sent.get(path)]
+      if (
+        local &&
+        own !== 'append' &&
+        uses.has(at(path), 'locked') &&
+        isLocked(merge, local.status, 'exclusive')
+      )
+        contended.push(at(path))
+      if (!(await hasDiverged(merge, path, own))) return
+      const before = !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content'
+      divergences.push({
+        path: at(path),
+        own,
+        before,
+        // Most runs need not read the log.
+        get isCommitted() {
+          return log.has(at(path))
+        },
+      })
+    })
+  }
+  return {
+    written: [...changed].filter((path) => !deleted.has(path)).map(at),
+    deleted: [...deleted].filter((path) => !noResult.test(path)).map(at),
+    divergences,
+    contended,
+    unlisted: unlistedIn(merge, uses, new Set([...changed].map((path) => dirname(path))))
+      .filter((path) => counts(path) && !changed.has(path))
+      .map(at),
+  }
+}
+
+async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): Promise<boolean> {
+  const [before, after, local] = [merge.sent.get(path), merge.returned.get(path), merge.local(path)]
+  if (!local || !before) return local ? isNew(merge, local) : before !== undefined
+  const [file, { status }] = [fileOf(before), local]
+  const hasSize = status.isFile() && status.size === file?.sizeBytes
+  // Reading every input again would cost as much as the run's own reads.
+  if (own === 'nothing' && hasSize && epochUsOf(status.mtimeMs) === file.modifiedEpochUs)
+    return false
+  if (await isAsSent(local, before)) return false
+  if (after && (await hasGivenLines({ path, before, after }, local))) return false
+  const result = fileOf(after)
+  // [INHERIT-7] The lines of earlier tasks may have another order in the file that was inherited.
+  if (
+    !merge.tree.given ||
+    !hasSize ||
+    result?.digest !== file.digest ||
+    status.size > linesBytesMax
+  )
+    return true
+  const inherited = (await buffer(resultBytes(merge, result))).toString('latin1')
+  return linesDigestOf(inherited) !== linesDigestOf(await readFile(local.location, 'latin1'))
+}
+
+/** An older entry was left out of the snapshot, which MISS-3 judges. */
+function isNew({ record }: Merge, { status }: Pick<LocalEntry, 'status'>): boolean {
+  const sinceEpochMs = record.snapshot?.epochMs ?? record.submittedEpochMs
+  return ((status.isDirectory() && status.birthtimeMs) || status.ctimeMs) >= sinceEpochMs
+}
+
+/** Returns the tree paths that only one side has, in those of the directories that the run has listed. */
+function unlistedIn(merge: Merge, uses: FileUses, directories: ReadonlySet<string>): string[] {
+  const { share, sent } = merge
+  const listed = new Set(
+    [...directories].filter((one) => uses.has(localPath(share, one), 'listed', 'globbed')),
+  )
+  const present = new Set(
+    [...listed].flatMap((one) =>
+      readableEntries(localPath(share, one), entriesMax).map(({ name }) =>
+        one === '.' ? name : `${one}/${name}`,
+      ),
+    ),
+  )
+  const added = [...present].filter((path) => {
+    const status = sent.has(path) ? undefined : statusOf(localPath(share, path))
+    return status && isNew(merge, { status })
+  })
+  const removed = [...sent.keys()].filter((path) => listed.has(dirname(path)) && !present.has(path))
+  return [...added, ...removed].filter((path) => !noResult.test(`/${path}`))
+}

@@ -1,0 +1,134 @@
+// [COMMIT-1] Gives the merge of a run its verdict, before the merge changes any file.
+//
+// Invariant: a receipt marks a merge that has begun, because its own changes would invalidate its run.
+
+import { dirname, relative } from 'node:path'
+import type { ResultTree } from '../../../protocol/api/batch.ts'
+import { fileUsesOf, type FileUses } from '../../../protocol/rules/jobs/data/file-uses.ts'
+import { isComplete, type Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
+import type { Context } from '../../base/command.ts'
+import { attempt, isOwn, resolveLinks } from '../../submit/local-paths.ts'
+import { layoutOf } from '../../submit/share/share.ts'
+import { lockedReceipt, writeReceipt } from '../append-output.ts'
+import { changedPaths, type Merge, type MergeTask, type Task } from '../merge-state.ts'
+import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
+import { isHarmless } from '../misses/harmless-paths.ts'
+import { openOutdated } from '../misses/outdated-files.ts'
+import type { Step } from '../plan-merge.ts'
+import { openRecords } from '../records.ts'
+import { localPath, statusOf } from '../result-paths.ts'
+import { openCommitLog } from './commit-log.ts'
+import { localStateOf } from './local-state.ts'
+import { dependsOn, hasDeleted, verdictOf, type Run, type Verdict } from './verdict.ts'
+
+export interface Review extends Pick<MergeTask, 'uses' | 'supersedes'> {
+  readonly job: SentJob
+  readonly misses: readonly Miss[]
+  /** Messages about results that exist only at the host. */
+  readonly strays: readonly string[]
+  /** An earlier attempt has applied a part of the results. */
+  readonly isBegun: boolean
+  /** [COMMIT-4] */
+  readonly followsRejected: boolean
+  verdictOn(merge: Merge, steps: readonly Step[]): Promise<Verdict | undefined>
+  begin(): void
+  /** Marks the paths that the run has changed, so that other runs which have read them are invalid. */
+  end(merge: Merge): void
+}
+
+export function openReview(context: Context, one: Task, tree: ResultTree): Review {
+  const { record, row, task } = one
+  const [records, log] = [openRecords(context.terminal), openCommitLog(context.terminal)]
+  const { lookups, given } = tree
+  const { tranche, startedEpochMs } = row.taskRows.find((other) => other.task === task)!
+  const key = { record, task, key: `commit ${tranche}` }
+  const stage = lockedReceipt(records, key)
+  const entries = lookups?.entries ?? []
+  const uses = fileUsesOf(entries.map(withRealPath))
+  const hasHome = record.snapshot?.hasHome === true
+  const job = { ...one, startedEpochMs, outdated: openOutdated(context).get(row.job)?.[task] }
+  const misses = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
+  const shown = (path: string): string =>
+    (isInside(path, record.directory) && relative(record.directory, path)) || path
+  const eligibleEpochMs = row.eligibleEpochMs ?? row.submittedEpochMs
+  const followsRejected = (record.after ?? []).some(
+    (parent) => parent !== '' && (records.get(parent)?.rejectedEpochMs ?? 0) >= eligibleEpochMs,
+  )
+  let hasBegun = stage !== undefined
+  return {
+    job,
+    misses,
+    followsRejected,
+    isBegun: hasBegun,
+    strays: hasHome ? straysOf(job, uses) : [],
+    ...(isComplete(entries) && {
+      uses,
+      supersedes: (path, wasSent) =>
+        one.hasSucceeded &&
+        uses.has(path, 'written') &&
+        !dependsOn(uses, path, wasSent ? 'content' : 'absent') &&
+        (hasHome || log.has(path)),
+    }),
+    async verdictOn(merge, steps) {
+      if (stage === 'applied') return undefined
+      if (!stage && followsRejected)
+        return { code: 'stale_read', text: 'started after a job whose run did not count' }
+      const state = await localStateOf(merge, steps, { uses, log })
+      const run: Run = {
+        ...state,
+        uses,
+        hasHome,
+        record: recordStateOf(one, entries),
+        miss: misses[0]?.isCertain ? missText(misses, job) : missedOutput(merge, uses),
+        ...(state.unlisted.length > 0 && (stage || !(hasHome || one.isLast())) && { unlisted: [] }),
+        ...(stage && { divergences: state.divergences.filter(({ isCommitted }) => isCommitted) }),
+      }
+      return verdictOf(run, shown)
+    },
+    begin() {
+      if (!hasBegun) writeReceipt(records, key, 'begun')
+      hasBegun = true
+    },
+    end(merge) {
+      if (hasBegun) writeReceipt(records, key, 'applied')
+      const paths = changedPaths(merge).filter((path) => !merge.refused.has(path))
+      log.add(paths.map((path) => localPath(record, path)))
+    },
+  }
+}
+
+function withRealPath(lookup: Lookup): Lookup {
+  return lookup.kind === 'missing' ? { ...lookup, path: resolveLinks(lookup.path).real } : lookup
+}
+
+/** A task that was killed may have no end to its record, and its exit code is not 0 in any case. */
+function recordStateOf({ record, hasSucceeded }: Task, entries: readonly Lookup[]): Run['record'] {
+  if (isComplete(entries)) return 'complete'
+  const isFull = entries.some(({ kind }) => kind === 'full')
+  if (!hasSucceeded || !(isFull || record.snapshot?.needsRecord)) return 'waived'
+  return isFull ? 'incomplete' : 'absent'
+}
+
+/** Only a task at its home has its own output files. */
+function missedOutput({ record, outputFiles }: Merge, uses: FileUses): string | undefined {
+  const path = outputFiles.find(
+    (one) => uses.has(one, 'missing') && !uses.has(one, 'written', 'appended'),
+  )
+  return record.snapshot?.hasHome && path ? `needed its own output file ${path}` : undefined
+}
+
+/** A host may have a writable directory at the path of one of the owner's. */
+function straysOf({ record, rules, startedEpochMs = 0 }: SentJob, uses: FileUses): string[] {
+  const isStray = (path: string): boolean =>
+    uses.has(path, 'written', 'appended') &&
+    treePathOf(layoutOf(record), path) === undefined &&
+    !/^(\/var)?\/tmp\/|\/\./.test(path) &&
+    !hasDeleted(uses, path) &&
+    !isHarmless(path, rules.home) &&
+    isOwn(attempt(() => statusOf(dirname(path)))) &&
+    // Both sites may mount that directory.
+    (attempt(() => statusOf(path))?.ctimeMs ?? 0) < startedEpochMs
+  const first = uses.paths.find(isStray)
+  return first === undefined ? [] : [`${first} was written at the host, and stays there`]
+}
