@@ -121,8 +121,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     await writeStreams(context, one, tree)
   }
   if (invalid) {
-    // [COMMIT-4] Later tasks may have inherited its files.
-    if (one.hasSucceeded && !one.isUncommitted && !review?.isBegun) review?.end(planned.merge)
+    review?.end(planned.merge, false)
     const note = `its changes to files were not ${review?.isBegun ? 'all ' : ''}applied, because it ${invalid.text}`
     const advice = `to apply them anyway, run 'gridnode job apply ${jobLabel(row)}'`
     const count = changedPaths(planned.merge).length
@@ -133,7 +132,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   review?.begin()
   const merged = await planned.apply()
-  review?.end(planned.merge)
+  review?.end(planned.merge, true)
   const outcome = { ...merged, notes: [...notes, ...merged.notes] }
   const shortfall = shortfalls[0] ?? merged.shortfall
   return shortfall === undefined ? outcome : withShortfall(outcome, shortfall)

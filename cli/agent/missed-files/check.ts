@@ -123,7 +123,10 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
     dueEpochMs: () =>
       [...discarded.keys()].some((key) => !watches.has(key))
         ? 0
-        : Math.max(nextEpochMs, earliest(watches.values().filter((one) => !one.isUncommitted))),
+        : Math.max(
+            nextEpochMs,
+            earliest([...watches.values()].filter((one) => !one.isUncommitted)),
+          ),
     track(rows) {
       const now = terminal.nowEpochMs()
       const all = rows.flatMap((row) => {

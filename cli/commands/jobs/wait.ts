@@ -2,6 +2,7 @@
 
 import { existsSync } from 'node:fs'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
+import { uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
@@ -74,6 +75,7 @@ async function runWait(context: Context): Promise<number> {
         await terminal.err.write(`timed out: the results of job ${label} are not copied back yet\n`)
         return exitCodes.timedOut
       }
+      if (openRecords(terminal).get(job)?.rejected) result ||= code || uncommittedExitCode
     }
     result ||= code
   }

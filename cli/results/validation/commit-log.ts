@@ -10,10 +10,13 @@ import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { statusOf } from '../result-paths.ts'
 
+/** [COMMIT-4] A result for the path was not applied, but later tasks may have inherited it. */
+type Mark = 'rejected'
+
 export interface CommitLog {
   /** Both refer to the present version of a path, or to its absence. */
-  add(locations: readonly string[]): void
-  has(location: string): boolean
+  add(locations: readonly string[], mark?: Mark): void
+  has(location: string, mark?: Mark): boolean
 }
 
 /** The log and its predecessor have at least the last 100,000 results. */
@@ -24,24 +27,26 @@ export function openCommitLog(terminal: Terminal): CommitLog {
   const files = [file, `${file}.old`] as const
   let known: ReadonlySet<string> | undefined
   return {
-    add(locations) {
+    add(locations, mark) {
       if (locations.length === 0) return
       if ((statusOf(file)?.size ?? 0) > bytesMax) renameSync(...files)
-      appendFileSync(file, locations.map((one) => `\n${versionAt(one)}`).join(''), { mode: 0o600 })
+      appendFileSync(file, locations.map((one) => `\n${versionAt(one, mark)}`).join(''), {
+        mode: 0o600,
+      })
       known = undefined
     },
-    has(location) {
+    has(location, mark) {
       if (!known) revalidate(files)
       known ??= new Set(
         files.flatMap((one) => (statusOf(one) ? readFileSync(one, 'latin1').split('\n') : [])),
       )
-      return known.has(versionAt(location))
+      return known.has(versionAt(location, mark))
     },
   }
 }
 
-function versionAt(location: string): string {
+function versionAt(location: string, mark = ''): string {
   const status = attempt(() => statusOf(location))
   const version = status?.isDirectory() ? 'directory' : `${status?.size} ${status?.mtimeMs}`
-  return sha256Hex(`${version} ${location}`).slice(0, 12)
+  return sha256Hex(`${mark}${version} ${location}`).slice(0, 12)
 }

@@ -83,7 +83,7 @@ export async function localStateOf(
         before,
         // Most runs need not read the log.
         get isCommitted() {
-          return log.has(at(path))
+          return log.has(at(path)) || (!!tree.given && log.has(at(path), 'rejected'))
         },
       })
     })

@@ -34,7 +34,7 @@ export interface Review extends Pick<MergeTask, 'uses' | 'supersedes'> {
   verdictOn(merge: Merge, steps: readonly Step[]): Promise<Verdict | undefined>
   begin(): void
   /** Marks the paths that the run has changed, so that other runs which have read them are invalid. */
-  end(merge: Merge): void
+  end(merge: Merge, isApplied: boolean): void
 }
 
 export function openReview(context: Context, one: Task, tree: ResultTree): Review {
@@ -55,12 +55,11 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const followsRejected = (record.after ?? []).some(
     (parent) => parent !== '' && (records.get(parent)?.rejectedEpochMs ?? 0) >= eligibleEpochMs,
   )
-  let hasBegun = stage !== undefined
   return {
     job,
     misses,
     followsRejected,
-    isBegun: hasBegun,
+    isBegun: stage !== undefined,
     strays: hasHome ? straysOf(job, uses) : [],
     ...(isComplete(entries) && {
       uses,
@@ -87,13 +86,18 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       return verdictOf(run, shown)
     },
     begin() {
-      if (!hasBegun) writeReceipt(records, key, 'begun')
-      hasBegun = true
+      if (!stage) writeReceipt(records, key, 'begun')
     },
-    end(merge) {
-      if (hasBegun) writeReceipt(records, key, 'applied')
-      const paths = changedPaths(merge).filter((path) => !merge.refused.has(path))
-      log.add(paths.map((path) => localPath(record, path)))
+    end(merge, isApplied) {
+      if (isApplied) writeReceipt(records, key, 'applied')
+      const { applied = [], rejected = [] } = Object.groupBy(changedPaths(merge), (path) =>
+        isApplied && !merge.refused.has(path) && !merge.unapplied.has(path)
+          ? 'applied'
+          : 'rejected',
+      )
+      const at = (path: string): string => localPath(record, path)
+      log.add(applied.map(at))
+      log.add(rejected.map(at), 'rejected')
     },
   }
 }

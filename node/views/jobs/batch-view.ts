@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { uncheckedIn } from '../../../protocol/machine/home/failures/file-check.ts'
+import { awaitsCommit } from '../../../protocol/machine/home/results.ts'
 import { documentNow } from '../../../protocol/machine/model/current-job.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -179,6 +180,9 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
   const eligibleEpochMs = Math.max(job.eligibleEpochMs ?? 0, released)
   const summary = jobSummary(tables, job)
   const mergeFailure = document.inherits === 1 && get(tables, 'inherited', job.id)?.failure
+  const uncommitted = rangesOf(
+    placed.filter((one) => awaitsCommit(viewOf(source.tables), one)).map(({ task }) => task),
+  )
   const unchecked = rangesOf(placed.filter(uncheckedIn).map(({ task }) => task))
   const now = clock.now()
   const effective = effectivePriority(source, job, now)
@@ -197,6 +201,7 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
     onHold: formatRanges(onHold),
     ...(dropped.length > 0 && { dropped: formatRanges(dropped) }),
     ...(mergeFailure && { mergeFailure }),
+    ...(uncommitted.length > 0 && { uncommitted: formatRanges(uncommitted) }),
     ...(unchecked.length > 0 && { unchecked: formatRanges(unchecked) }),
     cores: document.cores,
     memoryMib: document.memory_mib,

@@ -154,6 +154,7 @@ export function newParentOutputs(view: Reads, id: JobId): readonly ParentOutput[
       const left = parseHash(task?.report?.tree ?? '')
       // The results of a task in place are only its output, which would mean that it deleted all files.
       if (!task || !left || !isOver(task) || task.isNative || task.inPlace) continue
+      if (task.reason === 'invalid_run') continue
       const first = firstInputs(view, task)
       // Whatever the owner has added since the task was placed would count as deleted.
       const owners = ownerInputs(view, task) ?? documentNow(view, parent.id)?.inputs

@@ -11,7 +11,7 @@ import { ask, remoteJob, request } from './requests.ts'
 
 const t = suite('the check for missed files')
 
-function scene(fails = false) {
+function scene(isRerunnable = true) {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
   const counts = { nodesTotal: 1, gpusTotal: 0, gpusFree: 0 }
   const more = {
@@ -23,13 +23,13 @@ function scene(fails = false) {
   } as const
   pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more }) })
   pair.pass(world, 60_000)
-  const environment = [checkVariable({ home: false, waits: true, required: false, fails })]
+  const environment = [checkVariable({ home: false, waits: true, required: false })]
   const job = remoteJob({
     tasks: '1-2',
     inherits: 1,
     seen_at: '/work',
     environment,
-    ...(fails && { rerun: 0 }),
+    ...(!isRerunnable && { rerun: 0 }),
   })
   pair.submitJob(world, home, job)
   return {
@@ -73,21 +73,46 @@ t('[MISS-2] all finished tasks wait for as long as their owner announces a delay
   assert.equal([task(1).state, task(2).state], ['done', 'done'])
 })
 
-t('[EARLY-5] a task that must not run again fails if it has missed a file', () => {
-  const { task, run, report } = scene(true)
+const fails = { reason: 'invalid_run', detail: 'needed x' }
+
+t('[COMMIT-3] an invalid run that cannot be repeated fails, and passes on no files', () => {
+  const { world, home, job, task, run, report } = scene(false)
   run()
-  assert.equal([report({ task: 1, miss: 'needed x' }), report({ task: 2 })], ['done', 'done'])
-  assert.equal([task(1).state, task(1).reason, task(2).state], ['failed', 'not_rerunnable', 'done'])
+  assert.equal([report({ task: 1, ...sent, fails }), report({ task: 2 })], ['refused', 'done'])
+  assert.equal([task(1).state, task(1).reason, task(2).state], ['failed', 'invalid_run', 'done'])
   assert.match(task(1).detail, /, it needed x$/)
+  const after = [{ kind: 'afterany', job: job.id, delay_seconds: 0 }] as const
+  const child = remoteJob({ after, inherits: 1 })
+  pair.submitJob(world, home, child)
+  assert.equal(
+    newParentOutputs(pair.view(home), child.id).map((one) => one.task),
+    [2],
+  )
 })
 
-t('[MISS-5] the results of the last attempt stand', () => {
+t('[COMMIT-4] a late verdict fails a finished job, once', () => {
+  const { world, home, job, task, run, report } = scene()
+  run()
+  pair.pass(world, 35_000)
+  report({ task: 1, fails })
+  report({ task: 1, fails })
+  const { done, failed, state } = pair.view(home).get('jobs', job.id)!
+  assert.equal(
+    [task(1).reason, done, failed, state.kind === 'ended' && state.how],
+    ['invalid_run', 1, 1, 'failed'],
+  )
+})
+
+t('[MISS-5] a task fails after its last attempt', () => {
   const { task, run, report } = scene()
   for (let attempt = 1; attempt <= limits.taskAttempts; attempt++) {
     run()
-    assert.equal(report({ task: 1, ...sent }), attempt < limits.taskAttempts ? 'done' : 'refused')
+    assert.equal(
+      report({ task: 1, ...sent, fails }),
+      attempt < limits.taskAttempts ? 'done' : 'refused',
+    )
   }
-  assert.equal(task(1).state, 'done')
+  assert.equal(task(1).reason, 'invalid_run')
 })
 
 t('[MISS-5] a dependent job does not inherit later additions to the inputs as deletions', () => {
