@@ -146,6 +146,7 @@ export const commandTable: CommandTable = {
     summary: 'hold, alter or move a job, or access its running tasks',
     subcommands: {
       ...members('hold', 'release', 'alter', 'signal', 'suspend', 'resume', 'requeue', 'move'),
+      apply: { command: 'apply-results' },
       restore: { command: 'restore-files' },
       ...members('rescue', 'purge', 'peek', 'put', 'exec', 'shell', 'forward'),
     },
@@ -190,6 +191,11 @@ export const commandTable: CommandTable = {
     role: 'user',
     summary: 'move tasks to other sites',
     load: async () => (await import('./commands/job-control.ts')).move,
+  },
+  'apply-results': {
+    role: 'user',
+    summary: 'apply the results of a discarded or failed run',
+    load: async () => (await import('./commands/jobs/apply.ts')).apply,
   },
   'restore-files': {
     role: 'user',

@@ -5,18 +5,18 @@ import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Terminal } from './terminal.ts'
 
-/** Removes the oldest entries of a directory that has more than `max`. */
-export function prune(directory: string, max: number): void {
+/** Removes the oldest entries of a directory that has more than `max`, and returns their names. */
+export function prune(directory: string, max: number): string[] {
   const names = readdirSync(directory)
-  if (names.length <= max) return
+  if (names.length <= max) return []
   const aged = names.map((name) => ({
     name,
     at: statSync(join(directory, name), { throwIfNoEntry: false })?.mtimeMs ?? 0,
   }))
   aged.sort((a, b) => a.at - b.at)
-  for (const { name } of aged.slice(0, names.length - max * 0.9)) {
-    rmSync(join(directory, name), { force: true, recursive: true })
-  }
+  const oldest = aged.slice(0, names.length - max * 0.9).map(({ name }) => name)
+  for (const name of oldest) rmSync(join(directory, name), { force: true, recursive: true })
+  return oldest
 }
 
 export function stateDirectory(

@@ -77,8 +77,9 @@ export async function showJobs(
 async function ofTasks(home: JobHome, tasks: string): Promise<JobDetail> {
   const { failures: _, failuresOther: _other, failuresUnread: _unread, ...detail } = home.detail
   const taskRows = await taskRowsOf(home, home.detail, tasks)
-  if (!taskRows.some(({ state }) => state === 'failed')) return { ...detail, taskRows }
-  return { ...detail, ...(await home.status(tasks)), script: detail.script, taskRows }
+  const { keptRuns, ...common } = detail
+  if (!keptRuns && !taskRows.some(({ state }) => state === 'failed')) return { ...detail, taskRows }
+  return { ...common, ...(await home.status(tasks)), script: detail.script, taskRows }
 }
 
 function tasksRanges(rows: readonly TaskRow[]): string {

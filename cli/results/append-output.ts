@@ -5,7 +5,8 @@
 // size is stored, the spool is appended, and a receipt replaces the intent.
 //
 // Invariants: a process completes any job's stored intent before it appends to the same file. A
-// receipt is retained until the job's record lists its task as copied back.
+// receipt is retained until the job's record lists its task as copied back, or as long as that
+// record if the task's results may be applied again.
 
 import { readFileSync, mkdirSync, type Stats } from 'node:fs'
 import {
@@ -25,7 +26,7 @@ import { confirmLocks } from '../base/lock-file.ts'
 import { replaceThrough, revalidate, revalidateAbsence } from '../base/shared-files.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
-import type { JobRecord, Records } from './records.ts'
+import { keptTasks, type JobRecord, type Records } from './records.ts'
 
 export type Write = (handle: FileHandle) => Promise<void>
 
@@ -120,11 +121,16 @@ export function writeReceipt(records: Records, key: ReceiptKey, text: string): v
   replace(receiptPath(records, key), text)
 }
 
+export function removeReceipt(records: Records, key: ReceiptKey): Promise<void> {
+  return remove(receiptPath(records, key))
+}
+
 /** Removes the receipts of the tasks that have been copied back. */
 export async function removeReceipts(records: Records, { job, brought }: JobRecord): Promise<void> {
   const directory = join(records.appendDirectory, job)
-  const tasks = new Set(brought)
-  for (const name of (await statOf(directory)) ? await readdir(directory) : []) {
+  const names = (await statOf(directory)) ? await readdir(directory) : []
+  const tasks = new Set(brought).difference(keptTasks(names))
+  for (const name of names) {
     if (tasks.has(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true })
   }
 }

@@ -26,6 +26,8 @@ export interface TaskSource {
   readonly job: string
   readonly task: number
   readonly isArray: boolean
+  /** [MISS-9] The files are those of the task's kept run. */
+  readonly isKept?: true
 }
 
 export interface Downloads extends Disposable {
@@ -105,13 +107,14 @@ export async function writeSparse(
 
 /** @throws `cut_short` after the last piece, if the file is incomplete */
 export async function* resultBytes(
-  { context, job, task }: Pick<TaskSource, 'context' | 'job' | 'task'>,
+  { context, job, task, isKept }: Pick<TaskSource, 'context' | 'job' | 'task' | 'isKept'>,
   { path, sizeBytes }: ResultFile,
 ): AsyncIterable<Uint8Array> {
   let size = 0
+  const query = { task, path, ...(isKept && { run: 'kept' as const }) }
   for await (const piece of context
     .client()
-    .bytes('GET /v1/jobs/:id/tree/file', { id: job, query: { task, path } })) {
+    .bytes('GET /v1/jobs/:id/tree/file', { id: job, query })) {
     size += piece.length
     yield piece
   }
@@ -122,11 +125,12 @@ export async function* resultBytes(
   )
 }
 
-/** Returns nothing if the daemon runs a version without bundles. */
+/** Returns nothing for a kept run, or if the daemon runs a version without bundles. */
 async function readBundle(
-  { context, job, task, isArray }: Omit<TaskSource, 'rules'>,
+  { context, job, task, isArray, isKept }: Omit<TaskSource, 'rules'>,
   files: readonly ResultFile[],
 ): Promise<readonly Uint8Array[]> {
+  if (isKept) return []
   const paths = files.map(({ path }) => (isArray ? `${task}/${path}` : path))
   try {
     const body = await context

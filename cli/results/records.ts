@@ -167,6 +167,8 @@ export interface Records {
   rescanIds(): readonly string[]
   awaitsRescan(job: string): boolean
   finishRescan(job: string): void
+  /** [MISS-9] Retains the receipts of a task, so that `gridnode job apply` repeats no append. */
+  keepReceipts(job: string, task: number): void
   /** See cancelled-jobs.ts. */
   markOverdue(job: string, tasks: readonly number[], epochMs: number): void
   supersedeOverdue(root: string): void
@@ -195,6 +197,7 @@ export const endRecordName = '.gridnode-drmaa-end'
 export const expiredJobs = 'expired'
 
 const recordsMax = 20_000
+const keptSuffix = '-kept'
 const lockWaitMs = 20_000
 /** Limit per job. Further notes appear only in the error files of its tasks. */
 const notesBytesMax = 16 * 1024
@@ -261,7 +264,7 @@ export function openRecords(terminal: Terminal): Records {
     rmSync(join(scanDirectory, job), { force: true })
     rmSync(join(overdueDirectory, job), { force: true })
     rmSync(join(numberDirectory, job), { force: true })
-    rmSync(join(appendDirectory, job), { force: true, recursive: true })
+    removeUnlessKept(join(appendDirectory, job))
   }
   const overdueOf = (job: string): Overdue =>
     read<Overdue>(join(overdueDirectory, job)) ?? { tasks: [], superseded: [] }
@@ -280,7 +283,8 @@ export function openRecords(terminal: Terminal): Records {
       write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record))
       if (!whole) return
       remove(job)
-      prune(completeDirectory, recordsMax)
+      for (const old of prune(completeDirectory, recordsMax))
+        rmSync(join(appendDirectory, old), { force: true, recursive: true })
     },
     // A file of their own, because another process may already be updating the record.
     addNumbers({ job, number, firstTaskNumber }) {
@@ -305,6 +309,10 @@ export function openRecords(terminal: Terminal): Records {
     rescanIds: () => readdirSync(rescanDirectory),
     awaitsRescan: (job) => existsSync(join(rescanDirectory, job)),
     finishRescan: (job) => rmSync(join(rescanDirectory, job), { force: true }),
+    keepReceipts(job, task) {
+      mkdirSync(join(appendDirectory, job), { recursive: true })
+      write(join(appendDirectory, job, task + keptSuffix), '')
+    },
     markOverdue(job, added, epochMs) {
       const known = overdueOf(job)
       const tasks = [...new Set([...known.tasks, ...added])]
@@ -358,6 +366,19 @@ export function openRecords(terminal: Terminal): Records {
       return () => all.dispose()
     },
   }
+}
+
+/** Returns the tasks of `keepReceipts`, given the names of a job's receipts. */
+export function keptTasks(names: readonly string[]): ReadonlySet<number> {
+  return new Set(
+    names.flatMap((name) => (name.endsWith(keptSuffix) ? Number.parseInt(name, 10) : [])),
+  )
+}
+
+function removeUnlessKept(receipts: string): void {
+  revalidate([receipts])
+  if (existsSync(receipts) && keptTasks(readdirSync(receipts)).size === 0)
+    rmSync(receipts, { force: true, recursive: true })
 }
 
 /** [EARLY-5] Returns whether the job's files appear under their final names while it runs. */

@@ -10,7 +10,7 @@ import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../base/command.ts'
-import { failure, hasCode, messageOf } from '../base/failure.ts'
+import { CommandFailure, failure, hasCode, messageOf } from '../base/failure.ts'
 import { setGroup, setMode } from '../base/file-modes.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { revalidate } from '../base/shared-files.ts'
@@ -123,15 +123,24 @@ async function createPart(
   if (before.kind === 'link') return symlinkSync(before.target, location)
   if (before.kind === 'directory') mkdirSync(location, { mode: 0o700 })
   else {
-    const query = { task, path, version: 'input' } as const
-    const { backup } = before.file
-    const bytes = backup
-      ? createReadStream(backup)
-      : context.client().bytes('GET /v1/jobs/:id/tree/file', { id: job, query })
-    await writeSparse(location, bytes, 0o600)
-    if ((await digestNow(location)) !== before.file.digest) {
-      throw failure('cut_short', 'the home site did not return the earlier version')
+    const { backup, digest } = before.file
+    const download = async (run?: 'kept'): Promise<void> => {
+      const query = { task, path, version: 'input', ...(run && { run }) } as const
+      const bytes = backup
+        ? createReadStream(backup)
+        : context.client().bytes('GET /v1/jobs/:id/tree/file', { id: job, query })
+      await writeSparse(location, bytes, 0o600)
+      if ((await digestNow(location)) !== digest) {
+        throw failure('cut_short', 'the home site did not return the earlier version')
+      }
     }
+    await download().catch((error: unknown) => {
+      if (!hasCode(error, 'not_found') && !hasCode(error, 'cut_short')) throw error
+      // [MISS-9] The run that has replaced the file may not be the task's last.
+      return download('kept').catch((cause: unknown) => {
+        throw cause instanceof CommandFailure && cause.code !== 'unreachable' ? error : cause
+      })
+    })
     const time = utimeOf(before.file.modifiedEpochUs!)
     utimesSync(location, time, time)
   }

@@ -4,7 +4,7 @@
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { firstInputs } from '../../protocol/machine/home/inherited-inputs.ts'
-import type { HomeTask } from '../../protocol/machine/model/home-records.ts'
+import type { HomeTask, KeptRun } from '../../protocol/machine/model/home-records.ts'
 import { isDataPath } from '../../protocol/rules/jobs/data/data-list.ts'
 import { isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
 import { chunksOf, type Manifest, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
@@ -37,13 +37,14 @@ export async function displacedInputs(
   { tables, chunks }: Parts,
   task: HomeTask,
   tree: Hash,
+  kept?: KeptRun,
 ): Promise<ManifestFile[]> {
   const document = get(tables, 'jobNotes', task.job)?.document
   if (document?.seen_at === undefined) return []
   // `gridnode submit` copies back only what is outside the job's directory.
   const isRootsOnly = returnsChangedFiles(document) || document.outputs.includes(rootsDirectory)
-  const given = firstInputs(viewOf(tables), task) ?? parseHash(document.inputs)
-  const inputs = given && (await loadTreeIfStored(chunks, given))
+  const given = kept?.inputs ?? firstInputs(viewOf(tables), task) ?? parseHash(document.inputs)
+  const inputs = given ? await loadTreeIfStored(chunks, given) : undefined
   const files = (inputs?.manifest.files ?? []).filter(
     ({ path }) => !isDataPath(path) && (!isRootsOnly || isRootPath(path)),
   )

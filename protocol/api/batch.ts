@@ -79,6 +79,8 @@ export interface BatchRow extends JobSummary {
 
 /** The results of a task: its outputs, and the files `stdout` and `stderr`. */
 export interface ResultTree {
+  /** [MISS-9] Set for a kept run, which always has `given`. `root` is the path of its tree. */
+  readonly kept?: { readonly root: string; readonly tranche: string }
   readonly files: readonly {
     readonly path: string
     readonly sizeBytes: number

@@ -326,9 +326,9 @@ export interface Routes {
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
   'GET /v1/jobs/:id/lookups': { query: { task?: number }; response: TaskLookups }
-  'GET /v1/jobs/:id/tree': { query: { task?: number }; response: ResultTree }
+  'GET /v1/jobs/:id/tree': { query: { task?: number; run?: 'last' | 'kept' }; response: ResultTree }
   'GET /v1/jobs/:id/tree/file': {
-    query: { task?: number; path: string; version?: 'result' | 'input' }
+    query: { task?: number; path: string; version?: 'result' | 'input'; run?: 'last' | 'kept' }
     response: Uint8Array
   }
   'GET /v1/view/changes': {

@@ -412,9 +412,9 @@ export const jobEndpoints = [
   endpoint(
     'GET /v1/jobs/:id/tree',
     { socket: 'user', browser: 'none', remote: 'read' },
-    query({ task: count({ ...task, otherwise: 0 }) }),
+    query({ task: count({ ...task, otherwise: 0 }), run: oneOf(['last', 'kept'], 'last') }),
     ofJob(
-      async (node, job, params) => resultTree(node, job.id, params.task).catch(stagingRefusal),
+      async (node, job, params) => resultTree(node, job.id, params).catch(stagingRefusal),
       'contents',
     ),
   ),
@@ -426,6 +426,7 @@ export const jobEndpoints = [
       task: count({ ...task, otherwise: 0 }),
       path: required('with the path of a file in the tree', atMost(limits.pathBytes)),
       version: oneOf(['result', 'input'], 'result'),
+      run: oneOf(['last', 'kept'], 'last'),
     }),
     ofJob(
       async (node, job, params) =>

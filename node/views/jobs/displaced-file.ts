@@ -1,6 +1,6 @@
 // Serves the earlier version of an input file that a task has deleted or replaced [ARCHIVE-5].
 
-import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
+import type { JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
@@ -8,9 +8,9 @@ import { chunksOf, type ManifestFile } from '../../../protocol/rules/jobs/manife
 import { displacedInputs } from '../../home/displaced-inputs.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
-import { get } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { fileBytes } from './job-streams.ts'
+import { selectRun, type RunQuery } from './result-tree.ts'
 
 /** A restore requests the files of one task in a row, and finding them reads two manifests. */
 const latest = new WeakMap<Tables, { key: string; files: ReadonlyMap<string, ManifestFile> }>()
@@ -19,15 +19,15 @@ const latest = new WeakMap<Tables, { key: string; files: ReadonlyMap<string, Man
 export async function displacedFile(
   parts: { readonly tables: Tables; readonly chunks: ChunkStore },
   job: JobId,
-  { task: number, path }: { readonly task: number; readonly path: string },
+  { path, ...query }: RunQuery & { readonly path: string },
 ): Reply<FileStream> {
   const { tables, chunks } = parts
-  const task = get(tables, 'homeTasks', taskKey(job, number))
-  const tree = parseHash(task?.report?.tree ?? '')
-  if (!task || !tree) return refused('not_found', `task ${number} of job ${job} has no results`)
-  const key = `${taskKey(job, number)} ${tree}`
+  const run = await selectRun(tables, job, query)
+  if (!run.ok) return refused('not_found', `task ${query.task} of job ${job} has no results`)
+  const { task, tree, kept } = run.value
+  const key = `${taskKey(job, task.task)} ${tree} ${kept?.inputs}`
   if (latest.get(tables)?.key !== key) {
-    const files = await displacedInputs(parts, task, tree)
+    const files = await displacedInputs(parts, task, tree, kept)
     latest.set(tables, { key, files: new Map(files.map((file) => [file.path, file])) })
   }
   const file = latest.get(tables)!.files.get(path)

@@ -49,6 +49,7 @@ import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
 import { failingPlaces, givenBack } from './failures/failing-places.ts'
+import { keptRuns } from './failures/kept-runs.ts'
 import { noteOf } from './job-note.ts'
 import { chargesOf, jobUsage } from './job-usage.ts'
 import { nativeSummary } from './native/native-view.ts'
@@ -312,6 +313,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     ...givenBack(job),
     ...failingPlaces(tables, job),
     ...copyBackDetail(job, summary),
+    ...keptRuns(tables, job, only),
     ...unreturnedOf(tables, job),
     ...(document.data?.out_to && {
       uploads: { url: document.data.out_to.url, files: 0, bytes: 0, ...job.uploads },

@@ -4,11 +4,12 @@
 
 import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { parseHash, type JobId } from '../../../protocol/base/ids.ts'
+import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { keptRunOf } from '../../../protocol/machine/home/failures/kept-runs.ts'
 import { firstInputs } from '../../../protocol/machine/home/inherited-inputs.ts'
-import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
+import type { HomeTask, KeptRun } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { asksForLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
@@ -34,22 +35,29 @@ function digestOf(file: ManifestFile): string {
   return sha256Hex(file.chunks.join(','))
 }
 
+export interface RunQuery {
+  readonly task: number
+  /** [MISS-9] */
+  readonly run?: 'last' | 'kept'
+}
+
 interface TreeParts {
   readonly tables: Tables
   readonly chunks: ChunkStore
 }
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
-export async function resultTree(parts: TreeParts, job: JobId, number: number): Reply<ResultTree> {
-  const tree = await declaredOutputs(parts, job, number)
-  if (!tree.ok) return tree
-  const { files, directories, links = [], directoryModes, changes } = tree.value
-  const task = get(parts.tables, 'homeTasks', taskKey(job, number))!
+export async function resultTree(parts: TreeParts, job: JobId, query: RunQuery): Reply<ResultTree> {
+  const run = await selectRun(parts.tables, job, query)
+  if (!run.ok) return run
+  const { task, tree, kept } = run.value
+  const outputs = await declaredOutputs(parts, job, tree)
+  const { files, directories, links = [], directoryModes, changes } = outputs
   const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
   const unreturned = task.report?.unreturned
   const hasAttributes =
     changes !== undefined || links.length > 0 || files.some((file) => file.modifiedEpochUs)
-  const given = await givenTo(parts, task)
+  const given = await (kept ? inputsOf(parts, kept) : givenTo(parts, task))
   const lines = await linesOfChanged(parts.chunks, given, files)
   const { document } = get(parts.tables, 'jobNotes', job)!
   const { data } = document
@@ -60,6 +68,7 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
     document.seen_at ?? '',
   )
   return ok({
+    ...(kept && { kept: { root: kept.root, tranche: kept.tranche } }),
     ...(given && { given: listingOf(given) }),
     ...(directoryModes && { directoryModes }),
     ...(hasAttributes && { links }),
@@ -68,7 +77,7 @@ export async function resultTree(parts: TreeParts, job: JobId, number: number): 
     ...(lookups && { lookups }),
     ...(data?.out_to &&
       task.report?.upload && {
-        uploads: { url: data.out_to.url, ...withUpload(undefined, number, task.report.upload) },
+        uploads: { url: data.out_to.url, ...withUpload(undefined, task.task, task.report.upload) },
       }),
     files: timed.map((file) => {
       const { chunks: _, executable, ...attributes } = file
@@ -137,28 +146,46 @@ async function linesOfChanged(
 export async function treeFile(
   parts: TreeParts,
   job: JobId,
-  { task, path }: { readonly task: number; readonly path: string },
+  query: RunQuery & { readonly path: string },
 ): Reply<FileStream> {
-  const tree = await declaredOutputs(parts, job, task)
-  if (!tree.ok) return tree
-  const file = tree.value.files.find((one) => one.path === path)
+  const { task, path } = query
+  const run = await selectRun(parts.tables, job, query)
+  if (!run.ok) return run
+  const { files } = await declaredOutputs(parts, job, run.value.tree)
+  const file = files.find((one) => one.path === path)
   if (!file) return refused('not_found', `task ${task} has no output file ${path}`)
   return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
+}
+
+/** Returns the task as it was after the selected run, with that run's results. */
+export async function selectRun(
+  tables: Tables,
+  job: JobId,
+  { task: number, run }: RunQuery,
+): Reply<{ readonly task: HomeTask; readonly tree: Hash; readonly kept: KeptRun | undefined }> {
+  const known = get(tables, 'homeTasks', taskKey(job, number))
+  const kept = known && run === 'kept' ? keptRunOf(viewOf(tables), known) : undefined
+  if (run === 'kept' && !kept) {
+    return refused('not_found', `task ${number} of job ${job} has no discarded run`)
+  }
+  if (!known || !(kept ?? hasReturned(known))) {
+    return refused('conflict', `task ${number} of job ${job} has not finished`)
+  }
+  const task = { ...known, ...(kept && { report: kept.report }) }
+  const tree = parseHash(task.report?.tree ?? '')
+  if (!tree) return refused('not_found', `task ${number} of job ${job} has no results`)
+  return ok({ task, tree, kept })
 }
 
 async function declaredOutputs(
   { tables, chunks }: TreeParts,
   job: JobId,
-  number: number,
-): Reply<Manifest> {
-  const task = get(tables, 'homeTasks', taskKey(job, number))
+  tree: Hash,
+): Promise<Manifest> {
   const { document } = get(tables, 'jobNotes', job)!
-  if (!task || !hasReturned(task)) {
-    return refused('conflict', `task ${number} of job ${job} has not finished`)
-  }
-  const tree = parseHash(task.report?.tree ?? '')
-  if (!tree) {
-    return refused('not_found', `task ${number} of job ${job} has no results`)
-  }
-  return ok(ownersResults(document, (await loadTree(chunks, tree)).manifest))
+  return ownersResults(document, (await loadTree(chunks, tree)).manifest)
+}
+
+async function inputsOf({ chunks }: TreeParts, { inputs }: KeptRun): Promise<Manifest> {
+  return inputs === '' ? emptyManifest : (await loadTree(chunks, inputs)).manifest
 }

@@ -86,6 +86,7 @@ export function publicDetail({ uploads: _uploads, data: _data, ...detail }: JobD
     argsText: _args,
     token: _token,
     failsAt: _places,
+    keptRuns: _runs,
     usage,
     ...rest
   } = shown

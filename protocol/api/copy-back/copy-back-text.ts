@@ -32,7 +32,8 @@ export function copyBackWarnings(
 ): string[] {
   const job = jobLabel(detail)
   const { copyBack, isPurged, expiresEpochMs } = detail
-  if (!copyBack) return []
+  const kept = keptRunLines(detail, suggest)
+  if (!copyBack) return kept
   const { tasksPending, unapplied, reason, notes = [], notesOmitted } = copyBack
   const lines: string[] = []
   if (tasksPending > 0) {
@@ -49,7 +50,20 @@ export function copyBackWarnings(
     lines.push(`these results expire at ${timeText(expiresEpochMs)}`)
   }
   const more = notesOmitted ? [`and ${notesOmitted} more; see the error files of the tasks`] : []
-  return [...lines, ...notes, ...more]
+  return [...lines, ...notes, ...more, ...kept]
+}
+
+function keptRunLines({ keptRuns, ...job }: JobDetail, suggest: Suggest): string[] {
+  if (!keptRuns) return []
+  const { tasks, detail } = keptRuns
+  const runs =
+    job.tasks.total === 1
+      ? 'a run did not count'
+      : `runs of tasks ${shortRanges(tasks, 40)} did not count; the first`
+  return [
+    `${runs}: ${detail}`,
+    `to apply those results anyway, run '${suggest('job apply', jobLabel(job))}'`,
+  ]
 }
 
 /** Returns no lines unless the job was submitted to the home's scheduler. */

@@ -22,3 +22,16 @@ export const copyBack = named(
     "The copy-back into the owner's directories, as the owner's commands have reported it.",
   ),
 )
+
+export const keptRuns = named(
+  'KeptRuns',
+  object(
+    {
+      tasks: string('The tasks that have such a run, as ranges.'),
+      site: string('Where the first of them ran.'),
+      detail: string('Why its run did not count.'),
+      command: string('The command that applies the results anyway.'),
+    },
+    'Runs that were discarded or failed at copy-back, and whose results the home still has.',
+  ),
+)

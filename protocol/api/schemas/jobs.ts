@@ -19,7 +19,7 @@ import {
   startEstimate,
   wait,
 } from './auctions.ts'
-import { copyBack } from './copy-back.ts'
+import { copyBack, keptRuns } from './copy-back.ts'
 import { nativeJob, proxyJob } from './native.ts'
 import {
   amount,
@@ -418,6 +418,7 @@ export const jobDetail = named(
     asked: optional(list(askedRow, 'The most recent control commands, oldest first.')),
     givenBack: optional(list(givenBackRow)),
     failsAt: optional(list(failingPlaceRow)),
+    keptRuns: optional(keptRuns),
     unreturned: optional(matching<Unreturned & { readonly task: number }>()(unreturned)),
     uploads: optional(matching<Uploads>()(uploads)),
     isSummary: flag("Another user's job: its script, output and results are not shown."),

@@ -202,6 +202,8 @@ export function inputTrees(view: Reads, id: JobId): ReadonlySet<Hash> {
       trees.add((known && ownerInputs(view, known)) ?? '')
     }
   }
+  for (const task of rangesValues(view.get('jobs', id)?.discardedTasks ?? []))
+    trees.add(view.get('homeTasks', taskKey(id, task))?.discarded?.inputs ?? '')
   return new Set([...trees].flatMap((tree) => parseHash(tree) ?? []))
 }
 

@@ -264,6 +264,7 @@ export function commitTask(turn: Turn, tranche: HomeTranche, task: number): void
     ...(known?.recalled && { recalled: known.recalled }),
     ...(known?.sourceFailedAt && { sourceFailedAt: known.sourceFailedAt }),
     ...(known?.failedAt && { failedAt: known.failedAt }),
+    ...(known?.discarded && { discarded: known.discarded }),
     ...(known?.lapsedRuns && { lapsedRuns: known.lapsedRuns }),
   }
   turn.view.put('homeTasks', key, fresh)

@@ -68,6 +68,8 @@ export interface Job {
   readonly isPurged?: true
   /** The owner's latest report. Absent if no command copies the results back. */
   readonly copyBack?: CopyBackReport
+  /** [MISS-9] The tasks that have a discarded run. */
+  readonly discardedTasks?: Ranges
   /** [JOB-18] The job from which this one was resubmitted. */
   readonly rerunOf?: JobId
   /** [JOB-18] The latest jobs that were resubmitted from this one, oldest first. */
@@ -442,6 +444,8 @@ export interface HomeTask {
   readonly miss?: string
   /** [MISS-5] The job's inputs now have what it lacks. */
   readonly isMissSent?: true
+  /** [MISS-9] The last run whose results were discarded. */
+  readonly discarded?: KeptRun
   /** [FAIL-4] The places of the failed runs after which it was placed again. */
   readonly failedAt?: readonly Place[]
   /** When the host first reported the task as running. */
@@ -454,6 +458,15 @@ export interface HomeTask {
   readonly lapsedRuns?: readonly LapsedRun[]
   /** [ADOPT-4] The latest command by which this placement is recalled in favor of an earlier one. */
   readonly recall?: 'hold' | 'requeue'
+}
+
+export interface KeptRun extends Required<
+  Pick<HomeTask, 'host' | 'tranche' | 'report' | 'displacedBytes'>
+> {
+  /** The tree that it was given, and that tree's path. A native job may get others later. */
+  readonly inputs: Hash | ''
+  readonly root: string
+  readonly why: string
 }
 
 /** The state of a task when its tranche lapsed. */

@@ -74,6 +74,12 @@ t('[MISS-2] [MISS-4] a task that lacked a file runs again at its home, and no ot
   }
   assert.equal(user.read('lists/out'), `0\n${discarded}2\n`)
   assert.equal([user.read('good/ran'), user.read('lists/ran')], ['at slurm.example\n', 'at \n'])
+  // [MISS-9]
+  for (const [name, job] of Object.entries({ fails, lists: jobs[1]! })) {
+    await ada.until(job, hasEnded)
+    await user.run(`gridnode job apply ${job}`)
+    assert.equal(user.read(`${name}/ran`), 'at \nat slurm.example\n')
+  }
 })
 
 t('[MISS-1] the lookups of MPI ranks on two nodes are recorded', async () => {

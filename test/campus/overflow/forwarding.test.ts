@@ -168,6 +168,9 @@ t('[FORWARD-4] [FORWARD-5] a job that cannot travel, or misses a file, runs at h
     assert.equal([one.read('ran'), one.read('out')], ['at \n', '7\n'])
   }
   assert.equal(await all[1]!.run(`squeue -h -t all -j ${ids[1]} -O Requeue:/,RestartCnt:`), '0/0')
+  // [MISS-9]
+  await campus.site('slurm').user('ada').run(`gridnode job apply ${ids[0]}`)
+  assert.equal(all[0]!.read('ran'), 'at \nat embedded.example\n')
 })
 
 t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', async () => {

@@ -1,44 +1,27 @@
 // Tests batch jobs of an embedded site that need files which their scripts do not name.
 
-import { mkdirSync, truncateSync, writeFileSync } from 'node:fs'
-import { basename, dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { assert, eventually, suite } from '../../harness.ts'
-import { attempt, type Place } from '../batch-place.ts'
+import { attempt } from '../batch-place.ts'
 import { program } from '../site.ts'
-import { ended, newPlace, occupy, openSites, ownHome, read, rowOf, sbatch } from './two-sites.ts'
+import {
+  computed,
+  copiedBack,
+  ended,
+  newPlace,
+  occupy,
+  openSites,
+  ownHome,
+  put,
+  read,
+  remotePlace,
+  rowOf,
+  sbatch,
+  withCheckpoint,
+} from './two-sites.ts'
 
 const t = suite('missed files at an embedded site')
 t.before(openSites)
-
-/** Returns a shell word for a path that no scanner can see. */
-const computed = (path: string): string => `"$(echo ${btoa(path)} | base64 -d)"`
-
-function remotePlace(): Place {
-  const here = newPlace()
-  const options = `${here.env['GRIDNODE_BATCH_OPTIONS']} --sites=remote`
-  return { ...here, env: { ...here.env, GRIDNODE_BATCH_OPTIONS: options } }
-}
-
-function put(path: string, text: string, sizeBytes = text.length): string {
-  mkdirSync(dirname(path), { recursive: true })
-  writeFileSync(path, text)
-  truncateSync(path, sizeBytes)
-  return path
-}
-
-async function copiedBack(id: string) {
-  await eventually(async () => (await ended(id)).copyBack?.tasksPending === 0)
-  return rowOf(id)
-}
-
-/** Returns the directory of a checkpoint, and a script that names it only as an output. */
-function withCheckpoint(here: Place) {
-  const directory = join(ownHome(), `${basename(here.directory)}-out`)
-  put(`${directory}/last.pt`, 'epoch 40', 9 * 2 ** 20)
-  put(join(here.directory, 'train.py'), '')
-  const resume = `head -c 8 ${computed(`${directory}/last.pt`)} >resumed || echo none >resumed`
-  return { directory, script: `python3 train.py --output_dir ${directory}; ${resume}` }
-}
 
 t(
   '[MISS-4] [MISS-5] a task runs again with its checkpoint, and the next job gets it at once',

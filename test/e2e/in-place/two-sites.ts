@@ -1,8 +1,8 @@
 // Provides two embedded sites, and the directories of a user whose jobs run in place at the first.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { eventually, type Context } from '../../harness.ts'
 import { place, run, type Place } from '../batch-place.ts'
@@ -66,4 +66,34 @@ export async function occupy(ctx: Context, cores: number): Promise<() => Promise
   const release = () => (writeFileSync(join(here.directory, 'stop'), ''), ended(id))
   ctx.after(release)
   return release
+}
+
+/** Returns a shell word for a path that no scanner can see. */
+export const computed = (path: string): string => `"$(echo ${btoa(path)} | base64 -d)"`
+
+export function remotePlace(): Place {
+  const here = newPlace()
+  const options = `${here.env['GRIDNODE_BATCH_OPTIONS']} --sites=remote`
+  return { ...here, env: { ...here.env, GRIDNODE_BATCH_OPTIONS: options } }
+}
+
+export function put(path: string, text: string, sizeBytes = text.length): string {
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(path, text)
+  truncateSync(path, sizeBytes)
+  return path
+}
+
+export async function copiedBack(id: string) {
+  await eventually(async () => (await ended(id)).copyBack?.tasksPending === 0)
+  return rowOf(id)
+}
+
+/** Returns the directory of a checkpoint, and a script that names it only as an output. */
+export function withCheckpoint(here: Place) {
+  const directory = join(ownHome(), `${basename(here.directory)}-out`)
+  put(`${directory}/last.pt`, 'epoch 40', 9 * 2 ** 20)
+  put(join(here.directory, 'train.py'), '')
+  const resume = `head -c 8 ${computed(`${directory}/last.pt`)} >resumed || echo none >resumed`
+  return { directory, script: `python3 train.py --output_dir ${directory}; ${resume}` }
 }

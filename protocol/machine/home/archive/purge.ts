@@ -52,7 +52,8 @@ export function purgeJob(turn: Turn, job: Job): void {
 export function purgeResults(turn: Turn, { id, isPurged }: Job): void {
   turn.effects.push({ kind: 'releaseResults', job: id })
   if (isPurged) return
-  for (const task of taskRecordsOf(turn.view, id)) {
+  for (const { discarded, ...task } of taskRecordsOf(turn.view, id)) {
+    if (discarded) turn.view.put('homeTasks', taskKey(id, task.task), task)
     const { report } = task
     if (report?.tree)
       change(turn, 'homeTasks', taskKey(id, task.task), { report: { ...report, tree: '' } })

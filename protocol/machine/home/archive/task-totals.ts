@@ -25,9 +25,11 @@ export function withTask(used: TaskUsage, { report }: HomeTask, by: 1 | -1): Tas
 }
 
 /** Returns the size of a task's results that have arrived at the home. */
-export function resultBytesOf({ state, report, displacedBytes = 0 }: HomeTask): number {
+export function resultBytesOf({ state, report, displacedBytes = 0, discarded }: HomeTask): number {
   const isStored = state === 'done' || state === 'failed' || state === 'cancelled'
-  return isStored && report?.tree ? report.tree_bytes + displacedBytes : 0
+  const kept = discarded ? discarded.report.tree_bytes + discarded.displacedBytes : 0
+  const hasOther = isStored && report?.tree && report.tree !== discarded?.report.tree
+  return kept + (hasOther ? report.tree_bytes + displacedBytes : 0)
 }
 
 export function hostTotalsOf(tranches: readonly HomeTranche[]): ArchivedJob['hosts'] {

@@ -18,6 +18,7 @@ import type { HomeTask, Job } from '../../model/home-records.ts'
 import type { NativeJob } from '../../model/native-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
+import { keepRun } from '../failures/kept-runs.ts'
 import { isRepeatable } from '../failures/series.ts'
 import { ownPrice, ownTaskCap } from '../prices/local-price.ts'
 import { changeJob, documentOf } from '../records.ts'
@@ -68,6 +69,7 @@ export function beginNative(
 /** Gives unplaced tasks, or ones whose run has ended, to the home's scheduler. */
 export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): void {
   for (const task of rangesValues(tasks)) {
+    const { attempts = 0, discarded } = turn.view.get('homeTasks', taskKey(id, task)) ?? {}
     const record: HomeTask = {
       job: id,
       task,
@@ -75,10 +77,11 @@ export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): voi
       contract: '' as ContractId,
       host: turn.self.site,
       isNative: true,
-      attempts: turn.view.get('homeTasks', taskKey(id, task))?.attempts ?? 0,
+      attempts,
       state: 'queued',
       detail,
       tries: 0,
+      ...(discarded && { discarded }),
     }
     turn.view.put('homeTasks', taskKey(id, task), record)
   }
@@ -112,8 +115,9 @@ export function returnTask(turn: Turn, known: HomeTask, why: string): void {
     turn.view.put('homeTasks', taskKey(job, task), { ...known, state: 'cancelled', detail: why })
     changeJob(turn, job, { proxy: { ...proxy, returnedBecause: why }, cancelled: cancelled + 1 })
     turn.toPlace.add(job)
-    return
+  } else {
+    takeHome(turn, job, [[task, task]], why)
+    changeNative(turn, job, { staysBecause: why })
   }
-  takeHome(turn, job, [[task, task]], why)
-  changeNative(turn, job, { staysBecause: why })
+  keepRun(turn, known, why)
 }
