@@ -35,7 +35,7 @@ t('[MISS-9] a discarded run is saved, applied once, restored and purged', async 
   const here = newPlace({ log: 'old\n', raw: 'raw', table: 'old' })
   const hidden = put(join(ownHome(), 'elsewhere/model'), 'weights')
   const changes = 'echo days; echo run >>log; echo run >>new; printf new >table; rm raw'
-  const id = sbatch(here, '--wrap', `cat ${computed(hidden)}; ${changes}`)
+  const id = sbatch(here, '--wrap', `cat ${computed(hidden)} 2>&-; ${changes}`)
   await eventually(async () => (await rowOf(id)).allowedSites?.join() === 'a.example')
   assert.match(status(here, id).keptRuns!.detail, 'elsewhere/model')
   assert.match(gridnode(here, 'status', id).replaceAll(/\s+/g, ' '), `'gridnode job apply ${id}'`)

@@ -1,6 +1,7 @@
 // Tests jobs that their owners have submitted to the home's scheduler: their states, charges and
 // commands, and tasks that leave for another site.
 
+import { keptRuns } from '../../../node/views/jobs/failures/kept-runs.ts'
 import { taskWithNativeId } from '../../../node/views/jobs/native/native-task.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
@@ -230,6 +231,20 @@ t('[NATIVE-6] a task returns once if it may succeed at its home', () => {
   leave('0', { rerun: 0 })
   endAway(0, { how: 'exited', exitCode: 1 })
   assert.equal(task(0).state, 'failed')
+})
+
+t('[MISS-9] a discarded run outlasts the next run, also in the archive', () => {
+  const { world, home, job, leave, task, endAway, observe, ran } = scene(
+    { finishedJobsResident: 0 },
+    {},
+  )
+  leave('0')
+  endAway(0, { how: 'exited', exitCode: 3 })
+  observe([ran('')])
+  pair.pass(world, 60_000)
+  assert.ok(pair.view(home).get('archivedJobs', job().id))
+  assert.equal([task(0).state, task(0).discarded?.report.exit_code], ['done', 3])
+  assert.match(keptRuns(home.tables, job()).keptRuns!.detail, 'exit code 3')
 })
 
 t('[NATIVE-6] a task that its owner ends with a signal does not run again', () => {
