@@ -86,8 +86,13 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
-    /** The directories in which the scan has expanded a pattern. */
-    readonly matched?: readonly string[]
+    /** The script's patterns, and the files that it only appends to. See script-patterns.ts. */
+    readonly patterns?: readonly string[]
+    readonly appended?: readonly string[]
+    /** The layers that are not software. */
+    readonly dataLayers?: readonly string[]
+    /** The output files of a forwarded job. */
+    readonly outputs?: readonly string[]
     /** [MISS-5] The directories whose other files are sent if a task misses them. */
     readonly extensible?: readonly string[]
     /** [MISS-4] Identifies the script and its directory. */

@@ -6,7 +6,6 @@
 import { resolve } from 'node:path'
 import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
-import { withWatchedNames } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
@@ -25,6 +24,7 @@ import {
   type TravelPlan,
 } from '../../compat/native/native-records.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
+import { defaultOutputs, forAnyJob } from '../../results/misses/job-outputs.ts'
 import { openOutdated } from '../../results/misses/outdated-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
@@ -45,7 +45,6 @@ export type Uploaded = PreparedBatch & { readonly files: FileVersions }
 
 /** The tasks of an array at home keep adding results, also before the first one has left. */
 const recentMsMax = 60_000
-const defaultOutputs = /\/(slurm-[\d_]+\.out|[^/]+\.p?[oe]\d+([.-]\d+)?)$/
 
 /** @throws CommandFailure if the job cannot run at another site */
 export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
@@ -57,8 +56,7 @@ export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
       surroundingsOf(job),
       (job.plan.forwarded ?? job.work).submittedEpochMs,
     )
-    const environment = withWatchedNames(planned.options.environment ?? [], files.watched)
-    return { ...planned, options: { ...planned.options, environment } }
+    return planned
   }
   const prepared = await prepareBatch(context, batch, { ...deferred, adjust })
   return { ...prepared, files: files! }
@@ -103,10 +101,6 @@ function changesSince(earlier: Snapshot | undefined, { versions }: FileVersions)
   return { changed, volatile: changed.filter((path) => before.has(path)) }
 }
 
-function forAnyJob(path: string): string {
-  return path.replaceAll(/\d+(?=[^/]*$)/g, '0')
-}
-
 /** Stores the snapshot, and returns the notes that replace the registered job. */
 export async function storeSnapshot(
   { context, work, plan }: PlannedJob,
@@ -118,10 +112,12 @@ export async function storeSnapshot(
   // Nothing was printed at submission, when the job was expected to get all variables.
   const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
   const { snapshots } = openNativeRecords(context)
+  const outputs = plan.forwarded?.outputs.map((path) => resolveLinks(path).real)
+  const checked = record.snapshot && outputs && { snapshot: { ...record.snapshot, outputs } }
   const snapshot: Snapshot = {
     ...changesSince(snapshots.get(job), files),
     idAtHosts: record.job,
-    record: { ...record, job, number, firstTaskNumber, umask: plan.umask, omissions },
+    record: { ...record, ...checked, job, number, firstTaskNumber, umask: plan.umask, omissions },
     listing,
     rescan: { ...rescan, job },
     files,

@@ -1,16 +1,17 @@
 // [MISS-1] Decides whether the tasks of a batch job are checked for missed files, and applies what
 // earlier jobs of its script have missed [MISS-4].
 
-import { basename, dirname } from 'node:path'
+import { basename } from 'node:path'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
-import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
+import { appendedFilesOf, patternsOf } from '../../results/misses/script-patterns.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
@@ -34,8 +35,6 @@ interface Job {
 
 /** These attach to other processes, which they cannot do under the recorder. */
 const tracers = /^((cuda-)?gdb(-oneapi)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|pstack|gstack)$/
-
-const matchedMax = 256
 
 export function mayBeChecked(
   { terminal }: Context,
@@ -103,20 +102,10 @@ export function snapshotOf(
     whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
-    matched: matchedDirectories(draft.scan),
+    patterns: patternsOf(draft.scan),
+    appended: appendedFilesOf(draft.scan),
+    dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),
   }
-}
-
-function matchedDirectories({ paths }: Scan): string[] {
-  const keyOf = ({ file, line }: Origin, path: string): string => `${line} ${file}\0${path}`
-  const parents = new Set(
-    paths.flatMap((one) => (one.use === 'parent' ? keyOf(one, one.path) : [])),
-  )
-  const matches = paths.filter(
-    (one) => one.use === 'read' && parents.has(keyOf(one, dirname(one.path))),
-  )
-  const directories = [...new Set(matches.map(({ path }) => dirname(path)))]
-  return directories.slice(0, matchedMax).map((one) => resolveLinks(one).real)
 }
 
 export function usesTracer({ commands, wrappers }: Scan): boolean {

@@ -6,18 +6,18 @@
 // adds the files that never stop changing.
 
 import { basename, relative } from 'node:path'
-import { watchedNameOf } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { isHarmless } from '../../results/misses/harmless-paths.ts'
+import { forAnyJob } from '../../results/misses/job-outputs.ts'
 import type { Outdated } from '../../results/misses/outdated-files.ts'
+import { appendedFilesOf } from '../../results/misses/script-patterns.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 
 export interface FileVersions {
   /** By absolute path: the files, directories, links and layers. */
   readonly versions: ReadonlyMap<string, string>
-  /** The names of the files whose reading the host records. */
+  /** The files that changed between the submission and the snapshot, as `forAnyJob` names them. The key is released. */
   readonly watched: readonly string[]
-  /** Those of them that are watched only because the tasks of an array may replace such files. */
-  readonly results?: readonly string[]
   /** Other tasks of the user may write to the job's directories. */
   readonly hasSiblings: boolean
 }
@@ -31,7 +31,7 @@ export interface Surroundings {
 interface Circumstances extends Surroundings {
   /** The task's lookups are recorded, and it can run again after a miss. */
   readonly isChecked: boolean
-  /** Other tasks of the array have left with these files. New ones may be their results. */
+  /** Other tasks of the array have left with these files. The check finds new ones by their age. */
   readonly isFixed: boolean
   /** A task of the array has started, at any site. */
   readonly hasStarted?: boolean
@@ -43,88 +43,67 @@ export type Comparison =
   | { readonly kind: 'stale'; readonly path: string }
   | { readonly kind: 'usable'; readonly changes: Omit<Outdated, 'epochMs'> }
 
-const watchedMax = 64
 const toleratedMax = 20_000
-/** Python checks these against their sources. */
-const bytecode = /\/__pycache__(\/|$)/
 
-/** A file that has changed since the submission is likely to change again, so it is watched. */
 export function fileVersionsOf(
   planned: JobShare,
   around: Surroundings,
   submittedEpochMs: number,
 ): FileVersions {
-  const recent = [...planned.draft.selection.files]
-    .filter(([path, { mtimeMs }]) => mtimeMs > submittedEpochMs && !bytecode.test(path))
-    .toSorted(([, a], [, b]) => Number(b.mtimeMs - a.mtimeMs))
-    .map(([path]) => path)
-  const hasSiblings = around.hasSiblings || recent.some((path) => around.isOutput(path))
-  // An array's inputs are fixed once a task has left, and its tasks may replace earlier results.
-  const namesOf = (paths: readonly string[]): string[] => [
-    ...new Set(paths.flatMap((path) => watchedNameOf(basename(path)) ?? [])),
-  ]
-  const changing = namesOf([...namedPaths(planned).appended, ...recent])
-  const results = namesOf(around.isArray ? likelyResults(planned, around) : []).filter(
-    (name) => !changing.includes(name),
+  const recent = [...planned.draft.selection.files].flatMap(([path, { mtimeMs }]) =>
+    mtimeMs > submittedEpochMs ? path : [],
   )
-  const watched = hasSiblings ? [...changing, ...results].slice(0, watchedMax) : []
-  return { versions: versionsOf(planned), watched, results, hasSiblings }
+  const hasSiblings = around.hasSiblings || recent.some((path) => around.isOutput(path))
+  return {
+    versions: versionsOf(planned),
+    watched: [...new Set(recent.map(forAnyJob))],
+    hasSiblings,
+  }
 }
 
-function likelyResults({ draft }: JobShare, around: Surroundings): string[] {
-  const paths = [...draft.selection.files.keys()].filter((path) => !bytecode.test(path))
-  const written = new Set(draft.scan.writes.map(({ path }) => path))
-  return [
-    ...paths.filter((path) => around.isOutput(path) || written.has(path)),
-    ...paths.filter((path) => /\d/.test(basename(path))),
-  ]
-}
-
+/** A new snapshot costs less than a discarded run, so only the likely results of other jobs are tolerated. */
 export function compareFiles(
   before: FileVersions,
   planned: JobShare,
   { isChecked, isFixed, hasStarted, ignores, ...around }: Circumstances,
 ): Comparison {
+  const { scan, rules } = planned.draft
   const [old, current] = [before.versions, versionsOf(planned)]
   const paths = [...new Set([...old.keys(), ...(isFixed ? [] : current.keys())])].filter(
-    (path) => old.get(path) !== current.get(path) && !bytecode.test(path),
+    (path) => old.get(path) !== current.get(path) && !isHarmless(path, rules.home),
   )
   const outputs = new Set(paths.filter((path) => around.isOutput(path)))
   const hasSiblings = before.hasSiblings || around.hasSiblings || outputs.size > 0
   const named = namedPaths(planned)
-  const results = new Set(around.isArray ? likelyResults(planned, around) : [])
+  const [busy, written] = [new Set(before.watched), new Set(scan.writes.map(({ path }) => path))]
   const isTolerated = (path: string): boolean => {
     const [was, is] = [old.get(path), current.get(path)]
-    if (is?.startsWith('layer')) return false
-    const name = watchedNameOf(basename(path)) ?? ''
-    const isWatched = before.watched.includes(name)
-    // The script of an array names the files of all its tasks, and the record shows which one a task
-    // reads. It does not show a test for a file's existence, so a removal always counts.
-    if (named.certain.has(path) || (was !== undefined && before.results?.includes(name))) {
-      const isReplaced = [was, is].every((one) => one?.startsWith('file'))
-      return isReplaced && results.has(path) && isWatched && isChecked && hasStarted === true
-    }
+    if (is?.startsWith('layer') || (was !== undefined && !was.startsWith('file'))) return false
+    // The script of an array names the files of all its tasks, which replace those of an earlier run.
+    const isResult = outputs.has(path) || written.has(path) || /\d/.test(basename(path))
+    if (around.isArray && hasStarted && isChecked && isResult && was && is) return true
+    if (named.certain.has(path)) return false
+    const isBusy =
+      was === undefined || busy.has(forAnyJob(path)) || (!!is && named.appended.has(path))
     // An input such as `mesh.e1` can be named like an output.
-    if (outputs.has(path)) return was === undefined || isWatched
-    if (!isChecked || !hasSiblings) return false
+    if (outputs.has(path)) return isBusy
     // A word such as `out.$SLURM_JOB_ID` also matches the files of other tasks.
     const isLikelyInput = named.guessed.has(path) && !/\d/.test(relative(planned.share.root, path))
-    return !isLikelyInput && (was === undefined || (isWatched && was.startsWith('file')))
+    return isChecked && hasSiblings && isBusy && !isLikelyInput
   }
   const stale =
     paths.find((path) => !isTolerated(path) && !ignores?.(path, named.certain.has(path))) ??
     paths[toleratedMax]
   if (stale !== undefined) return { kind: 'stale', path: stale }
   const entries = paths.filter((path) => old.has(path) !== current.has(path) && !outputs.has(path))
-  const matches = entries.filter((path) => old.has(path) || named.guessed.has(path))
-  return { kind: 'usable', changes: { paths, entries, matches } }
+  return { kind: 'usable', changes: { paths, entries, matches: entries } }
 }
 
 function versionsOf({ draft: { selection }, layers, share }: JobShare): Map<string, string> {
   const versions = new Map<string, string>()
   for (const path of selection.directories) versions.set(path, 'directory')
   for (const [path, { size, mode, mtimeNs, ctimeNs }] of selection.files) {
-    // The record does not show that a program was run.
+    // A changed program is no result of another job.
     const kind = (mode & 0o100n) === 0n ? 'file' : 'program'
     versions.set(path, `${kind} ${size} ${mtimeNs} ${ctimeNs}`)
   }
@@ -138,13 +117,13 @@ function versionsOf({ draft: { selection }, layers, share }: JobShare): Map<stri
 function namedPaths({
   draft: { scan },
 }: JobShare): Record<'certain' | 'guessed' | 'appended', Set<string>> {
-  const writes = Map.groupBy(scan.writes, ({ path }) => path)
-  const [certain, guessed, appended] = [new Set<string>(), new Set<string>(), new Set<string>()]
+  const [certain, guessed] = [new Set<string>(), new Set<string>()]
+  const appended = new Set(appendedFilesOf(scan))
   for (const { path, use, isGuess } of scan.paths) {
-    const isAppended = writes.get(path)?.every(({ mode }) => mode === 'append')
     if (use === 'parent' || (use === 'write' && isGuess)) continue
-    const group = isAppended ? appended : isGuess ? guessed : certain
-    group.add(path).add(resolveLinks(path).real)
+    const { real } = resolveLinks(path)
+    const group = appended.has(real) ? appended : isGuess ? guessed : certain
+    group.add(path).add(real)
   }
   return { certain, guessed, appended }
 }

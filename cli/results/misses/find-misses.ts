@@ -1,27 +1,25 @@
 // [MISS-3] Determines which of the lookups that a host has recorded would have had another result at
-// the home. This runs in the user's own process, and reads no file's content.
+// the home, as it was when the task started. This runs in the user's own process.
 
-import { lstatSync, type Dirent } from 'node:fs'
-import { dirname, resolve } from 'node:path'
-import type { TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
+import { basename, dirname, resolve } from 'node:path'
+import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../protocol/rules/jobs/data/outside-writes.ts'
-import { absolutePathOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { printable } from '../../base/output.ts'
-import {
-  attempt,
-  mayAccess,
-  resolveLinks,
-  statusOf,
-  withDirectoriesAbove,
-} from '../../submit/local-paths.ts'
-import type { PathRules } from '../../submit/share/path-rules.ts'
+import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
 import { readableEntries } from '../../submit/share/select-files.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
-import type { JobRecord } from '../records.ts'
-import { weightOf, type Surroundings, type Weight } from './harmless-paths.ts'
-import { usedOutdated, type Outdated } from './outdated-files.ts'
+import { isHarmless } from './harmless-paths.ts'
+import { listingKinds, openListings } from './listings.ts'
+import { localeDirectory, missingLocale } from './missing-locale.ts'
+import { usedOutdated } from './outdated-files.ts'
+import { isSiteSoftware, nodeFiles, systemLacks } from './system-files.ts'
+import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
+import { weightOf, weightOfWrite, type Weight } from './weights.ts'
+
+export type { SentJob }
 
 export interface Miss extends Lookup {
   /** False if it counts only because the task has failed. */
@@ -30,178 +28,83 @@ export interface Miss extends Lookup {
   readonly named: string
 }
 
-export interface SentJob {
-  readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'>
-  readonly sent: TreeListing
-  readonly startedEpochMs?: number | undefined
-  readonly outdated?: Outdated | undefined
-  readonly rules: PathRules
-}
-
-interface Check extends SentJob, Surroundings {
-  /** The paths that the task had when it started. */
-  readonly seen: ReadonlySet<string>
-  /** The job's directory, and those from which it has a Python file. */
-  readonly scriptDirectories: ReadonlySet<string>
-  entriesLeft: number
+interface Check extends TaskView {
+  readonly absentEntry: ReturnType<typeof openListings>
+  readonly isLackOfSystem: ReturnType<typeof systemLacks>
 }
 
 const missesMax = 8
-const entriesPerDirectoryMax = 20_000
-const entriesMax = 200_000
 /** The exit codes of a shell for a command that it cannot run. */
 const notFoundCodes = [126, 127]
 const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
 
 /** Returns the first misses, the certain ones before the others. */
 export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
-  const { record, sent, rules } = job
-  const { exitCode, given } = lookups
-  const entries = inOwnHome(lookups.entries, job)
-  const changed = job.outdated && usedOutdated(entries, job.outdated, record.snapshot?.matched)
+  const { exitCode } = lookups
+  const view = viewOf(lookups, job)
+  const changed = usedOutdated(view)
   if (changed) return [{ kind: 'read', path: changed, named: changed, isCertain: true }]
-  const { links = [], searched = [] } = record.snapshot ?? {}
-  const layers = record.covered ?? []
-  // A file that was sent but not given has been deleted by a parent job.
-  const names = [sent, ...(given ? [given] : [])].flatMap((one) => [
-    ...one.files.map(([path]) => path),
-    ...one.directories,
-    ...(one.links ?? []).map(({ path }) => path),
-  ])
-  const own = names.map((path) => absolutePathOf(record.root, path))
-  const mounted = [record.root, ...(record.directories ?? []), ...layers, ...links]
-  const check: Check = {
-    ...job,
-    home: rules.home,
-    layers,
-    searched,
-    created: entries.flatMap(({ kind, path }) => (kind === 'created' ? resolve(path) : [])),
-    seen: withDirectoriesAbove([...own, ...mounted]),
-    scriptDirectories: new Set([
-      record.root,
-      ...own.filter((one) => one.endsWith('.py')).map((one) => dirname(one)),
-    ]),
-    entriesLeft: entriesMax,
-  }
+  const check = { ...view, absentEntry: openListings(view), isLackOfSystem: systemLacks(view) }
   const counts = (weight: Weight): boolean =>
     weight === 'always' ||
     (weight === 'failed' && exitCode !== 0) ||
     (weight === 'not_found' && notFoundCodes.includes(exitCode))
   const misses = new Map<string, Miss>()
-  for (const lookup of entries) {
+  const locale = view.hasHome && missingLocale(view)
+  if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
+  for (const lookup of view.entries) {
     const [path, weight] = judge(lookup, check) ?? ['', 'never']
     const kind = lookup.kind === 'denied' ? 'unwritable' : lookup.kind
     const miss: Miss = { kind, path, named: lookup.path, isCertain: weight === 'always' }
-    if (counts(weight)) misses.set(path, miss)
+    if (counts(weight) && !misses.get(path)?.isCertain) misses.set(path, miss)
   }
   // A program that fails has usually looked for the file last.
   const all = [...misses.values()].toReversed()
   return all.toSorted((a, b) => Number(b.isCertain) - Number(a.isCertain)).slice(0, missesMax)
 }
 
-/** A task whose HOME is that of the host's account would have looked in the user's. */
-function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): readonly Lookup[] {
-  const other = resolve(entries.find(({ kind }) => kind === 'home')?.path ?? '/')
-  const own = [record.root, ...(record.directories ?? []), ...(record.covered ?? [])]
-  if (other === '/' || other === rules.home) return entries
-  return entries.map(({ kind, path }) => {
-    // A sandbox may use /tmp as the home directory too.
-    const isInHome = other === '/tmp' ? path.startsWith('/tmp/.') : isInside(path, other)
-    const isMoved = isInHome && !isUnder(path, own)
-    return { kind, path: isMoved ? rules.home + path.slice(other.length) : path }
-  })
-}
-
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
-  if (kind === 'globbed') {
-    const found = judge({ kind: 'listed', path }, check)
-    // The scan has expanded a pattern of the script there, and its matches were sent.
-    const isExpected = found?.[1] === 'always' && check.record.snapshot?.matched?.includes(path)
-    return isExpected ? [found[0], 'failed'] : found
-  }
-  if (kind === 'denied') {
-    const { real } = resolveLinks(path)
-    // The job's directory has the modes of the home, or those that the task has set.
-    const isOwn = isInside(real, check.record.root) && !isUnder(real, check.layers)
-    return isOwn ? undefined : judge({ kind: 'unwritable', path }, check)
-  }
-  if (kind === 'traced') return [path, 'always']
-  if (!['missing', 'listed', 'imported', 'unwritable'].includes(kind)) return undefined
-  if (kind !== 'listed' && kind !== 'imported' && check.seen.has(path)) return undefined
+  const { record, rules, seen, hasHome } = check
+  if (kind === 'traced' || kind === 'illegal') return [path, 'always']
+  const isListing = listingKinds.includes(kind)
+  if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined
+  if ((kind === 'missing' && seen.has(path)) || nodeFiles.test(path)) return undefined
   const { real, links } = resolveLinks(path)
   if (isLocalToNode(real, check)) return undefined
-  // Another program may have made the same calls, but hardly for the directory of a script.
-  if (kind === 'imported' && check.scriptDirectories.has(real)) {
-    const [module, weight] = firstUnsent(real, check, mayBeModule) ?? []
-    return module === undefined ? undefined : [module, weight === 'always' ? 'failed' : weight!]
+  if (
+    kind === 'missing' &&
+    hasHome &&
+    statusOf(real) &&
+    !seen.has(real) &&
+    isSiteSoftware(real, check)
+  ) {
+    const isLack =
+      !isInside(real, localeDirectory) &&
+      !isHarmless(real, rules.home) &&
+      check.isLackOfSystem(path)
+    return isLack ? [resolve(path), 'always'] : undefined
   }
-  if (kind === 'listed' || kind === 'imported') return firstUnsent(real, check)
-  if (kind === 'unwritable') return [real, weightOfWrite(real, check)]
-  if (!isOlder(real, check)) return undefined
+  if (systemDirectories.test(real)) return undefined
+  if (isListing) return check.absentEntry({ kind, path: real })
+  if (kind !== 'missing') {
+    // A copy has the modes of the home, or those that the task has set.
+    const isCopy = seen.has(path) || (kind === 'denied' && isInside(real, record.root))
+    return isCopy && !isUnder(real, check.layers) ? undefined : [real, weightOfWrite(real, check)]
+  }
+  if (!ageOf(real, check)) return undefined
   // The task has removed it, unless a link that leads to it was not sent.
-  const unsent = check.seen.has(real) ? links.find((one) => !check.seen.has(one.path))?.path : real
+  const unsent = seen.has(real) ? links.find((one) => !seen.has(one.path))?.path : real
   // A task that creates a directory would otherwise have resumed from its contents, if it has any.
-  const isReplaced = check.created.includes(real) && readableEntries(real, 1).length === 0
+  const isReplaced = check.pathsOf('created').has(real) && readableEntries(real, 1).length === 0
   if (unsent === undefined || isReplaced) return undefined
   return [unsent, weightOf(unsent, check)]
 }
 
-/** Programs tolerate a failed write to a cache or beside an input, but a script may lose a result. */
-function weightOfWrite(path: string, check: Check): Weight {
-  const { created, seen } = check
-  const parent = dirname(path)
-  const isWritable = mayAccess(statusOf(path) ? path : parent, 'write')
-  if (!isWritable || weightOf(path, check) === 'never' || created.includes(path)) return 'never'
-  const lacksParent = !seen.has(parent) && !created.includes(parent) && isOlder(parent, check)
-  const isResult = lacksParent && !path.includes('/.') && weightOf(parent, check) === 'always'
-  return isResult ? 'always' : 'failed'
-}
-
-function isLocalToNode(path: string, { record, home }: Check): boolean {
-  if (path === '/' || systemDirectories.test(path)) return true
+function isLocalToNode(path: string, { record, rules }: Check): boolean {
+  if (path === '/' || nodeFiles.test(path)) return true
   if (!temporaryDirectories.test(path)) return false
-  const projects = [record.root, home].flatMap((one) => projectInTmp(`${one}/.`) ?? [])
+  const projects = [record.root, rules.home].flatMap((one) => projectInTmp(`${one}/.`) ?? [])
   return !isUnder(path, [...projects, record.root, ...(record.directories ?? [])])
-}
-
-/** A file that has appeared since the snapshot may be the result of another task, or of a parent. */
-function isOlder(path: string, { record, rules, startedEpochMs, outdated }: Check): boolean {
-  const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
-  if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return false
-  const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
-  const { epochMs = Infinity } = outdated ?? record.snapshot ?? {}
-  return createdMs < ((record.after && startedEpochMs) ?? epochMs)
-}
-
-/** What is absent from a directory that was sent whole, the user has excluded or is private. */
-function firstUnsent(
-  directory: string,
-  check: Check,
-  isWanted = (_: Dirent) => true,
-): readonly [string, Weight] | undefined {
-  const { record, rules, layers, seen } = check
-  if (isUnder(directory, [...(record.snapshot?.whole ?? []), ...layers])) return undefined
-  // The host has its own entries in such directories as /home and /scratch.
-  if (isInside(dirname(rules.home), directory) || dirname(directory) === '/') return undefined
-  const entries = readableEntries(directory, Math.min(entriesPerDirectoryMax, check.entriesLeft))
-  check.entriesLeft -= entries.length
-  for (const entry of entries) {
-    const path = `${directory}/${entry.name}`
-    if (entry.name.startsWith('.') || entry.name === '__pycache__' || seen.has(path)) continue
-    if (!isWanted(entry) || isIgnored(path, check) || !isOlder(path, check)) continue
-    const weight = weightOf(path, check)
-    return [path, weight === 'always' || weight === 'never' ? weight : 'not_found']
-  }
-  return undefined
-}
-
-/** An invalid ignore file, which may be in any directory, must not stop the checks of all jobs. */
-function isIgnored(path: string, { rules }: Pick<SentJob, 'rules'>): boolean {
-  return attempt(() => rules.isIgnored(path, statusOf(path)?.isDirectory())) ?? false
-}
-
-function mayBeModule(entry: Dirent): boolean {
-  return !entry.isFile() || /\.(pyc?|so)$/.test(entry.name)
 }
 
 /** Returns a clause such as "needed ~/data/x.csv, which was not sent". */
@@ -215,22 +118,30 @@ export function missText(
     return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
   const shown = (one: string): string => shownPath(one, job.rules.home)
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
+  if (kind === 'illegal')
+    return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`
+  if (isInside(path, localeDirectory)) {
+    const advice = advises ? '; to run without it, set LC_ALL=C' : ''
+    return `used the locale ${printable(basename(path))}, which the host lacks${advice}`
+  }
+  if (systemDirectories.test(path)) return `needed ${shown(path)}, which the host lacks`
   if (kind === 'unwritable') {
     if (!isCertain) return `failed, and could not write ${shown(path)}`
     const word = shownPath(dirname(path), job.rules.home, shellWord)
     return `could not write ${shown(path)}; to allow that, add '#GRID --share ${word}'`
   }
   const more = others.length > 0 ? ', among others' : ''
-  const what =
-    kind === 'listed' || kind === 'imported' || kind === 'globbed'
-      ? `${isCertain ? '' : 'failed, and '}listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
-      : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
+  const what = listingKinds.includes(kind)
+    ? `${isCertain ? '' : 'failed, and '}listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
+    : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
   return advises ? what + adviceFor(first!, job) : what
 }
 
-/** Returns '' unless an entry of `--share` would provide the path. */
-function adviceFor({ path, named }: Miss, { record, rules }: SentJob): string {
-  if (rules.privacyOf(path) || isIgnored(path, { rules })) return ''
+/** Returns how to provide the path or to do without it, or ''. */
+function adviceFor({ path, named, isCertain }: Miss, { record, rules }: SentJob): string {
+  const waiver = '; if the job does not need it, set GRIDNODE_BATCH_CHECK=off'
+  if (isIgnored(path, { rules })) return `; .gridnodeignore excludes it${isCertain ? waiver : ''}`
+  if (rules.privacyOf(path)) return isCertain ? `; it is private${waiver}` : ''
   const { real } = resolveLinks(named)
   if (real === record.root || isInside(rules.home, real) || dirname(real) === '/') return ''
   // The links on the way are sent only if the entry leads through them.

@@ -49,6 +49,7 @@ import {
   storageDirectories,
   topOf,
 } from './share-settings.ts'
+import { zoneVariables } from './time-zone.ts'
 
 export interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
@@ -204,7 +205,12 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     const text = 'the job script or its arguments may contain credentials, which the host can read'
     draft.warnings.unshift({ text })
   }
-  const added = [...startup.variables, ...mpiVariables(request, policy, terminal.env)]
+  const hasHome = (request.queuedBy ?? request.asOwner) !== undefined
+  const added = [
+    ...startup.variables,
+    ...mpiVariables(request, policy, terminal.env),
+    ...(hasHome && !hasImage ? zoneVariables(request, terminal.env) : []),
+  ]
   const exported =
     added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}
   const variables = {

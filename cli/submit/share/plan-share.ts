@@ -13,7 +13,7 @@ import { readElf } from '../software/elf.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
 import { addLayer, addListedLayers, addSoftware, shareAdvice, tooLarge } from './plan-layers.ts'
-import { credentialReason } from './private-paths.ts'
+import { credentialReason, isSentSetting } from './private-paths.ts'
 import type { Part } from './select-files.ts'
 import {
   add,
@@ -131,7 +131,8 @@ function decide(planner: Planner, used: UsedPath): void {
 
   const names = [path, ...used.links.map((link) => link.path)]
   draft.needsHome ||=
-    names.some((one) => isInside(one, rules.home)) && draft.scan.variables.has('HOME')
+    names.some((one) => isInside(one, rules.home)) &&
+    (draft.scan.variables.has('HOME') || isSentSetting(rules, path))
   if (isLocal || isCovered(draft, path)) return
   const status = statusOf(path)
   const isInput = certainty === 'named' && !uses.has('write') && !isOnly(used, 'parent')

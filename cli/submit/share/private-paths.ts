@@ -40,6 +40,9 @@ const homeCredentials = new RegExp(
 /** Relative to the home directory. Users move these to other file systems, and leave links. */
 const linkedDirectories = ['.cache/huggingface', '.local/share', '.local/state']
 
+/** Hidden files of the home directory that change results. Their content decides, as for other files. */
+const sentSettings = ['.Renviron', '.Rprofile']
+
 export interface PrivatePaths {
   /** Classifies a real path by its name. */
   privacyOf(path: string): Privacy | undefined
@@ -85,6 +88,14 @@ export function openPrivatePaths(
   return { privacyOf, namesOf, inspect: (root) => openInspection(root, terminal, permitted) }
 }
 
+/** Returns whether a real path is one of `sentSettings`. A task may read it, but never replace it. */
+export function isSentSetting(
+  { namesOf, home }: PrivatePaths & { readonly home: string },
+  path: string,
+): boolean {
+  return namesOf(path).some((one) => dirname(one) === home && sentSettings.includes(basename(one)))
+}
+
 function isCredential(home: string, path: string): boolean {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const inHome = path.startsWith(`${home}/.`) ? path.slice(home.length + 1) : undefined
@@ -92,6 +103,6 @@ function isCredential(home: string, path: string): boolean {
     credentialNames.test(name) ||
     credentialDirectories.test(path) ||
     (inHome !== undefined && homeCredentials.test(inHome)) ||
-    (inHome === name && (statusOf(path)?.isFile() ?? false))
+    (inHome === name && !sentSettings.includes(name) && (statusOf(path)?.isFile() ?? false))
   )
 }

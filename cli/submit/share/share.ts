@@ -6,6 +6,7 @@ import type { ManifestLink } from '../../../protocol/rules/jobs/file-attributes.
 import type { Layout, Roots } from '../../../protocol/rules/jobs/roots.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { PathRules } from './path-rules.ts'
+import { isSentSetting } from './private-paths.ts'
 import type { Part } from './select-files.ts'
 
 /** All paths are absolute, without symbolic links. */
@@ -69,7 +70,7 @@ export function protectionOf(
   const isPersonal = rules
     .namesOf(path)
     .some((one) => one.startsWith(`${home}/.`) || dirname(one) === home)
-  if (!isWritable || (privacy && isPersonal)) return 'outside'
+  if (!isWritable || (privacy && isPersonal) || isSentSetting(rules, path)) return 'outside'
   if (covered.some((one) => isInside(path, one))) return 'outside'
   const isPatternFile = /\/\.gridnode(ignore|results)$/.test(path)
   return privacy === 'own_key' || isPatternFile || rules.isIgnored(path, false)

@@ -91,6 +91,9 @@ function addR(search: Search, { path }: Interpreter): boolean {
   const { home, shell } = search
   if (!isFirstVisit(search, `R ${path} ${shell.directory}`)) return false
   const settings = { ...shell.env, ...rSettings(search) }
+  // R reads those of the home directory unless the working directory has its own.
+  for (const name of ['.Renviron', '.Rprofile'])
+    if (!exists(join(shell.directory, name))) addPath(search, join(home, name))
   const build = rBuild(path)
   const libraries = [
     ...listOf(expanded(search, settings['R_LIBS'] ?? '')),
@@ -103,7 +106,7 @@ function addR(search: Search, { path }: Interpreter): boolean {
   return addRenv(search) || libraries.length > 0
 }
 
-/** Returns the library settings of R's start-up files, which are not sent, and exports them. */
+/** Returns the library settings of R's start-up files, which may be private, and exports them. */
 function rSettings(search: Search): Readonly<Record<string, string>> {
   const { home, shell } = search
   const startupText = (name: string): string =>

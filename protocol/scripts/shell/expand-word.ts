@@ -10,6 +10,7 @@ import {
   itemsOf,
   joinItems,
   markUsed,
+  notePattern,
   noteReference,
   peek,
   setVariable,
@@ -60,6 +61,7 @@ export function expandWords(
         .map((field) => [field.replace(/[\uFDD7\uFDD8]/g, '')]),
     )
     const fields = joinItems(lists)
+    for (const values of fields) for (const value of values) notePattern(shell, value)
     return spend(shell.scanner.lookup, 'words', fields.length >> 1) ? fields : []
   })
 }

@@ -13,7 +13,7 @@ import {
 } from './file-lookup.ts'
 import { dirname, isAbsolute, relative, resolve } from './posix-path.ts'
 import type { NamedPath, PathUse } from './scan-result.ts'
-import type { Scanner, Shell } from './shell-state.ts'
+import { notePattern, type Scanner, type Shell } from './shell-state.ts'
 import {
   digits,
   displayed,
@@ -186,6 +186,7 @@ function reportPattern(
 ): readonly string[] {
   const { scanner, origin } = shell
   if (!usage.isPath && notAFileName.test(value)) return []
+  notePattern(shell, pattern)
   const { directory } = fixedDirectoryOf(pattern)
   const mayExpand = isExpandable(scanner, pattern)
   const isWritten = usage.use === 'write'

@@ -54,7 +54,7 @@ export function scanJob(request: ScanRequest): Scan {
     commands: [...scanner.commands.values()],
     wrappers: [...scanner.wrappers.values()],
     writes: [...scanner.writes.found.values()],
-    rewritten: Array.from(scanner.writes.rewritten, ([path, origin]) => ({ ...origin, path })),
+    patterns: [...scanner.patterns],
     assignments: scanner.allAssignments,
     moduleCalls: scanner.moduleCalls,
     functions: [...shell.functions.keys()],

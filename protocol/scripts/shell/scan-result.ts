@@ -126,8 +126,8 @@ export interface Scan {
   /** The wrappers of these commands, with their own options. */
   readonly wrappers: readonly ScannedCommand[]
   readonly writes: readonly ScannedWrite[]
-  /** The files that the job reads and then changes, and whose path is the same in every task. */
-  readonly rewritten: readonly (Origin & { readonly path: string })[]
+  /** The words with wildcards: absolute, or a single name if the directory is unknown. They have the marks of values.ts. */
+  readonly patterns: readonly string[]
   readonly assignments: readonly ScannedAssignment[]
   readonly moduleCalls: readonly ModuleCall[]
   /** The functions that are defined when the script ends. */

@@ -2,6 +2,7 @@
 // unknown, a variable and the working directory have the values of both sides.
 
 import { spend, type Lookup } from './file-lookup.ts'
+import { resolve } from './posix-path.ts'
 import type {
   ModuleCall,
   NamedPath,
@@ -17,7 +18,9 @@ import {
   digits,
   distinct,
   generalized,
+  hasWildcard,
   isFixed,
+  star,
   unique,
   unknown,
   valuesMax,
@@ -54,7 +57,6 @@ interface WriteLog {
   /** The files whose content, or whose existence, may determine what the job does from here on. */
   inspected: Set<string>
   readonly tested: Set<string>
-  readonly rewritten: Map<string, Origin>
   /** The tests that enclose the current statement. */
   guards: readonly { readonly test: ExistenceTest; readonly exists: boolean }[]
   /** The directories that the job creates. */
@@ -66,6 +68,7 @@ interface WriteLog {
 
 interface Findings {
   readonly paths: Map<string, NamedPath>
+  readonly patterns: Set<string>
   readonly commands: Map<string, ScannedCommand>
   readonly wrappers: Map<string, ScannedCommand>
   readonly variables: Set<string>
@@ -139,6 +142,7 @@ export interface Result {
 export const silent: Result = { output: [] }
 export const unknownResult: Result = { output: [unknown] }
 
+const patternLengthMax = 1_024
 const uniqueVariables =
   /^(\$|!|RANDOM|SRANDOM|BASHPID|PPID|EPOCHSECONDS|HOSTNAME|HOST|SLURMD_NODENAME|SLURM_(ARRAY_)?JOB_?ID|PBS_JOBID|PBS_ARRAY_ID|JOB_ID|LSB_(BATCH_JID|JOBID)|GRIDNODE_JOB_?(ID)?)$/
 const numericVariables =
@@ -151,6 +155,7 @@ const schedulerVariables = /^(SLURM|PBS|SGE|LSB|LS|JOB)_/
 export function newFindings(): Findings {
   return {
     paths: new Map(),
+    patterns: new Set(),
     commands: new Map(),
     wrappers: new Map(),
     variables: new Set(),
@@ -168,7 +173,6 @@ export function newWriteLog(): WriteLog {
     found: new Map(),
     inspected: new Set(),
     tested: new Set(),
-    rewritten: new Map(),
     guards: [],
     directories: new Set(),
     appendedByCode: new Set(),
@@ -299,4 +303,15 @@ function joinVariable(branches: readonly Shell[], name: string): Variable {
     isExported: branches.some((branch) => isExported(branch, name)),
     assignments: [...new Set(assignments)].slice(-64),
   }
+}
+
+/** Notes a word for which a shell or a program may list directories. */
+export function notePattern({ scanner: { patterns }, directory }: Shell, value: string): void {
+  if (!hasWildcard(value) || value.length > patternLengthMax) return
+  // Beyond the limit, any name may be selected.
+  if (patterns.size >= valuesMax) return void patterns.add(star)
+  const start = directory.length === 1 ? directory[0]! : unknown
+  const path = value.startsWith('/') || value.startsWith(unknown) ? value : `${start}/${value}`
+  if (path.startsWith('/')) patterns.add(resolve(path))
+  else for (const name of value.split('/').filter(hasWildcard)) patterns.add(name)
 }

@@ -4,8 +4,10 @@ import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { findMisses, missNotes } from '../../../cli/results/misses/find-misses.ts'
+import { appendedFilesOf, patternsOf } from '../../../cli/results/misses/script-patterns.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const sources = '.cache/snakemake/snakemake/source-cache'
@@ -15,36 +17,45 @@ const t = suite('missed files')
  * The job runs in ~/job, which is sent whole, and also gets ~/part/sent, ~/tools/run.py and the
  * layer ~/env. The ignore file in ~/data is invalid.
  */
-function scene(ctx: Context, epochMs = Infinity) {
+function scene(
+  ctx: Context,
+  epochMs = Infinity,
+  { hasHome = false, script = 'cat ~/tools/r*.py' } = {},
+) {
   const home = `${realpathSync(ctx.tmp())}/ada`
-  const files = `job/in job/big.h5 data/x.csv part/sent part/other only/.hidden env/conda-meta/history
+  const files = `job/in job/big.h5 job/exp/last.h5 job/.git/HEAD job/slurm-7.out ref/a ref/.netrc data/x.csv part/sent part/other only/.hidden env/conda-meta/history
     tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py
     ${sources}/runtime-cache/x ${sources}/https/wrapper.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
     writeFileSync(`${home}/${path}`, '')
   }
-  writeFileSync(`${home}/job/.gridnodeignore`, '*.h5\n')
+  writeFileSync(`${home}/job/.gridnodeignore`, '*.h5\n.git\n')
   writeFileSync(`${home}/data/.gridnodeignore`, '\0')
   mkdirSync(`${home}/empty`)
   writeFileSync(`${home}/only/.y z`, '')
   symlinkSync('part', `${home}/link`)
   const root = `${home}/job`
+  const scan = scanJob({ script, args: [], directory: root, env: { HOME: home } })
   const snapshot = {
     epochMs,
     whole: [root],
     links: [],
     searched: [`${home}/bin`],
-    matched: [`${home}/tools`],
+    patterns: patternsOf(scan),
+    appended: appendedFilesOf(scan),
+    dataLayers: [`${home}/ref`],
+    ...(hasHome && { hasHome: true as const }),
   }
   const job = {
-    record: { root, directories: [home], covered: [`${home}/env`], snapshot },
+    record: { root, directories: [home], covered: [`${home}/env`, `${home}/ref`], snapshot },
     sent: {
       files: [
         'in',
+        '.gridnodeignore',
         ...['part/sent', 'tools/run.py'].map((one) => `.gridnode-roots${home}/${one}`),
-      ].map((path) => [path, '', 0] as const),
-      directories: [],
+      ].map((path) => [path, '', 0, 1, 0] as const),
+      directories: ['exp'],
     },
     rules: openPathRules(root, { env: { HOME: home }, cwd: root } as unknown as Terminal),
   }
@@ -55,6 +66,8 @@ function scene(ctx: Context, epochMs = Infinity) {
   const added = [`${root}/new.dat`, `${home}/tools/new.py`]
   const outdated = { epochMs, paths: [`${home}/part/sent`, ...added], entries: added, matches: [] }
   return {
+    startedAt: (startedEpochMs: number, lines: string) =>
+      findMisses(lookups(lines, 0), { ...job, startedEpochMs })[0]?.path.replace(home, '~'),
     outdatedIn: (lines: string) =>
       findMisses(lookups(lines, 0), { ...job, outdated })[0]?.path.replace(home, '~'),
     /** Returns the paths that count after the exit codes 0, 1 and 127. */
@@ -72,6 +85,9 @@ t('[NATIVE-14] a change during the wait counts if the task could have seen it', 
   const { outdatedIn } = scene(ctx, 0)
   for (const [lines, path] of [
     ['read ~/link/sent', '~/part/sent'],
+    ['opened ~/part/sent', '~/part/sent'],
+    ['examined ~/part/sent', '~/part/sent'],
+    ['appended ~/part/sent, written ~/job/new.dat', undefined],
     ['missing ~/job/./new.dat', '~/job/new.dat'],
     ['globbed ~/job', '~/job/new.dat'],
     ['imported ~/tools', '~/tools/new.py'],
@@ -98,6 +114,9 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['denied ~/job/../data/new', '~/data/new'],
     ['imported ~/part', '~/part/other'],
     ['traced /', '/'],
+    ['illegal ~/job/in', '~/job/in'],
+    ['missing ~/.Rprofile', '~/.Rprofile'],
+    ['listed ~/job/exp', '~/job/exp/last.h5'],
     ['home /var/guest/., missing /var/guest/.toolrc', '~/.toolrc'],
     ['home /tmp/., missing /tmp/.toolrc, missing /tmp/data', '~/.toolrc'],
   ] as const) {
@@ -128,7 +147,6 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
     ['missing ~/.gitconfig', '~/.gitconfig'],
-    ['missing ~/.Rprofile', '~/.Rprofile'],
     ['imported ~/tools', '~/tools/helper.py'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
     [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
@@ -169,8 +187,64 @@ t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx)
   }
 })
 
-t('[MISS-3] a pattern that the scan has expanded counts only if the task fails', (ctx) => {
-  const { misses } = scene(ctx)
-  assert.equal(misses('globbed ~/tools').map(Boolean), [false, true, true])
-  assert.equal(misses('listed ~/tools').map(Boolean), [true, true, true])
+t('[MISS-3] a shell misses only the entries that its patterns select', (ctx) => {
+  for (const [script, lines, path] of [
+    ['cat *.csv', 'globbed ~/job', ''],
+    ['cat *.csv; echo *.h5', 'globbed ~/job', '~/job/big.h5'],
+    ['cat *.csv "$(where)"/*.h5', 'globbed ~/job', '~/job/big.h5'],
+    ['cat */*.h5', 'globbed ~/job/exp', '~/job/exp/last.h5'],
+    ['cat ~/link/s*', 'globbed ~/part', ''],
+    ['cat ~/only/*', 'globbed ~/only', ''],
+    ['cat ~/only/.h*', 'globbed ~/only', '~/only/.hidden'],
+  ] as const) {
+    for (const hasHome of [true, false])
+      assert.equal(scene(ctx, Infinity, { hasHome, script }).misses(lines)[0], path, script)
+  }
+})
+
+t('[MISS-3] the system, the settings and all entries count only for a job with a home', (ctx) => {
+  const [withHome, without] = [scene(ctx, Infinity, { hasHome: true }), scene(ctx)]
+  for (const [lines, path] of [
+    ['missing /usr/bin/env', '/usr/bin/env'],
+    ['missing /usr/bin/env, opened /opt/bin/env', ''],
+    ['missing /usr/bin/nosuch, missing /etc/passwd, missing /proc/cpuinfo, missing /usr/lib', ''],
+    ['missing ~/.gitconfig', '~/.gitconfig'],
+    ['missing ~/.local/lib/p', '~/.local/lib/p'],
+    ['listed ~/job', '~/job/big.h5'],
+    ['imported ~/job', ''],
+    ['listed ~/ref', '~/ref/.netrc'],
+    ['unwritable ~/ref/a.index', '~/ref/a.index'],
+  ] as const) {
+    assert.equal([withHome.misses(lines)[0], without.misses(lines)[0]], [path, ''], lines)
+  }
+  const archived = without.notes('listed ~/job, opened ~/job/.gridnodeignore')
+  assert.match(archived[0]!, /\.gridnodeignore excludes it; .*GRIDNODE_BATCH_CHECK=off$/)
+})
+
+t('[MISS-3] a locale counts if the search for it failed and a program depends on it', (ctx) => {
+  const { misses } = scene(ctx, Infinity, { hasHome: true })
+  const tried = 'missing /usr/lib/locale/locale-archive, missing /usr/lib/locale/C.UTF-8/LC_CTYPE'
+  const failed = `${tried}, missing /usr/lib/locale/C/LC_CTYPE`
+  assert.equal(misses(`${failed}, opened /usr/bin/sort`)[0], '/usr/lib/locale/C.UTF-8')
+  assert.equal(misses(`${failed}, opened /usr/bin/grep, opened ~/job/in`)[0], '')
+  assert.equal(misses(`${tried}, opened /usr/bin/sort`)[0], '')
+})
+
+t('[NATIVE-14] with a home, what appeared or changed before the start counts', (ctx) => {
+  const script = '[ -f ~/part/other ] || echo head >~/part/other; date >>~/part/other'
+  const [withHome, without] = [scene(ctx, 1, { hasHome: true, script }), scene(ctx, 1)]
+  for (const [lines, path] of [
+    ['opened ~/job/in', '~/job/in'],
+    ['missing ~/data/x.csv', '~/data/x.csv'],
+    ['listed ~/job/exp', '~/job/exp/last.h5'],
+    ['missing ~/data, created ~/data, claimed ~/data', '~/data'],
+    ['missing ~/data, created ~/data, missing ~/part/other, appended ~/job/in', undefined],
+  ] as const) {
+    assert.equal(withHome.startedAt(Infinity, lines), path, lines)
+    assert.equal(
+      [withHome.startedAt(2, lines), without.startedAt(Infinity, lines)],
+      [undefined, undefined],
+      lines,
+    )
+  }
 })

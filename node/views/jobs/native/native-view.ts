@@ -177,7 +177,7 @@ function copiesOf(turn: Turn, job: Job, call: Call): NativeCopies {
     ...call,
     isChecked:
       call.atGate === undefined &&
-      copies.every(({ host }) => view.get('offers', host)?.offer.data?.lookups) &&
+      copies.every(({ host }) => view.get('offers', host)?.offer.data?.full_lookups) &&
       races.every(({ task }) => mayRunAgain(turn, view.get('homeTasks', taskKey(job.id, task))!)),
   }
 }

@@ -122,20 +122,6 @@ export function checkVariable(check: Check): { readonly name: string; readonly v
   return { name: lookupsVariable, value: ['1', ...checkOptions.filter((one) => check[one])].join() }
 }
 
-/** [NATIVE-14] Returns undefined if a file's name cannot be watched. `reduce.awk` has the same rule. */
-export function watchedNameOf(name: string): string | undefined {
-  return /^[\w.+=@:-]{1,60}$/.test(name) ? name.replaceAll(/\d+/g, '0') : undefined
-}
-
-/** Adds the names of the files whose reading is recorded, if the variables ask for a record. */
-export function withWatchedNames<
-  Variable extends { readonly name: string; readonly value?: string },
->(variables: readonly Variable[], names: readonly string[]): Variable[] {
-  return variables.map((one) =>
-    one.name === lookupsVariable ? { ...one, value: [one.value, ...names].join(',/') } : one,
-  )
-}
-
 export function asksForLookups(job: JobDocument): boolean {
   return checkOf(job) !== undefined
 }

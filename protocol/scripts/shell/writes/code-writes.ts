@@ -8,7 +8,7 @@ import type { FileCall } from '../literals/file-calls.ts'
 import { childOf, newFindings, type Shell } from '../shell-state.ts'
 import { parseShell } from '../syntax/parse-shell.ts'
 import { unknown, type Values } from '../values.ts'
-import { logRewrite, logWrite, targetsOf } from './write-log.ts'
+import { logWrite, targetsOf } from './write-log.ts'
 
 /** A library writes the header, which is one line, or a keyword argument computes whether it does. */
 const optionalHeader = /\bwriteheader\(|[,(]\s{0,80}(header|col[._]names) ?= ?(?!T|F|None)[!(a-z]/
@@ -23,10 +23,8 @@ export function logFileCalls(start: Shell, calls: readonly FileCall[], text: str
     const targets = targetsOf(shell, [value.startsWith('~/') ? expandTilde(shell, value) : value])
     if (kind === 'enter') shell.directory = targets.length > 0 ? targets : [unknown]
     else if (kind === 'shell') logCommand(shell, value)
-    else if (kind === 'overwrite' || kind === 'replace') {
-      if (paths.read.has(targets[0] ?? '')) logRewrite(shell, targets)
-      logWrite(shell, targets, kind)
-    } else {
+    else if (kind === 'overwrite' || kind === 'replace') logWrite(shell, targets, kind)
+    else {
       const isAfterAppend = (path: string): boolean =>
         kind === 'read' && runsInOrder && paths.append.has(path)
       for (const path of targets) if (!isAfterAppend(path)) paths[kind].add(path)

@@ -7,7 +7,7 @@ import { spend } from '../file-lookup.ts'
 import { absoluteForms } from '../report-paths.ts'
 import type { WriteMode } from '../scan-result.ts'
 import type { ExistenceTest, Shell } from '../shell-state.ts'
-import { onlyValue, unique, unknown, type Values } from '../values.ts'
+import { unique, unknown, type Values } from '../values.ts'
 
 /** Returns absolute patterns. A value that starts with an unknown directory has none. */
 export function targetsOf(shell: Shell, values: Values): Values {
@@ -22,20 +22,11 @@ export function logWrite(shell: Shell, values: Values, mode: WriteMode, lineCoun
   const { writes, lookup } = shell.scanner
   const paths = targetsOf(shell, values)
   if (!spend(lookup, 'words', paths.length >> 2)) return
-  if (writes.inspected.has(paths[0] ?? '') && lineCount !== 0) logRewrite(shell, paths)
   for (const path of paths) {
     const actual = guardedMode(shell, path, mode, lineCount)
     if (actual === undefined || writes.found.has(`${actual} ${path}`)) continue
     writes.found.set(`${actual} ${path}`, { path, mode: actual, alternatives: paths.length })
   }
-}
-
-/** Call this before the write is logged. A file that the job has written itself is not an input. */
-export function logRewrite({ scanner: { writes }, origin }: Shell, paths: Values): void {
-  const path = onlyValue(paths)
-  if (path === undefined) return
-  const isOwn = ['overwrite', 'replace'].some((mode) => writes.found.has(`${mode} ${path}`))
-  if (!isOwn) writes.rewritten.set(path, origin)
 }
 
 function guardedMode(

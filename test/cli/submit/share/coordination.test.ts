@@ -8,24 +8,14 @@ const t = suite('coordination through files')
 const layout = {
   '~/job/step': '0\n',
   '~/job/items': 'a\nb\n',
-  '~/job/Thumbs.db': 'no database',
-  '~/job/.cache/index.db': 'SQLite format 3\0',
-  '~/job/count.py': "n = int(open('step').read())\nopen('step', 'w').write(str(n + 1))\n",
 }
 const array = '--array=1-3'
 
 t('tasks that coordinate stay at a home that runs them in place', async (ctx) => {
   const { wrap } = await shareBench(ctx, layout, { inPlace: true })
   for (const [script, reason] of [
-    ['n=$(cat step); echo $((n+1)) >step', 'reads and rewrites step'],
-    ['item=$(head -1 items); sed -i 1d items', 'reads and rewrites items'],
-    ['awk "{print 1}" step >new; mv new step', 'reads and rewrites step'],
-    ['python3 count.py', 'reads and rewrites step'],
-    ['for i in 1 2; do mkdir lock$i || continue; done', 'mkdir as a lock'],
-    ['for i in 1 2; do if mkdir item$i 2>/dev/null; then :; fi; done', 'mkdir as a lock'],
     ['flock -w 5 items true', 'flock as a lock'],
     ['(flock 9; true) 9>guard', 'flock as a lock'],
-    ['sqlite3 new.db "insert into t values (1)"', 'SQLite database new.db'],
   ] as const) {
     const { place, err } = await wrap(script, array)
     assert.equal([place, err.includes(reason)], ['home', true], `${script}: ${err}`)
@@ -36,9 +26,6 @@ t('tasks that coordinate stay at a home that runs them in place', async (ctx) =>
 t('independent tasks may travel', async (ctx) => {
   const { wrap } = await shareBench(ctx, layout, { inPlace: true })
   for (const [script, option] of [
-    ['n=$(cat step); echo $((n+1)) >step', '--array=1'],
-    ['f=step$SLURM_ARRAY_TASK_ID; n=$(cat $f); echo $n >$f', array],
-    ['for i in 1 2; do date >now; n=$(cat now); done', array],
     ['cat step >>log; mkdir -p locks; mkdir blocks || exit 1; mkdir out || true', array],
     ['flock /tmp/guard true; mkdir /tmp/lock', array],
   ] as const) {
@@ -47,17 +34,15 @@ t('independent tasks may travel', async (ctx) => {
   }
 })
 
-t('a job that gets a copy anyway has a warning, unless its tasks run in order', async (ctx) => {
+t('a job that gets a copy anyway has a warning', async (ctx) => {
   const files = {
-    '~/job/study.db': 'SQLite format 3\0',
-    '~/job/job.sh': '#!/bin/sh\n#GRID --place anywhere\n',
+    '~/job/job.sh': '#!/bin/sh\n#GRID --place anywhere\nflock guard true\n',
   }
   const copying = await shareBench(ctx, files)
   const inPlace = await shareBench(ctx, files, { inPlace: true })
-  const warning = /warning: .*study\.db, but each task has its own copy/
-  const { place, err } = await copying.wrap('true', array)
+  const warning = /warning: .*flock as a lock, but each task has its own copy/
+  const { place, err } = await copying.wrap('flock guard true', array)
   assert.equal([place, warning.test(err)], ['anywhere', true], err)
-  assert.equal((await copying.wrap('true', `${array}%1`)).err, '')
   assert.match((await inPlace.submit('sbatch', array, 'job.sh')).err, warning)
 })
 

@@ -264,7 +264,10 @@ test("R is sent with the user's package library for its version, from .Renviron,
     '~/job/renv/library/linux/R-4.2/x86_64/x': '-> ~/.cache/renv/x/1/x',
   })
   const renv = bench.find(unknown)
-  assert.equal([renv.roots[0], renv.paths], ['~/job/renv/library', ['~/.cache/renv/x/1/x']])
+  assert.equal(
+    [renv.roots[0], renv.paths],
+    ['~/job/renv/library', ['~/.Renviron', '~/.cache/renv/x/1/x']],
+  )
 })
 
 test("the scheduler's commands are not software of the job, also outside /usr", (ctx) => {

@@ -1,0 +1,52 @@
+// [MISS-3] Decides when a path counts that exists here, and that a task did not find or could not write.
+
+import { dirname } from 'node:path'
+import { isHomeCache } from '../../../protocol/rules/jobs/data/outside-writes.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { mayAccess, statusOf } from '../../submit/local-paths.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
+import { isContainer, isHarmless } from './harmless-paths.ts'
+import { isSiteSoftware } from './system-files.ts'
+import { ageOf, type TaskView } from './task-view.ts'
+
+/** When the path counts: `always`, if the task `failed`, if a command was `not_found`, or `never`. */
+export type Weight = 'always' | 'failed' | 'not_found' | 'never'
+
+/** These belong to the submitter's system, which is no reference for a job without a home. */
+const accountSetup =
+  /^\/(R|perl5|\.(R|ssh|netrc|curlrc|wgetrc|gitconfig|pip|ipython|parallel|conda|mamba|fonts[^/]*|local\/(lib(64)?|share\/fonts)|config\/(git|go|pip|fontconfig)))(\/|$)/
+
+export function weightOf(path: string, view: TaskView): Weight {
+  const { record, rules, layers, hasHome } = view
+  const { home } = rules
+  if (isHarmless(path, home) || (path.startsWith(`${home}/.`) && isContainer(path, home)))
+    return 'never'
+  // Every host probes these directories. The files that it seeks there are lookups of their own.
+  if (record.snapshot?.searched.includes(path)) return 'not_found'
+  if (isUnder(path, record.snapshot?.dataLayers ?? [])) return 'always'
+  // An installation lacks only its package cache, its other environments and its logins.
+  if (isUnder(path, layers)) return 'failed'
+  if (isHomeCache(home, path) && isRefilled(path, view)) return 'failed'
+  if (hasHome) return 'always'
+  if (isSiteSoftware(path, view)) return statusOf(path)?.isFile() ? 'failed' : 'not_found'
+  return isInside(path, home) && accountSetup.test(path.slice(home.length)) ? 'failed' : 'always'
+}
+
+/** The task has created the cache again, so it did not depend on the copy here. */
+function isRefilled(path: string, { rules, pathsOf }: TaskView): boolean {
+  for (let at = path; at !== rules.home && at !== `${rules.home}/.cache`; at = dirname(at))
+    if (pathsOf('created').has(at) && isHomeCache(rules.home, at)) return true
+  return false
+}
+
+/** Programs tolerate a failed write to a cache or to their installation, but a script may lose a result. */
+export function weightOfWrite(path: string, view: TaskView): Weight {
+  const { seen, pathsOf, hasHome, record } = view
+  const [parent, created] = [dirname(path), pathsOf('created')]
+  const isWritable = mayAccess(statusOf(path) ? path : parent, 'write')
+  if (!isWritable || weightOf(path, view) === 'never' || created.has(path)) return 'never'
+  if (isUnder(path, record.snapshot?.dataLayers ?? [])) return hasHome ? 'always' : 'failed'
+  const lacksParent = !seen.has(parent) && !created.has(parent) && ageOf(parent, view)
+  const isCache = hasHome ? isHomeCache(view.rules.home, path) : path.includes('/.')
+  return lacksParent && !isCache && weightOf(parent, view) === 'always' ? 'always' : 'failed'
+}
