@@ -181,7 +181,7 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
   const summary = jobSummary(tables, job)
   const mergeFailure = document.inherits === 1 && get(tables, 'inherited', job.id)?.failure
   const uncommitted = rangesOf(
-    placed.filter((one) => awaitsCommit(viewOf(source.tables), one)).map(({ task }) => task),
+    placed.filter((one) => awaitsCommit(viewOf(tables), one)).map(({ task }) => task),
   )
   const unchecked = rangesOf(placed.filter(uncheckedIn).map(({ task }) => task))
   const now = clock.now()
