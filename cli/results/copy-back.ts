@@ -39,7 +39,6 @@ import { unlessRefused } from './validation/abort-run.ts'
 import { markDiscardedRun, writeStreams, type BatchTask } from './write-streams.ts'
 
 const finalStates = ['done', 'failed', 'cancelled']
-const failedText = `it fails with exit code ${uncommittedExitCode}, although its script has succeeded`
 
 /**
  * Copies back the results of all finished tasks. If a copy fails, prints a warning and leaves it
@@ -185,8 +184,8 @@ async function copyOne(
   const mayFail = one.hasSucceeded && !record.returnsOnlyRoots
   const outcome = await copyAndNote(records, one, async () => {
     const found = await copy(context, one)
-    const code = mayFail && found?.fails ? [failedText] : []
-    return found && { ...found, notes: [...code, ...found.notes, ...(early ?? [])] }
+    const isFailed = mayFail && found?.fails !== undefined
+    return found && { ...found, isFailed, notes: [...found.notes, ...(early ?? [])] }
   })
   if (!outcome) return undefined
   const fails = mayFail && outcome.fails

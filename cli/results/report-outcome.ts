@@ -11,6 +11,7 @@ import {
   reportNoteBytesMax,
   reportNotesMax,
 } from '../../protocol/rules/jobs/data/copy-back-report.ts'
+import { uncommittedExitCode } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, isUnreachable } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
@@ -94,6 +95,7 @@ export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): str
     ...first(outcome.notes),
     ...first(outcome.conflicts),
     ...(outcome.unapplied ? [expiry] : []),
+    ...(outcome.isFailed ? [`it therefore fails with exit code ${uncommittedExitCode}`] : []),
   ]
     .map((note) => `gridnode: ${name}: ${printable(note)}\n`)
     .join('')

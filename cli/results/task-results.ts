@@ -30,6 +30,8 @@ import { outputFilesOf, writeStreams } from './write-streams.ts'
 export interface TaskOutcome extends MergeOutcome {
   /** [COMMIT-3] Set if the task must not count as a success. */
   readonly fails?: NonNullable<Checked['fails']>
+  /** It would otherwise have been one. */
+  readonly isFailed?: boolean
 }
 
 /** Returns the outcome of a task that changes no local file. */

@@ -337,7 +337,10 @@ t('[MISS-2] a running task that lacks a file is stopped once, and then returns',
 })
 
 t('[MISS-2] a task that is cancelled or not rerunnable does not run again', () => {
-  assert.equal(recorded({ rerun: 0 }).task(0).state, 'done')
+  const once = recorded({ rerun: 0 })
+  const fails = { reason: 'invalid_run', detail: 'needed x' } as const
+  assert.equal(once.update({ checked: { task: 0, miss: 'needed x', fails } }), 'refused')
+  assert.equal(once.task(0).state, 'failed')
   const { ask, job, task, update } = recorded()
   ask('cancel')
   assert.equal(update({ checked: { task: 0, miss: 'needed x' } }), 'refused')

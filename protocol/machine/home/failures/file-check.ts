@@ -36,8 +36,8 @@ export function needsCheck(
   { isDone, hasLookups }: { readonly isDone: boolean; readonly hasLookups: boolean },
 ): boolean {
   const { native, proxy, isOwnerAbsent, state } = turn.view.get('jobs', task.job) ?? {}
-  const waits =
-    (native ?? proxy) !== undefined || checkOf(documentOf(turn, task.job))?.waits === true
+  const check = checkOf(documentOf(turn, task.job))
+  const waits = (native ?? proxy) ? hasLookups || check !== undefined : check?.waits
   if (!waits || isOwnerAbsent || task.inPlace || state?.kind !== 'open') return false
   return isDone || (hasLookups && mayRunAgain(turn, task))
 }

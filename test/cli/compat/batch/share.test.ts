@@ -390,7 +390,10 @@ t('a task cannot change, delete or create a .gridnodeignore file', async (ctx) =
     await rig.call('slurm/sbatch', 'job.sh')
     const id = decimalOf(rig.job().id)
     rig.left = { ...script, 'd/f': '2', secret: 'y', ...left }
-    assert.match((await rig.call('slurm/sacct', '-nPj', id, '-o', 'State')).out, 'COMPLETED')
+    assert.match(
+      (await rig.call('slurm/sacct', '-nPj', id, '-o', 'State,ExitCode')).out,
+      'FAILED|79:0',
+    )
     assert.equal(readFileSync(join(rig.cwd, '.gridnodeignore'), 'utf8'), '/secret\n')
     assert.equal(readFileSync(join(rig.cwd, 'secret'), 'utf8'), 'x')
     assert.equal(readFileSync(join(rig.cwd, 'd/f'), 'utf8'), '2')

@@ -1,0 +1,84 @@
+// Tests the verdict on a run, without files.
+
+import { verdictOf, type Divergence, type Run } from '../../../cli/results/validation/verdict.ts'
+import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
+import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('the verdict on a run')
+
+function codeOf(record: string, run: Partial<Run> = {}): string {
+  const uses = fileUsesOf(parseLookups(`${record.replaceAll(', ', '\n')}\n`))
+  const empty = { written: [], deleted: [], divergences: [], unlisted: [], contended: [] }
+  return (
+    verdictOf({ ...empty, uses, record: 'complete', hasHome: true, miss: undefined, ...run })
+      ?.code ?? 'valid'
+  )
+}
+
+const diverged = (own: Divergence['own'], before: Divergence['before'], more = {}) => ({
+  divergences: [{ path: '/d/f', own, before, isCommitted: false, ...more }],
+})
+
+t('[VALID-1] a run needs a complete record, unless that is waived, and no miss', () => {
+  const states = ['absent', 'incomplete', 'waived'] as const
+  assert.equal(
+    states.map((record) => codeOf('', { record })),
+    ['unrecorded', 'unrecorded', 'valid'],
+  )
+  assert.equal(codeOf('', { miss: 'needed x' }), 'missed')
+})
+
+t('[VALID-2] each deletion is in the record', () => {
+  const codes = ['deleted /d/f', 'deleted /d', 'opened /d/f'].map((one) =>
+    codeOf(one, { deleted: ['/d/f'] }),
+  )
+  assert.equal(codes, ['valid', 'valid', 'foreign_deletion'])
+})
+
+t('[VALID-3] the use of a path decides whether its concurrent change is a lost update', () => {
+  for (const [record, own, before, code] of [
+    ['appended /d/f', 'append', 'absent', 'valid'],
+    ['examined /d/f, appended /d/f, locked /d/f', 'append', 'content', 'valid'],
+    ['missing /d/f, appended /d/f', 'append', 'absent', 'lost_update'],
+    ['missing /d/f, written /d/f, appended /d/f', 'header', 'absent', 'valid'],
+    ['written /d/f', 'write', 'absent', 'valid'],
+    ['listed /d, written /d/f', 'write', 'content', 'valid'],
+    ['listed /d, written /d/f', 'write', 'absent', 'lost_update'],
+    ['claimed /d/f, written /d/f', 'write', 'absent', 'lost_update'],
+    ['written /d/f, locked /d/f', 'write', 'empty', 'lost_update'],
+    ['opened /d/f, written /d/f', 'write', 'content', 'lost_update'],
+    ['deleted /d/f', 'deletion', 'content', 'lost_update'],
+    ['claimed /d/f, deleted /d/f', 'nothing', 'absent', 'lost_update'],
+    ['created /d/f, ensured /d/f', 'directory', 'absent', 'valid'],
+    ['created /d/f', 'directory', 'absent', 'lost_update'],
+  ] as const)
+    assert.equal(codeOf(record, diverged(own, before)), code, record)
+  const common = { ...diverged('directory', 'absent'), written: ['/d/f/1'] }
+  assert.equal(
+    [codeOf('created /d/f', common), codeOf('claimed /d/f', common)],
+    ['valid', 'lost_update'],
+  )
+})
+
+t("[VALID-4] another job's change to an input counts, and the owner's edit does not", () => {
+  assert.equal(codeOf('opened /d/f', diverged('nothing', 'content')), 'valid')
+  assert.equal(
+    codeOf('opened /d/f', diverged('nothing', 'content', { isCommitted: true })),
+    'stale_read',
+  )
+  assert.equal(codeOf('missing /d/f', diverged('nothing', 'absent')), 'stale_read')
+  const peer = { ...diverged('nothing', 'content', { path: '/d/s1' }), written: ['/d/s2'] }
+  assert.equal(codeOf('opened /d/s1', peer), 'stale_read')
+})
+
+t(
+  '[VALID-5] a listing must have the results of other tasks, unless it is a search for inputs',
+  () => {
+    const run = { written: ['/d/done.1'], unlisted: ['/d/done.2'] }
+    assert.equal(codeOf('opened /d/a.in, globbed /d', run), 'stale_read')
+    assert.equal(codeOf('globbed /d, opened /d/done.0', run), 'stale_read')
+    assert.equal(codeOf('globbed /d, opened /d/a.in', run), 'valid')
+    assert.equal(codeOf('globbed /d', { ...run, unlisted: ['/d/plot.png'] }), 'valid')
+  },
+)
