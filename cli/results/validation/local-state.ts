@@ -19,6 +19,7 @@ import { layoutOf } from '../../submit/share/share.ts'
 import { resultBytes } from '../download-results.ts'
 import { isLocked } from '../files-in-use.ts'
 import { changedPaths, isHarmlessAt, tryPath, type Merge } from '../merge-state.ts'
+import { outputTest } from '../misses/job-outputs.ts'
 import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
 import { fileOf, isAsSent, type LocalEntry } from '../tree-entries.ts'
@@ -28,8 +29,8 @@ import type { Divergence, Run } from './verdict.ts'
 type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'unlisted' | 'contended'>
 
 const entriesMax = 200_000
-/** Conflict copies, partial downloads and the default output files of other jobs. */
-const noResult = /\.gridnode[^/]*$|\/(slurm-[\d_]+\.out|[^/]+\.p?[oe]\d+([.-]\d+)?)$/
+/** Conflict copies, partial downloads and generated inputs. */
+const ownEntries = /\.gridnode[^/]*$/
 
 export async function localStateOf(
   merge: Merge,
@@ -90,7 +91,7 @@ export async function localStateOf(
   }
   return {
     written: [...changed].filter((path) => !deleted.has(path)).map(at),
-    deleted: [...deleted].filter((path) => !noResult.test(path)).map(at),
+    deleted: [...deleted].filter((path) => !ownEntries.test(path)).map(at),
     divergences,
     contended,
     unlisted: unlistedIn(merge, uses, new Set([...changed].map((path) => dirname(path))))
@@ -146,5 +147,8 @@ function unlistedIn(merge: Merge, uses: FileUses, directories: ReadonlySet<strin
     return status && isNew(merge, { status })
   })
   const removed = [...sent.keys()].filter((path) => listed.has(dirname(path)) && !present.has(path))
-  return [...added, ...removed].filter((path) => !noResult.test(`/${path}`))
+  const isOutput = outputTest(merge.record)
+  return [...added, ...removed].filter(
+    (path) => !ownEntries.test(path) && !isOutput(localPath(share, path)),
+  )
 }

@@ -3,7 +3,7 @@
 // Invariant: a receipt marks a merge that has begun, because its own changes would invalidate its run.
 
 import { dirname, relative } from 'node:path'
-import type { ResultTree } from '../../../protocol/api/batch.ts'
+import type { ResultTree, TaskLookups } from '../../../protocol/api/batch.ts'
 import { fileUsesOf, type FileUses } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { isComplete, type Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
@@ -14,13 +14,15 @@ import { lockedReceipt, writeReceipt } from '../append-output.ts'
 import { changedPaths, type Merge, type MergeTask, type Task } from '../merge-state.ts'
 import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
+import { noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
+import { viewOf, type TaskView } from '../misses/task-view.ts'
 import type { Step } from '../plan-merge.ts'
 import { openRecords } from '../records.ts'
 import { localPath, statusOf } from '../result-paths.ts'
 import { openCommitLog } from './commit-log.ts'
 import { localStateOf } from './local-state.ts'
-import { dependsOn, hasDeleted, verdictOf, type Run, type Verdict } from './verdict.ts'
+import { dependsOn, hasDeleted, verdictOf, type Run, type Uses, type Verdict } from './verdict.ts'
 
 export interface Review extends Pick<MergeTask, 'uses' | 'supersedes'> {
   readonly job: SentJob
@@ -45,9 +47,9 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const key = { record, task, key: `commit ${tranche}` }
   const stage = lockedReceipt(records, key)
   const entries = lookups?.entries ?? []
-  const uses = fileUsesOf(entries.map(withRealPath))
   const hasHome = record.snapshot?.hasHome === true
   const job = { ...one, startedEpochMs, outdated: openOutdated(context).get(row.job)?.[task] }
+  const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
   const misses = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
   const shown = (path: string): string =>
     (isInside(path, record.directory) && relative(record.directory, path)) || path
@@ -100,6 +102,20 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       log.add(rejected.map(at), 'rejected')
     },
   }
+}
+
+function usesOf(lookups: TaskLookups, job: SentJob): Uses {
+  const uses = fileUsesOf(lookups.entries.map(withRealPath))
+  const tests = new Map<string, (path: string) => boolean>()
+  let view: TaskView | undefined
+  const lists = (path: string): boolean => {
+    const directory = dirname(path)
+    const kind = (['listed', 'globbed'] as const).find((one) => uses.has(directory, one))
+    if (kind && !tests.has(directory))
+      tests.set(directory, noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job))))
+    return tests.get(directory)?.(path) ?? false
+  }
+  return { ...uses, lists }
 }
 
 function withRealPath(lookup: Lookup): Lookup {

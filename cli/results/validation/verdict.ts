@@ -19,6 +19,11 @@ export interface Verdict {
   readonly isTransient?: true
 }
 
+export interface Uses extends FileUses {
+  /** Whether the run has listed the directory of a path, and would have noticed such a name. */
+  lists(path: string): boolean
+}
+
 /** A path that the run has used, and that is no longer as the run received it. */
 export interface Divergence {
   readonly path: string
@@ -33,7 +38,7 @@ export interface Divergence {
 export interface Run {
   /** `waived`: the job does not need a complete record, and has none. */
   readonly record: 'complete' | 'incomplete' | 'absent' | 'waived'
-  readonly uses: FileUses
+  readonly uses: Uses
   readonly hasHome: boolean
   /** [MISS-3] As a clause. */
   readonly miss: string | undefined
@@ -99,11 +104,11 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
 }
 
 /** Returns whether what the run has left at a path may depend on what it found there. */
-export function dependsOn(uses: FileUses, path: string, before: Divergence['before']): boolean {
+export function dependsOn(uses: Uses, path: string, before: Divergence['before']): boolean {
   return (
     uses.has(path, 'opened', 'examined', 'missing', 'claimed', 'locked', 'updated') ||
     (uses.has(path, 'appended') && !uses.has(path, 'written')) ||
-    (before === 'absent' && uses.has(dirname(path), 'listed', 'globbed'))
+    (before === 'absent' && uses.lists(path))
   )
 }
 
@@ -112,7 +117,7 @@ export function hasDeleted(uses: FileUses, path: string): boolean {
 }
 
 /** [VALID-3] */
-function isLostUpdate(uses: FileUses, { path, own, before }: Divergence): boolean {
+function isLostUpdate(uses: Uses, { path, own, before }: Divergence): boolean {
   if (own === 'header') return false
   if (own === 'append') return before !== 'content' && uses.has(path, 'missing', 'examined')
   if (own === 'nothing') return uses.has(path, 'claimed')
@@ -135,7 +140,10 @@ function unlistedPeer(
     }),
   )
   return unlisted.find(
-    (path) => !searched.has(dirname(path)) && kindsOf(path).some((one) => kinds.has(one)),
+    (path) =>
+      !searched.has(dirname(path)) &&
+      uses.lists(path) &&
+      kindsOf(path).some((one) => kinds.has(one)),
   )
 }
 

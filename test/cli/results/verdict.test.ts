@@ -8,7 +8,8 @@ import { assert, suite } from '../../harness.ts'
 const t = suite('the verdict on a run')
 
 function codeOf(record: string, run: Partial<Run> = {}): string {
-  const uses = fileUsesOf(parseLookups(`${record.replaceAll(', ', '\n')}\n`))
+  const recorded = fileUsesOf(parseLookups(`${record.replaceAll(', ', '\n')}\n`))
+  const uses = { ...recorded, lists: () => recorded.has('/d', 'listed', 'globbed') }
   const empty = { written: [], deleted: [], divergences: [], unlisted: [], contended: [] }
   return (
     verdictOf({ ...empty, uses, record: 'complete', hasHome: true, miss: undefined, ...run })
