@@ -38,7 +38,7 @@ async function survives(ctx: Context, fault: string, at: number): Promise<boolea
   const { whole, totals } = recordsOf(rig).get(rig.job().id)!
   const files = readdirSync(rig.cwd).toSorted()
   const texts = files.map((name) =>
-    read(rig, name).replace(/gridnode: job \d+: \S*both .*/, 'NOTE'),
+    read(rig, name).replace(/gridnode: job \d+: \S*both .*\n.*fails with exit code 79/, 'NOTE'),
   )
   assert.equal(
     [at, whole, totals?.conflicts, texts],
