@@ -17,6 +17,7 @@ import { taskKey } from '../protocol/machine/model/tables.ts'
 import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
 import { peekInPlace } from './host/in-place/streams.ts'
 import { accountOf } from './host/local-account.ts'
+import { peekRecord } from './host/lookups/task-record.ts'
 import type { PeerLog } from './ledger/peer-log.ts'
 import type { Loop } from './loop/loop.ts'
 import { get } from './loop/tables.ts'
@@ -144,7 +145,11 @@ async function handlePeek(parts: ServingParts, from: SiteName, text: string): Pr
         directory,
         account: await accountOf({ contract, tranche }, clock.deadline(lookupMs)),
       }
+    const document = contract && get(parts.loop.tables, 'jobNotes', contract.job)?.document
     const bytes =
+      (document && stream === 'lookups'
+        ? await peekRecord({ workspace: parts.workspace, directory, document }, range)
+        : undefined) ??
       (inPlace && stream !== 'lookups' ? await peekInPlace(inPlace, stream, range) : undefined) ??
       (await parts.workspace.peek(directory, stream, range)).bytes
     const state = get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.state ?? 'queued'

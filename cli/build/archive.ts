@@ -14,6 +14,7 @@ import {
   rmSync,
 } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
+import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
 import { bundleProgram } from './bundle.ts'
 import { runTool } from './run-tool.ts'
 
@@ -49,6 +50,8 @@ export async function writeArchive(
 export async function stageProgram(root: string, parent: string): Promise<string> {
   const { version, files } = readManifest(root)
   const top = join(parent, `gridnode-${version}-${platform}`)
+  const recorder = await recorderBinary()
+  if (!recorder.ok) throw new Error(recorder.refusal.detail)
   await bundleProgram(root, top)
   const patterns = [...files.filter((one) => one !== 'lib'), 'LICENSE', 'README.md']
   for (const path of globSync(patterns, { cwd: root })) {

@@ -3,7 +3,7 @@
 // step; a checkout runs the sources. The output has the layout of an installed package:
 //
 //   cli/gridnode, cli/demo/job/   copied unchanged
-//   lib/                          the program and the licenses of its libraries
+//   lib/                          the program, the recorder, and the licenses of its libraries
 //   node/console/page/            static files of the web console
 //   cli/compat/drmaa/             source of a library that is compiled on the target
 //
@@ -14,6 +14,7 @@ import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
 import { readProgram } from '../../node/system/program-file.ts'
 import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
@@ -29,6 +30,7 @@ const copied = [
   'cli/compat/drmaa/libdrmaa.c',
   'cli/compat/drmaa/session.h',
   'node/overflow/setup/hook.c',
+  'node/host/lookups/recorder',
 ]
 
 const common = {
@@ -90,6 +92,10 @@ export async function bundleProgram(
   writeFileSync(join(directory, 'lib/console-page.json'), JSON.stringify(page.scripts))
   const inputs = [...Object.keys(metafile.inputs), ...page.inputs]
   writeFileSync(join(directory, 'lib/LICENCES.txt'), licensesOf(root, inputs))
+  // A client needs no recorder, and may have no compiler.
+  const recorder = await recorderBinary()
+  if (recorder.ok) writeFileSync(join(directory, 'lib', recorder.value.name), recorder.value.bytes)
+  else process.stderr.write(`warning: ${recorder.refusal.detail}\n`)
   if (directory === root) return
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
 }

@@ -2,6 +2,7 @@
 // The result is the input tree of the task's next attempt.
 
 import { checkpointOf } from '../../protocol/rules/jobs/checkpoint.ts'
+import { lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
 import { describeStageRefusal } from '../../protocol/rules/jobs/manifest.ts'
 import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.ts'
 import type { Collected } from '../staging/collect.ts'
@@ -23,7 +24,7 @@ export async function withInputs(
   const patterns = parseOutputPatterns(work.tranche.checkpoint ?? [])
   const inputs = await copiedInputs(parts.store, work, task)
   const { isNew, manifest } = checkpointOf(patterns.ok ? patterns.value : [], {
-    inputs,
+    inputs: { ...inputs, files: inputs.files.filter(({ path }) => !path.startsWith(lookupsPath)) },
     saved: saved.manifest,
   })
   if (!manifest.ok) throw new StagingError('TREE_TOO_LARGE', describeStageRefusal(manifest.refusal))

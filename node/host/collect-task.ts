@@ -7,7 +7,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { withoutDataDirectory } from '../../protocol/rules/jobs/data/inherited-sources.ts'
-import { asksForLookups, lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
+import { checkOf, earlierLookupsPath, lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
 import {
   uploadErrorBytesMax,
   type UploadReport,
@@ -55,7 +55,7 @@ import {
 } from './host-work.ts'
 import { copyStreamsInPlace } from './in-place/streams.ts'
 import { accountOf } from './local-account.ts'
-import { readLookups } from './lookups/recorder.ts'
+import { earlierLines, finalRecord } from './lookups/task-record.ts'
 import { readOwnFile } from './own-file.ts'
 import { UploadError, uploadOutputs } from './upload-outputs.ts'
 
@@ -260,6 +260,7 @@ async function collectResults(
 ): Promise<Results> {
   const { tranche, document } = work
   const directory = parts.workspace.directory(tranche.id, task)
+  const recorded = { work, directory, isCheckpoint, signal: options.signal }
   if (isCheckpoint) {
     const saved = await collectWithinLimits(parts, directory, tranche.checkpoint ?? ['**'], options)
     const checkpoint = tranche.checkpoint
@@ -267,19 +268,15 @@ async function collectResults(
       : saved
     // The next run needs the inherited sources, to which this directory has only links.
     const { files } = tranche.inputs ? await inputsOf(parts, work) : emptyManifest
-    return extend(
-      parts,
-      work,
-      checkpoint,
-      files.filter(({ path }) => path === inheritedListPath),
-    )
+    const inherited = files.filter(({ path }) => path === inheritedListPath)
+    return withLookups(parts, recorded, await extend(parts, work, checkpoint, inherited))
   }
   const collect = (more: Partial<CollectOptions> = {}): Promise<Collected> =>
     collectWithinLimits(parts, directory, document.outputs, { ...options, ...more })
   const target = document.data?.out_to
   const end = how ?? get(parts.loop.tables, 'hostTasks', taskKey(tranche.id, task))?.how ?? ''
   if (!target || !uploadedEnds.includes(end)) {
-    return withLookups(parts, { work, directory, signal: options.signal }, await collect())
+    return withLookups(parts, recorded, await collect())
   }
   try {
     const { signal } = options
@@ -319,18 +316,29 @@ async function withLookups(
   {
     work,
     directory,
+    isCheckpoint,
     signal,
-  }: { readonly work: Work; readonly directory: string; readonly signal: AbortSignal },
+  }: {
+    readonly work: Work
+    readonly directory: string
+    readonly isCheckpoint: boolean
+    readonly signal: AbortSignal
+  },
   collected: Collected,
 ): Promise<Collected> {
-  const record = asksForLookups(work.document) && (await readLookups(parts.workspace, directory))
+  const [{ document }, { restarts = 0 }] = [work, work.tranche]
+  const check = checkOf(document)
+  if (!check || (isCheckpoint && !check.full)) return collected
+  const earlier = restarts
+    ? await earlierLines(parts.store, await inputsOf(parts, work), restarts)
+    : []
+  const record = await finalRecord({ workspace: parts.workspace, directory, document }, earlier)
+  const path = isCheckpoint ? earlierLookupsPath(restarts + 1) : lookupsPath
   // The last entry of a tree holds its modes and deletions.
   const { files, directories } = collected.manifest
   const hasRoom = files.length + directories.length + 2 <= limits.filesPerManifest
-  if (!record || record.length === 0 || !hasRoom) return collected
-  const file = await retryWhileFull(signal, () =>
-    storeGeneratedFile(parts.store, lookupsPath, record),
-  )
+  if (record.length === 0 || !hasRoom) return collected
+  const file = await retryWhileFull(signal, () => storeGeneratedFile(parts.store, path, record))
   // Results at the limit of a tree have no capacity for the record.
   return (
     (await extend(parts, work, collected, [file]).catch(ignoring('TREE_TOO_LARGE'))) ?? collected

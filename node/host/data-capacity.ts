@@ -14,6 +14,7 @@ import type { Driver } from '../scheduler/driver.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
+import { recorderError } from './lookups/recorder.ts'
 
 interface DataObserver {
   /** Returns the image runtime under the current config. */
@@ -29,9 +30,16 @@ interface DataObserver {
 type Scheduler = Pick<Driver, 'kind' | 'abilities'>
 type Programs = NonNullable<DataCapacity['programs']>
 
-type Probed = readonly [images: ImageSupport, programs: Programs, hasRoots: boolean]
+type Probed = readonly [
+  images: ImageSupport,
+  programs: Programs,
+  hasRoots: boolean,
+  whyUnrecorded: string | undefined,
+]
 
 const timeoutMs = 10_000
+const unrecordedProblem =
+  'tasks cannot be recorded, so the site gets no jobs that can also run at their home'
 const noRootsProblem =
   "jobs that bring software are refused: they require tar, and bubblewrap or Apptainer, in the daemon's " +
   'PATH, and with batch.conf also the drop-in setuid.conf'
@@ -61,6 +69,7 @@ export function openDataObserver(
         seenAt &&
           !hasPods &&
           sandboxForTar().then((one) => (apptainer ? !!one : one === 'bubblewrap')),
+        seenAt && !hasPods ? recorderError(site.isEmbedded) : undefined,
       ])
     probes.set(config, probe)
     return probe
@@ -69,7 +78,7 @@ export function openDataObserver(
     images: async () => (await probed(current.config))[0],
     async capacity({ bytesMax, diskBytes, keptSinceEpochMs }) {
       const { config } = current
-      const [support, programs, hasRoots] = await probed(config)
+      const [support, programs, hasRoots, whyUnrecorded] = await probed(config)
       const checked = await Promise.all(
         [...config.data.datasets].map(async ([name, { path }]) => {
           const error = await checkDirectory(path)
@@ -93,7 +102,7 @@ export function openDataObserver(
         images: support.runtime === 'bubblewrap' ? 'cpu' : support.runtime ? 'gpu' : 'none',
         ...(support.runtime === 'kubelet' && { pullsImages: true }),
         ...(hasRoots && { hasRoots }),
-        ...(hasRoots && findProgram('strace') !== undefined && { recordsLookups: true }),
+        ...(hasRoots && whyUnrecorded === undefined && { recordsLookups: true }),
         missingDatasets: missing.map(({ name }) => name),
         programs,
         problems: [
@@ -101,6 +110,9 @@ export function openDataObserver(
           ...missing.map(({ problem }) => problem),
           ...unknownHomes,
           ...(driver.abilities.apptainer && !hasRoots ? [noRootsProblem] : []),
+          ...(hasRoots && whyUnrecorded !== undefined
+            ? [`${unrecordedProblem}: ${whyUnrecorded}`]
+            : []),
           ...(exceedsDisk
             ? [`data.cache_max exceeds its file system of ${formatBytes(diskBytes)}`]
             : []),

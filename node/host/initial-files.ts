@@ -1,6 +1,7 @@
 // Determines the initial files of a task's directory from its input tree. Pure.
 
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
+import { lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
 import { withTimesUpTo } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import {
@@ -34,7 +35,7 @@ export function initialFiles(inputs: Inputs, nowEpochMs: number): Manifest {
   return {
     ...manifest,
     files: [
-      ...files.filter(({ path }) => !streamNames.includes(path)),
+      ...files.filter(({ path }) => !streamNames.includes(path) && !path.startsWith(lookupsPath)),
       ...streams.map((file) => ({ ...file, path: `${reservedName}/${file.path}` })),
     ],
   }

@@ -28,7 +28,7 @@ import { isDataTarget } from './data/data-directory.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from './in-place/start.ts'
 import { initialFiles } from './initial-files.ts'
-import { recorderName, recorderProgram } from './lookups/recorder.ts'
+import { recorderFiles } from './lookups/recorder.ts'
 import { scriptFiles } from './script-setup.ts'
 import { copyAsAccount, preparedName } from './sudo-workspace.ts'
 import type { TaskEnvironment } from './task-environment.ts'
@@ -51,7 +51,7 @@ export interface DirectoryPlan {
   /** [OWNER-3] */
   readonly privateVariables?: string | undefined
   /** Further files for `.gridnode`, by name. */
-  readonly ownFiles?: ReadonlyMap<string, string>
+  readonly ownFiles?: ReadonlyMap<string, string | Buffer>
   /** [DATA-4] Set if the tasks have different inputs. `manifest` then has the common files. */
   readonly inputsOf?: ((task: number) => TaskInputs) | undefined
   readonly isRental?: boolean
@@ -115,6 +115,8 @@ export async function createTaskDirectories(
   const plan = {
     ...given,
     manifest: initialFiles(given, clock.systemNow()),
+    // A task with an image is not recorded.
+    ...(given.environment.recordsLookups && { ownFiles: await recorderFiles() }),
     ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
   }
   const nowEpochMs = clock.systemNow()
@@ -214,7 +216,7 @@ async function createSmall(
   const tasks = [...rangesValues(tranche.tasks)]
   const inputs = await smallInputs(store, manifest)
   if (!inputs) return tasks
-  const own = (name: string, text: string): SmallFile => ({
+  const own = (name: string, text: string | Buffer): SmallFile => ({
     path: join(reservedName, name),
     bytes: Buffer.from(text),
     mode: modeOf(name),
@@ -301,12 +303,13 @@ function scriptsOf({
   ownFiles,
   privateVariables,
   shared,
-}: DirectoryPlan): Map<string, string> {
+}: DirectoryPlan): Map<string, string | Buffer> {
   const refusesSubmissions =
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
-  const files = scriptFiles(document.script, environment, { refusesSubmissions })
+  const files: Map<string, string | Buffer> = scriptFiles(document.script, environment, {
+    refusesSubmissions,
+  })
   for (const [name, text] of ownFiles ?? []) files.set(name, text)
-  if (environment.recordsLookups) files.set(recorderName, recorderProgram)
   if (privateVariables) files.set(privateVariablesName, privateVariables)
   const inputs = pathsOf(manifest)
   if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)
@@ -342,7 +345,7 @@ function prefaces({
 /**
  * Always creates a new file, because a task of an earlier attempt may still have the old one open.
  */
-async function writeOwnFile(directory: string, name: string, text: string): Promise<void> {
+async function writeOwnFile(directory: string, name: string, text: string | Buffer): Promise<void> {
   const [path, mode] = [join(directory, reservedName, name), modeOf(name)]
   const write = (): Promise<void> => writeFile(path, text, { flag: 'wx', mode })
   await write().catch(async (error: unknown) => {

@@ -15,7 +15,7 @@ import { ignoreAbsent, messageOf } from '../../system/failure.ts'
 import { withGeneration } from '../../system/generation.ts'
 import type { Logger } from '../../system/logger.ts'
 import { overlayArguments } from '../../system/overlay-mount.ts'
-import { recorderName, recorderPrefix, recorderProgram } from '../lookups/recorder.ts'
+import { installRecorder, recorderPrefix } from '../lookups/recorder.ts'
 import { readOwnFile } from '../own-file.ts'
 
 export interface OverlaySupport {
@@ -43,7 +43,7 @@ export async function probeOverlays(
       await mkdir(path, { recursive: true, mode: 0o700 })
     }
     for (const name of ['a/moved', 'kept']) await writeFile(join(lower, name), '')
-    await writeFile(join(own, recorderName), recorderProgram)
+    await installRecorder(upper)
     // The sandbox starts inside the namespace of the overlay.
     const sandbox = ['bwrap', '--dev-bind', '/', '/', '--unshare-pid', '--proc', '/proc', '--']
     const command = [...sandbox, ...recorderPrefix, '/bin/sh', '-c', probeScript]
@@ -56,7 +56,7 @@ export async function probeOverlays(
     if (names.join() !== 'moved') throw new Error(`a moved directory left ${names.join(', ')}`)
     const renames = await readFile(join(own, renamesName), 'utf8').catch(ignoreAbsent)
     const showsRenames = renames === 'failed a\ncopied a\n'
-    if (!showsRenames) logger.info('without a usable strace, only flat input trees get overlays')
+    if (!showsRenames) logger.info('without a usable recorder, only flat input trees get overlays')
     return { mounts: true, showsRenames }
   } catch (error) {
     logger.info('overlays are unavailable; tasks copy their inputs', { why: messageOf(error) })
@@ -85,7 +85,7 @@ export async function unrenamedDirectory(
   if (failed.size === 0) return undefined
   const { directoryModes = [] } = (await readTreeIndex(tree)).manifest
   const names = new Set(directoryModes.map(({ path }) => basename(path)))
-  // strace escapes the characters that are not plain ASCII.
+  // The recorder escapes the characters that are not plain ASCII.
   const hasEscaped = [...names].some((name) => /[^ -~]|["\\]/.test(name))
   return [...failed].find((name) => names.has(name) || (hasEscaped && name.includes('\\')))
 }

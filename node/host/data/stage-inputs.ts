@@ -8,6 +8,7 @@ import type { Manifest, TreeEntries } from '../../../protocol/rules/jobs/manifes
 import { emptyManifest } from '../../staging/stored-tree.ts'
 import { codeOf } from '../../system/failure.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
+import { earlierRecordIn } from '../lookups/task-record.ts'
 import { checkDataList } from './check-list.ts'
 import type { DataDirectory } from './data-directory.ts'
 import { invalidList, listFileOf, readDataList } from './input-trees.ts'
@@ -69,7 +70,10 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
     return link({ ...dataList, read_only: [] })
   })
   const copied = [...selection.values()].flatMap((group) => group.copied.files)
-  await given.fetch(() => copied, { signal, onProgress })
+  await given.fetch(() => [...copied, ...earlierRecordIn(manifest, tranche.restarts)], {
+    signal,
+    onProgress,
+  })
   return taskTrees(selection, directory, dataList.each)
 }
 

@@ -1,29 +1,50 @@
-// [MISS-1] Provides the program that records a task's lookups on the compute node, and reads the
-// record when the task has finished.
+// [MISS-1] Provides the programs that record a task's lookups on the compute node, and tests them.
 
-import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import { lookupsBytesMax } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { mkdir, mkdtempDisposable, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
-import { restoreTaskSignals, taskSignals } from '../../scheduler/processes/signal-shield.ts'
-import type { Workspace } from '../../staging/workspace.ts'
+import { run } from '../../scheduler/processes/exec.ts'
 import { readProgram } from '../../system/program-file.ts'
-import { readOwnFile } from '../own-file.ts'
+import { recorderBinary } from './recorder-binary.ts'
 
-/** The name of the program in `.gridnode`. The steps of a task use it if it exists. */
-export const recorderName = 'record'
-export const recorderPrefix = ['/bin/sh', `${reservedName}/${recorderName}`, '--task', '/bin/sh']
+export const recorderPrefix = ['/bin/sh', `${reservedName}/record`, '--task']
+export const recorderScript = `#!/bin/sh\n${readProgram('./record.sh', import.meta.url)}\n`
+/** Shell code that exits with 1 if the recorder runs, but cannot trace. */
+export const recorderTest = `${reservedName}/recorder --task /bin/sh -c '[ -s ${reservedName}/lookups-intact ]'`
 
-export const recorderProgram = `#!/bin/sh
-gn_reduce=${quotedWord(readProgram('./reduce.awk', import.meta.url))}
-gn_signals=${quotedWord(taskSignals.join(' '))}
-gn_restore=${quotedWord(restoreTaskSignals)}
-${readProgram('./record.sh', import.meta.url)}
-`
+const testMsMax = 60_000
 
-/** Returns the first part of the record. It is empty if the node did not record. */
-export function readLookups(
-  workspace: Pick<Workspace, 'peek'>,
-  directory: string,
-): Promise<Buffer> {
-  return readOwnFile(workspace, directory, { name: 'lookups', bytesMax: lookupsBytesMax })
+/** Returns the files for `.gridnode`, by name. The steps of a task use `record` if it exists. */
+export async function recorderFiles(): Promise<Map<string, string | Buffer>> {
+  const binary = await recorderBinary()
+  const files = new Map<string, string | Buffer>([['record', recorderScript]])
+  return binary.ok ? files.set('recorder', binary.value.bytes) : files
+}
+
+/** Writes these files to a directory of the daemon's account. */
+export async function installRecorder(directory: string): Promise<void> {
+  await mkdir(join(directory, reservedName), { recursive: true })
+  for (const [name, content] of await recorderFiles())
+    await writeFile(join(directory, reservedName, name), content, { mode: 0o700 })
+}
+
+/**
+ * Returns why the site cannot record. Only a test job shows whether other machines can trace.
+ *
+ * @param isLocal whether tasks run on this machine, as descendants of the daemon
+ */
+export async function recorderError(isLocal: boolean): Promise<string | undefined> {
+  const binary = await recorderBinary()
+  if (!binary.ok) return binary.refusal.detail
+  // A temporary directory that is full or forbids programs proves nothing.
+  const code = isLocal && (await runTest().catch(() => undefined))
+  return code === 1 ? 'ptrace or seccomp is not permitted' : undefined
+}
+
+async function runTest(): Promise<number | null> {
+  await using scratch = await mkdtempDisposable(join(tmpdir(), 'gridnode-recorder-'))
+  await installRecorder(scratch.path)
+  const command = ['/bin/sh', '-c', `cd "$0" && ${recorderTest}`, scratch.path]
+  return (await run(command, { timeoutMs: testMsMax })).code
 }

@@ -130,13 +130,16 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     const todo = "install these programs on the nodes, in the PATH of the job account's login shell"
     const required = lacking(requiredPrograms)
     if (required) return problem(`the job script needs ${required}`, todo)
+    if ((site.bubblewrap || site.apptainer || site.hasSandbox) && errorOf(report, 'recorder')) {
+      return problem(
+        'tasks cannot be recorded, so guest jobs that have a home run again there',
+        "permit ptrace (kernel.yama.ptrace_scope 0 or 1) and seccomp, on nodes of the daemon's architecture",
+      )
+    }
     const cleanup = account && site.isBatch && lacking(cleanupPrograms)
     const effects = [
       ...(cleanup
         ? [`without ${cleanup}, the node is not cleaned after a user of the account pool`]
-        : []),
-      ...((site.bubblewrap || site.apptainer || site.hasSandbox) && lacking(['strace'])
-        ? ['without strace, a guest job that lacks a file is not noticed']
         : []),
       ...(site.apptainer === 'userns' && lacking(['nsenter'])
         ? ['without nsenter, the MPI ranks of srun cannot share memory']

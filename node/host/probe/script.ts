@@ -7,6 +7,7 @@ import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { osReleasePaths } from '../../../protocol/rules/jobs/platform/distribution.ts'
 import { viewArguments } from '../../scheduler/batch/view.ts'
 import { changeRootArguments, prefacePrograms } from '../../scheduler/processes/image-entry.ts'
+import { recorderTest } from '../lookups/recorder.ts'
 
 export interface ScriptPlan {
   /** Programs to look for, besides `requiredPrograms`. */
@@ -119,7 +120,8 @@ echo "uid $(id -u)"
 [ ! -r ${quotedWord(plan.keyPath)} ] || echo 'reads_keys yes'
 try write sh -c 'echo "#!/bin/sh" >program && ln -s program link'
 try execute sh -c 'chmod 700 program && ./program'
-for name in ${words([...requiredPrograms, ...cleanupPrograms, 'strace', 'nsenter', ...plan.programs])}; do has "$name" || echo "missing $name"; done
+try recorder ${recorderTest}
+for name in ${words([...requiredPrograms, ...cleanupPrograms, 'nsenter', ...plan.programs])}; do has "$name" || echo "missing $name"; done
 echo "libc $(getconf GNU_LIBC_VERSION)"
 for file in ${words(osReleasePaths)}; do [ ! -r "$file" ] || { each os_release <"$file"; break; }; done
 while read -r name rest; do

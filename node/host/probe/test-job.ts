@@ -17,6 +17,7 @@ import { codeOf, messageOf } from '../../system/failure.ts'
 import { hostLogin } from '../host-logins.ts'
 import type { HostParts } from '../host-work.ts'
 import { localAccount } from '../local-account.ts'
+import { installRecorder } from '../lookups/recorder.ts'
 import { copyAsAccount, preparedName } from '../sudo-workspace.ts'
 import { taskEnvironmentOf } from '../task-environment.ts'
 import { judge, type Promises } from './judge.ts'
@@ -186,6 +187,7 @@ async function stage(
   const create = async (tranche: TrancheId): Promise<void> => {
     const directory = workspace.directory(tranche, 0)
     await workspace.place(emptyManifest, directory, signal)
+    await installRecorder(directory)
     if (account) await mkdir(join(directory, temporaryName), { recursive: true, mode: 0o700 })
   }
   if (account && usesSudo()) {

@@ -9,7 +9,7 @@ import {
   srunProgram,
 } from '../../../node/host/foreign-scripts/launcher.ts'
 import { dialectPreface } from '../../../node/host/foreign-scripts/variables.ts'
-import { recorderProgram } from '../../../node/host/lookups/recorder.ts'
+import { recorderScript } from '../../../node/host/lookups/recorder.ts'
 import { portCommand } from '../../../node/host/sessions/port-program.ts'
 import { execArguments } from '../../../node/scheduler/batch/exec-channel.ts'
 import { batchScript } from '../../../node/scheduler/batch/job-script.ts'
@@ -47,7 +47,7 @@ export function generatedPrograms(scratch: string): Record<string, string> {
     'srun.sh': srunProgram,
     'jsrun.sh': jsrunProgram,
     'aprun.sh': aprunProgram,
-    'record.sh': recorderProgram,
+    'record.sh': recorderScript,
     'view.sh': viewArguments('/x')[2]!,
     'exec-caller.sh': callerSide!,
     'exec-task.sh': taskSide!,

@@ -34,8 +34,14 @@ elif [ "$gn_seen" != "$gn_real" ]; then
   [ "$gn_shell" = /bin/sh ] || gn_shell='/bin/bash --norc -p'
   set -- ./.gridnode/step --entered "$@"
   # shellcheck disable=SC2086 # The shell has options.
-  [ ! -f .gridnode/record ] || set -- $gn_shell .gridnode/record --step "$gn_shell" "$@"
+  [ ! -f .gridnode/record ] || set -- $gn_shell .gridnode/record --step "$@"
   exec $gn_shell -c "$gn_view_program" gridnode-view "$gn_seen" "$@"
+elif [ -f "$gn_real/.gridnode/record" ]; then
+  gn_path=$1
+  shift
+  case $gn_path in /*) ;; *) gn_path=$PWD/$gn_path ;; esac
+  cd "$gn_real" || exit 126
+  exec $gn_shell .gridnode/record --step ./.gridnode/step --entered "$gn_path" "$@"
 fi
 cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp || exit 126; }
 shift

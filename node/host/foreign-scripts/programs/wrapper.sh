@@ -12,7 +12,9 @@
 
 echo $$ >>"$gn_seen/.gridnode/steps"
 gn_name=${gn_program##*/} gn_step=$gn_real/.gridnode/step
-[ "$gn_seen" != "$gn_real" ] || [ "$gn_name" = srun ] || exec "$gn_program" "$@"
+# The recorder takes this lookup as a report of processes that it will not see.
+gn_unrecorded() { [ -e "$gn_seen/.gridnode/lookups-bypassed" ]; }
+[ "$gn_seen" != "$gn_real" ] || [ "$gn_name" = srun ] || { gn_unrecorded; exec "$gn_program" "$@"; }
 set -f
 eval "$GRIDNODE_VIEW"
 gn_add() {
@@ -65,7 +67,9 @@ gn_command() {
     gn_add "--chdir=$gn_path"
   fi
   gn_add $gn_end
-  if [ -n "$gn_container" ]; then gn_add "$1"
+  if [ -n "$gn_container" ]; then
+    gn_unrecorded
+    gn_add "$1"
   elif [ -n "$gn_programs" ]; then
     gn_file=$(mktemp "$gn_seen/.gridnode/step.XXXXXX") &&
       GN_STEP="$(gn_quote "$gn_step") $(gn_quote "$gn_cwd")" awk '

@@ -12,8 +12,11 @@ export const lookupsVariable = 'GRIDNODE_RECORD_LOOKUPS'
 export const lookupsPath = `${dataDirectory}/lookups`
 /** [MISS-5] A task with this input runs without the recorder. `record.sh` has the same name. */
 export const unrecordedName = '.gridnode-unrecorded'
-export const lookupsBytesMax = 2 * 1024 * 1024
-const lookupsMax = 20_000
+/** [MISS-10] This input has the order of the home's directories. The recorder has the same name. */
+export const listingOrderName = '.gridnode-order'
+/** These allow several lines for each of the 100,000 files of a tree. */
+export const lookupsBytesMax = 64 * 1024 * 1024
+export const lookupsMax = 750_000
 const pathLengthMax = 4_096
 
 /** A record has the first occurrence of each kind and path, in order. Of a listing, it has the last. */
@@ -77,6 +80,7 @@ export interface Lookup {
 }
 
 const controlBytes: Readonly<Record<string, number>> = { t: 9, n: 10, v: 11, f: 12, r: 13 }
+const kindsByName = new Map<string, Lookup['kind']>(lookupKinds.map((kind) => [kind, kind]))
 const incomplete: Lookup = { kind: 'incomplete', path: '/' }
 
 /** The value of `lookupsVariable` lists the options that are set. */
@@ -122,6 +126,18 @@ export function checkVariable(check: Check): { readonly name: string; readonly v
   return { name: lookupsVariable, value: ['1', ...checkOptions.filter((one) => check[one])].join() }
 }
 
+/**
+ * Returns where a checkpoint has the record of its runs. A host that merely passes the file on does
+ * not change their number, so the gap is noticed.
+ */
+export function earlierLookupsPath(runs: number): string {
+  return `${lookupsPath}-${runs}`
+}
+
+export function isListing(kind: string): boolean {
+  return kind === 'listed' || kind === 'globbed' || kind === 'imported'
+}
+
 export function asksForLookups(job: JobDocument): boolean {
   return checkOf(job) !== undefined
 }
@@ -147,12 +163,15 @@ export function appendedPaths(entries: readonly Lookup[]): ReadonlySet<string> {
 export function parseLookups(content: string): Lookup[] {
   const lookups = new Map<string, Lookup>()
   for (const line of content.split('\n').slice(0, -1)) {
-    const kind = lookupKinds.find((one) => line.startsWith(`${one} /`))
-    if (!kind || line.length > 4 * pathLengthMax) continue
+    const kind = kindsByName.get(line.slice(0, Math.max(0, line.indexOf(' /'))))
+    if (!kind) continue
     if (lookups.size === lookupsMax) return [...lookups.values(), incomplete]
-    const path = unescaped(line.slice(kind.length + 1))
-    if (path.length <= pathLengthMax && !path.includes('\0'))
-      lookups.set(kind + path, { kind, path })
+    const path = line.length > 4 * pathLengthMax ? '' : unescaped(line.slice(kind.length + 1))
+    const isValid = path !== '' && path.length <= pathLengthMax && !path.includes('\0')
+    const lookup = isValid ? { kind, path } : incomplete
+    const key = lookup.kind + lookup.path
+    if (isListing(lookup.kind)) lookups.delete(key)
+    lookups.set(key, lookup)
   }
   return [...lookups.values(), ...(content.length >= lookupsBytesMax ? [incomplete] : [])]
 }

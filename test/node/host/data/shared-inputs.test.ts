@@ -30,7 +30,7 @@ const nobody = { account: { name: 'nobody', owner: { user: 'nobody' } } }
 
 async function open(ctx: Context) {
   const support = await probeOverlays(ctx.tmp(), { info() {} })
-  if (!support.showsRenames) ctx.skip('needs strace, and bubblewrap 0.11 with overlays')
+  if (!support.showsRenames) ctx.skip('needs ptrace, and bubblewrap 0.11 with overlays')
   const driver = new EmbeddedDriver({
     stateDirectory: ctx.tmp(),
     cores: 4,

@@ -1,0 +1,279 @@
+// Determines the lines of the record for each call. Only a call that may change a file, or whose
+// result the tracer provides, also stops at its exit.
+
+typedef enum {
+  RUNNING,
+  // The thread will stop at the exit of its call.
+  CHANGING, SUBSTITUTED, PERMITTING,
+  // See `transfer` in tracer.h.
+  ARRIVING, ARRIVED,
+} Phase;
+
+typedef struct Thread {
+  struct Thread *chain;
+  int tid, contended_stops;
+  Phase phase;
+  bool is_transferable, has_source, is_listing_deferred, is_illegal;
+  // The path that the thread has examined last, how often in a row, and how often before opening it.
+  __u64 examined;
+  int examinations, examinations_before_open;
+  __u64 signal_mask;
+  Action action;
+  long flags, result;
+  // The remaining fields are not cleared for a new thread.
+  Registers entry;
+  Target target, source;
+  Path deferred_listing, illegal_program;
+} Thread;
+
+static void substitute(Thread *thread, long result, int number, long first, long second) {
+  replace_call(thread->tid, thread->entry, number, first, second);
+  thread->result = result;
+  thread->phase = SUBSTITUTED;
+}
+
+// Python examines a directory three times in a row before it first lists it for an import. If the
+// directory changes, Python examines it once, lists it, and then examines the next one in its path.
+static void enter_listing(Thread *thread) {
+  static Path path, executable;
+  int fd = ARGUMENT(thread->entry, 0);
+  long result, offset;
+  if (!path_of_descriptor(fd, path)) return;
+  if (thread->examinations_before_open == 3) note_listing(IMPORTED, path);
+  else if (area_of(as_seen(path)) == ORDINARY) {
+    read_link(proc_path(caller, "exe", -1), executable);
+    const char *name = base_name(executable);
+    if (after(name, "python") && thread->examinations_before_open == 1 && has_mark(IMPORTED, path) &&
+        (!thread->is_listing_deferred || equals(path, thread->deferred_listing))) {
+      put(thread->deferred_listing, path);
+      thread->is_listing_deferred = true;
+    } else {
+      bool is_shell = starts_with_any(name, "sh bash dash ksh ksh93 mksh zsh csh bsd-csh tcsh ");
+      note_listing(is_shell ? GLOBBED : LISTED, path);
+    }
+  }
+  if (serve_listing(path, &thread->entry, &result, &offset))
+    substitute(thread, result, __NR_lseek, fd, offset);
+}
+
+// `examined` is the path of the thread's next call if that is a stat, and otherwise NULL.
+static void decide_listing(Thread *thread, const char *examined) {
+  if (!thread->is_listing_deferred) return;
+  const char *path = thread->deferred_listing;
+  bool is_import = examined && !equals(examined, path) && has_mark(IMPORTED, examined);
+  note_listing(is_import ? IMPORTED : LISTED, path);
+  thread->is_listing_deferred = false;
+}
+
+static void count_examinations(Thread *thread, const char *name) {
+  __u64 hash = hash_of(0, name);
+  int before = hash == thread->examined ? thread->examinations : 0;
+  decide_listing(thread, thread->action == STAT ? thread->target.real : NULL);
+  if (thread->action == STAT && thread->target.error) return;
+  thread->examined = hash;
+  thread->examinations = thread->action == STAT ? before + 1 : 0;
+  thread->examinations_before_open = thread->action == OPEN && *name == '/' ? before : 0;
+}
+
+// The task cannot change the recorder's files, or move their directory.
+static bool is_protected(const Target *target) {
+  const char *rest = inside(as_seen(target->real), top);
+  if (!rest || !(rest = inside(rest, "/.gridnode"))) return false;
+  return !*rest || after(rest, "/lookups") || after(rest, "/record");
+}
+
+static bool resolve_argument(Thread *thread, const Call *call, int position, Target *target,
+                             bool follows, Kind use) {
+  static Path name;
+  int directory = call->traits & AT ? ARGUMENT(thread->entry, position - 2) : AT_FDCWD;
+  long address = ARGUMENT(thread->entry, position - 1);
+  if (!address || !read_name(address, name)) return false;
+  if (!*name && !(call->flags && thread->flags & AT_EMPTY_PATH)) return false;
+  if (!resolve(target, directory, name, follows, use)) return false;
+  count_examinations(thread, name);
+  return true;
+}
+
+static void enter_path_call(Thread *thread, const Call *call) {
+  Target *target = &thread->target;
+  Action action = call->action;
+  long next = ARGUMENT(thread->entry, call->path);
+  long flags = call->flags ? ARGUMENT(thread->entry, call->flags - 1) : 0;
+  bool follows = call->traits & NO_FOLLOW ? flags & AT_SYMLINK_FOLLOW : !(flags & AT_SYMLINK_NOFOLLOW);
+  bool changes = action >= TRUNCATE;
+  Kind use = action == EXECUTE ? EXECUTED : EXAMINED;
+  if (action <= CREAT) {
+    flags = action == CREAT ? O_WRONLY | O_CREAT | O_TRUNC : next;
+    if (action == OPEN_HOW) read_memory(caller, next, &flags, sizeof flags);
+    if (!(flags & O_CREAT)) flags &= ~O_EXCL;
+    action = OPEN;
+    follows = !(flags & (O_NOFOLLOW | O_EXCL));
+    changes = !(flags & O_PATH) && flags & (O_ACCMODE | O_CREAT | O_TRUNC);
+    if (!changes && !(flags & (O_PATH | O_DIRECTORY))) use = OPENED;
+  }
+  thread->action = action;
+  thread->flags = flags;
+  thread->has_source = false;
+  int position = call->path;
+  if (action == LINK || action == RENAME) {
+    thread->has_source = resolve_argument(thread, call, position, &thread->source, follows, use);
+    position += call->traits & AT ? 2 : 1;
+    follows = false;
+  }
+  if (!resolve_argument(thread, call, position, target, follows, use)) return;
+  if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
+  if (action == EXECUTE) note_execution(target);
+  else if (!changes) {
+    note_lookup(use, target);
+    if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
+    if (target->error) return;
+    if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
+        S_ISDIR(target->status.st_mode))
+      note_lookup(OPENED, target);
+    if (action == ACCESS && next & MAY_WRITE &&
+        SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS)
+      note_failure(UNWRITABLE, target);
+  } else if (action != MKDIR &&
+             (is_protected(target) || (thread->has_source && is_protected(&thread->source))))
+    // `rm -rf .gridnode` succeeds at the home too.
+    substitute(thread, action == REMOVE ? 0 : -EPERM, __NR_getpid, 0, 0);
+  else if (action != OPEN || area_of(as_seen(target->real)) == ORDINARY) thread->phase = CHANGING;
+}
+
+static void enter_call(Thread *thread) {
+  static Path path;
+  const Call *call = calls;
+  while (call->number != (int)thread->entry.words[NUMBER]) {
+    if (++call < calls + COUNT(calls)) continue;
+    set_incomplete();
+    return;
+  }
+  long first = ARGUMENT(thread->entry, 0);
+  switch (call->action) {
+  case LIST:
+    enter_listing(thread);
+    break;
+  case LOCK:
+  case RESIZE:
+    if (path_of_descriptor(first, path)) note(call->action == LOCK ? LOCKED : WRITTEN, path);
+    break;
+  case TRACE:
+    if (first == PTRACE_TRACEME || first == PTRACE_ATTACH || first == PTRACE_SEIZE)
+      note_anywhere(TRACED, "/");
+    break;
+  // A leak checker starts an untraced thread, in which the filtered calls fail.
+  case CLONE:
+    note_anywhere(TRACED, "/");
+    break;
+  case CHANGE_ROOT:
+    shared->has_other_roots = true;
+    break;
+  case SET_TRACER:
+    if ((int)ARGUMENT(thread->entry, 1) == -1) shared->allows_any_tracer = true;
+    thread->is_transferable = false;
+    break;
+  default:
+    enter_path_call(thread, call);
+  }
+}
+
+// Only mkdir(1) shows whether its caller would accept an existing directory.
+static void note_directory(const char *path) {
+  static char words[1 << 16];
+  long size = read_start(AT_FDCWD, proc_path(caller, "cmdline", -1), words, sizeof words);
+  bool is_mkdir = equals(base_name(words), "mkdir"), has_parents = false;
+  for (char *word = words; word < words + size && !equals(word, "--"); word += length_of(word) + 1) {
+    if (after(word, "--p")) has_parents = true;
+    else if (*word == '-')
+      for (char *at = word + 1; *at >= 'A'; at++) has_parents |= *at == 'p';
+  }
+  if (is_mkdir && !has_parents) note(CLAIMED, path);
+  note(CREATED, path);
+  if (is_mkdir && has_parents) note(ENSURED, path);
+}
+
+static void note_replacement(const char *path, bool is_exclusive) {
+  if (is_exclusive) note(CLAIMED, path);
+  note(WRITTEN, path);
+  note(REPLACED, path);
+}
+
+static void note_deletion(const Target *target) {
+  note(DELETED, target->real);
+  note(REPLACED, target->real);
+  if (S_ISDIR(target->status.st_mode)) ADD(shared->generation, 1);
+}
+
+static void note_open(const Target *target, long flags) {
+  const char *path = target->real;
+  int access = flags & O_ACCMODE;
+  if (!target->error && !S_ISREG(target->status.st_mode)) return;
+  if (flags & (O_EXCL | O_TRUNC)) note_replacement(path, flags & O_EXCL);
+  else if (access != O_RDONLY && flags & O_APPEND) {
+    if (access == O_RDWR) note(OPENED, path);
+    note(has_mark(REPLACED, path) ? WRITTEN : APPENDED, path);
+  } else {
+    note(OPENED, path);
+    if (access != O_RDONLY || target->error) note(WRITTEN, path);
+  }
+}
+
+static void note_change(const Thread *thread) {
+  const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
+  if (source) note(OPENED, source->real);
+  switch (thread->action) {
+  case OPEN:
+    note_open(target, thread->flags);
+    break;
+  case MKDIR:
+    note_directory(target->real);
+    break;
+  case MAKE:
+  case LINK:
+    note_replacement(target->real, true);
+    break;
+  case RENAME:
+    if (source && equals(source->real, target->real)) break;
+    if (source) note_deletion(source);
+    if (source && thread->flags & RENAME_EXCHANGE) {
+      note(OPENED, target->real);
+      note(WRITTEN, source->real);
+    }
+    note_replacement(target->real, thread->flags & RENAME_NOREPLACE);
+    if (!target->error) note_deletion(target);
+    break;
+  case REMOVE:
+    note_deletion(target);
+    if (shared->renames) note_move(target->real, false);
+    break;
+  default:
+    if (S_ISDIR(target->status.st_mode)) break;
+    // The result has the earlier content, or part of it.
+    if (thread->action != TRUNCATE || ARGUMENT(thread->entry, 1)) note(OPENED, target->real);
+    note(WRITTEN, target->real);
+  }
+}
+
+static void note_failed_change(const Thread *thread, int error) {
+  const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
+  Action action = thread->action;
+  bool creates = action == OPEN ? thread->flags & O_CREAT : action >= MKDIR && action <= RENAME;
+  if (source && is_absence(source->error)) note_failure(MISSING, source);
+  else if (error == EEXIST || error == ENOTEMPTY) note(EXAMINED, target->real);
+  else if (error == EXDEV) {
+    if (source && action == RENAME && S_ISDIR(source->status.st_mode)) note_move(source->real, true);
+  } else if (!creates && is_absence(target->error)) note_failure(MISSING, target);
+  else if (error == EROFS || is_absence(error))
+    note_failure(error == EACCES ? DENIED : UNWRITABLE, target);
+}
+
+static void exit_call(Thread *thread, long result) {
+  if (thread->phase == PERMITTING) repeat_call(thread->tid, thread->entry);
+  else if (thread->phase == SUBSTITUTED) {
+    if (result < 0 && result != -EBADF) set_incomplete();
+    thread->entry.words[RESULT] = result < 0 ? result : thread->result;
+    set_registers(thread->tid, thread->entry);
+  } else if (result >= 0) note_change(thread);
+  else note_failed_change(thread, -result);
+  thread->phase = RUNNING;
+}

@@ -1,0 +1,137 @@
+// Serves getdents for the task's directory, without gridnode's entries, and for the directories in
+// `.gridnode-order`, in the order that they have at the job's home.
+//
+// The entries of such a directory form a list of facts that only grows: first those of the home,
+// and then new ones. Reading from the start marks those that exist. The offset of the caller's
+// descriptor is the index of the last entry that it has read, so it stays valid during deletions,
+// and across dup, fork and seekdir.
+
+static struct stat top_status, own_status;
+static int order_fd, lock_fd;
+static char entry_buffer[1 << 16] __attribute__((aligned(8)));
+
+static __u32 index_of(const Fact *fact) { return fact ? fact - shared->facts : 0; }
+
+// The kernel releases the lock of a tracer that is killed.
+static void set_lock(short type) {
+  if (SYS(fcntl, lock_fd, F_SETLKW, &(struct flock){.l_type = type})) set_incomplete();
+}
+
+static Fact *entry_of(Fact *directory, const char *name) {
+  Fact *entry = fact_of(hash_of(directory->key, name));
+  if (!entry || entry->parent) return entry;
+  size_t size = length_of(name) + 1;
+  if (shared->name_bytes + size > NAME_BYTES_MAX) {
+    set_incomplete();
+    return NULL;
+  }
+  put(shared->names + (entry->name = shared->name_bytes), name);
+  shared->name_bytes += size;
+  entry->parent = index_of(directory);
+  (directory->last ? &shared->facts[directory->last] : directory)->next = index_of(entry);
+  directory->last = index_of(entry);
+  return entry;
+}
+
+static Fact *add_directory(const char *path) {
+  Fact *directory = fact_of(hash_of(SERVED, path));
+  return directory && entry_of(directory, ".") && entry_of(directory, "..") ? directory : NULL;
+}
+
+// The file has strings that end with NUL: each directory's absolute path, followed by its names.
+static bool load_order(void) {
+  static Path word;
+  Fact *directory = NULL;
+  long size, length = 0;
+  while ((size = SYS(read, order_fd, entry_buffer, sizeof entry_buffer)) > 0) {
+    for (long at = 0; at < size; at++) {
+      if (length == PATH_MAX) return false;
+      if ((word[length++] = entry_buffer[at])) continue;
+      length = 0;
+      if (*word == '/') directory = add_directory(word);
+      else if (!directory || !entry_of(directory, word)) return false;
+    }
+  }
+  return size == 0 && length == 0;
+}
+
+static bool scan_directory(Fact *directory, int callers_fd, const struct stat *status) {
+  int fd = SYS(openat, AT_FDCWD, proc_path(caller, "fd/", callers_fd), O_RDONLY | O_DIRECTORY);
+  bool is_top = is_same_file(status, &top_status), is_whole = true;
+  long size;
+  while ((size = SYS(getdents64, fd, entry_buffer, sizeof entry_buffer)) > 0) {
+    DirectoryEntry *found;
+    for (long at = 0; at < size; at += found->size) {
+      found = (DirectoryEntry *)(entry_buffer + at);
+      if (is_top && is_own_name(found->name)) continue;
+      Fact *entry = entry_of(directory, found->name);
+      if (!(is_whole = is_whole && entry)) break;
+      entry->scan = directory->scan + 1;
+      entry->inode = found->inode;
+      entry->type = found->type;
+    }
+  }
+  SYS(close, fd);
+  if (size || !is_whole) return false;
+  directory->scan++;
+  return true;
+}
+
+// Copies the entries after `*offset` to the caller, advances it, and returns the call's result.
+static long copy_entries(const Fact *directory, const Registers *call, long *offset) {
+  size_t capacity = (__u32)ARGUMENT(*call, 2), used = 0;
+  if (capacity > sizeof entry_buffer) capacity = sizeof entry_buffer;
+  __u32 at = (*offset ? &shared->facts[*offset] : directory)->next;
+  for (; at; at = shared->facts[at].next) {
+    const Fact *entry = &shared->facts[at];
+    if (entry->scan < directory->scan) continue;
+    const char *name = shared->names + entry->name;
+    size_t size = (offsetof(DirectoryEntry, name) + length_of(name) + 8) & ~7ul;
+    if (used + size > capacity) break;
+    char *bytes = memset(entry_buffer + used, 0, size);
+    DirectoryEntry *to = (DirectoryEntry *)bytes;
+    to->inode = entry->inode;
+    to->next = *offset = at;
+    to->size = size;
+    // The older call has the type after the name.
+    bool is_old = call->words[NUMBER] != __NR_getdents64;
+    bytes[is_old ? size - 1 : offsetof(DirectoryEntry, type)] = entry->type;
+    put(bytes + offsetof(DirectoryEntry, name) - is_old, name);
+    used += size;
+  }
+  if (!used) return at ? -EINVAL : 0;
+  struct iovec local = {entry_buffer, used}, remote = {(void *)ARGUMENT(*call, 1), used};
+  return SYS(process_vm_writev, caller, &local, 1, &remote, 1) == (long)used ? (long)used : -EFAULT;
+}
+
+// Returns false if the kernel serves the call. Otherwise the descriptor must be moved to `*offset`.
+static bool serve_listing(const char *path, const Registers *call, long *result, long *offset) {
+  int fd = ARGUMENT(*call, 0);
+  struct stat status;
+  char info[48];
+  if (SYS(newfstatat, AT_FDCWD, proc_path(caller, "fd/", fd), &status)) return false;
+  *result = *offset = 0;
+  if (is_same_file(&status, &own_status)) return true;
+  bool is_top = is_same_file(&status, &top_status);
+  if (!S_ISDIR(status.st_mode) || (!is_top && order_fd < 0)) return false;
+  set_lock(F_WRLCK);
+  if (order_fd >= 0 && !shared->has_order && !load_order()) set_incomplete();
+  shared->has_order = true;
+  Fact *directory = is_top ? add_directory(top) : find_fact(hash_of(SERVED, as_seen(path)));
+  // The directory may be renamed while it is read.
+  put_number(put(put_number(info, status.st_dev), " "), status.st_ino);
+  Fact *inode = (directory ? fact_of : find_fact)(hash_of(SERVED, info));
+  bool is_served = false;
+  if (inode && read_start(AT_FDCWD, proc_path(caller, "fdinfo/", fd), info, sizeof info) > 5) {
+    *offset = number_of(info + length_of("pos:\t"));
+    if (*offset == 0) {
+      is_served = directory && scan_directory(directory, fd, &status);
+      if (directory && !is_served && status.st_nlink) set_incomplete();
+      inode->parent = is_served ? index_of(directory) : 0;
+    } else if (inode->parent && *offset > 0 && *offset < FACTS_MAX)
+      is_served = shared->facts[*offset].parent == inode->parent;
+  }
+  if (is_served) *result = copy_entries(&shared->facts[inode->parent], call, offset);
+  set_lock(F_UNLCK);
+  return is_served;
+}

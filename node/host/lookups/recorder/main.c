@@ -1,0 +1,117 @@
+// [MISS-1] Runs a command, and records what its processes do to files:
+//   recorder --task|--moved-task|--step PROGRAM ARGUMENT...
+//   recorder --check        exits with 0
+// It starts in the task's directory. The command keeps the id, parent, signals and descriptors of
+// this process, and the tracer is not its child. If tracing fails, the command runs nevertheless.
+//
+// The headers are the parts of this program. Each uses only those before it.
+
+#include "system.h"
+#include "record.h"
+#include "paths.h"
+#include "listings.h"
+#include "filter.h"
+#include "calls.h"
+#include "tracer.h"
+
+static char **environment;
+
+static const char *variable(const char *prefix) {
+  for (char **one = environment; *one; one++)
+    if (after(*one, prefix) && length_of(*one) < PATH_MAX) return after(*one, prefix);
+  return "";
+}
+
+static __attribute__((noreturn)) void fail(int code, const char *message) {
+  SYS(write, 2, message, length_of(message));
+  quit(code);
+}
+
+// The reader of a pipe would otherwise wait for the tracer.
+static void close_inherited(int kept, int also_kept) {
+  int directory = SYS(openat, AT_FDCWD, "/proc/self/fd", O_RDONLY);
+  for (long size; (size = SYS(getdents64, directory, entry_buffer, sizeof entry_buffer)) > 0;) {
+    DirectoryEntry *entry;
+    for (long at = 0; at < size; at += entry->size) {
+      entry = (DirectoryEntry *)(entry_buffer + at);
+      int fd = number_of(entry->name);
+      if (fd != directory && fd != own_fd && fd != log_fd && fd != kept && fd != also_kept)
+        SYS(close, fd);
+    }
+  }
+  SYS(close, directory);
+}
+
+static bool prepare_tracer(const char *mode) {
+  static Path path;
+  home = variable("HOME=");
+  real_top = variable("GRIDNODE_VIEW_OF=");
+  shared = allocate(sizeof *shared, MAP_SHARED);
+  lock_fd = SYS(memfd_create, "lock");
+  order_fd = SYS(openat, AT_FDCWD, ".gridnode-order", O_RDONLY);
+  // /proc may belong to another PID namespace.
+  read_link("/proc/self", path);
+  if (!shared || lock_fd < 0 || (order_fd < 0 && order_fd != -ENOENT) ||
+      number_of(path) != SYS(getpid, 0) || SYS(getcwd, top, PATH_MAX) < 0 ||
+      SYS(newfstatat, AT_FDCWD, ".", &top_status) || SYS(fstat, own_fd, &own_status))
+    return false;
+  if (equals(mode, "--step")) return true;
+  emit(FULL, "/");
+  put(put(path, home), "/.");
+  if (*home == '/') emit(HOME, path);
+  if (equals(mode, "--moved-task")) emit(DIRECTORY, top);
+  return true;
+}
+
+static void run_tracer(const char *mode, int input, int output) {
+  int pid = SYS(getpid, 0);
+  close_inherited(input, output);
+  // Stopping or killing the command's process group does not affect the tracer.
+  SYS(setpgid, 0, 0);
+  if (!prepare_tracer(mode)) return;
+  SYS(write, output, &pid, sizeof pid);
+  if (SYS(read, input, &pid, 1) != 1 || SYS(ptrace, PTRACE_SEIZE, command_pid, 0, TRACE_OPTIONS))
+    return;
+  SYS(write, output, "", 1);
+  trace();
+}
+
+static bool start_tracer(const char *mode) {
+  int up[2], down[2], tracer;
+  __u64 all = -1, mask, child_signal = 1 << (SIGCHLD - 1);
+  command_pid = SYS(getpid, 0);
+  if (SYS(pipe2, up, O_CLOEXEC) || SYS(pipe2, down, O_CLOEXEC)) return false;
+  // The tracer keeps this mask, because schedulers signal all processes of a task.
+  SYS(rt_sigprocmask, SIG_SETMASK, &all, &mask, sizeof all);
+  long child = SYS(clone, SIGCHLD);
+  if (child == 0) {
+    if (SYS(clone, SIGCHLD) == 0) run_tracer(mode, down[0], up[1]);
+    quit(0);
+  }
+  SYS(close, up[1]);
+  if (child > 0) SYS(wait4, child);
+  SYS(rt_sigtimedwait, &child_signal, 0, &(struct timespec){0}, sizeof all);
+  SYS(rt_sigprocmask, SIG_SETMASK, &mask, 0, sizeof all);
+  if (SYS(read, up[0], &tracer, sizeof tracer) != sizeof tracer) return false;
+  SYS(prctl, PR_SET_PTRACER, tracer);
+  return SYS(write, down[1], "", 1) == 1 && SYS(read, up[0], &tracer, 1) == 1;
+}
+
+__attribute__((used)) void start(long *stack) {
+  char **words = (char **)stack + 1;
+  environment = words + *stack + 1;
+  if (*stack == 2 && equals(words[1], "--check")) quit(0);
+  if (*stack < 3) fail(2, "usage: recorder --task|--moved-task|--step PROGRAM ARGUMENT...\n");
+  bool is_task = !equals(words[1], "--step");
+  // A step that the task itself has started is already traced.
+  if (is_task || SYS(prctl, PR_IS_RECORDED) != -EALREADY) {
+    own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (!(open_log(is_task) && start_tracer(words[1]) && install_filter()) && !set_incomplete())
+      fail(125, "gridnode: the command cannot start: .gridnode is not writable\n");
+  }
+  long error = SYS(execve, words[2], words + 2, environment);
+  words[1] = "/bin/sh";
+  if (error == -ENOEXEC) SYS(execve, words[1], words + 1, environment);
+  if (error == -ENOENT) fail(127, "gridnode: the job's script or its interpreter was not found\n");
+  fail(126, "gridnode: the job's script cannot be executed\n");
+}

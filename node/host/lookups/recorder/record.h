@@ -1,0 +1,232 @@
+// Writes the lines of the record, and keeps what the tracers of one process tree know about paths.
+//
+// A line is written before its thread continues, and a thread dies with its tracer, so a killed
+// task has a record too. Each node has its own file, because appends from several would overwrite
+// each other on NFS. The record is complete only while `lookups-intact` exists: removing a file
+// also works on a full disk.
+
+typedef enum {
+  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, MISSING, UNWRITABLE, DENIED,
+  LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
+  APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
+  // These marks have no lines.
+  REPLACED, EXECUTED, SEARCHED, UNMOVED, SERVED,
+} Kind;
+
+static const char *const kind_names[] = {
+  "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "missing", "unwritable",
+  "denied", "listed", "globbed", "imported", "opened", "examined", "locked",
+  "appended", "written", "claimed", "created", "ensured", "deleted",
+};
+
+enum { BUCKETS = 1 << 16, FACTS_MAX = 1 << 20, NAME_BYTES_MAX = 32 << 20 };
+enum { LOG_BYTES_MAX = 256 << 20, NODES_MAX = 4096, RENAMES_MAX = 4096 };
+
+// What is known about the path or name with this hash. References are indices, and 0 is none.
+typedef struct {
+  __u64 key;
+  __u32 chain, marks;
+  // For a path, the `generation` in which it was a directory. For a listing, its `writes`.
+  __u32 stamp;
+  // See listings.h.
+  __u32 parent, next, last, scan, name;
+  __u64 inode;
+  __u8 type;
+} Fact;
+
+static struct {
+  __u32 fact_count, name_bytes, writes, generation, renames, tracers;
+  __u64 cost_ns;
+  bool is_incomplete, has_other_roots, has_order, allows_any_tracer;
+  __u32 buckets[BUCKETS];
+  Fact facts[FACTS_MAX];
+  char names[NAME_BYTES_MAX];
+} *shared;
+
+// The task's directory as the task and as the host see it, and HOME.
+static Path top;
+static const char *real_top, *home;
+static int own_fd, log_fd = -1;
+static char log_name[32];
+static long log_size;
+
+// Returns whether the host will notice.
+static bool set_incomplete(void) {
+  if (shared && shared->is_incomplete) return true;
+  if (shared) shared->is_incomplete = true;
+  long error = SYS(unlinkat, own_fd, "lookups-intact");
+  return SYS(write, log_fd, "incomplete /\n", 13) == 13 || !error || error == -ENOENT;
+}
+
+static __u64 hash_of(__u64 seed, const char *text) {
+  __u64 hash = (seed + 1) * 0xd6e8feb86659fd93;
+  for (; *text; text++) {
+    hash = (hash ^ (__u8)*text) * 0x9e3779b97f4a7c15;
+    hash ^= hash >> 29;
+  }
+  return hash;
+}
+
+static Fact *find_fact(__u64 key) {
+  __u32 at = __atomic_load_n(&shared->buckets[key % BUCKETS], __ATOMIC_ACQUIRE);
+  while (at && shared->facts[at].key != key) at = shared->facts[at].chain;
+  return at ? &shared->facts[at] : NULL;
+}
+
+// Finds or adds a fact, without a lock. Returns NULL at the limit.
+static Fact *fact_of(__u64 key) {
+  __u32 *bucket = &shared->buckets[key % BUCKETS];
+  for (;;) {
+    __u32 first = __atomic_load_n(bucket, __ATOMIC_ACQUIRE);
+    Fact *fact = find_fact(key);
+    if (fact) return fact;
+    __u32 at = shared->fact_count < FACTS_MAX ? ADD(shared->fact_count, 1) : FACTS_MAX;
+    if (at >= FACTS_MAX) {
+      set_incomplete();
+      return NULL;
+    }
+    fact = &shared->facts[at];
+    fact->key = key;
+    fact->chain = first;
+    if (__sync_bool_compare_and_swap(bucket, first, at)) return fact;
+  }
+}
+
+static bool has_mark(Kind kind, const char *path) {
+  Fact *fact = find_fact(hash_of(0, path));
+  return fact && fact->marks >> kind & 1;
+}
+
+// Returns whether the mark is new.
+static bool mark(Kind kind, const char *path) {
+  Fact *fact = fact_of(hash_of(0, path));
+  return fact && !(__sync_fetch_and_or(&fact->marks, 1u << kind) >> kind & 1);
+}
+
+static long write_line(int fd, const char *word, const char *path) {
+  static char line[4 * sizeof(Path) + 32];
+  char *end = put(put(line, word), " ");
+  for (__u8 byte; (byte = *path); path++) {
+    if (byte >= ' ' && byte <= '~' && byte != '\\' && byte != '"') *end++ = byte;
+    else end = put(end, (char[]){'\\', '0' + byte / 64, '0' + byte / 8 % 8, '0' + byte % 8, 0});
+  }
+  *end++ = '\n';
+  if (SYS(write, fd, line, end - line) != end - line) set_incomplete();
+  return end - line;
+}
+
+static void emit(Kind kind, const char *path) {
+  if (log_size > LOG_BYTES_MAX) set_incomplete();
+  else log_size += write_line(log_fd, kind_names[kind], path);
+}
+
+static bool is_own_name(const char *name) {
+  return inside(name, ".gridnode") || after(name, ".gridnode-");
+}
+
+typedef enum { ORDINARY, SYSTEM, UNRECORDED } Area;
+
+static Area area_of(const char *path) {
+  if (*path != '/') return UNRECORDED;
+  const char *rest = inside(path, top);
+  if (rest && (!*rest || !is_own_name(rest + 1))) return ORDINARY;
+  if (rest || inside(path, "/.gridnode")) {
+    // A substitute for HOME stands for the owner's.
+    bool is_substitute = length_of(home) > (rest ? length_of(top) : 1) && inside(path, home);
+    return is_substitute ? ORDINARY : UNRECORDED;
+  }
+  if (starts_with_any(path + 1, "dev proc run sys ")) return UNRECORDED;
+  return starts_with_any(path + 1, "bin boot etc lib lib32 lib64 libx32 sbin usr ") ? SYSTEM
+                                                                                    : ORDINARY;
+}
+
+// Launchers use the host's path of the task's directory. The buffer is reused.
+static const char *as_seen(const char *path) {
+  static Path seen;
+  const char *rest = inside(path, real_top);
+  if (!rest || length_of(rest) > PATH_MAX) return path;
+  const char *in_root = inside(rest, "/.gridnode-roots");
+  if (in_root && *in_root) return in_root;
+  put(put(seen, top), rest);
+  return seen;
+}
+
+static void note_anywhere(Kind kind, const char *path) {
+  if (!mark(kind, path)) return;
+  emit(kind, path);
+  if (kind >= APPENDED) ADD(shared->writes, 1);
+}
+
+static void note(Kind kind, const char *path) {
+  path = as_seen(path);
+  Area area = area_of(path);
+  if (area == UNRECORDED || (area == SYSTEM && kind != MISSING)) return;
+  if ((kind == OPENED || kind == EXAMINED) && has_mark(REPLACED, path)) return;
+  if (kind == MISSING) mark(SEARCHED, base_name(path));
+  if (kind == REPLACED) mark(kind, path);
+  else note_anywhere(kind, path);
+}
+
+static void note_listing(Kind kind, const char *path) {
+  path = as_seen(path);
+  if (kind == IMPORTED) mark(kind, path);
+  Fact *listing = area_of(path) == ORDINARY ? fact_of(hash_of(kind, path)) : NULL;
+  if (!listing || listing->stamp == shared->writes + 1) return;
+  listing->stamp = shared->writes + 1;
+  emit(kind, path);
+}
+
+// An overlay cannot rename a directory of its lower tree. mv then copies and removes it [STAGE-13].
+static void note_move(const char *path, bool has_failed) {
+  const char *name = base_name(path);
+  if (has_mark(UNMOVED, name) == has_failed) return;
+  Fact *fact = fact_of(hash_of(0, name));
+  if (!fact || ADD(shared->renames, 1) > RENAMES_MAX) {
+    set_incomplete();
+    return;
+  }
+  __sync_fetch_and_xor(&fact->marks, 1u << UNMOVED);
+  int fd = SYS(openat, own_fd, "lookups-renames", O_WRONLY | O_APPEND | O_CREAT, 0666);
+  write_line(fd, has_failed ? "failed" : "copied", name);
+  SYS(close, fd);
+}
+
+// Detects a file that was removed, replaced or shortened, and an error of a delayed write.
+static void verify_log(void) {
+  struct stat opened, named;
+  if (SYS(close, SYS(dup, log_fd)) || SYS(fstat, log_fd, &opened) ||
+      SYS(newfstatat, own_fd, log_name, &named) || named.st_ino != opened.st_ino ||
+      opened.st_size < log_size)
+    set_incomplete();
+  else log_size = opened.st_size;
+}
+
+// Opens the first of `lookups`, `lookups.1`, ... that is new or starts with the name of this node.
+static bool open_log(bool is_task) {
+  struct new_utsname system;
+  char header[96], found[96];
+  SYS(uname, &system);
+  long size = put(put_number(put(header, "node "), hash_of(0, system.nodename)), "\n") - header;
+  for (int slot = 0; slot < NODES_MAX; slot++) {
+    char *end = put(log_name, "lookups");
+    if (slot) put_number(put(end, "."), slot);
+    int flags = O_WRONLY | O_APPEND | O_CLOEXEC;
+    log_fd = SYS(openat, own_fd, log_name, flags | O_CREAT | O_EXCL, 0666);
+    if (log_fd >= 0) {
+      // Closing a descriptor sends the line to an NFS server.
+      if (SYS(write, log_fd, header, size) != size || SYS(close, SYS(dup, log_fd))) return false;
+      if (slot || !is_task) return slot > 0;
+      int fd = SYS(openat, own_fd, "lookups-intact", O_WRONLY | O_CREAT, 0666);
+      return SYS(write, fd, "\n", 1) == 1 && !SYS(close, fd);
+    }
+    if (log_fd != -EEXIST) return false;
+    for (int tries = 0; read_start(own_fd, log_name, found, sizeof found) <= 0; tries++) {
+      if (tries == 1000) return false;
+      SYS(nanosleep, (&(struct timespec){0, 10000000}));
+      // NFS caches negative lookups until the directory is opened again.
+      SYS(close, SYS(openat, own_fd, ".", O_RDONLY));
+    }
+    if (after(found, header)) return (log_fd = SYS(openat, own_fd, log_name, flags)) >= 0;
+  }
+  return false;
+}
