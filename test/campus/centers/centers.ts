@@ -53,8 +53,8 @@ export interface Centers {
   readonly host: CampusSite
   readonly overflow: OverflowSite
   /** Occupies the home's remaining cores, and returns the function that frees them. */
-  fillHome(): Promise<() => Promise<void>>
-  /** The same at a busy host, where it can leave a hole. Slurm expects these cores to be free first. */
+  fillHome(freeCoresPerNode?: number): Promise<() => Promise<void>>
+  /** The same at a busy host. Slurm expects these cores to be free first. */
   fillHost(freeCoresPerNode?: number): Promise<() => Promise<void>>
   /** The number of guest jobs that a refusing host has rejected. */
   refusals(): number
@@ -132,7 +132,8 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
     home,
     host,
     overflow,
-    fillHome: () => fill(home, '--ntasks-per-node 28 -t 5:00:00'),
+    fillHome: (freeCoresPerNode = 0) =>
+      fill(home, `--ntasks-per-node ${28 - freeCoresPerNode} -t 5:00:00`),
     fillHost: (freeCoresPerNode = 0) =>
       fill(host, `--ntasks-per-node ${28 - freeCoresPerNode} -t 2:00:00`),
     refusals: () => (variant === 'refusing' ? host.user('root').read(refusalLog).length : 0),

@@ -11,6 +11,8 @@ export interface OrdinaryJob {
   readonly own?: readonly Program[]
   /** It needs something of north's system, so it cannot run under plain Slurm at south. */
   readonly needsNorth?: true
+  /** It is submitted alone to a home with two free cores, so that it runs at both centers at once. */
+  readonly isSplit?: true
   /** Commands that the user runs in its directory before the submission. */
   readonly prepare?: string
   /** Default: `sbatch job.sh`. */
@@ -59,6 +61,18 @@ export const ordinaryJobs = {
     submit: 'for rate in 2.1 2.2 2.3; do sbatch job.sh $rate; done',
   },
   'sweep-fopen': { ...sweep, folders: ['model', 'sweep-fopen'] },
+  'sweep-python': {
+    isSplit: true,
+    submit: 'for step in $(seq 50); do sbatch job.sh $step; done',
+    result: ['table.csv', /^(\d+,0\.\d+\n){50}$/],
+    unordered: ['table.csv'],
+  },
+  'unsorted-glob': {
+    isSplit: true,
+    prepare: 'mkdir data; for n in 7 2 11 4 9 1 12 6 3 10 5 8; do seq $n >data/s$n.csv; done',
+    result: ['totals/s4.csv', /^10\n$/],
+  },
+  'last-summary': { result: ['summary.txt', /^1\n4\n9\n$/] },
   'work-list': { result: ['results/lung.txt', /^LUNG\n$/] },
   resubmit: {
     folders: ['model', 'resubmit'],

@@ -8,7 +8,7 @@ import { jobNamed, type JobName } from './jobs.ts'
 import { runRound, type Run, type Way } from './rounds.ts'
 import { moduleOf } from './software.ts'
 
-export type Outcome = 'elsewhere' | 'stayed' | 'returned' | 'wrong'
+export type Outcome = 'elsewhere' | 'split' | 'stayed' | 'returned' | 'wrong'
 
 export interface Verdict {
   readonly outcome: Outcome
@@ -72,17 +72,23 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
         jobs.map((name) => {
           const [run, reference] = [runs.get(name)!, plain.get(name)!]
           const diagnosis = diagnose(name, run, reference)
-          return [name, { ...judge(run, faultOf(name, run, reference), variant), diagnosis }]
+          return [name, { ...judge(name, run, faultOf(name, run, reference), variant), diagnosis }]
         }),
       )
     },
   }
 }
 
-function judge(run: Run, fault: string | undefined, variant: Variant): Omit<Verdict, 'diagnosis'> {
+function judge(
+  name: JobName,
+  run: Run,
+  fault: string | undefined,
+  variant: Variant,
+): Omit<Verdict, 'diagnosis'> {
   if (fault !== undefined) return { outcome: 'wrong', why: fault }
   if (!run.ranAtHome) return { outcome: 'elsewhere', why: '' }
   const why = run.reasons.join('; ')
+  if (jobNamed(name).isSplit && run.ranAtHost && !run.wasDiscarded) return { outcome: 'split', why }
   // A job may keep waiting for another host after a refusal, so it needs no reason.
   if (why === '' && variant !== 'refusing') {
     return { outcome: 'wrong', why: 'it waited for the home, and no reason was shown' }
@@ -140,7 +146,7 @@ export function formatTable(columns: ReadonlyMap<Way, Verdicts>): string {
       ),
     ),
     '',
-    ...['elsewhere', 'stayed', 'returned', 'wrong'].map((outcome) =>
+    ...['elsewhere', 'split', 'stayed', 'returned', 'wrong'].map((outcome) =>
       row(
         outcome,
         all.map((verdicts) => count(verdicts, outcome)),

@@ -27,6 +27,8 @@ export interface Run {
   readonly failure: string | undefined
   /** Whether any of its jobs ran at the home. */
   readonly ranAtHome: boolean
+  /** Whether any of its jobs was charged for a run at the host. */
+  readonly ranAtHost: boolean
   /** Whether a job that stays was charged for a run at the host. */
   readonly wasDiscarded: boolean
   /** The reasons to stay, from Slurm's comment or `gridnode status`. */
@@ -56,15 +58,27 @@ export async function runRound(
   round: Round,
   names: readonly JobName[],
 ): Promise<Map<JobName, Run>> {
+  const isAlone = (name: JobName) => jobNamed(name).isSplit && ways.some((way) => way === round)
+  const runs: [JobName, Run][] = []
+  for (const group of Map.groupBy(names, (name) => (isAlone(name) ? name : '')).values())
+    runs.push(...(await runTogether(centers, round, group)))
+  return new Map(runs)
+}
+
+async function runTogether(
+  centers: Centers,
+  round: Round,
+  names: readonly JobName[],
+): Promise<Map<JobName, Run>> {
   const ada = centers.home.user('ada')
   const isPlain = round === 'plain' || round === 'again'
   const compat = round === 'batch' ? { compat: 'slurm' as const } : {}
   const directoryOf = (name: JobName): string => `${ada.home}/${round}/${name}`
   const list = async (): Promise<SlurmJob[]> =>
-    (await slurmJobs(centers)).filter((job) => job.directory.startsWith(`${ada.home}/${round}/`))
+    (await slurmJobs(centers)).filter((job) => names.map(directoryOf).includes(job.directory))
 
   await Promise.all(names.map((name) => prepare(centers, name, directoryOf(name))))
-  const free = isPlain ? undefined : await centers.fillHome()
+  const free = isPlain ? undefined : await centers.fillHome(jobNamed(names[0]!).isSplit ? 1 : 0)
   const preamble = round === 'overflow' ? 'sbatch() { command sbatch -p main,grid "$@"; }' : ''
   const submissions: Ran[] = []
   for (const name of names) {
@@ -99,6 +113,7 @@ export async function runRound(
             ? hanging && `job ${hanging.id} is still ${hanging.state} (${hanging.reason})`
             : `the submission ended with ${code}`,
         ranAtHome: own.some(({ nodes }) => /^n[[\d]/.test(nodes)),
+        ranAtHost: own.some(({ known }) => Number(known?.spent) > 0),
         wasDiscarded: own.some((job) => reasonToStay(job) && Number(job.known?.spent) > 0),
         reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? []))],
         notes: [
