@@ -13,16 +13,37 @@ export interface Operation {
   readonly command: string
   /** The only array task that runs it. */
   readonly task?: number
-  /** Why its result may be reported instead of applied. An `outside` operation may also fail. */
+  /** Why a run in a copy may be repeated or fail. With `shared`, tasks contend for a path. */
   readonly obstacle?: 'outside' | 'ignored' | 'name' | 'limit' | 'mode' | 'shared' | 'unsent'
-  /** It derives `path` from an input that is not sent. A message must name one of the `inputs`. */
-  readonly derives?: { readonly path: string; readonly inputs: readonly string[] }
+  /** How it uses the files of other jobs, for the list of failures. */
+  readonly pattern?: string
 }
 
-export interface Job {
+interface Script {
   readonly tasks: number
   readonly operations: readonly Operation[]
   readonly exitCode: number
+}
+
+export interface Job extends Script {
+  /** Unique in its case. */
+  readonly id: number
+  readonly after?: { readonly job: number; readonly kind: 'afterany' | 'afterok' } | undefined
+  /** It runs directly in the real directory, like a job of the home's own scheduler. */
+  readonly isLocal?: boolean
+  /** What a local job does at its start. It keeps its descriptors and this lock until it ends. */
+  readonly opening?: { readonly command: string; readonly lock?: string }
+}
+
+/**
+ * - `start` submits a job, or runs the `opening` of a local one.
+ * - `finish` copies its results back, or runs the operations of a local one.
+ * - `watch` makes early copies. The job then keeps running after its operations until its next step.
+ * - `lose` is an outage of its node, after which it runs again. `abandon` cancels it during one.
+ */
+export interface Step {
+  readonly kind: 'start' | 'finish' | 'watch' | 'lose' | 'cancel' | 'abandon'
+  readonly job: number
 }
 
 /** A change by the owner, after submission and before copy-back. */
@@ -45,8 +66,11 @@ export interface Interruption {
 
 export interface Case {
   readonly files: Tree
-  /** Each job depends on the previous one. */
   readonly jobs: readonly Job[]
+  /** They are followed by the edits, the interruptions, and the copy-back of the remaining jobs. */
+  readonly steps: readonly Step[]
+  /** With `home`, the user has an agent too, and the jobs can run again in the real directory. */
+  readonly mode: 'no agent' | 'agent' | 'home'
   /** Whether the scripts name their paths instead of decoding them at run time. */
   readonly isLiteral: boolean
   /** Whether each job of a chain is copied back by a separate command. */
@@ -73,8 +97,17 @@ export function operationsOf({ jobs }: Case): Operation[] {
   return jobs.flatMap(({ operations }) => operations)
 }
 
-export function literalScript(job: Job): string {
+export function literalScript(job: Script): string {
   return literal(markedScript(job))
+}
+
+export function isConcurrent({ jobs }: Case): boolean {
+  return jobs.filter(({ after }) => !after).length > 1
+}
+
+/** Returns whether a step acts on the job while it runs. */
+export function isPaused({ steps }: Case, { id }: Job): boolean {
+  return steps.some(({ job, kind }) => job === id && kind !== 'start' && kind !== 'finish')
 }
 
 /** @param pause a named pipe on which the job waits after its operations, if it exists */
@@ -90,14 +123,6 @@ export function submittedScript(job: Job, isLiteral: boolean, pause?: string): s
   const encoded = Buffer.from(hidden.join('|'), 'latin1').toString('base64')
   const assignments = hidden.map((_, at) => `p${at}=\${all%%|*}; all=\${all#*|}`)
   return [`all=$(echo ${encoded} | base64 -d)`, ...assignments, body].join('\n')
-}
-
-/**
- * Returns the ids of the operations whose failure a job's output shows. An id is negated if the
- * operation has created its directory before it failed.
- */
-export function failedOperations(output: string): number[] {
-  return [...output.matchAll(/^failed (-?\d+)$/gm)].map(([, id]) => Number(id))
 }
 
 export function editScript({ kind, path }: Edit): string {
@@ -117,10 +142,14 @@ export function caseText(one: Case): string {
   return [
     'files:',
     ...[...one.files].map(([path, entry]) => `  ${JSON.stringify(path)}: ${entryText(entry)}`),
-    ...one.jobs.flatMap((job, at) => [
-      `job ${at + 1} (tasks: ${job.tasks}; ${paths}):`,
+    ...one.jobs.flatMap((job) => [
+      `job ${job.id} (${job.isLocal ? 'local' : `tasks: ${job.tasks}; ${paths}`}):`,
+      ...(job.after ? [`  # ${job.after.kind}:${job.after.job}`] : []),
+      ...(job.opening?.lock ? [`  # holds the lock ${job.opening.lock}`] : []),
+      ...(job.opening ? [`  ${job.opening.command} # at its start`] : []),
       literalScript(job).replaceAll('\r', '\\r').replaceAll(/^/gm, '  '),
     ]),
+    `steps (${one.mode}): ${one.steps.map(({ kind, job }) => `${kind} ${job}`).join(', ')}`,
     ...(one.hasBatchView ? ['view: that of a batch host'] : []),
     ...one.edits.map(({ kind, path }) => `local edit: ${kind} ${JSON.stringify(path)}`),
     ...(one.cleaner ? [`cleaner: by ${one.cleaner.by} time, while ${one.cleaner.when}`] : []),
@@ -128,18 +157,11 @@ export function caseText(one: Case): string {
   ].join('\n')
 }
 
-function markedScript({ operations, exitCode }: Job, last: readonly string[] = []): string {
-  const lines = operations.map(({ id, command, task, obstacle }) => {
-    const line = obstacle === 'outside' ? reportingFailure(command, id) : command
-    return task === undefined ? line : `if [ $SLURM_ARRAY_TASK_ID = ${task} ]; then ${line}; fi`
-  })
+function markedScript({ operations, exitCode }: Script, last: readonly string[] = []): string {
+  const lines = operations.map(({ command, task }) =>
+    task === undefined ? command : `if [ $SLURM_ARRAY_TASK_ID = ${task} ]; then ${command}; fi`,
+  )
   return [...lines, ...last, `exit ${exitCode}`].join('\n')
-}
-
-function reportingFailure(command: string, id: number): string {
-  const [first, write] = command.split(' && ')
-  const steps = write === undefined ? first : `${first} && { ${write} || echo failed -${id}; }`
-  return `${steps} || echo failed ${id}`
 }
 
 function literal(text: string): string {

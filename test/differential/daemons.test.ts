@@ -11,7 +11,7 @@ import { openShell } from './direct.ts'
 import { circumstancesOf, failureText } from './failure-text.ts'
 import { generateCase, seedsWhere } from './generate.ts'
 import { checkCase } from './rule.ts'
-import type { Site } from './through-gridnode.ts'
+import type { Site } from './site.ts'
 
 const t = suite('the differential test with daemons')
 /** Cleaners, interruptions and low limits need a site inside the test's process. */
@@ -50,7 +50,7 @@ for (const selection of selections) {
     const first = seedsWhere(seed, (one) => circumstancesOf(one) === selection).next().value
     const one = generateCase(first)
     await using shell = openShell()
-    const verdict = await checkCase({ site, shell, directory: ctx.tmp() }, one)
+    const verdict = await checkCase({ siteFor: async () => site, shell, directory: ctx.tmp() }, one)
     assert.equal(
       verdict.violations,
       [],

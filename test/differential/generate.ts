@@ -1,4 +1,4 @@
-// Generates a case from a seed: a single job, an array or a chain, and what disturbs it.
+// Generates a basic case from a seed: a single job, an array or a chain, and what disturbs it.
 
 import { dirname } from 'node:path'
 import { seededRandom } from '../sim/random.ts'
@@ -7,15 +7,15 @@ import type { Entry } from './tree.ts'
 import { createZone, existing, newPath, remove, zoneCommand, type Zone } from './zone.ts'
 
 /** An operation, and the contents of the input files that it needs. */
-interface Draft extends Omit<Operation, 'id'> {
+export interface Draft extends Omit<Operation, 'id'> {
   readonly needs?: Readonly<Record<string, string>>
 }
 
 /** The number of tasks of each job. */
 const shapes = [[2], [2], [2], [2], [3], [1, 1], [1, 1], [1, 1], [1, 1, 1], [2, 1], [1, 2]]
 const editKinds: readonly Edit['kind'][] = ['write', 'write', 'append', 'delete', 'chmod', 'link']
-const ignoring = { '.gridnodeignore': '*.gz\ndone/\n' }
-const beside = { '../side/old': 'input beside\n' }
+export const ignoring = { '.gridnodeignore': '*.gz\ndone/\n' }
+export const beside = { '../side/old': 'input beside\n' }
 
 export function generateCase(seed: number): Case {
   const random = seededRandom(seed, 'case')
@@ -43,13 +43,14 @@ export function generateCase(seed: number): Case {
     if (tasks > 1) drafts.push(...some(1, 2, () => random.pick(sharedDrafts(`shared${next()}`))))
     const last = random.bernoulli(350) ? random.pick(lastDrafts)(zones[0]!) : undefined
     if (last) drafts.push({ ...last, ...(tasks > 1 && { task: 1 }) })
-    // A report names the results that are missing, but not what later jobs derive from them.
+    // The zone does not track what such an operation does.
     if (at + 1 < shape.length && (last || mayBeFull)) zones.length = 0
     // Later jobs inherit a full tree, so their results exceed the limit too.
     mayBeFull ||= last?.obstacle === 'limit'
     for (const { needs = {} } of drafts) addInputs(files, needs)
     const operations = drafts.map(({ needs: _, ...draft }) => ({ ...draft, id: next() }))
-    return { tasks, operations, exitCode: random.bernoulli(80) ? 3 : 0 }
+    const after = at > 0 ? ({ job: at, kind: 'afterany' } as const) : undefined
+    return { id: at + 1, after, tasks, operations, exitCode: random.bernoulli(80) ? 3 : 0 }
   })
   const paths = [...files.keys(), ...editable].filter((path) => isEditable(files, path))
   const path = random.pick(paths)
@@ -65,6 +66,8 @@ export function generateCase(seed: number): Case {
   return {
     files,
     jobs,
+    steps: jobs.map(({ id }) => ({ kind: 'start', job: id })),
+    mode: 'no agent',
     isLiteral: random.bernoulli(250),
     isStepwise: random.bernoulli(300),
     edits: random.bernoulli(200) ? [edit] : [],
@@ -82,7 +85,10 @@ export function* seedsWhere(
   for (let seed = first; ; seed++) if (isSelected(generateCase(seed))) yield seed
 }
 
-function addInputs(files: Map<string, Entry>, needs: Readonly<Record<string, string>>): void {
+export function addInputs(
+  files: Map<string, Entry>,
+  needs: Readonly<Record<string, string>>,
+): void {
   for (const [path, content] of Object.entries(needs)) {
     if (path.includes('/')) files.set(dirname(path), { kind: 'directory', mode: 0o755 })
     files.set(path, { kind: 'file', content, mode: 0o644 })
@@ -157,7 +163,6 @@ const lastDrafts: readonly ((zone: Zone) => Draft)[] = [
     return {
       needs: { ...beside, ...ignoring, 'old.gz': 'input ignored\n' },
       obstacle: 'unsent',
-      derives: { path, inputs: ['../side', '../side/old', 'old.gz'] },
       command: `${read} >${sh`${path}`}`,
     }
   },

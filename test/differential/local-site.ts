@@ -1,100 +1,132 @@
-// Runs a whole site and its user's commands inside this process, from the sources of any checkout.
+// Runs whole sites and their user's commands inside this process, from the sources of any checkout.
 // Only the tasks are separate processes, in the sandbox of the embedded executor.
 
-import { existsSync, mkdirSync, mkdtempSync } from 'node:fs'
+import { mkdirSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
+import { openClient } from '../../cli/base/client.ts'
 import type { Terminal } from '../../cli/base/terminal.ts'
-import type * as Main from '../../cli/main.ts'
-import type * as Sharing from '../../node/host/data/shared-inputs.ts'
-import type * as View from '../../node/scheduler/batch/view.ts'
-import type { Submission } from '../../node/scheduler/driver.ts'
-import type * as Embedded from '../../node/scheduler/embedded/driver.ts'
-import type * as Enroll from '../../node/site/enroll.ts'
-import type * as Start from '../../node/start.ts'
+import { openAgent } from './agent.ts'
 import { resultLimits } from './case.ts'
-import type { Site } from './through-gridnode.ts'
+import { openCheckout, type Checkout } from './checkout.ts'
+import { hostName, type Bench, type Host, type Site } from './site.ts'
 import { removeTree } from './tree.ts'
 
-interface Modules {
-  'cli/main.ts': typeof Main
-  'node/host/data/shared-inputs.ts': typeof Sharing
-  'node/scheduler/batch/view.ts': typeof View
-  'node/scheduler/embedded/driver.ts': typeof Embedded
-  'node/site/enroll.ts': typeof Enroll
-  'node/start.ts': typeof Start
-}
+/** The test has its own network namespace, so these ports are free. */
+const [homePort, hostPort] = [7001, 7002]
+const offerPollMs = 20
+const offerPollsMax = 6_000
 
-/** Only one site can be open at a time. */
-export async function openLocalSite({
-  checkout,
-  parent,
-}: {
+/**
+ * Jobs without a home run in a copy at a single site, which costs least. The others need two sites.
+ * Only one such set can be open at a time.
+ */
+export async function openLocalSites(options: {
   readonly checkout: string
   readonly parent: string
-}): Promise<Site & AsyncDisposable> {
-  const load = <Path extends keyof Modules>(path: Path) =>
-    import(join(checkout, path)) as Promise<Modules[Path]>
-  const { init } = await load('node/site/enroll.ts')
-  const { start } = await load('node/start.ts')
-  const { runGridnode } = await load('cli/main.ts')
-  const { prototype: driver } = (await load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
-  const { viewArguments } = await load('node/scheduler/batch/view.ts')
-  if (existsSync(join(checkout, 'node/host/data/shared-inputs.ts'))) {
+}): Promise<Pick<Bench, 'siteFor'> & AsyncDisposable> {
+  const checkout = openCheckout(options.checkout)
+  const enroll = await checkout.load('node/site/enroll.ts')
+  const { start } = await checkout.load('node/start.ts')
+  const { runGridnode } = await checkout.load('cli/main.ts')
+  if (checkout.has('node/host/data/shared-inputs.ts')) {
     // The cases then have staged copies, copies of a shared tree, and overlays.
-    const { sharingThresholds } = await load('node/host/data/shared-inputs.ts')
+    const { sharingThresholds } = await checkout.load('node/host/data/shared-inputs.ts')
     sharingThresholds.tree.entries = 1
     sharingThresholds.overlay.entries = 1
   }
-  const top = mkdtempSync(join(parent, 'site-'))
-  const [directory, pipes] = [join(top, 'data'), join(top, 'pipes')]
-  mkdirSync(pipes)
-  // A released version lacks the key.
-  const hasInPlace = existsSync(join(checkout, 'node/host/in-place'))
-  await init({
-    directory,
-    site: 'home.test',
-    listen: [],
-    found: 'testers',
-    scheduler: 'embedded',
-    cores: 64,
-    memoryBytes: 2 ** 36,
-    set: {
-      'accounts.shared': 'true',
-      ...(hasInPlace && { 'accounts.in_place': 'false' }),
-      'scheduler.sandbox': '"bubblewrap"',
-      'scheduler.sandbox_paths': JSON.stringify([pipes]),
-      'staging.spool_max': `"${2 * resultLimits.bytes}B"`,
-      'log.level': '"error"',
-    },
-  })
-  const onQueued = new Map<string, (submission: Submission) => void>()
-  const batchHomes = new Set<string>()
-  const submit = Reflect.get(driver, 'submit')
-  driver.submit = function (submission, signal) {
+  const stack = new AsyncDisposableStack()
+  const top = stack.adopt(mkdtempSync(join(options.parent, 'site-')), removeTree)
+  const host: Host = { pipes: join(top, 'pipes'), observers: new Map() }
+  mkdirSync(host.pipes)
+  stack.defer(await observeDriver(checkout, host))
+  const open = async (
+    site: string,
+    { port, token, inPlace = false }: { port?: number; token?: string; inPlace?: boolean },
+  ): Promise<Site> => {
+    const directory = join(top, site)
+    await enroll.init({
+      directory,
+      site,
+      listen: port ? [`/ip4/127.0.0.1/tcp/${port}`] : [],
+      ...(token === undefined && { found: 'testers' }),
+      scheduler: 'embedded',
+      // Tasks that overlap in the real directory need not have the result of any serial order.
+      cores: inPlace ? 1 : 64,
+      memoryBytes: 2 ** 36,
+      set: {
+        'accounts.shared': 'true',
+        ...(checkout.has('node/host/in-place') && { 'accounts.in_place': String(inPlace) }),
+        'scheduler.sandbox': '"bubblewrap"',
+        'scheduler.sandbox_paths': JSON.stringify([host.pipes]),
+        'staging.spool_max': `"${2 * resultLimits.bytes}B"`,
+        'log.level': '"error"',
+        ...(port && { 'credit.default_limit': '"10000 cr"', 'market.window': '"15s"' }),
+      },
+    })
+    if (token !== undefined) await enroll.join({ directory, token })
+    stack.adopt(await start({ directory }), (daemon) => daemon.stop())
+    return {
+      directory,
+      host,
+      openAgent: (place) => openAgent(checkout, { directory, terminal: terminalOf(place, []) }),
+      async command(args, place) {
+        const pieces: Buffer[] = []
+        const code = await runGridnode(args, terminalOf(place, pieces))
+        return { code, text: Buffer.concat(pieces).toString('latin1') }
+      },
+    }
+  }
+  const openPair = async (): Promise<Site> => {
+    const home = await open('home.test', { port: homePort, inPlace: true })
+    const client = openClient(home.directory)
+    const { token } = await client.call('POST /v1/invites', { body: { valid_seconds: 600 } })
+    await open(hostName, { port: hostPort, token })
+    for (let polls = 0; polls < offerPollsMax; polls++) {
+      const offers = await client.call('GET /v1/offers', {})
+      if (offers.some(({ site, up }) => site === hostName && up)) return home
+      await delay(offerPollMs)
+    }
+    throw new Error(`the offer of ${hostName} does not arrive`)
+  }
+  let single: Promise<Site> | undefined
+  let pair: Promise<Site> | undefined
+  return {
+    siteFor: (mode) =>
+      mode === 'home' ? (pair ??= openPair()) : (single ??= open('single.test', {})),
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  }
+}
+
+/** Shows each case the submissions of its jobs. Returns the function that ends this. */
+async function observeDriver(checkout: Checkout, { observers }: Host): Promise<() => void> {
+  const { prototype } = (await checkout.load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
+  const { viewArguments } = await checkout.load('node/scheduler/batch/view.ts')
+  const [submit, query] = [Reflect.get(prototype, 'submit'), Reflect.get(prototype, 'query')]
+  const lost = new Set<string>()
+  prototype.submit = async function (submission, signal) {
     const { seenAt = '', roots: _, ...plain } = submission
-    const home = /^.*\/home-\w+/.exec(seenAt)?.[0] ?? ''
-    onQueued.get(home)?.(submission)
-    if (!batchHomes.has(home)) return submit.call(this, submission, signal)
+    const { tag, asOwner } = submission
+    const directory = asOwner?.innerPrefix.at(-1) ?? seenAt
+    const observer = observers.get(/^.*\/home-\w+/.exec(directory)?.[0] ?? '')
+    await observer?.onQueued({
+      submission,
+      disconnect: () => void lost.add(tag),
+      kill: () => this.cancel(tag, 'all', new AbortController().signal),
+    })
+    if (!observer?.hasBatchView || asOwner) return submit.call(this, submission, signal)
     // The sandbox then serves as a compute node that lacks the user's directories.
     const command = [...viewArguments(seenAt, submission), ...submission.command]
     return submit.call(this, { ...plain, command }, signal)
   }
-  const daemon = await start({ directory })
-  return {
-    directory,
-    host: { pipes, onQueued, batchHomes },
-    async command(args, place) {
-      const pieces: Buffer[] = []
-      const code = await runGridnode(args, terminalOf(place, pieces))
-      return { code, text: Buffer.concat(pieces).toString('latin1') }
-    },
-    async [Symbol.asyncDispose]() {
-      await daemon.stop()
-      driver.submit = submit
-      removeTree(top)
-    },
+  prototype.query = async function (signal) {
+    return (await query.call(this, signal)).map((one) =>
+      lost.has(one.tag) && one.status.kind === 'ended'
+        ? { ...one, status: { ...one.status, how: 'lost', exitCode: -1 } }
+        : one,
+    )
   }
+  return () => void Object.assign(prototype, { submit, query })
 }
 
 function terminalOf(place: Pick<Terminal, 'cwd' | 'env'>, pieces: Buffer[]): Terminal {

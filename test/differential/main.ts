@@ -16,6 +16,7 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '1-300' },
     minutes: { type: 'string', default: 'Infinity' },
     checkout: { type: 'string' },
+    basic: { type: 'boolean', default: false },
     shrink: { type: 'boolean', default: false },
     show: { type: 'string', default: '10' },
     inside: { type: 'string' },
@@ -32,9 +33,10 @@ else {
     directory: values.inside,
     seeds: values.seeds.split(',').flatMap(seedsOf),
     minutes: Number(values.minutes),
+    isBasic: values.basic,
     shrinks: values.shrink,
     shownMax: Number(values.show),
-    command: `node_modules/.bin/node test/differential/main.ts${other} --shrink --seeds`,
+    command: `node_modules/.bin/node test/differential/main.ts${other}${values.basic ? ' --basic' : ''} --shrink --seeds`,
   })
   process.exitCode = hasPassed ? 0 : 1
 }

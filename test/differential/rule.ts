@@ -1,13 +1,13 @@
-// Checks the rule for one case: a job leaves the same files as under the plain scheduler, or its
-// owner is notified, and the earlier files can be restored.
+// Checks the rule for one case: the jobs that exit with 0 have left the files of some serial order,
+// whatever their messages say, and the others have neither lost nor invented anything.
 
 import { mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { messageOf } from '../../node/system/failure.ts'
-import { editedLine, editedMode, failedOperations, operationsOf, type Case } from './case.ts'
-import { openOracle, type Oracle } from './direct.ts'
-import { names, statusLines, unreported } from './reports.ts'
-import { notRunText, runThroughGridnode, type Bench, type Observed } from './through-gridnode.ts'
+import { editedLine, editedMode, isConcurrent, operationsOf, type Case } from './case.ts'
+import { openOracle, type Ending, type Oracle } from './oracle.ts'
+import type { Bench } from './site.ts'
+import { runThroughGridnode, type Observed } from './through-gridnode.ts'
 import {
   contentsOf,
   differingPaths,
@@ -18,227 +18,183 @@ import {
   type Tree,
 } from './tree.ts'
 
+/** The most serious first. README.md explains them. */
+const violationKinds = [
+  'error',
+  'broken dependency',
+  'deletion',
+  'lost content',
+  'invented content',
+  'no serial order',
+  'lost edit',
+  'false alarm',
+  'unreported',
+  'not restored',
+] as const
+
 export interface Violation {
-  /** README.md explains the kinds. */
-  readonly kind:
-    | 'error'
-    | 'unfinished'
-    | 'deletion'
-    | 'invented content'
-    | 'lost edit'
-    | 'vanished write'
-    | 'silent difference'
-    | 'needless difference'
-    | 'false alarm'
-    | 'silent status'
-    | 'not restored'
+  readonly kind: (typeof violationKinds)[number]
   readonly detail: string
 }
 
-export interface Verdict {
-  readonly outcome: 'equal' | 'write refused' | 'reported' | 'failed'
-  /** The most serious first. */
+export interface Verdict extends Pick<
+  Observed,
+  'output' | 'endings' | 'repeats' | 'wasInterrupted'
+> {
+  readonly outcome: 'equal' | 'repeated' | 'rejected' | 'stopped' | 'failed'
   readonly violations: readonly Violation[]
-  readonly output: string
-  readonly wasInterrupted: boolean
 }
+
+const copySuffix = /\.gridnode-\d[\w-]*/
 
 export async function checkCase(shared: Bench, one: Case): Promise<Verdict> {
   const bench = { ...shared, directory: mkdtempSync(join(shared.directory, 'case-')) }
   try {
-    const observed = await runThroughGridnode(bench, one)
-    const omitted = [
-      ...failedOperations(observed.output),
-      ...observed.jobsNotRun.flatMap((at) => one.jobs[at]!.operations.map(({ id }) => id)),
-    ]
-    return await judge(one, observed, await openOracle(bench, one, omitted))
+    return await judge(bench, one, await runThroughGridnode(bench, one))
   } catch (error) {
     const violations = [{ kind: 'error', detail: messageOf(error) }] as const
-    return { outcome: 'failed', violations, output: '', wasInterrupted: false }
+    return {
+      outcome: 'failed',
+      violations,
+      output: '',
+      endings: [],
+      repeats: 0,
+      wasInterrupted: false,
+    }
   } finally {
     removeTree(bench.directory)
   }
 }
 
-export async function judge(one: Case, observed: Observed, oracle: Oracle): Promise<Verdict> {
-  const { before, after, output, unfinished, wasInterrupted } = observed
-  const { expected } = oracle
-  const violations: Violation[] = []
-  const add = (kind: Violation['kind'], paths: readonly string[]): void => {
-    for (const path of paths) {
-      const [was, wanted, got] = [before, expected, after].map((tree) => entryText(tree.get(path)))
-      violations.push({
-        kind,
-        detail: `${JSON.stringify(path)}: was ${was}, expected ${wanted}, got ${got}`,
-      })
-    }
-  }
-  const differing = await differences(one, observed, oracle)
-  const inputsOf = (path: string): readonly string[] =>
-    operationsOf(one).find(({ derives }) => derives?.path === path)?.derives?.inputs ?? []
-  const isDoubted = (path: string, lines: readonly string[]): boolean =>
-    lines.some(
-      (line) =>
-        line.includes('its results may be wrong') &&
-        inputsOf(path).some((input) => names(line, { home: observed.home, path: input })),
-    )
-  const missingFrom = (lines: readonly string[]): string[] =>
-    unreported(
-      lines,
-      { ...observed, expected },
-      differing.filter((path) => !isDoubted(path, lines)),
-    )
-  const notes = output.split('\n').filter((line) => line.startsWith('gridnode: '))
-  const silent = missingFrom(notes)
-  const hasVanished = (path: string): boolean =>
-    expected.get(path)?.kind === 'file' && !after.has(path) && !before.has(path)
-  if (unfinished !== undefined) violations.push({ kind: 'unfinished', detail: unfinished })
-  const alarm = notes.find((line) => line.includes('its results may be wrong'))
-  if (alarm && mustBeEqual(one)) violations.push({ kind: 'false alarm', detail: alarm })
-  add('deletion', await wronglyDeleted(observed, oracle, differing))
-  add(
-    'invented content',
-    await invented(
-      observed,
-      oracle,
-      differing.filter((path) => !isDoubted(path, notes)),
-    ),
-  )
-  add('lost edit', lostEdits(one, observed, after))
-  add('vanished write', silent.filter(hasVanished))
-  add(
-    'silent difference',
-    silent.filter((path) => !hasVanished(path)),
-  )
-  if (silent.length === 0 && differing.length > 0) {
-    if (mustBeEqual(one)) add('needless difference', differing)
-    const status = await observed.status()
-    const [path] = missingFrom(statusLines(status, notes))
-    if (path) violations.push({ kind: 'silent status', detail: `${path} is not in:\n${status}` })
-  }
-  violations.push(...(await checkJobsNotRun(one, observed)), ...(await checkRestore(one, observed)))
-  const verdict = { violations, output, wasInterrupted }
-  if (violations.length > 0) return { ...verdict, outcome: 'failed' }
-  if (differing.length + observed.jobsNotRun.length > 0) return { ...verdict, outcome: 'reported' }
-  return { ...verdict, outcome: failedOperations(output).length > 0 ? 'write refused' : 'equal' }
-}
-
-/** The oracle omits these jobs, so that their message excuses no difference of another job. */
-async function checkJobsNotRun(one: Case, observed: Observed): Promise<Violation[]> {
-  if (observed.jobsNotRun.length === 0) return []
-  if (mustBeEqual(one)) return [{ kind: 'needless difference', detail: notRunText }]
-  const status = await observed.status()
-  const isShown = status.replaceAll(/\s+/g, ' ').includes(notRunText)
-  return isShown ? [] : [{ kind: 'silent status', detail: `${notRunText} is not in:\n${status}` }]
-}
-
-/** An interrupted copy-back is no reason for a difference, because the next command completes it. */
-function mustBeEqual(one: Case): boolean {
-  return (
+export async function judge(
+  bench: Pick<Bench, 'shell' | 'directory'>,
+  one: Case,
+  observed: Observed,
+): Promise<Verdict> {
+  const { output, endings, repeats, wasInterrupted } = observed
+  // An interrupted copy-back is no obstacle, because the next command completes it.
+  const isUndisturbed =
     one.edits.length === 0 && !one.cleaner && operationsOf(one).every(({ obstacle }) => !obstacle)
+  const violations = [
+    ...checkDependencies(one, endings),
+    ...(await checkFiles(one, observed, openOracle(bench, one, { endings, isUndisturbed }))),
+    ...checkEdits(observed, observed.after),
+    ...(isUndisturbed ? falseAlarms(one, observed) : []),
+    ...checkReports(observed),
+    ...(await checkRestore(one, observed)),
+  ].toSorted((a, b) => violationKinds.indexOf(a.kind) - violationKinds.indexOf(b.kind))
+  const verdict = { violations, output, endings, repeats, wasInterrupted }
+  if (violations.length > 0) return { ...verdict, outcome: 'failed' }
+  if (endings.some(isRejected)) return { ...verdict, outcome: 'rejected' }
+  if (endings.some(({ kind }) => kind === 'stopped')) return { ...verdict, outcome: 'stopped' }
+  return { ...verdict, outcome: repeats > 0 ? 'repeated' : 'equal' }
+}
+
+export function isRejected({ kind }: Ending): boolean {
+  return kind === 'invalid' || kind === 'not applied'
+}
+
+function mustNotRun({ jobs }: Case, endings: readonly Ending[], id: number): boolean {
+  const { after } = jobs.find((job) => job.id === id)!
+  return (
+    after?.kind === 'afterok' &&
+    endings.some(({ job, kind }) => job === after.job && kind !== 'completed')
   )
 }
 
-/** Returns the paths whose entries result from no order of the tasks and the local edits. */
-async function differences(
-  { edits }: Case,
-  { after }: Observed,
-  oracle: Oracle,
-): Promise<string[]> {
-  const isIn = (trees: readonly Tree[], path: string): boolean =>
-    trees.some((tree) => isSame(tree.get(path), after.get(path)))
-  const first = differingPaths(oracle.expected, after)
-  const reordered = first.length > 0 ? await oracle.reordered() : []
-  const paths = first.filter((path) => !isIn(reordered, path))
-  if (paths.length === 0 || edits.length === 0) return paths
-  // An edit need not follow a file that the job has moved.
-  const [earlier, unedited] = [await oracle.editedEarlier(), await oracle.unedited()]
-  const isEdited = (path: string): boolean => edits.some((edit) => edit.path === path)
-  return paths.filter((path) => !isIn(earlier, path) && (isEdited(path) || !isIn(unedited, path)))
+function checkDependencies(one: Case, endings: readonly Ending[]): Violation[] {
+  return endings
+    .filter(
+      ({ job, kind }) => mustNotRun(one, endings, job) && kind !== 'invalid' && kind !== 'not run',
+    )
+    .map(({ job }) => ({ kind: 'broken dependency', detail: `job ${job} follows a failure` }))
 }
 
-/** Returns the entries that are gone, although the job kept them or moved them to a missing file. */
-async function wronglyDeleted(
-  { before, after }: Observed,
-  oracle: Oracle,
-  differing: readonly string[],
-): Promise<string[]> {
-  const { expected } = oracle
-  const earlier = differing.length > 0 ? await oracle.intermediate() : []
-  const missing = contentsOf(new Map([...expected].filter(([path]) => differing.includes(path))))
-  return [...before].flatMap(([path, entry]) => {
-    if (after.has(path)) return []
-    if (differing.includes(path)) return path
-    if (entry.kind !== 'file' || entry.content === '') return []
-    const hasIt = (content: string): boolean => content.includes(entry.content)
-    // An earlier job has moved it to a file that did return, and a later job has overwritten that.
-    const hasReturned = ([target, moved]: [string, Entry]): boolean =>
-      moved.kind === 'file' &&
-      hasIt(moved.content) &&
-      after.has(target) &&
-      !differing.includes(target)
-    if (earlier.some((tree) => !tree.has(path) && [...tree].some(hasReturned))) return []
-    return missing.some(hasIt) && !contentsOf(after).some(hasIt) ? path : []
-  })
-}
-
-/** Returns the files, including conflict copies, with a content that no run produces. */
-async function invented(
-  { before, after }: Observed,
-  oracle: Oracle,
-  differing: readonly string[],
-): Promise<string[]> {
-  let paths = differing
-  const isExplainedWith = (tree: Tree): boolean => {
-    const contents = contentsOf(tree)
-    paths = paths.filter((path) => {
-      const entry = after.get(path)
-      return entry?.kind === 'file' && !contents.includes(entry.content)
-    })
-    return paths.length === 0
+/** Returns the violations for the serial order that has the fewest. */
+async function checkFiles(one: Case, { after }: Observed, oracle: Oracle): Promise<Violation[]> {
+  let fewest: Violation[] | undefined
+  for await (const trees of oracle.serial()) {
+    const violations = compare(one, after, trees)
+    if (!fewest || violations.length < fewest.length) fewest = violations
+    if (fewest.length === 0) break
   }
-  if (isExplainedWith(before) || isExplainedWith(oracle.expected)) return []
-  for await (const tree of oracle.partial()) if (isExplainedWith(tree)) break
-  return [...paths]
+  let unknown = contentsOf(after)
+  for await (const tree of oracle.partial()) {
+    const known = new Set(contentsOf(tree))
+    unknown = unknown.filter((content) => !known.has(content))
+    if (unknown.length === 0) return fewest!
+  }
+  return [...fewest!, { kind: 'invented content', detail: JSON.stringify(unknown) }]
 }
 
-/** A job may recreate a file that the owner has deleted, and replace one whose mode was changed. */
-function lostEdits({ edits, files }: Case, { before }: Observed, tree: Tree): string[] {
-  return edits.flatMap(({ kind, path }) => {
-    const [sent, edited, now] = [files.get(path), before.get(path), tree.get(path)]
-    if (isSame(sent, edited) || isSame(edited, now)) return []
-    if (kind === 'delete' || kind === 'chmod') return isSame(sent, now) ? path : []
-    return now?.kind === 'file' && now.content.includes(editedLine) ? [] : path
+/** What all of `trees` have in common does not depend on a failed task, and so must be in `after`. */
+function compare({ files }: Case, after: Tree, trees: readonly Tree[]): Violation[] {
+  const expected = trees[0]!
+  const wrong = differingPaths(expected, after).flatMap((path): Violation[] => {
+    const isGone = !after.has(path) && trees.every((tree) => tree.has(path))
+    const isCertain = trees.every((tree) => isSame(tree.get(path), expected.get(path)))
+    if (copySuffix.test(path) || !(isGone || isCertain)) return []
+    const [was, wanted, got] = [files, expected, after].map((tree) => entryText(tree.get(path)))
+    const detail = `${JSON.stringify(path)}: was ${was}, expected ${wanted}, got ${got}`
+    return [{ kind: isGone && files.has(path) ? 'deletion' : 'no serial order', detail }]
   })
+  const lost = trees
+    .map(linesOf)
+    .reduce((a, b) => a.intersection(b))
+    .difference(linesOf(after))
+  return [...wrong, ...[...lost].map((detail): Violation => ({ kind: 'lost content', detail }))]
+}
+
+function linesOf(tree: Tree): Set<string> {
+  return new Set(contentsOf(tree).flatMap((content) => content.split('\n').filter(Boolean)))
+}
+
+/** A serial order may overwrite an edit, but only a run that started after the edit may discard it. */
+function checkEdits({ before, repeats, hasRunInPlace }: Observed, tree: Tree): Violation[] {
+  const hasEdit = (one: Tree): boolean => contentsOf(one).some((text) => text.includes(editedLine))
+  const isLost = repeats === 0 && !hasRunInPlace && hasEdit(before) && !hasEdit(tree)
+  return isLost ? [{ kind: 'lost edit', detail: 'no file has the edited line' }] : []
+}
+
+function falseAlarms(one: Case, { endings, repeats, after }: Observed): Violation[] {
+  const cancelled = one.steps.filter(({ kind }) => kind === 'cancel' || kind === 'abandon')
+  const outages = one.steps.filter(({ kind }) => kind === 'lose').length
+  return [
+    ...endings
+      .filter(({ kind }) => kind !== 'completed' && kind !== 'own failure')
+      .filter(
+        ({ job }) => !mustNotRun(one, endings, job) && !cancelled.some((it) => it.job === job),
+      )
+      .map(({ job, kind }) => `job ${job} is ${kind}`),
+    ...(repeats > outages ? [`${repeats} repeated runs`] : []),
+    ...[...after.keys()].filter((path) => copySuffix.test(path)),
+  ].map((detail) => ({ kind: 'false alarm', detail }))
+}
+
+function checkReports({ after, output, endings }: Observed): Violation[] {
+  const isShortened = / \d+ more\b/.test(output)
+  return [
+    ...(endings.some(isRejected) && !/^gridnode: /m.test(output) ? ['why a run was rejected'] : []),
+    ...[...after.keys()].filter(
+      (path) => !isShortened && !output.includes(copySuffix.exec(path)?.[0] ?? ''),
+    ),
+  ].map((detail) => ({ kind: 'unreported', detail }))
 }
 
 async function checkRestore(one: Case, observed: Observed): Promise<Violation[]> {
   const { before, after } = observed
   const replaced = [...before].filter(([path, entry]) => !isPreserved(entry, after.get(path)))
-  if (replaced.length === 0) return []
+  // Restore has no defined order for concurrent jobs, and does not undo a run in place.
+  if (replaced.length === 0 || isConcurrent(one) || observed.hasRunInPlace) return []
   const { tree, text } = await observed.restore()
-  const violation = (kind: Violation['kind'], path: string): Violation => ({
-    kind,
+  const violation = (path: string): Violation => ({
+    kind: 'not restored',
     detail:
       `${JSON.stringify(path)}: was ${entryText(before.get(path))}, ` +
       `after restore ${entryText(tree.get(path))}\n${text}`,
   })
-  // Restore renames a later version that is in its way, and prints the new name.
-  const isSetAside = [...tree].some(
-    ([path, entry]) =>
-      !after.has(path) &&
-      text.includes(path) &&
-      entry.kind === 'file' &&
-      entry.content.includes(editedLine),
-  )
-  const written = {
-    ...one,
-    edits: one.edits.filter(({ kind }) => kind !== 'delete' && kind !== 'chmod'),
-  }
   return [
-    ...(isSetAside ? [] : lostEdits(written, observed, tree)).map((path) =>
-      violation('lost edit', path),
-    ),
+    ...checkEdits(observed, tree),
     ...replaced
       .filter(([path, entry]) => {
         // An earlier job may have appended to the entry or changed its mode.
@@ -248,7 +204,7 @@ async function checkRestore(one: Case, observed: Observed): Promise<Violation[]>
           entry.kind === 'file' && entry.mode === editedMode ? one.files.get(path) : entry
         return !isSame(entry, tree.get(path)) && !isSame(sent, tree.get(path))
       })
-      .map(([path]) => violation('not restored', path)),
+      .map(([path]) => violation(path)),
   ]
 }
 

@@ -3,10 +3,11 @@
 import { inParallel } from '../../node/system/parallel.ts'
 import { openShell } from './direct.ts'
 import { failureText, groupOf } from './failure-text.ts'
+import { generateMixed } from './generate-mixed.ts'
 import { generateCase } from './generate.ts'
 import { interceptWrites } from './interrupt.ts'
-import { openLocalSite } from './local-site.ts'
-import { checkCase } from './rule.ts'
+import { openLocalSites } from './local-site.ts'
+import { checkCase, isRejected } from './rule.ts'
 import { shrink } from './shrink.ts'
 
 interface Options {
@@ -15,6 +16,8 @@ interface Options {
   readonly seeds: readonly number[]
   /** No case starts after this time. */
   readonly minutes: number
+  /** Generates only single jobs, arrays and chains, for a user without an agent. */
+  readonly isBasic: boolean
   readonly shrinks: boolean
   /** The number of failures that are printed in full. */
   readonly shownMax: number
@@ -24,7 +27,7 @@ interface Options {
 
 /** A site retains its jobs, and its spool is small. */
 const casesPerSite = 1_000
-const concurrency = 12
+const concurrency = 8
 const seedsShownMax = 8
 
 /** Returns whether every case has passed. */
@@ -33,19 +36,23 @@ export async function runSeeds(options: Options): Promise<boolean> {
   const endMs = performance.now() + options.minutes * 60_000
   const outcomes: string[] = []
   const groups = new Map<string, number[]>()
+  const tasks = { all: 0, repeated: 0, rejected: 0 }
   let [started, interrupted, shown] = [0, 0, 0]
   const hasTime = (): boolean => started === 0 || performance.now() < endMs
   await interceptWrites()
   await using shell = openShell()
   for (let at = 0; at < seeds.length && hasTime(); at += casesPerSite) {
-    await using site = await openLocalSite({ checkout, parent: directory })
-    const bench = { site, shell, directory }
+    await using sites = await openLocalSites({ checkout, parent: directory })
+    const bench = { siteFor: sites.siteFor, shell, directory }
     await inParallel(seeds.slice(at, at + casesPerSite), concurrency, async (seed) => {
       if (!hasTime()) return
       started++
-      const one = generateCase(seed)
+      const one = (options.isBasic ? generateCase : generateMixed)(seed)
       const verdict = await checkCase(bench, one)
       outcomes.push(verdict.outcome)
+      tasks.all += verdict.endings.length
+      tasks.repeated += verdict.repeats
+      tasks.rejected += verdict.endings.filter(isRejected).length
       if (verdict.wasInterrupted) interrupted++
       if (verdict.outcome !== 'failed') return
       const found = { seed, one, verdict }
@@ -58,7 +65,8 @@ export async function runSeeds(options: Options): Promise<boolean> {
       ([name, all]) => `${all.length} ${name}`,
     )
     print(
-      `${outcomes.length} cases: ${counts.join(', ')}; copy-back was interrupted in ${interrupted}`,
+      `${outcomes.length} cases: ${counts.join(', ')}; copy-back was interrupted in ${interrupted}; ` +
+        `${tasks.all} tasks, ${tasks.repeated} repeated runs, ${tasks.rejected} rejected tasks`,
     )
   }
   for (const group of [...groups.keys()].toSorted()) {

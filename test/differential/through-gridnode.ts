@@ -1,151 +1,195 @@
-// Runs a case with the commands of a user: sbatch, then squeue, which copies the results back, then
-// status and job restore. Records what the user sees.
+// Runs the steps of a case with the commands of a user, and records what the user sees.
 
 import { mkdtempSync } from 'node:fs'
-import { join } from 'node:path'
-import { openClient } from '../../cli/base/client.ts'
-import type { Terminal } from '../../cli/base/terminal.ts'
-import { jobNumberMax, jobOfDecimal } from '../../protocol/base/decimal-id.ts'
-import { editScript, submittedScript, type Case } from './case.ts'
-import { armCleaner, type Host } from './cleaner.ts'
-import { taskVariables, type Shell } from './direct.ts'
+import { basename, join } from 'node:path'
+import { editScript, isPaused, literalScript, type Case, type Job, type Step } from './case.ts'
+import { cleanScratch } from './cleaner.ts'
+import { openShell, type Shell } from './direct.ts'
 import { interrupt } from './interrupt.ts'
-import { contentsOf, jobDirectory, readTree, writeTree, type Tree } from './tree.ts'
-
-export interface Site {
-  readonly directory: string
-  /** Required for cases with a cleaner. */
-  readonly host?: Host
-  /** Runs `gridnode`, and returns its exit code and both streams. */
-  command(
-    args: readonly string[],
-    place: Pick<Terminal, 'cwd' | 'env'>,
-  ): Promise<{ readonly code: number | null; readonly text: string }>
-}
-
-export interface Bench {
-  readonly site: Site
-  readonly shell: Shell
-  /** Receives the home directories. It must not be in a temporary directory of the tasks. */
-  readonly directory: string
-}
+import type { Ending } from './oracle.ts'
+import { openPause } from './pause.ts'
+import {
+  account,
+  asUser,
+  awaitRest,
+  complete,
+  placeOf,
+  resume,
+  slurm,
+  submit,
+  succeeded,
+  type Session,
+  type Submitted,
+} from './session.ts'
+import type { Bench, Run } from './site.ts'
+import { contentsOf, readTree, writeTree, type Tree } from './tree.ts'
 
 export interface Observed {
-  readonly home: string
-  /** The files just before copy-back, with the local edits. */
+  /** The files after the steps and the local edits. */
   readonly before: Tree
   /** The files after copy-back, without the jobs' output files. */
   readonly after: Tree
   /** The content of the jobs' output files. */
   readonly output: string
-  /** The positions of the jobs whose output files state that they did not run. */
-  readonly jobsNotRun: readonly number[]
-  /** What squeue printed last, if it still lists a job. */
-  readonly unfinished: string | undefined
+  readonly endings: readonly Ending[]
+  /** The number of runs that were not the first of their task. */
+  readonly repeats: number
+  readonly hasRunInPlace: boolean
   readonly wasInterrupted: boolean
-  status(): Promise<string>
   /** Restores the files of all jobs, last job first. */
   restore(): Promise<{ readonly tree: Tree; readonly text: string }>
 }
 
-export const notRunText = 'the job did not run'
+interface Stage {
+  readonly session: Session
+  readonly shell: Shell
+  readonly stack: AsyncDisposableStack
+  readonly runs: readonly Run[]
+  /** By job: the shells of the local jobs that have files open. */
+  readonly shells: Map<number, Shell>
+}
 
-const outputName = /^\.output-(\d+)[\d-]*$/
-const waitSeconds = 20
-const waitsMax = 9
+const outputName = /^\.output-[\d-]+$/
+const rejectedState = 'FAILED 79:0'
 
-export async function runThroughGridnode(
-  { site, shell, directory }: Bench,
-  one: Case,
-): Promise<Observed> {
-  const home = mkdtempSync(join(directory, 'home-'))
-  const place = { cwd: jobDirectory(home), env: environmentOf(site, home) }
-  const slurm = (name: string, ...args: string[]) =>
-    site.command(['compat', '--as', `slurm/${name}`, '--', ...args], place)
+export async function runThroughGridnode(bench: Bench, one: Case): Promise<Observed> {
+  const { shell } = bench
+  const site = await bench.siteFor(one.mode)
+  const home = mkdtempSync(join(bench.directory, 'home-'))
+  const place = placeOf(site, home, one)
   writeTree(home, one.files)
-  if (one.hasBatchView) site.host?.batchHomes.add(home)
-  using cleaner = one.cleaner && (await armCleaner({ host: site.host!, shell, home }, one.cleaner))
-  const ids: string[] = []
-  for (const [at, job] of one.jobs.entries()) {
-    const { code, text } = await slurm(
-      'sbatch',
-      '--parsable',
-      ...(job.tasks > 1 ? [`--array=1-${job.tasks}`, `-o.output-${at}-%a`] : [`-o.output-${at}`]),
-      ...(at > 0 ? [`--dependency=afterany:${ids.at(-1)}`] : []),
-      `--wrap=${submittedScript(job, one.isLiteral, at === 0 ? cleaner?.pause : undefined)}`,
-    )
-    if (code !== 0) throw new Error(`sbatch failed: ${text}`)
-    ids.push(/^\d+$/m.exec(text)![0])
+  await using stack = new AsyncDisposableStack()
+  const needsAgent = one.mode !== 'no agent' || one.steps.some(({ kind }) => kind === 'watch')
+  const agent = needsAgent ? stack.use(await site.openAgent!(place)) : undefined
+  const session: Session = { one, site, place, agent, jobs: new Map(), idle: Promise.resolve() }
+  const runs: Run[] = []
+  stack.defer(() => void site.host?.observers.delete(home))
+  site.host?.observers.set(home, {
+    hasBatchView: one.hasBatchView,
+    async onQueued(run) {
+      const isFirst = runs.push(run) === 1
+      if (run.submission.asOwner) await session.idle
+      else if (isFirst && one.cleaner?.when === 'queued') cleanScratch(run.submission, one.cleaner)
+    },
+  })
+  const stage = { session, shell, stack, runs, shells: new Map() }
+  for (const { kind, job: id } of one.steps) {
+    const job = one.jobs.find((it) => it.id === id)!
+    await (job.isLocal ? localStep : kind === 'start' ? start : remoteStep)(stage, job, kind)
+    if (one.mode === 'home') await awaitRest(session)
   }
-  for (const id of ids) await awaitEnd(site, id)
+  const all = [...session.jobs.values()]
+  all.forEach(resume)
+  await awaitRest(session)
   if (one.edits.length > 0) await shell.run(place.cwd, one.edits.map(editScript))
   const before = readFiles(home).tree
-  const squeue = (jobs: readonly string[]) =>
-    slurm('squeue', '-h', '-olisted %T', `-j${jobs.join(',')}`)
   let wasInterrupted = false
   for (const how of one.interruptions) {
-    if (await interrupt(how, () => squeue(ids))) wasInterrupted = true
+    const squeue = () => slurm(session, 'squeue', `-j${all.map(({ id }) => id).join()}`)
+    if (await interrupt(how, squeue)) wasInterrupted = true
+    if (one.mode === 'home') await awaitRest(session)
   }
-  if (one.isStepwise) for (const id of ids.slice(0, -1)) await squeue([id])
-  const { code, text } = await squeue(ids)
-  const { tree: after, output, jobsNotRun } = readFiles(home)
-  const forEachJob = async (...args: string[]): Promise<string> => {
-    let all = ''
-    for (const id of ids.toReversed()) all += (await site.command([...args, jobOf(id)], place)).text
-    return all
+  for (const submitted of one.isStepwise ? all.slice(0, -1) : []) {
+    await account(session, [submitted])
+    await awaitRest(session)
   }
+  await complete(session)
+  const { tree: after, output } = readFiles(home)
+  const taskRows = all.flatMap(({ row }) => row.taskRows)
   return {
-    home,
     before,
     after,
     output,
-    jobsNotRun,
-    unfinished: code !== 0 || /^listed /m.test(text) ? text : undefined,
+    endings: all.flatMap(endingsOf),
+    repeats: Math.max(
+      0,
+      runs.flatMap(({ submission }) => submission.tasks).length - taskRows.length,
+    ),
+    hasRunInPlace: taskRows.some(({ inPlace }) => inPlace),
     wasInterrupted,
-    status: () => forEachJob('status'),
-    restore: async () => ({ text: await forEachJob('job', 'restore'), tree: readFiles(home).tree }),
+    async restore() {
+      let text = ''
+      for (const { row } of all.toReversed())
+        text += (await site.command(['job', 'restore', row.job], place)).text
+      return { text, tree: readFiles(home).tree }
+    },
   }
 }
 
-function environmentOf(site: Site, home: string): Record<string, string> {
-  return {
-    ...taskVariables,
-    HOME: home,
-    XDG_STATE_HOME: `${home}-state`,
-    XDG_CACHE_HOME: `${home}-state`,
-    XDG_CONFIG_HOME: `${site.directory}-user`,
-    GRIDNODE_DIR: site.directory,
-    GRIDNODE_USER: 'tester',
-    GRIDNODE_BATCH_HELPER: 'off',
-    GRIDNODE_BATCH_OPTIONS: '--memory=256MiB --walltime=10m',
+async function localStep(
+  { session, shell, stack, shells }: Stage,
+  job: Job,
+  kind: Step['kind'],
+): Promise<void> {
+  const { cwd } = session.place
+  if (kind === 'finish') {
+    await using own = shells.get(job.id)
+    await (own ?? shell).run(cwd, [literalScript(job)])
+  } else if (job.opening) {
+    const { command, lock } = job.opening
+    const own = stack.use(openShell(lock && join(cwd, lock)))
+    shells.set(job.id, own)
+    await own.source(cwd, command)
   }
 }
 
-/** Version 0.4.0 prints a long decimal id, which only its batch commands accept. */
-function jobOf(id: string): string {
-  return Number(id) > jobNumberMax ? jobOfDecimal(id)! : id
+async function start({ session, shell, stack, runs }: Stage, job: Job): Promise<void> {
+  const { one, site, place } = session
+  const cleaner = job === one.jobs[0] && one.cleaner?.when === 'running' && one.cleaner
+  const name = `${basename(place.env['HOME']!)}-${job.id}`
+  const pause =
+    cleaner || isPaused(one, job)
+      ? stack.use(await openPause(shell, join(site.host!.pipes, name)))
+      : undefined
+  const submitted = await asUser(session, () => submit(session, job, pause))
+  if (!submitted.pause) return
+  await submitted.pause.reached()
+  if (!cleaner) return
+  cleanScratch(runs[0]!.submission, cleaner)
+  resume(submitted)
 }
 
-/** Uses the API, because the commands that wait also copy results back. */
-async function awaitEnd(site: Site, id: string): Promise<void> {
-  const request = { id: jobOf(id), query: { wait: waitSeconds } }
-  for (let waits = 1; ; waits++) {
-    const job = await openClient(site.directory).call('GET /v1/jobs/:id', request)
-    if (job.endedEpochMs !== undefined) return
-    if (waits === waitsMax) throw new Error(`the job does not finish: ${JSON.stringify(job)}`)
+async function remoteStep({ session, runs }: Stage, job: Job, kind: Step['kind']): Promise<void> {
+  const { one, agent, jobs } = session
+  const submitted = jobs.get(job.id)!
+  if (kind === 'finish') resume(submitted)
+  await awaitRest(session)
+  if (kind === 'finish') {
+    if (one.mode === 'no agent' || one.isStepwise) await account(session, [submitted])
+    else await asUser(session, () => agent!.round())
+    return
   }
+  // The job has stayed at its home.
+  if (!submitted.pause) return
+  if (kind === 'watch') return agent!.watch(submitted.row)
+  const { tranche } = submitted.row.taskRows[0]!
+  const run = runs.find(({ submission }) => submission.tag.includes(tranche!))!
+  if (kind !== 'cancel') run.disconnect()
+  await (kind === 'lose' ? run.kill() : succeeded(slurm(session, 'scancel', submitted.id)))
+  resume(submitted)
 }
 
-function readFiles(
-  home: string,
-): Pick<Observed, 'output' | 'jobsNotRun'> & { readonly tree: Tree } {
+function endingsOf({ job, row, shown }: Submitted): Ending[] {
+  return Array.from({ length: job.tasks }, (_, at): Ending => {
+    const states = [...(shown.get(at + 1) ?? [])]
+    if (states.length !== 1)
+      throw new Error(`sacct shows task ${at + 1} of job ${job.id} as [${states.join(', then ')}]`)
+    const known = row.taskRows.find(({ task }) => job.tasks === 1 || task === at + 1)
+    const kindOf = (state: string): Ending['kind'] => {
+      if (state === 'COMPLETED 0:0') return 'completed'
+      if (known?.startedEpochMs === undefined) return 'not run'
+      if (String(known.reason) === 'invalid_run') return 'invalid'
+      if (state === rejectedState) return 'not applied'
+      return state === `FAILED ${job.exitCode}:0` ? 'own failure' : 'stopped'
+    }
+    return { job: job.id, task: at + 1, kind: kindOf(states[0]!) }
+  })
+}
+
+function readFiles(home: string): { readonly tree: Tree; readonly output: string } {
   const all = [...readTree(home)]
-  const outputs = all.filter(([path]) => outputName.test(path))
   return {
     tree: new Map(all.filter(([path]) => !outputName.test(path))),
-    output: contentsOf(new Map(outputs)).join(''),
-    jobsNotRun: outputs
-      .filter(([, entry]) => entry.kind === 'file' && entry.content.includes(notRunText))
-      .map(([path]) => Number(outputName.exec(path)![1])),
+    output: contentsOf(new Map(all.filter(([path]) => outputName.test(path)))).join(''),
   }
 }
