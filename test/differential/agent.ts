@@ -9,6 +9,8 @@ import type { BatchRow } from '../../protocol/api/batch.ts'
 import type { Checkout } from './checkout.ts'
 
 export interface Agent extends Disposable {
+  /** Returns whether the job was submitted without a snapshot. */
+  staysHome(job: string): boolean
   /** Rescans the directory for the jobs that wait for that. Returns those that still wait. */
   rescan(): Promise<readonly string[]>
   /** Runs one round of each duty. Throws if a part of it fails. */
@@ -42,6 +44,7 @@ export async function openAgent(checkout: Checkout, place: AgentPlace): Promise<
   }
   let duties: readonly Duty[] | undefined
   return {
+    staysHome: (job) => records.get(job)?.inPlace === 'always',
     async rescan() {
       const { rescanDue, rescanDelayMs } = await checkout.load('cli/results/rescan.ts')
       // The first pass finds the jobs whose parents have ended. Other records have no pause for that.

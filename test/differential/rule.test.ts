@@ -1,21 +1,23 @@
-// Tests that the differential test rejects wrong results, and that only a pertinent message helps.
+// Tests that the differential test rejects wrong results, whatever the messages say.
 // tier: gate
 
-import { shownPath } from '../../protocol/rules/jobs/unreturned.ts'
 import { assert, suite } from '../harness.ts'
-import { editedLine, type Case } from './case.ts'
-import { openOracle, openShell } from './direct.ts'
-import { unreported } from './reports.ts'
+import { editedLine, type Case, type Job } from './case.ts'
+import { openShell } from './direct.ts'
+import type { Ending } from './oracle.ts'
 import { judge, type Violation } from './rule.ts'
-import type { Entry, Tree } from './tree.ts'
+import { readTree, writeTree, type Entry, type Tree } from './tree.ts'
 
 type Files = Readonly<Record<string, string>>
 
 interface Example {
   readonly after: Files
-  readonly note?: string
-  readonly status?: string
+  /** By job. The default is `completed`. */
+  readonly ends?: readonly Ending['kind'][]
+  readonly output?: string
+  readonly repeats?: number
   readonly restored?: Files
+  readonly dependency?: 'afterok' | 'afterany'
   readonly isUndisturbed?: true
   readonly isEdited?: true
 }
@@ -23,66 +25,114 @@ interface Example {
 const t = suite('the rule of the differential test')
 const sent = { a: 'A', c: 'C' }
 const moved = { b: 'A', c: 'C' }
-const note = 'not applied: a, b'
-const examples: readonly (readonly [string, Example, Violation['kind'] | undefined])[] = [
-  ['the same files', { after: moved }, undefined],
-  ['a reported difference', { after: sent, note }, undefined],
-  ['a shortened list', { after: sent, note: 'not applied: a and 1 more' }, undefined],
-  ['too low a count', { after: sent, note: 'not applied: c and 1 more' }, 'vanished write'],
-  ['another truncated name', { after: sent, note: 'a, c... was not returned' }, 'vanished write'],
-  ['another job that did not run', { after: sent, note: 'the job did not run' }, 'vanished write'],
-  ['a message about other paths', { after: sent, note: 'a, b.txt, d/b' }, 'vanished write'],
-  ['an unreported leftover', { after: sent, note: 'not applied: b' }, 'silent difference'],
-  ['an unrelated status', { after: sent, note, status: 'not applied: c' }, 'silent status'],
-  ['a message without a cause', { after: sent, note, isUndisturbed: true }, 'needless difference'],
-  ['half a move', { after: { c: 'C' }, note }, 'deletion'],
-  ['a reported deletion', { after: { b: 'A' }, note: 'deleted c' }, 'deletion'],
-  ['repeated content', { after: { ...moved, b: 'AA' }, note }, 'invented content'],
-  ['a reverted edit', { after: moved, note: 'replaced c', isEdited: true }, 'lost edit'],
-  ['a restore without effect', { after: moved, restored: moved }, 'not restored'],
-]
+const [invalid, partly] = [{ ends: ['invalid'] }, { ends: ['not applied'] }] as const
+const copied = { a: '2', c: '2', 'a.gridnode-7': '1' }
 
-for (const [name, example, kind] of examples) {
-  t(`after 'mv a b', ${name}: ${kind ?? 'accepted'}`, async (ctx) => {
-    const obstacle = example.isUndisturbed ? {} : ({ obstacle: 'ignored' } as const)
-    const one: Case = {
-      files: treeOf(sent),
-      jobs: [{ tasks: 1, exitCode: 0, operations: [{ id: 1, command: 'mv a b', ...obstacle }] }],
-      edits: example.isEdited ? [{ kind: 'write', path: 'c' }] : [],
-      interruptions: [],
-      isLiteral: true,
-      isStepwise: false,
-      hasBatchView: false,
-    }
-    await using shell = openShell()
-    const oracle = await openOracle({ shell, directory: ctx.tmp() }, one, [])
-    const directories = [...oracle.expected].filter(([, entry]) => entry.kind === 'directory')
-    const whole = (files: Files): Tree => new Map([...directories, ...treeOf(files)])
-    const output = `gridnode: job 1: ${example.note ?? ''}`
-    const observed = {
-      home: '/home/ada',
-      before: whole(example.isEdited ? { ...sent, c: editedLine } : sent),
-      after: whole(example.after),
-      output,
-      jobsNotRun: [],
-      unfinished: undefined,
-      wasInterrupted: false,
-      status: async () => example.status ?? output,
-      restore: async () => ({ tree: whole(example.restored ?? sent), text: '' }),
-    }
-    assert.equal((await judge(one, observed, oracle)).violations[0]?.kind, kind)
-  })
+check(
+  ['mv a b'],
+  [
+    ['the same files', { after: moved }],
+    ['a note beside exit code 0', { after: sent }, 'no serial order'],
+    ['a failure without changes', { ...invalid, after: sent }],
+    ['a failure without a message', { ...invalid, after: sent, output: '' }, 'unreported'],
+    ['a change by an invalid run', { ...invalid, after: { ...sent, b: 'A' } }, 'no serial order'],
+    ['a part of the results', { ...partly, after: { ...sent, b: 'A' } }],
+    ['half a move', { ...partly, after: { c: 'C' } }, 'lost content'],
+    ['another deletion', { ...partly, after: { b: 'A' } }, 'deletion'],
+    ['repeated content', { ...partly, after: { ...sent, b: 'AA' } }, 'invented content'],
+    ['a needless failure', { ...invalid, after: sent, isUndisturbed: true }, 'false alarm'],
+    ['a needless run', { after: moved, repeats: 1, isUndisturbed: true }, 'false alarm'],
+    ['a restore without effect', { after: moved, restored: moved }, 'not restored'],
+  ],
+)
+
+check(
+  ['printf 1 >c'],
+  [['an overwritten edit', { after: { a: 'A', c: '1' }, isEdited: true }, 'lost edit']],
+)
+
+check(
+  ['printf 1 | tee a c', 'printf 2 | tee a c'],
+  [
+    ['the reverse order', { after: { a: '1', c: '1' } }],
+    ['one order for each file', { after: { a: '1', c: '2' } }, 'no serial order'],
+    [
+      'a parent after its child',
+      { after: { a: '1', c: '1' }, dependency: 'afterany' },
+      'lost content',
+    ],
+    [
+      'afterok after a failure',
+      { ...invalid, after: { a: '2', c: '2' }, dependency: 'afterok' },
+      'broken dependency',
+    ],
+    ['a reported copy', { after: copied, output: 'see a.gridnode-7' }],
+    ['an unreported copy', { after: copied }, 'unreported'],
+  ],
+)
+
+check(
+  ['sed -i s/A/AA/ a', 'sed -i s/A/AA/ a'],
+  [
+    ['a lost update', { after: { ...sent, a: 'AA' } }, 'lost content'],
+    ['a rejected update', { ...invalid, after: { ...sent, a: 'AA' } }],
+  ],
+)
+
+/** @param commands one for each job */
+function check(
+  commands: readonly string[],
+  examples: readonly (readonly [name: string, example: Example, kind?: Violation['kind']])[],
+): void {
+  for (const [name, example, kind] of examples) {
+    t(`after '${commands.join(' & ')}', ${name}: ${kind ?? 'accepted'}`, async (ctx) => {
+      const [one, home] = [caseOf(commands, example), ctx.tmp()]
+      writeTree(home, new Map())
+      const directories = readTree(home).set('../..', { kind: 'directory', mode: 0o700 })
+      const whole = (files: Files): Tree => new Map([...directories, ...treeOf(files)])
+      await using shell = openShell()
+      const { violations } = await judge({ shell, directory: ctx.tmp() }, one, {
+        before: whole(example.isEdited ? { ...sent, c: editedLine } : sent),
+        after: whole(example.after),
+        output: example.output ?? 'gridnode: job 1: not applied: a, b, c',
+        endings: commands.map((_, job) => ({
+          job,
+          task: 1,
+          kind: example.ends?.[job] ?? 'completed',
+        })),
+        repeats: example.repeats ?? 0,
+        hasRunInPlace: false,
+        wasInterrupted: false,
+        restore: async () => ({ tree: whole(example.restored ?? sent), text: '' }),
+      })
+      assert.equal(violations[0]?.kind, kind)
+    })
+  }
 }
 
-t('a truncated name reports one of the paths that it fits', () => {
-  const [a, b] = ['a', 'b'].map((end) => 'n'.repeat(200) + end) as [string, string]
-  const expected = treeOf({ [a]: 'A', [b]: 'B' })
-  const trees = { home: '/home/ada', before: new Map(), after: new Map(), expected }
-  const line = `gridnode: job 1: ${shownPath(a)} was not returned`
-  assert.equal(unreported([line], trees, [a]), [])
-  assert.equal(unreported([line], trees, [a, b]), [a, b])
-  assert.equal(unreported([line, line], trees, [a, b]), [])
-})
+function caseOf(
+  commands: readonly string[],
+  { dependency, isUndisturbed, isEdited }: Example,
+): Case {
+  const jobs = commands.map((command, id): Job => ({
+    id,
+    tasks: 1,
+    exitCode: 0,
+    operations: [{ id, command, ...(!isUndisturbed && { obstacle: 'shared' }) }],
+    after: id > 0 && dependency ? { job: id - 1, kind: dependency } : undefined,
+  }))
+  return {
+    files: treeOf(sent),
+    jobs,
+    steps: jobs.map(({ id }) => ({ kind: 'start', job: id })),
+    mode: 'no agent',
+    edits: isEdited ? [{ kind: 'write', path: 'c' }] : [],
+    interruptions: [],
+    isLiteral: true,
+    isStepwise: false,
+    hasBatchView: false,
+  }
+}
 
 function treeOf(files: Files): Tree {
   const entryOf = (content: string): Entry => ({ kind: 'file', content, mode: 0o644 })

@@ -1,6 +1,7 @@
 // Checks the cases of many seeds at sites inside this process, and prints the results.
 
 import { inParallel } from '../../node/system/parallel.ts'
+import { openCheckout } from './checkout.ts'
 import { openShell } from './direct.ts'
 import { failureText, groupOf } from './failure-text.ts'
 import { generateMixed } from './generate-mixed.ts'
@@ -39,6 +40,8 @@ export async function runSeeds(options: Options): Promise<boolean> {
   const tasks = { all: 0, repeated: 0, rejected: 0 }
   let [started, interrupted, shown] = [0, 0, 0]
   const hasTime = (): boolean => started === 0 || performance.now() < endMs
+  // The agent of version 0.5.0 or older cannot be run round by round.
+  const hasDuties = openCheckout(checkout).has('cli/agent/result-duties.ts')
   await interceptWrites()
   await using shell = openShell()
   for (let at = 0; at < seeds.length && hasTime(); at += casesPerSite) {
@@ -47,7 +50,8 @@ export async function runSeeds(options: Options): Promise<boolean> {
     await inParallel(seeds.slice(at, at + casesPerSite), concurrency, async (seed) => {
       if (!hasTime()) return
       started++
-      const one = (options.isBasic ? generateCase : generateMixed)(seed)
+      const generated = (options.isBasic ? generateCase : generateMixed)(seed)
+      const one = hasDuties ? generated : ({ ...generated, mode: 'no agent' } as const)
       const verdict = await checkCase(bench, one)
       outcomes.push(verdict.outcome)
       tasks.all += verdict.endings.length

@@ -39,7 +39,7 @@ export interface Session {
 }
 
 const waitSeconds = 20
-const waitMsMax = 180_000
+const waitMsMax = 120_000
 const finalStates = ['done', 'failed', 'cancelled']
 
 export function placeOf(site: Site, home: string, { mode }: Case): Place {
@@ -87,11 +87,13 @@ export async function submit(session: Session, job: Job, pause?: Pause): Promise
   )
   const id = /^\d+$/m.exec(text)![0]
   // Version 0.4.0 prints a long decimal id, which only its batch commands accept.
-  const [row] = await rowsOf(site, [Number(id) > jobNumberMax ? jobOfDecimal(id)! : id])
+  const named = { id: Number(id) > jobNumberMax ? jobOfDecimal(id)! : id }
+  const detail = await openClient(site.directory).call('GET /v1/jobs/:id', named)
+  const [row] = await rowsOf(site, [detail.job])
   const submitted: Submitted = { job, id, row: row!, pause, shown: new Map() }
   jobs.set(job.id, submitted)
   if (one.mode === 'home') {
-    if (row!.allowedSites) resume(submitted)
+    if (session.agent!.staysHome(detail.job)) resume(submitted)
     else await succeeded(site.command(['alter', id, `--sites=${hostName}`], place))
   }
   if (one.mode !== 'no agent') await session.agent!.rescan()
