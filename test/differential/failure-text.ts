@@ -40,7 +40,9 @@ export function circumstancesOf(one: Case): string {
         : one.jobs[0]!.tasks > 1
           ? 'array'
           : 'single',
-    ...operationsOf(one).flatMap(({ pattern, obstacle }) => pattern ?? obstacle ?? []),
+    ...operationsOf(one).flatMap(({ pattern, obstacle }) =>
+      pattern && obstacle === 'shared' ? pattern : [pattern ?? [], obstacle ?? []].flat(),
+    ),
     ...(one.jobs.some(({ isLocal }) => isLocal) ? ['local'] : []),
     ...(one.jobs.some(({ opening }) => opening) ? ['open file'] : []),
     ...(one.jobs.some(({ after }) => after?.kind === 'afterok') ? ['afterok'] : []),

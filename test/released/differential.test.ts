@@ -5,7 +5,7 @@ import { circumstancesOf } from '../differential/failure-text.ts'
 import { seedsWhere } from '../differential/generate.ts'
 import { runProgram } from '../differential/program.ts'
 import { assert, suite } from '../harness.ts'
-import { lastBefore, programOf } from './versions.ts'
+import { lastBefore, named, programOf } from './versions.ts'
 
 const t = suite('the differential test at released versions')
 const version = lastBefore('5')
@@ -31,3 +31,30 @@ t('at 0.4.0, it finds deleted inputs, vanished writes and invented rows', async 
     .filter((group) => !out.includes(group))
   assert.equal([code, missed], [1, []], out + err)
 })
+
+/** By seed: the failure. The comments state the fault. */
+const concurrentFaults = {
+  // Retracting the early copies of a lost run deletes the results of a later run.
+  654: 'lost content (concurrent, resubmission, local, watch, abandon)',
+  // A result, or an early copy, replaces a file that a local job has open.
+  167: 'lost content (concurrent, append, local, open file)',
+  1299: 'lost content (concurrent, append, local, open file, watch)',
+  // A result does not return, and the dependent job publishes a stale file and deletes the input.
+  374: 'lost content (chain, pipeline, outside, afterok)',
+  // Jobs that share a work list all do the same item.
+  1092: 'lost content (array, claim)',
+  379: 'lost content (concurrent, lock)',
+}
+
+t(
+  'at 0.5.0, it finds retracted results, lost lines, stale inputs and lost updates',
+  async (ctx) => {
+    const checkout = join(programOf(ctx, named('5')), '..', '..')
+    const seeds = Object.keys(concurrentFaults).join()
+    const { code, out, err } = await runProgram(ctx, ['--checkout', checkout, '--seeds', seeds])
+    const missed = Object.entries(concurrentFaults).filter(
+      ([seed, group]) => !out.includes(`${group}: ${seed}\n`),
+    )
+    assert.equal([code, missed], [1, []], out + err)
+  },
+)
