@@ -9,8 +9,10 @@ import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { formatRanges, type Ranges } from '../../../protocol/base/ranges.ts'
 import { draft } from '../../../protocol/base/tables.ts'
+import { uncheckedIn } from '../../../protocol/machine/home/failures/file-check.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../protocol/machine/model/turn.ts'
+import type { Checked } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Random } from '../random.ts'
@@ -47,6 +49,8 @@ export interface AgentWorld {
   readonly isLazy?: boolean
   /** The decision, which a test may replace with a faulty one. */
   readonly decide?: typeof handOver
+  /** [COMMIT-1] The reports about a run, in order. By default, it is valid. */
+  readonly judge?: () => readonly Omit<Checked, 'task'>[]
   log(text: string): void
 }
 
@@ -129,6 +133,7 @@ export function startAgent(
     for (const job of listed ? state.jobs.keys() : []) {
       const tracked = all.get(job) ?? { record: {} }
       all.set(job, tracked)
+      commit(job as JobId)
       const { record, action, dueEpochMs = Infinity } = step(job, tracked, listed!)
       const isPoll = world.isLazy && dueEpochMs >= time.now() + 5_000
       if (!isPoll) schedule(Math.max(time.now() + 50, dueEpochMs))
@@ -138,6 +143,20 @@ export function startAgent(
         tracked.listed = listed
         follow(job, tracked)
       } else tracked.record = record
+    }
+  }
+
+  function commit(job: JobId): void {
+    const view = draft<CoreTables>(machine.process!.loop.tables)
+    for (const [, { task }] of view.having('homeTasks', uncheckedIn, job)) {
+      for (const verdict of world.judge?.() ?? [{}]) {
+        const event = {
+          kind: 'nativeUpdated',
+          job,
+          update: { checked: { task, ...verdict } },
+        } as const
+        federation.ask(machine, (request) => ({ ...event, request }))(wake)
+      }
     }
   }
 

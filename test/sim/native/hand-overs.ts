@@ -6,6 +6,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { commitReasons } from '../../../protocol/rules/jobs/task-reason.ts'
 import { requireThat } from '../checks/oracle.ts'
 import { seededRandom, type Random } from '../random.ts'
 import { crash, rows, type Machine } from '../site/machine.ts'
@@ -30,6 +31,14 @@ const workloadMs = 20 * minuteMs
 const restMsMax = 6 * 60 * minuteMs
 const cores = 8
 const hostKinds = ['good', 'good', 'good', 'refusing', 'broken', 'slow', 'cannot stage'] as const
+const fails = { reason: 'invalid_run', detail: 'lost an update' } as const
+/** A run is repeated at home or anywhere, fails, or fails after it was done. */
+const rejections: readonly ReturnType<NonNullable<AgentWorld['judge']>>[] = [
+  [{ miss: 'needed a file', fails }],
+  [{ miss: 'needed a file', is_sent: 1, fails }],
+  [{ fails: { ...fails, reason: 'results_not_applied' } }],
+  [{}, { fails }, { fails }],
+]
 
 /** Throws if a check fails. */
 export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = {}) {
@@ -53,11 +62,13 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
   const log = (text: string): void => trace?.(`${(time.now() - zeroEpochMs) / 1_000} ${text}`)
   const isFaulty = (): boolean => seed % 5 !== 0 && time.now() < zeroEpochMs + workloadMs
   const stalls = machines.map(() => ({ untilMs: 0 }))
+  const verdicts = seededRandom(seed, 'verdicts')
   const natives = openNativeUsers(federation, {
     seed,
     loginNodes: random.between(1, 2),
     requestMs: () => (isFaulty() && random.bernoulli(100) ? random.int(90_000) : 5),
     uploadMs: () => random.int(random.bernoulli(100) ? 3 * minuteMs : 2_000),
+    judge: () => (isFaulty() && verdicts.bernoulli(100) ? verdicts.pick(rejections) : [{}]),
     log,
     ...(decide && { decide }),
   })
@@ -106,6 +117,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     time.after(random.int(workloadMs), () => inject(random.int(machines.length)))
   }
   const holding = new Set<string>()
+  const discarded: HomeTask[] = []
   let commits = 0
   federation.watchWrites((machine, writes) => {
     commits++
@@ -113,6 +125,20 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
       if (table === 'homeTranches' && value && !machine.disk.get(table, key)) {
         const isCopy = (value as CoreTables['homeTranches']).copy !== undefined
         requireThat(isCopy, 'NATIVE-4', () => `tranche ${key} of a native job has no gate`)
+      }
+      if (table === 'homeTasks' && value) {
+        const [task, before] = [
+          value as HomeTask,
+          machine.disk.get(table, key) as HomeTask | undefined,
+        ]
+        requireThat(
+          !before?.discarded || !!task.discarded,
+          'MISS-9',
+          () => `${key} has lost its run`,
+        )
+        const isNew = task.discarded?.tranche !== before?.discarded?.tranche
+        if (isNew && task.discarded!.report.exit_code === 0 && task.state !== 'failed')
+          discarded.push(task)
       }
       const races = table === 'jobs' ? (value as CoreTables['jobs'] | undefined)?.races : undefined
       for (const { task, stage } of races ?? []) {
@@ -139,7 +165,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     time.runUntil(time.now() + 3 * minuteMs)
     const isBroken = (at: number): boolean => kinds[at] === 'broken'
     const elsewhere = natives.startedElsewhere().filter(({ at }) => !isBroken(at))
-    check(federation, natives, elsewhere)
+    check(federation, natives, { elsewhere, discarded })
     requireThat(isOver(), 'law 5', () => 'an agent or a daemon still has work')
     requireConserved(machines)
     const forwarded = natives.submitted.flatMap(({ own, owner }) =>
@@ -160,6 +186,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
         'ran elsewhere': elsewhere.length,
         'of them forwarded': elsewhere.filter(({ job }) => forwarded.includes(job)).length,
         'failed early elsewhere': federation.started.length - elsewhere.length,
+        'discarded by their owners': discarded.length,
         'reached a gate': holding.size,
         ...faults,
       },
@@ -242,7 +269,7 @@ function delayEvents(
 function check(
   { machines }: Federation,
   natives: NativeUsers,
-  elsewhere: Federation['started'],
+  { elsewhere, discarded }: { elsewhere: Federation['started']; discarded: readonly HomeTask[] },
 ): void {
   const runs = [...natives.startedAtHome, ...elsewhere]
   for (const [number, { own, owner, throttle, ids }] of natives.submitted.entries()) {
@@ -250,8 +277,14 @@ function check(
     for (const [task, { state }] of own.tasks.entries()) {
       const id = ids.get(task)
       const name = `job ${id?.slice(0, 6) ?? number}`
+      const repeats = discarded.filter((one) => {
+        const origin = natives.originOf(one)
+        return origin.job === own.trace && origin.task === task
+      })
       const sites = runs
         .filter((one) => one.job === own.trace && one.task === task)
+        .toSorted((a, b) => a.startMs - b.startMs)
+        .slice(repeats.length)
         .map(({ at }) => at)
       requireThat(
         sites.length <= 1,
@@ -266,8 +299,17 @@ function check(
       )
       requireThat(sites.length === 1, 'law 1', () => `task ${task} of ${name} has not run`)
       const record = rows(machine, 'jobs').find((one) => one.id === id)
+      const rejected = rows(machine, 'homeTasks').filter(
+        ({ job, reason }) => job === id && commitReasons.some((one) => one === reason),
+      ).length
+      requireThat(
+        !record || record.failed === rejected,
+        'COMMIT-4',
+        () => `${name} miscounts its failures`,
+      )
       // The daemon's job of a forwarded task ends when the task starts at home.
-      const how = owner.overflow && sites[0] === owner.site ? 'cancelled' : 'done'
+      const how =
+        owner.overflow && sites[0] === owner.site ? 'cancelled' : rejected > 0 ? 'failed' : 'done'
       const isRight = !record || (record.state.kind === 'ended' && record.state.how === how)
       requireThat(isRight, 'NATIVE-6', () => `${name} is not ${how}: ${record!.note}`)
     }

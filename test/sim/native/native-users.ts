@@ -28,7 +28,7 @@ interface Submitted extends Pick<StoredJob, 'throttle' | 'current'> {
 }
 
 interface Options extends Partial<
-  Pick<AgentWorld, 'requestMs' | 'uploadMs' | 'isLazy' | 'decide' | 'log'>
+  Pick<AgentWorld, 'requestMs' | 'uploadMs' | 'isLazy' | 'decide' | 'judge' | 'log'>
 > {
   readonly seed: number
   /** Each has an agent. */
@@ -50,6 +50,7 @@ export function openNativeUsers(federation: Federation, options: Options) {
   const submitted: Submitted[] = []
   /** The job and the task that each forwarded job stands for. */
   const origins = new Map<TraceJob, Pick<Started, 'job' | 'task'>>()
+  const registered = new Map<JobId, { readonly job: TraceJob; readonly task?: number }>()
   const homes = machines.map((machine, at) =>
     openOwnJobs(machine, random, ({ trace: job }, task) =>
       startedAtHome.push({ job, task, at, startMs: time.now() - zeroEpochMs }),
@@ -117,6 +118,7 @@ export function openNativeUsers(federation: Federation, options: Options) {
       const job = sign(singles[task]!, { ...withoutInputs, place: 'remote', name })
       owners.set(job.id, owner)
       ids.set(task, job.id)
+      registered.set(job.id, { job: trace, task })
       return job
     }
     const snapshot = (task: number): SignedJob => snapshotOf(singles[task]!, name, current)
@@ -137,6 +139,7 @@ export function openNativeUsers(federation: Federation, options: Options) {
       snapshot: () => snapshotOf(trace, job.document.name, current),
     }
     owners.set(job.id, owner)
+    registered.set(job.id, { job: trace })
     const ids = new Map(own.tasks.map((_, task) => [task, job.id]))
     submitted.push({ own, owner, throttle, current, ids })
     const number = ++slurmIds
@@ -169,6 +172,8 @@ export function openNativeUsers(federation: Federation, options: Options) {
     startedAtHome,
     startedElsewhere: (): Started[] =>
       federation.started.map((one) => ({ ...one, ...origins.get(one.job) })),
+    /** Returns what the user has submitted, given a task of the daemon. */
+    originOf: ({ job, task }: { job: JobId; task: number }) => ({ task, ...registered.get(job)! }),
     users: () => [...users.values()],
     /** Ends the present agents, which would retry while the daemons are down. */
     stop(): void {
