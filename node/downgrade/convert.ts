@@ -11,6 +11,7 @@ import {
   numberScope,
 } from '../../protocol/machine/home/archive/job-numbers.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
+import { commitReasons, uncommittedExitCode } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Store } from '../store/level.ts'
 import { suspend } from '../store/suspended-records.ts'
 import { archived, commitAll, find, put, remove, resident, type Table } from './records.ts'
@@ -41,6 +42,7 @@ export async function convertRecords(store: Store): Promise<void> {
     omitFields(store, 'jobs', ['races']),
     deleteWhere(store, 'timers', (key) => /^(doubt|race|request|retain)\//.test(key)),
     indexNumbers(store),
+    storeExitCodes(store),
   ]
   for (const step of steps) await commitAll(store, step)
 }
@@ -65,6 +67,22 @@ async function* indexNumbers(store: Store): Groups {
       put('archive', archiveKey('jobLookups', `${scope}/${job}`), job),
       put('archivedTables', 'jobLookups', { records: ++records }),
     ]
+  }
+}
+
+/** [COMMIT-3] 0.4.0 shows the exit code of the report, which is the script's 0. */
+async function* storeExitCodes(store: Store): Groups {
+  for (const read of [resident, archived]) {
+    for await (const [key, task] of read(store, 'homeTasks')) {
+      if (task.report?.exit_code !== 0 || !commitReasons.some((one) => one === task.reason))
+        continue
+      const value = { ...task, report: { ...task.report, exit_code: uncommittedExitCode } }
+      yield [
+        read === resident
+          ? put('homeTasks', key, value)
+          : put('archive', archiveKey('homeTasks', key), value),
+      ]
+    }
   }
 }
 

@@ -106,6 +106,7 @@ const kinds = {
     text: 'These jobs are charged for their requested cores instead of the allocated ones',
   },
   failures: { text: 'These jobs no longer avoid the sites and nodes at which their tasks failed' },
+  discarded_runs: { text: "These jobs have discarded runs, and 0.4.0 lacks 'gridnode job apply'" },
   credit_notes: { text: 'The invoice totals of 0.4.0 ignore the credit notes of these sites' },
 } as const satisfies Readonly<Record<string, Kind>>
 

@@ -23,6 +23,7 @@ export async function* inspectRecords(site: Site): AsyncIterable<Found> {
   for await (const [, job] of all(site.store, 'jobs')) {
     if (job.state.kind !== 'ended') yield* inspectJob(site, job)
     yield* inspectCopyBack(site, job)
+    if (job.discardedTasks && !job.isPurged) yield ['discarded_runs', `${job.id} of ${job.user}`]
   }
   yield* inspectHome(site)
   yield* inspectHost(site)

@@ -129,6 +129,22 @@ t("a task's new report fields are removed before 0.4.0 can hash them into a clai
   assert.equal(await listOf(resident(store, 'hostTasks')), tasks)
 })
 
+t('a task that failed at copy-back keeps its exit code, also in the archive', async (ctx) => {
+  const { store } = await storeOf(ctx)
+  const report = { exit_code: 0 }
+  await store.commit([
+    { table: 'homeTasks', key: 'a', value: { report, reason: 'missing_output' } },
+    { table: 'homeTasks', key: 'b', value: { report, reason: 'invalid_run' } },
+    { table: 'archive', key: 'homeTasks/c', value: { report, reason: 'results_not_applied' } },
+  ])
+  await convertRecords(store)
+  const tasks = await listOf(all(store, 'homeTasks'))
+  assert.equal(
+    tasks.map(([, task]) => task.report!.exit_code),
+    [0, 79, 79],
+  )
+})
+
 /** Omits the job numbers, which every unfinished job has. */
 async function findings(ctx: Context, site: pair.Site, more: object = {}): Promise<string[]> {
   const { store, directory: jobsDirectory } = await storeOf(ctx, site)
@@ -147,6 +163,7 @@ t('what 0.4.0 would misread is named, and ordinary jobs are not', async (ctx) =>
   const cases: [pair.Site, Table, object, ...string[]][] = [
     [home, 'jobs', { native }, `jobs: ${own} (job 7 of the scheduler)`],
     [home, 'jobs', { proxy: { id: 7 } }, `jobs: ${own} (forwarded for Slurm job 7)`],
+    [home, 'jobs', { discardedTasks: [[0, 0]] }, `discarded_runs: ${own}`],
     [home, 'jobs', { state, native }, `in_place: ${own}`],
     [
       home,
