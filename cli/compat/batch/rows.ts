@@ -17,9 +17,11 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { TaskMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
+import { commitReasons } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
+import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
 import { cursorAt, orWithEarlierVersion } from '../../jobs/job-filter.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
@@ -62,6 +64,8 @@ export interface Line extends TaskMetrics {
   readonly exitCode: number
   readonly site: string
   readonly detail: string
+  /** [COMMIT-3] Why the task has failed although its script succeeded. */
+  readonly rejection?: string
   /** The pending reason at the home. Absent for a task that has been placed at a site. */
   readonly wait?: Wait
   /** Expected start time of a pending line, if known. */
@@ -225,6 +229,9 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
       state,
       exitCode: task.exitCode !== undefined && task.exitCode >= 0 ? task.exitCode : failed ? 1 : 0,
       site: task.site,
+      ...((task !== known || commitReasons.some((one) => one === task.reason)) && {
+        rejection: `gridnode: ${printable(task.detail ?? 'its run did not count')}`,
+      }),
       detail: task.detail ?? (state === 'waiting' ? `queued at ${task.site}` : ''),
       ...(state === 'waiting' && { expectedStartEpochMs: row.expectedStarts?.[task.contract] }),
       startedEpochMs: task.startedEpochMs,

@@ -61,7 +61,7 @@ export function lsfExit({ state, exitCode }: Line): string {
   }
 }
 
-export function lsfReason({ state }: Line): string {
+export function lsfReason({ state, rejection = '' }: Line): string {
   switch (state) {
     case 'cancelled':
       return 'TERM_OWNER: job killed by owner'
@@ -70,7 +70,7 @@ export function lsfReason({ state }: Line): string {
     case 'memory':
       return 'TERM_MEMLIMIT: job killed after reaching LSF memory usage limit'
     default:
-      return ''
+      return rejection
   }
 }
 

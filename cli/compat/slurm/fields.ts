@@ -188,8 +188,8 @@ export const slurmFields: readonly SlurmField[] = [
     'k',
     'COMMENT',
     14,
-    ({ record }) => record?.comment ?? '',
-    ({ record }) => record?.comment ?? '(null)',
+    (line) => comment(line) ?? '',
+    (line) => comment(line) ?? '(null)',
   ),
   field('SubmitLine', undefined, undefined, 20, ({ record }) => record?.submitLine ?? ''),
   field('Cluster', undefined, undefined, 10, ({ cluster }) => cluster ?? federationCluster),
@@ -469,4 +469,10 @@ function squeueTime(seconds: number): string {
   const rest = `${Math.floor(seconds / 60) % 60}:${two(seconds % 60)}`
   if (days > 0) return `${days}-${two(hours)}:${rest.padStart(5, '0')}`
   return hours > 0 ? `${hours}:${rest.padStart(5, '0')}` : rest
+}
+
+export function comment({ record, rejection }: Line): string | undefined {
+  return record?.comment && rejection
+    ? `${record.comment}; ${rejection}`
+    : (rejection ?? record?.comment)
 }

@@ -14,6 +14,7 @@ import { slurmInstant } from '../batch/value-text.ts'
 import { aboutText } from '../batch/version-help.ts'
 import { clusterName } from './clusters.ts'
 import {
+  comment,
   dependency,
   eligibleTime,
   endTime,
@@ -260,7 +261,7 @@ function jobBlock(line: Line, now: number): string {
     'OverSubscribe=OK Contiguous=0 Licenses=(null) Network=(null)',
     `Command=${record?.command ?? '(null)'}`,
     `WorkDir=${directoryOf(line)}`,
-    ...(record?.comment === undefined ? [] : [`Comment=${record.comment} `]),
+    ...(comment(line) === undefined ? [] : [`Comment=${comment(line)} `]),
     `StdErr=${absolute(files?.error)}`,
     'StdIn=/dev/null',
     `StdOut=${absolute(files?.out)}`,

@@ -164,8 +164,13 @@ export const taskRow = named(
       'The task runs as its owner in the original directories, so nothing is copied back.',
     ),
     nativeId: optional(integer("The ID of an array task in the home's scheduler.")),
-    exitCode: optional(integer()),
-    reason: optional(code(taskReasons, 'Why the task failed.')),
+    exitCode: optional(integer('79 with the reasons `invalid_run` and `results_not_applied`.')),
+    reason: optional(
+      code(
+        taskReasons,
+        'Why the task failed. `invalid_run`: its script succeeded, but may not have seen the files that it would have seen at its home. `results_not_applied`: some of its results are not in place. The copy-back may give a `done` task one of these two later.',
+      ),
+    ),
     detail: optional(string('The message for users.')),
     message: optional(string('The error message in the log of a failed task, if it was read.')),
     startedEpochMs: optional(integer()),
