@@ -5,7 +5,7 @@ import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
-import { warnOfMisses } from '../compat/missed-files/fetched-jobs.ts'
+import { judgeJob, verdictWarnings } from '../compat/missed-files/fetched-verdicts.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { unfinishedText } from '../jobs/fetch-warnings.ts'
@@ -81,9 +81,9 @@ async function runFetch(context: Context): Promise<number> {
         ? ''
         : `job ${home.name.tasks === undefined ? label : `${label}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', label)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
-  await printResult(context, { job, ...fetched }, () => text + uploadsText(fetched))
-  await terminal.err.write(warnings + errors)
-  await warnOfMisses(context, job, home.name.tasks)
+  const judged = await judgeJob(context, job, home.name.tasks)
+  await printResult(context, { job, ...fetched, ...judged }, () => text + uploadsText(fetched))
+  await terminal.err.write(warnings + errors + verdictWarnings(label, judged))
   return code
 }
 

@@ -38,6 +38,7 @@ import {
   shortWords,
 } from '../base/output.ts'
 import { provisionalDirectory } from '../base/state-directory.ts'
+import { judgeJob, verdictLines, type Judged } from '../compat/missed-files/fetched-verdicts.ts'
 import { agentLines, type WithAgent } from './agent-text.ts'
 import { allowanceText } from './allowance-text.ts'
 import { failingPlacesText, failuresText } from './failure-text.ts'
@@ -65,7 +66,10 @@ export async function showJobs(
     const { name } = home
     isSelection.push(name.tasks !== undefined)
     const detail = await withLiveUsage(context, home)
-    details.push(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks))
+    details.push({
+      ...(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks)),
+      ...(await judgeJob(context, home.job, name.tasks)),
+    })
   }
   const jobs = await withAgent(details)
   return printResult(context, jobs.length === 1 ? jobs[0] : jobs, () =>
@@ -104,7 +108,11 @@ function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, n
   ]
 }
 
-function detailText(context: Context, detail: WithAgent<JobDetail>, isSelection: boolean): string {
+function detailText(
+  context: Context,
+  detail: WithAgent<JobDetail> & Judged,
+  isSelection: boolean,
+): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const width = Math.min(terminal.out.columns(), 100)
@@ -159,6 +167,7 @@ function detailText(context: Context, detail: WithAgent<JobDetail>, isSelection:
   )
   if (detail.isPurged) fact('results', 'purged')
   for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
+  for (const text of verdictLines(detail)) fact('verdict', text)
   // A path is not wrapped, so that it can be copied.
   const provisional = provisionalDirectory(terminal, detail.job)
   if (existsSync(provisional))

@@ -15,6 +15,7 @@ import { inLocalTime, printable } from '../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../base/progress.ts'
 import { resumed } from '../base/resume.ts'
 import type { Terminal } from '../base/terminal.ts'
+import { judgeJob, verdictWarnings } from '../compat/missed-files/fetched-verdicts.ts'
 import { fetchResults } from './fetch-results.ts'
 import { localJob, type JobReader } from './job-home.ts'
 import { endedText, failedTasksText } from './job-text.ts'
@@ -69,7 +70,11 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
     stopped.abort()
     line.clear()
     undo()
-    return await finish(context, watch, summary)
+    const judged = await judgeJob(context, watch.job)
+    if (json) await terminal.out.write(`${JSON.stringify({ kind: 'end', summary, ...judged })}\n`)
+    const code = await finish(context, watch, summary)
+    await terminal.err.write(verdictWarnings(watch.label, judged))
+    return code
   } catch (error) {
     line.clear()
     if (!abandoned.aborted || stopped.signal.aborted) throw error
@@ -155,9 +160,9 @@ async function follow(
     throw new ConnectionLost()
   }
   for await (const event of resumed(read, () => !signal.aborted)) {
+    if (event.kind === 'end') return event.summary
     if (json) await terminal.out.write(`${JSON.stringify(event)}\n`)
     else if (!watch.quiet) await showEvent(context, event, display)
-    if (event.kind === 'end') return event.summary
   }
   throw new ConnectionLost()
 }

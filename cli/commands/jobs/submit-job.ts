@@ -14,7 +14,7 @@ import type { OptionTable } from '../../base/arguments.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
-import { checkOfSubmission, warnOfMisses } from '../../compat/missed-files/fetched-jobs.ts'
+import { checkOfSubmission } from '../../compat/missed-files/fetched-jobs.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { watchJob } from '../../jobs/watch.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
@@ -114,16 +114,13 @@ export async function waitOnRequest(
   const { args, json } = context
   if (!waits(context)) return exitCodes.done
   const { job } = submitted
-  let isAbandoned = false
   const code = await watchJob(context, {
     job,
     label: jobLabel(submitted),
     fetchInto: args.value('fetch'),
     announce: json,
     quiet: args.flag('quiet'),
-    onAbandoned: () => (isAbandoned = true),
   })
-  if (!isAbandoned) await warnOfMisses(context, job)
   await copyBack?.(context, job)
   return code
 }

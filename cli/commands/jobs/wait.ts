@@ -6,7 +6,6 @@ import { uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
-import { warnOfMisses } from '../../compat/missed-files/fetched-jobs.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByIdOrName } from '../../jobs/job-lookup.ts'
 import { watchJob } from '../../jobs/watch.ts'
@@ -67,7 +66,6 @@ async function runWait(context: Context): Promise<number> {
       onAbandoned: () => (isAbandoned = true),
     })
     if (isAbandoned) return code
-    await warnOfMisses(context, job)
     // The next command of a script expects the files of a batch job in its directory.
     if (existsSync(stateDirectory(terminal)) && openRecords(terminal).get(job)) {
       const { finishCopyBack } = await import('../../results/root-results.ts')

@@ -157,12 +157,3 @@ function shownPath(path: string, home: string, quoted = (text: string) => text):
   if (path === home) return '~'
   return printable(isInside(path, home) ? `~${quoted(path.slice(home.length))}` : quoted(path))
 }
-
-/** Returns the notes for a task whose results are applied, because it could not run again. */
-export function missNotes(lookups: TaskLookups, job: SentJob): string[] {
-  const misses = findMisses(lookups, job)
-  if (misses.length > 0) return [`its results may be wrong: it ${missText(misses, job)}`]
-  return lookups.entries.some(({ kind }) => kind === 'incomplete')
-    ? ['it looked up too many paths to check that it had all its files']
-    : []
-}

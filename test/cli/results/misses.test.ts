@@ -3,7 +3,7 @@
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Terminal } from '../../../cli/base/terminal.ts'
-import { findMisses, missNotes } from '../../../cli/results/misses/find-misses.ts'
+import { findMisses, missText } from '../../../cli/results/misses/find-misses.ts'
 import { appendedFilesOf, patternsOf } from '../../../cli/results/misses/script-patterns.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -77,7 +77,9 @@ function scene(
           .map(({ path }) => path.replace(home, '~'))
           .join(),
       ),
-    notes: (lines: string, exitCode = 0) => missNotes(lookups(lines, exitCode), job),
+    notes: (lines: string, exitCode = 0) => [
+      missText(findMisses(lookups(lines, exitCode), job), job),
+    ],
   }
 }
 
@@ -168,7 +170,6 @@ t('[MISS-3] the note names the file, and how to send it unless it is private', (
   assert.equal(notes('missing ~/.ssh/id_rsa', 1), [
     `${wrong} failed, and may have needed ~/.ssh/id_rsa, which was not sent`,
   ])
-  assert.match(notes('incomplete /')[0]!, 'too many paths')
 })
 
 t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx) => {

@@ -135,6 +135,18 @@ t('[MISS-8] submit, wait and fetch name a file that a task has replaced by a def
   const id = first.out.trim()
   assert.match(attempt(here, [program, 'fetch', id, 'later']).err, warning)
   assert.match(attempt(here, [program, 'wait', id]).err, warning)
+  assert.match(attempt(here, [program, 'status', id]).out, /verdict +its results may be wrong/)
+  for (const words of [
+    ['status', id],
+    ['wait', id],
+    ['fetch', id, 'json'],
+  ]) {
+    const { code, out } = attempt(here, [program, ...words, '--json'])
+    assert.equal(
+      [code, /"verdicts":\[{"reason":"(\w+)/.exec(out.replaceAll(/\s/g, ''))?.[1]],
+      [0, 'missed'],
+    )
+  }
   assert.match(submit('--sites=home', '--wait', 'job.sh').err, warning)
   const shared = submit(
     '--sites=remote',
@@ -144,6 +156,22 @@ t('[MISS-8] submit, wait and fetch name a file that a task has replaced by a def
   )
   assert.equal([read(here, 'second/rate'), /warning/.test(shared.err)], ['0.3', false])
   assert.equal(submit('--sites=remote', '--wait', 'quiet.sh').err, '')
+})
+
+t('[MISS-8] submit reports a run without a record, and keeps its exit code', () => {
+  const here = newPlace({ 'job.sh': '#!/bin/sh\ntrue\n', '.gridnode-unrecorded': '' })
+  const words = [
+    'submit',
+    '--sites=remote',
+    '--in=.gridnode-unrecorded',
+    '--wait',
+    '--json',
+    'job.sh',
+  ]
+  const { code, out, err } = attempt(here, [program, ...words])
+  assert.equal(code, 0)
+  assert.match(out, /"kind":"end".*"verdicts":\[{"reason":"unrecorded".*\n$/)
+  assert.match(err, 'it ran without a record of its files')
 })
 
 t('[MISS-8] a program with a leak checker still works with submit', () => {
