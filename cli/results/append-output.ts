@@ -129,7 +129,8 @@ export function removeReceipt(records: Records, key: ReceiptKey): Promise<void> 
 export async function removeReceipts(records: Records, { job, brought }: JobRecord): Promise<void> {
   const directory = join(records.appendDirectory, job)
   const names = (await statOf(directory)) ? await readdir(directory) : []
-  const tasks = new Set(brought).difference(keptTasks(names))
+  const kept = keptTasks(names)
+  const tasks = new Set(brought.filter((task) => !kept.has(task)))
   for (const name of names) {
     if (tasks.has(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true })
   }

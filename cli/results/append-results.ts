@@ -130,7 +130,7 @@ function appender(
     if (!local) writeFileSync(target, '', { flag: 'a', mode: mode | 0o200 })
     // The task may have made the file read-only after it wrote to it.
     setMode(target, mode | 0o200)
-    const append = { record, task, key: JSON.stringify([file.path, file.digest]), target }
+    const append = { record, task, key: appendKeyOf(file), target }
     await appendOutput(records, append, async (handle) => {
       for await (const block of createReadStream(part, { start })) {
         await handle.writeFile(block as Buffer)
@@ -143,6 +143,10 @@ function appender(
     const time = utimeOf(Math.max(file.modifiedEpochUs, localEpochUs))
     utimesSync(target, time, time)
   }
+}
+
+export function appendKeyOf({ path, digest }: Pick<ResultFile, 'path' | 'digest'>): string {
+  return JSON.stringify([path, digest])
 }
 
 /** Marks an append that was decided from the content of the local file, which it changes. */

@@ -189,8 +189,12 @@ async function copyOne(
   })
   if (!outcome) return undefined
   const fails = mayFail && outcome.fails
-  // A daemon of version 0.5.0 refuses this, so the batch commands also read `rejected`.
-  if (fails) await updateNative(context, row.job, { checked: { task, fails } }).catch(unlessRefused)
+  if (outcome.fails && !record.returnsOnlyRoots) {
+    records.keepReceipts(row.job, task)
+    // A daemon of version 0.5.0 refuses this, so the batch commands also read `rejected`.
+    const checked = { task, fails: outcome.fails }
+    await updateNative(context, row.job, { checked }).catch(unlessRefused)
+  }
   const isLate = fails && !one.isUncommitted
   const copied = {
     ...record,

@@ -3,26 +3,25 @@
 // Invariant: the merge shares its receipts with the task's copy-back, so no bytes are appended twice.
 
 import { mkdirSync } from 'node:fs'
-import { basename, dirname, join, normalize } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
-import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
-import { overflowText, unreturnedLines } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { resultMode } from '../base/file-modes.ts'
 import { revalidate } from '../base/shared-files.ts'
-import { resolveLinks } from '../submit/local-paths.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { readReceipt, removeReceipt } from './append-output.ts'
+import { appendKeyOf } from './append-results.ts'
 import { deliveredFiles } from './delivered-files.ts'
 import { resultBytes, writeSparse } from './download-results.ts'
 import { mergeResults } from './merge-results.ts'
 import { openOutputNames } from './output-names.ts'
-import { endRecordName, openRecords, type Records } from './records.ts'
+import { openRecords, type Records } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
+import { mergeTaskOf, unreturnedNotes, withoutStreams } from './task-results.ts'
 import { entriesOf, isAsSent, openLocalTree, sentEntries, versionOf } from './tree-entries.ts'
-import { outputFilesOf, type BatchTask } from './write-streams.ts'
+import type { BatchTask } from './write-streams.ts'
 
 export interface Applied {
   readonly outcome: 'applied' | 'partial' | 'saved' | 'failed'
@@ -57,50 +56,38 @@ export async function applyRun(context: Context, row: BatchRow, task: number): P
   await forgetUndoneAppends(records, one, tree)
   const isOutputPath = openOutputNames(records)
   const taskRow = row.taskRows.find((other) => other.task === task)!
-  const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
-  const merge = {
-    context,
-    share: record,
+  const merge = mergeTaskOf(context, {
+    ...one,
     rules: openPathRules(record.top ?? record.root, terminal),
-    job,
-    task,
-    isArray: row.array,
-    isKept: true,
-    number: row.number,
-    record,
-    outputFiles,
-    crowded: new Set<string>(),
-    receivesOutput: (location: string) => isOutputPath(location, row, taskRow),
-  } as const
-  const files = tree.files.filter(
-    ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
-  )
-  const links = tree.links?.map(({ path, target, actualTarget: actual }) => ({
-    path,
-    target: actual && normalize(actual) === actual ? actual : target,
-  }))
+    crowded: new Set(),
+    receivesOutput: (location) => isOutputPath(location, row, taskRow),
+  })
   const delivered = deliveredFiles(terminal, { job, task, tranche: tree.kept.tranche })
   const outcome = await mergeResults(
-    merge,
+    { ...merge, isKept: true },
     tree.given,
-    { ...tree, files, ...(links && { links }) },
+    withoutStreams(tree),
     delivered,
   )
-  const local = openLocalTree(record)
-  const isLeft = deletedPaths(tree).some(
-    (path) => local(path) && !outputFiles.includes(local(path)!.location),
-  )
-  const isPartial = outcome.unapplied + outcome.conflicts.length > 0 || isLeft || tree.unreturned
-  const notes = [...omissionNotes(tree), ...outcome.notes, ...outcome.conflicts]
-  return { outcome: isPartial ? 'partial' : 'applied', notes }
+  const lost = unreturnedNotes(tree, { job, task })
+  const isPartial = (lost[0] ?? outcome.shortfall) !== undefined
+  return {
+    outcome: isPartial ? 'partial' : 'applied',
+    notes: [...lost, ...outcome.notes, ...outcome.conflicts],
+  }
 }
 
 /** Links are only listed, so that nothing is written outside the directory. */
 export async function saveRun(context: Context, id: TaskId, into: string): Promise<Applied> {
   const tree = await keptTree(context, id)
   const sent = sentEntries(tree.given, tree)
-  const notes = omissionNotes(tree)
-  for (const [path, entry] of entriesOf(tree)) {
+  const notes = unreturnedNotes(tree, id)
+  const streams = tree.files.filter(({ path }) => streamNames.includes(path))
+  const entries = [
+    ...entriesOf(withoutStreams(tree)),
+    ...entriesOf({ files: streams, directories: [] }),
+  ]
+  for (const [path, entry] of entries) {
     if (versionOf(entry) === versionOf(sent.get(path))) continue
     const location = join(into, path)
     mkdirSync(entry.kind === 'directory' ? location : dirname(location), { recursive: true })
@@ -109,7 +96,9 @@ export async function saveRun(context: Context, id: TaskId, into: string): Promi
     const bytes = resultBytes({ context, ...id, isKept: true }, entry.file)
     await writeSparse(location, bytes, resultMode(entry.file))
   }
-  const deleted = deletedPaths(tree).map((path) => `the run deleted ${path}`)
+  const deleted = (tree.changes?.deleted ?? [])
+    .filter((path) => sent.has(path))
+    .map((path) => `the run deleted ${path}`)
   return { outcome: 'saved', notes: [...notes, ...deleted] }
 }
 
@@ -118,22 +107,7 @@ async function keptTree({ client }: Context, { job, task }: TaskId): Promise<Kep
     id: job,
     query: { task, run: 'kept' },
   })
-  const bad = [...entriesOf(tree).keys()].find((path) => pathErrorOf(path))
-  if (bad !== undefined)
-    throw failure('bad_path', `the daemon returned an invalid result path '${bad}'`)
   return tree as KeptTree
-}
-
-function deletedPaths(tree: KeptTree): string[] {
-  const [sent, returned] = [sentEntries(tree.given, tree), entriesOf(tree)]
-  const { deleted = [...sent.keys()], complete = true } = tree.changes ?? {}
-  return deleted.filter((path) => sent.has(path) && !(complete && returned.has(path)))
-}
-
-function omissionNotes({ unreturned }: ResultTree): string[] {
-  if (!unreturned) return []
-  const { overflow } = unreturned
-  return [...(overflow ? [overflowText(overflow)] : []), ...unreturnedLines(unreturned)]
 }
 
 /** A file that was restored or removed no longer has the bytes that its receipt records. */
@@ -144,7 +118,7 @@ async function forgetUndoneAppends(
 ): Promise<void> {
   const [sent, local] = [sentEntries(tree.given, tree), openLocalTree(one.record)]
   for (const { path, digest } of tree.files) {
-    const key = { ...one, key: JSON.stringify([path, digest]) }
+    const key = { ...one, key: appendKeyOf({ path, digest }) }
     if (readReceipt(records, key) === undefined) continue
     revalidate([localPath(one.record, path)])
     const entry = local(path)

@@ -103,6 +103,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly hasHome?: true
     /** Its runs count only with a complete record. */
     readonly needsRecord?: true
+    /** [MISS-10] The part of its time limit that was added for the recorder. */
+    readonly addedSeconds?: number
   }
   /** [EARLY-1] Set if files return while a task runs. */
   readonly earlyNames?: 'provisional' | 'final'

@@ -15,17 +15,18 @@ import {
 } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
 import { failure, hasCode } from '../base/failure.ts'
+import { noteCost } from '../compat/missed-files/recorder-cost.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import { deliveredFiles, runOf } from './delivered-files.ts'
 import { planResults, type MergeOutcome } from './merge-results.ts'
-import { changedPaths, type Task } from './merge-state.ts'
+import { changedPaths, type MergeTask, type Task } from './merge-state.ts'
 import { missText } from './misses/find-misses.ts'
 import { endRecordName, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { failureFor, runsAgain, storedVerdict } from './validation/abort-run.ts'
 import { openReview, type Review } from './validation/review-run.ts'
 import type { Verdict } from './validation/verdict.ts'
-import { outputFilesOf, writeStreams } from './write-streams.ts'
+import { outputFilesOf, writeStreams, type BatchTask } from './write-streams.ts'
 
 export interface TaskOutcome extends MergeOutcome {
   /** [COMMIT-3] Set if the task must not count as a success. */
@@ -50,7 +51,7 @@ function unappliedVerdict(shortfall: string): Verdict {
 
 /** Returns undefined if the run is discarded, and the task runs again. */
 export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome | undefined> {
-  const { rules, record, row, task, crowded, receivesOutput } = one
+  const { record, row, task } = one
   const client = context.client()
   const failed = row.taskRows.find((other) => other.task === task && other.state === 'failed')
   let tree: ResultTree
@@ -65,8 +66,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
       failed ? [`the task failed without results: ${failed.detail ?? 'unknown cause'}`] : [],
     )
   }
-  for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
-  for (const path of tree.directories) requirePath(path)
+  const changes = withoutStreams(tree)
   if (!record.returnsOnlyRoots && !statusOf(record.root)) {
     const note =
       `nothing was copied back, because ${record.root} no longer exists; download the results ` +
@@ -74,27 +74,20 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     return withShortfall(unchanged([note], tree.files.length))
   }
   if (!one.isUncommitted) await writeStreams(context, one, tree)
-  const files = tree.files.filter(
-    ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
-  )
-  const links = tree.links?.map(({ path, target, actualTarget: actual }) => ({
-    path,
-    target: actual && normalize(actual) === actual ? actual : target,
-  }))
-  const results = returnedResults(record, { ...tree, files, ...(links && { links }) })
+  const results = returnedResults(record, changes)
   const sent = tree.given ?? one.sent
-  const { unreturned, uploads } = tree
+  const { uploads } = tree
   // The commands that wait for a job of `gridnode submit`, or fetch it, give its verdict.
   const review = record.returnsOnlyRoots ? undefined : openReview(context, one, tree)
   const shortfalls = [
-    ...(unreturned?.overflow ? [overflowText(unreturned.overflow)] : []),
-    ...(unreturned ? unreturnedLines(unreturned) : []),
-    ...(unreturned ? rescueLines(unreturned, { job: row.job, task }) : []),
+    ...unreturnedNotes(tree, { job: row.job, task }),
     ...(review?.strays ?? []),
     ...(record.notes ?? []),
   ]
+  const slowdown = tree.lookups && noteCost(context, one, tree.lookups)
   const notes = [
     ...shortfalls,
+    ...(slowdown ? [`it ${slowdown.text}`] : []),
     ...(review ? checkNotes(one, tree, review) : []),
     ...(failed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
@@ -106,12 +99,14 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
         'file times',
     )
   }
-  const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
-  const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
-  const merge = { ...source, number: row.number, record, outputFiles, crowded, receivesOutput }
   const delivered = deliveredFiles(context.terminal, runOf(row, task))
   const { uses, supersedes } = review ?? {}
-  using planned = await planResults({ ...merge, uses, supersedes }, sent, results, delivered)
+  using planned = await planResults(
+    { ...mergeTaskOf(context, one), uses, supersedes },
+    sent,
+    results,
+    delivered,
+  )
 
   const invalid =
     storedVerdict(context, one) ?? (await review?.verdictOn(planned.merge, planned.steps))
@@ -138,6 +133,39 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const outcome = { ...merged, notes: [...notes, ...merged.notes] }
   const shortfall = shortfalls[0] ?? merged.shortfall
   return shortfall === undefined ? outcome : withShortfall(outcome, shortfall)
+}
+
+/** Returns what a merge applies of a tree. @throws `bad_path` */
+export function withoutStreams(tree: ResultTree): ResultTree {
+  for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
+  for (const path of tree.directories) requirePath(path)
+  const files = tree.files.filter(
+    ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
+  )
+  const links = tree.links?.map(({ path, target, actualTarget: actual }) => ({
+    path,
+    target: actual && normalize(actual) === actual ? actual : target,
+  }))
+  return { ...tree, files, ...(links && { links }) }
+}
+
+export function mergeTaskOf(
+  context: Context,
+  one: BatchTask & Pick<Task, 'rules' | 'crowded' | 'receivesOutput'>,
+): MergeTask {
+  const { rules, record, row, task, crowded, receivesOutput } = one
+  const source = { context, share: record, rules, job: row.job, task, isArray: row.array }
+  const outputFiles = outputFilesOf(one).map(({ target }) => resolveLinks(target).real)
+  return { ...source, number: row.number, record, outputFiles, crowded, receivesOutput }
+}
+
+export function unreturnedNotes(
+  { unreturned }: ResultTree,
+  id: { readonly job: string; readonly task: number },
+): string[] {
+  if (!unreturned) return []
+  const overflow = unreturned.overflow ? [overflowText(unreturned.overflow)] : []
+  return [...overflow, ...unreturnedLines(unreturned), ...rescueLines(unreturned, id)]
 }
 
 /** Returns what the verdict leaves open. */

@@ -49,6 +49,10 @@ export function sharePolicy(
       isAllowed(name as SiteName) &&
       mayExport(self.accounts, owner, name as SiteName),
   )
+  const walltimeLimits = new Set([
+    ...Array.from(reader.view.entries('offers'), ([, { offer }]) => offer.walltime_seconds_max),
+    ...(self.queues?.queues.map(({ walltimeSeconds }) => walltimeSeconds) ?? []),
+  ])
   const mpiDefault = site.mpiDefault()
   return {
     site: self.site,
@@ -58,6 +62,7 @@ export function sharePolicy(
     isOffered,
     replacesInputs: true,
     checksFiles: true,
+    walltimeLimits: [...walltimeLimits],
     matchesSoftware: true,
     ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),

@@ -38,5 +38,9 @@ export async function storedLookups(
   const entries = parseLookups((await storedContent(store, file.chunks)).toString('latin1'))
   const { how, exit_code: code } = task.report!
   // A cancellation says nothing about the files.
-  return { entries, exitCode: how === 'exited' ? code : how === 'cancelled' ? 0 : -1 }
+  return {
+    entries,
+    exitCode: how === 'exited' ? code : how === 'cancelled' ? 0 : -1,
+    ...(how === 'walltime' && { isTimedOut: true }),
+  }
 }

@@ -137,6 +137,8 @@ export interface TreeListing {
 }
 
 export interface TaskLookups {
+  /** Its host has killed the task at its time limit. */
+  readonly isTimedOut?: true
   readonly entries: readonly Lookup[]
   /** 0 while the task runs, and -1 if it was killed at a limit. */
   readonly exitCode: number

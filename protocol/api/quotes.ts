@@ -138,6 +138,8 @@ export interface SharePolicy {
   readonly replacesInputs?: true
   /** [MISS-2] Absent in version 0.4.0. */
   readonly checksFiles?: true
+  /** [MISS-10] The time limits of the sites and of the home's queues, in seconds. */
+  readonly walltimeLimits?: readonly number[]
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */
   readonly inPlace?: true
   /** [PLATFORM-7] [PLATFORM-8] Absent in version 0.4.0, which also rejects `software` in the request. */

@@ -28,6 +28,7 @@ export const limits = {
   openJobCharacters: 768 * 1024 * 1024,
   /** Number of finished jobs that a home keeps in memory. The others are archived. */
   finishedJobsResident: 1_000,
+  walltimeSeconds: 366 * 86_400,
   tasksPerJob: 100_000,
   /** Largest task number in a job array. */
   taskNumberMax: 999_999_999,

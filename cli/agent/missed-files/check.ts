@@ -6,6 +6,7 @@ import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { rememberMisses } from '../../compat/missed-files/memory.ts'
+import { noteCost } from '../../compat/missed-files/recorder-cost.ts'
 import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { earliest } from '../../results/follow-streams.ts'
@@ -186,6 +187,9 @@ async function check(
   if (key !== undefined && lookups?.entries.length && (isDecided || misses.length === 0))
     rememberMisses(context, key, misses)
   if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
+  const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
+  if (job && slowdown?.hasTimedOut && !misses[0]?.isCertain)
+    return (await repeatSlowed(context, watch, job.record, slowdown.text)) ? 'repeated' : 'refused'
   if (!job || !lookups || misses.length === 0) {
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
@@ -201,6 +205,25 @@ async function check(
   const text = missText(misses, job, { advises: !isSent })
   // The copy-back reports the miss of a task that does not run again.
   return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
+}
+
+/** [MISS-10] A task without a home runs without the recorder, because no site may allow it more time. */
+async function repeatSlowed(
+  context: Context,
+  watch: Watch,
+  record: JobRecord,
+  why: string,
+): Promise<boolean> {
+  if (record.snapshot?.hasHome) return requestRerun(context, watch, { text: why, isSent: false })
+  const inputs = await sendMissed(context, record, {
+    misses: [],
+    missesWith: () => [],
+    repaired: undefined,
+    outputs: currentOutputs({ ...watch, record }),
+    isSlowed: true,
+  }).catch((watch.failures ?? 0) < failuresMax ? unlessRefused : () => undefined)
+  const text = `${why}; this job's further runs are not checked`
+  return requestRerun(context, watch, { text, isSent: inputs !== undefined })
 }
 
 /** The copy-back reports results that the daemon cannot read. */

@@ -227,6 +227,7 @@ async function planOnce(
         ...batch,
         hasHome,
         epochMs,
+        walltimeLimits: policy?.walltimeLimits,
         isSentAway: deferred?.isSentAway ?? false,
       })
     : { planned: unchecked }

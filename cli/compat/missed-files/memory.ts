@@ -15,8 +15,8 @@ interface Remembered {
 }
 
 /** The script may select other files by then. */
-const rememberedMsMax = 7 * dayMs
-const scriptsMax = 2_000
+export const rememberedMsMax = 7 * dayMs
+export const scriptsMax = 2_000
 const missesMax = 32
 
 export function scriptKey(job: { readonly directory: string; readonly script: string }): string {

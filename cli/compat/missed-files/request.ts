@@ -19,6 +19,7 @@ import type { JobShare } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
 import { addMissed } from './add-missed.ts'
 import { knownMisses, knownVerdict, scriptKey } from './memory.ts'
+import { addedSecondsFor } from './recorder-cost.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -29,6 +30,7 @@ interface Job {
   readonly hasHome: boolean
   /** Its owner has asked for other sites, so it also goes to those that do not record. */
   readonly isSentAway: boolean
+  readonly walltimeLimits?: SharePolicy['walltimeLimits'] | undefined
   /** The time before its files were listed. */
   readonly epochMs: number
 }
@@ -75,12 +77,19 @@ export function withCheck(
   const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && hasHome)]
   const request = checkVariable({ home: true, waits, required, full: true })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
+  const addedSeconds = addedSecondsFor(context, key, options, job.walltimeLimits)
+  const limit = addedSeconds > 0 && { walltimeSeconds: options.walltimeSeconds! + addedSeconds }
   return {
-    planned: { ...planned, share, options: { ...options, environment: [...others, request] } },
+    planned: {
+      ...planned,
+      share,
+      options: { ...options, ...limit, environment: [...others, request] },
+    },
     snapshot: {
       ...snapshot,
       extensible,
       key,
+      ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
       ...(needsRecord && { needsRecord }),

@@ -27,6 +27,8 @@ export interface Lack {
   readonly repaired: TreeListing | undefined
   /** The files that hold the output of the job's current runs. */
   readonly outputs: readonly string[]
+  /** [MISS-10] The recorder has used up the task's time. */
+  readonly isSlowed?: true
 }
 
 /**
@@ -38,7 +40,7 @@ export interface Lack {
 export async function sendMissed(
   context: Context,
   record: JobRecord,
-  { misses, missesWith, repaired, outputs }: Lack,
+  { misses, missesWith, repaired, outputs, isSlowed }: Lack,
 ): Promise<TreeListing | undefined> {
   const { terminal } = context
   const { job, root, snapshot } = record
@@ -65,7 +67,7 @@ export async function sendMissed(
   if (!rescan.share.parts.every((part) => addPart(selector, part))) return undefined
   const parts = [...rescan.share.parts, ...addMissed(selector, extensible, misses)]
   const generated = new Map(rescan.share.generated)
-  if (isTraced) generated.set(`${root}/${unrecordedName}`, '\n')
+  if (isTraced || isSlowed) generated.set(`${root}/${unrecordedName}`, '\n')
   const share = {
     ...rescan.share,
     parts: [...new Map(parts.map((one) => [`${one.extent} ${one.path}`, one])).values()],

@@ -73,7 +73,7 @@ export const jobDocumentShape = record({
   /** Total per task, like `memory_mib`. Without `chunks`, all cores are on one node. */
   cores: integer({ min: 1, max: 65_536 }),
   memory_mib: integer({ min: 1, max: 2 ** 32 }),
-  walltime_seconds: integer({ min: 1, max: 366 * 86_400 }),
+  walltime_seconds: integer({ min: 1, max: limits.walltimeSeconds }),
   /** The tree hash of the input files ('' if there are none), and their size. */
   inputs: text({ bytesMax: 64, pattern: /^([0-9a-f]{64})?$/ }),
   inputs_bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),

@@ -1,14 +1,15 @@
 // Tests `gridnode job apply` with runs that were discarded, or that failed at copy-back.
 
-import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { readdirSync, rmSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { attempt, type Place } from '../batch-place.ts'
+import { attempt, place, run, type Place } from '../batch-place.ts'
 import { program } from '../site.ts'
 import {
   computed,
   copiedBack,
+  ended,
   gridnode,
   home,
   newPlace,
@@ -84,3 +85,61 @@ t('[MISS-9] a run with earlier inputs replaces no result of the next run', async
   }
   assert.equal(readdirSync(directory), ['last.pt'])
 })
+
+function withoutAgent(): Place {
+  const here = remotePlace()
+  const state = { XDG_STATE_HOME: `${here.directory}-state`, GRIDNODE_BATCH_HELPER: 'off' }
+  return { ...here, env: { ...here.env, ...state } }
+}
+
+t(
+  '[MISS-9] the rest of a partial copy-back is applied, and nothing is appended twice',
+  async () => {
+    const here = withoutAgent()
+    put(join(here.directory, 'raw'), 'raw')
+    const id = sbatch(here, '--wrap', 'echo run >>log; printf theirs >result; rm raw')
+    await ended(id)
+    const own = put(join(here.directory, 'result'), 'mine')
+    const files = () => ['log', 'result', 'raw'].map((name) => read(here, name))
+    assert.equal(attempt(here, [program, 'wait', id]).code, 79)
+    assert.equal(status(here, id).taskRows[0]!.reason, 'results_not_applied')
+    assert.equal([apply(here, id).code, files()], [1, ['run\n', 'mine', 'raw']])
+    rmSync(own)
+    assert.equal([apply(here, id).code, files()], [0, ['run\n', 'theirs', '']])
+  },
+)
+
+t(
+  '[MISS-9] an invalid run can be applied whatever its exit code, and all commands show why it failed',
+  async () => {
+    const here = remotePlace()
+    const hidden = computed(put(join(ownHome(), 'elsewhere/rate'), '0.3'))
+    let id = ''
+    for (const code of [3, 0]) {
+      id = sbatch(here, '--wrap', `cat ${hidden}; printf ${code} >result${code}; exit ${code}`)
+      assert.equal(
+        [attempt(here, [program, 'wait', id]).code, read(here, `result${code}`)],
+        [code || 79, ''],
+      )
+      assert.equal([apply(here, id).code, read(here, `result${code}`)], [0, `${code}`])
+    }
+    for (const [flavour, line] of [
+      ['slurm', `sacct -XnP -o ExitCode,Comment -j ${id}`],
+      ['slurm', `scontrol show job ${id}`],
+      ['pbs', `qstat -xf ${id}`],
+      ['lsf', `bjobs -l ${id}`],
+    ] as const) {
+      const shown = run(
+        place(dirname(here.directory), flavour, { node: home().directory, flavour }),
+        line.split(' '),
+      )
+      assert.match(shown, /(^|ExitCode=|Exit_status = |exit code )79\b/)
+      assert.match(shown.replaceAll(/\s/g, ''), 'elsewhere/rate')
+    }
+    assert.match(
+      run(here, ['squeue', '-h', '-t', 'all', '-o', '%T %k', '-j', id]),
+      /^FAILED .*rate/,
+    )
+    assert.match(attempt(here, [program, 'wait', id]).err, 'elsewhere/rate')
+  },
+)

@@ -13,7 +13,7 @@ import { taskKey } from '../../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../../model/turn.ts'
 import { restoreJob } from '../archive/move-job.ts'
 import { changeNative, mayRunAgain, returnTask } from '../native/native-tasks.ts'
-import { changeJob, documentOf, keepAtHome, placeAgain } from '../records.ts'
+import { changeJob, documentOf, isOver, keepAtHome, placeAgain } from '../records.ts'
 import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
 import { updateWaiting } from '../waiting.ts'
 import { keepRun } from './kept-runs.ts'
@@ -45,10 +45,12 @@ export function needsCheck(
 /** [COMMIT-4] Fails a task that became done while its owner's agent was absent. */
 export function revokeSuccess(turn: Turn, id: JobId, { task, fails }: Checked): void {
   const known = turn.view.get('homeTasks', taskKey(id, task))
-  if (!fails || known?.state !== 'done' || known.isNative || known.inPlace) return
+  if (!fails || !known || !isOver(known) || known.isNative || known.inPlace) return
   restoreJob(turn, id)
   const { done, failed, state } = turn.view.get('jobs', id)!
   const detail = missText(known.host, fails.detail)
+  // [MISS-9] A task that has not succeeded keeps its outcome.
+  if (known.state !== 'done') return keepRun(turn, known, detail)
   change(turn, 'homeTasks', taskKey(id, task), { state: 'failed', reason: fails.reason, detail })
   changeJob(turn, id, {
     done: done - 1,

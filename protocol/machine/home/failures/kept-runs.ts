@@ -4,11 +4,12 @@
 
 import { parseHash } from '../../../base/ids.ts'
 import { addRanges } from '../../../base/ranges.ts'
+import { commitReasons } from '../../../rules/jobs/task-reason.ts'
 import type { HomeTask, KeptRun } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { firstInputs } from '../inherited-inputs.ts'
-import { changeJob } from '../records.ts'
+import { changeJob, isOver } from '../records.ts'
 
 type Reads = Pick<Turn['view'], 'get' | 'having'>
 
@@ -25,7 +26,7 @@ export function keepRun(turn: Turn, task: HomeTask, why: string): void {
 export function keptRunOf(view: Reads, task: HomeTask): KeptRun | undefined {
   // An earlier version purges results without removing `discarded`.
   if (view.get('jobs', task.job)?.isPurged) return undefined
-  const isRejected = ['invalid_run', 'results_not_applied'].includes(task.reason ?? '')
+  const isRejected = commitReasons.some((one) => one === task.reason)
   return (isRejected ? runOf(view, task, task.detail) : undefined) ?? task.discarded
 }
 
@@ -33,7 +34,7 @@ function runOf(view: Reads, task: HomeTask, why: string): KeptRun | undefined {
   const { host, tranche, report, displacedBytes = 0 } = task
   if (!report?.tree || task.inPlace || task.isNative) return undefined
   // A checkpoint is released when the next one arrives.
-  if (report.tree === task.checkpoint?.tree) return undefined
+  if (report.tree === task.checkpoint?.tree && !isOver(task)) return undefined
   const { inputs: signed, seen_at: root = '' } = view.get('jobNotes', task.job)!.document
   const inputs = firstInputs(view, task) ?? parseHash(signed) ?? ''
   return { host, tranche, report, inputs, root, displacedBytes, why }
