@@ -163,12 +163,11 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
 
 t('[MISS-3] the note names the file, and how to send it unless it is private', (ctx) => {
   const { notes } = scene(ctx)
-  const wrong = 'its results may be wrong: it'
   assert.equal(notes('missing ~/data/x.csv'), [
-    `${wrong} needed ~/data/x.csv, which was not sent; to send it, add '#GRID --share ~/data/x.csv'`,
+    `needed ~/data/x.csv, which was not sent; to send it, add '#GRID --share ~/data/x.csv'`,
   ])
   assert.equal(notes('missing ~/.ssh/id_rsa', 1), [
-    `${wrong} failed, and may have needed ~/.ssh/id_rsa, which was not sent`,
+    `failed, and may have needed ~/.ssh/id_rsa, which was not sent`,
   ])
 })
 

@@ -126,14 +126,14 @@ t(
     for (const [flavour, line] of [
       ['slurm', `sacct -XnP -o ExitCode,Comment -j ${id}`],
       ['slurm', `scontrol show job ${id}`],
-      ['pbs', `qstat -xf ${id}`],
+      ['torque', `qstat -f ${id}`],
       ['lsf', `bjobs -l ${id}`],
     ] as const) {
       const shown = run(
         place(dirname(here.directory), flavour, { node: home().directory, flavour }),
         line.split(' '),
       )
-      assert.match(shown, /(^|ExitCode=|Exit_status = |exit code )79\b/)
+      assert.match(shown, /(^|ExitCode=|exit_status = |exit code )79\b/)
       assert.match(shown.replaceAll(/\s/g, ''), 'elsewhere/rate')
     }
     assert.match(
