@@ -11,6 +11,7 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
+import { localeUseOf } from '../../results/misses/missing-locale.ts'
 import { appendedFilesOf, patternsOf } from '../../results/misses/script-patterns.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
@@ -111,6 +112,7 @@ export function snapshotOf(
     whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+    ...localeUseOf(draft.scan),
     patterns: patternsOf(draft.scan),
     appended: appendedFilesOf(draft.scan),
     dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),

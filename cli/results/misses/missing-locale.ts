@@ -5,21 +5,36 @@ import { isAscii, isUtf8 } from 'node:buffer'
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { attempt, statusOf } from '../../submit/local-paths.ts'
 import { readableEntries } from '../../submit/share/select-files.ts'
 import type { TaskView } from './task-view.ts'
 
 export const localeDirectory = '/usr/lib/locale'
 
-/** These collate text or format dates even if it is ASCII. */
-const localizedPrograms = /\/bin\/(sort|join|comm|date|R|Rscript)$/
+/** These collate text even if it is ASCII. */
+const collators = /\/bin\/(sort|join|comm|R|Rscript)$/
 /** These match or count characters. */
-const textPrograms = /\/bin\/([ef]?grep|sed|g?awk|wc|rev|cut|tr|iconv|java)$/
+const textPrograms = /^([ef]?grep|sed|g?awk|wc|rev|cut|iconv|java)$/
 const examinedMax = 256
 const entriesMax = 2_000
 const textBytesMax = 2 ** 20
 
 let installed: readonly string[] | undefined
+
+/** A host's own scripts also run `date` and `sed`, so the record cannot show that the job does. */
+export function localeUseOf({ commands }: Scan): { readonly localeUse?: 'always' | 'text' } {
+  const calls = commands.map(({ words: [program = '', ...args] }) => ({
+    name: basename(program),
+    args,
+  }))
+  const hasFixedFormat = (word: string): boolean => /^(\+(?!.*%[cxX])|-[IR]|--(iso|rfc))/.test(word)
+  if (calls.some(({ name, args }) => name === 'date' && !args.some(hasFixedFormat)))
+    return { localeUse: 'always' }
+  const tools = calls.filter(({ name }) => textPrograms.test(name))
+  if (tools.some(({ args }) => !isAscii(Buffer.from(args.join())))) return { localeUse: 'always' }
+  return tools.length > 0 ? { localeUse: 'text' } : {}
+}
 
 /** Returns the locale as a path below `localeDirectory`, which need not exist. */
 export function missingLocale(view: TaskView): string | undefined {
@@ -50,15 +65,16 @@ function isInstalled(name: string): boolean {
 }
 
 /** English differs from `C` in its collation, its dates and its other characters, but not in its numbers. */
-function matters(language: string, { pathsOf, seen }: TaskView): boolean {
+function matters(language: string, { pathsOf, seen, record }: TaskView): boolean {
   if (language !== 'en' && language !== 'C') return true
   const opened = [...pathsOf('opened')]
   const ran = (programs: RegExp): boolean => opened.some((path) => programs.test(path))
   const any = (paths: readonly string[], test: (path: string) => boolean): boolean =>
     paths.length > examinedMax || paths.some(test)
-  if (ran(localizedPrograms)) return true
+  const { localeUse } = record.snapshot ?? {}
+  if (localeUse === 'always' || ran(collators)) return true
   if (
-    ran(textPrograms) &&
+    localeUse === 'text' &&
     any(
       opened.filter((path) => seen.has(path)),
       mayHaveOtherCharacters,

@@ -20,6 +20,8 @@ const ofEachSite = [
   /^\/etc\/(ld\.so|profile|bash|csh|ksh|zsh|zprofile|zlog|inputrc|environment)/,
   // Its scheduler, modules, interconnect and drivers, which a job is meant to take from the host.
   /\/(lib)?(slurm|munge|lmod|modules|modulefiles|openmpi|pmix?|prte|ucx|ibverbs|rdma|nss|nvidia)([^a-z]|$)|\/libcuda\./i,
+  // The commands that a host looks for before the script starts, in order to replace them.
+  /\/bin\/(gridnode|module|sbatch|salloc|srun|scontrol|q(re)?sub|qrsh|bsub|blaunch|condor_submit|pbsdsh|pbs_tmrsh|(ap|js)run)$/,
   // Manuals, translated messages, terminal types, and data that the C library has built in.
   /\/(share\/(man|info|doc|locale[\w-]*)|terminfo|zoneinfo\/(Etc\/)?UTC|gconv-modules\.\w+)(\/|$)/,
 ]

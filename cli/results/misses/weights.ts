@@ -3,7 +3,7 @@
 import { dirname } from 'node:path'
 import { isHomeCache } from '../../../protocol/rules/jobs/data/outside-writes.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { mayAccess, statusOf } from '../../submit/local-paths.ts'
+import { isOwn, mayAccess, statusOf } from '../../submit/local-paths.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import { isContainer, isHarmless } from './harmless-paths.ts'
 import { isSiteSoftware } from './system-files.ts'
@@ -23,6 +23,7 @@ export function weightOf(path: string, view: TaskView): Weight {
     return 'never'
   // Every host probes these directories. The files that it seeks there are lookups of their own.
   if (record.snapshot?.searched.includes(path)) return 'not_found'
+  if (isHomeOfJobAccount(path, view)) return 'never'
   if (isUnder(path, record.snapshot?.dataLayers ?? [])) return 'always'
   // An installation lacks only its package cache, its other environments and its logins.
   if (isUnder(path, layers)) return 'failed'
@@ -30,6 +31,12 @@ export function weightOf(path: string, view: TaskView): Weight {
   if (hasHome) return 'always'
   if (isSiteSoftware(path, view)) return statusOf(path)?.isFile() ? 'failed' : 'not_found'
   return isInside(path, home) && accountSetup.test(path.slice(home.length)) ? 'failed' : 'always'
+}
+
+/** zsh examines the directory of the host's account, and this site may have an account of that name. */
+function isHomeOfJobAccount(path: string, { rules, pathsOf }: TaskView): boolean {
+  const isOfOther = dirname(path) === dirname(rules.home) && !isOwn(statusOf(path))
+  return isOfOther && [...pathsOf('opened')].some((one) => /\/bin\/zsh[^/]*$/.test(one))
 }
 
 /** The task has created the cache again, so it did not depend on the copy here. */

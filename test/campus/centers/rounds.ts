@@ -113,8 +113,8 @@ async function runTogether(
             ? hanging && `job ${hanging.id} is still ${hanging.state} (${hanging.reason})`
             : `the submission ended with ${code}`,
         ranAtHome: own.some(({ nodes }) => /^n[[\d]/.test(nodes)),
-        ranAtHost: own.some(({ known }) => Number(known?.spent) > 0),
-        wasDiscarded: own.some((job) => reasonToStay(job) && Number(job.known?.spent) > 0),
+        ranAtHost: own.some(hasRunAtHost),
+        wasDiscarded: own.some((job) => reasonToStay(job) && hasRunAtHost(job)),
         reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? []))],
         notes: [
           ...new Set((err + shown.err).split('\n').filter(Boolean).slice(0, messagesMax)),
@@ -194,6 +194,11 @@ function isSettled(job: SlurmJob, all: readonly SlurmJob[]): boolean {
 function reasonToStay({ comment, known }: SlurmJob): string | undefined {
   const shown = /gridnode: returned: (.*)/.exec(comment)?.[1]
   return shown ?? (known?.proxy ? undefined : known?.native?.staysBecause)
+}
+
+/** A run of less than a second may be free. */
+function hasRunAtHost(job: SlurmJob): boolean {
+  return Number(job.known?.spent) > 0 || /\bat \S+, it /.test(reasonToStay(job) ?? '')
 }
 
 async function slurmJobs({ home }: Centers): Promise<SlurmJob[]> {

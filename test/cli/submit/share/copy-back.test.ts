@@ -109,3 +109,22 @@ t(
     assert.equal(readdirSync(absolute('@/scratch')), [])
   },
 )
+
+t(
+  "R's start-up files are sent unless they have a secret, and a host cannot replace them",
+  async (ctx) => {
+    const files = { '~/.Renviron': 'CUTOFF=0.01\n', '~/.Rprofile': 'options(digits=12)\n' }
+    const { rig, absolute, wrap, call } = await shareBench(ctx, files)
+    const sent = await wrap('Rscript -e 1')
+    assert.equal([sent.files, sent.roots?.home], [Object.keys(files), '~'], sent.err)
+    rig.left = { [rootsDirectory + absolute('~/.Rprofile')]: 'host' }
+    await call('squeue', '-h')
+    assert.equal(
+      Object.keys(files).map((path) => readFileSync(absolute(path), 'utf8')),
+      Object.values(files),
+    )
+    const secret = await shareBench(ctx, { '~/.Renviron': 'CENSUS_API_KEY=4f9a1c77e02b5d3866aa\n' })
+    const kept = await secret.wrap('Rscript -e 1')
+    assert.equal([kept.files, kept.place], [[], 'home'], kept.err)
+  },
+)
