@@ -22,7 +22,7 @@ import { removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
-import type { Task } from './merge-state.ts'
+import type { Task, TaskOutcome } from './merge-state.ts'
 import { rowsOf } from './open-jobs.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
 import type { JobRecord, Overdue, Records } from './records.ts'
@@ -34,7 +34,7 @@ import {
   totalsWith,
 } from './report-outcome.ts'
 import { localPath, statusOf } from './result-paths.ts'
-import { copyTaskBack, unchanged, withShortfall, type TaskOutcome } from './task-results.ts'
+import { copyTaskBack, unchanged, withShortfall } from './task-results.ts'
 import { unlessRefused } from './validation/abort-run.ts'
 import { markDiscardedRun, writeStreams, type BatchTask } from './write-streams.ts'
 

@@ -17,25 +17,19 @@ import { applyAttributes, applySteps, noteInexactResults } from './apply-steps.t
 import { openDownloads } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
-import { changedPaths, reasonLines, type Merge, type MergeTask } from './merge-state.ts'
+import {
+  changedPaths,
+  reasonLines,
+  type Merge,
+  type MergeOutcome,
+  type MergeTask,
+} from './merge-state.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { openRecords } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
 import { entriesOf, fileOf, openLocalTree, sentEntries, type SentFile } from './tree-entries.ts'
 import { openUndoLog } from './undo-log.ts'
-
-export interface MergeOutcome {
-  readonly notes: readonly string[]
-  readonly conflicts: readonly string[]
-  /** The numbers of local files and links that `gridnode job restore` can restore. */
-  readonly deleted: number
-  readonly replaced: number
-  /** The number of results that exist only at the home site. */
-  readonly unapplied: number
-  /** The first message about a result that is not in place. */
-  readonly shortfall?: string
-}
 
 /** A merge that has not changed any file yet. */
 export interface PlannedMerge extends Disposable {

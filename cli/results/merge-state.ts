@@ -2,6 +2,7 @@
 
 import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import type { FileUses } from '../../protocol/rules/jobs/data/file-uses.ts'
+import type { Checked } from '../../protocol/rules/jobs/data/lookups.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { protectionOf } from '../submit/share/share.ts'
@@ -60,6 +61,25 @@ export interface Merge extends MergeTask {
   readonly conflicts: string[]
   /** The results that are stored nowhere on this machine, with the reason; '' if it is in `notes`. */
   readonly unapplied: Map<string, string>
+}
+
+export interface MergeOutcome {
+  readonly notes: readonly string[]
+  readonly conflicts: readonly string[]
+  /** The numbers of local files and links that `gridnode job restore` can restore. */
+  readonly deleted: number
+  readonly replaced: number
+  /** The number of results that exist only at the home site. */
+  readonly unapplied: number
+  /** The first message about a result that is not in place. */
+  readonly shortfall?: string
+}
+
+export interface TaskOutcome extends MergeOutcome {
+  /** [COMMIT-3] Set if the task must not count as a success. */
+  readonly fails?: NonNullable<Checked['fails']>
+  /** It would otherwise have been one. */
+  readonly isFailed?: boolean
 }
 
 const pathsNamedMax = 5

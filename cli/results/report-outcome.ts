@@ -16,9 +16,9 @@ import type { Context } from '../base/command.ts'
 import { CommandFailure, isUnreachable } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { appendOutput } from './append-output.ts'
+import type { TaskOutcome } from './merge-state.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
 import { streamFiles, type NamedRow } from './stream-files.ts'
-import type { TaskOutcome } from './task-results.ts'
 import { outputFilesOf, progressOf, type BatchTask } from './write-streams.ts'
 
 interface NotedTask {

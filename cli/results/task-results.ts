@@ -3,7 +3,6 @@
 import { basename, normalize } from 'node:path'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
-import type { Checked } from '../../protocol/rules/jobs/data/lookups.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
@@ -18,8 +17,8 @@ import { failure, hasCode } from '../base/failure.ts'
 import { noteCost } from '../compat/missed-files/recorder-cost.ts'
 import { resolveLinks } from '../submit/local-paths.ts'
 import { deliveredFiles, runOf } from './delivered-files.ts'
-import { planResults, type MergeOutcome } from './merge-results.ts'
-import { changedPaths, type MergeTask, type Task } from './merge-state.ts'
+import { planResults } from './merge-results.ts'
+import { changedPaths, type MergeTask, type Task, type TaskOutcome } from './merge-state.ts'
 import { missText } from './misses/find-misses.ts'
 import { endRecordName, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
@@ -27,13 +26,6 @@ import { failureFor, runsAgain, storedVerdict } from './validation/abort-run.ts'
 import { openReview, type Review } from './validation/review-run.ts'
 import type { Verdict } from './validation/verdict.ts'
 import { outputFilesOf, writeStreams, type BatchTask } from './write-streams.ts'
-
-export interface TaskOutcome extends MergeOutcome {
-  /** [COMMIT-3] Set if the task must not count as a success. */
-  readonly fails?: NonNullable<Checked['fails']>
-  /** It would otherwise have been one. */
-  readonly isFailed?: boolean
-}
 
 /** Returns the outcome of a task that changes no local file. */
 export function unchanged(notes: readonly string[], unapplied = 0): TaskOutcome {
