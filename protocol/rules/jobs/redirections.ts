@@ -81,9 +81,9 @@ export function withRecordedAppends(
   return (path) => {
     const [own, location] = [stated?.(path), absolutePathOf(seenAt, path)]
     const other = own === 'overwrite' ? own : undefined
-    if (!uses.has(location, 'appended') || uses.has(location, 'opened', 'deleted')) return other
+    if (uses.has(location, 'opened', 'deleted')) return other
     if (own === 'header') return own
-    if (uses.has(location, 'written')) return other
+    if (!uses.has(location, 'appended') || uses.has(location, 'written')) return other
     return own === 'append' ? own : 'recorded'
   }
 }
