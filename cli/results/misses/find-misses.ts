@@ -15,7 +15,7 @@ import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
 import { localeDirectory, missingLocale } from './missing-locale.ts'
 import { usedOutdated } from './outdated-files.ts'
-import { isSiteSoftware, nodeFiles, systemLacks } from './system-files.ts'
+import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './system-files.ts'
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
 import { weightOf, weightOfWrite, type Weight } from './weights.ts'
 
@@ -30,7 +30,6 @@ export interface Miss extends Lookup {
 
 interface Check extends TaskView {
   readonly absentEntry: ReturnType<typeof openListings>
-  readonly isLackOfSystem: ReturnType<typeof systemLacks>
 }
 
 const missesMax = 8
@@ -44,7 +43,7 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const view = viewOf(lookups, job)
   const changed = usedOutdated(view)
   if (changed) return [{ kind: 'read', path: changed, named: changed, isCertain: true }]
-  const check = { ...view, absentEntry: openListings(view), isLackOfSystem: systemLacks(view) }
+  const check = { ...view, absentEntry: openListings(view) }
   const counts = (weight: Weight): boolean =>
     weight === 'always' ||
     (weight === 'failed' && exitCode !== 0) ||
@@ -68,7 +67,8 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   if (kind === 'traced' || kind === 'illegal') return [path, 'always']
   const isListing = listingKinds.includes(kind)
   if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined
-  if ((kind === 'missing' && seen.has(path)) || nodeFiles.test(path)) return undefined
+  if (nodeFiles.test(path)) return undefined
+  if (kind === 'missing' && (seen.has(path) || isCommandOfHost(path, check))) return undefined
   const { real, links } = resolveLinks(path)
   if (isLocalToNode(real, check)) return undefined
   if (
@@ -81,7 +81,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
     const isLack =
       !isInside(real, localeDirectory) &&
       !isHarmless(real, rules.home) &&
-      check.isLackOfSystem(path)
+      isLackOfSystem(path, check)
     return isLack ? [resolve(path), 'always'] : undefined
   }
   if (systemDirectories.test(real)) return undefined

@@ -1,7 +1,7 @@
 // [MISS-3] Describes what a task had when it started and what it did, for the rules of this directory.
 
 import { lstatSync } from 'node:fs'
-import { dirname, resolve } from 'node:path'
+import { basename, dirname, resolve } from 'node:path'
 import type { TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { absolutePathOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
@@ -40,6 +40,8 @@ export interface TaskView extends SentJob {
   readonly seen: ReadonlySet<string>
   /** The job's directory, and those from which it has a Python file. */
   readonly scriptDirectories: ReadonlySet<string>
+  /** The names of the files that it has read or run, in any directory. */
+  readonly openedNames: ReadonlySet<string>
   /** Returns the normalized paths of the entries of one kind. */
   pathsOf(kind: Lookup['kind']): ReadonlySet<string>
 }
@@ -72,6 +74,7 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
       record.directory ?? record.root,
       ...own.filter((one) => one.endsWith('.py')).map((one) => dirname(one)),
     ]),
+    openedNames: new Set(Array.from(byKind.get('opened') ?? [], (path) => basename(path))),
     pathsOf: (kind) => byKind.get(kind) ?? new Set(),
   }
 }

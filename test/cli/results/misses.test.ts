@@ -212,6 +212,7 @@ t('[MISS-3] the system, the settings and all entries count only for a job with a
     ['missing ~/.local/lib/p', '~/.local/lib/p'],
     ['listed ~/job', '~/job/big.h5'],
     ['imported ~/job', ''],
+    ['missing ~/bin/tool, opened /usr/bin/tool', '~/bin/tool'],
     ['listed ~/ref', '~/ref/.netrc'],
     ['unwritable ~/ref/a.index', '~/ref/a.index'],
   ] as const) {

@@ -88,7 +88,7 @@ t(
       const wrap = `python3 train.py --output_dir ${directory}; cat ${computed(path)} >seen; [ -s seen ]`
       const row = await copiedBack(sbatch(here, '-o', 'out', '--wrap', wrap))
       assert.equal([row.state, read(here, 'seen')], ['failed', ''])
-      assert.match(read(here, 'out'), 'its results may be wrong')
+      assert.match(read(here, 'out'), /needed \S+\/(id_rsa|notes), which was not sent/)
     }
   },
 )
