@@ -173,17 +173,22 @@ t('[FORWARD-4] [FORWARD-5] a job that cannot travel, or misses a file, runs at h
   assert.equal(all[0]!.read('ran'), 'at \nat embedded.example\n')
 })
 
-t('[MISS-10] GRIDNODE_BATCH_CHECK=off turns the recorder off for a forwarded job', async () => {
-  const one = directory('unrecorded', 'echo $GRIDNODE_SITE $(grep TracerPid /proc/self/status)')
-  await whileFull(async () => {
-    for (const value of ['on', 'off']) {
-      const line = `GRIDNODE_BATCH_CHECK=${value} sbatch --parsable -p main,grid -t 5 -o ${value} job.sh`
-      await one.until(await one.run(line), /^COMPLETED/)
-    }
-  })
-  assert.match(one.read('on'), /^embedded.example TracerPid: [1-9]/)
-  assert.equal(one.read('off'), 'embedded.example TracerPid: 0\n')
-})
+t(
+  '[MISS-10] a job whose time the recorder uses up returns, and the advice turns it off',
+  async () => {
+    const slow = "grep -q 'TracerPid:.0' /proc/self/status || while :; do : <job.sh; done"
+    const one = directory('slowed', `${slow}; echo "at $GRIDNODE_SITE" >>ran`)
+    let id = ''
+    await whileFull(async () => {
+      id = await one.submit('-p main,grid -t 1')
+      await one.until(id, /^PENDING.*returned: .*recorder.*GRIDNODE_BATCH_CHECK=off/)
+      const advised = 'GRIDNODE_BATCH_CHECK=off sbatch --parsable -p main,grid -t 1 job.sh'
+      await one.until(await one.run(advised), /^COMPLETED\|grid/)
+    })
+    await one.until(id, /^COMPLETED\|main/)
+    assert.equal(one.read('ran'), 'at embedded.example\nat \n')
+  },
+)
 
 t('[FORWARD-8] a killed proxy reattaches, and a finished job can run again', async () => {
   const one = directory(
