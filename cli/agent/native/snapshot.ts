@@ -151,6 +151,7 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
       variables,
       check: requireNoWarning,
       isSentAway: plan.forwarded?.hasHome === false,
+      isTask: plan.forwarded?.isTask ?? false,
     },
   }
 }

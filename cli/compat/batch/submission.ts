@@ -106,6 +106,8 @@ interface Deferred {
   readonly variables: JobOptions
   /** The job was submitted only to the overflow partition. */
   readonly isSentAway: boolean
+  /** It is one task of a forwarded array. */
+  readonly isTask: boolean
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
   check(planned: JobShare): void
   /** Receives the final plan, and returns the one that is sent. */
@@ -229,6 +231,7 @@ async function planOnce(
         epochMs,
         walltimeLimits: policy?.walltimeLimits,
         isSentAway: deferred?.isSentAway ?? false,
+        isTask: deferred?.isTask,
       })
     : { planned: unchecked }
   return { planned: deferred?.adjust?.(planned) ?? planned, check, directory }

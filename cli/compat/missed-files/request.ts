@@ -32,6 +32,8 @@ interface Job {
   /** Its owner has asked for other sites, so it also goes to those that do not record. */
   readonly isSentAway: boolean
   readonly walltimeLimits?: SharePolicy['walltimeLimits'] | undefined
+  /** It is one task of a forwarded array. */
+  readonly isTask?: boolean | undefined
   /** The time before its files were listed. */
   readonly epochMs: number
 }
@@ -67,7 +69,12 @@ export function withCheck(
   // The plan was checked against `data.no_export` before these additions.
   const covered = new Set([...draft.covered, ...planned.share.excluded])
   const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
-  const share = { ...planned.share, parts: [...planned.share.parts, ...added] }
+  const orderedLayers = planned.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path))
+  const share = {
+    ...planned.share,
+    parts: [...planned.share.parts, ...added],
+    ...((draft.isArray || job.isTask) && { orderedLayers }),
+  }
   const snapshot = snapshotOf(context, { ...planned, share }, epochMs)
   const isPartial =
     draft.scan.incomplete !== undefined ||

@@ -7,6 +7,7 @@ import { inParallel } from '../../../node/system/parallel.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
+import { listingOrderName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import {
   directoryModeOf,
   epochUsOf,
@@ -20,6 +21,7 @@ import type { Terminal } from '../../base/terminal.ts'
 import type { ChunkLocation } from '../inputs.ts'
 import { withDirectoriesAbove } from '../local-paths.ts'
 import { hashOf, openHashes } from './file-hashes.ts'
+import { listingOrder } from './listing-order.ts'
 import { openPathRules } from './path-rules.ts'
 import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
 import { layoutOf, type Share } from './share.ts'
@@ -49,7 +51,7 @@ export function selectAgain(share: Share, terminal: Terminal): Selection | undef
 export async function listShare(
   share: Share,
   selection: Selection,
-  terminal: Pick<Terminal, 'env' | 'nowEpochMs'>,
+  terminal: Terminal,
   signal?: AbortSignal,
 ): Promise<Listing> {
   const layout = layoutOf(share)
@@ -81,15 +83,19 @@ export async function listShare(
     files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode })
   })
   cache.save()
-  for (const [path, text] of share.generated) {
-    const content = Buffer.from(text)
-    chunks.set(sha256Hex(content), { kind: 'memory', content })
-    files.push({
-      path: nameOf(path)!,
-      executable: 0,
-      sizeBytes: content.length,
-      chunks: [sha256Hex(content)],
-    })
+  const generated = new Map(share.generated)
+  const order =
+    share.orderedLayers && listingOrder(share, selection, selectorOf(share, terminal).rules)
+  // The file is also sent without entries, because the job may inherit some.
+  if (order !== undefined) generated.set(`${share.root}/${listingOrderName}`, order)
+  for (const [path, text] of generated) {
+    const [whole, hashes]: [Buffer, Hash[]] = [Buffer.from(text), []]
+    for (let at = 0; at < whole.length; at += limits.chunkBytes) {
+      const content = whole.subarray(at, at + limits.chunkBytes)
+      hashes.push(sha256Hex(content))
+      chunks.set(hashes.at(-1)!, { kind: 'memory', content })
+    }
+    files.push({ path: nameOf(path)!, executable: 0, sizeBytes: whole.length, chunks: hashes })
   }
   const links = linksOf(share, selection).flatMap(({ path, target }) => {
     const name = nameOf(path)

@@ -38,8 +38,8 @@ export async function readRecord(
       if (isListing(kind) && lines.delete(line)) lines.add(line)
     } else {
       keptBytes += line.length + 1
-      // Two lines may be added at the end.
-      const fits = keptBytes < lookupsBytesMax - 100 && lines.size < lookupsMax - 2
+      // Three lines may be added at the end.
+      const fits = keptBytes < lookupsBytesMax - 100 && lines.size < lookupsMax - 3
       lines.add(fits ? line : incompleteLine)
     }
   }

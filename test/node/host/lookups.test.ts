@@ -1,237 +1,450 @@
-// Tests the recorder of a task's lookups with the real strace.
+// Tests the recorder of a task's lookups, and the record that the host builds from its files.
 
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
+  appendFileSync,
   existsSync,
   mkdirSync,
   readFileSync,
   realpathSync,
-  symlinkSync,
+  rmSync,
   writeFileSync,
 } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { listsUnordered } from '../../../node/host/lookups/inherited-order.ts'
+import { compilerFlags } from '../../../node/host/lookups/recorder-binary.ts'
 import {
-  readLookups,
+  installRecorder,
+  recorderError,
   recorderPrefix,
-  recorderProgram,
 } from '../../../node/host/lookups/recorder.ts'
-import { appendedPaths, parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { earlierLines, finalRecord, peekRecord } from '../../../node/host/lookups/task-record.ts'
+import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
+import { emptyManifest } from '../../../node/staging/stored-tree.ts'
+import type { Workspace } from '../../../node/staging/workspace.ts'
+import {
+  appendedPaths,
+  isComplete,
+  lookupsVariable,
+  parseLookups,
+} from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 
 const t = suite('the recorder of lookups')
 
-function start(ctx: Context, script: string, env = {}) {
-  if (!existsSync('/usr/bin/strace')) ctx.skip('strace is not installed')
+const workspace: Pick<Workspace, 'peek'> = {
+  async peek(directory, name, { offset, bytesMax }) {
+    const path = `${directory}/.gridnode/${name}`
+    const all = existsSync(path) ? readFileSync(path) : Buffer.alloc(0)
+    const bytes = all.subarray(offset, offset + bytesMax)
+    return { bytes, offset: offset + bytes.length, sizeBytes: all.length }
+  },
+}
+
+interface Setup {
+  /** The value of the job's variable. */
+  readonly options?: string
+  readonly env?: Record<string, string>
+  /** `$PWD` in a content stands for the task's directory. */
+  readonly files?: Record<string, string>
+}
+
+const named = (names: string) => Object.fromEntries(names.split(' ').map((name) => [name, '0\n']))
+
+async function start(ctx: Context, script: string, { options = '1,full', env, files }: Setup = {}) {
+  if (script.includes('python3') && !existsSync('/usr/bin/python3')) ctx.skip('needs Python')
   const top = realpathSync(ctx.tmp())
   const cwd = `${top}/job`
-  mkdirSync(`${cwd}/.gridnode`, { recursive: true })
-  writeFileSync(`${cwd}/.gridnode/record`, recorderProgram)
+  await installRecorder(cwd)
+  for (const [name, content] of Object.entries(files ?? {})) {
+    mkdirSync(dirname(`${cwd}/${name}`), { recursive: true })
+    writeFileSync(`${cwd}/${name}`, content.replaceAll('$PWD', cwd), { mode: 0o755 })
+  }
   const [program, ...args] = recorderPrefix
-  const child = spawn(program!, [...args, 'bash', '--norc', '-c', script], {
+  const child = spawn(program!, [...args, '/bin/bash', '--norc', '-c', script], {
     cwd,
-    env: { PATH: '/usr/bin:/bin', ...env },
+    env: { PATH: '/usr/bin:/bin', [lookupsVariable]: options, ...env },
     detached: true,
   })
-  const path = `${cwd}/.gridnode/lookups`
+  const document = { seen_at: cwd, environment: [{ name: lookupsVariable, value: options }] }
+  const task = { workspace, directory: cwd, document }
+  const entries = async (earlier?: string[]) =>
+    parseLookups((await finalRecord(task, earlier)).toString('latin1'))
   return {
     child,
-    top,
     cwd,
-    path,
-    code: once(child, 'exit').then(([code]) => code as number),
-    lines: () =>
-      parseLookups(readFileSync(path, 'latin1'))
-        .filter((one) => one.path === '/' || one.path.startsWith(top))
-        .map((one) => `${one.kind} ${one.path.replace(top, '')}`),
+    task,
+    entries,
+    out: text(child.stdout),
+    err: text(child.stderr),
+    code: once(child, 'exit').then(([code, signal]) => (code ?? signal) as number | string),
+    /** The lines about the test's own files. */
+    lines: async (kinds = /./) =>
+      (await entries())
+        .filter(({ kind, path }) => (path === '/' ? kind !== 'full' : path.startsWith(top)))
+        .filter(({ kind }) => kinds.test(kind))
+        .map(({ kind, path }) => `${kind} ${path.replace(top, '')}`),
   }
 }
 
+async function run(ctx: Context, script: string, setup?: Setup) {
+  const started = await start(ctx, script, setup)
+  assert.equal(await started.code, 0, await started.err)
+  return started
+}
+
+t('[MISS-1] the recorder compiles without warnings, and works here', async (ctx) => {
+  const source = `${import.meta.dirname}/../../../node/host/lookups/recorder/main.c`
+  const flags = [...compilerFlags, '-Wall', '-Wextra', '-Werror', '-o', `${ctx.tmp()}/recorder`]
+  execFileSync('cc', [...flags, source, '-lgcc'])
+  assert.equal(await recorderError(true), undefined)
+})
+
+t('[MISS-1] failed lookups, listings and new directories have absolute paths', async (ctx) => {
+  const { code, lines } = await start(
+    ctx,
+    `cat ../x.csv $'\\xc3\\xa9 "a">\\n1'; mkdir 's>b'; (cd 's>b'; ./tool; ls .; [ -x y ])
+    echo >no/file; cat ../x.csv /proc/self/cwd/../z /dev/fd/7/w 7<.; mkdir -p p; exit 3`,
+  )
+  assert.equal(await code, 3)
+  assert.equal(await lines(), [
+    'missing /job/../x.csv',
+    'missing /job/é "a">\n1',
+    'claimed /job/s>b',
+    'created /job/s>b',
+    'missing /job/s>b/./tool',
+    'listed /job/s>b',
+    'missing /job/s>b/y',
+    'unwritable /job/no/file',
+    'missing /z',
+    'missing /job/w',
+    'created /job/p',
+    'ensured /job/p',
+  ])
+})
+
+/** Python code, and its lines in a directory with the files `a` and `b`. */
+const uses = {
+  'open("a", O_RDONLY); stat("b")': 'opened a, examined b',
+  'open("a", O_WRONLY | O_TRUNC); open("a", O_RDONLY); stat("a")': 'written a',
+  'open("n", O_RDWR | O_CREAT)': 'opened n, written n',
+  'open("a", O_WRONLY | O_APPEND)': 'appended a',
+  'open("a", O_RDWR | O_APPEND)': 'opened a, appended a',
+  'ftruncate(open("a", O_WRONLY | O_APPEND), 0)': 'appended a, written a',
+  'truncate("a", 0); truncate("b", 1)': 'written a, opened b, written b',
+  'open("n", O_CREAT | O_EXCL); open("a", O_CREAT | O_EXCL)': 'claimed n, written n, examined a',
+  'link("a", "n")': 'opened a, claimed n, written n',
+  'symlink("a", "n"); open("./n", O_RDONLY)': 'claimed n, written n, opened a',
+  'symlink("x", "n"); stat("n")': 'claimed n, written n, missing n, missing x',
+  'rename("a", "b")': 'opened a, deleted a, written b, deleted b',
+  'open("a", O_WRONLY | O_TRUNC); rename("a", "n")': 'written a, deleted a, written n',
+  'rename("x", "a")': 'missing x',
+  'unlink("a"); stat("a")': 'deleted a',
+  'lockf(open("a", O_WRONLY | O_APPEND), F_LOCK, 0)': 'appended a, locked a',
+  'fcntl.flock(open("a", O_RDONLY), fcntl.LOCK_EX)': 'opened a, locked a',
+  'chmod("a", stat("a").st_mode); chmod("b", 0o400)': 'examined a, opened b, written b',
+  'listdir(); mkdir("n"); listdir(); stat("a")': 'created n, listed /job, examined a',
+}
+
+t('[MISS-1] the record shows how each file was used', async (ctx) => {
+  for (const [use, expected] of Object.entries(uses)) {
+    const script = `python3 -IS -c 'import fcntl\nfrom posix import *\ntry: ${use}\nexcept OSError: pass'`
+    const { lines } = await run(ctx, script, { files: named('a b') })
+    assert.equal([use, (await lines()).join(', ').replaceAll('/job/', '')], [use, expected])
+  }
+})
+
 t(
-  '[MISS-1] failed lookups, listings and new directories are recorded with absolute paths',
+  '[MISS-1] system directories have only failed searches, their results, and programs',
   async (ctx) => {
-    const { code, lines } = start(
+    const { entries } = await run(
       ctx,
-      `cat ../x.csv $'\\xc3\\xa9 "a">\\n1'; mkdir 's>b'; (cd 's>b'; ./tool; ls .; [ -x y ])
-    [ -e /etc/nosuch ]; echo >no/file; cat ../x.csv; exit 3`,
+      `cat /etc/nosuch/passwd /etc/passwd /etc/group /proc/nosuch; ./script
+    cc -Wl,--dynamic-linker=/lib/nosuch.so main.c; ./a.out; true`,
+      { files: { script: '#!/usr/bin/nosuch -x\n', 'main.c': 'int main() {}' } },
     )
-    assert.equal(await code, 3)
-    assert.equal(lines(), [
-      'missing /job/../x.csv',
-      'missing /job/é "a">\n1',
-      'claimed /job/s>b',
-      'created /job/s>b',
-      'missing /job/s>b/./tool',
-      'listed /job/s>b',
-      'missing /job/s>b/y',
-      'unwritable /job/no/file',
+    const lines = (await entries()).map(({ kind, path }) => `${kind} ${path}`)
+    assert.equal(
+      lines.filter((line) => /nosuch|etc.group/.test(line)),
+      ['missing /etc/nosuch/passwd', 'missing /usr/bin/nosuch', 'missing /lib/nosuch.so'],
+    )
+    for (const path of ['/etc/passwd', realpathSync('/bin/cat')])
+      assert.ok(lines.includes(`opened ${path}`))
+  },
+)
+
+t(
+  '[MISS-1] a static program is seen, has no io_uring, and its illegal instruction is noted',
+  async (ctx) => {
+    const source = `#include <errno.h>\n#include <signal.h>\n#include <unistd.h>
+    int main() { access("input", 0); if (syscall(425, 1, 0) && errno == ENOSYS) raise(SIGILL); }`
+    const { lines } = await run(ctx, 'ulimit -c 0; cc -static main.c && ! ./a.out', {
+      files: { 'main.c': source },
+    })
+    assert.equal((await lines()).slice(-2), ['missing /job/input', 'illegal /job/a.out'])
+  },
+)
+
+t("[MISS-1] paths in a task's own container are resolved there", async (ctx) => {
+  const script = 'bwrap --dev-bind / / --unshare-pid --proc /proc --tmpfs "$PWD/d" cat a d/b'
+  const { code, out, lines } = await start(ctx, script, { files: named('a d/b') })
+  await code
+  if ((await out) === '') ctx.skip('bubblewrap does not work')
+  assert.equal(await lines(), ['opened /job/a', 'missing /job/d/b'])
+})
+
+t('[MISS-1] the command keeps its id, streams, descriptors and signals', async (ctx) => {
+  const { child, code, cwd, out, err } = await start(
+    ctx,
+    `ulimit -c 0; read -r line; echo "$line" $$ $(ls /proc/self/fd | grep -x .); echo err >&2
+    trap 'cat after; echo signaled; kill -SEGV $$' USR1; { touch ready; while :; do sleep 0.05; done; } 2>&-`,
+  )
+  child.stdin.end('input\n')
+  await eventually(() => existsSync(`${cwd}/ready`))
+  process.kill(-child.pid!, 'SIGUSR1')
+  assert.equal(
+    [await code, await out, await err],
+    ['SIGSEGV', `input ${child.pid} 0 1 2 3\nsignaled\n`, 'err\n'],
+  )
+})
+
+t('[MISS-1] a process can be stopped and continued', async (ctx) => {
+  const { out } = await run(
+    ctx,
+    `python3 -c 'import os, signal
+child = os.fork() or os.kill(os.getpid(), signal.SIGSTOP) or os._exit(7)
+print(os.WIFSTOPPED(os.waitpid(child, os.WUNTRACED)[1]))
+os.kill(child, signal.SIGCONT)
+print(os.WEXITSTATUS(os.wait()[1]))'`,
+  )
+  assert.equal(await out, 'True\n7\n')
+})
+
+t('[MISS-1] busy threads get further tracers, and lose no call or signal', async (ctx) => {
+  if (availableParallelism() < 2) ctx.skip('needs two cores')
+  const program = `import os, re, signal, threading
+signal.signal(signal.SIGALRM, lambda *_: None)
+signal.setitimer(signal.ITIMER_REAL, 0.002, 0.002)
+turn, tracers = threading.Barrier(4), set()
+def work(name):
+    for step in range(300):
+        turn.wait()
+        os.close(os.open(f"{name}-{step}", os.O_CREAT | os.O_EXCL))
+    assert not signal.pthread_sigmask(signal.SIG_BLOCK, [])
+    tracers.add(re.search("TracerPid.*", open("/proc/thread-self/status").read())[0])
+threads = [threading.Thread(target=work, args=name) for name in "abcd"]
+for one in threads: one.start()
+for one in threads: one.join()
+signal.setitimer(signal.ITIMER_REAL, 0)
+print(len(tracers) > 1)`
+  const { out, err, lines } = await run(ctx, `python3 -c '${program}'`)
+  assert.equal(
+    [await out, await err, (await lines(/claimed|incomplete/)).length],
+    ['True\n', '', 1_200],
+  )
+})
+
+t(
+  '[MISS-1] the task ends with its command, and a remaining process can open files',
+  async (ctx) => {
+    const script =
+      '(until [ -e go ]; do sleep 0.05; done; echo ok >late) >/dev/null 2>&1 & ! cat last'
+    const { cwd, lines } = await run(ctx, script)
+    const atEnd = await lines()
+    writeFileSync(`${cwd}/go`, '')
+    await eventually(() => existsSync(`${cwd}/late`))
+    assert.ok(atEnd.includes('missing /job/last'))
+  },
+)
+
+t('[MISS-1] a task dies with its tracer, and keeps its record', async (ctx) => {
+  const script = 'echo >a; kill -9 $(sed -n "s/TracerPid://p" /proc/$$/status); read -r line'
+  const { code, lines } = await start(ctx, script)
+  assert.equal([await code, await lines()], ['SIGKILL', ['written /job/a']])
+})
+
+t(
+  '[MISS-1] the record notes a debugger, and the untraced thread of a leak checker',
+  async (ctx) => {
+    for (const script of [
+      "echo 'long ptrace(int); int main() { ptrace(0); }' | cc -xc -",
+      "echo 'int main() {}' | cc -fsanitize=leak -xc -",
+    ]) {
+      const { code, lines } = await start(ctx, `${script} || exit 77; ./a.out`)
+      if ((await code) === 77) ctx.skip('cc has no leak checker')
+      assert.equal(await lines(/traced/), ['traced /'])
+    }
+  },
+)
+
+t(
+  "[MISS-1] a shell's pattern and Python's imports are distinguished from listings",
+  async (ctx) => {
+    const { lines } = await run(
+      ctx,
+      `mkdir -p a b c d; echo a/*; ls b
+    (cd c; python3 -c 'import os, csv; os.utime(".", (1, 1)); import json')
+    cd d; python3 -c 'import csv, os; os.path.isdir(os.getcwd()); os.listdir(os.getcwd()); import json'`,
+    )
+    assert.equal(await lines(/globbed|listed|imported/), [
+      'globbed /job/a',
+      'listed /job/b',
+      'imported /job/c',
+      'imported /job/d',
+      'listed /job/d',
     ])
   },
 )
 
-t('[INHERIT-7] the record shows the files to which a task has only appended', async (ctx) => {
-  const { code, path, cwd } = start(
+t('[MISS-1] a task that cleans its directory neither sees nor damages the record', async (ctx) => {
+  const { out, lines } = await run(
     ctx,
-    `add() { for f; do echo 1 >>$f; done; }
-    mkdir d; add only only d/only2 counted; wc -l counted
-    : >emptied; add emptied cut; : >cut; add checked; cat checked; add checked
-    rm -f removed; add removed moved; mv moved elsewhere; echo >t; mv t d/renamed; add d/renamed
-    [ -s probed ]; add probed; stat -c %s only
-    python3 -c 'open("both", "a+"); open("reset", "a").truncate(0)'`,
+    `set -e; ls -A; git init -q; git clean -qfdx; rm -rf .gridnode .gridnode/lookups; find . -delete
+    mv .gridnode other || : >.gridnode/lookups || ! cat last`,
+    { files: named('.gridnodeignore .gridnode-roots/kept') },
   )
-  assert.equal(await code, 0)
   assert.equal(
-    [...appendedPaths(parseLookups(readFileSync(path, 'latin1')))],
-    ['only', 'd/only2', 'counted'].map((name) => `${cwd}/${name}`),
+    [await out, await lines(/incomplete/), (await lines()).at(-1)],
+    ['.gridnodeignore\n', [], 'missing /job/last'],
   )
 })
 
-t('[NATIVE-14] only the reading of files with watched names is recorded', async (ctx) => {
-  const script = 'touch run12.log run3.log run.log; cat run12.log run.log; echo >>run3.log'
-  const { code, lines } = start(ctx, script, { GRIDNODE_RECORD_LOOKUPS: '1,/x,/run0.log' })
-  assert.equal([await code, lines()], [0, ['read /job/run12.log']])
-})
-
-t('[NATIVE-14] renaming or linking a watched file counts as reading it', async (ctx) => {
-  const script = 'touch s1 s2; mv s1 old; ln ./s2 other'
-  const { code, lines } = start(ctx, script, { GRIDNODE_RECORD_LOOKUPS: '1,/s0' })
-  assert.equal(await code, 0)
-  assert.equal(
-    lines().filter((line) => line.startsWith('read')),
-    ['read /job/s1', 'read /job/s2'],
-  )
-})
-
-t('[MISS-1] the command keeps its streams, descriptors, variables and signals', async (ctx) => {
-  const { child, code, cwd } = start(
-    ctx,
-    `read -r line; echo "$line" $(env | grep -c GRIDNODE_RECORDER) $(ls /proc/self/fd | grep -x .); echo err >&2
-    trap 'cat after; echo signaled; kill -SEGV $$' USR1; touch ready; while :; do sleep 0.05; done 2>&-`,
-  )
-  const streams = Promise.all([text(child.stdout), text(child.stderr)])
-  child.stdin.end('input\n')
-  await eventually(() => existsSync(`${cwd}/ready`))
-  process.kill(-child.pid!, 'SIGUSR1')
-  assert.equal(await code, 139)
-  assert.equal(await streams, ['input 0 0 1 2 3\nsignaled\n', 'err\n'])
-})
-
-t(
-  '[MISS-1] the task ends with its command, and a process that remains can still open files',
-  async (ctx) => {
-    const script =
-      '(until [ -e go ]; do sleep 0.05; done; echo ok >late) >/dev/null 2>&1 & cat last'
-    const { code, cwd, lines } = start(ctx, script)
-    assert.equal(await code, 1)
-    assert.ok(lines().includes('missing /job/last'))
-    writeFileSync(`${cwd}/go`, '')
-    await eventually(() => existsSync(`${cwd}/late`))
-  },
-)
-
-t('[MISS-1] the record is bounded, and notes a debugger', async (ctx) => {
-  const { code, lines } = start(
-    ctx,
-    'strace true; for i in {1..300}; do [ -e out/$i ]; done; for i in {1..4000}; do [ -e d$i/x ]; done',
-  )
-  await code
-  const all = lines()
-  assert.equal(
-    [all[0], all[257], all.at(-1), all.length < 4_100],
-    ['traced /', 'listed /job/out', 'incomplete /', true],
-  )
-})
-
-t(
-  '[MISS-1] the record notes a thread that evades the tracer, as a leak checker does',
-  async (ctx) => {
-    if (!existsSync('/usr/bin/gcc')) ctx.skip('gcc is not installed')
-    const { code, lines } = start(
-      ctx,
-      "echo 'int main() { return 0; }' | gcc -fsanitize=leak -xc - || exit 77; ./a.out",
-    )
-    if ((await code) === 77) ctx.skip('gcc has no leak checker')
-    assert.ok(lines().includes('traced /'))
-  },
-)
-
-t('[MISS-1] a lookup is recorded while the task runs, also with mawk', async (ctx) => {
-  for (const awk of ['/usr/bin/awk', '/usr/bin/mawk'].filter(existsSync)) {
-    const bin = ctx.tmp()
-    symlinkSync(awk, `${bin}/awk`)
-    const env = { GRIDNODE_HOST_PATH: `${bin}:/usr/bin:/bin` }
-    const { child, code, path, lines } = start(ctx, 'cd ..; ./tool; read -r line', env)
-    await eventually(() => existsSync(path) && lines().includes('missing /./tool'))
+t('[MISS-1] a damaged record is not complete', async (ctx) => {
+  const damages: ((path: string) => void)[] = [
+    (path) => rmSync(path),
+    (path) => rmSync(`${path}-intact`),
+    (path) => writeFileSync(path, 'node 1\nfull /\n'),
+    (path) => appendFileSync(path, '\0\0\n'),
+    (path) => writeFileSync(`${path}.1`, 'node 2\nopened /unfinished'),
+    (path) => mkdirSync(`${path}.1`),
+  ]
+  for (const damage of damages) {
+    const { child, code, cwd, lines, entries } = await start(ctx, ': >ready; read -r line')
+    await eventually(async () => (await lines()).join() === 'written /job/ready')
+    damage(`${cwd}/.gridnode/lookups`)
     child.stdin.end('\n')
-    assert.equal(await code, 0)
+    assert.equal([await code, isComplete(await entries())], [0, false], String(damage))
   }
 })
 
-t('[MISS-1] a thread that opens no file is not stopped at its other calls', async (ctx) => {
-  if (!existsSync('/usr/bin/python3')) ctx.skip('Python is not installed')
-  const program = `import os, resource, threading
-def work():
-    for _ in range(2000): os.getppid()
-    print(resource.getrusage(resource.RUSAGE_THREAD).ru_nvcsw)
-threading.Thread(target=work).start()`
-  const switches = Number.parseInt(await text(start(ctx, `python3 -c '${program}'`).child.stdout))
-  assert.ok(switches < 200, `the thread was stopped ${switches} times`)
+t('[MISS-1] steps add to the record, which is incomplete if one cannot be traced', async (ctx) => {
+  const step = '.gridnode/record --step /bin/sh -c'
+  const { cwd, lines } = await run(ctx, `${step} ': >inner'`)
+  const outside = (script: string) => execFileSync('sh', ['-c', script], { cwd })
+  outside(`${step} ': >near'`)
+  // The first file then belongs to another node.
+  outside(`sed -i '1s/$/0/' .gridnode/lookups; ${step} ': >far'; [ -s .gridnode/lookups.1 ]`)
+  const written = ['inner', 'near', 'far'].map((name) => `written /job/${name}`)
+  assert.equal(await lines(), written)
+  outside(`chmod 0 .gridnode/recorder; ${step} ': >unseen'; [ -e unseen ]`)
+  assert.equal(await lines(), [...written, 'incomplete /'])
 })
 
-t("[MISS-1] Python's search for modules is distinguished from a listing", async (ctx) => {
-  if (!existsSync('/usr/bin/python3')) ctx.skip('Python is not installed')
-  const { code, lines } = start(
+t('[MISS-1] a continued task is complete only with the record of its earlier runs', async (ctx) => {
+  const { entries } = await run(ctx, 'true')
+  const all = await entries(['full /', 'missing /earlier'])
+  assert.equal([isComplete(all), all[1]?.path], [true, '/earlier'])
+  assert.ok(!isComplete(await entries(await earlierLines({} as ChunkStore, emptyManifest, 1))))
+})
+
+t('[MISS-1] a node on which the recorder does not run has no record', async (ctx) => {
+  const { code, entries } = await start(ctx, 'exit 4', {
+    files: { '.gridnode/recorder': '\x7fELF\0' },
+  })
+  assert.equal([await code, await entries()], [4, []])
+})
+
+t("[MISS-10] a directory is listed in the home's order, also while it is emptied", async (ctx) => {
+  const names = Array.from({ length: 1_500 }, (_, at) => `sample-${(at * 7) % 1_500}`)
+  const order = ['$PWD', 'b', 'gone', 'd', 'a', '$PWD/d', ...names, ''].join('\0')
+  const files = { ...named(`a b d/${names.join(' d/')}`), '.gridnode-order': order }
+  const { out, lines } = await run(
     ctx,
-    `python3 -c 'import json'; mkdir a; cd a; python3 -c 'import glob; glob.glob("*")'`,
+    `touch new; ls -AU; ls -U d
+    python3 -c 'import os\nfor one in os.scandir("d"): os.unlink(one)' && rmdir d`,
+    { files },
   )
-  await code
+  assert.equal((await out).split('\n'), ['b', 'd', 'a', 'new', ...names, ''])
+  assert.equal(await lines(/incomplete/), [])
+})
+
+t(
+  '[MISS-10] listing a directory whose order is unknown makes the record incomplete',
+  async (ctx) => {
+    const files = { ...named('d/a d/b'), '.gridnode-order': '$PWD/d\0\0' }
+    assert.ok(isComplete(await (await run(ctx, 'ls; cat d/a', { files })).entries()))
+    assert.ok(!isComplete(await (await run(ctx, 'ls d', { files })).entries()))
+    const lists = (kind: 'listed' | 'globbed', inputs: string[]) =>
+      listsUnordered([{ kind, path: '/d' }], '/d\0a\0b\0', ['/d/a', '/d/b', ...inputs])
+    assert.equal(
+      [lists('listed', ['/e/c']), lists('listed', ['/d/c']), lists('globbed', ['/d/c'])],
+      [false, true, false],
+    )
+  },
+)
+
+t(
+  '[INHERIT-7] a released record shows the files to which a task has only appended',
+  async (ctx) => {
+    const { entries, cwd } = await run(
+      ctx,
+      `add() { for f; do echo 1 >>$f; done; }
+    mkdir d; add only only d/only2 counted; wc -l counted
+    : >emptied; add emptied cut; : >cut; cat checked; add checked
+    rm -f removed; add removed moved; mv moved elsewhere; echo >t; mv t d/renamed; add d/renamed
+    [ -s probed ]; add probed; stat -c %s only
+    python3 -c 'open("both", "a+"); open("reset", "a").truncate(0)'`,
+      { options: '1', files: named('checked') },
+    )
+    assert.equal(
+      [...appendedPaths(await entries())],
+      ['only', 'd/only2', 'counted'].map((name) => `${cwd}/${name}`),
+    )
+  },
+)
+
+t(
+  '[MISS-1] a released record has the kinds of 0.5.0, without the paths of the host',
+  async (ctx) => {
+    const { entries, cwd, task } = await run(
+      ctx,
+      `cat run12.log run.log /etc/nosuch /host/bin/tool; ln s1 other; read n <n; echo 1 >n
+    echo 1 >new; mkdir lock`,
+      {
+        options: '1,moved,/run0.log,/s0',
+        env: { HOME: '/nosuch', GRIDNODE_HOST_PATH: '/host/bin:/usr/bin' },
+        files: named('run12.log run.log s1 n'),
+      },
+    )
+    const all = await entries()
+    assert.equal(
+      all
+        .map(({ kind, path }) => `${kind} ${path.replace(cwd, '.')}`)
+        .filter((line) => !/ \/(selinux|var)/.test(line)),
+      [
+        'home /nosuch/.',
+        'directory .',
+        'read ./run12.log',
+        'read ./s1',
+        'updated ./n',
+        'claimed ./lock',
+        'created ./lock',
+      ],
+    )
+    const peeked = await peekRecord(task, { offset: 0, bytesMax: 65_536 })
+    assert.equal(parseLookups(Buffer.from(peeked).toString()), all)
+  },
+)
+
+t('[MISS-1] a released record keeps its limits', async (ctx) => {
+  const script =
+    'for i in {1..300}; do [ -e out/$i ]; done; for i in {1..4000}; do ! [ -e d$i/x ]; done'
+  const all = await (await run(ctx, script, { options: '1' })).lines()
   assert.equal(
-    lines().filter((line) => /^(listed|imported)/.test(line)),
-    ['imported /job', 'imported /job/a', 'listed /job/a'],
-  )
-})
-
-t('[MISS-1] a node without strace runs the command without a record', async (ctx) => {
-  const { code, path } = start(ctx, 'exit 4', { GRIDNODE_HOST_PATH: '/nosuch' })
-  assert.equal([await code, existsSync(path)], [4, false])
-})
-
-t('[MISS-1] a tracer that attaches too late is tried again, without a message', async (ctx) => {
-  const bin = ctx.tmp()
-  const lateOnce = 'mkdir "$0.late" 2>/dev/null && kill -s ALRM $$; exec /usr/bin/strace "$@"'
-  writeFileSync(`${bin}/strace`, `#!/bin/sh\n${lateOnce}\n`, { mode: 0o755 })
-  const { child, code, lines } = start(ctx, '[ -e x ]', { GRIDNODE_HOST_PATH: `${bin}:/usr/bin` })
-  assert.equal([await text(child.stderr), await code, lines()], ['', 1, ['missing /job/x']])
-})
-
-t('[MISS-1] a record that cannot be read does not fail the collection of results', async () => {
-  const peek = () => Promise.reject(Object.assign(new Error('a link'), { code: 'ELOOP' }))
-  assert.equal((await readLookups({ peek }, '/task')).length, 0)
-})
-
-t('[MISS-7] rewritten files, claimed directories and HOME are recorded', async (ctx) => {
-  const home = realpathSync(ctx.tmp())
-  const { code, lines, path } = start(
-    ctx,
-    `echo 0 | tee n log new; read n <n; echo 1 >n; cat log; echo 1 >>log; echo 1 >new
-    mkdir -p any; mkdir lock`,
-    { HOME: home },
-  )
-  assert.equal(await code, 0)
-  assert.equal(lines(), [
-    'updated /job/n',
-    'created /job/any',
-    'claimed /job/lock',
-    'created /job/lock',
-  ])
-  assert.match(readFileSync(path, 'latin1'), `home ${home}/.\n`)
-})
-
-t("[MISS-1] a shell's pattern is distinguished from a program's listing", async (ctx) => {
-  const { code, lines } = start(ctx, 'mkdir -p a b c; echo a/*; (echo b/*); ls c; true')
-  assert.equal(await code, 0)
-  assert.equal(
-    lines().filter((line) => !line.startsWith('created')),
-    ['globbed /job/a', 'globbed /job/b', 'listed /job/c'],
+    [all[256], all.at(-1), all.length < 4_100],
+    ['listed /job/out', 'incomplete /', true],
   )
 })

@@ -33,26 +33,37 @@ static Fact *entry_of(Fact *directory, const char *name) {
   return entry;
 }
 
-static Fact *add_directory(const char *path) {
-  Fact *directory = fact_of(hash_of(SERVED, path));
-  return directory && entry_of(directory, ".") && entry_of(directory, "..") ? directory : NULL;
-}
-
-// The file has strings that end with NUL: each directory's absolute path, followed by its names.
-static bool load_order(void) {
+// The file has strings that end with NUL: each directory's absolute path, followed by its names, or
+// by an empty one if they are unknown. Without a directory, this only notes where the names of each
+// start, as its `inode`.
+static bool load_order(Fact *directory) {
   static Path word;
-  Fact *directory = NULL;
-  long size, length = 0;
-  while ((size = SYS(read, order_fd, entry_buffer, sizeof entry_buffer)) > 0) {
-    for (long at = 0; at < size; at++) {
+  long size, length = 0, offset = directory ? directory->inode : 0;
+  while ((size = SYS(pread64, order_fd, entry_buffer, sizeof entry_buffer, offset)) > 0) {
+    for (long at = 0; at < size; at++, offset++) {
       if (length == PATH_MAX) return false;
       if ((word[length++] = entry_buffer[at])) continue;
       length = 0;
-      if (*word == '/') directory = add_directory(word);
-      else if (!directory || !entry_of(directory, word)) return false;
+      if (*word == '/') {
+        if (directory) return true;
+        Fact *found = fact_of(hash_of(SERVED, word));
+        if (found) found->inode = offset + 1;
+      } else if (directory && !(*word && entry_of(directory, word))) return false;
     }
   }
   return size == 0 && length == 0;
+}
+
+// Returns NULL if the kernel serves this directory.
+static Fact *directory_of(const char *path, bool is_top) {
+  if (order_fd >= 0 && !shared->has_order && !load_order(NULL)) set_incomplete();
+  shared->has_order = true;
+  Fact *directory = (is_top ? fact_of : find_fact)(hash_of(SERVED, is_top ? top : path));
+  if (!directory || directory->next) return directory;
+  entry_of(directory, ".");
+  entry_of(directory, "..");
+  if (directory->inode && !load_order(directory)) set_incomplete();
+  return directory;
 }
 
 static bool scan_directory(Fact *directory, int callers_fd, const struct stat *status) {
@@ -115,9 +126,7 @@ static bool serve_listing(const char *path, const Registers *call, long *result,
   bool is_top = is_same_file(&status, &top_status);
   if (!S_ISDIR(status.st_mode) || (!is_top && order_fd < 0)) return false;
   set_lock(F_WRLCK);
-  if (order_fd >= 0 && !shared->has_order && !load_order()) set_incomplete();
-  shared->has_order = true;
-  Fact *directory = is_top ? add_directory(top) : find_fact(hash_of(SERVED, as_seen(path)));
+  Fact *directory = directory_of(as_seen(path), is_top);
   // The directory may be renamed while it is read.
   put_number(put(put_number(info, status.st_dev), " "), status.st_ino);
   Fact *inode = (directory ? fact_of : find_fact)(hash_of(SERVED, info));

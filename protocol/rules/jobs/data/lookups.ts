@@ -14,6 +14,7 @@ export const lookupsPath = `${dataDirectory}/lookups`
 export const unrecordedName = '.gridnode-unrecorded'
 /** [MISS-10] This input has the order of the home's directories. The recorder has the same name. */
 export const listingOrderName = '.gridnode-order'
+export const listingOrderBytesMax = 16 * 1024 * 1024
 /** These allow several lines for each of the 100,000 files of a tree. */
 export const lookupsBytesMax = 64 * 1024 * 1024
 export const lookupsMax = 750_000
