@@ -1,4 +1,4 @@
-// [MISS-10] Describes the order in which the home lists the directories that an array is sent. Its
+// [MISS-11] Describes the order in which the home lists the directories that an array is sent. Its
 // tasks may divide their work by the position in an unsorted listing.
 //
 // Invariant: only the names of entries that are sent appear in it.

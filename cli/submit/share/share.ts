@@ -30,7 +30,7 @@ export interface Share extends Destination {
   readonly links: readonly ManifestLink[]
   /** The content of files that replace the user's own, by path. */
   readonly generated: readonly (readonly [path: string, text: string])[]
-  /** [MISS-10] Set if tasks get the order of the sent directories: the layers that it includes. */
+  /** [MISS-11] Set if tasks get the order of the sent directories: the layers that it includes. */
   readonly orderedLayers?: readonly string[]
   /** Output files that the scheduler would truncate. They are not sent. */
   readonly truncated?: readonly string[]

@@ -1,4 +1,4 @@
-// [MISS-10] Detects that a task has listed files which it inherited from an earlier job. The home had
+// [MISS-11] Detects that a task has listed files which it inherited from an earlier job. The home had
 // not seen them when it described its directories, so their order may differ between sites. Pure.
 
 import { basename, dirname } from 'node:path'

@@ -1,6 +1,6 @@
 // [MISS-1] Provides the programs that record a task's lookups on the compute node, and tests them.
 
-import { mkdir, mkdtempDisposable, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtempDisposable, readFile, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
@@ -37,6 +37,9 @@ export async function installRecorder(directory: string): Promise<void> {
 export async function recorderError(isLocal: boolean): Promise<string | undefined> {
   const binary = await recorderBinary()
   if (!binary.ok) return binary.refusal.detail
+  // The nodes of a cluster usually have the policy of this machine.
+  const scope = await readFile('/proc/sys/kernel/yama/ptrace_scope', 'utf8').catch(() => '0')
+  if (Number(scope) > 1) return `kernel.yama.ptrace_scope is ${Number(scope)}`
   // A temporary directory that is full or forbids programs proves nothing.
   const code = isLocal && (await runTest().catch(() => undefined))
   return code === 1 ? 'ptrace or seccomp is not permitted' : undefined

@@ -74,7 +74,7 @@ export async function earlierLines(
   return lines.includes('full /') ? lines : [incompleteLine]
 }
 
-/** [MISS-10] Marks the record of a task with inherited inputs if it has listed them. */
+/** [MISS-11] Marks the record of a task with inherited inputs if it has listed them. */
 export async function withOrderChecked(
   store: ChunkStore,
   { inputs, seenAt }: { readonly inputs: Manifest; readonly seenAt: string },

@@ -130,7 +130,11 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     const todo = "install these programs on the nodes, in the PATH of the job account's login shell"
     const required = lacking(requiredPrograms)
     if (required) return problem(`the job script needs ${required}`, todo)
-    if ((site.bubblewrap || site.apptainer || site.hasSandbox) && errorOf(report, 'recorder')) {
+    if (
+      (site.bubblewrap || site.apptainer || site.hasSandbox) &&
+      report.has('recorder') &&
+      errorOf(report, 'recorder')
+    ) {
       return problem(
         'tasks cannot be recorded, so guest jobs that have a home run again there',
         "permit ptrace (kernel.yama.ptrace_scope 0 or 1) and seccomp, on nodes of the daemon's architecture",

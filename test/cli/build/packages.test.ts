@@ -116,6 +116,7 @@ for (const format of formats) {
     assert.equal(await modules(), 'only-RELEASE1.js only-RELEASE2.js\n')
 
     assert.ok(root.exists('/opt/gridnode/node/overflow/setup/hook.c'))
+    assert.equal((await root.attempt('ls /opt/gridnode/lib/recorder-*')).code, 0)
     root.write(overflowPaths.settings, JSON.stringify({ launcher: '/opt/gridnode/cli/gridnode' }))
     const refused = await root.attempt(`${manager.remove} gridnode`)
     assert.match(refused.err, "run 'gridnode overflow remove' first")

@@ -188,12 +188,19 @@ t(
   },
 )
 
-t("[MISS-1] paths in a task's own container are resolved there", async (ctx) => {
-  const script = 'bwrap --dev-bind / / --unshare-pid --proc /proc --tmpfs "$PWD/d" cat a d/b'
+t("[MISS-1] paths in a task's own container are translated to the task's", async (ctx) => {
+  const script =
+    'bwrap --dev-bind / / --unshare-pid --proc /proc --tmpfs /opt --bind "$PWD/d" "/opt/a b" ' +
+    'sh -c "cat a; : >/opt/own; cd /opt/a?b; rm b; cat c"'
   const { code, out, lines } = await start(ctx, script, { files: named('a d/b') })
   await code
   if ((await out) === '') ctx.skip('bubblewrap does not work')
-  assert.equal(await lines(), ['opened /job/a', 'missing /job/d/b'])
+  assert.equal(await lines(), [
+    'opened /job/a',
+    'examined /job/d/b',
+    'deleted /job/d/b',
+    'missing /job/d/c',
+  ])
 })
 
 t('[MISS-1] the command keeps its id, streams, descriptors and signals', async (ctx) => {
@@ -357,7 +364,7 @@ t('[MISS-1] a node on which the recorder does not run has no record', async (ctx
   assert.equal([await code, await entries()], [4, []])
 })
 
-t("[MISS-10] a directory is listed in the home's order, also while it is emptied", async (ctx) => {
+t("[MISS-11] a directory is listed in the home's order, also while it is emptied", async (ctx) => {
   const names = Array.from({ length: 1_500 }, (_, at) => `sample-${(at * 7) % 1_500}`)
   const order = ['$PWD', 'b', 'gone', 'd', 'a', '$PWD/d', ...names, ''].join('\0')
   const files = { ...named(`a b d/${names.join(' d/')}`), '.gridnode-order': order }
@@ -372,7 +379,7 @@ t("[MISS-10] a directory is listed in the home's order, also while it is emptied
 })
 
 t(
-  '[MISS-10] listing a directory whose order is unknown makes the record incomplete',
+  '[MISS-11] listing a directory whose order is unknown makes the record incomplete',
   async (ctx) => {
     const files = { ...named('d/a d/b'), '.gridnode-order': '$PWD/d\0\0' }
     assert.ok(isComplete(await (await run(ctx, 'ls; cat d/a', { files })).entries()))

@@ -167,6 +167,8 @@ static void enter_call(Thread *thread) {
     break;
   case CHANGE_ROOT:
     shared->has_other_roots = true;
+    thread->action = CHANGE_ROOT;
+    thread->phase = CHANGING;
     break;
   case SET_TRACER:
     if ((int)ARGUMENT(thread->entry, 1) == -1) shared->allows_any_tracer = true;
@@ -211,7 +213,7 @@ static void note_open(const Target *target, long flags) {
   if (flags & (O_EXCL | O_TRUNC)) note_replacement(path, flags & O_EXCL);
   else if (access != O_RDONLY && flags & O_APPEND) {
     if (access == O_RDWR) note(OPENED, path);
-    note(has_mark(REPLACED, path) ? WRITTEN : APPENDED, path);
+    note(has_mark(REPLACED, as_seen(path)) ? WRITTEN : APPENDED, path);
   } else {
     note(OPENED, path);
     if (access != O_RDONLY || target->error) note(WRITTEN, path);
@@ -273,7 +275,8 @@ static void exit_call(Thread *thread, long result) {
     if (result < 0 && result != -EBADF) set_incomplete();
     thread->entry.words[RESULT] = result < 0 ? result : thread->result;
     set_registers(thread->tid, thread->entry);
-  } else if (result >= 0) note_change(thread);
+  } else if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
+  else if (result >= 0) note_change(thread);
   else note_failed_change(thread, -result);
   thread->phase = RUNNING;
 }

@@ -52,6 +52,8 @@ static const Call calls[] = {
   {__NR_ptrace, TRACE, 0, 0, 0},
   {__NR_clone, CLONE, 0, 0, 0},
   {__NR_mount, CHANGE_ROOT, 0, 0, 0},
+  {__NR_umount2, CHANGE_ROOT, 0, 0, 0},
+  {NR_MOVE_MOUNT, CHANGE_ROOT, 0, 0, 0},
   {__NR_setns, CHANGE_ROOT, 0, 0, 0},
   {__NR_chroot, CHANGE_ROOT, 0, 0, 0},
   {__NR_pivot_root, CHANGE_ROOT, 0, 0, 0},

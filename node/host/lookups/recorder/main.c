@@ -7,6 +7,7 @@
 // The headers are the parts of this program. Each uses only those before it.
 
 #include "system.h"
+#include "containers.h"
 #include "record.h"
 #include "paths.h"
 #include "listings.h"

@@ -16,31 +16,13 @@ typedef struct {
   Path real;
 } Target;
 
-// The thread whose call is being handled, and whether it is in a container or a chroot.
-static int caller;
-static bool is_contained;
-static Path caller_root;
-
 static bool is_same_file(const struct stat *one, const struct stat *other) {
   return one->st_ino == other->st_ino && one->st_dev == other->st_dev;
 }
 
 static void set_caller(int tid) {
-  static Path own_mounts, mounts;
   caller = tid;
-  if (!shared->has_other_roots) return;
-  if (!*own_mounts) read_link("/proc/self/ns/mnt", own_mounts);
-  read_link(proc_path(tid, "ns/mnt", -1), mounts);
-  if (read_link(proc_path(tid, "root", -1), caller_root) == 1) *caller_root = 0;
-  is_contained = *caller_root || !equals(mounts, own_mounts);
-}
-
-// Returns the path by which the tracer reaches a real path of the caller. The buffer is reused.
-static const char *reachable(const char *path) {
-  static Path outer;
-  if (!is_contained || inside(path, "/proc")) return path;
-  put(put(outer, proc_path(caller, "root", -1)), path);
-  return outer;
+  if (shared->has_other_roots && !examine_container(shared->generation)) set_incomplete();
 }
 
 // Reads a link in /proc. Returns false unless it leads to a file that has a name.
@@ -88,8 +70,9 @@ static int status_of(const char *path, struct stat *status, bool is_last) {
 
 // Notes the use of an existing entry. `use` is OPENED, EXAMINED or EXECUTED.
 static void note_use(Kind use, const char *path, int mode) {
-  if (area_of(path) == SYSTEM) {
-    if (use == EXECUTED || has_mark(SEARCHED, base_name(path))) note_anywhere(OPENED, path);
+  const char *seen = as_seen(path);
+  if (area_of(seen) == SYSTEM) {
+    if (use == EXECUTED || has_mark(SEARCHED, base_name(seen))) note_anywhere(OPENED, seen);
   } else if (S_ISREG(mode) || S_ISLNK(mode)) note(use == EXECUTED ? OPENED : use, path);
 }
 
@@ -155,7 +138,13 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
 
 static void note_failure(Kind kind, const Target *target) {
   // The task has removed the file itself.
-  if (kind == MISSING && has_mark(REPLACED, target->real)) return;
+  if (kind == MISSING && has_mark(REPLACED, as_seen(target->real))) return;
+  if (!*as_seen(target->real)) {
+    // At the home, the container might have mounted a path that the task lacks.
+    if (area_of(target->real) == ORDINARY && SYS(faccessat, AT_FDCWD, target->real))
+      note_anywhere(kind, target->real);
+    return;
+  }
   note(kind, target->given);
   if (target->is_redirected || area_of(target->given) == UNRECORDED) note(kind, target->real);
 }

@@ -140,10 +140,10 @@ static Area area_of(const char *path) {
                                                                                     : ORDINARY;
 }
 
-// Launchers use the host's path of the task's directory. The buffer is reused.
+// Returns the task's own path for a file. Launchers use the host's. The buffer is reused.
 static const char *as_seen(const char *path) {
   static Path seen;
-  const char *rest = inside(path, real_top);
+  const char *rest = inside(path = outside_container(path), real_top);
   if (!rest || length_of(rest) > PATH_MAX) return path;
   const char *in_root = inside(rest, "/.gridnode-roots");
   if (in_root && *in_root) return in_root;
@@ -168,8 +168,8 @@ static void note(Kind kind, const char *path) {
 }
 
 static void note_listing(Kind kind, const char *path) {
-  path = as_seen(path);
   if (kind == IMPORTED) mark(kind, path);
+  path = as_seen(path);
   Fact *listing = area_of(path) == ORDINARY ? fact_of(hash_of(kind, path)) : NULL;
   if (!listing || listing->stamp == shared->writes + 1) return;
   listing->stamp = shared->writes + 1;

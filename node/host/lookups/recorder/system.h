@@ -25,7 +25,8 @@
 #include <stddef.h>
 
 // The headers of RHEL 8 lack these. They are the same on both architectures.
-enum { NR_IO_URING_SETUP = 425, NR_OPENAT2 = 437, NR_FACCESSAT2 = 439, NR_FCHMODAT2 = 452 };
+enum { NR_IO_URING_SETUP = 425, NR_MOVE_MOUNT = 429, NR_OPENAT2 = 437 };
+enum { NR_FACCESSAT2 = 439, NR_FCHMODAT2 = 452 };
 enum { MAY_WRITE = 2, MAY_READ = 4 };
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))

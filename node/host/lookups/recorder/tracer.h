@@ -4,7 +4,7 @@
 enum {
   TRACE_OPTIONS = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACECLONE |
                   PTRACE_O_TRACEFORK | PTRACE_O_TRACEVFORK | PTRACE_O_EXITKILL,
-  // A transfer costs as much as about 20 stops.
+  // A transfer costs a process, which a short command would not repay.
   CONTENDED_STOPS_MAX = 100,
   TRACERS_PER_CORE = 4,
   STOPS_PER_REPORT = 16384,
@@ -136,7 +136,7 @@ static void handle_exit(Thread *thread) {
   if (thread->phase == PERMITTING)
     thread->is_transferable = result ? SYS(faccessat, AT_FDCWD, "/proc/sys/kernel/yama") != 0
                                      : !shared->has_other_roots;
-  caller = thread->tid;
+  set_caller(thread->tid);
   exit_call(thread, result);
 }
 
@@ -165,7 +165,6 @@ static void note_interrupted(const Thread *thread) {
   struct stat status;
   const Target *target = &thread->target;
   bool exists = !SYS(newfstatat, AT_FDCWD, target->real, &status, AT_SYMLINK_NOFOLLOW);
-  caller = thread->tid;
   if (thread->action == REMOVE ? !exists && !target->error : exists) {
     note(OPENED, target->real);
     note_change(thread);
@@ -176,8 +175,9 @@ static void handle_death(int tid, int signal) {
   Thread *thread = *slot_of(tid);
   ADD(shared->generation, 1);
   if (thread) {
+    set_caller(tid);
     decide_listing(thread, NULL);
-    if (thread->phase == CHANGING) note_interrupted(thread);
+    if (thread->phase == CHANGING && thread->action != CHANGE_ROOT) note_interrupted(thread);
     if (thread->is_illegal && signal == SIGILL) note_anywhere(ILLEGAL, thread->illegal_program);
     forget(thread);
   }

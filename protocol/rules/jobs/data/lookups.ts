@@ -12,7 +12,7 @@ export const lookupsVariable = 'GRIDNODE_RECORD_LOOKUPS'
 export const lookupsPath = `${dataDirectory}/lookups`
 /** [MISS-5] A task with this input runs without the recorder. `record.sh` has the same name. */
 export const unrecordedName = '.gridnode-unrecorded'
-/** [MISS-10] This input has the order of the home's directories. The recorder has the same name. */
+/** [MISS-11] This input has the order of the home's directories. The recorder has the same name. */
 export const listingOrderName = '.gridnode-order'
 export const listingOrderBytesMax = 16 * 1024 * 1024
 /** These allow several lines for each of the 100,000 files of a tree. */
