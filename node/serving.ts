@@ -145,7 +145,7 @@ async function handlePeek(parts: ServingParts, from: SiteName, text: string): Pr
         directory,
         account: await accountOf({ contract, tranche }, clock.deadline(lookupMs)),
       }
-    const document = contract && get(parts.loop.tables, 'jobNotes', contract.job)?.document
+    const document = get(parts.loop.tables, 'hostJobs', tranche.contract)?.document
     const bytes =
       (document && stream === 'lookups'
         ? await peekRecord({ workspace: parts.workspace, directory, document }, range)

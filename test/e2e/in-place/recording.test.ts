@@ -1,12 +1,23 @@
 // Tests what the recorder does for batch jobs at another embedded site.
 // tier: full
 
-import { existsSync, opendirSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { assert, suite } from '../../harness.ts'
-import { copiedBack, home, openSites, put, read, remotePlace, sbatch } from './two-sites.ts'
+import { assert, eventually, suite } from '../../harness.ts'
+import {
+  copiedBack,
+  gridnode,
+  home,
+  openSites,
+  put,
+  read,
+  remotePlace,
+  rowOf,
+  sbatch,
+} from './two-sites.ts'
 
 const t = suite('recorded tasks at an embedded site')
 t.before(openSites)
@@ -17,11 +28,10 @@ t("[MISS-11] the tasks of an array get the home's order of the sent entries", as
   for (const name of 'qwertzuiop') put(join(data, name), name)
   put(join(here.directory, 'unsent'), '')
   put(join(here.directory, '.gridnodeignore'), 'unsent\n')
-  const names = await Array.fromAsync(opendirSync(data), ({ name }) => `${name}\n`)
+  const listing = execFileSync('ls', ['-U', data], { encoding: 'utf8' })
   // Both sites have one file system, so the test also compares what the host has received.
   const script = "ls -U data; tr '\\0' '\\n' <.gridnode-order >&2"
   const row = await copiedBack(sbatch(here, '-a1-2', '-oout%a', '-eerr%a', '--wrap', script))
-  const listing = names.join('')
   assert.equal(
     [row.state, read(here, 'out1'), read(here, 'out2')],
     ['done', listing, listing],
@@ -45,3 +55,24 @@ t('[MISS-1] a task that is requeued twice has the record of all its runs', async
     row.note,
   )
 })
+
+t(
+  '[MISS-1] a running task without the option `full` shows the record of version 0.5.0',
+  async () => {
+    const place = remotePlace()
+    const env = { ...place.env, GRIDNODE_BATCH_CHECK: 'off' }
+    const script =
+      '#!/bin/sh\n#GRID --env GRIDNODE_RECORD_LOOKUPS=1\n: >new; cat nosuch; sleep 600\n'
+    const { job } = await rowOf(
+      sbatch({ ...place, env }, put(join(place.directory, 'j.sh'), script)),
+    )
+    const entries = async () =>
+      (await home().client.get<TaskLookups>(`/v1/jobs/${job}/lookups`)).entries
+    await eventually(async () => (await entries()).some(({ path }) => path.endsWith('/nosuch')))
+    assert.equal(
+      (await entries()).filter(({ kind }) => kind === 'full' || kind === 'written'),
+      [],
+    )
+    gridnode(place, 'cancel', job)
+  },
+)
