@@ -73,7 +73,7 @@ t('[EARLY-5] a job with final names fails instead of running again', async () =>
   await eventually(() => ada.read('OUTCAR').includes('step at slurm.example'))
   await ada.run(`gridnode job put ${job} job.sh STOPCAR`)
   assert.equal((await ada.until(job, hasEnded)).state, 'failed')
-  assert.equal((await ada.attempt(`gridnode wait ${job}`)).code, 1)
+  assert.equal((await ada.attempt(`gridnode wait ${job}`)).code, 79)
   assert.match(await ada.run(`gridnode status ${job}`), /x\.csv/)
   assert.match(ada.read('OUTCAR'), /^(step at slurm.example\n)+$/)
   await bob.run('qdel -u bob')
