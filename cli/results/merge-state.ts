@@ -121,7 +121,12 @@ export function protectionAt({ share, rules }: TaskSource, path: string) {
 }
 
 export function isHarmlessAt({ share, rules }: TaskSource, path: string): boolean {
-  return isHarmless(localPath(share, path), rules.home)
+  const location = localPath(share, path)
+  // At the home, such a file would have stayed on the compute node.
+  return (
+    (isRootPath(path) && /^\/(var\/)?run\/(?!media\/)/.test(location)) ||
+    isHarmless(location, rules.home)
+  )
 }
 
 export function changedPaths({ sent, returned, tree }: Merge): string[] {

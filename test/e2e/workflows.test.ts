@@ -97,13 +97,13 @@ t(
       `#!/bin/sh
 #SBATCH --array=1-3 -o out/%A_%a.log
 test "$(pwd)" = "${directory}" || exit 9
-test ! -e a.big || exit 8
+test -n "$1" || cat a.big
 cat ${directory}/in/text
 echo "task $SLURM_ARRAY_TASK_ID" >result.$SLURM_ARRAY_TASK_ID
 stat -c %d:%i ${directory} >place.$SLURM_ARRAY_TASK_ID
 test "$SLURM_SUBMIT_DIR" = "${directory}" || exit 7
 echo "$SLURM_JOB_ID" >ids.$SLURM_ARRAY_TASK_ID
-echo more >>${directory}/in/text
+echo more >>${directory}/in/log
 rm -f gone
 echo "$1" >both
 `,
@@ -126,23 +126,20 @@ echo "$1" >both
       state = run(here, ['sacct', '-n', '-P', '-j', id, '-o', 'JobID,State,ExitCode'])
       return !/PENDING|RUNNING|COMPLETING/.test(state)
     })
-    assert.equal(state, [1, 2, 3].map((n) => `${id}_${n}|COMPLETED|0:0\n`).join(''))
+    assert.equal(state, [1, 2, 3].map((n) => `${id}_${n}|FAILED|79:0\n`).join(''))
     const text = (name: string): string => readFileSync(join(directory, name), 'utf8')
     for (const n of [1, 2, 3]) {
       const output = text(`out/${id}_${n}.log`).replace(/^gridnode: .*\n/gm, '')
       assert.equal([text(`result.${n}`), output], [`task ${n}\n`, 'one\n'])
     }
-    // The conflict withholds the deletion, and the log reports both.
+    // The conflict fails the tasks and withholds the deletion, and the log reports both.
     assert.match(text(`out/${id}_1.log`), /^gridnode: .* not deleted, .*: gone$/m)
     assert.match(text(`out/${id}_1.log`), /^gridnode: .*\/both was also changed/m)
     assert.equal(text('ids.2'), `${Number(id) + 2}\n`)
     // No task ran in the original directory.
     const { dev, ino } = statSync(directory)
     assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
-    assert.equal(
-      [text('in/text'), existsSync(join(directory, 'gone'))],
-      [`one\n${'more\n'.repeat(3)}`, true],
-    )
+    assert.equal([text('in/log'), existsSync(join(directory, 'gone'))], ['more\n'.repeat(3), true])
     assert.equal([text('both'), text(`both.gridnode-${id}`)], ['changed here', 'after\n'])
     assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')
   },

@@ -18,7 +18,7 @@ import { isUnder } from '../../submit/share/share-draft.ts'
 import { layoutOf } from '../../submit/share/share.ts'
 import { resultBytes } from '../download-results.ts'
 import { isLocked } from '../files-in-use.ts'
-import { changedPaths, isHarmlessAt, tryPath, type Merge } from '../merge-state.ts'
+import { changedPaths, isHarmlessAt, protectionAt, tryPath, type Merge } from '../merge-state.ts'
 import { outputTest } from '../misses/job-outputs.ts'
 import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
@@ -77,6 +77,8 @@ export async function localStateOf(
       )
         contended.push(at(path))
       if (!(await hasDiverged(merge, path, own))) return
+      // No other run in a copy would get such a path either.
+      if (!given && !merge.record.snapshot?.hasHome && protectionAt(merge, path)) return
       const before = !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content'
       divergences.push({
         path: at(path),
