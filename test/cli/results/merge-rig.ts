@@ -52,7 +52,7 @@ export function openMergeRig(base: string) {
       excluded: [],
       ...more,
     }
-    return listShare(share, selectAgain(share, context.terminal)!, terminal)
+    return listShare(share, selectAgain(share, context.terminal)!, context.terminal)
   }
   const pathsIn = (name: string) => sh(base, `find ${name} -printf '%P\\n'`).split('\n')
   const crowded = new Set<string>()
