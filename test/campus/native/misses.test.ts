@@ -105,9 +105,11 @@ int main(int argc, char **argv) {
     `#!/bin/bash
 #SBATCH -N 2 --ntasks-per-node 2 -t 5 -o out --export=ALL,GRIDNODE_RECORD_LOOKUPS=1
 module load openmpi/4.1; mpicc -o sum sum.c && mpirun ./sum
+[ -s .gridnode/lookups-intact ] && [ -s .gridnode/lookups.1 ] && echo intact
 `,
   )
-  await user.run('GRIDNODE_BATCH_OPTIONS=--sites=remote sbatch -W job.sh')
+  await user.run('GRIDNODE_BATCH_OPTIONS=--sites=remote sbatch -W job.sh; [ $? = 79 ]')
   assert.match(user.read('out'), /^sum 6$/m)
+  assert.match(user.read('out'), /^intact$/m)
   assert.match(user.read('out'), 'needed ~/.rank3, which was not sent')
 })
