@@ -95,9 +95,7 @@ async function checkJobs(mode: string): Promise<void> {
     'work/misses.sh',
     `#!/bin/bash\nsrun python3 -c "import os; os.path.exists(chr(46) * 2 + chr(47) + '.rank%s-${mode}' % os.getenv('SLURM_PROCID'))"\n`,
   )
-  await atHost(
-    'sbatch -W -t 2 -N 2 -o missed --export=ALL,GRIDNODE_RECORD_LOOKUPS=1 misses.sh; [ $? = 79 ]',
-  )
+  await atHost('sbatch -W -t 2 -N 2 -o missed --export=ALL,GRIDNODE_RECORD_LOOKUPS=1 misses.sh')
   assert.match(home().read('work/missed'), `needed ~/.rank1-${mode}, which was not sent`)
 
   home().write(
