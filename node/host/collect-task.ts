@@ -55,7 +55,7 @@ import {
 } from './host-work.ts'
 import { copyStreamsInPlace } from './in-place/streams.ts'
 import { accountOf } from './local-account.ts'
-import { earlierLines, finalRecord, withOrderChecked } from './lookups/task-record.ts'
+import { earlierLines, finalRecord } from './lookups/task-record.ts'
 import { readOwnFile } from './own-file.ts'
 import { UploadError, uploadOutputs } from './upload-outputs.ts'
 
@@ -329,11 +329,10 @@ async function withLookups(
   const [{ document }, { restarts = 0 }] = [work, work.tranche]
   const check = checkOf(document)
   if (!check || (isCheckpoint && !check.full)) return collected
-  const inputs = work.tranche.inputs ? await inputsOf(parts, work) : emptyManifest
-  const earlier = restarts ? await earlierLines(parts.store, inputs, restarts) : []
-  const own = await finalRecord({ workspace: parts.workspace, directory, document }, earlier)
-  const seenAt = document.seen_at ?? ''
-  const record = restarts ? own : await withOrderChecked(parts.store, { inputs, seenAt }, own)
+  const earlier = restarts
+    ? await earlierLines(parts.store, await inputsOf(parts, work), restarts)
+    : []
+  const record = await finalRecord({ workspace: parts.workspace, directory, document }, earlier)
   const path = isCheckpoint ? earlierLookupsPath(restarts + 1) : lookupsPath
   // The last entry of a tree holds its modes and deletions.
   const { files, directories } = collected.manifest

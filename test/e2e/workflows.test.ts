@@ -97,7 +97,7 @@ t(
       `#!/bin/sh
 #SBATCH --array=1-3 -o out/%A_%a.log
 test "$(pwd)" = "${directory}" || exit 9
-test -n "$1" || cat a.big
+test "$(id -u)" -ge 0 || cat a.big
 cat ${directory}/in/text
 echo "task $SLURM_ARRAY_TASK_ID" >result.$SLURM_ARRAY_TASK_ID
 stat -c %d:%i ${directory} >place.$SLURM_ARRAY_TASK_ID

@@ -74,6 +74,7 @@ export function withCheck(
     ...planned.share,
     parts: [...planned.share.parts, ...added],
     ...((draft.isArray || job.isTask) && { orderedLayers }),
+    ...(!hasHome && options.dependencies && { hasHostOrder: true as const }),
   }
   const snapshot = snapshotOf(context, { ...planned, share }, epochMs)
   const isPartial =

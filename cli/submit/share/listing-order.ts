@@ -21,6 +21,8 @@ import type { Share } from './share.ts'
  */
 export function listingOrder(share: Share, selection: Selection, rules: PathRules): string {
   const { covered = [], orderedLayers = [], directories = [] } = share
+  const tops = [share.root, ...directories, ...orderedLayers]
+  if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('')
   const inLayers = orderedLayers.flatMap((path) => {
     const nested = covered.filter((one) => one !== path && isInside(one, path))
     const request = { path, label: '', isSoftware: false, omitted: [], nested, bytesMax: Infinity }
@@ -34,7 +36,6 @@ export function listingOrder(share: Share, selection: Selection, rules: PathRule
     ...covered,
     ...inLayers,
   ])
-  const tops = [share.root, ...directories, ...orderedLayers]
   let bytes = 0
   return [...Map.groupBy(sent, (path) => dirname(path))]
     .filter(([directory]) => tops.some((top) => isInside(directory, top)))

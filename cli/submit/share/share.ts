@@ -32,6 +32,8 @@ export interface Share extends Destination {
   readonly generated: readonly (readonly [path: string, text: string])[]
   /** [MISS-11] Set if tasks get the order of the sent directories: the layers that it includes. */
   readonly orderedLayers?: readonly string[]
+  /** The tasks inherit files that are not here yet, so they use the hosts' order for all. */
+  readonly hasHostOrder?: true
   /** Output files that the scheduler would truncate. They are not sent. */
   readonly truncated?: readonly string[]
   /** Paths that a rescan must not add, because the job may leave the site. */

@@ -4,21 +4,14 @@
 import {
   checkOf,
   earlierLookupsPath,
-  listingOrderBytesMax,
-  listingOrderName,
   lookupsBytesMax,
-  parseLookups,
 } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { streamNames } from '../../../protocol/rules/jobs/results.ts'
-import { absolutePathOf } from '../../../protocol/rules/jobs/roots.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { storedContent } from '../../staging/stored-tree.ts'
-import { ancestorsOf, pathsOf } from '../../staging/tree-builder.ts'
 import type { Workspace } from '../../staging/workspace.ts'
 import { readOwnFile } from '../own-file.ts'
-import { listsUnordered } from './inherited-order.ts'
 import { incompleteLine, readRecord, recordBytes, recordLines } from './read-record.ts'
 import { releasedRecord } from './released-record.ts'
 
@@ -72,23 +65,6 @@ export async function earlierLines(
   const content = file && (await storedContent(store, file.chunks))
   const lines = content && content.length === file.sizeBytes ? recordLines(content) : []
   return lines.includes('full /') ? lines : [incompleteLine]
-}
-
-/** [MISS-11] Marks the record of a task with inherited inputs if it has listed them. */
-export async function withOrderChecked(
-  store: ChunkStore,
-  { inputs, seenAt }: { readonly inputs: Manifest; readonly seenAt: string },
-  record: Buffer,
-): Promise<Buffer> {
-  const file = inputs.files.find(({ path }) => path === listingOrderName)
-  if (!file || !record.includes('\nlisted /')) return record
-  const order =
-    file.sizeBytes > 2 * listingOrderBytesMax ? '' : await storedContent(store, file.chunks)
-  const paths = pathsOf(inputs).filter((path) => !streamNames.includes(path))
-  const absolute = [...paths, ...ancestorsOf(paths)].map((path) => absolutePathOf(seenAt, path))
-  return listsUnordered(parseLookups(record.toString('latin1')), order.toString(), absolute)
-    ? Buffer.concat([record, recordBytes([incompleteLine])])
-    : record
 }
 
 async function converted(

@@ -14,7 +14,6 @@ import {
 import { availableParallelism } from 'node:os'
 import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { listsUnordered } from '../../../node/host/lookups/inherited-order.ts'
 import { compilerFlags } from '../../../node/host/lookups/recorder-binary.ts'
 import {
   installRecorder,
@@ -384,14 +383,19 @@ t(
     const files = { ...named('d/a d/b'), '.gridnode-order': '$PWD/d\0\0' }
     assert.ok(isComplete(await (await run(ctx, 'ls; cat d/a', { files })).entries()))
     assert.ok(!isComplete(await (await run(ctx, 'ls d', { files })).entries()))
-    const lists = (kind: 'listed' | 'globbed', inputs: string[]) =>
-      listsUnordered([{ kind, path: '/d' }], '/d\0a\0b\0', ['/d/a', '/d/b', ...inputs])
-    assert.equal(
-      [lists('listed', ['/e/c']), lists('listed', ['/d/c']), lists('globbed', ['/d/c'])],
-      [false, true, false],
-    )
   },
 )
+
+t('[MISS-11] the order of inherited entries is not that of the host', async (ctx) => {
+  const names = Array.from({ length: 200 }, (_, at) => `f${at}`)
+  const files = { ...named(`d/e/${names.join(' d/e/')}`), '.gridnode-order': '' }
+  const { out, cwd, entries } = await run(ctx, 'ls -U d/e', { files })
+  const listed = (await out).trim().split('\n')
+  assert.equal(listed.toSorted(), names.toSorted())
+  assert.ok(isComplete(await entries()))
+  const own = execFileSync('ls', ['-U', 'd/e'], { cwd, encoding: 'utf8' }).trim().split('\n')
+  assert.ok(listed.join() !== own.join() && listed.join() !== own.toReversed().join())
+})
 
 t(
   '[INHERIT-7] a released record shows the files to which a task has only appended',

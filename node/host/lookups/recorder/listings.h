@@ -54,11 +54,24 @@ static bool load_order(Fact *directory) {
   return size == 0 && length == 0;
 }
 
+// An inherited directory is not in the file, but one above it is.
+static bool is_ordered(const char *path) {
+  static Path above;
+  if (area_of(path) != ORDINARY) return false;
+  for (char *end = put(above, path); end > above; end--) {
+    if (*end && *end != '/') continue;
+    *end = 0;
+    if (equals(above, top) || find_fact(hash_of(SERVED, above))) return true;
+  }
+  return false;
+}
+
 // Returns NULL if the kernel serves this directory.
 static Fact *directory_of(const char *path, bool is_top) {
   if (order_fd >= 0 && !shared->has_order && !load_order(NULL)) set_incomplete();
   shared->has_order = true;
-  Fact *directory = (is_top ? fact_of : find_fact)(hash_of(SERVED, is_top ? top : path));
+  if (!is_top && !is_ordered(path)) return NULL;
+  Fact *directory = fact_of(hash_of(SERVED, is_top ? top : path));
   if (!directory || directory->next) return directory;
   entry_of(directory, ".");
   entry_of(directory, "..");
@@ -66,9 +79,35 @@ static Fact *directory_of(const char *path, bool is_top) {
   return directory;
 }
 
+// Sorts a list by the hashes of its paths, from this bit on, and links its end to `rest`.
+static __u32 sorted(__u32 first, int bit, __u32 rest) {
+  if (!first) return rest;
+  if (!shared->facts[first].next) {
+    shared->facts[first].next = rest;
+    return first;
+  }
+  __u32 halves[2] = {0, 0};
+  while (first) {
+    Fact *entry = &shared->facts[first];
+    __u32 *half = &halves[entry->key >> bit & 1];
+    first = entry->next;
+    entry->next = *half;
+    *half = index_of(entry);
+  }
+  return sorted(halves[0], bit + 1, sorted(halves[1], bit + 1, rest));
+}
+
+// The entries that the home has not named get an order that is the same at every host.
+static void sort_after(Fact *directory, Fact *known) {
+  known->next = sorted(known->next, 0, 0);
+  while (known->next) known = &shared->facts[known->next];
+  directory->last = index_of(known);
+}
+
 static bool scan_directory(Fact *directory, int callers_fd, const struct stat *status) {
   int fd = SYS(openat, AT_FDCWD, proc_path(caller, "fd/", callers_fd), O_RDONLY | O_DIRECTORY);
   bool is_top = is_same_file(status, &top_status), is_whole = true;
+  __u32 known = directory->last;
   long size;
   while ((size = SYS(getdents64, fd, entry_buffer, sizeof entry_buffer)) > 0) {
     DirectoryEntry *found;
@@ -83,6 +122,7 @@ static bool scan_directory(Fact *directory, int callers_fd, const struct stat *s
     }
   }
   SYS(close, fd);
+  if (known) sort_after(directory, &shared->facts[known]);
   if (size || !is_whole) return false;
   directory->scan++;
   return true;
