@@ -8,8 +8,10 @@ import { runHandOvers } from './hand-overs.ts'
 const t = suite('the hand-over in the simulator')
 
 for (const seed of isQuick ? [8] : [1, 3, 4, 6, 7, 8, 9, 11, 12]) {
-  t(`[NATIVE-13] seed ${seed}: each task runs once and succeeds, and none stays held`, () => {
-    assert.ok(runHandOvers(seed).commits > 0)
+  t(`[NATIVE-13] seed ${seed}: one run of each task counts, and none stays held`, () => {
+    const { commits, outcomes } = runHandOvers(seed)
+    assert.ok(commits > 0)
+    if (seed === 8) assert.ok(outcomes['discarded by their owners'] > 0)
   })
 }
 

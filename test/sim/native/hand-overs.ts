@@ -68,7 +68,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     loginNodes: random.between(1, 2),
     requestMs: () => (isFaulty() && random.bernoulli(100) ? random.int(90_000) : 5),
     uploadMs: () => random.int(random.bernoulli(100) ? 3 * minuteMs : 2_000),
-    judge: () => (isFaulty() && verdicts.bernoulli(100) ? verdicts.pick(rejections) : [{}]),
+    judge: () => (isFaulty() && verdicts.bernoulli(250) ? verdicts.pick(rejections) : [{}]),
     log,
     ...(decide && { decide }),
   })
@@ -238,7 +238,7 @@ function submitWorkload(
   })
 }
 
-/** Stalls a daemon, and makes the transfers to its site slow or fail. */
+/** Stalls a daemon, gives its results a record, and makes the transfers to its site slow or fail. */
 function delayEvents(
   { process, world }: Machine,
   kind: (typeof hostKinds)[number],
@@ -253,6 +253,7 @@ function delayEvents(
     else if (process!.alive) push(event)
   }
   loop.push = (event) => {
+    if (event.kind === 'resultTaken') return deliver({ ...event, hasLookups: true })
     if (event.kind !== 'trancheStaged') return deliver(event)
     const { tranche } = event
     const failure = {
