@@ -48,7 +48,8 @@ export function differingFiles(
   const comparable = (files: Files, name: string): string | undefined => {
     const content = files.get(name)
     if (content === undefined) return undefined
-    if (volatile.includes(name)) return ''
+    // Bytecode has the path and the time of its source.
+    if (volatile.includes(name) || name.endsWith('.pyc')) return ''
     if (unordered.includes(name)) return content.split('\n').toSorted().join('\n')
     return isOutputFile(name) ? content.replaceAll(/^gridnode: .*\n/gm, '') : content
   }
