@@ -89,8 +89,8 @@ export interface JobRecord extends Destination, Numbers {
     /** The script's patterns, and the files that it only appends to. See script-patterns.ts. */
     readonly patterns?: readonly string[]
     readonly appended?: readonly string[]
-    /** Whether the script's commands depend on an English locale: always, or for text that is not ASCII. */
-    readonly localeUse?: 'always' | 'text'
+    /** Whether the script's commands depend on the locale. `text`: only for text that is not ASCII. */
+    readonly localeUse?: 'always' | 'text' | 'never'
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
     /** The output files of a forwarded job. */

@@ -121,7 +121,7 @@ export function missText(
   if (kind === 'illegal')
     return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`
   if (isInside(path, localeDirectory)) {
-    const advice = advises ? '; to run without it, set LC_ALL=C' : ''
+    const advice = advises ? "; to run without it, start the script with 'export LC_ALL=C'" : ''
     return `used the locale ${printable(basename(path))}, which the host lacks${advice}`
   }
   if (systemDirectories.test(path)) return `needed ${shown(path)}, which the host lacks`

@@ -23,8 +23,9 @@ const textBytesMax = 2 ** 20
 let installed: readonly string[] | undefined
 
 /** A host's own scripts also run `date` and `sed`, so the record cannot show that the job does. */
-export function localeUseOf({ commands }: Scan): { readonly localeUse?: 'always' | 'text' } {
-  const calls = commands.map(({ words: [program = '', ...args] }) => ({
+export function localeUseOf(scan: Scan): { readonly localeUse?: 'always' | 'text' | 'never' } {
+  if (startsWithoutLocale(scan)) return { localeUse: 'never' }
+  const calls = scan.commands.map(({ words: [program = '', ...args] }) => ({
     name: basename(program),
     args,
   }))
@@ -36,8 +37,19 @@ export function localeUseOf({ commands }: Scan): { readonly localeUse?: 'always'
   return tools.length > 0 ? { localeUse: 'text' } : {}
 }
 
+/** The shell has looked for the submitter's locale by then, but nothing has used it. */
+function startsWithoutLocale({ scripts }: Scan): boolean {
+  const own = scripts.find(({ file }) => file === '')?.lines ?? []
+  const first = own.find(({ text }) => !/^\s*($|#|set -|module )/.test(text))?.text ?? ''
+  const settings = scripts.flatMap(({ lines }) =>
+    lines.filter(({ text }) => text.includes('LC_ALL')),
+  )
+  return /^export LC_ALL=(C|POSIX)\s*(;|$)/.test(first) && settings.length === 1
+}
+
 /** Returns the locale as a path below `localeDirectory`, which need not exist. */
 export function missingLocale(view: TaskView): string | undefined {
+  if (view.record.snapshot?.localeUse === 'never') return undefined
   const missing = [...view.pathsOf('missing')].filter((one) =>
     one.startsWith(`${localeDirectory}/`),
   )

@@ -6,12 +6,7 @@ import type { JobName } from './jobs.ts'
 import { ways, type Way } from './rounds.ts'
 
 export const knownFaults: Readonly<Record<string, string>> = {
-  claims: 'each task sees only its own claim of an item in a shared work list',
-  locale: "the host lacks the home's locale, and sorts differently",
   plugin: "srun uses the host's MpiDefault if the home's is none",
-  renviron: 'R runs without ~/.Renviron',
-  system: "the host lacks a program of the home's system",
-  zone: "the job has the host's time zone",
 }
 
 /** A cell has an outcome, the name of a known fault, or a dash if the job cannot run at that home. */
@@ -24,14 +19,17 @@ mpi-default      elsewhere stayed    elsewhere elsewhere plugin    plugin    sta
 array-merge      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 sweep-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 sweep-fopen      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
-work-list        claims    stayed    claims    claims    claims    claims    stayed    stayed
+sweep-python     split     stayed    split     split     split     split     stayed    stayed
+unsorted-glob    split     stayed    split     split     split     split     stayed    stayed
+last-summary     returned  stayed    returned  returned  returned  returned  stayed    stayed
+work-list        returned  stayed    returned  returned  returned  returned  stayed    stayed
 resubmit         stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
 driver           returned  stayed    returned  returned  returned  returned  stayed    stayed
 failure          returned  stayed    returned  returned  returned  returned  stayed    stayed
 script-directory elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 conda            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 own-lammps       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
-own-r            renviron  stayed    renviron  renviron  renviron  renviron  stayed    stayed
+own-r            returned  stayed    returned  returned  elsewhere elsewhere stayed    stayed
 gromacs          stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
 lammps           stayed    stayed    stayed    stayed    -         -         stayed    stayed
 espresso         stayed    stayed    stayed    stayed    -         -         stayed    stayed
@@ -41,10 +39,10 @@ r                stayed    stayed    stayed    stayed    -         -         sta
 default-module   stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
 collection       stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
 node-scratch     stayed    stayed    stayed    stayed    -         -         stayed    stayed
-bc               system    stayed    system    system    -         -         stayed    stayed
+bc               returned  stayed    returned  returned  -         -         stayed    stayed
 system-library   returned  stayed    returned  returned  -         -         stayed    stayed
-locale           locale    stayed    locale    locale    elsewhere elsewhere stayed    stayed
-time-zone        zone      stayed    zone      zone      zone      zone      stayed    stayed
+locale           returned  stayed    returned  returned  elsewhere elsewhere stayed    stayed
+time-zone        elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 `
 
 export function expectedOf(variant: Variant, name: JobName, way: Way): string | undefined {

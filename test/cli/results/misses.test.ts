@@ -4,6 +4,7 @@ import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { findMisses, missText } from '../../../cli/results/misses/find-misses.ts'
+import { localeUseOf } from '../../../cli/results/misses/missing-locale.ts'
 import { appendedFilesOf, patternsOf } from '../../../cli/results/misses/script-patterns.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -42,6 +43,7 @@ function scene(
     whole: [root],
     links: [],
     searched: [`${home}/bin`],
+    ...localeUseOf(scan),
     patterns: patternsOf(scan),
     appended: appendedFilesOf(scan),
     dataLayers: [`${home}/ref`],
@@ -229,6 +231,16 @@ t('[MISS-3] a locale counts if the search for it failed and a program depends on
   assert.equal(misses(`${failed}, opened /usr/bin/sort`)[0], '/usr/lib/locale/C.UTF-8')
   assert.equal(misses(`${failed}, opened /usr/bin/grep, opened ~/job/in`)[0], '')
   assert.equal(misses(`${tried}, opened /usr/bin/sort`)[0], '')
+  for (const [script, counts] of [
+    ['date', true],
+    ['date +%s; grep a in', false],
+    ['grep é in', true],
+    ['#!/bin/sh\n#SBATCH -t 1\n\nexport LC_ALL=C\ndate', false],
+    ['date\nexport LC_ALL=C', true],
+  ] as const) {
+    const [path] = scene(ctx, Infinity, { hasHome: true, script }).misses(failed)
+    assert.equal(path !== '', counts, script)
+  }
 })
 
 t('[NATIVE-14] with a home, what appeared or changed before the start counts', (ctx) => {
