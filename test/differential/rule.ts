@@ -80,6 +80,7 @@ export async function judge(
     ...(await checkFiles(one, observed, openOracle(bench, one, { endings, isUndisturbed }))),
     ...checkEdits(observed, observed.after),
     ...(isUndisturbed ? falseAlarms(one, observed) : []),
+    ...checkReruns(one, observed),
     ...checkReports(observed),
     ...(await checkRestore(one, observed)),
   ].toSorted((a, b) => violationKinds.indexOf(a.kind) - violationKinds.indexOf(b.kind))
@@ -171,6 +172,13 @@ function falseAlarms(one: Case, { endings, repeats, after }: Observed): Violatio
   ].map((detail) => ({ kind: 'false alarm', detail }))
 }
 
+/** A job that has a home runs there instead of failing, unless a part of its results is applied. */
+function checkReruns({ mode, steps }: Case, { endings, wasInterrupted }: Observed): Violation[] {
+  return (mode === 'home' && !wasInterrupted ? endings.filter(isRejected) : [])
+    .filter(({ job }) => !steps.some((one) => one.job === job && one.kind === 'cancel'))
+    .map(({ job }) => ({ kind: 'false alarm', detail: `job ${job} did not run again at its home` }))
+}
+
 function checkReports({ after, output, endings }: Observed): Violation[] {
   const isShortened = / \d+ more\b/.test(output)
   return [
@@ -186,6 +194,8 @@ async function checkRestore(one: Case, observed: Observed): Promise<Violation[]>
   const replaced = [...before].filter(([path, entry]) => !isPreserved(entry, after.get(path)))
   // Restore has no defined order for concurrent jobs, and does not undo a run in place.
   if (replaced.length === 0 || isConcurrent(one) || observed.hasRunInPlace) return []
+  // `before` then has results already.
+  if (one.steps.some(({ kind }) => kind !== 'start')) return []
   const { tree, text } = await observed.restore()
   const violation = (path: string): Violation => ({
     kind: 'not restored',
