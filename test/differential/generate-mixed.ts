@@ -49,6 +49,8 @@ export function generateMixed(seed: number): Case {
   const mode = random.bernoulli(100) ? 'home' : random.bernoulli(300) ? 'agent' : 'no agent'
   const kind = random.pick(['afterok', 'afterok', 'afterany'] as const)
   const basic = generateCase(seed)
+  const plain = { ...basic, mode, edits: [], cleaner: undefined } as const
+  if (seed % 5 === 0) return { ...plain, ...inOneZone(random, mode) }
   if (random.bernoulli(450)) {
     const jobs = basic.jobs.map((job) => ({ ...job, after: job.after && { ...job.after, kind } }))
     return { ...basic, jobs, mode }
@@ -69,13 +71,31 @@ export function generateMixed(seed: number): Case {
       ? [['resubmission', resubmission]]
       : patternsOf(random, mode !== 'home' && !outlines.some(({ isLocal }) => isLocal))
   return {
-    ...basic,
+    ...plain,
     ...jobsOf(random, { outlines, patterns, mode }),
     steps: stepsOf(random, outlines, incident),
-    mode,
-    edits: [],
-    cleaner: undefined,
   }
+}
+
+/** Two jobs perform arbitrary operations on the same few entries. */
+function inOneZone(random: Random, mode: Case['mode']): Pick<Case, 'files' | 'jobs' | 'steps'> {
+  let count = 10
+  const zone = createZone(random, () => count++, random.between(1, 3))
+  const hasLocal = random.bernoulli(600)
+  // More operations would allow write skew; see "Limits" in README.md.
+  const operationsMax = hasLocal || mode === 'home' ? 1 : 3
+  const jobs = [1, 2].map((id): Job => {
+    const own = { ...zone, entries: new Map(zone.entries) }
+    const operations = Array.from({ length: random.between(1, operationsMax) }, () => ({
+      command: zoneCommand(own),
+      id: zone.next(),
+      obstacle: 'shared' as const,
+      pattern: 'zone',
+    }))
+    return { id, tasks: 1, exitCode: 0, isLocal: hasLocal && id === 2, operations }
+  })
+  const starts = jobs.map(({ id }): Step => ({ kind: 'start', job: id }))
+  return { files: zone.entries, jobs, steps: [...starts, { kind: 'finish', job: 2 }] }
 }
 
 /** @param isRecorded whether all jobs run in a copy; see "Limits" in README.md */

@@ -112,12 +112,19 @@ function checkDependencies(one: Case, endings: readonly Ending[]): Violation[] {
 }
 
 /** Returns the violations for the serial order that has the fewest. */
-async function checkFiles(one: Case, { after }: Observed, oracle: Oracle): Promise<Violation[]> {
+async function checkFiles(one: Case, observed: Observed, oracle: Oracle): Promise<Violation[]> {
+  const { after } = observed
   let fewest: Violation[] | undefined
   for await (const trees of oracle.serial()) {
     const violations = compare(one, after, trees)
     if (!fewest || violations.length < fewest.length) fewest = violations
     if (fewest.length === 0) break
+  }
+  // A failed task may have replaced an input that it had moved to a path that did not return.
+  if (fewest!.length > 0 && observed.endings.some(({ kind }) => kind === 'not applied')) {
+    const replaced = new Map([...one.files].filter(([path]) => after.has(path)))
+    const restored = linesOf((await observed.restore()).tree).intersection(linesOf(replaced))
+    fewest = fewest!.filter(({ kind, detail }) => kind !== 'lost content' || !restored.has(detail))
   }
   let unknown = contentsOf(after)
   for await (const tree of oracle.partial()) {
