@@ -31,7 +31,7 @@ import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts
 import { movedEntries } from './moved-entries.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, parentsOf, safePath, statusOf, treeParentsOf } from './result-paths.ts'
-import { fileOf, isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
+import { fileOf, isSame, isSentMode, requireUnchanged, type SentFile } from './tree-entries.ts'
 import { displacedEntry } from './undo-log.ts'
 
 /** The mode of a directory at a host that did not receive its mode. */
@@ -294,8 +294,7 @@ function modeFor(file: ResultFile, before: SentFile | undefined, status: Stats |
  * distinguished from `chmod 755`, which would expose a file that the owner has made private.
  */
 function mergedMode({ sent, local, wanted }: Record<'sent' | 'local' | 'wanted', number>): number {
-  const isAsSent = local === sent || local === resultMode({ mode: sent, executable: false })
-  return isAsSent ? wanted : local & ~(sent & ~wanted)
+  return isSentMode({ sent, local }) ? wanted : local & ~(sent & ~wanted)
 }
 
 /** Updates a file that already has the task's content, such as a stamp file of make(1). */

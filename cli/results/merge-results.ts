@@ -71,7 +71,7 @@ export async function planResults(
     sent: given,
     returned: versions.returned,
     records: openRecords(task.context.terminal),
-    local: openLocalTree(task.share),
+    local: openLocalTree(task.share, task.record.snapshot?.epochMs),
     undo: openUndoLog(task, created),
     wholeDirectories: new Map(),
     notes: [],

@@ -76,8 +76,12 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
       : { ...change, action: 'conflict', problem }
   }
   const supersedes = (): boolean => isFile && merge.supersedes?.(target, !!before) === true
-  if (!local && before?.kind === 'file' && after.kind === 'file' && !supersedes()) {
-    return conflict('was deleted by another task or program')
+  if (!local && before?.kind === 'file' && after.kind === 'file') {
+    // A write after the deletion would not have kept the mode of the old file.
+    const { mode } = after.file
+    const hasOldMode =
+      mode && mode === before.file.mode && mode !== (0o666 & ~(merge.record.umask ?? 0o022))
+    if (hasOldMode || !supersedes()) return conflict('was deleted by another task or program')
   }
   const rewrite = candidate && (await planRewrite(merge, candidate))
   if (

@@ -6,6 +6,7 @@ import { dirname, isAbsolute } from 'node:path'
 import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { attributesName, isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
 import { failure } from '../base/failure.ts'
+import { resultMode } from '../base/file-modes.ts'
 import { resolveLinks, withDirectoriesAbove } from '../submit/local-paths.ts'
 import { digestNow } from '../submit/share/file-hashes.ts'
 import type { Destination } from '../submit/share/share.ts'
@@ -43,6 +44,8 @@ export interface Change {
 export interface LocalEntry {
   readonly location: string
   readonly status: Stats
+  /** A link that was created after the snapshot, and so was not sent as a copy. */
+  readonly isNewLink: boolean
   /** Follows a link. */
   digest(): Promise<string | undefined>
 }
@@ -96,18 +99,20 @@ export function versionOf(entry: Entry | undefined): string {
   return entry?.kind === 'link' ? `link ${entry.target}` : (entry?.kind ?? '')
 }
 
-export function localEntry(location: string): LocalEntry | undefined {
+export function localEntry(location: string, snapshotEpochMs = Infinity): LocalEntry | undefined {
   const status = statusOf(location)
   let digest: Promise<string | undefined> | undefined
-  return status && { location, status, digest: () => (digest ??= digestNow(location)) }
+  if (!status) return undefined
+  const isNewLink = status.isSymbolicLink() && status.ctimeMs > snapshotEpochMs
+  return { location, status, isNewLink, digest: () => (digest ??= digestNow(location)) }
 }
 
-export function openLocalTree(share: Destination): LocalTree {
+export function openLocalTree(share: Destination, snapshotEpochMs?: number): LocalTree {
   const known = new Map<string, LocalEntry | undefined>()
   return (path) => {
     if (!known.has(path)) {
       const location = safePath(share, path)
-      known.set(path, location === undefined ? undefined : localEntry(location))
+      known.set(path, location === undefined ? undefined : localEntry(location, snapshotEpochMs))
     }
     return known.get(path)
   }
@@ -132,9 +137,15 @@ export async function isSame(
 export async function isAsSent(local: LocalEntry, sent: Entry | undefined): Promise<boolean> {
   if (await isSame(local, sent)) return true
   if (!local.status.isSymbolicLink() || !sent || sent.kind === 'directory') return false
-  if (sent.kind === 'file') return (await local.digest().catch(() => '')) === sent.file.digest
+  if (sent.kind === 'file')
+    return !local.isNewLink && (await local.digest().catch(() => '')) === sent.file.digest
   const target = isAbsolute(sent.target) ? sent.target : `${dirname(local.location)}/${sent.target}`
   return resolveLinks(target).real === resolveLinks(local.location).real
+}
+
+/** An inherited entry has reached the local directory as a result, with the restrictions of those. */
+export function isSentMode({ sent, local }: Record<'sent' | 'local', number>): boolean {
+  return local === sent || local === resultMode({ mode: sent, executable: false })
 }
 
 /**

@@ -4,14 +4,18 @@ import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { FileUses } from '../../../protocol/rules/jobs/data/file-uses.ts'
-import { epochUsOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import {
+  directoryModeOf,
+  epochUsOf,
+  fileModeOf,
+} from '../../../protocol/rules/jobs/file-attributes.ts'
 import {
   isAppend,
   linesBytesMax,
   linesDigestOf,
 } from '../../../protocol/rules/jobs/redirections.ts'
 import { streamNames } from '../../../protocol/rules/jobs/results.ts'
-import { isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
+import { ancestorsOf, isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../base/shared-files.ts'
 import { readableEntries } from '../../submit/share/select-files.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
@@ -22,7 +26,7 @@ import { changedPaths, isHarmlessAt, protectionAt, tryPath, type Merge } from '.
 import { outputTest } from '../misses/job-outputs.ts'
 import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
-import { fileOf, isAsSent, type LocalEntry } from '../tree-entries.ts'
+import { fileOf, isAsSent, isSentMode, type LocalEntry } from '../tree-entries.ts'
 import type { CommitLog } from './commit-log.ts'
 import type { Divergence, Run } from './verdict.ts'
 
@@ -76,7 +80,7 @@ export async function localStateOf(
         isLocked(merge, local.status, 'exclusive')
       )
         contended.push(at(path))
-      if (!(await hasDiverged(merge, path, own))) return
+      if (!hasMovedOldMode(merge, path, uses) && !(await hasDiverged(merge, path, own))) return
       // No other run in a copy would get such a path either.
       if (!given && !merge.record.snapshot?.hasHome && protectionAt(merge, path)) return
       const before = !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content'
@@ -123,6 +127,19 @@ async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): 
     return true
   const inherited = (await buffer(resultBytes(merge, result))).toString('latin1')
   return linesDigestOf(inherited) !== linesDigestOf(await readFile(local.location, 'latin1'))
+}
+
+/** The merge keeps a local change of a mode only at the entry's own path. */
+function hasMovedOldMode(merge: Merge, path: string, uses: FileUses): boolean {
+  const [before, status] = [merge.sent.get(path), merge.local(path)?.status]
+  const sent = before?.kind === 'directory' ? before.mode : fileOf(before)?.mode
+  if (!sent || !status || status.isSymbolicLink()) return false
+  const local = (status.isDirectory() ? directoryModeOf : fileModeOf)(status.mode)
+  if (isSentMode({ sent, local })) return false
+  const location = localPath(merge.share, path)
+  return [location, ...ancestorsOf(location)].some(
+    (one) => uses.has(one, 'deleted') && uses.has(one, 'opened'),
+  )
 }
 
 /** An older entry was left out of the snapshot, which MISS-3 judges. */
