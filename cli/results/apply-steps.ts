@@ -36,6 +36,7 @@ import { displacedEntry } from './undo-log.ts'
 
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755
+const goneDirectoryText = "the task's mode was not applied, because the path is no directory here"
 const withheldModeText =
   "the task's mode was not fully applied, because another task or program also changed the mode"
 
@@ -213,8 +214,12 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
   merge.notes.push(...reasonLines(merge, broken).map((line) => `replaced by a new file, ${line}`))
 }
 
-/** Applies the times and modes of the entries whose content the task has not changed. */
-export async function applyAttributes(merge: Merge): Promise<void> {
+/**
+ * Reports the modes that cannot be applied. Returns the function that applies the times and modes of
+ * the entries whose content the task has not changed.
+ */
+export async function planAttributes(merge: Merge): Promise<() => Promise<void>> {
+  const updates = new Map<string, () => void>()
   const { share, rules, sent, tree } = merge
   const withheld = new Map<string, string>()
   const noteMode = (path: string, { wanted, set }: { wanted: number; set: number }): void => {
@@ -235,8 +240,9 @@ export async function applyAttributes(merge: Merge): Promise<void> {
           noteMode(path, { wanted: resultMode(after.file), set })
         }
         if (isRewritten) return
-        if (await isSame(local, after)) touch(local.location, after.file, before.file)
-        else setMode(local.location, set)
+        if (await isSame(local, after))
+          updates.set(path, () => touch(local.location, after.file, before.file))
+        else updates.set(path, () => setMode(local.location, set))
       })
     } else if (after.kind === 'directory' && before?.kind === 'directory') {
       const { mode } = after
@@ -246,15 +252,21 @@ export async function applyAttributes(merge: Merge): Promise<void> {
       await tryPath(merge.unapplied, path, () => {
         const location = safePath(share, path)
         const status = location === undefined ? undefined : statusOf(location)
-        if (!status?.isDirectory()) return
+        if (!status?.isDirectory()) {
+          withheld.set(path, goneDirectoryText)
+          return
+        }
         const wanted = resultMode({ mode, executable: true })
         const set = mergedMode({ sent: before.mode!, local: directoryModeOf(status.mode), wanted })
-        setDirectoryMode(location!, set)
+        updates.set(path, () => setDirectoryMode(location!, set))
         noteMode(path, { wanted, set })
       })
     }
   }
   merge.notes.push(...reasonLines(merge, withheld))
+  return async () => {
+    for (const [path, update] of updates) await tryPath(merge.unapplied, path, update)
+  }
 }
 
 /** The owner keeps access, so that later results can be merged and earlier files restored. */

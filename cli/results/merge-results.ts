@@ -13,7 +13,7 @@ import {
   planDeletions,
   whyNothingIsDeleted,
 } from './apply-deletions.ts'
-import { applyAttributes, applySteps, noteInexactResults } from './apply-steps.ts'
+import { applySteps, noteInexactResults, planAttributes } from './apply-steps.ts'
 import { openDownloads } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
@@ -96,6 +96,7 @@ export async function planResults(
   )
   const deletions = await planDeletions(merge, new Set(deferred.map(({ path }) => path)))
   noteInexactResults(merge, steps)
+  const applyAttributes = await planAttributes(merge)
   const held = resources.move()
   return {
     merge,
@@ -103,7 +104,7 @@ export async function planResults(
     shortfall: shortfallOf(merge) ?? keptDeletionLines(merge, deletions)[0],
     async apply() {
       const all = [...now, ...(await planMerge(merge, joined, downloads))]
-      await applyAttributes(merge)
+      await applyAttributes()
       await applySteps(merge, all, downloads)
       await applyDeletions(merge, deletions)
       await applySteps(merge, await inPlaceOfDirectories(merge, deferred), downloads)

@@ -6,7 +6,7 @@ import { seed } from '../seed.ts'
 import { runProgram } from './program.ts'
 
 const t = suite('the differential test of files')
-const cases = 150
+const cases = 140
 /** Truncated names, inputs that cannot be merged, full trees, inherited modes, broken links. */
 const regressions = [
   200115, 200174, 200334, 200850, 303139, 305534, 315166, 400465, 501599, 502174, 506369, 509833,
@@ -22,7 +22,12 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
   )
 })
 
-t('cases that have found faults keep the rule', async (ctx) => {
+t('concurrent changes of types and modes keep the rule', async (ctx) => {
+  const { code, out, err } = await runProgram(ctx, ['--seeds', '85,185,375,590,715,1580'])
+  assert.equal(code, 0, out + err)
+})
+
+t('basic cases that have found faults keep the rule', async (ctx) => {
   const { code, out, err } = await runProgram(ctx, ['--basic', '--seeds', regressions.join(',')])
   assert.equal(code, 0, out + err)
 })
