@@ -112,19 +112,12 @@ function checkDependencies(one: Case, endings: readonly Ending[]): Violation[] {
 }
 
 /** Returns the violations for the serial order that has the fewest. */
-async function checkFiles(one: Case, observed: Observed, oracle: Oracle): Promise<Violation[]> {
-  const { after } = observed
+async function checkFiles(one: Case, { after }: Observed, oracle: Oracle): Promise<Violation[]> {
   let fewest: Violation[] | undefined
   for await (const trees of oracle.serial()) {
     const violations = compare(one, after, trees)
     if (!fewest || violations.length < fewest.length) fewest = violations
     if (fewest.length === 0) break
-  }
-  // A failed task may have replaced an input that it had moved to a path that did not return.
-  if (fewest!.length > 0 && observed.endings.some(({ kind }) => kind === 'not applied')) {
-    const replaced = new Map([...one.files].filter(([path]) => after.has(path)))
-    const restored = linesOf((await observed.restore()).tree).intersection(linesOf(replaced))
-    fewest = fewest!.filter(({ kind, detail }) => kind !== 'lost content' || !restored.has(detail))
   }
   let unknown = contentsOf(after)
   for await (const tree of oracle.partial()) {
@@ -146,11 +139,19 @@ function compare({ files }: Case, after: Tree, trees: readonly Tree[]): Violatio
     const detail = `${JSON.stringify(path)}: was ${was}, expected ${wanted}, got ${got}`
     return [{ kind: isGone && files.has(path) ? 'deletion' : 'no serial order', detail }]
   })
-  const lost = trees
-    .map(linesOf)
-    .reduce((a, b) => a.intersection(b))
-    .difference(linesOf(after))
-  return [...wrong, ...[...lost].map((detail): Violation => ({ kind: 'lost content', detail }))]
+  // A failed task may have replaced a file whose content it had copied to a path that did not return.
+  const isReplaced = ([path, entry]: [string, Entry]): boolean =>
+    after.has(path) &&
+    !isSame(entry, after.get(path)) &&
+    trees.some((tree) => isSame(tree.get(path), after.get(path)))
+  const present = linesOf(after)
+  const required = trees.map((tree) =>
+    linesOf(new Map([...tree].filter((one) => !isReplaced(one)))),
+  )
+  const lost = [...required[0]!].filter(
+    (line) => !present.has(line) && required.every((one) => one.has(line)),
+  )
+  return [...wrong, ...lost.map((detail): Violation => ({ kind: 'lost content', detail }))]
 }
 
 function linesOf(tree: Tree): Set<string> {

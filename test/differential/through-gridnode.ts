@@ -36,7 +36,7 @@ export interface Observed {
   readonly repeats: number
   readonly hasRunInPlace: boolean
   readonly wasInterrupted: boolean
-  /** Restores the files of all jobs once, last job first. */
+  /** Restores the files of all jobs, last job first. */
   restore(): Promise<{ readonly tree: Tree; readonly text: string }>
 }
 
@@ -96,13 +96,6 @@ export async function runThroughGridnode(bench: Bench, one: Case): Promise<Obser
   await complete(session)
   const { tree: after, output } = readFiles(home)
   const taskRows = all.flatMap(({ row }) => row.taskRows)
-  let restored: ReturnType<Observed['restore']> | undefined
-  const restore: Observed['restore'] = async () => {
-    let text = ''
-    for (const { row } of all.toReversed())
-      text += (await site.command(['job', 'restore', row.job], place)).text
-    return { text, tree: readFiles(home).tree }
-  }
   return {
     before,
     after,
@@ -114,7 +107,12 @@ export async function runThroughGridnode(bench: Bench, one: Case): Promise<Obser
     ),
     hasRunInPlace: taskRows.some(({ inPlace }) => inPlace),
     wasInterrupted,
-    restore: () => (restored ??= restore()),
+    async restore() {
+      let text = ''
+      for (const { row } of all.toReversed())
+        text += (await site.command(['job', 'restore', row.job], place)).text
+      return { text, tree: readFiles(home).tree }
+    },
   }
 }
 
