@@ -15,7 +15,6 @@ import { underHeading, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { inLocalTime, jsonText, printable } from '../base/output.ts'
 import { allowanceText } from '../jobs/allowance-text.ts'
-import { watchJob } from '../jobs/watch.ts'
 import { mergedOptions, readWorkOrFail, type Work } from '../submit/job-script.ts'
 import { hangingText } from '../submit/notes.ts'
 import { jobOptionTable, showingOnly } from '../submit/option-help.ts'
@@ -32,6 +31,7 @@ import {
   typedRange,
 } from '../submit/rentals/rental-request.ts'
 import { noRental, planText, tableText, type Search } from '../submit/rentals/rental-table.ts'
+import { watchJob } from './jobs/watch.ts'
 
 /** The help of the options of `submit` that have another meaning or default here. */
 const helpForRentals: Readonly<Record<string, string>> = {

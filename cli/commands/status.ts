@@ -68,7 +68,7 @@ async function runStatus(context: Context): Promise<number> {
   const { args, terminal, json } = context
   // Loaded lazily, because the list needs neither the signature packages nor the detail formatting.
   if (args.words.length > 0) {
-    const { showJobs } = await import('../jobs/show-jobs.ts')
+    const { showJobs } = await import('./jobs/show-jobs.ts')
     return showJobs(context, async (jobs) => (await withAgent(context, jobs)).jobs)
   }
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))

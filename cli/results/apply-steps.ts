@@ -197,6 +197,23 @@ function keepAside(location: string, aside: string): void {
 export function noteInexactResults(merge: Merge, steps: readonly Step[]): void {
   noteRestrictedModes(merge)
   noteBrokenLinks(merge, steps)
+  noteUsedLinks(merge, steps)
+}
+
+/** At the host, the hard links of a file are separate files. */
+function noteUsedLinks({ share, sent, local, uses, notes }: Merge, steps: readonly Step[]): void {
+  const linked = new Map(
+    steps.flatMap(({ path, action }) => {
+      const status = action === 'append' ? local(path)?.status : undefined
+      return status && status.nlink > 1 ? [[status.ino, path] as const] : []
+    }),
+  )
+  for (const path of linked.size > 0 ? sent.keys() : []) {
+    if (!uses?.has(localPath(share, path), 'opened', 'examined', 'appended')) continue
+    const other = linked.get(local(path)?.status.ino ?? -1) ?? path
+    if (other !== path)
+      notes.push(`${path} lacked what the task appended to its hard link ${other}`)
+  }
 }
 
 /** Writing in place would change files that the job does not name. */

@@ -103,6 +103,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
+    /** [VALID-3] The script itself has code that accepts an existing directory. */
+    readonly acceptsDirectories?: true
     /** Its runs count only with a complete record. */
     readonly needsRecord?: true
     /** [MISS-10] The part of its time limit that was added for the recorder. */

@@ -1,20 +1,25 @@
-// Reads and sets the modes of the directories in a task's directory. No link is followed.
+// Reads and sets the modes, and sets the times, of the directories in a task's directory. No link is followed.
 
-import { chmod, type FileHandle } from 'node:fs/promises'
+import { chmod, utimes, type FileHandle } from 'node:fs/promises'
 import {
   directoryModeAt,
   directoryModesMax,
+  utimeOf,
   type DirectoryMode,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { comparePaths, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { openDirectories, openDirectory, pathOf, type OriginalModes } from './confined.ts'
 import type { Untouched } from './shared/untouched.ts'
 import { ancestorsOf, pathsOf } from './tree-builder.ts'
 
 export async function setDirectoryModes(root: FileHandle, manifest: Manifest): Promise<void> {
-  for (const { path, mode } of manifest.directoryModes ?? []) {
-    await ifDirectory(root, path, (directory) => chmod(pathOf(directory), mode))
+  for (const { path, mode, modifiedEpochUs: time } of manifest.directoryModes ?? []) {
+    await ifDirectory(root, path, async (directory) => {
+      await chmod(pathOf(directory), mode)
+      if (time) await utimes(pathOf(directory), clock.systemNow() / 1_000, utimeOf(time))
+    })
   }
 }
 

@@ -15,6 +15,7 @@ import {
   fchownSync,
   fstatSync,
   futimesSync,
+  utimesSync,
   lchownSync,
   mkdirSync,
   openSync,
@@ -175,9 +176,12 @@ function placeOne(
       if (account) fchownSync(created.fd, account.uid, account.gid)
     })
   }
-  for (const { path, mode } of request.directoryModes ?? []) {
+  for (const { path, mode, modifiedEpochUs: time } of request.directoryModes ?? []) {
     if (!createdPaths.has(path)) continue
-    inside(directory, path.split('/'), createdPaths, (at) => chmodSync(pathOf(at), mode))
+    inside(directory, path.split('/'), createdPaths, (at) => {
+      chmodSync(pathOf(at), mode)
+      if (time) utimesSync(pathOf(at), clock.systemNow() / 1_000, utimeOf(time))
+    })
   }
   if (!account) return true
   // Ownership changes from the inside out, so the account never controls a parent in use.

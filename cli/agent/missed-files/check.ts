@@ -5,15 +5,15 @@ import type { BatchRow, TaskLookups, TreeListing } from '../../../protocol/api/b
 import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
-import { rememberMisses } from '../../compat/missed-files/memory.ts'
-import { noteCost } from '../../compat/missed-files/recorder-cost.ts'
 import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { earliest } from '../../results/follow-streams.ts'
 import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
+import { rememberMisses } from '../../results/misses/memory.ts'
 import { openOutdated } from '../../results/misses/outdated-files.ts'
+import { noteCost } from '../../results/misses/recorder-cost.ts'
 import { sendMissed } from '../../results/misses/repair.ts'
-import { openRecords, type JobRecord } from '../../results/records.ts'
+import { openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import {
   currentOutputs,
   requestRerun,
@@ -129,34 +129,37 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
             earliest([...watches.values()].filter((one) => !one.isUncommitted)),
           ),
     track(rows) {
-      const now = terminal.nowEpochMs()
-      const all = rows.flatMap((row) => {
-        const unchecked = taskRanges(row.unchecked ?? '')
-        const uncommitted = taskRanges(row.uncommitted ?? '')
-        const running = row.taskRows.filter(({ state, inPlace }) => state === 'running' && !inPlace)
-        const isWatched = running.length > 0 && records.get(row.job)?.snapshot !== undefined
-        return [
-          ...row.taskRows.filter(({ task }) => rangesHave(unchecked, task)),
-          ...running.slice(0, isWatched ? runningPerJob : 0),
-        ].map(({ task, state, startedEpochMs }) => {
-          const [key, isFinished] = [
-            `${row.job} ${task} ${state} ${startedEpochMs}`,
-            state !== 'running',
-          ]
-          const first = { dueEpochMs: isFinished ? now : now + pauseMsMin, pauseMs: pauseMsMin }
-          const isUncommitted = rangesHave(uncommitted, task)
-          return [
-            key,
-            { ...first, ...watches.get(key), row, task, isFinished, isUncommitted },
-          ] as const
-        })
-      })
-      watches = new Map(all)
+      watches = watchesOf(rows, { records, watches, now: terminal.nowEpochMs() })
       for (const job of repairs.keys())
         if (!rows.some((row) => row.job === job)) repairs.delete(job)
     },
   }
   return { checks, delays }
+}
+
+function watchesOf(
+  rows: readonly BatchRow[],
+  { records, watches, now }: { records: Records; watches: ReadonlyMap<string, Watch>; now: number },
+): Map<string, Watch> {
+  const all = rows.flatMap((row) => {
+    const unchecked = taskRanges(row.unchecked ?? '')
+    const uncommitted = taskRanges(row.uncommitted ?? '')
+    const running = row.taskRows.filter(({ state, inPlace }) => state === 'running' && !inPlace)
+    const isWatched = running.length > 0 && records.get(row.job)?.snapshot !== undefined
+    return [
+      ...row.taskRows.filter(({ task }) => rangesHave(unchecked, task)),
+      ...running.slice(0, isWatched ? runningPerJob : 0),
+    ].map(({ task, state, startedEpochMs }) => {
+      const [key, isFinished] = [
+        `${row.job} ${task} ${state} ${startedEpochMs}`,
+        state !== 'running',
+      ]
+      const first = { dueEpochMs: isFinished ? now : now + pauseMsMin, pauseMs: pauseMsMin }
+      const isUncommitted = rangesHave(uncommitted, task)
+      return [key, { ...first, ...watches.get(key), row, task, isFinished, isUncommitted }] as const
+    })
+  })
+  return new Map(all)
 }
 
 function recordedJob(

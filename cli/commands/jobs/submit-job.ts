@@ -16,7 +16,6 @@ import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
 import { checkOfSubmission } from '../../compat/missed-files/fetched-jobs.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
-import { watchJob } from '../../jobs/watch.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { hangingText } from '../../submit/notes.ts'
@@ -24,6 +23,7 @@ import { choiceOf, quotedTimes, settleChoice, type Choice } from '../../submit/p
 import { printNotes } from '../../submit/preflight.ts'
 import { checkedJob, printDraft, type PreparedJob } from '../../submit/prepared-job.ts'
 import { uploadAndPost } from '../../submit/upload.ts'
+import { watchJob } from './watch.ts'
 
 interface Sent {
   readonly files: number

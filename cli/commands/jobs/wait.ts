@@ -8,8 +8,8 @@ import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByIdOrName } from '../../jobs/job-lookup.ts'
-import { watchJob } from '../../jobs/watch.ts'
 import { openRecords } from '../../results/records.ts'
+import { watchJob } from './watch.ts'
 
 export const wait: Command = {
   usage: ['[options] JOB...'],

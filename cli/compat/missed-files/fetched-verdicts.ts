@@ -117,7 +117,7 @@ async function judgeTask(
   // The results go to a directory of their own, so they can lose no update.
   const verdict = verdictOf({
     record: isComplete(entries) ? 'complete' : state === 'done' ? lacking : 'waived',
-    uses: fileUsesOf(entries),
+    uses: { ...fileUsesOf(entries), lists: () => 'no' },
     hasHome: false,
     miss: misses.length > 0 ? missText(misses, job) : undefined,
     written: [],

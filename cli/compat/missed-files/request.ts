@@ -10,17 +10,18 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
+import { addMissed } from '../../results/misses/add-missed.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
+import { knownMisses, knownVerdict, scriptKey } from '../../results/misses/memory.ts'
 import { localeUseOf } from '../../results/misses/missing-locale.ts'
+import { addedSecondsFor } from '../../results/misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from '../../results/misses/script-patterns.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
+import { acceptingCall } from '../../results/validation/common-directories.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
-import { addMissed } from './add-missed.ts'
-import { knownMisses, knownVerdict, scriptKey } from './memory.ts'
-import { addedSecondsFor } from './recorder-cost.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -101,6 +102,7 @@ export function withCheck(
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
+      ...(acceptingCall.test(job.script) && { acceptsDirectories: true }),
       ...(needsRecord && { needsRecord }),
     },
   }

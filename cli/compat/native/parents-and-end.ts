@@ -84,7 +84,10 @@ async function argumentsFor(
     })
     .join(needsOne ? '?' : ',')
   for (const row of settled) {
-    const resolved = afterParent(text, { id: row.number!, unsuccessful: unsuccessfulTasks(context, row) })
+    const resolved = afterParent(text, {
+      id: row.number!,
+      unsuccessful: unsuccessfulTasks(context, row),
+    })
     if (!resolved) continue
     // The daemon cancels such a job with the reason.
     if (resolved.never(undefined) === 'all') return undefined

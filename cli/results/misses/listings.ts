@@ -1,6 +1,6 @@
 // [MISS-3] Finds an entry that a directory has here, and that was absent when a task listed it.
 
-import { basename, dirname } from 'node:path'
+import { basename, dirname, extname } from 'node:path'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { attempt, statusOf } from '../../submit/local-paths.ts'
@@ -24,14 +24,23 @@ export function noticedBy(
   { kind, path: directory }: Lookup,
   view: TaskView,
 ): (path: string) => boolean {
-  const { patterns, whole = [] } = view.record.snapshot ?? {}
+  const { patterns } = view.record.snapshot ?? {}
   // Another program may have made the same calls as Python, but hardly for the directory of a script.
-  if (kind === 'imported' && (view.scriptDirectories.has(directory) || isUnder(directory, whole)))
+  if (kind === 'imported' && hasModules(directory, view))
     return (path) =>
       /\/\w+(\.pyc?|(\.[\w-]+)?\.so)$/.test(path) || !!statusOf(`${path}/__init__.py`)
   if (kind !== 'globbed') return () => true
   const { isExplained, selects } = selectionIn(directory, patterns)
   return (path) => selects(basename(path)) || (!isExplained && !basename(path).startsWith('.'))
+}
+
+function hasModules(directory: string, { scriptDirectories, record }: TaskView): boolean {
+  const { searched = [] } = record.snapshot ?? {}
+  return (
+    scriptDirectories.has(directory) ||
+    directory === record.directory ||
+    searched.includes(directory)
+  )
 }
 
 /** Returns a function that finds the absent entry with the most weight. */
@@ -47,6 +56,9 @@ export function openListings(
   )
   const isExcluded = (path: string): boolean =>
     isIgnored(path, view) || rules.privacyOf(path) !== undefined
+  const readKinds = new Set(
+    [...view.pathsOf('opened')].map((path) => dirname(path) + extname(path)),
+  )
   let entriesLeft = entriesMax
 
   return (listing) => {
@@ -68,7 +80,7 @@ export function openListings(
       const weight = weightOf(path, view)
       if (weight !== 'always') return weight === 'never' ? weight : 'not_found'
       // The scan has followed the imports, and the other modules are rarely optional.
-      if (kind === 'imported' && (isWhole || scriptDirectories.has(directory)))
+      if (kind === 'imported' && hasModules(directory, view))
         return hasHome && isWhole ? 'always' : 'failed'
       if (isOutput(path) && !isExcluded(path)) return 'never'
       if (selects(name) || isUnder(directory, copied)) return 'always'
@@ -76,7 +88,8 @@ export function openListings(
       // `ls` and Python's libraries list the job's directory in passing, and such a job would always fail.
       const isPassing =
         name.startsWith('.') || (scriptDirectories.has(directory) && (isWhole || isExcluded(path)))
-      return !hasHome && isPassing ? 'never' : 'always'
+      const isLikeInput = extname(name) !== '' && readKinds.has(directory + extname(name))
+      return !hasHome && isPassing && !isLikeInput ? 'never' : 'always'
     }
 
     const entries = readableEntries(directory, Math.min(entriesPerDirectoryMax, entriesLeft))

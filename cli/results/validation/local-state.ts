@@ -23,6 +23,7 @@ import { layoutOf } from '../../submit/share/share.ts'
 import { resultBytes } from '../download-results.ts'
 import { isLocked } from '../files-in-use.ts'
 import { changedPaths, isHarmlessAt, protectionAt, tryPath, type Merge } from '../merge-state.ts'
+import { isContainer } from '../misses/harmless-paths.ts'
 import { outputTest } from '../misses/job-outputs.ts'
 import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
@@ -45,6 +46,7 @@ export async function localStateOf(
   const at = (path: string): string => localPath(share, path)
   const counts = (path: string): boolean =>
     !isHarmlessAt(merge, path) &&
+    !isContainer(at(path), merge.rules.home) &&
     !streamNames.includes(path) &&
     !isUnder(at(path), share.covered ?? []) &&
     !outputFiles.some((one) => isInside(one, at(path)))
@@ -88,6 +90,7 @@ export async function localStateOf(
         path: at(path),
         own,
         before,
+        epochMs: local?.status.ctimeMs,
         // Most runs need not read the log.
         get isCommitted() {
           return log.has(at(path)) || (!!tree.given && log.has(at(path), 'rejected'))
@@ -100,9 +103,9 @@ export async function localStateOf(
     deleted: [...deleted].filter((path) => !ownEntries.test(path)).map(at),
     divergences,
     contended,
-    unlisted: unlistedIn(merge, uses, new Set([...changed].map((path) => dirname(path))))
+    unlisted: unlistedIn(merge, uses, new Set(changed.size > 0 ? ['.', ...used] : []))
       .filter((path) => counts(path) && !changed.has(path))
-      .map(at),
+      .map((path) => ({ path: at(path), epochMs: statusOf(at(path))?.mtimeMs })),
   }
 }
 
@@ -152,7 +155,9 @@ function isNew({ record }: Merge, { status }: Pick<LocalEntry, 'status'>): boole
 function unlistedIn(merge: Merge, uses: FileUses, directories: ReadonlySet<string>): string[] {
   const { share, sent } = merge
   const listed = new Set(
-    [...directories].filter((one) => uses.has(localPath(share, one), 'listed', 'globbed')),
+    [...directories].filter((one) =>
+      uses.has(localPath(share, one), 'listed', 'globbed', 'imported'),
+    ),
   )
   const present = new Set(
     [...listed].flatMap((one) =>

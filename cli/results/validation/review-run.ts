@@ -2,7 +2,7 @@
 //
 // Invariant: a receipt marks a merge that has begun, because its own changes would invalidate its run.
 
-import { dirname, relative } from 'node:path'
+import { basename, dirname, relative } from 'node:path'
 import type { ResultTree, TaskLookups } from '../../../protocol/api/batch.ts'
 import { fileUsesOf, type FileUses } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { isComplete, type Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -14,20 +14,23 @@ import { lockedReceipt, writeReceipt } from '../append-output.ts'
 import { changedPaths, type Merge, type MergeTask, type Task } from '../merge-state.ts'
 import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
-import { noticedBy } from '../misses/listings.ts'
+import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
+import { selectionIn } from '../misses/script-patterns.ts'
 import { viewOf, type TaskView } from '../misses/task-view.ts'
 import type { Step } from '../plan-merge.ts'
 import { openRecords } from '../records.ts'
 import { localPath, statusOf } from '../result-paths.ts'
+import { outputFilesOf } from '../write-streams.ts'
 import { openCommitLog } from './commit-log.ts'
+import { acceptsDirectories } from './common-directories.ts'
 import { localStateOf } from './local-state.ts'
 import { dependsOn, hasDeleted, verdictOf, type Run, type Uses, type Verdict } from './verdict.ts'
 
 export interface Review extends Pick<MergeTask, 'uses' | 'supersedes'> {
   readonly job: SentJob
   readonly misses: readonly Miss[]
-  /** Messages about results that exist only at the host. */
+  /** Messages about results that exist only at the host, or that could not be made there. */
   readonly strays: readonly string[]
   /** An earlier attempt has applied a part of the results. */
   readonly isBegun: boolean
@@ -50,7 +53,11 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const hasHome = record.snapshot?.hasHome === true
   const job = { ...one, startedEpochMs, outdated: openOutdated(context).get(row.job)?.[task] }
   const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
-  const misses = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
+  const outputs = outputFilesOf(one)
+    .map(({ target }) => resolveLinks(target).real)
+    .filter((path) => uses.has(path, 'missing') && !uses.has(path, 'written', 'appended'))
+  const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
+  const misses = found.filter(({ path }) => !outputs.includes(path))
   const shown = (path: string): string =>
     (isInside(path, record.directory) && relative(record.directory, path)) || path
   const eligibleEpochMs = row.eligibleEpochMs ?? row.submittedEpochMs
@@ -62,7 +69,12 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
     misses,
     followsRejected,
     isBegun: stage !== undefined,
-    strays: hasHome ? straysOf(job, uses) : [],
+    strays: [
+      ...outputs.map(
+        (path) => `only a job that runs in place can use its output file ${shown(path)}`,
+      ),
+      ...(hasHome ? straysOf(job, uses) : []),
+    ],
     ...(isComplete(entries) && {
       uses,
       supersedes: (path, wasSent) =>
@@ -80,12 +92,18 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
         ...state,
         uses,
         hasHome,
+        directory: record.directory,
+        acceptsDirectories:
+          state.divergences.some(({ own }) => own === 'directory') &&
+          acceptsDirectories(merge, uses),
         record: recordStateOf(one, entries),
-        miss: misses[0]?.isCertain ? missText(misses, job) : missedOutput(merge, uses),
+        miss: misses[0]?.isCertain ? missText(misses, job) : undefined,
         ...(state.unlisted.length > 0 && (stage || !(hasHome || one.isLast())) && { unlisted: [] }),
         ...(stage && { divergences: state.divergences.filter(({ isCommitted }) => isCommitted) }),
       }
-      return verdictOf(run, shown)
+      const verdict = verdictOf(run, shown)
+      // A task that has failed promises nothing, and the next one needs its checkpoint.
+      return verdict?.code === 'stale_read' && !one.hasSucceeded ? undefined : verdict
     },
     begin() {
       if (!stage) writeReceipt(records, key, 'begun')
@@ -106,14 +124,19 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
 
 function usesOf(lookups: TaskLookups, job: SentJob): Uses {
   const uses = fileUsesOf(lookups.entries.map(withRealPath))
-  const tests = new Map<string, (path: string) => boolean>()
+  const tests = new Map<string, Uses['lists']>()
   let view: TaskView | undefined
-  const lists = (path: string): boolean => {
+  const testOf = (directory: string): Uses['lists'] => {
+    const kind = listingKinds.find((one) => uses.has(directory, one))
+    if (!kind) return () => 'no'
+    const notices = noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job)))
+    const { selects } = selectionIn(directory, job.record.snapshot?.patterns)
+    return (path) => (!notices(path) ? 'no' : selects(basename(path)) ? 'selected' : 'noticed')
+  }
+  const lists: Uses['lists'] = (path) => {
     const directory = dirname(path)
-    const kind = (['listed', 'globbed'] as const).find((one) => uses.has(directory, one))
-    if (kind && !tests.has(directory))
-      tests.set(directory, noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job))))
-    return tests.get(directory)?.(path) ?? false
+    if (!tests.has(directory)) tests.set(directory, testOf(directory))
+    return tests.get(directory)!(path)
   }
   return { ...uses, lists }
 }
@@ -128,14 +151,6 @@ function recordStateOf({ record, hasSucceeded }: Task, entries: readonly Lookup[
   const isFull = entries.some(({ kind }) => kind === 'full')
   if (!hasSucceeded || !(isFull || record.snapshot?.needsRecord)) return 'waived'
   return isFull ? 'incomplete' : 'absent'
-}
-
-/** Only a task at its home has its own output files. */
-function missedOutput({ record, outputFiles }: Merge, uses: FileUses): string | undefined {
-  const path = outputFiles.find(
-    (one) => uses.has(one, 'missing') && !uses.has(one, 'written', 'appended'),
-  )
-  return record.snapshot?.hasHome && path ? `needed its own output file ${path}` : undefined
 }
 
 /** A host may have a writable directory at the path of one of the owner's. */

@@ -20,13 +20,18 @@ export interface Verdict {
 }
 
 export interface Uses extends FileUses {
-  /** Whether the run has listed the directory of a path, and would have noticed such a name. */
-  lists(path: string): boolean
+  /** Whether the run has listed the directory of a path and would have noticed it, or has a pattern for it. */
+  lists(path: string): 'no' | 'noticed' | 'selected'
+}
+
+export interface LocalChange {
+  readonly path: string
+  /** Absent for a deletion. */
+  readonly epochMs?: number | undefined
 }
 
 /** A path that the run has used, and that is no longer as the run received it. */
-export interface Divergence {
-  readonly path: string
+export interface Divergence extends LocalChange {
   /** What the run has left there. `header`: it appended, after a header if the file was missing. */
   readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion'
   /** What the run has found there. */
@@ -39,7 +44,12 @@ export interface Run {
   /** `waived`: the job does not need a complete record, and has none. */
   readonly record: 'complete' | 'incomplete' | 'absent' | 'waived'
   readonly uses: Uses
+  /** A doubt then costs one run at the home. Otherwise the reruns would invalidate each other again. */
   readonly hasHome: boolean
+  /** Where its script started. */
+  readonly directory?: string
+  /** Its source code shows that it accepts a directory that already exists. */
+  readonly acceptsDirectories?: boolean
   /** [MISS-3] As a clause. */
   readonly miss: string | undefined
   /** The new and changed entries, and the deleted ones. */
@@ -47,7 +57,7 @@ export interface Run {
   readonly deleted: readonly string[]
   readonly divergences: readonly Divergence[]
   /** The entries that others have added to, or removed from, the directories that it has listed. */
-  readonly unlisted: readonly string[]
+  readonly unlisted: readonly LocalChange[]
   /** The files that it has locked, and that a local program has locked now. */
   readonly contended: readonly string[]
 }
@@ -74,12 +84,13 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
   const filled = new Set(run.written.map((path) => dirname(path)))
   const collides = divergences.some(({ own }) => own === 'write')
   const lost =
-    divergences.find((one) => one.own !== 'directory' && isLostUpdate(uses, one)) ??
+    divergences.find((one) => one.own !== 'directory' && isLostUpdate(run, one)) ??
     divergences.find(({ own, path }) => {
       if (own !== 'directory') return false
       // Programs ignore the failure of mkdir(2) for a common directory, and obey it for a claim.
       const mayBeClaim = dependsOn(uses, path, 'absent') || !uses.has(path, 'ensured')
-      const isCommon = filled.has(path) && !collides
+      const isAccepted = !run.hasHome || run.acceptsDirectories || uses.has(path, 'ensured')
+      const isCommon = filled.has(path) && !collides && isAccepted
       return uses.has(path, 'claimed') || (record === 'complete' && mayBeClaim && !isCommon)
     })
   if (lost) {
@@ -90,12 +101,13 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
   }
 
   const series = new Set(run.written.map(seriesOf))
-  const stale = divergences.find(({ path, own, before, isCommitted }) => {
+  const stale = divergences.find(({ path, own, before, isCommitted, epochMs = Infinity }) => {
     if (own !== 'nothing') return false
     if (before === 'absent') return uses.has(path, 'missing')
-    // [VALID-4] An edit by the owner follows the run, but another job may have depended on the run.
-    const isFromJob = isCommitted || (run.hasHome && series.has(seriesOf(path)))
-    return isFromJob && uses.has(path, 'opened', 'examined')
+    const readAt = uses.positionOf(path, 'opened', 'examined')
+    // [VALID-4] A later edit by the owner follows the run, but another job may have depended on the run.
+    const wasDue = epochMs < uses.epochMsAt(readAt) || series.has(seriesOf(path))
+    return readAt >= 0 && (isCommitted || (run.hasHome && wasDue))
   })
   const unseen = stale?.path ?? unlistedPeer(run, series)
   if (unseen === undefined) return undefined
@@ -108,7 +120,7 @@ export function dependsOn(uses: Uses, path: string, before: Divergence['before']
   return (
     uses.has(path, 'opened', 'examined', 'missing', 'claimed', 'locked', 'updated') ||
     (uses.has(path, 'appended') && !uses.has(path, 'written')) ||
-    (before === 'absent' && uses.lists(path))
+    (before === 'absent' && uses.lists(path) !== 'no')
   )
 }
 
@@ -117,34 +129,46 @@ export function hasDeleted(uses: FileUses, path: string): boolean {
 }
 
 /** [VALID-3] */
-function isLostUpdate(uses: Uses, { path, own, before }: Divergence): boolean {
+function isLostUpdate({ uses, hasHome }: Run, { path, own, before }: Divergence): boolean {
   if (own === 'header') return false
-  if (own === 'append') return before !== 'content' && uses.has(path, 'missing', 'examined')
+  if (own === 'append') {
+    if (hasHome && uses.has(path, 'examined', 'locked')) return true
+    return before !== 'content' && uses.has(path, 'missing', 'examined')
+  }
   if (own === 'nothing') return uses.has(path, 'claimed')
   return dependsOn(uses, path, before) || (own === 'deletion' && hasDeleted(uses, path))
 }
 
 /** [VALID-5] Tasks that list each other's results must see them. A search for inputs need not. */
 function unlistedPeer(
-  { uses, written, deleted, unlisted }: Run,
+  { uses, written, deleted, unlisted, directory }: Run,
   series: ReadonlySet<string>,
 ): string | undefined {
   if (unlisted.length === 0) return undefined
   const changed = new Set([...written, ...deleted])
-  const kinds = new Set([...changed].flatMap(kindsOf))
+  const firstChanges = new Map<string, number>()
+  for (const path of changed) {
+    const at = uses.positionOf(path, 'written', 'appended', 'created', 'deleted')
+    for (const kind of kindsOf(path))
+      firstChanges.set(kind, Math.min(at, firstChanges.get(kind) ?? at))
+  }
   const searched = new Set(
     uses.paths.flatMap((path) => {
       const isInput = !changed.has(path) && !series.has(seriesOf(path))
-      const listedAt = uses.positionOf(dirname(path), 'listed', 'globbed')
+      const listedAt = uses.positionOf(dirname(path), 'listed', 'globbed', 'imported')
       return isInput && uses.positionOf(path, 'opened') > listedAt ? dirname(path) : []
     }),
   )
-  return unlisted.find(
-    (path) =>
-      !searched.has(dirname(path)) &&
-      uses.lists(path) &&
-      kindsOf(path).some((one) => kinds.has(one)),
-  )
+  return unlisted.find(({ path, epochMs = 0 }) => {
+    const [parent, listing] = [dirname(path), uses.lists(path)]
+    const changedAt = Math.min(...kindsOf(path).map((kind) => firstChanges.get(kind) ?? Infinity))
+    if (listing === 'no' || changedAt === Infinity) return false
+    const listedAt = uses.positionOf(parent, 'listed', 'globbed', 'imported')
+    // Many scripts begin with `ls`, and would not have seen a later entry at their home either.
+    const wasEarly =
+      parent === directory && listedAt < changedAt && uses.epochMsAt(listedAt) < epochMs
+    return listing === 'selected' || !(wasEarly || searched.has(parent))
+  })?.path
 }
 
 function seriesOf(path: string): string {
@@ -155,5 +179,5 @@ function seriesOf(path: string): string {
 function kindsOf(path: string): string[] {
   const name = seriesOf(basename(path))
   const extension = extname(name)
-  return [`${basename(name, extension)}.*`, `*${extension}`].map((one) => `${dirname(path)}/${one}`)
+  return [`${basename(name, extension)}.*`, `*${extension}`]
 }

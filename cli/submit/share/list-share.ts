@@ -109,7 +109,12 @@ export async function listShare(
     const absolute = absolutePathOf(share.root, path)
     const status =
       path !== '.' && nameOf(absolute) === path && lstatSync(absolute, { throwIfNoEntry: false })
-    return status && status.isDirectory() ? { path, mode: directoryModeOf(status.mode) } : []
+    if (!status || !status.isDirectory()) return []
+    // The directories above the parts change for other reasons, and would make every tree a new one.
+    const time = selection.directories.has(absolute) && {
+      modifiedEpochUs: epochUsOf(status.mtimeMs),
+    }
+    return { path, mode: directoryModeOf(status.mode), ...time }
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }

@@ -50,9 +50,12 @@ export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
       ({ path, target }) => isShared(path) && !isDataTarget(tranche, target),
     ),
   }
-  const modes = new Map(manifest.directoryModes?.map(({ path, mode }) => [path, mode]))
+  const modes = new Map(manifest.directoryModes?.map((one) => [one.path, one]))
   const directories = new Set([...ancestorsOf(pathsOf(entries)), ...entries.directories])
-  const directoryModes = [...directories].map((path) => ({ path, mode: modes.get(path) ?? 0o755 }))
+  const directoryModes = [...directories].map((path) => {
+    const { mode = 0o755, modifiedEpochUs } = modes.get(path) ?? {}
+    return { path, mode, ...(modifiedEpochUs && { modifiedEpochUs }) }
+  })
   return { ...entries, directoryModes }
 }
 
@@ -78,9 +81,9 @@ export async function unpackInputs(
       ...file,
       mode: readable(file.path, modeOf(file), 0o444),
     })),
-    directoryModes: (manifest.directoryModes ?? []).map(({ path, mode }) => ({
-      path,
-      mode: readable(path, mode, 0o555),
+    directoryModes: (manifest.directoryModes ?? []).map((one) => ({
+      ...one,
+      mode: readable(one.path, one.mode, 0o555),
     })),
   }
   await removeTree(entry)

@@ -1,11 +1,11 @@
 // [MISS-1] Provides the compiled recorder. A package has it in `lib/`. A checkout, or a package that
 // was built for another architecture, compiles it. It is static, and needs no C library.
 
-import { createHash } from 'node:crypto'
 import { mkdir, mkdtempDisposable, readdir, readFile, rename, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { ignoring, messageOf } from '../../system/failure.ts'
@@ -34,10 +34,10 @@ export function recorderBinary(): NonNullable<typeof loaded> {
 }
 
 async function load(): Promise<Binary> {
-  const hash = createHash('sha256').update(compilerFlags.join())
+  let text = compilerFlags.join()
   for (const file of (await readdir(sources)).toSorted())
-    hash.update(await readFile(join(sources, file)))
-  const name = `recorder-${process.arch}-${hash.digest('hex').slice(0, 12)}`
+    text += await readFile(join(sources, file), 'utf8')
+  const name = `recorder-${process.arch}-${sha256Hex(text).slice(0, 12)}`
   const cache = join(root, '.cache')
   for (const directory of [join(root, 'lib'), cache]) {
     const bytes = await readFile(join(directory, name)).catch(ignoring('ENOENT', 'EACCES'))

@@ -34,6 +34,8 @@ export interface DirectoryMode {
   readonly mode: number
   /** The mode that a task left, if it restricts the owner. */
   readonly actualMode?: number
+  /** Only inputs have it. */
+  readonly modifiedEpochUs?: number
 }
 
 /** [STAGE-11] What a host has verified about the results of a task. */
@@ -96,11 +98,18 @@ export const attributesShape = openRecord({
       deleted: list(text({ bytesMax: limits.pathBytes }), { max: deletedMax }),
     }),
   ),
-  /** The permission bits of directories, in the order of their paths. */
+  /** The permission bits and times of directories, in the order of their paths. */
   directory_modes: optional(
-    list(openRecord({ mode: modeShape, path: text({ bytesMax: limits.pathBytes }) }), {
-      max: directoryModesMax,
-    }),
+    list(
+      openRecord({
+        mode: modeShape,
+        modified_us: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
+        path: text({ bytesMax: limits.pathBytes }),
+      }),
+      {
+        max: directoryModesMax,
+      },
+    ),
   ),
   /** SHA-256 over all other files: path, a zero byte, chunks joined by commas, a newline. */
   files: hash(),
@@ -158,10 +167,13 @@ export function encodeAttributes(
       ...(changed && { changed_us: changed }),
       ...(changes && { changes: { complete: Number(changes.complete), deleted: changes.deleted } }),
       ...(directoryModes.length > 0 && {
-        directory_modes: directoryModes.map(({ path, mode, actualMode = mode }) => ({
-          mode: actualMode,
-          path,
-        })),
+        directory_modes: directoryModes.map(
+          ({ path, mode, actualMode = mode, modifiedEpochUs }) => ({
+            mode: actualMode,
+            ...(modifiedEpochUs && { modified_us: modifiedEpochUs }),
+            path,
+          }),
+        ),
       }),
       files: hashOfFiles(files),
       kind: attributesKind,
@@ -201,9 +213,10 @@ export function decodeAttributes(
       ...(actualTarget && { actualTarget }),
     })),
     ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
-    directoryModes: (read.value.directory_modes ?? []).map(({ path, mode }) =>
-      directoryModeAt(path, mode),
-    ),
+    directoryModes: (read.value.directory_modes ?? []).map(({ path, mode, modified_us: time }) => ({
+      ...directoryModeAt(path, mode),
+      ...(time && { modifiedEpochUs: time }),
+    })),
   }
 }
 

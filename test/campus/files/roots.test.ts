@@ -42,11 +42,11 @@ function project(name: string, host?: SiteId, userName = 'ada') {
     write: (path: string, text: string) => user.write(`${name}/${path}`, text),
     read: (path: string) => user.read(`${name}/${path}`),
     /** Submits a script, waits for it, and returns the messages and the job's output. */
-    async submit(script: string, flags = '') {
+    async submit(script: string, flags = '', expected = 0) {
       user.write(`${name}/job.sh`, `#!/bin/bash\n#SBATCH -t 2 -o out\nset -e\n${script}\n`)
       const { code, err } = await user.attempt(`sbatch -W ${flags} job.sh`, options)
       const out = user.exists(`${name}/out`) ? user.read(`${name}/out`) : ''
-      assert.equal(code, 0, err + out)
+      assert.equal(code, expected, err + out)
       return { err, out }
     },
   }
@@ -70,12 +70,8 @@ for (const host of ['slurm', 'embedded'] as const) {
       mkdir -p ~/runs/${host}; echo "$(whoami) $SETTING" >~/runs/${host}/who
       ln -s $SCRATCH/${host}/res/copy link
       python -c 'import os; print(os.access(os.environ["VIRTUAL_ENV"], os.W_OK))'
-      python -c 'import os; os.chdir(os.environ["HOME"]); print(set(os.listdir()) & {".ssh", ".condarc"}); os.mkdir("." + "nv")'`)
-      // The listing of the home directory is reported, but not the pattern in /proj/ref.
-      assert.match(
-        out,
-        /^ada 1\nACGT\n4\nFalse\nset\(\)\n(gridnode: .* it listed ~, [^,]*(, among others)?\n)?$/,
-      )
+      python -c 'import os; os.chdir(os.environ["HOME"]); print(set(filter(os.path.exists, [".ssh", ".condarc"]))); os.mkdir("." + "nv")'`)
+      assert.match(out, /^ada 1\nACGT\n4\nFalse\nset\(\)\n$/)
       assert.match(
         err,
         /gridnode: sharing .*: the job's directory, .*~\/envs\/wf \(.*results also return to /,
@@ -201,9 +197,12 @@ t(
     )
     const { err, out } = await work.submit(
       'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size | cut -f1',
+      '',
+      79,
     )
     assert.match(err, /too large to send, except for the files that the job names: results\n/)
-    assert.match(out, /^2\n3\ngridnode: .* may be wrong: it listed ~\/large\/results, .*\n$/)
+    assert.match(out, /^2\n3\ngridnode: .* because it listed ~\/large\/results, /)
+    await work.run(/gridnode job apply \d+/.exec(out)![0])
     await work.run('cmp results/in results/plots/copy; test -e results/a.bam')
     // The job account of the home cannot read the user's files either.
     const refused = await project('large').attempt(`sbatch --wrap 'cat results/*.bam'`)

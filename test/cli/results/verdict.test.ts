@@ -9,7 +9,11 @@ const t = suite('the verdict on a run')
 
 function codeOf(record: string, run: Partial<Run> = {}): string {
   const recorded = fileUsesOf(parseLookups(`${record.replaceAll(', ', '\n')}\n`))
-  const uses = { ...recorded, lists: () => recorded.has('/d', 'listed', 'globbed') }
+  const uses = {
+    ...recorded,
+    lists: () =>
+      recorded.has('/d', 'globbed') ? 'selected' : recorded.has('/d', 'listed') ? 'noticed' : 'no',
+  } satisfies Run['uses']
   const empty = { written: [], deleted: [], divergences: [], unlisted: [], contended: [] }
   return (
     verdictOf({ ...empty, uses, record: 'complete', hasHome: true, miss: undefined, ...run })
@@ -40,7 +44,8 @@ t('[VALID-2] each deletion is in the record', () => {
 t('[VALID-3] the use of a path decides whether its concurrent change is a lost update', () => {
   for (const [record, own, before, code] of [
     ['appended /d/f', 'append', 'absent', 'valid'],
-    ['examined /d/f, appended /d/f, locked /d/f', 'append', 'content', 'valid'],
+    ['examined /d/f, appended /d/f', 'append', 'content', 'lost_update'],
+    ['appended /d/f, locked /d/f', 'append', 'content', 'lost_update'],
     ['missing /d/f, appended /d/f', 'append', 'absent', 'lost_update'],
     ['missing /d/f, written /d/f, appended /d/f', 'header', 'absent', 'valid'],
     ['written /d/f', 'write', 'absent', 'valid'],
@@ -55,7 +60,14 @@ t('[VALID-3] the use of a path decides whether its concurrent change is a lost u
     ['created /d/f', 'directory', 'absent', 'lost_update'],
   ] as const)
     assert.equal(codeOf(record, diverged(own, before)), code, record)
-  const common = { ...diverged('directory', 'absent'), written: ['/d/f/1'] }
+  const common = {
+    ...diverged('directory', 'absent'),
+    written: ['/d/f/1'],
+    acceptsDirectories: true,
+  }
+  assert.equal(codeOf('created /d/f', { ...common, acceptsDirectories: false }), 'lost_update')
+  const table = { ...diverged('append', 'content'), hasHome: false }
+  assert.equal(codeOf('examined /d/f, appended /d/f, locked /d/f', table), 'valid')
   assert.equal(
     [codeOf('created /d/f', common), codeOf('claimed /d/f', common)],
     ['valid', 'lost_update'],
@@ -69,6 +81,9 @@ t("[VALID-4] another job's change to an input counts, and the owner's edit does 
     'stale_read',
   )
   assert.equal(codeOf('missing /d/f', diverged('nothing', 'absent')), 'stale_read')
+  const edited = diverged('nothing', 'content', { epochMs: 5 })
+  assert.equal(codeOf('time /4, opened /d/f, time /6', edited), 'valid')
+  assert.equal(codeOf('time /6, opened /d/f', edited), 'stale_read')
   const peer = { ...diverged('nothing', 'content', { path: '/d/s1' }), written: ['/d/s2'] }
   assert.equal(codeOf('opened /d/s1', peer), 'stale_read')
 })
@@ -76,10 +91,21 @@ t("[VALID-4] another job's change to an input counts, and the owner's edit does 
 t(
   '[VALID-5] a listing must have the results of other tasks, unless it is a search for inputs',
   () => {
-    const run = { written: ['/d/done.1'], unlisted: ['/d/done.2'] }
-    assert.equal(codeOf('opened /d/a.in, globbed /d', run), 'stale_read')
-    assert.equal(codeOf('globbed /d, opened /d/done.0', run), 'stale_read')
-    assert.equal(codeOf('globbed /d, opened /d/a.in', run), 'valid')
-    assert.equal(codeOf('globbed /d', { ...run, unlisted: ['/d/plot.png'] }), 'valid')
+    const run = {
+      directory: '/d',
+      written: ['/d/done.1'],
+      unlisted: [{ path: '/d/done.2', epochMs: 5 }],
+    }
+    for (const [record, code] of [
+      ['opened /d/a.in, written /d/done.1, listed /d', 'stale_read'],
+      ['written /d/done.1, listed /d, opened /d/done.0', 'stale_read'],
+      ['written /d/done.1, listed /d, opened /d/a.in', 'valid'],
+      ['written /d/done.1, globbed /d, opened /d/total', 'stale_read'],
+      ['time /4, listed /d, written /d/done.1', 'valid'],
+      ['time /6, listed /d, written /d/done.1', 'stale_read'],
+    ] as const)
+      assert.equal(codeOf(record, run), code, record)
+    assert.equal(codeOf('listed /d', { ...run, written: ['/e/done.1'] }), 'stale_read')
+    assert.equal(codeOf('listed /d', { ...run, unlisted: [{ path: '/d/plot.png' }] }), 'valid')
   },
 )

@@ -97,7 +97,7 @@ static __u32 sorted(__u32 first, int bit, __u32 rest) {
   return sorted(halves[0], bit + 1, sorted(halves[1], bit + 1, rest));
 }
 
-// The entries that the home has not named get an order that is the same at every host.
+// The entries that the home has not named are sorted alike at every host.
 static void sort_after(Fact *directory, Fact *known) {
   known->next = sorted(known->next, 0, 0);
   while (known->next) known = &shared->facts[known->next];

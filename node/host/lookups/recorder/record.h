@@ -20,7 +20,7 @@ static const char *const kind_names[] = {
 };
 
 enum { BUCKETS = 1 << 16, FACTS_MAX = 1 << 20, NAME_BYTES_MAX = 32 << 20 };
-enum { LOG_BYTES_MAX = 256 << 20, NODES_MAX = 4096, RENAMES_MAX = 4096 };
+enum { LOG_BYTES_MAX = 256 << 20, NODES_MAX = 4096, RENAMES_MAX = 4096, TIME_STEP_MS = 1000 };
 
 // What is known about the path or name with this hash. References are indices, and 0 is none.
 typedef struct {
@@ -115,7 +115,19 @@ static long write_line(int fd, const char *word, const char *path) {
   return end - line;
 }
 
+static void emit_time(void) {
+  static __u64 last_ms;
+  struct timespec now;
+  char path[32];
+  SYS(clock_gettime, CLOCK_REALTIME, &now);
+  __u64 now_ms = now.tv_sec * 1000ull + now.tv_nsec / 1000000;
+  if (now_ms - last_ms < TIME_STEP_MS) return;
+  put_number(put(path, "/"), last_ms = now_ms);
+  log_size += write_line(log_fd, "time", path);
+}
+
 static void emit(Kind kind, const char *path) {
+  if ((kind == OPENED || kind == EXAMINED || kind == LISTED) && log_size <= LOG_BYTES_MAX) emit_time();
   if (log_size > LOG_BYTES_MAX) set_incomplete();
   else log_size += write_line(log_fd, kind_names[kind], path);
 }

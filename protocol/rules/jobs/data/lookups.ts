@@ -26,6 +26,8 @@ export const lookupKinds = [
   'full',
   /** `/`: the record has reached a limit, or lacks a process. */
   'incomplete',
+  /** `/EPOCH_MS`, by the node's clock: the following reads and listings were not earlier. */
+  'time',
   /** The task's HOME. */
   'home',
   /** Where a task with the option `moved` started. */

@@ -5,28 +5,28 @@ import {
   changedFilesText,
   copyBackWarnings,
   nativeLines,
-} from '../../protocol/api/copy-back/copy-back-text.ts'
+} from '../../../protocol/api/copy-back/copy-back-text.ts'
 import {
   taskRowsMax,
   type AskedRow,
   type JobDetail,
   type TaskRow,
-} from '../../protocol/api/jobs.ts'
-import { jobLabel, rerunText, shownState, stateText } from '../../protocol/api/shown-state.ts'
-import { recallText, schedulingFacts } from '../../protocol/api/text/scheduling-text.ts'
-import { queuedSiteTexts, startText } from '../../protocol/api/text/start-text.ts'
-import { amountText } from '../../protocol/base/amount-text.ts'
-import { shownId } from '../../protocol/base/decimal-id.ts'
-import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../protocol/base/ranges.ts'
-import { formatBytes, formatDuration, plural } from '../../protocol/base/units.ts'
-import { ceilingsText } from '../../protocol/rules/jobs/constraints.ts'
-import { inputFacts } from '../../protocol/rules/jobs/data/input-text.ts'
-import { uploadedText } from '../../protocol/rules/jobs/data/upload-text.ts'
-import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
-import { outputsText } from '../../protocol/rules/jobs/output-names.ts'
-import { preemptionText } from '../../protocol/rules/jobs/preemption-text.ts'
-import { signalOf } from '../../protocol/rules/jobs/task-reason.ts'
-import { printResult, wrap, type Context } from '../base/command.ts'
+} from '../../../protocol/api/jobs.ts'
+import { jobLabel, rerunText, shownState, stateText } from '../../../protocol/api/shown-state.ts'
+import { recallText, schedulingFacts } from '../../../protocol/api/text/scheduling-text.ts'
+import { queuedSiteTexts, startText } from '../../../protocol/api/text/start-text.ts'
+import { amountText } from '../../../protocol/base/amount-text.ts'
+import { shownId } from '../../../protocol/base/decimal-id.ts'
+import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../../protocol/base/ranges.ts'
+import { formatBytes, formatDuration, plural } from '../../../protocol/base/units.ts'
+import { ceilingsText } from '../../../protocol/rules/jobs/constraints.ts'
+import { inputFacts } from '../../../protocol/rules/jobs/data/input-text.ts'
+import { uploadedText } from '../../../protocol/rules/jobs/data/upload-text.ts'
+import { isCountsNote } from '../../../protocol/rules/jobs/legacy-reasons.ts'
+import { outputsText } from '../../../protocol/rules/jobs/output-names.ts'
+import { preemptionText } from '../../../protocol/rules/jobs/preemption-text.ts'
+import { signalOf } from '../../../protocol/rules/jobs/task-reason.ts'
+import { printResult, wrap, type Context } from '../../base/command.ts'
 import {
   age,
   clockText,
@@ -36,20 +36,20 @@ import {
   paintState,
   printable,
   shortWords,
-} from '../base/output.ts'
-import { provisionalDirectory } from '../base/state-directory.ts'
-import { judgeJob, verdictLines, type Judged } from '../compat/missed-files/fetched-verdicts.ts'
-import { agentLines, type WithAgent } from './agent-text.ts'
-import { allowanceText } from './allowance-text.ts'
-import { failingPlacesText, failuresText } from './failure-text.ts'
-import type { JobHome } from './job-home.ts'
-import { homeByIdOrName } from './job-lookup.ts'
-import { adviceLines, returnedTasksText, shortageLines, tasksText } from './job-text.ts'
-import { withTimeLeft } from './rental-text.ts'
-import { silenceTexts } from './silence-text.ts'
-import { taskRanges, taskRowsOf } from './task-rows.ts'
-import { unreturnedText } from './unreturned-text.ts'
-import { usageText, withLiveUsage } from './usage-text.ts'
+} from '../../base/output.ts'
+import { provisionalDirectory } from '../../base/state-directory.ts'
+import { judgeJob, verdictLines, type Judged } from '../../compat/missed-files/fetched-verdicts.ts'
+import { agentLines, type WithAgent } from '../../jobs/agent-text.ts'
+import { allowanceText } from '../../jobs/allowance-text.ts'
+import { failingPlacesText, failuresText } from '../../jobs/failure-text.ts'
+import type { JobHome } from '../../jobs/job-home.ts'
+import { homeByIdOrName } from '../../jobs/job-lookup.ts'
+import { adviceLines, returnedTasksText, shortageLines, tasksText } from '../../jobs/job-text.ts'
+import { withTimeLeft } from '../../jobs/rental-text.ts'
+import { silenceTexts } from '../../jobs/silence-text.ts'
+import { taskRanges, taskRowsOf } from '../../jobs/task-rows.ts'
+import { unreturnedText } from '../../jobs/unreturned-text.ts'
+import { usageText, withLiveUsage } from '../../jobs/usage-text.ts'
 
 /** Maximum length of the task table, unless the user has selected tasks. */
 const linesMax = 20

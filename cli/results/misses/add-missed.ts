@@ -1,9 +1,9 @@
 // [MISS-5] Selects the parts that provide missed files.
 
-import type { Miss } from '../../results/misses/find-misses.ts'
 import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
 import { addPart, type Part, type Selector } from '../../submit/share/select-files.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
+import type { Miss } from './find-misses.ts'
 
 /** Adds each directory with a miss whole if it fits, and otherwise the missed entry. */
 export function addMissed(

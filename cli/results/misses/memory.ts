@@ -4,7 +4,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { openTable } from '../../base/state-table.ts'
-import type { Miss } from '../../results/misses/find-misses.ts'
+import type { Miss } from './find-misses.ts'
 
 interface Remembered {
   readonly epochMs: number

@@ -9,7 +9,7 @@ import { formatDuration, minuteMs } from '../../../protocol/base/units.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { openTable } from '../../base/state-table.ts'
-import type { JobRecord } from '../../results/records.ts'
+import type { JobRecord } from '../records.ts'
 import { rememberedMsMax, scriptsMax } from './memory.ts'
 
 interface Run {
