@@ -23,6 +23,7 @@ import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
 import type { Task, TaskOutcome } from './merge-state.ts'
+import { forAnyJob } from './misses/job-outputs.ts'
 import { rowsOf } from './open-jobs.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
 import type { JobRecord, Overdue, Records } from './records.ts'
@@ -210,13 +211,14 @@ async function copyOne(
 
 function isLastTask(
   records: Records,
-  { job, root, brought, snapshot }: JobRecord,
+  { job, root, name, brought, snapshot }: JobRecord,
   row: BatchRow,
 ): boolean {
   const isSibling = (other: JobRecord): boolean =>
     other.job !== job &&
     other.root === root &&
-    (other.after === undefined || other.snapshot?.key === snapshot?.key) &&
+    !other.after?.includes(job) &&
+    (other.snapshot?.key === snapshot?.key || forAnyJob(other.name) === forAnyJob(name)) &&
     other.brought.length < rangesSize(taskRanges(other.naming?.tasks ?? '0'))
   const total = row.tasks.total - rangesSize(taskRanges(row.dropped ?? ''))
   return brought.length + 1 >= total && !records.open().some(isSibling)

@@ -37,7 +37,7 @@ export interface Task extends Pick<MergeTask, 'receivesOutput' | 'rules' | 'reco
   readonly hasSucceeded: boolean
   /** [COMMIT-1] The home has not decided its outcome yet, so it can run again. */
   readonly isUncommitted: boolean
-  /** Returns whether all other tasks of its directory have been copied back. */
+  /** Returns whether all other tasks of its sweep have been copied back. */
   isLast(): boolean
 }
 

@@ -149,6 +149,9 @@ export function requireKnownFiles(
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
   const verdict = hasHome && key !== undefined ? knownVerdict(context, key) : undefined
-  const text = misses.length > 0 ? missText(misses, job) : verdict
+  const text =
+    misses.length > 0
+      ? missText(misses, job)
+      : verdict && `${verdict}; any edit of the script lets it leave again`
   if (text !== undefined) throw failure('stays_home', `an earlier job of this script ${text}`)
 }

@@ -82,12 +82,14 @@ export function openListings(
       // The scan has followed the imports, and the other modules are rarely optional.
       if (kind === 'imported' && hasModules(directory, view))
         return hasHome && isWhole ? 'always' : 'failed'
-      if (isOutput(path) && !isExcluded(path)) return 'never'
+      const isOwnOutput = isOutput(path) && (isWhole || hasModules(directory, view))
+      if (isOwnOutput && !isExcluded(path)) return 'never'
       if (selects(name) || isUnder(directory, copied)) return 'always'
-      if (name === '.git' || isOutput(path)) return 'never'
+      if (name === '.git' || isOwnOutput) return 'never'
       // `ls` and Python's libraries list the job's directory in passing, and such a job would always fail.
-      const isPassing =
-        name.startsWith('.') || (scriptDirectories.has(directory) && (isWhole || isExcluded(path)))
+      const isPassing = scriptDirectories.has(directory)
+        ? name.startsWith('.') || isWhole || isExcluded(path)
+        : name.startsWith('.') && !isIgnored(path, view)
       const isLikeInput = extname(name) !== '' && readKinds.has(directory + extname(name))
       return !hasHome && isPassing && !isLikeInput ? 'never' : 'always'
     }

@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path'
 import { isHomeCache } from '../../../protocol/rules/jobs/data/outside-writes.ts'
-import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess, statusOf } from '../../submit/local-paths.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import { isContainer, isHarmless } from './harmless-paths.ts'
@@ -40,10 +40,13 @@ function isHomeOfJobAccount(path: string, { rules, pathsOf }: TaskView): boolean
 }
 
 /** The task has created the cache again, so it did not depend on the copy here. */
-function isRefilled(path: string, { rules, pathsOf }: TaskView): boolean {
-  for (let at = path; at !== rules.home && at !== `${rules.home}/.cache`; at = dirname(at))
-    if (pathsOf('created').has(at) && isHomeCache(rules.home, at)) return true
-  return false
+function isRefilled(path: string, { pathsOf }: TaskView): boolean {
+  if (pathsOf('created').has(path) || pathsOf('written').has(path)) return true
+  // The record of version 0.5.0 has no written files.
+  return (
+    pathsOf('full').size === 0 &&
+    ancestorsOf(path).some((one) => pathsOf('created').has(one) && !one.endsWith('/.cache'))
+  )
 }
 
 /** Programs tolerate a failed write to a cache or to their installation, but a script may lose a result. */

@@ -101,9 +101,18 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
   }
 
   const series = new Set(run.written.map(seriesOf))
+  const peers = new Set(
+    divergences.length > 0 ? run.written.flatMap((one) => peerNamesOf(one, run)) : [],
+  )
   const stale = divergences.find(({ path, own, before, isCommitted, epochMs = Infinity }) => {
     if (own !== 'nothing') return false
-    if (before === 'absent') return uses.has(path, 'missing')
+    if (before === 'absent') {
+      const soughtAt = uses.positionOf(path, 'missing')
+      // A second run would find the owner's stop file at its start, and do nothing.
+      const isPeer =
+        series.has(seriesOf(path)) || peerNamesOf(path, run).some((one) => peers.has(one))
+      return soughtAt >= 0 && (isCommitted || isPeer || epochMs < uses.epochMsAt(soughtAt))
+    }
     const readAt = uses.positionOf(path, 'opened', 'examined')
     // [VALID-4] A later edit by the owner follows the run, but another job may have depended on the run.
     const wasDue = epochMs < uses.epochMsAt(readAt) || series.has(seriesOf(path))
@@ -173,6 +182,13 @@ function unlistedPeer(
 
 function seriesOf(path: string): string {
   return path.replaceAll(/\d+/g, '0')
+}
+
+/** Markers of other jobs have the same name in another directory, or a similar one in the same. */
+function peerNamesOf(path: string, { directory }: Run): string[] {
+  const parent = dirname(path)
+  const kinds = kindsOf(path).filter((kind) => kind !== '*' || parent !== directory)
+  return [basename(path), ...kinds.map((kind) => `${parent}/${kind}`)]
 }
 
 /** Results of one kind share their stem or their extension. */

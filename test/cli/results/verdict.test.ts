@@ -80,7 +80,14 @@ t("[VALID-4] another job's change to an input counts, and the owner's edit does 
     codeOf('opened /d/f', diverged('nothing', 'content', { isCommitted: true })),
     'stale_read',
   )
-  assert.equal(codeOf('missing /d/f', diverged('nothing', 'absent')), 'stale_read')
+  const stopFile = {
+    ...diverged('nothing', 'absent', { epochMs: 5 }),
+    directory: '/d',
+    written: ['/d/state'],
+  }
+  assert.equal(codeOf('time /4, missing /d/f', stopFile), 'valid')
+  assert.equal(codeOf('time /6, missing /d/f', stopFile), 'stale_read')
+  assert.equal(codeOf('time /4, missing /d/f', { ...stopFile, written: ['/e/f'] }), 'stale_read')
   const edited = diverged('nothing', 'content', { epochMs: 5 })
   assert.equal(codeOf('time /4, opened /d/f, time /6', edited), 'valid')
   assert.equal(codeOf('time /6, opened /d/f', edited), 'stale_read')

@@ -127,7 +127,7 @@ static void emit_time(void) {
 }
 
 static void emit(Kind kind, const char *path) {
-  if ((kind == OPENED || kind == EXAMINED || kind == LISTED) && log_size <= LOG_BYTES_MAX) emit_time();
+  if (kind >= MISSING && kind <= EXAMINED && log_size <= LOG_BYTES_MAX) emit_time();
   if (log_size > LOG_BYTES_MAX) set_incomplete();
   else log_size += write_line(log_fd, kind_names[kind], path);
 }
