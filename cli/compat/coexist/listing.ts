@@ -127,11 +127,14 @@ function isDaemonName({ names }: Hidden, name: string): boolean {
   return [...names].some((one) => (start ? one.startsWith(start) : one.endsWith(end!)))
 }
 
+/** Slurm shows this index for the record of an array whose last pending tasks were cancelled. */
+const noSlurmTask = '4294967294'
+
 function shownText(hidden: Hidden, { text, number = '', tasks }: Entry): string {
   if (hidden.numbers.has(number)) return ''
   const away = hidden.away.get(number)
   if (!away) return text
-  if (!away.row.array) return ''
+  if (!away.row.array || tasks === noSlurmTask) return ''
   const listed = tasks ? readTasks(tasks) : undefined
   if (!tasks || !listed) return rangesSize(away.tasks) < away.row.tasks.total ? text : ''
   const rest = subtractRanges(listed, away.tasks)
