@@ -80,7 +80,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       supersedes: (path, wasSent) =>
         one.hasSucceeded &&
         uses.has(path, 'written') &&
-        !dependsOn(uses, path, wasSent ? 'content' : 'absent') &&
+        !dependsOn({ uses, hasHome }, path, wasSent ? 'content' : 'absent') &&
         (hasHome || log.has(path)),
     }),
     async verdictOn(merge, steps) {

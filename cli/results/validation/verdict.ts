@@ -88,7 +88,7 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
     divergences.find(({ own, path }) => {
       if (own !== 'directory') return false
       // Programs ignore the failure of mkdir(2) for a common directory, and obey it for a claim.
-      const mayBeClaim = dependsOn(uses, path, 'absent') || !uses.has(path, 'ensured')
+      const mayBeClaim = dependsOn(run, path, 'absent') || !uses.has(path, 'ensured')
       const isAccepted = !run.hasHome || run.acceptsDirectories || uses.has(path, 'ensured')
       const isCommon = filled.has(path) && !collides && isAccepted
       return uses.has(path, 'claimed') || (record === 'complete' && mayBeClaim && !isCommon)
@@ -125,9 +125,15 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
 }
 
 /** Returns whether what the run has left at a path may depend on what it found there. */
-export function dependsOn(uses: Uses, path: string, before: Divergence['before']): boolean {
+export function dependsOn(
+  { uses, hasHome }: Pick<Run, 'uses' | 'hasHome'>,
+  path: string,
+  before: Divergence['before'],
+): boolean {
   return (
-    uses.has(path, 'opened', 'examined', 'missing', 'claimed', 'locked', 'updated') ||
+    // cp(1) and mv(1) examine the file that they replace.
+    (uses.has(path, 'examined') && (hasHome || before !== 'content')) ||
+    uses.has(path, 'opened', 'missing', 'claimed', 'locked', 'updated') ||
     (uses.has(path, 'appended') && !uses.has(path, 'written')) ||
     (before === 'absent' && uses.lists(path) !== 'no')
   )
@@ -138,14 +144,19 @@ export function hasDeleted(uses: FileUses, path: string): boolean {
 }
 
 /** [VALID-3] */
-function isLostUpdate({ uses, hasHome }: Run, { path, own, before }: Divergence): boolean {
+function isLostUpdate({ uses, hasHome }: Run, { path, own, before, epochMs }: Divergence): boolean {
   if (own === 'header') return false
   if (own === 'append') {
     if (hasHome && uses.has(path, 'examined', 'locked')) return true
     return before !== 'content' && uses.has(path, 'missing', 'examined')
   }
   if (own === 'nothing') return uses.has(path, 'claimed')
-  return dependsOn(uses, path, before) || (own === 'deletion' && hasDeleted(uses, path))
+  const isGone = epochMs === undefined && uses.has(path, 'examined')
+  return (
+    isGone ||
+    dependsOn({ uses, hasHome }, path, before) ||
+    (own === 'deletion' && hasDeleted(uses, path))
+  )
 }
 
 /** [VALID-5] Tasks that list each other's results must see them. A search for inputs need not. */

@@ -27,7 +27,7 @@ async function outsideResults(
     `#!/bin/bash -e\n${header}\neval "$(echo ${hidden} | base64 -d)"\n`,
   )
   const out = await ada.run(
-    `sbatch -W -t 5 -J ${name} job.sh >&2 || { cat slurm-*.out >&2; exit 1; }
+    `sbatch -W -t 5 -J ${name} job.sh >&2; [ $? = 79 ] || { cat slurm-*.out >&2; exit 1; }
     gridnode fetch ${name} ~/${name}.fetched >&2 && cd ~/${name}.fetched/.gridnode-roots &&
     grep -r '' . --exclude-dir=.local --exclude='.*rc' --exclude='.*profile'; find . -name .local -prune -o \\( -empty ! -name '.*' -o -type l \\) -print`,
     { cwd: `${name}/run`, compat: 'slurm', host: campus.site(host) },

@@ -66,6 +66,8 @@ t('[VALID-3] the use of a path decides whether its concurrent change is a lost u
     acceptsDirectories: true,
   }
   assert.equal(codeOf('created /d/f', { ...common, acceptsDirectories: false }), 'lost_update')
+  const copied = { ...diverged('write', 'content', { epochMs: 1 }), hasHome: false }
+  assert.equal(codeOf('examined /d/f, written /d/f', copied), 'valid')
   const table = { ...diverged('append', 'content'), hasHome: false }
   assert.equal(codeOf('examined /d/f, appended /d/f, locked /d/f', table), 'valid')
   assert.equal(
