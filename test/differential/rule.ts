@@ -75,9 +75,14 @@ export async function judge(
   // An interrupted copy-back is no obstacle, because the next command completes it.
   const isUndisturbed =
     one.edits.length === 0 && !one.cleaner && operationsOf(one).every(({ obstacle }) => !obstacle)
+  const allowed = endings.filter(({ job }) => !mustNotRun(one, endings, job))
   const violations = [
     ...checkDependencies(one, endings),
-    ...(await checkFiles(one, observed, openOracle(bench, one, { endings, isUndisturbed }))),
+    ...(await checkFiles(
+      one,
+      observed,
+      openOracle(bench, one, { endings: allowed, isUndisturbed }),
+    )),
     ...checkEdits(observed, observed.after),
     ...(isUndisturbed ? falseAlarms(one, observed) : []),
     ...checkReruns(one, observed),
@@ -105,9 +110,7 @@ function mustNotRun({ jobs }: Case, endings: readonly Ending[], id: number): boo
 
 function checkDependencies(one: Case, endings: readonly Ending[]): Violation[] {
   return endings
-    .filter(
-      ({ job, kind }) => mustNotRun(one, endings, job) && kind !== 'invalid' && kind !== 'not run',
-    )
+    .filter(({ job, kind }) => mustNotRun(one, endings, job) && kind === 'completed')
     .map(({ job }) => ({ kind: 'broken dependency', detail: `job ${job} follows a failure` }))
 }
 
@@ -199,7 +202,14 @@ function checkReports({ after, output, endings }: Observed): Violation[] {
 
 async function checkRestore(one: Case, observed: Observed): Promise<Violation[]> {
   const { before, after } = observed
-  const replaced = [...before].filter(([path, entry]) => !isPreserved(entry, after.get(path)))
+  const copies = [...after].filter(([path]) => copySuffix.test(path))
+  const hasCopy = (path: string, entry: Entry): boolean =>
+    copies.some(
+      ([name, copy]) => path.startsWith(name.replace(copySuffix, '')) && isPreserved(entry, copy),
+    )
+  const replaced = [...before].filter(
+    ([path, entry]) => !isPreserved(entry, after.get(path)) && !hasCopy(path, entry),
+  )
   // Restore has no defined order for concurrent jobs, and does not undo a run in place.
   if (replaced.length === 0 || isConcurrent(one) || observed.hasRunInPlace) return []
   // `before` then has results already.
