@@ -211,14 +211,14 @@ async function copyOne(
 
 function isLastTask(
   records: Records,
-  { job, root, name, brought, snapshot }: JobRecord,
+  { job, root, command, brought, snapshot }: JobRecord,
   row: BatchRow,
 ): boolean {
   const isSibling = (other: JobRecord): boolean =>
     other.job !== job &&
     other.root === root &&
     !other.after?.includes(job) &&
-    (other.snapshot?.key === snapshot?.key || forAnyJob(other.name) === forAnyJob(name)) &&
+    (other.snapshot?.key === snapshot?.key || forAnyJob(other.command) === forAnyJob(command)) &&
     other.brought.length < rangesSize(taskRanges(other.naming?.tasks ?? '0'))
   const total = row.tasks.total - rangesSize(taskRanges(row.dropped ?? ''))
   return brought.length + 1 >= total && !records.open().some(isSibling)

@@ -134,8 +134,8 @@ async function oldestInputEpochMs({ tranche, manifest, inputsOf }: DirectoryPlan
   let oldest = Infinity
   const cached = new Set<string>()
   for (const task of inputsOf ? rangesValues(tranche.tasks) : [0]) {
-    const { files, links = [] } = inputsOf?.(task).manifest ?? manifest
-    for (const { modifiedEpochUs = Infinity } of files)
+    const { files, links = [], directoryModes = [] } = inputsOf?.(task).manifest ?? manifest
+    for (const { modifiedEpochUs = Infinity } of [...files, ...directoryModes])
       oldest = Math.min(oldest, modifiedEpochUs / 1_000)
     for (const { target } of links) if (isDataTarget(tranche.id, target)) cached.add(target)
   }

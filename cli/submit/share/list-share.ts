@@ -13,6 +13,7 @@ import {
   epochUsOf,
   fileModeOf,
   isBelowLink,
+  isLinked,
   type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
@@ -105,13 +106,14 @@ export async function listShare(
     (path) => nameOf(path) ?? [],
   )
   const parents = withDirectoriesAbove([...files.map(({ path }) => path), ...named].map(dirname))
+  const tops = new Set([share.root, ...share.parts.map(({ path }) => path)])
   const directoryModes = [...new Set([...parents, ...named])].flatMap((path) => {
     const absolute = absolutePathOf(share.root, path)
     const status =
       path !== '.' && nameOf(absolute) === path && lstatSync(absolute, { throwIfNoEntry: false })
     if (!status || !status.isDirectory()) return []
     // The directories above the parts change for other reasons, and would make every tree a new one.
-    const time = selection.directories.has(absolute) && {
+    const time = isLinked(absolute, tops) && {
       modifiedEpochUs: epochUsOf(status.mtimeMs),
     }
     return { path, mode: directoryModeOf(status.mode), ...time }

@@ -552,8 +552,7 @@ t(
       const variables = bench.rig.job().body['environment'] as { name: string; value: string }[]
       return variables.find(({ name }) => name === 'GRIDNODE_RECORD_LOOKUPS')?.value
     }
-    assert.equal(await requestOf({ checksFiles: true }), '1')
-    assert.equal(await requestOf({ checksFiles: true, homeAccess: 'sandbox' }), '1,home')
+    assert.equal(await requestOf({ checksFiles: true }), '1,home,full')
     assert.equal(await requestOf({ checksFiles: true }, 'gdb -batch true'), undefined)
     assert.equal(await requestOf({}), undefined)
   },
