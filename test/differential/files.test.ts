@@ -23,7 +23,10 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
 })
 
 t('concurrent changes of types and modes keep the rule', async (ctx) => {
-  const { code, out, err } = await runProgram(ctx, ['--seeds', '85,185,375,590,715,1580'])
+  const { code, out, err } = await runProgram(ctx, [
+    '--seeds',
+    '85,185,375,590,715,1580,20050,20096',
+  ])
   assert.equal(code, 0, out + err)
 })
 

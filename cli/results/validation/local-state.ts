@@ -57,9 +57,16 @@ export async function localStateOf(
     ),
   )
   const appended = new Set(steps.flatMap(({ path, action }) => (action === 'append' ? path : [])))
+  const written = [...changed].filter((path) => !deleted.has(path))
+  const parents = new Set(
+    merge.uses
+      ? written.map((path) => dirname(path)).filter((one) => sent.has(one) && !changed.has(one))
+      : [],
+  )
   const ownChange = (path: string): Divergence['own'] => {
     const after = returned.get(path)
     if (deleted.has(path)) return 'deletion'
+    if (parents.has(path)) return 'entries'
     if (!after || !(changed.has(path) || uses.has(at(path), 'written'))) return 'nothing'
     if (after.kind === 'directory') return changed.has(path) ? 'directory' : 'nothing'
     const evidence = fileOf(after)?.redirection
@@ -71,7 +78,7 @@ export async function localStateOf(
   const used = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(counts)
   revalidate(used.map(at))
   const [divergences, contended] = [[] as Divergence[], [] as string[]]
-  for (const path of new Set([...changed, ...used])) {
+  for (const path of new Set([...changed, ...parents, ...used])) {
     // The merge reports a result that cannot be accessed.
     await tryPath(new Map(), path, async () => {
       const [own, local, given] = [ownChange(path), merge.local(path), sent.get(path)]
@@ -99,7 +106,7 @@ export async function localStateOf(
     })
   }
   return {
-    written: [...changed].filter((path) => !deleted.has(path)).map(at),
+    written: written.map(at),
     deleted: [...deleted].filter((path) => !ownEntries.test(path)).map(at),
     divergences,
     contended,

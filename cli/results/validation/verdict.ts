@@ -32,8 +32,8 @@ export interface LocalChange {
 
 /** A path that the run has used, and that is no longer as the run received it. */
 export interface Divergence extends LocalChange {
-  /** What the run has left there. `header`: it appended, after a header if the file was missing. */
-  readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion'
+  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory. */
+  readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion' | 'entries'
   /** What the run has found there. */
   readonly before: 'absent' | 'empty' | 'content'
   /** The local state is the result of another run. */
@@ -145,18 +145,18 @@ export function hasDeleted(uses: FileUses, path: string): boolean {
 
 /** [VALID-3] */
 function isLostUpdate({ uses, hasHome }: Run, { path, own, before, epochMs }: Divergence): boolean {
-  if (own === 'header') return false
+  if (own === 'header' || own === 'entries') return own === 'entries'
   if (own === 'append') {
     if (hasHome && uses.has(path, 'examined', 'locked')) return true
     return before !== 'content' && uses.has(path, 'missing', 'examined')
   }
   if (own === 'nothing') return uses.has(path, 'claimed')
-  const isGone = epochMs === undefined && uses.has(path, 'examined')
-  return (
-    isGone ||
-    dependsOn({ uses, hasHome }, path, before) ||
-    (own === 'deletion' && hasDeleted(uses, path))
-  )
+  const isGone = epochMs === undefined
+  if (dependsOn({ uses, hasHome }, path, before) || (isGone && uses.has(path, 'examined')))
+    return true
+  // The deletion of a file can claim it.
+  const isCleanup = isGone && uses.has(path, 'ensured') && uses.lists(path) === 'no'
+  return own === 'deletion' && hasDeleted(uses, path) && !isCleanup
 }
 
 /** [VALID-5] Tasks that list each other's results must see them. A search for inputs need not. */

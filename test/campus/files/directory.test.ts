@@ -50,7 +50,7 @@ t('[STAGE-13] the tasks of a job account copy a shared tree when they start', as
   await work.run(`mkdir many private; for n in $(seq 80); do echo $n >many/$n; done
   echo key >private/key; chmod 600 private/key; chmod 700 private; ln -s many/7 link; touch gone; touch -d @1000000000 private`)
   await work.run(`sbatch -W -t 1 -a 1-2 -o out%a --wrap 'stat -c %a private private/key; cat link; stat -c %Y private
-    [ $SLURM_ARRAY_TASK_ID = 1 ] || rm gone; echo changed >many/$SLURM_ARRAY_TASK_ID'`)
+    rm -f gone; echo changed >many/$SLURM_ARRAY_TASK_ID'`)
   assert.equal(await work.run('cat out1 out2'), '700\n600\n7\n1000000000\n'.repeat(2))
   assert.equal(await work.run('cat many/[123]; ls gone 2>&- || :'), 'changed\nchanged\n3\n')
   const trees = 'cat /shared/gridnode/cache/images/*/tree/files/many/1'

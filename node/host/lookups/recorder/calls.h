@@ -13,7 +13,7 @@ typedef struct Thread {
   struct Thread *chain;
   int tid, contended_stops;
   Phase phase;
-  bool is_transferable, has_source, is_listing_deferred, is_illegal;
+  bool is_transferable, has_source, is_listing_deferred, is_illegal, may_be_rm, is_forced;
   // The path that the thread has examined last, how often in a row, and how often before opening it.
   __u64 examined;
   int examinations, examinations_before_open;
@@ -25,6 +25,27 @@ typedef struct Thread {
   Target target, source;
   Path deferred_listing, illegal_program;
 } Thread;
+
+// Returns whether the caller has a short or long option with this initial, or -1 for another program.
+static int option_of(const char *program, char letter) {
+  static char words[1 << 16];
+  long size = read_start(AT_FDCWD, proc_path(caller, "cmdline", -1), words, sizeof words);
+  if (!equals(base_name(words), program)) return -1;
+  for (char *word = words; word < words + size && !equals(word, "--"); word += length_of(word) + 1) {
+    if (after(word, "--") && word[2] == letter) return 1;
+    if (*word == '-')
+      for (char *at = word + 1; *at >= 'A'; at++)
+        if (*at == letter) return 1;
+  }
+  return 0;
+}
+
+// The caller of `rm -f` does not learn whether a file existed.
+static bool is_forced_removal(Thread *thread) {
+  if (thread->may_be_rm) thread->is_forced = option_of("rm", 'f') == 1;
+  thread->may_be_rm = false;
+  return thread->is_forced;
+}
 
 static void substitute(Thread *thread, long result, int number, long first, long second) {
   replace_call(thread->tid, thread->entry, number, first, second);
@@ -122,9 +143,12 @@ static void enter_path_call(Thread *thread, const Call *call) {
   }
   if (!resolve_argument(thread, call, position, target, follows, use)) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
-  if (action == EXECUTE) note_execution(target);
-  else if (!changes) {
-    note_lookup(use, target);
+  bool is_forced = is_forced_removal(thread);
+  if (action == EXECUTE) {
+    thread->may_be_rm = equals(base_name(target->real), "rm");
+    note_execution(target);
+  } else if (!changes) {
+    if (!is_forced || use != EXAMINED || target->error) note_lookup(use, target);
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (target->error) return;
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
@@ -181,17 +205,10 @@ static void enter_call(Thread *thread) {
 
 // Only mkdir(1) shows whether its caller would accept an existing directory.
 static void note_directory(const char *path) {
-  static char words[1 << 16];
-  long size = read_start(AT_FDCWD, proc_path(caller, "cmdline", -1), words, sizeof words);
-  bool is_mkdir = equals(base_name(words), "mkdir"), has_parents = false;
-  for (char *word = words; word < words + size && !equals(word, "--"); word += length_of(word) + 1) {
-    if (after(word, "--p")) has_parents = true;
-    else if (*word == '-')
-      for (char *at = word + 1; *at >= 'A'; at++) has_parents |= *at == 'p';
-  }
-  if (is_mkdir && !has_parents) note(CLAIMED, path);
+  int parents = option_of("mkdir", 'p');
+  if (parents == 0) note(CLAIMED, path);
   note(CREATED, path);
-  if (is_mkdir && has_parents) note(ENSURED, path);
+  if (parents == 1) note(ENSURED, path);
 }
 
 static void note_replacement(const char *path, bool is_exclusive) {
@@ -245,6 +262,8 @@ static void note_change(const Thread *thread) {
     if (!target->error) note_deletion(target);
     break;
   case REMOVE:
+    if (thread->is_forced && !S_ISDIR(target->status.st_mode) && !has_mark(REPLACED, target->real))
+      note(ENSURED, target->real);
     note_deletion(target);
     if (shared->renames) note_move(target->real, false);
     break;

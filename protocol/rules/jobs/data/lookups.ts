@@ -60,7 +60,7 @@ export const lookupKinds = [
   'written',
   /** An entry was created by a call that fails if it exists. For a directory: by `mkdir` without `-p`. */
   'claimed',
-  /** A directory was created. If by `mkdir -p`, it is also `ensured`. */
+  /** A directory was created. If by `mkdir -p`, it is also `ensured`, as is a file that `rm -f` deleted. */
   'created',
   'ensured',
   'locked',
