@@ -28,7 +28,8 @@ export function noticedBy(
   // Another program may have made the same calls as Python, but hardly for the directory of a script.
   if (kind === 'imported' && hasModules(directory, view))
     return (path) =>
-      /\/\w+(\.pyc?|(\.[\w-]+)?\.so)$/.test(path) || !!statusOf(`${path}/__init__.py`)
+      /\/\w+(\.pyc?|(\.[\w-]+)?\.so)$/.test(path) ||
+      (/\/\w+$/.test(path) && !!statusOf(`${path}/__init__.py`))
   if (kind !== 'globbed') return () => true
   const { isExplained, selects } = selectionIn(directory, patterns)
   return (path) => selects(basename(path)) || (!isExplained && !basename(path).startsWith('.'))

@@ -3,7 +3,6 @@
 import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import type { FileUses } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import {
   directoryModeOf,
   epochUsOf,
@@ -29,7 +28,7 @@ import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
 import { fileOf, isAsSent, isSentMode, type LocalEntry } from '../tree-entries.ts'
 import type { CommitLog } from './commit-log.ts'
-import type { Divergence, Run } from './verdict.ts'
+import type { Divergence, Run, Uses } from './verdict.ts'
 
 type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'unlisted' | 'contended'>
 
@@ -40,7 +39,7 @@ const ownEntries = /\.gridnode[^/]*$/
 export async function localStateOf(
   merge: Merge,
   steps: readonly Step[],
-  { uses, log }: { readonly uses: FileUses; readonly log: CommitLog },
+  { uses, log }: { readonly uses: Uses; readonly log: CommitLog },
 ): Promise<LocalState> {
   const { share, sent, returned, tree, outputFiles } = merge
   const at = (path: string): string => localPath(share, path)
@@ -140,7 +139,7 @@ async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): 
 }
 
 /** The merge keeps a local change of a mode only at the entry's own path. */
-function hasMovedOldMode(merge: Merge, path: string, uses: FileUses): boolean {
+function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
   const [before, status] = [merge.sent.get(path), merge.local(path)?.status]
   const sent = before?.kind === 'directory' ? before.mode : fileOf(before)?.mode
   if (!sent || !status || status.isSymbolicLink()) return false
@@ -159,7 +158,7 @@ function isNew({ record }: Merge, { status }: Pick<LocalEntry, 'status'>): boole
 }
 
 /** Returns the tree paths that only one side has, in those of the directories that the run has listed. */
-function unlistedIn(merge: Merge, uses: FileUses, directories: ReadonlySet<string>): string[] {
+function unlistedIn(merge: Merge, uses: Uses, directories: ReadonlySet<string>): string[] {
   const { share, sent } = merge
   const listed = new Set(
     [...directories].filter((one) =>
@@ -174,7 +173,8 @@ function unlistedIn(merge: Merge, uses: FileUses, directories: ReadonlySet<strin
     ),
   )
   const added = [...present].filter((path) => {
-    const status = sent.has(path) ? undefined : statusOf(localPath(share, path))
+    const location = localPath(share, path)
+    const status = sent.has(path) || uses.lists(location) === 'no' ? undefined : statusOf(location)
     return status && isNew(merge, { status })
   })
   const removed = [...sent.keys()].filter((path) => listed.has(dirname(path)) && !present.has(path))
