@@ -9,6 +9,7 @@ import { basename, dirname } from 'node:path'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { linesDigestOf } from '../../protocol/rules/jobs/redirections.ts'
 import { readableEntries } from '../submit/share/select-files.ts'
+import { readReceipt, writeReceipt } from './append-output.ts'
 import { planAppend, planExtension, planRewrite, type AppendResult } from './append-results.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
@@ -68,7 +69,12 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
   }
   const append = candidate && (await planAppend(merge, candidate))
   if (append) return { ...change, action: 'append', append }
-  if (await isSame(local, after)) return { ...change, action: 'keep' }
+  if (await isSame(local, after)) {
+    // An interrupted attempt has replaced the file.
+    const aside = merge.supersedes && readReceipt(merge.records, asideKey(merge, path))
+    if (aside && merge.local(aside)) noteAside(merge, path, aside)
+    return { ...change, action: 'keep' }
+  }
   const conflict = (problem: string): Verdict => {
     merge.refused.add(path)
     return isHarmlessAt(merge, path) && local
@@ -123,10 +129,19 @@ function overLocalVersion(merge: Merge, change: Change, local: LocalEntry): Step
     const isResult = openCommitLog(merge.context.terminal).has(local.location)
     return isResult ? { ...change, action: 'write' } : undefined
   }
-  merge.remarks.push(
-    `${local.location} was also written by another task or program, whose version is now in ${localPath(merge.share, aside)}`,
-  )
+  writeReceipt(merge.records, asideKey(merge, change.path), aside)
+  noteAside(merge, change.path, aside)
   return { ...change, action: 'write', aside }
+}
+
+function asideKey({ record, task }: Merge, path: string) {
+  return { record, task, key: JSON.stringify(['aside', path]) }
+}
+
+function noteAside({ share, remarks }: Merge, path: string, aside: string): void {
+  remarks.push(
+    `${localPath(share, path)} was also written by another task or program, whose version is now in ${localPath(share, aside)}`,
+  )
 }
 
 /** Lines that earlier tasks appended may be in another order than in the file that was inherited. */

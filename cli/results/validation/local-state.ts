@@ -68,6 +68,9 @@ export async function localStateOf(
     if (parents.has(path)) return 'entries'
     if (!after || !(changed.has(path) || uses.has(at(path), 'written'))) return 'nothing'
     if (after.kind === 'directory') return changed.has(path) ? 'directory' : 'nothing'
+    if (sent.get(path)?.kind === 'directory') return 'deletion'
+    // The merge has no step for a link that the task has replaced with an equal one.
+    if (after.kind === 'link' && !changed.has(path)) return 'deletion'
     const evidence = fileOf(after)?.redirection
     if (!appended.has(path) || !isAppend(evidence)) return 'write'
     return evidence === 'header' ? 'header' : 'append'
@@ -147,7 +150,8 @@ function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
   if (isSentMode({ sent, local })) return false
   const location = localPath(merge.share, path)
   return [location, ...ancestorsOf(location)].some(
-    (one) => uses.has(one, 'deleted') && uses.has(one, 'opened'),
+    // On an overlay, mv copies a directory.
+    (one) => uses.has(one, 'deleted') && uses.has(one, 'opened', 'listed'),
   )
 }
 

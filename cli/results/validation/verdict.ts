@@ -155,7 +155,8 @@ function isLostUpdate({ uses, hasHome }: Run, { path, own, before, epochMs }: Di
   if (dependsOn({ uses, hasHome }, path, before) || (isGone && uses.has(path, 'examined')))
     return true
   // The deletion of a file can claim it.
-  const isCleanup = isGone && uses.has(path, 'ensured') && uses.lists(path) === 'no'
+  const isCleanup =
+    isGone && uses.has(path, 'ensured') && !uses.has(path, 'written') && uses.lists(path) === 'no'
   return own === 'deletion' && hasDeleted(uses, path) && !isCleanup
 }
 

@@ -249,6 +249,8 @@ static void note_change(const Thread *thread) {
     break;
   case MAKE:
   case LINK:
+    // A later change of the source at the home would not reach the new name.
+    if (source) note(WRITTEN, source->real);
     note_replacement(target->real, true);
     break;
   case RENAME:
