@@ -103,6 +103,7 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
       return conflict('exists but was not sent with the job')
     const mayReplace =
       local.status.isFile() &&
+      (local.status.mode & 0o200) !== 0 &&
       !isHarmlessAt(merge, path) &&
       supersedes() &&
       !(await isInUse(merge, path))

@@ -131,6 +131,7 @@ async function isSafeLink(
   if (sent.has(to)) return !isRootPath(to) || isSentWhole(merge, to)
   // A loop leads nowhere.
   if (passed.includes(to)) return true
+  if (passed.length === 0 && isInside(to, link.path) && !merge.local(link.path)) return true
   if (passed.length === followedLinksMax) return false
   const isSafeThrough = (path: string, next: string): Promise<boolean> =>
     isSafeLink(merge, { path, target: next.replace(/\/$/, '') + to.slice(path.length) }, [
