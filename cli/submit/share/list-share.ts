@@ -13,11 +13,15 @@ import {
   epochUsOf,
   fileModeOf,
   isBelowLink,
-  isLinked,
   type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { absolutePathOf, isInside, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
+import {
+  absolutePathOf,
+  ancestorsOf,
+  isInside,
+  treePathOf,
+} from '../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { ChunkLocation } from '../inputs.ts'
 import { withDirectoriesAbove } from '../local-paths.ts'
@@ -113,7 +117,7 @@ export async function listShare(
       path !== '.' && nameOf(absolute) === path && lstatSync(absolute, { throwIfNoEntry: false })
     if (!status || !status.isDirectory()) return []
     // The directories above the parts change for other reasons, and would make every tree a new one.
-    const time = isLinked(absolute, tops) && {
+    const time = [absolute, ...ancestorsOf(absolute)].some((one) => tops.has(one)) && {
       modifiedEpochUs: epochUsOf(status.mtimeMs),
     }
     return { path, mode: directoryModeOf(status.mode), ...time }
