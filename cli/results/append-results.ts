@@ -6,8 +6,10 @@
 
 import {
   closeSync,
+  copyFileSync,
   createReadStream,
   openSync,
+  renameSync,
   statSync,
   utimesSync,
   writeFileSync,
@@ -29,7 +31,7 @@ import { hasDeleted } from './validation/verdict.ts'
 /** Appends once, and leaves the file with this mode. */
 export type AppendResult = (mode: number) => Promise<void>
 
-interface Candidate {
+export interface Candidate {
   readonly file: ResultFile
   readonly before: SentFile | undefined
   /** The downloaded result. */
@@ -81,24 +83,36 @@ export async function planExtension(
 /**
  * Returns the function that rewrites a local file in place, as the task did, if it is as it was sent.
  * A program on another node may have it open. An interrupted attempt leaves a start of the result.
+ *
+ * @param aside receives a copy of the local file, which may then have any content
  */
 export async function planRewrite(
   merge: Merge,
   { file, before, part, target }: Candidate,
+  aside?: string,
 ): Promise<AppendResult | undefined> {
   const { uses, records, record, task } = merge
   const local = merge.local(file.path)
-  if (!before || !local?.status.isFile() || local.status.nlink > 1) return undefined
+  if (!local?.status.isFile() || local.status.nlink > 1) return undefined
   if (!uses?.has(target, 'written') || hasDeleted(uses, target)) return undefined
-  if (file.sizeBytes > rewrittenBytesMax || !isOwn(local.status) || !isWritable(target))
+  if (
+    Math.max(file.sizeBytes, aside ? local.status.size : 0) > rewrittenBytesMax ||
+    !isOwn(local.status) ||
+    !isWritable(target)
+  )
     return undefined
   const key = { record, task, key: JSON.stringify(['rewrites', file.path, file.digest]) }
   const isBegun = async (): Promise<boolean> =>
     readReceipt(records, key) !== undefined &&
     startsWith(part, { digest: (await local.digest()) ?? '', sizeBytes: local.status.size })
-  if (!(await isSame(local, { kind: 'file', file: before })) && !(await isBegun())) return undefined
+  const isAsSent = before && (await isSame(local, { kind: 'file', file: before }))
+  if (aside === undefined && !isAsSent && !(await isBegun())) return undefined
   return async (mode) => {
     const content = await readFile(part)
+    if (aside !== undefined && !statusOf(aside)) {
+      copyFileSync(target, `${part}-`)
+      renameSync(`${part}-`, aside)
+    }
     writeReceipt(records, key, '')
     requireUnchanged(target, local)
     setMode(target, mode | 0o200)

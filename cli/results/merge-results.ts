@@ -131,7 +131,7 @@ function outcomeOf(merge: Merge): MergeOutcome {
   const shortfall = shortfallOf(merge)
   return {
     ...merge.undo.counts(),
-    notes: [...unapplied, ...merge.notes, ...merge.remarks],
+    notes: [...unapplied, ...merge.notes, ...new Set(merge.remarks)],
     conflicts: [...new Set(merge.conflicts)],
     unapplied: merge.unapplied.size,
     ...(shortfall !== undefined && { shortfall }),

@@ -10,7 +10,13 @@ import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { linesDigestOf } from '../../protocol/rules/jobs/redirections.ts'
 import { readableEntries } from '../submit/share/select-files.ts'
 import { readReceipt, writeReceipt } from './append-output.ts'
-import { planAppend, planExtension, planRewrite, type AppendResult } from './append-results.ts'
+import {
+  planAppend,
+  planExtension,
+  planRewrite,
+  type AppendResult,
+  type Candidate,
+} from './append-results.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
 import { isHarmlessAt, protectionAt, tryPath, type Merge } from './merge-state.ts'
@@ -69,12 +75,11 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
   }
   const append = candidate && (await planAppend(merge, candidate))
   if (append) return { ...change, action: 'append', append }
-  if (await isSame(local, after)) {
-    // An interrupted attempt has replaced the file.
-    const aside = merge.supersedes && readReceipt(merge.records, asideKey(merge, path))
+  // An interrupted attempt may have replaced the file.
+  const asides = local && merge.supersedes && readReceipt(merge.records, asideKey(merge, path))
+  for (const aside of asides?.split('\n') ?? [])
     if (aside && merge.local(aside)) noteAside(merge, path, aside)
-    return { ...change, action: 'keep' }
-  }
+  if (await isSame(local, after)) return { ...change, action: 'keep' }
   const conflict = (problem: string): Verdict => {
     merge.refused.add(path)
     return isHarmlessAt(merge, path) && local
@@ -108,7 +113,7 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
       supersedes() &&
       !(await isInUse(merge, path))
     return (
-      (mayReplace && overLocalVersion(merge, change, local)) ||
+      (mayReplace && candidate && (await overLocalVersion(merge, change, candidate))) ||
       conflict('was also changed by another task or program')
     )
   }
@@ -121,7 +126,12 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
 }
 
 /** [VALID-3] Beyond the limit on copies, only a result that `fetch` still has may be replaced. */
-function overLocalVersion(merge: Merge, change: Change, local: LocalEntry): Step | undefined {
+async function overLocalVersion(
+  merge: Merge,
+  change: Change,
+  candidate: Candidate,
+): Promise<Step | undefined> {
+  const local = merge.local(change.path)!
   const aside = conflictCopyNames(change.path, merge).find((name) => {
     const other = merge.local(name)
     return other ? other.status.ino === local.status.ino : !merge.returned.has(name)
@@ -130,9 +140,13 @@ function overLocalVersion(merge: Merge, change: Change, local: LocalEntry): Step
     const isResult = openCommitLog(merge.context.terminal).has(local.location)
     return isResult ? { ...change, action: 'write' } : undefined
   }
-  writeReceipt(merge.records, asideKey(merge, change.path), aside)
+  const key = asideKey(merge, change.path)
+  writeReceipt(merge.records, key, `${readReceipt(merge.records, key) ?? ''}\n${aside}`)
   noteAside(merge, change.path, aside)
-  return { ...change, action: 'write', aside }
+  const append = await planRewrite(merge, candidate, localPath(merge.share, aside))
+  return append
+    ? { ...change, action: 'append', append, isExtension: true }
+    : { ...change, action: 'write', aside }
 }
 
 function asideKey({ record, task }: Merge, path: string) {

@@ -162,9 +162,13 @@ function linesOf(tree: Tree): Set<string> {
 }
 
 /** A serial order may overwrite an edit, but only a run that started after the edit may discard it. */
-function checkEdits({ before, repeats, hasRunInPlace }: Observed, tree: Tree): Violation[] {
+function checkEdits(
+  { before, repeats, hasRunInPlace, hasLaterSnapshot }: Observed,
+  tree: Tree,
+): Violation[] {
   const hasEdit = (one: Tree): boolean => contentsOf(one).some((text) => text.includes(editedLine))
-  const isLost = repeats === 0 && !hasRunInPlace && hasEdit(before) && !hasEdit(tree)
+  const isLost =
+    repeats === 0 && !hasRunInPlace && !hasLaterSnapshot && hasEdit(before) && !hasEdit(tree)
   return isLost ? [{ kind: 'lost edit', detail: 'no file has the edited line' }] : []
 }
 

@@ -25,6 +25,8 @@ import type { Bench, Run } from './site.ts'
 import { contentsOf, readTree, writeTree, type Tree } from './tree.ts'
 
 export interface Observed {
+  /** A dependent job with a home got its files after the edits. */
+  readonly hasLaterSnapshot?: boolean
   /** The files after the steps and the local edits. */
   readonly before: Tree
   /** The files after copy-back, without the jobs' output files. */
@@ -83,6 +85,7 @@ export async function runThroughGridnode(bench: Bench, one: Case): Promise<Obser
   await awaitRest(session)
   if (one.edits.length > 0) await shell.run(place.cwd, one.edits.map(editScript))
   const before = readFiles(home).tree
+  const runsBefore = runs.length
   let wasInterrupted = false
   for (const how of one.interruptions) {
     const squeue = () => slurm(session, 'squeue', `-j${all.map(({ id }) => id).join()}`)
@@ -98,6 +101,7 @@ export async function runThroughGridnode(bench: Bench, one: Case): Promise<Obser
   const taskRows = all.flatMap(({ row }) => row.taskRows)
   return {
     before,
+    hasLaterSnapshot: one.mode === 'home' && runs.length > runsBefore,
     after,
     output,
     endings: all.flatMap(endingsOf),
