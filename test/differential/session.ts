@@ -94,7 +94,13 @@ export async function submit(session: Session, job: Job, pause?: Pause): Promise
   jobs.set(job.id, submitted)
   if (one.mode === 'home') {
     if (session.agent!.staysHome(detail.job)) resume(submitted)
-    else await succeeded(site.command(['alter', id, `--sites=${hostName}`], place))
+    else {
+      const altered = site.command(['alter', id, `--sites=${hostName}`], place)
+      await altered
+      // The failure of its dependency may have cancelled it.
+      const [now] = await rowsOf(site, [detail.job])
+      if (now!.endedEpochMs === undefined) await succeeded(altered)
+    }
   }
   if (one.mode !== 'no agent') await session.agent!.rescan()
   return submitted

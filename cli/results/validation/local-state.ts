@@ -1,7 +1,7 @@
 // Compares the paths that a run has used with their present state at its home, for the verdict.
 
 import { readFile } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import {
   directoryModeOf,
@@ -28,7 +28,7 @@ import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
 import { fileOf, isAsSent, isSentMode, type LocalEntry } from '../tree-entries.ts'
 import type { CommitLog } from './commit-log.ts'
-import type { Divergence, Run, Uses } from './verdict.ts'
+import { hasDeleted, type Divergence, type Run, type Uses } from './verdict.ts'
 
 type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'unlisted' | 'contended'>
 
@@ -62,10 +62,11 @@ export async function localStateOf(
       ? written.map((path) => dirname(path)).filter((one) => sent.has(one) && !changed.has(one))
       : [],
   )
+  const swept = new Set(sweptBy(merge, uses).filter((path) => counts(path) && !changed.has(path)))
   const ownChange = (path: string): Divergence['own'] => {
     const after = returned.get(path)
-    if (deleted.has(path)) return 'deletion'
-    if (parents.has(path)) return 'entries'
+    if (deleted.has(path) || swept.has(path)) return 'deletion'
+    if (parents.has(path) || isCopyOfTarget(merge, path, changed)) return 'entries'
     if (!after || !(changed.has(path) || uses.has(at(path), 'written'))) return 'nothing'
     if (after.kind === 'directory') return changed.has(path) ? 'directory' : 'nothing'
     if (sent.get(path)?.kind === 'directory') return 'deletion'
@@ -80,7 +81,7 @@ export async function localStateOf(
   const used = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(counts)
   revalidate(used.map(at))
   const [divergences, contended] = [[] as Divergence[], [] as string[]]
-  for (const path of new Set([...changed, ...parents, ...used])) {
+  for (const path of new Set([...changed, ...parents, ...swept, ...used])) {
     // The merge reports a result that cannot be accessed.
     await tryPath(new Map(), path, async () => {
       const [own, local, given] = [ownChange(path), merge.local(path), sent.get(path)]
@@ -149,9 +150,40 @@ function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
   const local = (status.isDirectory() ? directoryModeOf : fileModeOf)(status.mode)
   if (isSentMode({ sent, local })) return false
   const location = localPath(merge.share, path)
+  // The source of a hard link has these uses.
+  if (uses.has(location, 'opened') && uses.has(location, 'written')) return true
   return [location, ...ancestorsOf(location)].some(
     // On an overlay, mv copies a directory.
     (one) => uses.has(one, 'deleted') && uses.has(one, 'opened', 'listed'),
+  )
+}
+
+/** Returns the local entries that the run would have removed with a directory that it has created again. */
+function sweptBy({ share, sent, returned }: Merge, uses: Uses): string[] {
+  return [...sent]
+    .filter(([path, { kind }]) => kind === 'directory' && returned.get(path)?.kind === kind)
+    .filter(([path]) => hasDeleted(uses, localPath(share, path)))
+    .flatMap(([path]) => entriesOf(share, path))
+    .filter((path) => !sent.has(path) && !ownEntries.test(path))
+}
+
+/** An editor replaces a link with a copy of its target, which then lacks the run's change. */
+function isCopyOfTarget(merge: Merge, path: string, changed: ReadonlySet<string>): boolean {
+  const { share, sent } = merge
+  if (sent.get(path)?.kind !== 'link' || !merge.local(path)?.status.isFile()) return false
+  const chain = new Set([path])
+  for (const one of chain) {
+    const link = sent.get(one)
+    if (link?.kind !== 'link') break
+    const target = treePathOf(layoutOf(share), resolve(localPath(share, one), '..', link.target))
+    if (target !== undefined) chain.add(target)
+  }
+  return [...chain].slice(1).some((one) => changed.has(one))
+}
+
+function entriesOf(share: Merge['share'], directory: string): string[] {
+  return readableEntries(localPath(share, directory), entriesMax).map(({ name }) =>
+    directory === '.' ? name : `${directory}/${name}`,
   )
 }
 
@@ -169,13 +201,7 @@ function unlistedIn(merge: Merge, uses: Uses, directories: ReadonlySet<string>):
       uses.has(localPath(share, one), 'listed', 'globbed', 'imported'),
     ),
   )
-  const present = new Set(
-    [...listed].flatMap((one) =>
-      readableEntries(localPath(share, one), entriesMax).map(({ name }) =>
-        one === '.' ? name : `${one}/${name}`,
-      ),
-    ),
-  )
+  const present = new Set([...listed].flatMap((one) => entriesOf(share, one)))
   const added = [...present].filter((path) => {
     const location = localPath(share, path)
     const status = sent.has(path) || uses.lists(location) === 'no' ? undefined : statusOf(location)

@@ -32,7 +32,7 @@ export interface LocalChange {
 
 /** A path that the run has used, and that is no longer as the run received it. */
 export interface Divergence extends LocalChange {
-  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory. */
+  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory, or through this link. */
   readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion' | 'entries'
   /** What the run has found there. */
   readonly before: 'absent' | 'empty' | 'content'
