@@ -41,6 +41,7 @@ export interface DataConfig {
   readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]
+  readonly licensedModules?: readonly string[]
   readonly datasets: ReadonlyMap<string, DatasetConfig>
 }
 
@@ -170,8 +171,15 @@ export const dataSections = {
     ),
     export_software: key(
       "Directories of this site's software whose licenses allow copies at other sites, such as " +
-        '"/apps/free". A job that names other software of the site by its path runs here.',
+        '"/apps". If they include modulefiles, a job takes its modules along. A job that uses ' +
+        'other software of the site runs here.',
       fields.lines('absolute paths', parsePath),
+      [],
+    ),
+    licensed_modules: key(
+      'Modules that never leave this site, even if export_software contains them, such as "VASP" ' +
+        'or "intel*". Case is ignored. A job that needs one, also as a dependency, runs here.',
+      fields.words('module names', /^\w[\w+./-]{0,99}\*?$/),
       [],
     ),
   }),
@@ -205,6 +213,7 @@ export function buildData({ data, dataset }: DataRead): DataConfig {
     images: data.images,
     noExport: data.no_export,
     exportedSoftware: data.export_software,
+    licensedModules: data.licensed_modules,
     datasets: new Map(
       dataset.map(([name, { path, version = '', homes }]) => [name, { path, version, homes }]),
     ),

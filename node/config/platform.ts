@@ -36,6 +36,12 @@ export const platformSchema = v.object({
       example: '["software.eessi.io"]',
     },
   ),
+  stack: optionalKey(
+    'Name of a software stack that several sites share, so that modules of the same name and ' +
+      'version are the same software. Jobs with licensed modules or on several nodes can move between them.',
+    fields.text('a name such as "campus-2027"', /^[\w.-]{1,64}$/),
+    { otherwise: 'none', example: '"campus-2027"' },
+  ),
   modules_file: optionalKey(
     "File that lists the modules of the compute nodes, as 'module -t avail' prints them. With an " +
       'empty file, the site publishes no modules.',

@@ -57,7 +57,7 @@ type CommentedKeys = ReadonlyMap<string, ReadonlyMap<string, string>>
 const laterKeys: ReadonlySet<string> = new Set([
   ...newKeys.keys(),
   ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
-    data.export_software data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
+    data.export_software data.licensed_modules data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
     site.fair_share users.end users.start project.NAME.end project.NAME.start
     queue.NAME.urgent_after user.NAME.end user.NAME.start`.split(/\s+/),
 ])

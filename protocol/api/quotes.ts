@@ -2,6 +2,7 @@
 
 import type { SiteName } from '../base/ids.ts'
 import type { WhyResponse, WhyRow } from './jobs.ts'
+import type { SoftwarePolicy } from './site-software.ts'
 
 export interface PlanRow {
   /** The number by which the user selects the plan, starting at 1. */
@@ -153,6 +154,8 @@ export interface SharePolicy {
   readonly shareBytesMax?: number
   /** [VAR-11] The `MpiDefault` of the home's Slurm, unless it is `none`. Absent up to version 0.5.0. */
   readonly mpiDefault?: string
+  /** [SOFT-1] Absent up to version 0.5.0. */
+  readonly software?: SoftwarePolicy
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

@@ -219,13 +219,18 @@ function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
   const none = { cpuFeatures, programs: [], modules: [], shellModules: [] }
   if (place === 'home') return { ...none, nodeSelectors: nodeSelection }
   if (image !== undefined) return { ...none, arch: platform.arch }
-  return {
-    arch: platform.arch,
+  const { arch, software, stack, homeCpu } = platform
+  const common = { ...none, arch, software, stack, homeCpu, cvmfs: facts.cvmfs ?? [] }
+  if (software === 'system') return common
+  const system = {
+    ...common,
     libc: platform.libc,
     distribution: platform.distribution && (request.distribution ?? 'unknown'),
-    cpuFeatures,
     programs: (platform.programs ?? []).filter((name) => systemPrograms.includes(name)),
-    cvmfs: facts.cvmfs ?? [],
+  }
+  if (software) return system
+  return {
+    ...system,
     ...(platform.hasFullNames && { hasFullNames: true }),
     modules: [...facts.modules, ...(platform.modules ?? [])],
     shellModules:

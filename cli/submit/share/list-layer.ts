@@ -3,6 +3,7 @@
 
 import { lstatSync, readlinkSync, type BigIntStats } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
+import type { SiteLayer } from '../../../protocol/api/site-software.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
@@ -47,6 +48,8 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   readonly exposed: readonly string[]
   /** Whether it has files of other users that are not world-readable. */
   readonly isRestricted: boolean
+  /** Set if the daemon lists and packs it. The lists above are then empty. */
+  readonly site?: SiteLayer
 }
 
 export interface EntryState {

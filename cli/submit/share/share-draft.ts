@@ -4,6 +4,7 @@
 import { dirname } from 'node:path'
 import type { HomeAccess } from '../../../protocol/api/quotes.ts'
 import { isInside, type Roots } from '../../../protocol/rules/jobs/roots.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { failure } from '../../base/failure.ts'
 import { isWorldReadable, statusOf, type PassedLink } from '../local-paths.ts'
@@ -53,6 +54,8 @@ export interface PlanRequest {
   /** The site's `data.no_export` and `data.export_software`, with real paths. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]
+  /** [SOFT-1] The layers that the site's daemon provides. */
+  readonly siteLayers?: readonly ListedLayer[]
 }
 
 type ObstacleKind = 'site_software' | 'too_large' | 'other'
@@ -62,6 +65,7 @@ export interface Obstacle {
   /** A clause such as "/apps/vasp is software of this site". */
   readonly text: string
   readonly advice?: string
+  readonly cause?: StayCause
   readonly origin?: Origin | undefined
 }
 
@@ -86,14 +90,15 @@ export interface Draft extends PlanRequest, Selector {
 }
 
 export function openDraft(request: PlanRequest): Draft {
+  const layers = request.isConfined ? [] : [...(request.siteLayers ?? [])]
   return {
     ...request,
     selection: emptySelection(),
-    covered: new Set(request.skipped),
+    covered: new Set([...request.skipped, ...layers.map(({ path }) => path)]),
     parts: [],
     writable: new Set([request.top]),
     foreign: new Set(),
-    layers: [],
+    layers,
     passedLinks: [],
     inPlace: [],
     placeholders: [],

@@ -65,7 +65,9 @@ function softwareMismatch({ modules, cvmfs = [] }: Software, facts: SiteFacts) {
 
 function factsOf(reader: PlatformReader, offer: ClusterOffer): SiteFacts {
   const [attributes, modules] = [offerAttributes(offer), modulesOf(reader, offer)]
-  return { attributes, modules, cvmfs: offer.platform?.cvmfs }
+  const { platform, data } = offer
+  const accepts = data?.home_system ? 'system' : data?.home_modules ? 'modules' : undefined
+  return { attributes, modules, accepts, cvmfs: platform?.cvmfs, stack: platform?.stack }
 }
 
 /** An outdated list is used until the current one arrives. */

@@ -29,6 +29,9 @@ export const offeredDataShape = openRecord({
   lookups: optional(integer({ min: 0, max: 1 })),
   /** [MISS-6] 1 if it can write a full record. */
   full_lookups: optional(integer({ min: 0, max: 1 })),
+  /** [SOFT-1] 1 if a task can have its home's modules, or also its home's system. */
+  home_modules: optional(integer({ min: 0, max: 1 })),
+  home_system: optional(integer({ min: 0, max: 1 })),
 })
 type OfferedData = Shaped<typeof offeredDataShape>
 
@@ -54,6 +57,8 @@ export interface DataCapacity {
   readonly pullsImages?: true
   /** [ROOT-1] Tasks can have roots. */
   readonly hasRoots?: true
+  /** [SOFT-1] Tasks can have a system layer. */
+  readonly mountsSystem?: true
   /** [MISS-6] */
   readonly recordsLookups?: true
   /** Configured data sets whose directories are missing. They are not offered. */
@@ -77,6 +82,11 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
     ...(capacity.pullsImages && { pulls_images: 1 }),
     ...(capacity.images !== 'none' && !capacity.pullsImages && { url_images: 1 }),
     ...(capacity.recordsLookups && { lookups: 1, full_lookups: 1 }),
+    ...(capacity.hasRoots &&
+      capacity.recordsLookups && {
+        home_modules: 1,
+        ...(capacity.mountsSystem && { home_system: 1 }),
+      }),
   }
 }
 

@@ -3,6 +3,7 @@
 // homes and hosts accept the job. A home of this version extracts the term and checks it.
 
 import { withTerm } from '../gpu-model.ts'
+import type { HomeSoftware } from './home-software.ts'
 import { selectorOf, selectorWord, type NodeSelector } from './node-selectors.ts'
 
 /** The fields of `JobOptions` from which the term is created. */
@@ -22,7 +23,7 @@ export interface SelectionOption extends NodeSelector {
 }
 
 /** What the files that are sent with a job need from another site. */
-interface PlatformOption {
+interface PlatformOption extends Pick<Platform, 'software' | 'stack' | 'homeCpu'> {
   readonly arch?: string
   /** The lowest version of glibc, such as `2.28`. */
   readonly libc?: string
@@ -53,6 +54,12 @@ export interface Platform {
   readonly shellModules: readonly string[]
   /** [PLATFORM-9] A module matches only the module of exactly that name. */
   readonly hasFullNames?: true
+  /** [SOFT-1] The job has this software of its home, and needs a host that can run it. */
+  readonly software?: HomeSoftware | undefined
+  /** The host must declare this `platform.stack`. */
+  readonly stack?: string | undefined
+  /** The CPU features of the nodes on which the job would run at its home. Only other sites need them. */
+  readonly homeCpu?: readonly string[] | undefined
   /** For the home's scheduler only. */
   readonly nodeSelectors?: readonly NodeSelector[]
 }
@@ -63,7 +70,7 @@ export type Software = Pick<Platform, 'modules' | 'cvmfs'>
 /** The programs of a distribution that sites look for. Others are not checked. */
 export const systemPrograms: readonly string[] = (
   'R Rscript python python2 python3 julia java perl ruby node octave gcc g++ gfortran make cmake ' +
-  'mpirun mpiexec mpicc git curl wget'
+  'mpirun mpiexec mpicc git curl wget lua tclsh lmod modulecmd'
 ).split(' ')
 
 /** Leaves space in a requirement for the GPU model, which must be the last term. */
@@ -93,6 +100,9 @@ export function withPlatform(
   const hasModules = platform.modules.length + platform.shellModules.length > 0
   const first = [
     ...new Set(platform.nodeSelectors?.map((one) => `nodes=${selectorWord(one)}`)),
+    ...words('software', [platform.software]),
+    ...words('stack', [platform.stack]),
+    ...words('home_cpu', platform.homeCpu ?? []),
     ...words('arch', [platform.arch]),
     ...words('libc', [platform.libc]),
     ...words('distribution', [platform.distribution]),
@@ -118,11 +128,15 @@ export function platformOf(requirement: string): Platform | undefined {
   if (!words) return undefined
   const values = (key: string): string[] =>
     words.flatMap((word) => (word.startsWith(`${key}=`) ? word.slice(key.length + 1) : []))
+  const [[software], [stack]] = [values('software'), values('stack')]
   const nodeSelectors = values('nodes').flatMap((word) => selectorOf(word) ?? [])
   return {
     ...(nodeSelectors.length > 0 && { nodeSelectors }),
     ...(values('cvmfs').length > 0 && { cvmfs: values('cvmfs') }),
     ...(values('names')[0] === 'full' && { hasFullNames: true }),
+    ...(software && { software: software === 'modules' ? software : 'system' }),
+    ...(stack && { stack }),
+    ...(values('home_cpu').length > 0 && { homeCpu: values('home_cpu') }),
     arch: values('arch')[0],
     libc: values('libc')[0],
     distribution: values('distribution')[0],

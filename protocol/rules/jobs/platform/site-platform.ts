@@ -4,6 +4,7 @@ import { clip } from '../../../base/clip.ts'
 import { hash, list, openRecord, optional, text, type Shaped } from '../../../base/shape.ts'
 import type { Attributes } from '../requirements.ts'
 import { repositoriesMax } from './cvmfs.ts'
+import type { HomeSoftware } from './home-software.ts'
 import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
 import type { Platform } from './platform-term.ts'
 import { compareVersions } from './version-order.ts'
@@ -20,6 +21,8 @@ export const offeredPlatformShape = openRecord({
   programs: optional(list(word, { max: 64 })),
   /** [PLATFORM-7] Absent if the site has no repository, or is of version 0.4.0. */
   cvmfs: optional(list(word, { max: repositoriesMax })),
+  /** The value of `platform.stack`. */
+  stack: optional(word),
   /** The digest of the site's module list; absent if it has no modules. */
   modules: optional(hash()),
 })
@@ -35,6 +38,9 @@ export interface OwnPlatform extends Omit<OfferedPlatform, 'modules'> {
 export interface SiteFacts {
   readonly attributes: Attributes
   readonly cvmfs?: readonly string[] | undefined
+  readonly stack?: string | undefined
+  /** The most that a task can have of its home's software. */
+  readonly accepts?: HomeSoftware | undefined
   /** `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
   readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
 }
@@ -50,6 +56,13 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
   const { arch, libc, distribution, cpu_features: features, programs } = site.attributes
   const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
   const all = [
+    needs.software &&
+      site.accepts !== 'system' &&
+      site.accepts !== needs.software &&
+      lacks(`cannot run a job with its home's ${needs.software}`),
+    needs.stack &&
+      site.stack !== needs.stack &&
+      lacks(`does not have the software stack ${needs.stack}`),
     needs.arch &&
       ofText(arch, 'architecture', (has) =>
         has === needs.arch ? '' : `is ${has}, but the job's software is for ${needs.arch}`,
@@ -64,7 +77,7 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
           ? ''
           : `runs ${has}, but the job's software needs ${needs.distribution}`,
       ),
-    ofList(features, 'CPU feature', needs.cpuFeatures),
+    ofList(features, 'CPU feature', [...needs.cpuFeatures, ...(needs.homeCpu ?? [])]),
     ofRepositories(needs.cvmfs ?? [], site),
     ofModules(needs, site),
     ofList(programs, 'program', needs.programs),

@@ -1,0 +1,34 @@
+// [SOFT-1] Defines how a job states that it runs its home's software, and which modules are licensed.
+
+import type { JobDocument } from '../job.ts'
+import type { Layer } from '../roots.ts'
+
+/** `modules`: the job has its home's modules. `system`: it also has the system layer. */
+export type HomeSoftware = 'modules' | 'system'
+
+/** The layer at this path has `usr` and `etc` of the home's compute nodes. */
+export const systemLayerPath = '/.gridnode-system'
+/** The stand-in for a modulefile that is not sent looks up its own path below this directory. */
+export const withheldDirectory = '/.gridnode-withheld'
+/** Lists the positions in `roots.layers` of the layers that the home's daemon has packed. */
+export const siteLayersVariable = 'GRIDNODE_SITE_LAYERS'
+
+export function siteLayersOf({
+  environment,
+  roots,
+}: Pick<JobDocument, 'environment' | 'roots'>): Layer[] {
+  const positions = environment.find(({ name }) => name === siteLayersVariable)?.value.split(',')
+  return roots?.layers.filter((_, at) => positions?.includes(String(at))) ?? []
+}
+
+/**
+ * Returns the entry of `data.licensed_modules` that a module's name or a path contains. Case is
+ * ignored, and `vasp` also matches `VASP/6.4`, `vasp6` and Spack's `vasp-6.4-k3vq7xw`.
+ */
+export function licenseOf(nameOrPath: string, licensed: readonly string[]): string | undefined {
+  return licensed.find((entry) => {
+    const parts = entry.split('*').map((one) => one.replaceAll(/\W/g, '\\$&'))
+    const name = parts.join('[^/]*').replaceAll('\\/', '[/-]')
+    return new RegExp(`(^|/)\\.?${name}(?![a-z])`, 'i').test(nameOrPath)
+  })
+}
