@@ -1,0 +1,9 @@
+// Determines the instruction sets for which the home's software may have been compiled.
+
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+
+/** Returns the CPU features that all nodes have on which the job could run at its home. */
+export function homeCpuFeatures(_policy: SharePolicy, _options: JobOptions): readonly string[] {
+  return []
+}
