@@ -99,6 +99,8 @@ export type Outcome =
   | { readonly kind: 'stale'; readonly path: string; readonly isRepeated?: boolean }
   /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. */
   | { readonly kind: 'waits'; readonly reason?: string | undefined }
+  /** Of `prepare` and `compare`: the daemon is still listing the site's software. */
+  | { readonly kind: 'pending' }
   /** The job cannot run at another site. All of the action's commands have ended. */
   | { readonly kind: 'stays'; readonly reason: string }
   /** The action may have taken effect, or may still do so. */

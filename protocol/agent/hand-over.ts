@@ -38,6 +38,7 @@ import type {
 /** [NATIVE-12] A task that starts at home within this time is not worth a place in another queue. */
 const queueAfterMs = 10_000
 const askGapMs = 200
+export const pendingMs = 3_000
 const retryMsMin = 15_000
 const retryMsMax = 10 * minuteMs
 /** A held task has no place in any queue, so its repair is retried sooner. */
@@ -84,6 +85,11 @@ function proceed(
   seen: Observation,
   now: number,
 ): Step {
+  if (outcome.kind === 'pending') {
+    // A copy at its gate keeps its place, and the pause does not grow.
+    const repairEpochMs = Math.max(record.repairEpochMs ?? 0, now + pendingMs)
+    return { record: { ...record, askEpochMs: now + pendingMs, repairEpochMs } }
+  }
   const isDone = outcome.kind === 'done'
   const tasks = (outcome.kind === 'done' && outcome.tasks) || emptyRanges
   switch (action.kind) {

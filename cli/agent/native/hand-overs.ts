@@ -8,7 +8,7 @@ import { handOver, stateOf } from '../../../protocol/agent/hand-over.ts'
 import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure } from '../../base/failure.ts'
+import { CommandFailure, hasCode } from '../../base/failure.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
 import type { Duty, Round } from '../duty.ts'
 import {
@@ -187,6 +187,7 @@ function advance(tracked: Tracked, outcome: Outcome | undefined, round: Round): 
 }
 
 function outcomeOf({ kind }: Action, { claim, compared }: HandOver, error: unknown): Outcome {
+  if (hasCode(error, 'software_pending')) return { kind: 'pending' }
   // A limit that has been lowered must be restored, so the owner must see that this fails.
   if (kind === 'throttle' && (claim?.tasks.length || compared === undefined))
     return { kind: 'failed' }

@@ -4,6 +4,7 @@
 // Invariant: a job that has left is the proxy's concern, and is never withdrawn here.
 
 import type { ListedJob } from '../../../node/overflow/spool.ts'
+import { pendingMs } from '../../../protocol/agent/hand-over.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { CommandFailure, failure, hasCode, messageOf } from '../../base/failure.ts'
 import { asDetail, nativeJobs, updateNative } from '../../jobs/native/owner-scheduler.ts'
@@ -99,7 +100,6 @@ async function withdraw({ context, records }: Agent, job: string, why: string): 
 
 async function update(waiting: Waiting): Promise<void> {
   const { agent, round, registered, postponedMs } = waiting
-  for (const [id, untilMs] of postponedMs) if (untilMs <= agent.activeMs) postponedMs.delete(id)
   for (const [id, one] of registered) {
     const why = hasLeft(agent, id) ? undefined : whyOutdated(agent, id, one)
     if (why === undefined) continue
@@ -109,9 +109,13 @@ async function update(waiting: Waiting): Promise<void> {
     round.note(`job ${id}: ${why}`)
     await withdraw(agent, one.job, why)
   }
+  const ids = new Set([...agent.tracked.keys(), ...agent.listed.keys()])
   let left = registrationsPerRoundMax
-  for (const id of new Set([...agent.tracked.keys(), ...agent.listed.keys()])) {
-    if (registered.has(id) || postponedMs.has(id) || left === 0) continue
+  // The jobs that have been tried take turns after the others.
+  const untried = [...ids].filter((id) => !postponedMs.has(id))
+  for (const id of [...untried, ...postponedMs.keys()]) {
+    if (registered.has(id) || (postponedMs.get(id) ?? 0) > agent.activeMs || left === 0) continue
+    postponedMs.delete(id)
     try {
       const candidate = await candidateOf(agent, id)
       if (!candidate) continue
@@ -119,6 +123,10 @@ async function update(waiting: Waiting): Promise<void> {
       registered.set(id, { job: await registerJob(agent, candidate), key: candidate.key })
     } catch (error) {
       if (hasCode(error, 'unreachable')) throw error
+      if (hasCode(error, 'software_pending')) {
+        postponedMs.set(id, agent.activeMs + pendingMs)
+        continue
+      }
       const why = messageOf(error)
         .split('\n', 1)[0]!
         .replace(/^sbatch: error: /, '')

@@ -6,7 +6,7 @@ import type {
   Observation,
   Outcome,
 } from '../../../protocol/agent/hand-over-types.ts'
-import { doubtMs, handOver, stateOf } from '../../../protocol/agent/hand-over.ts'
+import { doubtMs, handOver, pendingMs, stateOf } from '../../../protocol/agent/hand-over.ts'
 import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -89,4 +89,20 @@ t('[NATIVE-12] an upload ends when its job no longer waits', () => {
     [action?.kind, next(due), next({ ...due, work: undefined })],
     ['prepare', undefined, 'abort'],
   )
+})
+
+t('[STAY-6] a job whose software is being listed keeps its copies, and is soon tried again', () => {
+  const pending: [Outcome] = [{ kind: 'pending' }]
+  const due = seen({ snapshot: undefined, isDue: true, hasSlot: true })
+  for (const [observed, action] of [
+    [due, 'prepare'],
+    [atGate, 'compare'],
+  ] as const) {
+    let record: HandOver = {}
+    for (let tries = 0; tries < 5; tries++) {
+      const next = follow(record, observed, { [action]: pending }, 1e6 + tries * pendingMs)
+      assert.equal(next.kinds, action)
+      record = next.record
+    }
+  }
 })
