@@ -25,7 +25,7 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
 t('concurrent changes of types and modes keep the rule', async (ctx) => {
   const { code, out, err } = await runProgram(ctx, [
     '--seeds',
-    '85,185,375,590,715,1580,20050,20096,100825,101154,101330,102206,200411,200449,200640,300459,302393,400940,402470',
+    '85,185,375,590,715,1580,20050,20096,100825,101154,101330,102206,200411,200449,200640,300459,302393,400940,402470,500380',
   ])
   assert.equal(code, 0, out + err)
 })

@@ -26,7 +26,7 @@ import { isContainer } from '../misses/harmless-paths.ts'
 import { outputTest } from '../misses/job-outputs.ts'
 import { hasGivenLines, type Step } from '../plan-merge.ts'
 import { localPath, statusOf } from '../result-paths.ts'
-import { fileOf, isAsSent, isSentMode, type LocalEntry } from '../tree-entries.ts'
+import { fileOf, isAsSent, isSentMode, type Entry, type LocalEntry } from '../tree-entries.ts'
 import type { CommitLog } from './commit-log.ts'
 import { hasDeleted, type Divergence, type Run, type Uses } from './verdict.ts'
 
@@ -100,6 +100,7 @@ export async function localStateOf(
         path: at(path),
         own,
         before,
+        hasOtherMode: hasOtherMode(returned.get(path), local),
         epochMs: local?.status.ctimeMs,
         // Most runs need not read the log.
         get isCommitted() {
@@ -142,16 +143,19 @@ async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): 
   return linesDigestOf(inherited) !== linesDigestOf(await readFile(local.location, 'latin1'))
 }
 
+function hasOtherMode(entry: Entry | undefined, local: LocalEntry | undefined): boolean {
+  const sent = entry?.kind === 'directory' ? entry.mode : fileOf(entry)?.mode
+  if (!sent || !local || local.status.isSymbolicLink()) return false
+  const modeOf = local.status.isDirectory() ? directoryModeOf : fileModeOf
+  return !isSentMode({ sent, local: modeOf(local.status.mode) })
+}
+
 /** The merge keeps a local change of a mode only at the entry's own path. */
 function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
-  const [before, status] = [merge.sent.get(path), merge.local(path)?.status]
-  const sent = before?.kind === 'directory' ? before.mode : fileOf(before)?.mode
-  if (!sent || !status || status.isSymbolicLink()) return false
-  const local = (status.isDirectory() ? directoryModeOf : fileModeOf)(status.mode)
-  if (isSentMode({ sent, local })) return false
+  if (!hasOtherMode(merge.sent.get(path), merge.local(path))) return false
   const location = localPath(merge.share, path)
-  // The source of a hard link has these uses.
-  if (uses.has(location, 'opened') && uses.has(location, 'written')) return true
+  // The file is new, or the source of a hard link.
+  if (uses.has(location, 'opened', 'deleted') && uses.has(location, 'written')) return true
   return [location, ...ancestorsOf(location)].some(
     // On an overlay, mv copies a directory.
     (one) => uses.has(one, 'deleted') && uses.has(one, 'opened', 'listed'),

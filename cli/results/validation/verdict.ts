@@ -36,6 +36,8 @@ export interface Divergence extends LocalChange {
   readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion' | 'entries'
   /** What the run has found there. */
   readonly before: 'absent' | 'empty' | 'content'
+  /** The file has another mode than the run's. A write keeps the mode, but `rm` and `cp -p` do not. */
+  readonly hasOtherMode?: boolean
   /** The local state is the result of another run. */
   readonly isCommitted: boolean
 }
@@ -144,7 +146,9 @@ export function hasDeleted(uses: FileUses, path: string): boolean {
 }
 
 /** [VALID-3] */
-function isLostUpdate({ uses, hasHome }: Run, { path, own, before, epochMs }: Divergence): boolean {
+function isLostUpdate({ uses, hasHome }: Run, divergence: Divergence): boolean {
+  const { path, own, before, epochMs, hasOtherMode } = divergence
+  if (own === 'write' && hasOtherMode && uses.has(path, 'deleted', 'examined')) return true
   if (own === 'header' || own === 'entries') return own === 'entries'
   if (own === 'append') {
     if (hasHome && uses.has(path, 'examined', 'locked')) return true

@@ -288,7 +288,7 @@ export function isLinked(path: string, links: { has(path: string): boolean }): b
 }
 
 export function isBelowLink(path: string, links: { has(path: string): boolean }): boolean {
-  for (let at = path.indexOf('/'); at > 0; at = path.indexOf('/', at + 1)) {
+  for (let at = path.indexOf('/', 1); at > 0; at = path.indexOf('/', at + 1)) {
     if (links.has(path.slice(0, at))) return true
   }
   return false
