@@ -44,6 +44,7 @@ const common = {
 /** Entry points of the child processes and worker threads. */
 const companions = [
   'node/scheduler/processes/starter-process.ts',
+  'node/home/software/packer-process.ts',
   'node/staging/small-files-worker.ts',
   'cli/verify/signature-worker.ts',
 ]

@@ -33,6 +33,8 @@ export interface Uploads {
    * upload, whose first part would occupy the spool for the grace period.
    */
   bytesFree(viewer: Uploader): number
+  /** [EXPORT-6] Lets the viewer use chunks of the site's own. They do not count toward the limit. */
+  grant(viewer: Uploader, hashes: readonly Hash[]): void
   /** Returns undefined if the viewer may use every chunk of this tree. */
   checkInputs(viewer: Uploader, tree: Hash): Promise<ApiRefused | undefined>
   /** Records that a job uses this tree, whose chunks then no longer count toward the limit. */
@@ -138,6 +140,10 @@ export function openUploads({
       }
       count(unused, hash, bytes.length)
       known.add(viewer.key, hash)
+    },
+
+    grant(viewer, hashes) {
+      if (viewer) for (const hash of hashes) known.add(viewer.key, hash)
     },
 
     bytesFree(viewer) {

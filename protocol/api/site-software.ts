@@ -1,5 +1,7 @@
 // Types of the local API for the software that a site exports.
 
+import type { Hash } from '../base/ids.ts'
+
 export interface SiteLayerRequest {
   /** A real path in `data.export_software`, or `systemLayerPath`. */
   readonly path: string
@@ -33,6 +35,25 @@ export interface RefusedLayer extends Pick<SiteLayerRequest, 'path'> {
   readonly refusal: 'not_exported' | 'licensed' | 'unreadable' | 'too_large'
   /** A clause that follows the path. */
   readonly detail: string
+}
+
+export interface SiteArchive {
+  readonly chunks: readonly Hash[]
+  readonly sizeBytes: number
+}
+
+/** What the daemon has of a layer so far. */
+export interface SiteLayerState {
+  readonly layer?: SiteLayer | RefusedLayer
+  readonly archive?: SiteArchive
+  /** The size of an incomplete archive. */
+  readonly packedBytes?: number
+}
+
+export interface SiteLayersBody {
+  readonly layers: readonly SiteLayerRequest[]
+  /** `list` renews expired listings, `find` returns the existing archives, and `pack` creates the others. */
+  readonly action: 'list' | 'find' | 'pack'
 }
 
 /** What a client must know to send the site's software. */

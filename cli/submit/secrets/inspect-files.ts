@@ -2,6 +2,8 @@
 // are cached, so that a repeated submission opens only those that have changed.
 
 import { closeSync, constants, openSync, readSync, statSync, type BigIntStats } from 'node:fs'
+import { inspectedBytesMax, inspectedText } from '../../../node/packing/private-files.ts'
+import { roleOf, rulesVersion, secretIn, type Secret } from '../../../node/packing/secret-text.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../local-paths.ts'
 import {
@@ -12,7 +14,6 @@ import {
   readCacheFile,
   writeCacheFile,
 } from '../share/file-hashes.ts'
-import { roleOf, rulesVersion, secretIn, type Secret } from './secret-text.ts'
 
 /** Disposal saves the cache. */
 export interface Inspection extends Disposable {
@@ -20,7 +21,6 @@ export interface Inspection extends Disposable {
   secretOf(path: string, stats?: BigIntStats): Secret | undefined
 }
 
-const inspectedBytesMax = 64 * 1024
 const buffer = Buffer.allocUnsafe(inspectedBytesMax)
 
 /** @param permitted the real paths of the files that the user sends deliberately */
@@ -63,9 +63,7 @@ function readText(path: string): string {
   const descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
   try {
     const bytes = buffer.subarray(0, readSync(descriptor, buffer))
-    // Editors on Windows write byte order marks, and PowerShell writes UTF-16.
-    if (bytes[0] === 0xff && bytes[1] === 0xfe) return bytes.toString('utf16le', 2)
-    return bytes.includes(0) ? '' : bytes.toString('latin1', bytes[0] === 0xef ? 3 : 0)
+    return inspectedText(bytes)
   } finally {
     closeSync(descriptor)
   }

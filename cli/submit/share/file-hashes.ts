@@ -16,6 +16,7 @@ import {
 import { mkdir, open, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
+import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { failure } from '../../base/failure.ts'
@@ -24,8 +25,6 @@ import { uniqueSuffix } from '../../base/shared-files.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { hashChunks } from '../hash-chunks.ts'
 
-/** A file modified more recently could change again within the same file system timestamp. */
-const quietMs = 2_000
 /** Enough to pack the largest layer. After it, all waiting commands do the work at once. */
 const lockWaitMs = 3_600_000
 /** Below these thresholds, rereading the files is as fast as using the cache. */
@@ -39,22 +38,7 @@ export function isMissingFile(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR' || code === 'ESTALE'
 }
 
-/**
- * Identifies a file's content, provided that the file `isQuiet`. A program can restore the size and
- * the modification time, but not the change time.
- */
-export function fileVersion({ ino, size, mtimeNs, ctimeNs }: BigIntStats): string {
-  return `${ino}|${size}|${mtimeNs}|${ctimeNs}`
-}
-
-export function changedEpochMsOf({ mtimeMs, ctimeMs }: BigIntStats): number {
-  return Number(mtimeMs > ctimeMs ? mtimeMs : ctimeMs)
-}
-
-/** Returns whether what is read from now on may be cached under the file's version. */
-export function isQuiet(changedEpochMs: number, nowEpochMs: number): boolean {
-  return changedEpochMs + quietMs <= nowEpochMs
-}
+export { changedEpochMsOf, fileVersion, isQuiet }
 
 interface Hashed {
   readonly hashes: readonly Hash[]

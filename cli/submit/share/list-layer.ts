@@ -3,13 +3,17 @@
 
 import { lstatSync, readlinkSync, type BigIntStats } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
+import {
+  bytecodeCache,
+  changedEpochMsOf,
+  entryVersion,
+} from '../../../node/packing/file-version.ts'
+import { activationFiles, mayBeLogin } from '../../../node/packing/private-files.ts'
 import type { SiteLayer } from '../../../protocol/api/site-software.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess } from '../local-paths.ts'
-import { roleOf } from '../secrets/secret-text.ts'
-import { changedEpochMsOf, fileVersion } from './file-hashes.ts'
 import type { PathRules } from './path-rules.ts'
 import { credentialReason } from './private-paths.ts'
 import { readableEntries, type OmittedPath } from './select-files.ts'
@@ -62,11 +66,6 @@ export interface EntryState {
 
 const entriesMax = 1_000_000
 const blockBytes = 4_096
-/** Python adds files here whenever it first imports a module, and checks them against their source. */
-const bytecodeCache = /\/__pycache__(\/[^/]+\.pyc)?$/
-/** Users add their variables to these. */
-const activationFiles = /\/(bin\/(post)?activate[^/]*|activate\.d\/[^/]+|conda-meta\/state)$/
-const packageDirectories = /\/(s?bin|lib\w*|include|share|site-packages|node_modules|conda-meta)\//
 
 /** Returns undefined if the layer exceeds its limits, or does not exist. */
 export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer | undefined {
@@ -161,14 +160,4 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
   }
 }
 
-/** @param target that of a symbolic link, or '' */
-export function entryVersion(status: BigIntStats, target: string): string {
-  // The time of a directory changes with every temporary file.
-  return `${status.mode} ${status.isDirectory() ? '' : `${fileVersion(status)} ${target}`}`
-}
-
-/** The code and the data of packages have sample tokens, and the software fails without them. */
-function mayBeLogin(path: string): boolean {
-  if (packageDirectories.test(path)) return /\.(pem|key)$|\/(\.env[^/]*|token)$/.test(path)
-  return roleOf(path) !== 'other' || /\/[^./]+$/.test(path)
-}
+export { entryVersion }

@@ -7,31 +7,23 @@
 import { once } from 'node:events'
 import { lstatSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { Readable, Writable } from 'node:stream'
+import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { constants, createZstdCompress } from 'node:zlib'
+import { compress, inChunks } from '../../../node/packing/archive-stream.ts'
+import { binaryNeeds, readElf, type BinaryNeeds } from '../../../node/packing/elf.ts'
 import { openUploadWindow } from '../../../node/web/upload-window.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
-import { limits } from '../../../protocol/base/limits.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { contentIdOf } from '../../../protocol/rules/jobs/data/cache-name.ts'
-import { compareVersions } from '../../../protocol/rules/jobs/platform/version-order.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import { inputChangedError } from '../inputs.ts'
-import { readElf } from '../software/elf.ts'
 import { missingChunks } from '../upload.ts'
 import { isQuiet, lockCacheFile, readCacheFile, writeCacheFile } from './file-hashes.ts'
 import { openHistory } from './layer-history.ts'
 import type { ListedLayer } from './list-layer.ts'
-
-/** What binaries require of a host. */
-interface BinaryNeeds {
-  readonly arch?: string
-  readonly libc?: string
-}
 
 export interface Uploaded {
   readonly chunks: readonly Hash[]
@@ -50,9 +42,6 @@ export interface PackedLayer extends Uploaded, BinaryNeeds {
 }
 
 const concurrentUploads = 4
-/** A higher level saves a tenth of the size, and takes twice as long. */
-const compressionLevel = 1
-const blockBytes = 1024 * 1024
 
 /** Returns the archive from an earlier submission, which the daemon may no longer have. */
 export function knownArchive({ terminal }: Context, layer: ListedLayer) {
@@ -77,7 +66,7 @@ export async function uploadLayer(
     if (packedMeanwhile) return packedMeanwhile
     const packed = {
       ...(await packWithChanges(context, layer, line)),
-      ...binaryNeeds(layer.binaries),
+      ...binaryNeeds(layer.binaries.map(readElf)),
     }
     if (mayCache) writeCacheFile(terminal, `layer ${layer.key}`, packed)
     return packed
@@ -115,25 +104,6 @@ async function packWithChanges(
     })
   }
   return (await history.record(id)) ? { ...archive, changes } : archive
-}
-
-/** Binaries of another architecture than most, such as those of a cross compiler, are ignored. */
-export function binaryNeeds(paths: readonly string[]): BinaryNeeds {
-  const byArch = Map.groupBy(
-    paths.flatMap((path) => readElf(path) ?? []),
-    ({ arch }) => arch,
-  )
-  const [most] = [...byArch].toSorted((a, b) => b[1].length - a[1].length)
-  return most ? joinedNeeds(most[1]) : {}
-}
-
-export function joinedNeeds(all: readonly BinaryNeeds[]): BinaryNeeds {
-  const arch = all.find((one) => one.arch !== undefined)?.arch
-  const libc = all
-    .flatMap((one) => one.libc ?? [])
-    .toSorted(compareVersions)
-    .at(-1)
-  return { ...(arch !== undefined && { arch }), ...(libc !== undefined && { libc }) }
 }
 
 async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promise<Uploaded> {
@@ -191,36 +161,6 @@ async function uploadStream(
   return { chunks, sizeBytes }
 }
 
-/**
- * Node ends the frame with the last block of input if that is still queued at the end of the stream,
- * and with an empty block otherwise. Ending only after the last write makes the bytes reproducible.
- */
-function compress(input: Readable): Readable {
-  const params = { [constants.ZSTD_c_compressionLevel]: compressionLevel }
-  const zstd = createZstdCompress({ params, chunkSize: blockBytes })
-  const writer = new Writable({
-    write: (block: Buffer, _, done) => void zstd.write(block, done),
-    final: (done) => void zstd.end(done),
-  })
-  input.pipe(writer).on('error', (error) => zstd.destroy(error))
-  return zstd
-}
-
 function isGone({ path }: ListedLayer, name: string): boolean {
   return !lstatSync(`${dirname(path)}/${name}`, { throwIfNoEntry: false })
-}
-
-async function* inChunks(blocks: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
-  let [pending, pendingBytes]: [Buffer[], number] = [[], 0]
-  for await (const block of blocks) {
-    pending.push(block)
-    pendingBytes += block.length
-    while (pendingBytes >= limits.chunkBytes) {
-      const joined = Buffer.concat(pending)
-      yield joined.subarray(0, limits.chunkBytes)
-      pending = [joined.subarray(limits.chunkBytes)]
-      pendingBytes -= limits.chunkBytes
-    }
-  }
-  if (pendingBytes > 0) yield Buffer.concat(pending)
 }

@@ -3,6 +3,7 @@
 
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
+import { isCredentialName } from '../../../node/packing/private-files.ts'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { configDirectory } from '../../base/site-selection.ts'
@@ -20,14 +21,6 @@ export const credentialsNamedMax = 50
 
 const startupNames =
   /^\.(bashrc|bash_(profile|login|logout|aliases)|profile|z(shrc|shenv|profile|login|logout)|t?cshrc|kshrc|login)$/
-
-const credentialNames = new RegExp(
-  '^(id_(rsa|dsa|ecdsa|ed25519)(_sk)?|x509up_u\\d+|krb5cc_\\w+|userkey\\.pem|.*\\.(keytab|p12|pfx)|' +
-    '\\.(netrc|pgpass|git-credentials|condarc|mambarc|npmrc|pypirc|s3cfg|boto|cdsapirc|' +
-    'Xauthority|my\\.cnf|vault-token|\\w+_history))$',
-)
-const credentialDirectories =
-  /\/\.(ssh|gnupg|aws|azure|kube|docker|globus|password-store|kaggle|irods)(\/|$)/
 
 /** Relative to the home directory. Programs keep logins among their settings. */
 const homeCredentials = new RegExp(
@@ -100,8 +93,7 @@ function isCredential(home: string, path: string): boolean {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const inHome = path.startsWith(`${home}/.`) ? path.slice(home.length + 1) : undefined
   return (
-    credentialNames.test(name) ||
-    credentialDirectories.test(path) ||
+    isCredentialName(path) ||
     (inHome !== undefined && homeCredentials.test(inHome)) ||
     (inHome === name && !sentSettings.includes(name) && (statusOf(path)?.isFile() ?? false))
   )

@@ -1,27 +1,27 @@
 // Packs the layers of a job, and completes its roots and its platform with what packing finds.
 
+import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
+import { binaryNeeds, joinedNeeds, readElf } from '../../../node/packing/elf.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { siteLayersVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import {
   archivePath,
   changesPaths,
   type Layer,
   type Roots,
 } from '../../../protocol/rules/jobs/roots.ts'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import {
+  overrideJobOptions,
+  type JobOptions,
+} from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import type { LiveLine } from '../../base/progress.ts'
+import { siteArchives } from '../home-software/site-layers.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import type { JobShare } from './job-share.ts'
 import type { ListedLayer } from './list-layer.ts'
-import {
-  binaryNeeds,
-  joinedNeeds,
-  knownArchive,
-  uploadLayer,
-  type PackedLayer,
-  type Uploaded,
-} from './pack-layer.ts'
+import { knownArchive, uploadLayer, type PackedLayer, type Uploaded } from './pack-layer.ts'
 
 export interface SentLayers {
   readonly roots: Roots | undefined
@@ -32,9 +32,6 @@ export interface SentLayers {
   readonly options: JobOptions
 }
 
-/** Software typically compresses to this fraction. */
-const compressionDivisor = 3
-
 /**
  * @param line absent for a dry run, which packs and uploads nothing
  * @throws CommandFailure `bad_inputs`, before any packing, if the spool cannot hold the job's files
@@ -44,34 +41,43 @@ export async function sendLayers(
   planned: JobShare,
   line?: LiveLine,
 ): Promise<SentLayers> {
-  const sizes = planned.layers.map(
-    (one) => knownArchive(context, one)?.sizeBytes ?? estimatedBytes(one),
-  )
+  const own = planned.layers.filter(({ site }) => !site)
+  const sizes = own.map((one) => knownArchive(context, one)?.sizeBytes ?? estimatedBytes(one))
   await checkSpoolLimit(
     context,
     sizes.reduce((sum, one) => sum + one, planned.draft.selection.bytes),
-    planned.layers[sizes.indexOf(Math.max(...sizes))]?.path,
+    own[sizes.indexOf(Math.max(...sizes))]?.path,
   )
+  const ofSite = await siteArchives(context, planned.layers, line)
   const packed: (PackedLayer | undefined)[] = []
   for (const layer of planned.layers) {
-    packed.push(await (line ? uploadLayer(context, layer, line) : knownArchive(context, layer)))
+    if (layer.site) packed.push(ofSite.get(layer.path))
+    else
+      packed.push(await (line ? uploadLayer(context, layer, line) : knownArchive(context, layer)))
   }
   const layers = planned.layers.map(({ path, kind, diskBytes, key }, at): Layer => {
     const archive = sha256Hex(packed[at]?.chunks.join(',') ?? key)
-    return { path, kind, archive, bytes: diskBytes }
+    return { path, kind, archive, bytes: ofSite.get(path)?.diskBytes ?? diskBytes }
   })
   const archives = packed.flatMap((one, at) => (one ? treeFiles(layers[at]!, one) : []))
   const needs = joinedNeeds([
-    ...planned.layers.map((layer, at) => packed[at] ?? binaryNeeds(layer.binaries)),
-    binaryNeeds(planned.draft.software.programs),
+    ...planned.layers.map(
+      (layer, at) => layer.site ?? packed[at] ?? binaryNeeds(layer.binaries.map(readElf)),
+    ),
+    binaryNeeds(planned.draft.software.programs.map(readElf)),
   ])
   const platform = { ...planned.options.platform, ...needs }
   const unpacked = planned.layers.filter((_, at) => !packed[at])
+  const value = planned.layers.flatMap(({ site }, at) => (site ? at : [])).join(',')
+  const options =
+    value === ''
+      ? planned.options
+      : overrideJobOptions(planned.options, { environment: [{ name: siteLayersVariable, value }] })
   return {
     roots: planned.roots && { ...planned.roots, layers },
     archives: [...new Map(archives.map((file) => [file.path, file])).values()],
     unpackedBytes: unpacked.reduce((sum, one) => sum + estimatedBytes(one), 0),
-    options: { ...planned.options, ...(Object.keys(platform).length > 0 && { platform }) },
+    options: { ...options, ...(Object.keys(platform).length > 0 && { platform }) },
   }
 }
 

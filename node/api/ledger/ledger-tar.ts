@@ -9,10 +9,10 @@ import { headBounds, parseNote } from '../../../protocol/base/note.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
 import { decisionsName } from '../../../protocol/rules/ledger/decisions.ts'
 import type { LiveLog } from '../../ledger/live-log.ts'
+import { tarEnd, tarHead, tarPadding } from '../../packing/tar.ts'
 import { prunedName, snapshotsName } from '../../store/ledger-export.ts'
 import type { SnapshotFiles } from '../../store/snapshot-files.ts'
 import { clock } from '../../system/clock.ts'
-import { tarEnd, tarHead, tarPadding } from '../../views/jobs/tar.ts'
 import { ownLogFile } from './site-log.ts'
 
 export async function* ledgerTar({

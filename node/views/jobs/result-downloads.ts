@@ -9,11 +9,11 @@ import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { get } from '../../loop/tables.ts'
+import { tarEnd, tarHead, tarPadding, type TarEntry } from '../../packing/tar.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { clock } from '../../system/clock.ts'
 import { resultList, resultNamed } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
-import { tarEnd, tarHead, tarPadding, type TarEntry } from './tar.ts'
 import { zipBytes, zipSize } from './zip.ts'
 
 const skippedPiecesPerTurn = 1_000

@@ -1,6 +1,6 @@
 // Fuzzes the reader of ELF files, which a submission runs on any file of an installation.
 
-import { parseElf } from '../../../cli/submit/software/elf.ts'
+import { parseElf } from '../../../node/packing/elf.ts'
 import { elfSample } from '../../cli/submit/software/elf-sample.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'

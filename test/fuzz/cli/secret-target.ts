@@ -1,6 +1,6 @@
 // Fuzzes the search for secrets in the files of a job.
 
-import { roleOf, secretIn } from '../../../cli/submit/secrets/secret-text.ts'
+import { roleOf, secretIn } from '../../../node/packing/secret-text.ts'
 import { secretFiles, tokenOf } from '../../cli/submit/secrets/secret-samples.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'

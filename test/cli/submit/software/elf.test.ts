@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { realpathSync, symlinkSync } from 'node:fs'
 import { machine } from 'node:os'
 import { join } from 'node:path'
-import { readElf } from '../../../../cli/submit/software/elf.ts'
+import { readElf } from '../../../../node/packing/elf.ts'
 import { assert, suite } from '../../../harness.ts'
 import { writeFiles } from '../data-bench.ts'
 import { elfSample } from './elf-sample.ts'
@@ -58,12 +58,13 @@ test('returns nothing for non-ELF files and for GPU code', (ctx) => {
 })
 
 test('the dependencies of a real program match the output of readelf', () => {
-  const printed = execFileSync('readelf', ['-dVW', process.execPath], { encoding: 'utf8' })
+  const printed = execFileSync('readelf', ['-dlVW', process.execPath], { encoding: 'utf8' })
   const all = (pattern: RegExp): string[] =>
     [...printed.matchAll(pattern)].map(([, one = '']) => one)
   assert.equal(readElf(process.execPath), {
     arch: machine(),
     libc: `2.${Math.max(...all(/Name: GLIBC_2\.(\d+)/g).map(Number))}`,
+    loader: all(/program interpreter: (.*)\]/g)[0],
     needed: all(/\(NEEDED\).*\[(.*)\]/g),
     searchPath: [],
   })

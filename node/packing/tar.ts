@@ -11,16 +11,23 @@ export interface TarEntry {
   readonly sizeBytes: number
   readonly executable: boolean
   readonly directory?: boolean
+  /** The target of a hard link is an earlier entry. */
+  readonly link?: { readonly target: string; readonly isHard: boolean }
 }
 
 /** Returns the header blocks that precede an entry's data. */
 export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
-  const { path, sizeBytes } = entry
+  const { path, sizeBytes, link } = entry
+  const type = link ? (link.isHard ? '1' : '2') : entry.directory ? '5' : '0'
   const own = { ...entry, name: path, seconds: Math.floor(epochMs / 1_000) }
-  if (plainPath.test(path) && sizeBytes <= plainSizeMax) {
-    return header({ ...own, type: entry.directory ? '5' : '0' })
+  if (plainPath.test(path) && (!link || plainPath.test(link.target)) && sizeBytes <= plainSizeMax) {
+    return header({ ...own, type })
   }
-  const records = Buffer.from(record('path', path) + record('size', String(sizeBytes)))
+  const records = Buffer.from(
+    record('path', path) +
+      record('size', String(sizeBytes)) +
+      (link ? record('linkpath', link.target) : ''),
+  )
   return Buffer.concat([
     header({ ...own, name: 'pax', sizeBytes: records.length, type: 'x' }),
     records,
@@ -28,7 +35,7 @@ export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
     header({
       ...own,
       name: path.replaceAll(/[^\x20-\x7e]/g, '_').slice(-100),
-      type: entry.directory ? '5' : '0',
+      type,
       sizeBytes: Math.min(sizeBytes, plainSizeMax),
     }),
   ])
@@ -56,7 +63,15 @@ interface Header extends Omit<TarEntry, 'path'> {
   readonly type: string
 }
 
-function header({ name, sizeBytes, executable, directory, seconds, type }: Header): Uint8Array {
+function header({
+  name,
+  sizeBytes,
+  executable,
+  directory,
+  link,
+  seconds,
+  type,
+}: Header): Uint8Array {
   const bytes = Buffer.alloc(block)
   const octal = (value: number, at: number, digits: number): void =>
     void bytes.write(value.toString(8).padStart(digits, '0'), at, 'latin1')
@@ -68,6 +83,7 @@ function header({ name, sizeBytes, executable, directory, seconds, type }: Heade
   octal(seconds, 136, 11)
   bytes.write('        ', 148, 'latin1')
   bytes.write(type, 156, 'latin1')
+  bytes.write(link?.target ?? '', 157, 100, 'latin1')
   bytes.write('ustar\u000000', 257, 'latin1')
   octal(
     bytes.reduce((sum, byte) => sum + byte, 0),

@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { tarEnd, tarHead, tarPadding } from '../../../../node/views/jobs/tar.ts'
-import { assert, suite } from '../../../harness.ts'
+import { tarEnd, tarHead, tarPadding } from '../../../node/packing/tar.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('archives of results')
 

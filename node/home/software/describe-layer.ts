@@ -1,0 +1,93 @@
+// Describes a listed site layer: its version, its size, and what it needs outside itself.
+
+import { basename, dirname, resolve } from 'node:path'
+import type { SiteLayer } from '../../../protocol/api/site-software.ts'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { binaryNeeds, readElf, type Elf } from '../../packing/elf.ts'
+import { bytecodeCache, entryVersion } from '../../packing/file-version.ts'
+import { rulesVersion } from '../../packing/secret-text.ts'
+import { entryAt, textAt } from '../../packing/site-files.ts'
+import type { Entry, Listing } from './list-entries.ts'
+
+/** Increment this when the same files yield another archive or description. */
+const formatVersion = 1
+const blockBytes = 4_096
+const pathsMax = 1_000
+const mpiLibraries = /\/libmpi(ch|_cray|_gnu\w*|_intel|_ibm)?\.(so|a$)/
+
+/** @param known an earlier description, which saves reading the binaries if nothing has changed */
+export function describeLayer(
+  listed: Pick<SiteLayer, 'path' | 'content' | 'listedEpochMs'>,
+  { entries, omitted }: Listing,
+  known: SiteLayer | undefined,
+): SiteLayer {
+  const versions = entries
+    .filter(({ path }) => !bytecodeCache.test(path))
+    .map(
+      ({ kind, path, source, status }) =>
+        `${kind} ${path}\0${entryVersion(status, source === path ? '' : source)}`,
+    )
+  const key = sha256Hex([formatVersion, rulesVersion, listed.content, ...versions].join('\0'))
+  const files = entries.filter(({ kind }) => kind === 'file')
+  const sizeBytes = files.reduce((sum, { status }) => sum + Number(status.size), 0)
+  const sizes = { sizeBytes, diskBytes: sizeBytes + blockBytes * (entries.length + 16) }
+  if (known?.key === key) return { ...known, ...listed, ...sizes }
+  const programs = files.filter(
+    ({ path, status }) => status.mode & 0o111n || /\.so(\.|$)/.test(path),
+  )
+  const binaries = programs.map(({ source }) => readElf(source))
+  const links = entries.filter(({ kind }) => kind === 'link')
+  return {
+    ...listed,
+    ...sizes,
+    ...binaryNeeds(binaries),
+    kind: entries[0]!.kind === 'directory' ? 'directory' : 'file',
+    key,
+    needed: outside(listed.path, librariesOf(binaries.flatMap((one) => one ?? []))),
+    linked: outside(listed.path, [
+      ...links.map(({ path, source }) => resolve(dirname(path), source)),
+      ...programs.filter((_, at) => !binaries[at]).flatMap(interpretersOf),
+    ]),
+    omitted: omitted.slice(0, pathsMax),
+    hasMpi: entries.some(({ path }) => mpiLibraries.test(path)),
+  }
+}
+
+function librariesOf(binaries: readonly Elf[]): string[] {
+  const known = new Map<string, boolean>()
+  const exists = (path: string): boolean => {
+    if (!known.has(path)) known.set(path, path.startsWith('/') && entryAt(path) !== undefined)
+    return known.get(path)!
+  }
+  return binaries.flatMap(({ loader, needed, searchPath }) =>
+    [...needed, ...(loader ? [loader] : [])].flatMap(
+      (name) =>
+        (name.includes('/') ? [name] : searchPath.map((one) => `${one}/${name}`)).find(exists) ??
+        [],
+    ),
+  )
+}
+
+/** Spack moves a long `#!` line to the second line, and runs it with `sbang`. */
+function interpretersOf({ source }: Entry): string[] {
+  const lines = /^(#![^\n\0]*\n){1,2}/.exec(textAt(source, 1_024) ?? '')?.[0] ?? ''
+  return lines.match(/(?<=[!\s])\/\S+/g) ?? []
+}
+
+/** Of too many paths, as in a view of links, one represents each directory or ancestor. */
+function outside(top: string, paths: readonly string[]): string[] {
+  let all = [...new Set(paths.map((path) => resolve(path)))].filter(
+    (path) =>
+      !isInside(path, top) &&
+      !systemDirectories.test(path) &&
+      basename(path) !== '' &&
+      entryAt(path),
+  )
+  for (let depth = 16; all.length > pathsMax; depth--) {
+    all = [
+      ...new Map(all.map((path) => [dirname(path).split('/', depth).join('/'), path])).values(),
+    ]
+  }
+  return all
+}
