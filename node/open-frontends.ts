@@ -2,7 +2,7 @@
 // API, the web console, the gateway, the ledger server, metrics and notifications.
 
 import { hostname } from 'node:os'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { jobRequests } from './api/job-requests.ts'
 import { openQuotes } from './api/quotes.ts'
 import type { Services } from './api/services.ts'
@@ -17,6 +17,7 @@ import { roleOf } from './console/sign-on/identity.ts'
 import { openSignOn } from './console/sign-on/sign-on.ts'
 import { sourceLookups } from './data/lookups.ts'
 import { openOutputRelay } from './home/native/output-relay.ts'
+import { openSiteSoftware } from './home/software/site-software.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
 import { openUsageFiles } from './ledger/usage-files.ts'
@@ -239,6 +240,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     watchers,
     chunks,
     uploads,
+    siteSoftware: opened.add(openSoftware(parts), (one) => one.stop()),
     serving,
     ticketService: core.ticketService,
     pool: core.pool,
@@ -317,6 +319,27 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       ...(standby && { failover: standby.status() }),
     }),
   }
+}
+
+function openSoftware({ directory, config, current, chunks, logger }: FrontendParts) {
+  const own = [config.staging.jobsDirectory, config.api.shared].map((one) =>
+    resolve(directory, one),
+  )
+  return openSiteSoftware({
+    directory: resolve(directory),
+    chunks,
+    logger,
+    settings() {
+      const { exportedSoftware: exported, noExport, licensedModules = [] } = current.config.data
+      return {
+        exported,
+        noExport,
+        own,
+        licensed: licensedModules,
+        stack: current.config.platform.stack,
+      }
+    },
+  })
 }
 
 /** Serves the ledger over HTTP without authentication, if `ledger.listen` is set. */

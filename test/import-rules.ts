@@ -26,7 +26,7 @@ export const orders: Readonly<Record<string, string>> = {
     'open-frontends → open-core → open-storage | open-network → ' +
     'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → attachments | config | ledger | time → ' +
-    'loop → data → http | net | scheduler | staging → web → store → system',
+    'loop → data | packing → http | net | scheduler | staging → web → store → system',
   'node/scheduler':
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → ' +
@@ -67,6 +67,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/scheduler/processes/starter-process.ts',
       'node/data/logins/login-sources.ts',
       'node/staging/shared/overlay.ts',
+      'node/home/software/packers.ts',
       'cli/demo/',
       'node/overflow/service/opt-in.ts',
       'node/overflow/service/start-agent.ts',
@@ -177,6 +178,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'protocol/',
     'cli/',
     'node/web/',
+    'node/packing/',
     'node/overflow/',
     'node/system/parallel.ts',
     'node/system/bounded-map.ts',

@@ -10,6 +10,7 @@ import type { Reload } from '../config/reload.ts'
 import type { SourceLookups } from '../data/lookups.ts'
 import type { OutputRelay } from '../home/native/output-relay.ts'
 import type { NativeWatch } from '../home/native/watch-native.ts'
+import type { SiteSoftware } from '../home/software/site-software.ts'
 import type { TicketService } from '../home/ticket-service.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { SiteProbe } from '../host/probe/site-probe.ts'
@@ -51,6 +52,7 @@ export interface Services {
   readonly chunks: ChunkStore
   /** The chunk store as a browser or remote client may use it. */
   readonly uploads: Uploads
+  readonly siteSoftware: SiteSoftware
   readonly network: Network
   readonly serving: Serving
   readonly ticketService: TicketService

@@ -2,6 +2,7 @@
 
 import { userInfo } from 'node:os'
 import type { HomeAccess, SharePolicy } from '../../protocol/api/quotes.ts'
+import type { SoftwarePolicy } from '../../protocol/api/site-software.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
 import { hasSoftware, softwareMissingAtHome } from '../../protocol/machine/model/site-platforms.ts'
@@ -19,6 +20,7 @@ interface Job extends Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'> 
 export function sharePolicy(
   site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info' | 'mpiDefault'>,
   { sites, place, user, project = '', software }: Job,
+  exported?: Omit<SoftwarePolicy, 'hosts'>,
 ): SharePolicy {
   const { self, tables } = site
   const isAllowed = (name: SiteName): boolean =>
@@ -54,6 +56,14 @@ export function sharePolicy(
     ...(self.queues?.queues.map(({ walltimeSeconds }) => walltimeSeconds) ?? []),
   ])
   const mpiDefault = site.mpiDefault()
+  const allowed = others.filter((offer) => mayExport(self.accounts, owner, offer.site))
+  const hosts = {
+    all: allowed.length,
+    modules: allowed.filter(({ data }) => data?.home_modules).length,
+    system: allowed.filter(({ data }) => data?.home_system).length,
+    stack: allowed.filter(({ platform }) => platform?.stack && platform.stack === exported?.stack)
+      .length,
+  }
   return {
     site: self.site,
     scheduler,
@@ -68,6 +78,7 @@ export function sharePolicy(
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
     ...(!mayLeave && { isAlone: true }),
     ...(mpiDefault !== undefined && { mpiDefault }),
+    ...(exported && { software: { ...exported, hosts } }),
     ...site.exportRules(),
   }
 }

@@ -108,6 +108,7 @@ import type {
 import type { AskBody, AskResponse, PeekResponse, VerbResponse } from './requests.ts'
 import type { JobMetrics } from './schemas/task-metrics.ts'
 import type { LinkRow, NewLink, SignOnFinish, SignOnInfo, SignOnStart } from './sign-on.ts'
+import type { SiteLayersBody, SiteLayerState } from './site-software.ts'
 import type { BackupResponse, InviteResponse, InvitesResponse, ReloadResponse } from './site.ts'
 import type { KeyResponses, TokensResponse } from './tokens.ts'
 import type { RemoteInputs } from './transfers.ts'
@@ -244,6 +245,7 @@ export interface Routes {
     body: { job: Document; wishes?: Document; has_budget?: number }
     response: PreflightResponse
   }
+  'POST /v1/site-layers': { body: SiteLayersBody; response: readonly SiteLayerState[] }
   'POST /v1/preflight/share': {
     body: {
       sites: readonly string[]

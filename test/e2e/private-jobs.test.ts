@@ -211,6 +211,7 @@ const withoutJob = new Set([
   'POST /v1/forwarded-jobs',
   'POST /v1/preflight',
   'POST /v1/preflight/share',
+  'POST /v1/site-layers',
   'POST /v1/quotes',
   'POST /v1/quotes/rental',
   'POST /v1/people',

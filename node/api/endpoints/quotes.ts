@@ -86,8 +86,11 @@ export const quoteEndpoints = [
         ),
       }),
     ),
-    async (node, job, caller) =>
-      ok(sharePolicy(node, { ...job, user: viewerOf(caller)?.user ?? job.user })),
+    async (node, job, caller) => {
+      const viewer = viewerOf(caller)
+      const software = viewer?.token ? undefined : await node.siteSoftware.policy()
+      return ok(sharePolicy(node, { ...job, user: viewer?.user ?? job.user }, software))
+    },
   ),
 
   /** Returns notes on the addresses that would receive no mail about a job. */

@@ -25,6 +25,7 @@ import { relationEndpoints } from './relations.ts'
 import { reportEndpoints } from './reports.ts'
 import { sessionEndpoints } from './sessions.ts'
 import { signOnEndpoints } from './sign-on.ts'
+import { siteLayersEndpoint } from './site-layers.ts'
 import { siteEndpoints } from './site.ts'
 import { templateEndpoints } from './templates.ts'
 import { tunnelEndpoint } from './tunnel.ts'
@@ -38,6 +39,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   ...gatewayEndpoints,
   tunnelEndpoint,
   ...inputEndpoints,
+  siteLayersEndpoint,
   ...copyBackEndpoints,
   ...nativeJobEndpoints,
   ...jobEndpoints,

@@ -70,6 +70,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'POST /v1/preflight': 'Returns the default budget and warnings for an unsigned job.',
   'POST /v1/preflight/mail': 'Returns warnings about addresses that would receive no email.',
   'POST /v1/preflight/share': 'Returns the rules for the files that are sent with a job.',
+  'POST /v1/site-layers': 'Lists or packs software that the site exports, for all its users.',
   'POST /v1/quotes': 'Requests bids for an unsigned job, without submitting it.',
   'POST /v1/quotes/rental': 'Searches for the starts at which sites can rent out machines.',
   'GET /v1/quotes/:hash': 'Returns a quote from the last ten minutes.',

@@ -85,7 +85,7 @@ const listed = {
 const withoutJob = `
   POST /v1/gateway/challenge, POST /v1/gateway/proof, GET /v1/view/template, PUT /v1/chunks,
   PUT /v1/chunks/:hash, POST /v1/preflight, POST /v1/quotes, GET /v1/ledger/receipt,
-  GET /v1/projects/homes,
+  GET /v1/projects/homes, POST /v1/site-layers,
   GET /v1/sites/:site/log, POST /v1/quotes/rental, POST /v1/preflight/share`
 
 const routesIn = (text: string): string[] => text.trim().split(/,\s+/).toSorted()

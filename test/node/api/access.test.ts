@@ -107,6 +107,7 @@ sweoA ---- -  GET /v1/batch/changes
 sweoA ---- -  POST /v1/preflight
 sweoA ---- -  POST /v1/preflight/mail
 sweoA ---- -  POST /v1/preflight/share
+sweoA ---- -  POST /v1/site-layers
 sweoA -u-a -  POST /v1/quotes
 sweoA -u-a -  POST /v1/quotes/rental
 sweoA ---- -  GET /v1/quotes/:hash
