@@ -31,6 +31,7 @@ import { loginNodeId } from '../base/lock-holder.ts'
 import { replaceThrough, revalidate, uniqueSuffix } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
+import type { SoftwareSnapshot } from '../submit/home-software/sent-software.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
 
 /** The numbers are absent until the daemon has responded to the submission. */
@@ -91,6 +92,7 @@ export interface JobRecord extends Destination, Numbers {
     readonly appended?: readonly string[]
     /** Whether the script's commands depend on the locale. `text`: only for text that is not ASCII. */
     readonly localeUse?: 'always' | 'text' | 'never'
+    readonly software?: SoftwareSnapshot
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
     /** The output files of a forwarded job. */

@@ -199,13 +199,16 @@ function ownCommandsFor(isLogin: boolean, shell: string, code: string): string {
   )
 }
 
-type Restored = Pick<TaskEnvironment, 'planned' | 'scratch' | 'variables'>
+type Restored = Pick<TaskEnvironment, 'planned' | 'scratch' | 'variables' | 'moduleState'>
 
 /** Returns commands that undo a profile's changes to the planned variables, without a newline. */
-function restorationFor(shell: string, { planned, scratch, variables }: Restored): string {
+function restorationFor(
+  shell: string,
+  { planned, scratch, variables, moduleState }: Restored,
+): string {
   const isCsh = /^t?csh$/.test(basename(shell))
   if (!isCsh && !/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
-  return planned
+  const assignments = [...planned, ...(moduleState ?? [])]
     .filter((name) => !/[\n!]/.test(variables.get(name) ?? ''))
     .map((name) => {
       const value = scratch.includes(name) ? `"$${scratchCopy}"` : quotedWord(variables.get(name)!)
@@ -215,6 +218,12 @@ function restorationFor(shell: string, { planned, scratch, variables }: Restored
         : `if (${name}=) 2>/dev/null; then export ${name}=${value}; fi; `
     })
     .join('')
+  if (!moduleState) return assignments
+  // The host's profile has set up its own module system, and PATH has lost the task's commands.
+  const state = 'LOADEDMODULES _LMFILES_ _ModuleTable_Sz_ _ModuleTable001_'
+  return isCsh
+    ? `unsetenv ${state}; ${assignments}setenv PATH "$cwd/.gridnode/bin:$PATH"; source "$MODULESHOME/init/csh"; `
+    : `unset ${state}; ${assignments}PATH=\${GRIDNODE_COMMANDS:+$GRIDNODE_COMMANDS:}$PATH; . "$MODULESHOME/init/${/^(ba|z)sh$/.exec(basename(shell))?.[0] ?? 'sh'}"; `
 }
 
 const loginOption = /\s(-[a-z]*l[a-z]*|--login)\b/

@@ -10,8 +10,13 @@ import {
   isPlainName,
   isSlurmLauncherSetting,
   searchPathNames,
+  unpackedVariables,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import {
+  homeLoginVariable,
+  systemLayerPath,
+} from '../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, rootPaths } from '../../protocol/rules/jobs/roots.ts'
 import type { SubmitCommands } from './children/task-commands.ts'
 
@@ -48,6 +53,8 @@ export interface TaskEnvironment {
   readonly hasRoots?: true
   /** The submitter's modules that the host has to load. */
   readonly modules: readonly string[]
+  /** [SOFT-7] The variables of the home's modules, if a login shell would run the host's profile. */
+  readonly moduleState?: readonly string[]
   /** [OWNER-2] The original directory, if the script runs in place. */
   readonly directory?: string | undefined
   readonly submitCommands?: SubmitCommands | undefined
@@ -91,12 +98,22 @@ export function isSiteVariable(name: string): boolean {
 export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   const { named, inherited } = decodeVariables(job)
   const hasImage = job.data?.image !== undefined || host.hasDefaultImage === true
+  const homeLogin = named.get(homeLoginVariable)
   const merged = hasImage
     ? inImage(job, inherited)
     : host.isHome
       ? atHome(inherited, host)
-      : elsewhere(job, inherited, host)
-  const all = [...[...merged.values].filter(([name]) => !allocationNames.test(name)), ...named]
+      : homeLogin === undefined
+        ? elsewhere(job, inherited, host)
+        : withHomeSoftware(
+            job,
+            atHome(inherited, { login: new Map(unpackedVariables(homeLogin)) }),
+            host,
+          )
+  const all = [
+    ...[...merged.values].filter(([name]) => !allocationNames.test(name)),
+    ...[...named].filter(([name]) => name !== homeLoginVariable),
+  ]
   const where = (keep: (name: string) => boolean) => new Map(all.filter(([name]) => keep(name)))
   // In a sandbox, the host's scratch file system is read-only.
   const scratch = [...new Set([...inherited.keys(), ...host.login.keys()])].filter((name) => {
@@ -125,12 +142,16 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     scratch,
     planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
+    ...(merged.moduleState && { moduleState: merged.moduleState }),
     ...(hasImage && { hasImage }),
     ...(job.roots && { hasRoots: true }),
   }
 }
 
-interface Merged extends Pick<TaskEnvironment, 'fallbacks' | 'ownPath' | 'modules'> {
+interface Merged extends Pick<
+  TaskEnvironment,
+  'fallbacks' | 'ownPath' | 'modules' | 'moduleState'
+> {
   readonly values: ReadonlyMap<string, string>
 }
 
@@ -155,7 +176,10 @@ function inImage(job: Job, inherited: ReadonlyMap<string, string>): Merged {
   return { values, fallbacks, ownPath: [], modules: [] }
 }
 
-function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {
+function atHome(
+  inherited: ReadonlyMap<string, string>,
+  { login }: Pick<TaskHost, 'login'>,
+): Merged {
   // The state of a module system must come from one shell.
   const fromLogin = [...login].filter(
     ([name]) =>
@@ -165,13 +189,45 @@ function atHome(inherited: ReadonlyMap<string, string>, { login }: TaskHost): Me
   return { values, fallbacks: new Map(), ownPath: [], modules: [] }
 }
 
+/** [SOFT-7] The task has the variables that it would have at its home, except for the host's resources. */
+function withHomeSoftware(job: Job, home: Merged, { login }: TaskHost): Merged {
+  const isOfHost = (name: string): boolean => scratchNames.test(name) || /_proxy$|^LSF_/i.test(name)
+  const hasConda = hasCondaOf(job, home.values)
+  const applies = ([name, value]: readonly [string, string]): boolean => {
+    if (leadsToJob(job, name, value)) return true
+    if (condaNames.test(name)) return hasConda
+    return (
+      !isOfHost(name) &&
+      !/^(LD_PRELOAD|ZDOTDIR)$/.test(name) &&
+      !isSlurmLauncherSetting(name, value)
+    )
+  }
+  const values = new Map([
+    ...[...login].filter(([name]) => isOfHost(name)),
+    ...[...home.values].filter(applies),
+  ])
+  // Lmod's caches are not sent.
+  if (values.has('LMOD_CMD')) values.set('LMOD_IGNORE_CACHE', '1')
+  const path = values.get('PATH') ?? '/usr/local/bin:/usr/bin:/bin'
+  if (isInLayer(job, systemLayerPath)) return { ...home, values: values.set('PATH', path) }
+  values.set('PATH', [...new Set([path, login.get('PATH') ?? path].join(':').split(':'))].join(':'))
+  const moduleState = [...values.keys()].filter(
+    (name) => isPlainName(name) && (moduleNames.test(name) || searchPathNames.test(name)),
+  )
+  return { ...home, values, moduleState }
+}
+
+function hasCondaOf(job: Job, variables: ReadonlyMap<string, string>): boolean {
+  return ['CONDA_PREFIX', 'CONDA_EXE', 'MAMBA_EXE'].some((name) =>
+    isInLayer(job, variables.get(name) ?? ''),
+  )
+}
+
 function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: TaskHost): Merged {
   const values = new Map(login)
   const fallbacks = new Map<string, string[]>()
   let ownPath: string[] = []
-  const hasConda = ['CONDA_PREFIX', 'CONDA_EXE', 'MAMBA_EXE'].some((name) =>
-    isInLayer(job, inherited.get(name) ?? ''),
-  )
+  const hasConda = hasCondaOf(job, inherited)
   for (const [name, value] of inherited) {
     if (isSlurmLauncherSetting(name, value)) continue
     if (searchPathNames.test(name)) {

@@ -62,7 +62,9 @@ export function withCheck(
   const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
   // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
   if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
-  const key = scriptKey(job)
+  // What a job has missed says nothing about one that gets more of the site's software.
+  const sent = planned.software?.layers.map(({ path }) => path) ?? []
+  const key = scriptKey({ ...job, script: [job.script, ...sent.toSorted()].join('\0') })
   const extensible = [
     ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
     ...draft.listed.filter(({ path, isReadOnly }) => !isReadOnly && draft.writable.has(path)),
@@ -111,7 +113,7 @@ export function withCheck(
 /** Returns what [MISS-3] needs to know of a plan. */
 export function snapshotOf(
   { terminal }: Context,
-  { share, roots, draft }: JobShare,
+  { share, roots, draft, software }: JobShare,
   epochMs: number,
 ): Snapshot {
   const entries = Object.entries(terminal.env)
@@ -122,6 +124,7 @@ export function snapshotOf(
     whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+    ...(software && { software }),
     ...localeUseOf(draft.scan),
     patterns: patternsOf(draft.scan),
     appended: appendedFilesOf(draft.scan),

@@ -15,6 +15,7 @@ import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
 import { localeDirectory, missingLocale } from './missing-locale.ts'
 import { usedOutdated } from './outdated-files.ts'
+import { softwareMiss } from './sent-software.ts'
 import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './system-files.ts'
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
 import { weightOf, weightOfWrite, type Weight } from './weights.ts'
@@ -52,6 +53,10 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const locale = view.hasHome && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
   for (const lookup of view.entries) {
+    const lack = softwareMiss(lookup, view)
+    if (lack && lack !== 'none')
+      misses.set(lack.path, { ...lack, named: lookup.path, isCertain: true })
+    if (lack) continue
     const [path, weight] = judge(lookup, check) ?? ['', 'never']
     const kind = lookup.kind === 'denied' ? 'unwritable' : lookup.kind
     const miss: Miss = { kind, path, named: lookup.path, isCertain: weight === 'always' }
@@ -141,6 +146,8 @@ export function missText(
 function adviceFor({ path, named, isCertain }: Miss, { record, rules }: SentJob): string {
   const waiver = '; if the job does not need it, set GRIDNODE_BATCH_CHECK=off'
   if (isIgnored(path, { rules })) return `; .gridnodeignore excludes it${isCertain ? waiver : ''}`
+  if (isUnder(path, record.snapshot?.software?.trees ?? []))
+    return '; if a module provides it, load that in the job script'
   if (rules.privacyOf(path)) return isCertain ? `; it is private${waiver}` : ''
   const { real } = resolveLinks(named)
   if (real === record.root || isInside(rules.home, real) || dirname(real) === '/') return ''

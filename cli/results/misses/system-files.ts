@@ -14,7 +14,7 @@ export const nodeFiles = /^\/(proc|sys|dev|boot|(var\/)?run|var\/(cache|lock|log
 const siteSoftware = /^\/(opt|app[sl]?|sw|soft(ware)?|spack|cvmfs|nix|gnu|snap|var)(\/|$)/
 
 /** A host looks for these before the script starts, in order to replace them. */
-const replacedCommands =
+export const replacedCommands =
   /^(gridnode|module|sbatch|salloc|srun|scontrol|q(re)?sub|qrsh|bsub|blaunch|condor_submit|pbsdsh|pbs_tmrsh|(ap|js)run)$/
 
 const ofEachSite = [

@@ -15,6 +15,7 @@ import {
   type ModuleJob,
   type ModuleVersions,
 } from './module-versions.ts'
+import { cached } from './recent.ts'
 import { siteAdditions } from './site-additions.ts'
 
 export interface SetupRequest extends Omit<JobText & ModuleJob, 'lines'> {
@@ -23,6 +24,8 @@ export interface SetupRequest extends Omit<JobText & ModuleJob, 'lines'> {
   readonly texts: ReadonlyMap<string, string>
   /** The value of `scheduler.kind`. */
   readonly scheduler: string
+  /** Set if the job takes its modules along: the variables that they define. */
+  readonly moduleVariables?: readonly string[] | undefined
 }
 
 export interface HomeSetup {
@@ -31,16 +34,13 @@ export interface HomeSetup {
   readonly pinned?: { readonly script: string; readonly modules: readonly string[] }
 }
 
-/** The agent plans the tasks of an array, and each waiting job, again and again. */
-const recent = new Map<string, { readonly epochMs: number; readonly result: Promise<unknown> }>()
-const recentMsMax = 60_000
-const recentMax = 256
-
 /** @param context runs the scheduler's commands */
 export async function homeSetup(context: Context, request: SetupRequest): Promise<HomeSetup> {
   const { scan, env, scheduler } = request
   const job = { ...request, lines: linesOf(request) }
-  const { versions, variables } = await modulesOf(context, job)
+  const { versions, variables } = request.moduleVariables
+    ? { versions: { kind: 'sent' } as const, variables: request.moduleVariables }
+    : await modulesOf(context, job)
   const uses = jobUses(job)
   // Software that the home lacks may set any variable.
   const isForeign =
@@ -70,12 +70,12 @@ async function modulesOf(
   }
   const run = await cached(context, JSON.stringify(steps), () => runModules(steps)).catch(messageOf)
   if (typeof run !== 'string')
-    return { versions: moduleVersions(job, run), variables: run.variables }
+    return { versions: moduleVersions(job, run), variables: Object.keys(run.states.at(-1)!.env) }
   const text = `the versions of its modules cannot be determined (${run})`
   return { versions: stays({ text }), variables: [] }
 }
 
-function linesOf({ script, args, scan, texts }: SetupRequest): JobLine[] {
+export function linesOf({ script, args, scan, texts }: Omit<SetupRequest, 'scheduler'>): JobLine[] {
   const shell = new Map(scan.scripts.map(({ file, lines }) => [file, lines]))
   const numbered = (text: string) =>
     text.split('\n').map((one, at) => ({ text: one, line: at + 1 }))
@@ -85,13 +85,4 @@ function linesOf({ script, args, scan, texts }: SetupRequest): JobLine[] {
     ),
     ...args.map((text) => ({ text, file: '', line: 0 })),
   ]
-}
-
-function cached<Result>(context: Context, name: string, read: () => Promise<Result>) {
-  const [key, epochMs] = [`${context.directory} ${name}`, context.terminal.nowEpochMs()]
-  for (const [old, entry] of recent) {
-    if (recent.size >= recentMax || epochMs - entry.epochMs > recentMsMax) recent.delete(old)
-  }
-  if (!recent.has(key)) recent.set(key, { epochMs, result: read() })
-  return recent.get(key)!.result as Promise<Result>
 }

@@ -29,11 +29,13 @@ export type ModuleVersions =
   | { readonly kind: 'lacking' }
 
 const commandsMax = 100
-const loads = /^(load|try-load|try-add)$/
+export const loads = /^(load|try-load|try-add)$/
 const unloads = /^(unload|rm|del|delete|purge|reset)$/
 /** What these load depends on the user's files, or on the order in which the site finds modules. */
 const unresolvable = /^(restore|r|load-any)$/
 const commandInCode = /["']module +(load|add) /
+/** A job that takes its modules along needs no certain versions. */
+const unexported = { code: 'software_not_exported' } as const
 const ownDefaults = ['.modulerc', '.modulerc.lua']
 
 /** Returns the commands with which `moduleVersions` expects the module system to be run. */
@@ -62,7 +64,7 @@ export function moduleVersions(job: ModuleJob, { hasModules, states }: ModuleRun
     const { name, line, mayBeOwn } = call
     const [before, after] = [states[at]!, states[at + 1]!]
     const stay = (text: string, advice?: string): void =>
-      void (obstacle ??= { text, origin: call, ...(advice && { advice }) })
+      void (obstacle ??= { text, cause: unexported, origin: call, ...(advice && { advice }) })
     const isAfterBranch = isBranched
     isBranched ||=
       isConditional(scan, call) && before.directories.join() !== after.directories.join()
@@ -116,13 +118,19 @@ export function unlistedLoad(
   const origin =
     scan.moduleCalls.find(({ action }) => unresolvable.test(action)) ??
     lines.find((one) => commandInCode.test(one.text) && !isShell(one))
-  if (origin) return { text: 'its modules are not known before the job runs', advice, origin }
-  if (calls.length > commandsMax) return { text: `it has more than ${commandsMax} module commands` }
+  const cause = { code: 'modules_unknown' } as const
+  if (origin)
+    return { text: 'its modules are not known before the job runs', advice, origin, cause }
+  if (calls.length > commandsMax)
+    return { text: `it has more than ${commandsMax} module commands`, cause }
   return undefined
 }
 
-/** The user's modulefiles are sent, but the modules that they load are the host's. */
-function callsOf({ moduleCalls, paths }: Scan): ModuleCall[] {
+/** The user's modulefiles are sent, but the modules that they load are the site's. */
+export function callsOf(
+  { moduleCalls, paths }: Scan,
+  isAlsoKept = (_: ModuleCall) => false,
+): ModuleCall[] {
   const directories = paths.flatMap(({ use, path }) => (use === 'search' ? path : []))
   const filesOf = (name: string): string[] =>
     directories
@@ -139,12 +147,21 @@ function callsOf({ moduleCalls, paths }: Scan): ModuleCall[] {
       })),
     )
   return moduleCalls
-    .filter(({ action, name }) => (loads.test(action) && name !== '') || unloads.test(action))
+    .filter(
+      (call) =>
+        (loads.test(call.action) && call.name !== '') ||
+        unloads.test(call.action) ||
+        isAlsoKept(call),
+    )
     .flatMap((call) => [...nested(call), call])
 }
 
 /** A module is listed after those that it loads. An alias has another name than its module. */
-function loadedAs(word: string, before: ModuleState, after: ModuleState): string | undefined {
+export function loadedAs(
+  word: string,
+  before: ModuleState,
+  after: ModuleState,
+): string | undefined {
   const name = word.replace('@', '/').replace(/\/(default)?$/, '')
   const isMatch = (one: string): boolean =>
     `${one}/`.startsWith(`${name}/`) ||
@@ -173,13 +190,13 @@ function otherDirectories(job: ModuleJob, { directories }: ModuleState): string[
   ]
 }
 
-function mayHave(directory: string, name: string): boolean {
+export function mayHave(directory: string, name: string): boolean {
   const path = join(directory, name.replace('@', '/'))
   const start = `${basename(path)}.`
   return entriesOf(dirname(path)).some((one) => `${basename(one)}.`.startsWith(start))
 }
 
-function hasOwnDefaults(env: Terminal['env']): boolean {
+export function hasOwnDefaults(env: Terminal['env']): boolean {
   const home = env['HOME'] ?? '/'
   const named = ['MODULERCFILE', 'LMOD_MODULERC', 'LMOD_MODULERCFILE'].flatMap((name) =>
     listOf(env[name]),

@@ -4,9 +4,8 @@
 // Invariant: a job that uses a path in `data.no_export` has the place `home`, or is not submitted.
 
 import { userInfo } from 'node:os'
-import { isAbsolute, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
-import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   isInside,
@@ -14,7 +13,6 @@ import {
   rootsError,
   treePathOf,
 } from '../../../protocol/rules/jobs/roots.ts'
-import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
 import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import { formatDirectiveError } from '../../../protocol/scripts/directives.ts'
 import {
@@ -29,7 +27,13 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { homeSetup, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
+import { homeSetup, linesOf, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
+import {
+  planSoftware,
+  type SoftwarePlan,
+  type SoftwareSnapshot,
+} from '../home-software/sent-software.ts'
+import { listedLayerOf } from '../home-software/site-layers.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
 import { secretIn } from '../secrets/secret-text.ts'
 import { workerKeys } from '../secrets/worker-keys.ts'
@@ -40,8 +44,9 @@ import { mpiVariables } from './mpi-plugin.ts'
 import { openPathRules } from './path-rules.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
-import { isUnder, keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
+import { isUnder, keepAtHome, type Draft, type Obstacle, type PlanRequest } from './share-draft.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
+import { platformOf, variablesFor } from './share-options.ts'
 import {
   bytesMaxOf,
   listedPaths,
@@ -81,14 +86,9 @@ export interface JobShare extends Arrangement {
   readonly options: JobOptions
   /** Whether the user has chosen the home, so that nothing needs to explain it. */
   readonly isHomeChosen: boolean
+  /** Set if the job takes its home's software along. */
+  readonly software?: SoftwareSnapshot
 }
-
-/** The variables through which a shell finds the user's software. */
-const softwareVariables = new RegExp(
-  '^(PATH|LD_LIBRARY_PATH|PYTHONPATH|PERL5LIB|CLASSPATH|R_LIBS(_USER)?|JULIA_\\w+|VIRTUAL_ENV|' +
-    'CONDA_(PREFIX|EXE|PYTHON_EXE|DEFAULT_ENV|SHLVL)|MAMBA_(EXE|ROOT_PREFIX))$',
-)
-const moduleVariables = /^(LOADEDMODULES|_LMFILES_|LMOD_SYSTEM_DEFAULT_MODULES)$/
 
 const noSoftware: FoundSoftware = {
   installations: [],
@@ -134,6 +134,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const canHaveRoots =
     policy.isOffered && !hasImage && !request.isMoved && [rules.home, top].every(isMountPoint)
   const extra = listed.filter(({ path, isReadOnly }) => isReadOnly || path !== top)
+  const { licensedPaths = [] } = policy.software ?? {}
   const base: PlanRequest = {
     scan,
     software: hasImage
@@ -156,12 +157,17 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     returnsOnMiss: request.returnsOnMiss ?? false,
     hasDeclaredInputs: scan.declaresInputs || !!request.declared?.length,
     runsAsUser: [userInfo().username, 'root'].includes(policy.account),
-    noExport: policy.noExport.map((path) => resolveLinks(path).real),
+    noExport: [...policy.noExport.map((path) => resolveLinks(path).real), ...licensedPaths],
     exportedSoftware: policy.exportedSoftware.map((path) => resolveLinks(path).real),
   }
   const work = { ...request, scan, env, texts, own: [top, rules.home] }
-  const setup = await setupFor(context, work, { policy, isFree: mayStay && !isHomeChosen })
+  const setup = await setupFor(context, work, {
+    policy,
+    isFree: mayStay && !isHomeChosen,
+    hasRoots: !base.isConfined && !noShare,
+  })
   const seesOwnHome = base.runsAsUser && ['view', 'plain'].includes(base.homeAccess)
+  const kept: Obstacle[] = []
   const plan = (given: PlanRequest): Draft => {
     const draft = planShare(given)
     const spellsDirectory = sends !== 'directory' && namesDirectory(scanned, request)
@@ -177,6 +183,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
 
     const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
     if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)
+    if (given.siteLayers) draft.passedLinks.push(...setup.sent!.links)
     draft.passedLinks.push(...extra.flatMap(({ links }) => links))
     for (const noun of startup.missing) {
       const text = `${noun} comes from a shell start-up file, which is not sent`
@@ -189,15 +196,54 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
     addCoordination(draft, options)
     draft.obstacles.push(...setup.obstacles)
-    requireHome(draft, request, mayStay && policy.homeAccess !== 'none')
+    if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
+    requireHome(draft, { ...request, licensedPaths }, mayStay && policy.homeAccess !== 'none')
     if (selection) addSelection(draft, selection, isHomeChosen)
+    if (kept.length > 0) draft.obstacles.splice(0, Infinity, ...kept)
     return draft
   }
-  let draft = plan(base)
+  const withSoftware =
+    setup.sent &&
+    plan({ ...base, software: setup.sent.found, siteLayers: setup.sent.layers.map(listedLayerOf) })
+  const sent = withSoftware?.obstacles.length === 0 ? setup.sent : undefined
+  // A job that stays has the originals.
+  kept.push(...(withSoftware?.obstacles ?? []))
+  let draft = sent ? withSoftware! : plan(base)
   const needsOriginals = base.homeAccess === 'plain' || (seesOwnHome && startup.missing.length > 0)
   if (draft.obstacles.length > 0 && needsOriginals && !base.isConfined) {
     draft = plan({ ...base, isConfined: true })
   }
+  const { sent: _, ...rest } = setup
+  return completed(request, {
+    draft,
+    terminal,
+    env,
+    policy,
+    declared,
+    isHomeChosen,
+    startup,
+    setup: sent ? setup : rest,
+  })
+}
+
+interface Decided {
+  readonly draft: Draft
+  readonly terminal: Terminal
+  /** The variables with which the job starts. */
+  readonly env: Terminal['env']
+  readonly policy: SharePolicy
+  readonly declared: readonly string[]
+  readonly isHomeChosen: boolean
+  readonly startup: ReturnType<typeof scanWithStartup>['startup']
+  readonly setup: HomeSetup & SoftwarePlan
+}
+
+/** Arranges the paths, and adds the job's place, platform and variables. */
+function completed(request: ShareRequest, decided: Decided): JobShare {
+  const { draft, terminal, env, policy, declared, isHomeChosen, startup, setup } = decided
+  const { options, script, inheritsEnvironment } = request
+  const { sent } = setup
+  const hasImage = options.image !== undefined
   const arranged = arrange(draft)
   const place = draft.obstacles.length > 0 ? 'home' : options.place
   checkRoots(arranged, place)
@@ -208,6 +254,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const hasHome = (request.queuedBy ?? request.asOwner) !== undefined
   const added = [
     ...startup.variables,
+    ...(sent ? [sent.login] : []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasHome && !hasImage ? zoneVariables(request, terminal.env) : []),
   ]
@@ -215,25 +262,34 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}
   const variables = {
     ...exported,
-    ...variablesFor(draft, arranged, { ...options, ...exported }, env),
+    ...variablesFor(
+      draft,
+      arranged,
+      { ...options, ...exported },
+      { env, ...(inheritsEnvironment && setup) },
+    ),
   }
+  const facts = scriptFacts(request, draft.scan, treePathsIn(arranged))
   const pinned = place === 'home' ? undefined : setup.pinned
   return {
     ...arranged,
     script: pinned?.script ?? script,
     share: {
       ...arranged.share,
+      generated: [...arranged.share.generated, ...(sent?.collections ?? [])],
       ...(declared.length > 0 && { declared }),
     },
+    ...(sent && { software: sent.snapshot }),
     draft,
     isHomeChosen,
     options: {
       ...options,
       ...(place && { place }),
-      ...platformOf(draft, pinned),
+      ...platformOf(draft, pinned, setup),
       ...variables,
       scriptFacts: {
-        ...scriptFacts(request, scan, treePathsIn(arranged)),
+        ...facts,
+        ...(sent && { cvmfs: [...(facts.cvmfs ?? []), ...sent.repositories] }),
         ...(pinned && { modules: pinned.modules }),
       },
     },
@@ -247,8 +303,12 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
 async function setupFor(
   context: Context,
   work: ShareRequest & Omit<SetupRequest, 'scheduler'>,
-  { policy, isFree }: { readonly policy: SharePolicy; readonly isFree: boolean },
-): Promise<HomeSetup> {
+  {
+    policy,
+    isFree,
+    hasRoots,
+  }: { readonly policy: SharePolicy; readonly isFree: boolean; readonly hasRoots: boolean },
+): Promise<HomeSetup & SoftwarePlan> {
   const { terminal } = context
   const { queuedBy, options } = work
   const { site, scheduler = 'none', homeAccess, isAlone } = policy
@@ -257,7 +317,15 @@ async function setupFor(
   const applies = queuedBy !== undefined || (isAtHome && mayLeave && homeAccess !== 'none')
   if (!applies || options.image !== undefined) return { obstacles: [] }
   if (site === '') throw failure('unreachable', 'the daemon does not respond')
-  return homeSetup(queuedBy ?? context, { ...work, scheduler })
+  const software = hasRoots
+    ? await planSoftware(context, { ...work, lines: linesOf(work) }, { policy, waits: !queuedBy })
+    : {}
+  if (software.obstacle) return { ...software, obstacles: [] }
+  const moduleVariables = software.sent?.variables
+  return {
+    ...software,
+    ...(await homeSetup(queuedBy ?? context, { ...work, scheduler, moduleVariables })),
+  }
 }
 
 /** A task in place needs no mounts to see the originals. */
@@ -309,13 +377,20 @@ function usesUserName({ scan }: Draft, env: Terminal['env']): boolean {
 }
 
 /** Keeps a job at its home if it uses a path that must not leave the site. */
-function requireHome(draft: Draft, { inputs = [] }: ShareRequest, mayStay: boolean): void {
+function requireHome(
+  draft: Draft,
+  { inputs = [], licensedPaths }: ShareRequest & { readonly licensedPaths: readonly string[] },
+  mayStay: boolean,
+): void {
   const { noExport, selection, scan, layers } = draft
   if (noExport.length === 0) return
   const named = scan.paths
     .filter(({ use }) => use !== 'parent')
     .map(({ path }) => resolveLinks(path).real)
-  const readOnly = [...layers, ...draft.listed.filter(({ isReadOnly }) => isReadOnly)]
+  const readOnly = [
+    ...layers.filter(({ site }) => !site),
+    ...draft.listed.filter(({ isReadOnly }) => isReadOnly),
+  ]
   const trees = [...readOnly.map(({ path }) => path), ...inputs, ...draft.skipped]
   const linked = [...selection.links.values()].map(({ real }) => real)
   // The files below such a link are copied under its name.
@@ -325,9 +400,13 @@ function requireHome(draft: Draft, { inputs = [] }: ShareRequest, mayStay: boole
   const path =
     used.find((one) => isUnder(one, noExport)) ?? noExport.find((one) => isUnder(one, entered))
   if (path === undefined) return
-  const text = `${noExport.find((one) => isInside(path, one))} must not leave this site (data.no_export)`
+  const subject = noExport.find((one) => isInside(path, one))!
+  const [key, code] = licensedPaths.includes(subject)
+    ? (['licensed_modules', 'software_licensed'] as const)
+    : (['no_export', 'no_export'] as const)
+  const text = `${subject} must not leave this site (data.${key})`
   if (!mayStay) throw failure('no_export', `${text}, but the job uses it and may not run here`)
-  draft.obstacles.unshift({ text })
+  draft.obstacles.unshift({ text, cause: { code, subject } })
 }
 
 function checkRoots({ share, roots, layers }: Arrangement, place = 'anywhere'): void {
@@ -344,61 +423,4 @@ function treePathsIn({ share, roots }: Arrangement): (path: string) => readonly 
   const layout = { seen_at: share.root, roots }
   return (path) =>
     [...new Set([path, resolveLinks(path).real])].flatMap((one) => treePathOf(layout, one) ?? [])
-}
-
-function platformOf(
-  { software }: Draft,
-  pinned: HomeSetup['pinned'],
-): Pick<JobOptions, 'platform'> {
-  const platform = {
-    ...(pinned && { hasFullNames: true as const }),
-    ...(software.needsDistribution && { distribution: true as const }),
-    ...(software.systemPrograms.length > 0 && { programs: software.systemPrograms }),
-    ...(!!software.modules?.length && { modules: software.modules }),
-  }
-  return Object.keys(platform).length > 0 ? { platform } : {}
-}
-
-/** Returns the variables through which the script reaches its files, which a host would otherwise set itself. */
-function variablesFor(
-  { scan, software, top, sends }: Draft,
-  { share, roots, layers }: Arrangement,
-  options: JobOptions,
-  env: Terminal['env'],
-): Pick<JobOptions, 'environment' | 'inheritedVariables'> {
-  const seen =
-    sends === 'directory' || roots
-      ? [top, ...share.parts.map(({ path }) => path), ...(share.covered ?? [])]
-      : []
-  const leadsToRoot = (name: string): boolean => {
-    const value = env[name] ?? ''
-    if (
-      !isAbsolute(value) ||
-      value.includes(':') ||
-      isSessionVariable(name) ||
-      looksSecret(name, value)
-    )
-      return false
-    const { real } = resolveLinks(value)
-    return real !== '/' && seen.some((one) => isInside(one, real) || isInside(real, one))
-  }
-  const names = [...[...scan.variables].filter(leadsToRoot), ...(roots ? ['USER', 'LOGNAME'] : [])]
-  const added = [
-    ...names.flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] })),
-    ...(roots ? Object.entries(software.variables).map(([name, value]) => ({ name, value })) : []),
-  ].filter(({ name }) => !options.environment?.some((one) => one.name === name))
-  const runsOwn =
-    roots &&
-    (layers.length > 0 || scan.paths.some(({ use, path }) => use === 'run' && !isInside(path, top)))
-  // Another site loads the modules that the variables list, and the home uses the search paths.
-  const usesModules = !!software.modules?.length
-  const inherited = Object.keys(env).filter(
-    (name) =>
-      ((runsOwn || usesModules) && softwareVariables.test(name)) ||
-      (usesModules && moduleVariables.test(name)),
-  )
-  return {
-    ...(added.length > 0 && { environment: [...(options.environment ?? []), ...added] }),
-    ...(inherited.length > 0 && { inheritedVariables: inherited }),
-  }
 }

@@ -15,6 +15,7 @@ import {
   lacksRoot,
   withhold,
   type Draft,
+  type Obstacle,
 } from './share-draft.ts'
 
 /** A layer is sent once and shared by all tasks, so it may be larger than the files that are copied. */
@@ -49,6 +50,7 @@ export function addSoftware(draft: Draft, used: readonly UsedPath[]): UsedPath[]
         text: `${path} ${problem.text}`,
         origin,
         ...(advice && { advice }),
+        ...(problem.cause && { cause: problem.cause }),
       })
     } else {
       const omitted = omittedOf(one)
@@ -67,13 +69,20 @@ function problemOf(
   draft: Draft,
   { isPortable, kind }: Installation,
   { path, isWritten }: { readonly path: string; readonly isWritten: boolean },
-): 'copy' | { readonly kind: 'site_software' | 'other'; readonly text: string } | undefined {
+):
+  | 'copy'
+  | ({ readonly kind: 'site_software' | 'other' } & Pick<Obstacle, 'text' | 'cause'>)
+  | undefined {
   const { top, rules, noExport, exportedSoftware } = draft
   const noun = `${/^([aeio]|R )/.test(kind) ? 'an' : 'a'} ${kind}`
   const isUsers = isOwn(statusOf(path)) || mayAccess(path, 'write')
   const mayLeave = isUsers || isPortable || isListed(draft, path) || isUnder(path, exportedSoftware)
   if (!isUsers && (!mayLeave || isUnder(path, noExport))) {
-    return { kind: 'site_software', text: 'is software of this site' }
+    return {
+      kind: 'site_software',
+      text: 'is software of this site',
+      cause: { code: 'software_not_exported', subject: path },
+    }
   }
   if (rules.isIgnored(path))
     return { kind: 'other', text: `is ${noun} that .gridnodeignore excludes` }

@@ -28,6 +28,8 @@ export interface Arrangement {
 /** Reading and writing through this link both fail, and its target says why. */
 const placeholderTarget = '/dev/null/not-sent-with-the-job'
 const placeholdersMax = 5_000
+/** A job has few links, and one such as `/apps` may lead to a hundred layers. */
+const narrowedMax = 16
 
 export function arrange(draft: Draft): Arrangement {
   const { top, rules, isConfined, bytesMax, software } = draft
@@ -143,13 +145,13 @@ function outermost(paths: readonly string[]): string[] {
  * that the host's own `/scratch` stays visible.
  */
 function outerLinks(links: readonly PassedLink[], seen: readonly string[]): Roots['links'] {
-  const narrowed = links.flatMap(({ path, target }) =>
-    isUnder(target, seen)
+  const reached = [...seen, ...links.map(({ path }) => path)]
+  const narrowed = links.flatMap(({ path, target }) => {
+    const below = reached.filter((one) => isInside(one, target))
+    return isUnder(target, seen) || below.length > narrowedMax
       ? [{ path, target }]
-      : seen
-          .filter((one) => isInside(one, target))
-          .map((one) => ({ path: path + one.slice(target.length), target: one })),
-  )
+      : below.map((one) => ({ path: path + one.slice(target.length), target: one }))
+  })
   const kept = new Set(outermost(narrowed.map(({ path }) => path)))
   return narrowed.filter(({ path }) => isMountPoint(path) && kept.delete(path))
 }

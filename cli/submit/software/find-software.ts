@@ -20,6 +20,7 @@ import { entriesOf, exists, isExecutable } from './file-lookup.ts'
 import type { FoundSoftware, SoftwareRequest } from './found-software.ts'
 import { isCondaPrefix, isEnvironment, isVenv } from './installation-above.ts'
 import { addFile, addInstallation, installationOf, isCondaBase } from './installations.ts'
+import { applySentModules } from './loaded-modules.ts'
 import { followPackageChanges } from './package-changes.ts'
 import { addInterpreter, addProgram } from './programs.ts'
 import { followProjectTool, isProjectTool } from './project-tools.ts'
@@ -53,6 +54,7 @@ export function findSoftware(scan: Scan, request: SoftwareRequest): FoundSoftwar
   const { shell } = search
   applyAssignments(search)
   if (request.inheritsEnvironment) addActiveEnvironments(search)
+  else applySentModules(search)
   // The host's /etc/profile may reset PATH, which the user's own profile would then extend.
   if (!request.inheritsEnvironment || loginShell.test(request.script ?? '')) applyStartup(search)
   const searched = scan.paths.filter(({ use }) => use === 'search')
@@ -163,8 +165,10 @@ function follow(
   if (program === 'source' || program === '.') followSource(search, args)
   else if (program === 'deactivate') shell.active = shell.active.slice(1)
   else if (program === 'workon' || program === 'mkvirtualenv') followWrapper(search, words)
-  else if (program === 'module' || program === 'ml') shell.hasModules ||= loadsModule(words)
-  else if (condaTools.test(name)) followConda(search, words, run)
+  else if (program === 'module' || program === 'ml') {
+    if (search.request.sentModules) applySentModules(search)
+    else shell.hasModules ||= loadsModule(words)
+  } else if (condaTools.test(name)) followConda(search, words, run)
   else {
     addProgram(search, program)
     followPackageChanges(search, words)

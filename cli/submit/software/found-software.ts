@@ -29,6 +29,13 @@ export interface SoftwareRequest {
   readonly script?: string
   /** The submitter, by default the user of this process. Other users' software is the site's. */
   readonly uid?: number
+  /** Set if the job takes its modules along: their effects, and the real paths of their installations. */
+  readonly sentModules?: {
+    readonly steps: readonly (Readonly<Record<'before' | 'after', Pick<SoftwareRequest, 'env'>>> & {
+      readonly origin?: Origin
+    })[]
+    readonly paths: readonly string[]
+  }
 }
 
 export interface FoundSoftware {

@@ -1,13 +1,18 @@
 // Attributes the site's programs and libraries to the modules of the submitting shell. Such a module
-// becomes a requirement of the job, and its files are not sent.
+// becomes a requirement of the job, unless the job takes its modules along.
 
 import { dirname } from 'node:path'
-import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
-import { textOf } from './file-lookup.ts'
-import { isOwn, type Search } from './search.ts'
+import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
+import { personalized } from '../home-setup/module-login.ts'
+import { realPathOf, textOf } from './file-lookup.ts'
+import { isOwn, listOf, type Search } from './search.ts'
 
 /** Requires the loaded modules that provide a file. Returns false if none is known to. */
 export function requireLoadedModule(search: Search, path: string): boolean {
+  const { sentModules } = search.request
+  if (sentModules) return sentModules.paths.some((one) => isInside(realPathOf(path), one))
   const { env } = search.shell
   if (!env['LOADEDMODULES'] || systemDirectories.test(path) || isOwn(search, path)) return false
   const listed = (name: string): string[] => env[name]?.split(':') ?? []
@@ -23,8 +28,30 @@ export function requireLoadedModule(search: Search, path: string): boolean {
   return providers.length > 0
 }
 
+/** Applies what the module commands of the current line do to the variables. */
+export function applySentModules({ shell, request, scan }: Search): void {
+  const isHere = (origin?: Origin): boolean =>
+    origin?.file === shell.origin?.file && origin?.line === shell.origin?.line
+  for (const { before, after, origin } of request.sentModules?.steps ?? []) {
+    if (!isHere(origin)) continue
+    for (const name of Object.keys({ ...before.env, ...after.env })) {
+      const [old, value] = [before.env[name], after.env[name]]
+      if (old === value) continue
+      const applied = (current: readonly string[]): string[] => [
+        ...listOf(value).filter((one) => !listOf(old).includes(one)),
+        ...current.filter((one) => listOf(value).includes(one) || !listOf(old).includes(one)),
+      ]
+      if (name === 'PATH') shell.path = applied(shell.path)
+      else if (searchPathNames.test(name))
+        shell.env[name] = applied(listOf(shell.env[name])).join(':')
+      else shell.env[name] = value && personalized(value, request.env)
+    }
+  }
+  shell.hasModules ||= scan.moduleCalls.some((one) => isHere(one) && one.mayBeOwn)
+}
+
 /** Sites install `solver/6` in `solver/6` or `solver-6`, to which Spack appends a hash. */
-function isNamedAfter(path: string, module: string): boolean {
+export function isNamedAfter(path: string, module: string): boolean {
   const words = (text: string): string => `/${text.toLowerCase().replaceAll('-', '/')}/`
   return words(dirname(path)).includes(words(module))
 }

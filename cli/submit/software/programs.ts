@@ -102,6 +102,8 @@ function addLibraries(search: Search, elf: Elf, inherited: readonly string[]): v
       // A library that is not in the usual directories is in the linker's cache or in a module.
       const isSystem = path !== undefined || !search.shell.hasModules || isInSystem(name, elf.arch)
       search.needsDistribution ||= isSystem
+      if (search.request.sentModules && /^libmpi(ch)?\./.test(name) && isInSystem(name, elf.arch))
+        search.systemPrograms.add('mpirun')
     } else if (!isProvided(search, path) && isFirstVisit(search, `library ${path}`)) {
       addLibrary(search, path)
       const library = readElf(path)

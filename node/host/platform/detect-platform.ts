@@ -35,6 +35,7 @@ const separate = String.raw`printf '\0gridnode\0'`
 const survey = `exec 2>&1
 ${separate}; getconf GNU_LIBC_VERSION
 ${separate}; for name in "$@"; do PATH=$PATH:$0 type -P "$name" >/dev/null && echo "$name"; done
+case $MODULESHOME in /usr/*) if [ -n "$LMOD_CMD" ]; then echo lmod; else echo modulecmd; fi ;; esac
 ${separate}; printf %s "$LOADEDMODULES"
 ${separate}; printf %s "$LMOD_CMD"
 ${separate}; if [ -n "$LMOD_CMD" ]; then echo "extended_default \${LMOD_EXTENDED_DEFAULT:-yes}"

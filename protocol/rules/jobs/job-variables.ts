@@ -95,7 +95,7 @@ export function decodeVariables(
     text += all.get(`${moreEntry}${part}`)
     all.delete(`${moreEntry}${part}`)
   }
-  for (const [name, value] of unpacked(text)) all.set(name, value)
+  for (const [name, value] of unpackedVariables(text)) all.set(name, value)
   const given = new Set(names ?? all.keys())
   return {
     named: new Map([...all].filter(([name]) => given.has(name))),
@@ -116,7 +116,7 @@ export function slurmPathsIn(value = '{}'): SlurmPaths | undefined {
   }
 }
 
-function unpacked(text: string): [string, string][] {
+export function unpackedVariables(text: string): [string, string][] {
   try {
     const pairs: unknown = text === '' ? [] : JSON.parse(text)
     return !Array.isArray(pairs)

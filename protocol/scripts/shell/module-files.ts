@@ -1,5 +1,5 @@
 // Records the calls of `module`, and follows the directories that a script adds to its search path.
-// A user's modulefiles are sent with the software that they name. Each host has its own site modules.
+// A user's modulefiles are sent with the software that they name.
 
 import { repositoryAt } from '../../rules/jobs/platform/cvmfs.ts'
 import { entriesOf, isFile, markIncomplete, spend, statusOf, textOf } from './file-lookup.ts'
@@ -24,7 +24,7 @@ const actions = new Set(
 )
 
 export function reportModuleDirectory(shell: Shell, value: string): void {
-  const { lookup, request, moduleDirectories } = shell.scanner
+  const { lookup, request, moduleDirectories, moduleCalls } = shell.scanner
   const paths = absoluteForms(shell, value).filter(isFixed)
   if (paths.length === 0 && value !== '') moduleDirectories.add(unknown)
   reportSoftwareStack(shell, paths)
@@ -34,7 +34,15 @@ export function reportModuleDirectory(shell: Shell, value: string): void {
     const isUsers = [request.env['HOME'], request.directory].some((one) =>
       `${path}/`.startsWith(`${one}/`),
     )
-    if (!isOwn && !isUsers && !userDirectory.test(path)) continue
+    const mayBeOwn = isOwn || isUsers || userDirectory.test(path)
+    moduleCalls.push({
+      ...shell.origin,
+      action: 'use',
+      name: path,
+      isFailureHandled: false,
+      mayBeOwn,
+    })
+    if (!mayBeOwn) continue
     reportPath(shell, path, { use: 'search' })
     moduleDirectories.add(request.files && moduleDirectories.size < directoriesMax ? path : unknown)
   }
@@ -64,6 +72,9 @@ export function reportModuleCommand(
   if (action === 'use') return names.forEach((value) => reportModuleDirectory(shell, value))
   const call = { ...shell.origin, action, isFailureHandled }
   if (names.length === 0) moduleCalls.push({ ...call, name: '', mayBeOwn: false })
+  const replaced = operands.length > 2 ? operands[1]![0] : names[0]?.split('/', 1)[0]
+  if (isSwap && replaced)
+    moduleCalls.push({ ...call, action: 'unload', name: displayed(replaced), mayBeOwn: false })
   for (const name of names) {
     if (action === 'load' && /^use[.-]own$/.test(name)) {
       reportModuleDirectory(shell, `${homeOf(shell)}/privatemodules`)

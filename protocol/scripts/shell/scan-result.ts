@@ -102,7 +102,7 @@ export interface ScannedAssignment {
 
 /** A call of `module` or `ml`, for one of its operands. */
 export interface ModuleCall extends Origin {
-  /** Every command that needs the module to exist is `load`. */
+  /** Every command that needs the module to exist is `load`. An addition to MODULEPATH is `use`. */
   readonly action: string
   /** An unknown part is `*`. It is '' for a command without operands. */
   readonly name: string

@@ -13,6 +13,9 @@ export const withheldDirectory = '/.gridnode-withheld'
 /** Lists the positions in `roots.layers` of the layers that the home's daemon has packed. */
 export const siteLayersVariable = 'GRIDNODE_SITE_LAYERS'
 
+/** Has the variables of a login shell at the home, as a JSON list of pairs. They replace the host's. */
+export const homeLoginVariable = 'GRIDNODE_HOME_LOGIN'
+
 export function siteLayersOf({
   environment,
   roots,

@@ -1,0 +1,148 @@
+// [SOFT-4] Asks the daemon for the layers of the wanted paths, and of the libraries that those need.
+
+import { join } from 'node:path'
+import type { RefusedLayer, SiteLayer } from '../../../protocol/api/site-software.ts'
+import { repositoryAt } from '../../../protocol/rules/jobs/platform/cvmfs.ts'
+import { isInside, layersMax, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import type { Context } from '../../base/command.ts'
+import { resolveLinks, type PassedLink } from '../local-paths.ts'
+import { isUnder, type Obstacle } from '../share/share-draft.ts'
+import { exists } from '../software/file-lookup.ts'
+import { prefixOf, wanted, type Wanted } from './module-paths.ts'
+import { describeSiteLayers } from './site-layers.ts'
+
+export interface Exports {
+  /** The real paths of `data.export_software`, and of the licensed modules. */
+  readonly trees: readonly string[]
+  readonly licensedPaths: readonly string[]
+  readonly hasSystem: boolean
+  /** Whether the caller can wait for a large listing. */
+  readonly waits: boolean
+}
+
+export interface Collected {
+  readonly layers: SiteLayer[]
+  readonly links: PassedLink[]
+  /** The installations of the scheduler, which the host replaces, and the CVMFS repositories. */
+  readonly ofHost: Set<string>
+  readonly repositories: Set<string>
+  readonly obstacles: Obstacle[]
+}
+
+const refusalCodes = {
+  not_exported: 'software_not_exported',
+  licensed: 'software_licensed',
+  unreadable: 'software_unpacked',
+  too_large: 'software_unpacked',
+} as const satisfies Record<RefusedLayer['refusal'], string>
+
+/** @throws CommandFailure `software_pending` */
+export async function collectLayers(
+  context: Context,
+  first: readonly Wanted[],
+  site: Exports,
+): Promise<Collected> {
+  const found: Collected = {
+    layers: [],
+    links: [],
+    ofHost: new Set(),
+    repositories: new Set(),
+    obstacles: [],
+  }
+  const { layers, obstacles } = found
+  const isSent = (path: string): boolean => layers.some((one) => sends(one, path))
+  const refused = new Map<string, RefusedLayer>()
+  const [all, expanded] = [[...first], new Map<SiteLayer, boolean>()]
+  for (let count = 0; obstacles.length === 0; count = all.length) {
+    for (const layer of layers) {
+      const user = all.find(({ path, isRequired }) => isRequired && sends(layer, path))
+      if (expanded.get(layer) !== !!user) all.push(...neededBy(layer, user, site))
+      expanded.set(layer, !!user)
+    }
+    const open = all.filter((one) => !isSent(one.path) && mayBeLayer(one, site, found, refused))
+    const requests = outermost(open)
+    if (layers.length + requests.length > layersMax) {
+      const text = `its modules have more than ${layersMax} directories`
+      obstacles.push({ text, cause: { code: 'software_unpacked' } })
+    }
+    if (obstacles.length > 0 || (requests.length === 0 && all.length === count)) break
+    for (const one of requests.length > 0
+      ? await describeSiteLayers(context, requests, site)
+      : []) {
+      if ('refusal' in one) refused.set(one.path, one)
+      else layers.push(one)
+    }
+  }
+  const names = new Set(all.flatMap(({ path, named }) => (isSent(path) ? named : [])))
+  return {
+    ...found,
+    layers: layers.filter(
+      (one) => !layers.some((other) => other !== one && sends(other, one.path)),
+    ),
+    links: [...names].flatMap((one) => resolveLinks(one).links),
+  }
+}
+
+export function sends(
+  { path: top, omitted }: Pick<SiteLayer, 'path' | 'omitted'>,
+  path: string,
+): boolean {
+  return isInside(path, top) && !isUnder(path, omitted)
+}
+
+function neededBy(
+  { needed, linked, content }: SiteLayer,
+  user: Wanted | undefined,
+  { trees }: Exports,
+): Wanted[] {
+  const of = (paths: readonly string[], isRequired: boolean): Wanted[] =>
+    paths
+      .filter(exists)
+      .map((one) => wanted(one, { path: prefixOf(one, trees), isRequired, origin: user?.origin }))
+  return content === 'installation' ? [...of(needed, !!user), ...of(linked, false)] : []
+}
+
+/** Records why a required path cannot be sent. */
+function mayBeLayer(
+  { path, named, content, isRequired, origin }: Wanted,
+  site: Exports,
+  found: Collected,
+  refused: ReadonlyMap<string, RefusedLayer>,
+): boolean {
+  const stay = (
+    code: NonNullable<Obstacle['cause']>['code'],
+    detail: string,
+    subject = path,
+  ): false => {
+    if (isRequired)
+      found.obstacles.push({ text: `${subject} ${detail}`, origin, cause: { code, subject } })
+    return false
+  }
+  const [refusal, repository] = [refused.get(path), repositoryAt(path)]
+  if (refusal) return stay(refusalCodes[refusal.refusal], refusal.detail)
+  if (content === 'system') return true
+  if (isUnder(path, site.licensedPaths)) return stay('software_licensed', 'is licensed software')
+  if (systemDirectories.test(path))
+    return !site.hasSystem && stay('system', "is part of this site's system", named)
+  if (repository && isRequired) found.repositories.add(repository)
+  if (['sbatch', 'qsub', 'bsub'].some((name) => exists(join(path, 'bin', name))))
+    found.ofHost.add(path)
+  if (repository || found.ofHost.has(path)) return false
+  return (
+    isUnder(path, site.trees) ||
+    stay('software_not_exported', 'is software that this site does not export')
+  )
+}
+
+/** An inner path follows in the next round, if the outer one is refused or omits it. */
+function outermost(open: readonly Wanted[]) {
+  const byPath = Map.groupBy(open, ({ path }) => path)
+  const paths = [...byPath.keys()]
+  return [...byPath]
+    .filter(([path]) => !paths.some((other) => other !== path && isInside(path, other)))
+    .map(([path, same]) => ({
+      path,
+      content: same[0]!.content,
+      changedEpochMs: Math.max(...same.map(({ changedEpochMs = 0 }) => changedEpochMs)),
+    }))
+}

@@ -1,0 +1,190 @@
+// [SOFT-1] Decides whether a job takes its home's software along, matches modules by name, or stays.
+
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import type { SiteLayer } from '../../../protocol/api/site-software.ts'
+import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  homeLoginVariable,
+  licenseOf,
+  systemLayerPath,
+} from '../../../protocol/rules/jobs/platform/home-software.ts'
+import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { sizeOf } from '../../../protocol/scripts/job-document.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
+import type { Context } from '../../base/command.ts'
+import { messageOf } from '../../base/failure.ts'
+import { homeCpuFeatures } from '../home-setup/home-cpu.ts'
+import { personalized } from '../home-setup/module-login.ts'
+import type { ModuleJob } from '../home-setup/module-versions.ts'
+import { isOwn, statusOf } from '../local-paths.ts'
+import { isUnder, type Obstacle } from '../share/share-draft.ts'
+import { realPathOf } from '../software/file-lookup.ts'
+import { findSoftware } from '../software/find-software.ts'
+import type { FoundSoftware } from '../software/found-software.ts'
+import { listOf } from '../software/search.ts'
+import { collectLayers, sends, type Collected, type Exports } from './collect-layers.ts'
+import { addedModules, pathsOfModuleSystem, pathsOfSteps, wanted } from './module-paths.ts'
+import { resolveModules, type ResolvedModules } from './resolve-modules.ts'
+
+interface Job extends ModuleJob {
+  readonly directory: string
+  readonly options: JobOptions
+}
+
+/** [SOFT-6] What the check of a run must know. It is stored with the job's record. */
+export interface SoftwareSnapshot {
+  readonly layers: readonly Pick<SiteLayer, 'path' | 'omitted' | 'listedEpochMs'>[]
+  /** The directories whose files must be the home's, except for those in `ofHost`. */
+  readonly trees: readonly string[]
+  readonly ofHost: readonly string[]
+  /** Paths that every shell or module command looks for. */
+  readonly probed: readonly string[]
+}
+
+export interface SentSoftware extends Pick<Collected, 'layers' | 'links' | 'repositories'> {
+  /** The job's other software. */
+  readonly found: FoundSoftware
+  readonly collections: ResolvedModules['collections']
+  /** The names of the variables that the login and the modules define. */
+  readonly variables: readonly string[]
+  readonly login: { readonly name: string; readonly value: string }
+  readonly platform: NonNullable<JobOptions['platform']>
+  readonly snapshot: SoftwareSnapshot
+}
+
+/** With neither `sent` nor `obstacle`, modules match by name, at sites with `stack` if that is set. */
+export interface SoftwarePlan {
+  readonly sent?: SentSoftware
+  readonly obstacle?: Obstacle
+  readonly stack?: string
+}
+
+/** @throws CommandFailure `software_pending`, unless the caller `waits` */
+export async function planSoftware(
+  context: Context,
+  job: Job,
+  { policy, waits }: { readonly policy: SharePolicy; readonly waits: boolean },
+): Promise<SoftwarePlan> {
+  if (!policy.software) return {}
+  const { hosts, stack, licensed, licensedPaths } = policy.software
+  const hasSystem = policy.software.hasSystem && hosts.system > 0
+  const trees = policy.exportedSoftware.map(realPathOf)
+  const mayUseModules = job.scan.moduleCalls.length > 0 || !!job.env['LOADEDMODULES']
+  if (hosts.modules === 0 || hosts.stack === hosts.all) return {}
+  if (!hasSystem && (trees.length === 0 || !mayUseModules)) return {}
+  const stays = (obstacle: Obstacle): SoftwarePlan =>
+    stack && hosts.stack > 0 ? { stack } : { obstacle }
+  const resolved = await resolveModules(context, job, trees).catch(messageOf)
+  if (typeof resolved === 'string') {
+    const text = `its modules cannot be determined (${resolved})`
+    return { obstacle: { text, cause: { code: 'modules_unknown' } } }
+  }
+  const chosen = resolved.steps
+    .filter(({ isChosen }) => isChosen)
+    .flatMap((step) => addedModules(step).map((one) => ({ ...one, origin: step.origin })))
+  const directories = new Set(resolved.steps.flatMap(({ after }) => after.directories))
+  const isExporting =
+    [...directories].some((one) => isUnder(realPathOf(one), trees)) ||
+    (hasSystem && chosen.every(({ file }) => systemDirectories.test(realPathOf(file))))
+  if (!isExporting) return {}
+  if (resolved.obstacle) return stays(resolved.obstacle)
+  const hasModules = chosen.length > 0 || resolved.steps.some(({ origin }) => origin)
+  const isOfRepository = chosen.length === 0 && requiredRepositories(job.scan).length > 0
+  if (resolved.isLacking || isOfRepository || !(hasModules || hasSystem)) return {}
+  const barred = chosen.find(({ name }) => licenseOf(name, licensed))
+  if (barred) {
+    const { name: subject, origin } = barred
+    const text = `it needs the module ${subject}, which is licensed to this site`
+    return stays({ text, origin, cause: { code: 'software_licensed', subject } })
+  }
+  const site = { trees, licensedPaths, hasSystem, waits }
+  const sent = await selectSoftware(context, job, { resolved, site, hasModules })
+  if ('text' in sent) return stays(sent)
+  // A distribution is built for all processors of its architecture.
+  const isTuned =
+    hasModules ||
+    sent.layers.some(
+      ({ content, arch }) => content === 'installation' && arch && resolved.login.loaded.length > 0,
+    )
+  const homeCpu = isTuned ? homeCpuFeatures(policy, job.options) : []
+  return { sent: { ...sent, platform: { ...sent.platform, homeCpu } } }
+}
+
+async function selectSoftware(
+  context: Context,
+  job: Job,
+  { resolved, site, hasModules }: { resolved: ResolvedModules; site: Exports; hasModules: boolean },
+): Promise<SentSoftware | Obstacle> {
+  const { login, steps, collections, otherDirectories } = resolved
+  const { trees, hasSystem } = site
+  const ofModules = [...pathsOfSteps(steps, trees), ...pathsOfModuleSystem(login, hasModules)]
+  const paths = [...new Set(ofModules.flatMap(({ path, isRequired }) => (isRequired ? path : [])))]
+  const found = findSoftware(job.scan, { ...job, sentModules: { steps, paths } })
+  const named = found.installations
+    .map(({ path, origin }) => wanted(path, { isRequired: true, origin }))
+    .filter(({ path }) => isUnder(path, trees) && !isOwn(statusOf(path)))
+  const system = hasSystem ? [wanted(systemLayerPath, { content: 'system', isRequired: true })] : []
+  const collected = await collectLayers(context, [...system, ...ofModules, ...named], site)
+  const { layers, obstacles, ofHost } = collected
+  const obstacle = obstacles[0] ?? siteMpi(job, layers, found)
+  if (obstacle) return obstacle
+  const isSent = (path: string): boolean => layers.some((one) => sends(one, realPathOf(path)))
+  const { MODULESHOME, MODULES_CMD, BASH_ENV, LMOD_CMD } = login.env
+  const [own, interpreter] = LMOD_CMD ? ['lmod', 'lua'] : ['modulecmd', 'tclsh']
+  const program = isSent(MODULESHOME ?? '/') ? interpreter : own
+  const programs = listOf(`${MODULESHOME}:${MODULES_CMD}`).map(realPathOf)
+  // A module system reads the modulefiles again to unload them.
+  const modulefiles = hasModules && job.inheritsEnvironment ? listOf(job.env['_LMFILES_']) : []
+  return {
+    ...collected,
+    found: {
+      ...found,
+      installations: found.installations.filter(({ path }) => !isSent(path)),
+      paths: [...found.paths, ...modulefiles.filter((one) => isOwn(statusOf(one)))],
+    },
+    collections,
+    variables: [...new Set(steps.flatMap(({ after }) => Object.keys(after.env)))],
+    login: { name: homeLoginVariable, value: JSON.stringify(loginVariables(job, resolved)) },
+    platform: hasSystem
+      ? { software: 'system' }
+      : { software: 'modules', distribution: true, programs: [...found.systemPrograms, program] },
+    snapshot: {
+      layers: layers.map(({ path, omitted, listedEpochMs }) => ({ path, omitted, listedEpochMs })),
+      trees: [...trees, ...programs],
+      ofHost: [...ofHost],
+      probed: [
+        ...new Set([
+          ...steps.flatMap(({ after }) => after.directories),
+          ...otherDirectories,
+          ...(hasModules ? [] : listOf(BASH_ENV)),
+        ]),
+      ].map(realPathOf),
+    },
+  }
+}
+
+/** [SOFT-5] A site builds its MPI for its own interconnect and launcher. */
+function siteMpi(
+  { options }: Job,
+  layers: readonly SiteLayer[],
+  found: FoundSoftware,
+): Obstacle | undefined {
+  const nodes = sizeOf(options).chunks?.reduce((sum, one) => sum + one.nodes, 0) ?? 1
+  const layer = layers.find(({ hasMpi, content }) => hasMpi && content === 'installation')
+  const usesSystem = found.systemPrograms.some((name) => /^mpi(run|exec)/.test(name))
+  if (nodes === 1 || !(layer || usesSystem)) return undefined
+  return {
+    text: `it runs on several nodes with the MPI of this site${layer ? ` (${layer.path})` : ''}`,
+    cause: { code: 'site_mpi', subject: layer?.path },
+  }
+}
+
+/** A job that inherits the submitter's variables already has those of a login. */
+function loginVariables({ env, inheritsEnvironment }: Job, { login }: ResolvedModules) {
+  if (inheritsEnvironment && env['MODULEPATH'] !== undefined) return []
+  return Object.entries(login.env)
+    .filter(([name, value]) => !isSessionVariable(name) && !looksSecret(name, value))
+    .map(([name, value]) => [name, personalized(value, env)])
+}
