@@ -1,7 +1,6 @@
 // [SOFT-1] Defines how a job states that it runs its home's software, and which modules are licensed.
 
-import type { JobDocument } from '../job.ts'
-import type { Layer } from '../roots.ts'
+import type { Layer, Roots } from '../roots.ts'
 
 /** `modules`: the job has its home's modules. `system`: it also has the system layer. */
 export type HomeSoftware = 'modules' | 'system'
@@ -16,10 +15,25 @@ export const siteLayersVariable = 'GRIDNODE_SITE_LAYERS'
 /** Has the variables of a login shell at the home, as a JSON list of pairs. They replace the host's. */
 export const homeLoginVariable = 'GRIDNODE_HOME_LOGIN'
 
-export function siteLayersOf({
-  environment,
-  roots,
-}: Pick<JobDocument, 'environment' | 'roots'>): Layer[] {
+/** [EXPORT-6] The size of their archives. */
+export const siteBytesVariable = 'GRIDNODE_SITE_BYTES'
+
+export interface LayeredJob {
+  readonly environment?: readonly { readonly name: string; readonly value: string }[]
+  readonly roots?: Roots
+}
+
+/** Returns the part of a job's inputs that is not its home's software. */
+export function ownInputBytes(job: LayeredJob, inputsBytes: number): number {
+  return Math.max(0, inputsBytes - siteBytesOf(job))
+}
+
+export function siteBytesOf({ environment = [] }: LayeredJob): number {
+  const value = environment.find(({ name }) => name === siteBytesVariable)?.value ?? ''
+  return /^\d{1,15}$/.test(value) ? Number(value) : 0
+}
+
+export function siteLayersOf({ environment = [], roots }: LayeredJob): Layer[] {
   const positions = environment.find(({ name }) => name === siteLayersVariable)?.value.split(',')
   return roots?.layers.filter((_, at) => positions?.includes(String(at))) ?? []
 }
@@ -34,4 +48,9 @@ export function licenseOf(nameOrPath: string, licensed: readonly string[]): stri
     const name = parts.join('[^/]*').replaceAll('\\/', '[/-]')
     return new RegExp(`(^|/)\\.?${name}(?![a-z])`, 'i').test(nameOrPath)
   })
+}
+
+/** Returns the variables on which a quote depends. */
+export function siteVariablesOf({ environment = [] }: LayeredJob) {
+  return environment.filter(({ name }) => name === siteLayersVariable || name === siteBytesVariable)
 }
