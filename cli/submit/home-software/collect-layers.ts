@@ -16,6 +16,8 @@ export interface Exports {
   readonly trees: readonly string[]
   readonly licensedPaths: readonly string[]
   readonly hasSystem: boolean
+  /** The job's directory and the user's home directory, which no layer can contain. */
+  readonly own: readonly string[]
   /** Whether the caller can wait for a large listing. */
   readonly waits: boolean
 }
@@ -28,6 +30,11 @@ export interface Collected {
   readonly repositories: Set<string>
   readonly obstacles: Obstacle[]
 }
+
+/** A module may name a whole database, which few of its jobs read. */
+const optionalBytesMax = 4 * 2 ** 30
+/** Leaves a part of the limit of [ROOT-2] for the user's own roots. */
+const pathsLengthMax = 14_000
 
 const refusalCodes = {
   not_exported: 'software_not_exported',
@@ -53,16 +60,19 @@ export async function collectLayers(
   const isSent = (path: string): boolean => layers.some((one) => sends(one, path))
   const refused = new Map<string, RefusedLayer>()
   const [all, expanded] = [[...first], new Map<SiteLayer, boolean>()]
+  const userOf = (layer: SiteLayer) =>
+    all.find(({ path, isRequired }) => isRequired && sends(layer, path))
   for (let count = 0; obstacles.length === 0; count = all.length) {
     for (const layer of layers) {
-      const user = all.find(({ path, isRequired }) => isRequired && sends(layer, path))
+      const user = userOf(layer)
       if (expanded.get(layer) !== !!user) all.push(...neededBy(layer, user, site))
       expanded.set(layer, !!user)
     }
     const open = all.filter((one) => !isSent(one.path) && mayBeLayer(one, site, found, refused))
     const requests = outermost(open)
-    if (layers.length + requests.length > layersMax) {
-      const text = `its modules have more than ${layersMax} directories`
+    const paths = [...layers, ...requests].map(({ path }) => path)
+    if (paths.length > layersMax || paths.join('').length > pathsLengthMax) {
+      const text = `its modules have ${paths.length} directories, which is more than a job can have`
       obstacles.push({ text, cause: { code: 'software_unpacked' } })
     }
     if (obstacles.length > 0 || (requests.length === 0 && all.length === count)) break
@@ -70,7 +80,8 @@ export async function collectLayers(
       ? await describeSiteLayers(context, requests, site)
       : []) {
       if ('refusal' in one) refused.set(one.path, one)
-      else layers.push(one)
+      else if (one.sizeBytes <= optionalBytesMax || userOf(one)) layers.push(one)
+      else refused.set(one.path, { path: one.path, refusal: 'too_large', detail: 'is too large' })
     }
   }
   const names = new Set(all.flatMap(({ path, named }) => (isSent(path) ? named : [])))
@@ -121,6 +132,7 @@ function mayBeLayer(
   const [refusal, repository] = [refused.get(path), repositoryAt(path)]
   if (refusal) return stay(refusalCodes[refusal.refusal], refusal.detail)
   if (content === 'system') return true
+  if (site.own.some((one) => isInside(one, path))) return stay('other', "contains the job's files")
   if (isUnder(path, site.licensedPaths)) return stay('software_licensed', 'is licensed software')
   if (systemDirectories.test(path))
     return !site.hasSystem && stay('system', "is part of this site's system", named)

@@ -21,7 +21,7 @@ import {
   type ModuleJob,
 } from '../home-setup/module-versions.ts'
 import { cached } from '../home-setup/recent.ts'
-import { isOwn, statusOf } from '../local-paths.ts'
+import { isOwn, mayAccess, statusOf } from '../local-paths.ts'
 import { isUnder, type Obstacle } from '../share/share-draft.ts'
 import { realPathOf } from '../software/file-lookup.ts'
 import { listOf } from '../software/search.ts'
@@ -115,9 +115,9 @@ export async function resolveModules(
   }
 }
 
-/** An administrator who submits a job owns the site's files too. */
+/** Root owns the site's files too. */
 function isUsers(path: string): boolean {
-  return isOwn(statusOf(path)) && process.getuid?.() !== 0
+  return (isOwn(statusOf(path)) || mayAccess(path, 'write')) && process.getuid?.() !== 0
 }
 
 function doubtOf(

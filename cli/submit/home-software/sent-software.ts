@@ -30,6 +30,7 @@ import { resolveModules, type ResolvedModules } from './resolve-modules.ts'
 
 interface Job extends ModuleJob {
   readonly directory: string
+  readonly own: Exports['own']
   readonly options: JobOptions
 }
 
@@ -99,7 +100,7 @@ export async function planSoftware(
     const text = `it needs the module ${subject}, which is licensed to this site`
     return stays({ text, origin, cause: { code: 'software_licensed', subject } })
   }
-  const site = { trees, licensedPaths, hasSystem, waits }
+  const site = { trees, licensedPaths, hasSystem, waits, own: job.own }
   const sent = await selectSoftware(context, job, { resolved, site, hasModules })
   if ('text' in sent) return stays(sent)
   // A distribution is built for all processors of its architecture.

@@ -28,7 +28,7 @@ async function installAtHome(site: CampusSite): Promise<void> {
   }
   add('gaussian/16', { top: '/apps/g16', more: `-- ${licensedText}` })
   add('viewer/1', { more: 'depends_on("gaussian")' })
-  add('local/1', { top: '/opt/local/1' })
+  add('extra/1', { top: '/opt/extra/1' })
   for (const name of ['linked/1', 'plugin/1', 'mpi/4']) add(name)
   await root.run(`set -e; cd /apps; ln -s 2022.5.lua modulefiles/gmx/default
     build() {
@@ -150,7 +150,7 @@ t('[SOFT-3] [SOFT-4] [SOFT-5] a job stays if its software cannot leave', () =>
     },
     library: { files: job('module load plugin; plugin'), reason: '/apps/g16 is licensed' },
     path: { files: job('/apps/g16/bin/gaussian'), reason: '/apps/g16 must not leave' },
-    unexported: { files: job('module load local; local'), reason: 'does not export' },
+    unexported: { files: job('module load extra; extra'), reason: 'does not export' },
     computed: { files: job('module load gmx/$(expr 2000 + 24); gmx'), reason: 'is not known' },
     nodes: {
       files: job('module load mpi; mpi', '#!/bin/bash\n#SBATCH -N 2'),
