@@ -15,6 +15,7 @@ import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { recorderError } from './lookups/recorder.ts'
+import { canMountSystem } from './system/entry-program.ts'
 
 interface DataObserver {
   /** Returns the image runtime under the current config. */
@@ -35,6 +36,7 @@ type Probed = readonly [
   programs: Programs,
   hasRoots: boolean,
   whyUnrecorded: string | undefined,
+  mountsSystem: boolean,
 ]
 
 const timeoutMs = 10_000
@@ -70,6 +72,7 @@ export function openDataObserver(
           !hasPods &&
           sandboxForTar().then((one) => (apptainer ? !!one : one === 'bubblewrap')),
         seenAt && !hasPods ? recorderError(site.isEmbedded) : undefined,
+        canMountSystem(config, driver),
       ])
     probes.set(config, probe)
     return probe
@@ -78,7 +81,7 @@ export function openDataObserver(
     images: async () => (await probed(current.config))[0],
     async capacity({ bytesMax, diskBytes, keptSinceEpochMs }) {
       const { config } = current
-      const [support, programs, hasRoots, whyUnrecorded] = await probed(config)
+      const [support, programs, hasRoots, whyUnrecorded, mountsSystem] = await probed(config)
       const checked = await Promise.all(
         [...config.data.datasets].map(async ([name, { path }]) => {
           const error = await checkDirectory(path)
@@ -103,6 +106,7 @@ export function openDataObserver(
         ...(support.runtime === 'kubelet' && { pullsImages: true }),
         ...(hasRoots && { hasRoots }),
         ...(hasRoots && whyUnrecorded === undefined && { recordsLookups: true }),
+        ...(hasRoots && mountsSystem && { mountsSystem }),
         missingDatasets: missing.map(({ name }) => name),
         programs,
         problems: [

@@ -28,6 +28,8 @@ import { isDataTarget } from './data/data-directory.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from './in-place/start.ts'
 import { initialFiles } from './initial-files.ts'
+import { systemLayerPath } from '../../protocol/rules/jobs/platform/home-software.ts'
+import { systemFiles } from './system/entry-program.ts'
 import { recorderFiles } from './lookups/recorder.ts'
 import { scriptFiles } from './script-setup.ts'
 import { copyAsAccount, preparedName } from './sudo-workspace.ts'
@@ -117,6 +119,9 @@ export async function createTaskDirectories(
     manifest: initialFiles(given, clock.systemNow()),
     // A task with an image is not recorded.
     ...(given.environment.recordsLookups && { ownFiles: await recorderFiles() }),
+    ...(given.document.roots?.layers.some(({ path }) => path === systemLayerPath) && {
+      ownFiles: await systemFiles(given.environment.recordsLookups),
+    }),
     ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
   }
   const nowEpochMs = clock.systemNow()

@@ -17,6 +17,7 @@ import { join } from 'node:path'
 import { syncDirectory } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Submission } from './driver.ts'
+import { withHeldVariables } from './processes/system-entry.ts'
 
 export interface StoredTranche<Note> {
   /** Submission order. */
@@ -111,7 +112,7 @@ export function checkSubmission(submission: Submission): string | undefined {
 /** Returns the environment variables that every task has, regardless of the scheduler. */
 export function taskEnvironment(submission: Submission, taskIndex: number): Record<string, string> {
   return {
-    ...submission.environment,
+    ...withHeldVariables(submission.environment, submission.roots),
     GRIDNODE_TRANCHE: submission.tag,
     GRIDNODE_TASK_ID: String(taskIndex),
   }

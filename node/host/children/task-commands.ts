@@ -3,6 +3,7 @@
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { noSubmission } from '../foreign-scripts/own-job.ts'
 
 /** The commands with which a task submits jobs, or those that its script calls in vain. */
@@ -18,6 +19,8 @@ export type SubmitCommands =
 /** File names in the task's `.gridnode`. */
 export const tokenName = 'token'
 const dispatcherName = 'submit'
+/** [SYSTEM-6] The program is installed on the host's system. */
+const onHost = `\${GRIDNODE_OUTER_PATH:+${systemLayerPath}/on-host}`
 
 /**
  * Returns the submission commands that a job without `--may-submit` calls. A command that the
@@ -57,8 +60,8 @@ fi
 export GRIDNODE_TOKEN_FILE="\${GRIDNODE_TOKEN_FILE:-$gn_own/${tokenName}}"
 export XDG_CONFIG_HOME="$gn_own/config" XDG_STATE_HOME="$gn_own/state"
 ${nodeDirectory === undefined ? '' : `PATH=$PATH:${quotedWord(nodeDirectory)}`}
-[ "$gn_command" != gridnode ] || exec ${quotedWord(path)} "$@"
-exec "$gn_own/compat/$gn_command" "$@"
+[ "$gn_command" != gridnode ] || exec ${onHost} ${quotedWord(path)} "$@"
+exec ${onHost} "$gn_own/compat/$gn_command" "$@"
 `
   return [[dispatcherName, dispatcher]]
 }

@@ -4,6 +4,7 @@
 // the preface.
 
 import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
+import { heldPrefix, heldVariables } from '../../scheduler/processes/system-entry.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { stepProgram, patternFunction } from './step.ts'
 
@@ -64,9 +65,11 @@ gn_remote_shell=1`,
   },
 ]
 
+export const launcherNames = schedulers.flatMap(({ launchers }) => Object.keys(launchers))
+
 const quoting = readProgram('./programs/quote.sh', import.meta.url)
 
-const wrapperProgram = `gn_roots=${rootsDirectory}
+const wrapperProgram = `gn_roots=${rootsDirectory} gn_held='s/(^|,)(${heldVariables.join('|')})\\b/\\1${heldPrefix}\\2/g'
 ${quoting}
 ${readProgram('./programs/wrapper.sh', import.meta.url)}
 `
@@ -105,7 +108,7 @@ gn_header() {
 }
 gn_wrap() {
   gn_program=$PWD/.gridnode/real/$1
-  [ -s "$gn_program" ] || gn_program=$(
+  [ -z "$GRIDNODE_OUTER_PATH" ] && [ -s "$gn_program" ] || gn_program=$(
     PATH=$gn_host_path:\${SGE_BINARY_PATH:-/}:\${LSF_BINDIR:-/}:\${PBS_EXEC:-/opt/pbs}/bin
     command -v "$1") || return 0
   {
@@ -140,7 +143,8 @@ const identity =
 export const stepSetup = `if [ -n "$gn_wrapped" ] || [ "$gn_real" != "$PWD" ]; then
   {
     gn_header
-    printf 'export GRIDNODE_HOST_PATH=%s\\ngn_identity() {\\n' "$(gn_quote "$gn_host_path")"
+    printf 'export GRIDNODE_HOST_PATH=%s\\ngn_identity() {\\n' \\
+      "$(gn_quote "\${GRIDNODE_OUTER_PATH:-$gn_host_path}")"
     echo 'unset SLURM_ARRAY_JOB_ID SLURM_ARRAY_TASK_ID SLURM_ARRAY_TASK_COUNT'
     echo 'unset SLURM_ARRAY_TASK_MIN SLURM_ARRAY_TASK_MAX SLURM_ARRAY_TASK_STEP'
     for gn_name in $(env | sed -n -E 's/^(${identity})=.*/\\1/p'); do

@@ -10,8 +10,10 @@ export const nodesSetup = `gn_here=$(hostname 2>/dev/null || uname -n)
 gn_nodes= gn_tasks= gn_gpus=\${SLURM_JOB_GPUS:-\${CUDA_VISIBLE_DEVICES:-$ROCR_VISIBLE_DEVICES}}
 if [ -n "$SLURM_JOB_NODELIST" ]; then
   gn_tasks=$SLURM_TASKS_PER_NODE
-  gn_nodes=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}
-    scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null)
+  gn_nodes=$SLURM_JOB_NODELIST
+  case $gn_nodes in *[],]*) gn_nodes=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}
+    scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null) ;;
+  esac
 elif [ -n "$PBS_NODEFILE" ] && [ -r "$PBS_NODEFILE" ]; then
   gn_nodes=$(awk '!seen[$1]++ { print $1 }' "$PBS_NODEFILE")
 elif [ -n "$PE_HOSTFILE" ] && [ -r "$PE_HOSTFILE" ]; then

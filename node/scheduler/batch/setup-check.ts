@@ -7,8 +7,10 @@
 import { dirname } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { nodePattern, quickMsMax } from '../../../protocol/rules/jobs/failures.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { EndedTask, Submission, TaskStatus } from '../driver.ts'
 import { setupFailure, whyNotStarted } from '../processes/setup-failure.ts'
+import { systemLayerIn } from '../processes/system-entry.ts'
 import { readRecord } from '../processes/task-records.ts'
 
 /** Nodes with AMD devices may have NVIDIA's tools too. */
@@ -32,13 +34,16 @@ function mpiCheck(plugin: string, hostPath = '/usr/bin'): string {
  * `prefix`.
  */
 export function checkedStart(
-  { tag, command, resources, environment, loadsModules, mpiPlugin }: Submission,
+  { tag, command, resources, environment, loadsModules, mpiPlugin, roots }: Submission,
   prefix: readonly string[],
 ): { readonly lines: string; readonly argv: readonly string[] } {
   const moduleHome = loadsModules && environment['MODULESHOME']
+  // A module system that the job brings exists only in its view.
+  const isBrought = (home: string) =>
+    systemLayerIn(roots) ?? roots?.find(({ path }) => isInside(home, path))
   const checks = [
     ...(resources.gpusPerTask ? [gpuCheck] : []),
-    ...(moduleHome ? [moduleCheck(moduleHome)] : []),
+    ...(moduleHome && !isBrought(moduleHome) ? [moduleCheck(moduleHome)] : []),
     ...(mpiPlugin === undefined ? [] : [mpiCheck(mpiPlugin, environment['GRIDNODE_HOST_PATH'])]),
   ]
   const lines = ['uname -n >"$base.setup"', ...checks]

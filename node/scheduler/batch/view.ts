@@ -26,6 +26,7 @@ import {
   taskMounts,
 } from '../processes/root-mounts.ts'
 import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
+import { mergedNames, systemLayerIn, systemPrefix } from '../processes/system-entry.ts'
 import type { RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { launchView } from './view-launch.ts'
@@ -59,7 +60,7 @@ export function viewArguments(
   const seen = normalize(seenAt).replace(/(?<=.)\/$/, '')
   // The steps of a task use the same variable when they enter the view.
   const exported = `export GRIDNODE_VIEW=${quotedWord(viewSettings(seen, paths))}\n`
-  return ['sh', '-c', `${exported}${viewProgram}`, 'gridnode-view', seenAt]
+  return ['sh', '-c', `${exported}${viewProgram}`, 'gridnode-view', seenAt, ...systemPrefix(paths.roots)]
 }
 
 /** Returns the assignments that describe a view. Each value is a list of shell words. */
@@ -88,6 +89,7 @@ function viewSettings(
     gn_read_only: readOnly,
     gn_copies: pathsOf('task'),
     gn_originals: pathsOf('original'),
+    gn_system: [systemLayerIn(roots)?.source ?? []].flat(),
     gn_apptainer: apptainer ? [apptainer] : [],
   }
   const word = (text: string): string => text.split(here).map(quotedWord).join('"$gn_here"')
@@ -103,6 +105,14 @@ const requireOriginals = `eval "for gn_known in $gn_originals; do"'
     exit 125
   }
 done'`
+
+/** [SYSTEM-5] A directory of the system layer needs a mount point where this node has a link. */
+const unmergeSystem = `eval "gn_known=$gn_system"
+[ -z "$gn_known" ] || for gn_entry in ${mergedNames.map((name) => `/${name}`).join(' ')}; do
+  [ ! -h "$gn_known$gn_entry" ] && [ -d "$gn_known$gn_entry" ] || continue
+  if [ -d "$gn_entry" ]; then gn_part=$gn_entry; else gn_part=/lib; fi
+  gn_points="$gn_points $gn_entry" gn_mounts="--ro-bind $gn_part $gn_entry $gn_mounts"
+done`
 
 /**
  * Mounts the directories in gn_read_only read-only [DATA-11]. A directory below an ancestor that is
@@ -301,6 +311,7 @@ ${requireOriginals}
 ${restoreTaskSignals}
 ${saveCommand}
 set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$gn_here"
+${unmergeSystem}
 ${storage}
 ${mountSrunWrapper}
 ${mountReadOnly}

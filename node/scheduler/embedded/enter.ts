@@ -14,6 +14,7 @@ import { readDescendants, readProcess } from '../processes/process-table.ts'
 import { sandboxHome } from '../processes/sandbox-writes.ts'
 import type { SandboxOptions } from '../processes/sandbox.ts'
 import { accountArguments } from '../processes/switch-account.ts'
+import { systemPrefix } from '../processes/system-entry.ts'
 import { renamedForSandbox } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { ownerPrefix } from './as-owner.ts'
@@ -87,7 +88,7 @@ export async function enterTask(
   ]
   return ok({
     prefix: [...entryArguments(inside, sandbox, submission.account), ...changeDirectory, ...prefix],
-    ...imagePart,
+    innerPrefix: image?.prefix ?? systemPrefix(submission.roots),
     isolation: 'sandbox',
     environment: { ...inherited, ...variables, HOME: sandboxHome(submission), TMPDIR: '/tmp' },
     cwd: '/',

@@ -31,6 +31,7 @@ import {
 } from '../processes/supervisor.ts'
 import { accountArguments } from '../processes/switch-account.ts'
 import { readStart } from '../processes/task-records.ts'
+import { systemPrefix } from '../processes/system-entry.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { ownerPrefix } from './as-owner.ts'
@@ -107,7 +108,9 @@ function entryOf(
 ): RenamedVariables {
   if (submission.asOwner) return ownerEntry(submission, own)
   if (!submission.image) {
-    return sandbox ? renamedForSandbox(own, sandbox) : { variables: own, prefix: [] }
+    if (!sandbox) return { variables: own, prefix: [] }
+    const { variables, prefix } = renamedForSandbox(own, sandbox)
+    return { variables, prefix: [...prefix, ...systemPrefix(submission.roots)] }
   }
   const { variables, prefix } = imageEntry(submission, own, sandbox)
   return { variables, prefix: [...(sandbox?.restore ?? []), ...prefix] }

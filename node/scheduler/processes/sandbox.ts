@@ -38,6 +38,7 @@ import { mountArguments, outerMounts, taskMounts } from './root-mounts.ts'
 import { bubblewrapWith, sandboxHome } from './sandbox-writes.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
+import { unmergedDirectories } from './system-entry.ts'
 import { expandingArguments } from './task-variables.ts'
 
 export interface SandboxOptions {
@@ -329,6 +330,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
   const isNested = (path: string): boolean => mountPoints.some((one) => isBelow(path, one))
   const inputs = (paths: readonly string[]): string[] =>
     paths.flatMap((path) => [...parentArguments(path, roots), '--ro-bind', path, path])
+  const unmerged = unmergedDirectories(task.roots)
   const mounts = [
     ...(image
       ? ['/dev', '/proc'].flatMap((path) => ['--symlink', `${sandboxImageRoot}${path}`, path])
@@ -337,7 +339,9 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
       ...omitted.map((path) => path.slice(1)),
       ...foreignFiles.map(({ name }) => name),
       ...leavesIn('/'),
+      ...unmerged.map((path) => path.slice(1)),
     ]),
+    ...unmerged.flatMap((path) => ['--ro-bind', existsSync(path) ? path : '/lib', path]),
     ...(isSysNeeded ? sys : []),
     // These must precede the hidden paths, which they would otherwise expose.
     ...rebuilt.flatMap((path) => ['--tmpfs', path, ...entriesOf(path, leavesIn(path))]),

@@ -35,6 +35,20 @@ elif [ "$gn_seen" != "$gn_real" ]; then
   set -- ./.gridnode/step --entered "$@"
   # shellcheck disable=SC2086 # The shell has options.
   [ ! -f .gridnode/record ] || set -- $gn_shell .gridnode/record --step "$@"
+  gn_system=
+  eval "$GRIDNODE_VIEW"
+  # The system layer is in a further user namespace, so the first process's mounts are joined too.
+  if [ -n "$gn_system" ] && [ -n "$GRIDNODE_USERNS_FD" ]; then
+    for gn_fd in 9 8 7 6 5 4 3; do
+      [ ! -e "/proc/$$/fd/$gn_fd" ] || continue
+      { eval "command exec $gn_fd<${gn_first%user}mnt"; } 2>/dev/null || break
+      export GRIDNODE_VIEW_OF="$gn_real"
+      exec $gn_shell .gridnode/system --join "$GRIDNODE_USERNS_FD" "$gn_fd" "$gn_seen" "$@"
+    done
+    unset GRIDNODE_USERNS_FD
+  fi
+  # shellcheck disable=SC2086 # The shell has options.
+  [ -z "$gn_system" ] || set -- $gn_shell .gridnode/system "$@"
   exec $gn_shell -c "$gn_view_program" gridnode-view "$gn_seen" "$@"
 elif [ -f "$gn_real/.gridnode/record" ]; then
   gn_path=$1

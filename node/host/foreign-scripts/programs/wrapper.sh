@@ -1,7 +1,8 @@
 # The wrapper of one of the host's launchers (host-launchers.ts). It follows file-pattern.sh and quote.sh.
 #
 # Parameters: `gn_program` (the real launcher), `gn_shell`, `gn_seen`, `gn_real`, `gn_roots` (the
-# directory of the task's roots), and any of the following. Lists are shell patterns.
+# directory of the task's roots), `gn_held` (a sed program for system-entry.ts's names), and any
+# of the following. Lists are shell patterns.
 #
 # - `gn_flags`: options without a separate value.
 # - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
@@ -54,7 +55,10 @@ gn_option() {
   elif gn_is "$1" "$gn_files"; then
     # The host's srun would insert the ID and the name that the job has there.
     [ "$gn_name" != srun ] || [ -z "$gn_own_job" ] || gn_expand "$3"
+    # The recorder ignores what a program of the host does not find [SYSTEM-7].
+    case ${gn_system:+$1} in -i | --inp*) [ -e "$gn_path" ] ;; esac
     gn_outside "$gn_path"
+  elif [ "${gn_system:+$1}" = --export ]; then gn_path=$(printf '%s\n' "$3" | sed -E "$gn_held")
   elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
   elif gn_is "$1" "$gn_host_lists"; then gn_hosts=0; fi
   if [ "$2" = ' ' ]; then gn_add "$1" "$gn_path"; else gn_add "$1$2$gn_path"; fi

@@ -10,6 +10,8 @@ typedef struct {
 // The thread whose call is being handled, and whether it is in a container or a chroot.
 static int caller;
 static bool is_contained;
+// [SYSTEM-7] It is a program of the host in a task that has the system layer.
+static bool is_on_host;
 static Path caller_root;
 static MountTable own_table, caller_table;
 
@@ -57,7 +59,11 @@ static bool examine_container(__u32 version) {
   put(put_number(name + length_of(name), version), caller_root);
   if (!is_contained || equals(name, known_name)) return true;
   put(known_name, name);
-  return read_mounts(proc_path(caller, "mountinfo", -1), &caller_table);
+  if (!read_mounts(proc_path(caller, "mountinfo", -1), &caller_table)) return false;
+  is_on_host = false;
+  for (int at = 0; at < caller_table.count; at++)
+    is_on_host |= equals(caller_table.mounts[at].point, "/.gridnode-system/host");
+  return true;
 }
 
 // Returns the last mount with the longest mount point above a path or, if a device is given, with
@@ -78,11 +84,16 @@ static bool join(char *to, const char *prefix, const char *rest) {
   return length_of(prefix) + length_of(rest) < sizeof(Path) && put(put(to, prefix), rest);
 }
 
+static bool is_system_path(const char *path) {
+  return *path && starts_with_any(path + 1, "bin boot etc lib lib32 lib64 libx32 sbin usr ");
+}
+
 // Returns "" for a file that only the container has. The buffer is reused.
 static const char *outside_container(const char *path) {
   static Path on_device, outer;
   const char *rest;
   if (!is_contained) return path;
+  if (is_on_host) return is_system_path(path) ? "" : path;
   int inner = find_mount(&caller_table, NULL, path, &rest);
   if (!rest) return join(outer, caller_root, path) ? outer : "";
   if (!join(on_device, caller_table.mounts[inner].root, rest)) return "";

@@ -1,6 +1,7 @@
 // [MISS-1] Runs a command, and records what its processes do to files:
 //   recorder --task|--moved-task|--step PROGRAM ARGUMENT...
 //   recorder --check        exits with 0
+//   recorder --mount ...    see mounts.h
 // It starts in the task's directory. The command keeps the id, parent, signals and descriptors of
 // this process, and the tracer is not its child. If tracing fails, the command runs nevertheless.
 //
@@ -14,6 +15,7 @@
 #include "filter.h"
 #include "calls.h"
 #include "tracer.h"
+#include "mounts.h"
 
 static char **environment;
 
@@ -103,6 +105,7 @@ __attribute__((used)) void start(long *stack) {
   environment = words + *stack + 1;
   if (*stack == 2 && equals(words[1], "--check")) quit(0);
   if (*stack < 3) fail(2, "usage: recorder --task|--moved-task|--step PROGRAM ARGUMENT...\n");
+  if (equals(words[1], "--mount")) mount_and_run(words + 2, environment);
   bool is_task = !equals(words[1], "--step");
   // A step that the task itself has started is already traced.
   if (is_task || SYS(prctl, PR_IS_RECORDED) != -EALREADY) {

@@ -139,6 +139,10 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
 static void note_failure(Kind kind, const Target *target) {
   // The task has removed the file itself.
   if (kind == MISSING && has_mark(REPLACED, as_seen(target->real))) return;
+  // The host's launcher searches for its own libraries and settings.
+  if (kind == MISSING && is_contained && is_on_host && !inside(as_seen(target->real), top) &&
+      !inside(as_seen(target->real), home))
+    return;
   if (!*as_seen(target->real)) {
     // At the home, the container might have mounted a path that the task lacks.
     if (area_of(target->real) == ORDINARY && SYS(faccessat, AT_FDCWD, target->real))

@@ -147,9 +147,8 @@ static Area area_of(const char *path) {
     bool is_substitute = length_of(home) > (rest ? length_of(top) : 1) && inside(path, home);
     return is_substitute ? ORDINARY : UNRECORDED;
   }
-  if (starts_with_any(path + 1, "dev proc run sys ")) return UNRECORDED;
-  return starts_with_any(path + 1, "bin boot etc lib lib32 lib64 libx32 sbin usr ") ? SYSTEM
-                                                                                    : ORDINARY;
+  if (starts_with_any(path + 1, "dev proc run sys .gridnode-system ")) return UNRECORDED;
+  return is_system_path(path) ? SYSTEM : ORDINARY;
 }
 
 // Returns the task's own path for a file. Launchers use the host's. The buffer is reused.
