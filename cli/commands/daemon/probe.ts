@@ -43,19 +43,25 @@ export const probe: Command = {
 
 const pollMs = 500
 
-async function runProbe(context: Context): Promise<number> {
-  const { args, terminal, json } = context
-  rejectWords(args)
-  const timeout = args.value('timeout') ?? '10m'
+/** Reads `--timeout` and `--job-account`. */
+export function probeRequest({ args }: Context, defaultTimeout: string) {
+  const timeout = args.value('timeout') ?? defaultTimeout
   const seconds = parseDurationSeconds(timeout)
   if (!seconds || seconds > 7 * 86_400)
     throw usageFailure(`--timeout: expected a duration from 1s to 7d, got '${timeout}'`)
   const account = args.value('job-account')
+  return { timeout_seconds: seconds, ...(account !== undefined && { account }) }
+}
+
+async function runProbe(context: Context): Promise<number> {
+  const { args, terminal, json } = context
+  rejectWords(args)
+  const body = probeRequest(context, '10m')
+  const seconds = body.timeout_seconds
   const client = context.client()
   let isInterrupted = false
   const undo = terminal.onStop(() => (isInterrupted = true))
   try {
-    const body = { timeout_seconds: seconds, ...(account !== undefined && { account }) }
     let response = await client.call('POST /v1/probe', { body })
     const { startedEpochMs } = response
     let [shown, isCancelled] = ['', false]

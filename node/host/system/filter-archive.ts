@@ -1,0 +1,107 @@
+// [SYSTEM-2] Turns the archive of a compute node into that of the system layer. The daemon unpacks
+// nothing, and inspects exactly the bytes that it publishes.
+
+import { basename, dirname } from 'node:path'
+import type { OmissionReason } from '../../../protocol/api/system-layer.ts'
+import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
+import { standInFor } from '../../packing/modulefiles.ts'
+import { Problem } from '../../system/failure.ts'
+import { isAllowed, isModulefile, omissionOf, type SystemRules } from './contents.ts'
+import { hasCredential } from './credentials.ts'
+import { driverPrograms } from './entry-program.ts'
+import {
+  archiveEnd,
+  headerOf,
+  paddingOf,
+  readEntries,
+  type ArchiveEntry,
+  type ReadArchive,
+} from './tar-entries.ts'
+
+/** Is filled while the archive is written. */
+export interface Inventory {
+  /** The files and links of the node that the layer has. */
+  readonly paths: Set<string>
+  readonly omitted: Partial<Record<OmissionReason, string[]>>
+  sizeBytes: number
+}
+
+export const omittedMax = 1_000
+export const pieceBytes = 2 ** 20
+const [entriesMax, sizeBytesMax] = [1_000_000, 64 * 2 ** 30]
+const top = systemLayerPath.slice(1)
+const plain = { target: '', mode: 0o755, modifiedSeconds: 0, sizeBytes: 0 }
+const openedByName = ['cuda.so', 'cuda.so.1', 'nvidia-ml.so.1', 'nvidia-ptxjitcompiler.so.1']
+
+/** @throws Problem `archive` */
+export async function* filterArchive(
+  read: ReadArchive,
+  rules: SystemRules,
+  inventory: Inventory,
+): AsyncIterable<Buffer> {
+  const { paths, omitted } = inventory
+  const directories = new Set(['/', '/etc'])
+  const reasons = new Map<string, OmissionReason>()
+  for (const name of [top, `${top}/etc`]) yield headerOf({ ...plain, kind: 'directory', name })
+  for await (const [entry, offset] of readEntries(read)) {
+    const { kind, sizeBytes } = entry
+    const [path, name] = [pathOf(entry.name), `${top}/${entry.name}`]
+    if (!directories.has(dirname(path)) || paths.has(path) || !isAllowed(path)) continue
+    if (paths.size + directories.size + reasons.size > entriesMax)
+      throw new Problem('archive', `the system has more than ${entriesMax} files`)
+    const start = await read(offset, Math.min(sizeBytes, pieceBytes))
+    const original = kind === 'hard_link' ? pathOf(entry.target) : undefined
+    let reason = omissionOf(path, rules)
+    if (original && !paths.has(original)) reason ??= reasons.get(original) ?? 'unreadable'
+    if (!reason && kind !== 'link' && hasCredential(path, kind === 'directory' ? undefined : start))
+      reason = 'credential'
+    // Without its stand-ins, the module system would report a licensed module as unknown.
+    const hasStandIn = isModulefile(path) && reason !== 'no_export'
+    if (reason && !(hasStandIn && kind === 'directory')) {
+      reasons.set(path, reason)
+      if ((omitted[reason] ??= []).length < omittedMax) omitted[reason]!.push(path)
+      if (hasStandIn && !/\/(default|\.version|\.modulerc.*)$/.test(path))
+        yield* fileBlocks(name, Buffer.from(standInFor(path)))
+      continue
+    }
+    if (kind === 'directory') directories.add(path)
+    else paths.add(path)
+    if ((inventory.sizeBytes += sizeBytes) > sizeBytesMax)
+      throw new Problem('archive', 'the system exceeds 64 GiB')
+    yield headerOf({ ...entry, name, ...(original && { target: `${top}/${entry.target}` }) })
+    yield start
+    for (let at = start.length; at < sizeBytes; at += pieceBytes)
+      yield await read(offset + at, Math.min(sizeBytes - at, pieceBytes))
+    yield paddingOf(sizeBytes)
+  }
+  if (!paths.has('/usr/bin/sh') && !paths.has('/bin/sh'))
+    throw new Problem('archive', 'the layer would lack /bin/sh')
+  yield* hostLinks(paths, reasons).map(headerOf)
+  yield archiveEnd
+}
+
+function pathOf(name: string): string {
+  return `/${Buffer.from(name, 'latin1').toString()}`
+}
+
+function fileBlocks(name: string, content: Buffer): Buffer[] {
+  const sizeBytes = content.length
+  return [headerOf({ ...plain, kind: 'file', name, sizeBytes }), content, paddingOf(sizeBytes)]
+}
+
+/** [SYSTEM-6] These find the host's files even if a script resets its search paths. */
+function hostLinks(paths: ReadonlySet<string>, omitted: ReadonlyMap<string, unknown>) {
+  const link = (path: string, directory: string): ArchiveEntry => {
+    const target = `${systemLayerPath}/${directory}/${basename(path)}`
+    return { ...plain, kind: 'link', name: top + path, target }
+  }
+  const libraries = [...paths]
+    .filter((path) => /^(\/usr)?\/(lib64|lib\/\w+64-linux-gnu)\/libc\.so\.6$/.test(path))
+    .flatMap((libc) => openedByName.map((name) => `${dirname(libc)}/lib${name}`))
+  const drivers = [...libraries, ...driverPrograms.map((name) => `/usr/bin/${name}`)]
+  const launchers = [...omitted.keys()].filter((path) => path.endsWith('/bin/srun'))
+  return [
+    ...drivers.map((path) => link(path, 'driver')),
+    ...launchers.map((path) => link(path, 'commands')),
+  ]
+}

@@ -1,0 +1,142 @@
+// [SYSTEM-3] Stores the published system layer in the data directory, and determines whether jobs
+// may take it along.
+//
+// Invariant: the record is replaced atomically, after the files that it names are complete.
+
+import { createWriteStream, readFileSync } from 'node:fs'
+import { mkdir, readdir, readFile, realpath, rename, rm, writeFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { pipeline } from 'node:stream/promises'
+import { createZstdCompress } from 'node:zlib'
+import type { SystemLayer } from '../../../protocol/api/system-layer.ts'
+import { clock } from '../../system/clock.ts'
+import { ignoreAbsent } from '../../system/failure.ts'
+import { replaceFile } from '../../system/files.ts'
+import { createSha256 } from '../../system/sha256.ts'
+import { settingCovering, type SystemRules } from './contents.ts'
+import { filterArchive, pieceBytes, type Inventory } from './filter-archive.ts'
+import type { ReadArchive } from './tar-entries.ts'
+
+type Origin = Pick<SystemLayer, 'listedEpochMs' | 'node' | 'arch' | 'packages'> &
+  Pick<Inventory, 'omitted'>
+
+const recordName = 'published.json'
+const entryBytes = 4_096
+const pathsPerTurn = 10_000
+const pathIn = (directory: string, name = ''): string => join(directory, 'system-layer', name)
+
+/** The last comparison of a layer with the rules, which reads all of its paths. */
+let compared: { readonly id: string; readonly done: Promise<void> } | undefined
+
+/** Returns the layer unless it is suspended. */
+export async function readPublishedSystem(directory: string, rules: SystemRules) {
+  const layer = await systemStatus(directory, rules)
+  if (!layer || layer.suspended !== undefined) return undefined
+  const { key, listedEpochMs, sizeBytes, diskBytes, hasMpi, arch } = layer
+  const archivePath = pathIn(directory, `${key}.tar.zst`)
+  return { archivePath, key, listedEpochMs, sizeBytes, diskBytes, hasMpi, arch }
+}
+
+/** Returns the layer, and suspends it first if the rules cover one of its files. */
+export async function systemStatus(directory: string, rules: SystemRules) {
+  const layer = readRecord(directory)
+  if (!layer || layer.suspended !== undefined) return layer
+  const id = JSON.stringify([directory, layer.key, layer.listedEpochMs, rules])
+  if (compared?.id !== id) compared = { id, done: compare(directory, layer, rules) }
+  await compared.done.catch((error: unknown) => {
+    compared = undefined
+    throw error
+  })
+  const current = readRecord(directory)
+  return current?.key === layer.key ? current : undefined
+}
+
+async function compare(directory: string, { key }: SystemLayer, given: SystemRules): Promise<void> {
+  const rules = await withRealPaths(given)
+  const paths = (await readFile(pathIn(directory, `${key}.paths`), 'utf8')).split('\0')
+  for (const [at, path] of paths.entries()) {
+    if (at % pathsPerTurn === 0) await clock.sleep(0)
+    const reason = settingCovering(path, rules)
+    if (!reason) continue
+    const setting = reason === 'licensed' ? 'licensed_modules' : reason
+    return suspend(directory, `data.${setting} covers ${path}`, (one) => one.key === key)
+  }
+}
+
+/** [SYSTEM-4] Partitions may have different packages, so one matching node is enough. */
+export function notePackages(directory: string, digests: readonly string[]): void {
+  const isOutdated = ({ packages }: SystemLayer) => !digests.includes(packages)
+  if (digests.length > 0) suspend(directory, "the nodes' packages have changed", isOutdated)
+}
+
+function suspend(directory: string, suspended: string, applies: (layer: SystemLayer) => boolean) {
+  const layer = readRecord(directory)
+  if (layer && applies(layer)) writeRecord(directory, { suspended, ...layer })
+}
+
+/** Replaces the published layer. The earlier one remains if this fails. */
+export async function storeSystem(
+  directory: string,
+  { read, rules, ...origin }: Origin & { readonly read: ReadArchive; readonly rules: SystemRules },
+  signal: AbortSignal,
+): Promise<void> {
+  const inventory: Inventory = { paths: new Set(), omitted: origin.omitted, sizeBytes: 0 }
+  const [hash, partial] = [createSha256(), pathIn(directory, 'partial')]
+  await mkdir(pathIn(directory), { recursive: true, mode: 0o700 })
+  try {
+    await pipeline(
+      filterArchive(read, await withRealPaths(rules), inventory),
+      async function* (blocks: AsyncIterable<Buffer>) {
+        for await (const block of blocks) {
+          hash.update(block)
+          if (block.length > 0) yield block
+        }
+      },
+      createZstdCompress({ chunkSize: pieceBytes }),
+      createWriteStream(partial, { flush: true }),
+      { signal },
+    )
+    const [key, paths, { sizeBytes }] = [hash.hex(), [...inventory.paths], inventory]
+    await rename(partial, pathIn(directory, `${key}.tar.zst`))
+    await writeFile(partial, paths.join('\0'), { flush: true })
+    await rename(partial, pathIn(directory, `${key}.paths`))
+    signal.throwIfAborted()
+    const hasMpi = paths.some((path) => /\/libmpi(ch)?\.so/.test(path))
+    const diskBytes = sizeBytes + entryBytes * paths.length
+    writeRecord(directory, { ...origin, key, entries: paths.length, sizeBytes, diskBytes, hasMpi })
+  } finally {
+    await removeUnused(directory)
+  }
+}
+
+export async function withdrawSystem(directory: string): Promise<void> {
+  await rm(pathIn(directory, recordName), { force: true })
+  await removeUnused(directory)
+}
+
+async function removeUnused(directory: string): Promise<void> {
+  const key = readRecord(directory)?.key
+  for (const name of (await readdir(pathIn(directory)).catch(ignoreAbsent)) ?? []) {
+    const isUsed = name === recordName || name.split('.')[0] === key
+    if (!isUsed) await rm(pathIn(directory, name), { force: true })
+  }
+}
+
+/** A path may exist only on the compute nodes, where /lib is usually /usr/lib. */
+async function withRealPaths(rules: SystemRules): Promise<SystemRules> {
+  const real = await Promise.all(rules.noExport.map((path) => realpath(path).catch(() => path)))
+  const merged = rules.noExport.map((path) => path.replace(/^\/(s?bin|lib\w*)\//, '/usr$&'))
+  return { ...rules, noExport: [...new Set([...rules.noExport, ...real, ...merged])] }
+}
+
+function readRecord(directory: string): SystemLayer | undefined {
+  try {
+    return JSON.parse(readFileSync(pathIn(directory, recordName), 'utf8')) as SystemLayer
+  } catch (error) {
+    return ignoreAbsent(error)
+  }
+}
+
+function writeRecord(directory: string, layer: SystemLayer): void {
+  replaceFile(pathIn(directory, recordName), JSON.stringify(layer), 0o600)
+}
