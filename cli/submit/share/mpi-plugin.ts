@@ -5,7 +5,7 @@ import { mpiTypeVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { ScannedWork } from './scan-work.ts'
 
-/** Returns the variable, unless the job has it already, or neither its owner nor its home has a plugin. */
+/** Returns the variable, unless the job has it already, or its home does not run Slurm. */
 export function mpiVariables(
   { script, options, inheritsEnvironment, sends }: ScannedWork & { readonly sends: string },
   { mpiDefault }: SharePolicy,

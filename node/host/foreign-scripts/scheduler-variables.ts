@@ -33,5 +33,6 @@ export function requiredMpiPlugin(document: JobDocument): string | undefined {
   const { script, args, cores, chunks = [] } = document
   const isMultiNode = chunks.reduce((sum, chunk) => sum + chunk.nodes, 0) > 1
   const hasSteps = isMultiNode || [script, ...args].some((text) => /\bsrun\b/.test(text))
-  return cores > 1 && hasSteps ? decodeVariables(document).named.get(mpiTypeVariable) : undefined
+  const plugin = decodeVariables(document).named.get(mpiTypeVariable)
+  return cores > 1 && hasSteps && plugin !== 'none' ? plugin : undefined
 }

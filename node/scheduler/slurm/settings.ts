@@ -145,7 +145,7 @@ export function hasSubmitFilter(config: string): boolean {
 /** Omits the version of PMIx, because its releases work together and other sites have other ones. */
 export function mpiDefaultOf(config: string): string | undefined {
   const plugin = settingOf(config, 'MpiDefault').replace(/^pmix_v\d+$/, 'pmix')
-  return ['', '(null)', 'none'].includes(plugin) ? undefined : plugin
+  return plugin === '(null)' ? 'none' : plugin || undefined
 }
 
 export function enforces(config: string, what: 'limits' | 'qos'): boolean {
