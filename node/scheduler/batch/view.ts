@@ -8,7 +8,7 @@
 // of one that is only searchable has the entries that lead to paths which the task is known to need.
 // Signals for the task would terminate bubblewrap, so it ignores them all (signal-shield.ts).
 
-import { normalize } from 'node:path'
+import { basename, normalize } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import {
   outsideFiles,
@@ -60,7 +60,14 @@ export function viewArguments(
   const seen = normalize(seenAt).replace(/(?<=.)\/$/, '')
   // The steps of a task use the same variable when they enter the view.
   const exported = `export GRIDNODE_VIEW=${quotedWord(viewSettings(seen, paths))}\n`
-  return ['sh', '-c', `${exported}${viewProgram}`, 'gridnode-view', seenAt, ...systemPrefix(paths.roots)]
+  return [
+    'sh',
+    '-c',
+    `${exported}${viewProgram}`,
+    'gridnode-view',
+    seenAt,
+    ...systemPrefix(paths.roots),
+  ]
 }
 
 /** Returns the assignments that describe a view. Each value is a list of shell words. */
@@ -72,7 +79,9 @@ function viewSettings(
   const outer = outerMounts(mounts)
   const pathsOf = (kind: TaskMount['kind']): string[] =>
     roots.filter((one) => one.kind === kind).map(({ path }) => path)
-  const parents = outer.flatMap(({ path }) => ancestorsOf(path))
+  const points = outer.map(({ path }) => path)
+  const parents = [...new Set(points.flatMap(ancestorsOf))].toSorted((a, b) => b.length - a.length)
+  const children = Map.groupBy([...points, ...parents], (path) => ancestorsOf(path).at(-1))
   const lists = {
     gn_mounts: mounts.flatMap((one) => (one.kind === 'link' ? [] : mountArguments(one, here))),
     gn_masks: maskArguments(seenAt, roots, here),
@@ -82,10 +91,14 @@ function viewSettings(
     // The owner will not find what such a task leaves in the directories of its account.
     gn_foreign: guest || assignedEpochMs !== undefined ? ['1'] : [],
     gn_home: home === undefined ? [substituteHome] : [],
-    gn_points: outer.map(({ path }) => path),
+    gn_points: points,
     // A file or link cannot be mounted over an existing directory.
     gn_leaves: outer.filter((one) => one.isFile || one.kind === 'link').map(({ path }) => path),
-    gn_parents: [...new Set(parents)].toSorted((a, b) => b.length - a.length),
+    gn_parents: parents,
+    // The names in each of these, by its position.
+    ...Object.fromEntries(
+      parents.map((one, at) => [`gn_in${at}`, children.get(one)!.map((path) => basename(path))]),
+    ),
     gn_read_only: readOnly,
     gn_copies: pathsOf('task'),
     gn_originals: pathsOf('original'),
@@ -107,11 +120,12 @@ const requireOriginals = `eval "for gn_known in $gn_originals; do"'
 done'`
 
 /** [SYSTEM-5] A directory of the system layer needs a mount point where this node has a link. */
-const unmergeSystem = `eval "gn_known=$gn_system"
+const unmergeSystem = `eval "gn_unmerged= gn_known=$gn_system"
 [ -z "$gn_known" ] || for gn_entry in ${mergedNames.map((name) => `/${name}`).join(' ')}; do
   [ ! -h "$gn_known$gn_entry" ] && [ -d "$gn_known$gn_entry" ] || continue
   if [ -d "$gn_entry" ]; then gn_part=$gn_entry; else gn_part=/lib; fi
   gn_points="$gn_points $gn_entry" gn_mounts="--ro-bind $gn_part $gn_entry $gn_mounts"
+  gn_unmerged="$gn_unmerged \${gn_entry#/}"
 done`
 
 /**
@@ -165,9 +179,11 @@ const pathTests = `gn_usable() {
 }
 gn_lacks() {
   gn_skipped=
-  eval "for gn_child in $gn_points $gn_parents; do"'
-    [ -z "$gn_child" ] || [ "\${gn_child%/*}" != "$gn_top" ] || gn_usable "$gn_child" ||
-      gn_skipped="$gn_skipped$gn_child$gn_newline"
+  [ $gn_at -ge 0 ] || return 1
+  eval "gn_child=\\$gn_in$gn_at"
+  [ -n "$gn_top" ] || gn_child="$gn_child $gn_unmerged"
+  eval "for gn_child in $gn_child; do"'
+    gn_usable "$gn_top/$gn_child" || gn_skipped="$gn_skipped$gn_top/$gn_child$gn_newline"
   done'
   [ -n "$gn_skipped" ]
 }
@@ -233,12 +249,12 @@ gn_guards() {
     case $gn_known/ in "$1"/*) return 1 ;; esac
   done
 }
-gn_count=0
+gn_count=0 gn_at=-1
 for gn_known in "$HOME" "$SCRATCH" "/scratch/\${USER:-.}"; do
   gn_strands "$gn_known" && gn_known=$(readlink -f "$gn_known") && gn_protect || continue
   eval "for gn_point in $gn_points; do"' case $gn_known in "$gn_point"/*) continue 2 ;; esac; done'
   eval "for gn_point in $gn_parents; do"' [ "$gn_known" != "$gn_point" ] || continue 2; done'
-  gn_count=$((gn_count + 1))
+  gn_count=$((gn_count + 1)) gn_at=$((gn_at - 1))
   eval "gn_own$gn_count=\\$gn_known"
   gn_parents="\\"\\$gn_own$gn_count\\" $gn_parents"
 done`
@@ -263,8 +279,13 @@ gn_store() {
   done
 }`
 
-/** Prepends the copies, deepest first. The root directory, '', is always a copy. */
+/**
+ * Prepends the copies, deepest first. The root directory, '', is always a copy. The copy of a missing
+ * directory also stores those below it, unless they have links.
+ */
 const copyParents = `eval "for gn_top in $gn_parents; do"'
+  gn_at=$((gn_at + 1))
+  [ -e "\${gn_top%/*}/" ] || case $gn_links in *"$gn_top"/* | *\\\\*) ;; *) gn_note "$gn_top" && continue ;; esac
   gn_lacks || [ -z "$gn_top" ] || ! gn_usable "$gn_top" || gn_strands "$gn_top" || continue
   gn_list
   case $gn_top in
