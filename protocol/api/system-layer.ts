@@ -12,13 +12,13 @@ export type OmissionReason =
   | 'credential'
 
 export interface SystemLayer {
-  /** The SHA-256 hash of the archive. */
+  /** The SHA-256 hash of the uncompressed archive. */
   readonly key: string
   /** The time before the job was submitted. */
   readonly listedEpochMs: number
   readonly node: string
   readonly arch: string
-  /** A digest of the node's installed packages, or '' if it has neither dpkg nor RPM. */
+  /** A digest of the packages that dpkg or RPM has installed on the node. */
   readonly packages: string
   readonly entries: number
   readonly sizeBytes: number

@@ -106,7 +106,9 @@ function layerText(layer: SystemLayer, pathsMax: number): string {
     const shown = [...paths.slice(0, pathsMax), ...more].map((path) => `  ${path}`)
     return paths.length > 0 ? [`left out (${title}):`, ...shown] : []
   })
-  lines.push(`published the system of ${node} on ${day}: ${entries} files, ${formatBytes(sizeBytes)}`)
+  lines.push(
+    `published the system of ${node} on ${day}: ${entries} files, ${formatBytes(sizeBytes)}`,
+  )
   if (suspended) lines.push(`SUSPENDED: ${suspended}; publish it again`)
   return lines.map((line) => `${printable(line)}\n`).join('')
 }

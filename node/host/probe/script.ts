@@ -37,6 +37,9 @@ export const cleanupPrograms = ['find', 'ps']
 
 export const reportBytesMax = 2 * 2 ** 20
 
+/** [SYSTEM-4] Prints a digest of the installed packages. */
+export const printPackages = `echo "packages $({ dpkg-query -W; rpm -qa; } 2>/dev/null | LC_ALL=C sort | cksum)"`
+
 const words = (list: readonly string[]): string => list.map(quotedWord).join(' ')
 
 /**
@@ -130,6 +133,7 @@ done </proc/cpuinfo
 for name in ${words(plan.cvmfs)}; do limited ls "/cvmfs/$name/" >/dev/null || echo "missing_cvmfs $name"; done
 echo "cores_allocated \${SLURM_CPUS_ON_NODE:-\${NSLOTS:-\${LSB_DJOB_NUMPROC:-\${PBS_NUM_PPN:-$NCPUS}}}}"
 echo "cores_usable $(unset OMP_NUM_THREADS OMP_THREAD_LIMIT; nproc)"
+${printPackages}
 ${memoryLimits}
 ${gpus}
 ${modules}

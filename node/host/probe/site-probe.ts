@@ -18,6 +18,7 @@ import { messageOf, Problem } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
 import { orTimeout } from '../../system/waiting.ts'
 import type { HostParts } from '../host-work.ts'
+import { notePackages } from '../system/published-system.ts'
 import { probeScript } from './script.ts'
 import {
   accountsToTest,
@@ -27,13 +28,15 @@ import {
   type ProbedSite,
 } from './site-facts.ts'
 import { targetsOf, type Target } from './targets.ts'
-import { openTestJob, type TestJob } from './test-job.ts'
+import { openTestJob, type ServiceJob, type TestJob } from './test-job.ts'
 
 export interface ProbeRequest {
   readonly timeoutSeconds: number
   readonly account?: string | undefined
   /** The site's port, as `HOST:PORT`. */
   readonly addresses: readonly string[]
+  /** Runs once, in place of the test jobs. */
+  readonly service?: ServiceJob
 }
 
 export interface SiteProbe {
@@ -42,7 +45,7 @@ export interface SiteProbe {
   /** @throws Problem if a probe is running or none is possible; SchedulerFailure */
   start(request: ProbeRequest): Promise<ProbeResponse>
   /** Returns the current or last probe since the daemon started. */
-  latest(): ProbeResponse | undefined
+  latest(kind?: RunKind): ProbeResponse | undefined
   /** Ends the probe as its deadline would. */
   cancel(): void
   stop(): Promise<void>
@@ -50,6 +53,8 @@ export interface SiteProbe {
 
 type Parts = ProbedSite &
   Pick<HostParts, 'workspace' | 'logger' | 'chargeAccount' | 'refreshCapacity'>
+
+type RunKind = 'probe' | 'service'
 
 interface Run {
   readonly startedEpochMs: number
@@ -74,6 +79,7 @@ export function openSiteProbe(parts: Parts): SiteProbe {
   let queriedMs = -Infinity
   const removals = new Set<Promise<void>>()
   let run: Run | undefined
+  const last = new Map<RunKind, Run>()
   let isStarting = false
   let running: Promise<void> = readFile(path, 'utf8').then(
     (text) => void cleanUp((text.match(/^[0-9a-f]{16}$/gm) ?? []) as TrancheId[]),
@@ -122,7 +128,7 @@ export function openSiteProbe(parts: Parts): SiteProbe {
     return Promise.all(all)
   }
 
-  async function plan({ account, addresses }: ProbeRequest) {
+  async function plan({ account, addresses, service }: ProbeRequest) {
     if (!hasOwnNodes(driver.kind))
       throw new Problem('scheduler', `${traitsOf(driver.kind).title} has no nodes to probe`)
     const accounts = accountsToTest(parts, account)
@@ -147,9 +153,14 @@ export function openSiteProbe(parts: Parts): SiteProbe {
         ...(target.resources.coresPerTask <= guestCores && { guest: true as const }),
       }
       const tag = toHex(entropy.randomBytes(8)) as TrancheId
-      return openTestJob(parts, { tag, target, accountName, site, script, terms })
+      return openTestJob(parts, { tag, target, accountName, site, script, terms, ...service })
     }
     const jobs = targetsOf(capacity, listedQueues(parts)).map((one) => jobFor(one, accounts[0]))
+    if (service) {
+      const cost = ({ plan: { target } }: TestJob) =>
+        target.obstacle ? Number.MAX_VALUE : costOf(target) / target.resources.walltimeSeconds
+      return { jobs: jobs.toSorted((a, b) => cost(a) - cost(b)).slice(0, 1), otherJobs: () => [] }
+    }
     /** The other accounts take the cheapest request that the scheduler has accepted. */
     const otherJobs = (): TestJob[] => {
       const [target] = jobs
@@ -177,6 +188,10 @@ export function openSiteProbe(parts: Parts): SiteProbe {
         await advanceAll()
         await clock.sleep(stepMs, signal)
       }
+      notePackages(
+        directory,
+        jobs.flatMap((job) => job.packages()),
+      )
     } catch (error) {
       if (!signal.aborted) logger.error('the probe failed', { error: messageOf(error) })
     }
@@ -185,12 +200,13 @@ export function openSiteProbe(parts: Parts): SiteProbe {
     own.isDone = true
   }
 
-  function latest(): ProbeResponse | undefined {
-    if (!run) return undefined
-    const jobs = run.jobs.map((job) => job.view())
+  function latest(kind: RunKind = 'probe'): ProbeResponse | undefined {
+    const shown = last.get(kind)
+    if (!shown) return undefined
+    const jobs = shown.jobs.map((job) => job.view())
     const hasFailed = jobs.some(({ state }) => state === 'failed')
-    const result = hasFailed ? 'failed' : run.jobs.some(isOpen) ? 'incomplete' : 'passed'
-    const { startedEpochMs, isDone } = run
+    const result = hasFailed ? 'failed' : shown.jobs.some(isOpen) ? 'incomplete' : 'passed'
+    const { startedEpochMs, isDone } = shown
     return { site: current.self.site, startedEpochMs, state: isDone ? result : 'running', jobs }
   }
 
@@ -230,7 +246,9 @@ export function openSiteProbe(parts: Parts): SiteProbe {
         otherJobs,
         AbortSignal.any([stopping.signal, run.ending.signal, deadline]),
       )
-      return latest()!
+      const kind = request.service ? 'service' : 'probe'
+      last.set(kind, run)
+      return latest(kind)!
     },
     cancel: () => run?.ending.abort(),
     async stop() {

@@ -21,10 +21,21 @@ import { installRecorder } from '../lookups/recorder.ts'
 import { copyAsAccount, preparedName } from '../sudo-workspace.ts'
 import { taskEnvironmentOf } from '../task-environment.ts'
 import { judge, type Promises } from './judge.ts'
-import { parseReport, reportBytesMax } from './script.ts'
+import { parseReport, reportBytesMax, type Report } from './script.ts'
 import { requestText, type Target } from './targets.ts'
 
-export interface TestJobPlan {
+/** A job that works for the daemon on a compute node. It prints a report, as a test job does. */
+export interface ServiceJob {
+  readonly script: string
+  /** @param peek reads a file in the job's `.gridnode` */
+  readonly collect: (
+    report: Report,
+    peek: (name: string, range: Parameters<Workspace['peek']>[2]) => Promise<Uint8Array>,
+    signal: AbortSignal,
+  ) => Promise<void>
+}
+
+export interface TestJobPlan extends Partial<Pick<ServiceJob, 'collect'>> {
   readonly tag: TrancheId
   readonly target: Target
   readonly accountName: string | undefined
@@ -36,6 +47,8 @@ export interface TestJobPlan {
 export interface TestJob {
   readonly plan: TestJobPlan
   view(): ProbeJob
+  /** Has the digest of its node's packages, once it has finished. */
+  packages(): readonly string[]
   /** Submits the job, or reads its report, if either is due. Rejects only if `signal` is aborted. */
   advance(signal: AbortSignal): Promise<void>
   /** @param sinceEpochMs when the scheduler was queried */
@@ -65,6 +78,7 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
   let fromEpochMs = clock.now()
   let end: { readonly status: EndedTask; readonly epochMs: number } | undefined
   let wasHeld = false
+  let packages: readonly string[] = []
 
   function finish(checks: readonly ProbeCheck[]): void {
     const { reason: _, ...rest } = job
@@ -114,13 +128,30 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
     job = { ...job, reason: printable(words) }
   }
 
-  async function read({ status, epochMs }: NonNullable<typeof end>): Promise<void> {
+  async function read(
+    { status, epochMs }: NonNullable<typeof end>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const range = { offset: 0, bytesMax: reportBytesMax }
     const { bytes } = await workspace.peek(directory, 'stdout', range)
     const report = parseReport(Buffer.from(bytes).toString())
     const [node] = report.get('node') ?? []
     if (node) job = { ...job, node: clip(printable(node), 255) }
+    if (report.has('done') && plan.collect) {
+      return plan
+        .collect(
+          report,
+          async (...part) => (await workspace.peek(directory, ...part)).bytes,
+          signal,
+        )
+        .then(
+          () => finish([]),
+          (error: unknown) =>
+            fail('directory', messageOf(error), 'remove the cause, and try again'),
+        )
+    }
     if (report.has('done')) {
+      packages = report.get('packages') ?? []
       const period = { fromEpochMs, untilEpochMs: epochMs }
       return finish(judge({ report, target, site, period, account: submission?.account }))
     }
@@ -151,10 +182,11 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
   return {
     plan,
     view: () => job,
+    packages: () => packages,
     async advance(signal) {
       if (job.state === 'passed' || job.state === 'failed') return
       try {
-        if (end) await read(end)
+        if (end) await read(end, signal)
         else if (job.localId === undefined && clock.monotonicMs() >= retryAtMs) await submit(signal)
       } catch (error) {
         signal.throwIfAborted()

@@ -21,7 +21,9 @@ const settings = `ld.so.cache ld.so.conf ld.so.conf.d alternatives
   localtime timezone locale.* *-release debian_version
   R python* perl java* .java jvm* julia octave* matplotlibrc texmf gnuplot* ghostscript ImageMagick*
   openmpi* mpich* pmix* prte* ucx libibverbs.d libnl* fonts papersize xml magic mime.types
-  protocols services rpc gitconfig wgetrc crypto-policies gnutls gcrypt ssl pki default`.split(/\s+/)
+  protocols services rpc gitconfig wgetrc crypto-policies gnutls gcrypt ssl pki default`.split(
+  /\s+/,
+)
 
 /** Shell patterns, relative to the root directory. */
 export const packedPatterns = ['usr', ...mergedNames, ...settings.map((name) => `etc/${name}`)]

@@ -53,7 +53,10 @@ export async function canMountSystem(
 ): Promise<boolean> {
   const is = async (setting: string, value: string): Promise<boolean> =>
     (await readFile(`/proc/sys/${setting}`, 'utf8').catch(() => '')).trim() === value
-  const needed = [config.staging.jobsDirectory, ...config.data.datasets.values().map((one) => one.path)]
+  const needed = [
+    config.staging.jobsDirectory,
+    ...config.data.datasets.values().map((one) => one.path),
+  ]
   // Without capabilities, root cannot keep its id in a new user namespace.
   const runsAsRoot = process.getuid?.() === 0 && config.accounts.map.length === 0
   return !(

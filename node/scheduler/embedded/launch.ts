@@ -30,8 +30,8 @@ import {
   type SupervisedTask,
 } from '../processes/supervisor.ts'
 import { accountArguments } from '../processes/switch-account.ts'
-import { readStart } from '../processes/task-records.ts'
 import { systemPrefix } from '../processes/system-entry.ts'
+import { readStart } from '../processes/task-records.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { ownerPrefix } from './as-owner.ts'

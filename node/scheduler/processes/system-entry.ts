@@ -35,5 +35,7 @@ export function systemPrefix(roots: Roots): string[] {
 export function withHeldVariables(variables: Readonly<Record<string, string>>, roots: Roots) {
   if (!systemLayerIn(roots)) return variables
   const renamed = (name: string): string => (heldVariables.includes(name) ? heldPrefix : '') + name
-  return Object.fromEntries(Object.entries(variables).map(([name, value]) => [renamed(name), value]))
+  return Object.fromEntries(
+    Object.entries(variables).map(([name, value]) => [renamed(name), value]),
+  )
 }
