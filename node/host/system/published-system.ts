@@ -41,7 +41,15 @@ export async function readPublishedSystem(directory: string, rules: SystemRules)
 export async function systemStatus(directory: string, rules: SystemRules) {
   const layer = readRecord(directory)
   if (!layer || layer.suspended !== undefined) return layer
-  const id = JSON.stringify([directory, layer.key, layer.listedEpochMs, rules])
+  const { noExport, licensed, licensedPaths } = rules
+  const id = JSON.stringify([
+    directory,
+    layer.key,
+    layer.listedEpochMs,
+    noExport,
+    licensed,
+    licensedPaths,
+  ])
   if (compared?.id !== id) compared = { id, done: compare(directory, layer, rules) }
   await compared.done.catch((error: unknown) => {
     compared = undefined
