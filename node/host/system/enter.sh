@@ -39,7 +39,7 @@ gn_plan_etc() {
   done
   for gn_entry in "$gn_top"/etc/*; do
     case $gn_taken in *" ${gn_entry##*/} "*) continue ;; esac
-    [ ! -e "$gn_entry" ] && [ ! -h "$gn_entry" ] || gn_add copy "etc/${gn_entry##*/}" "$gn_entry"
+    [ "${gn_entry##*/}" = '*' ] || gn_add copy "etc/${gn_entry##*/}" "$gn_entry"
   done
 }
 

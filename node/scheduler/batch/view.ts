@@ -120,7 +120,7 @@ const requireOriginals = `eval "for gn_known in $gn_originals; do"'
 done'`
 
 /** [SYSTEM-5] A directory of the system layer needs a mount point where this node has a link. */
-const unmergeSystem = `eval "gn_unmerged= gn_known=$gn_system"
+const unmergeSystem = `eval "gn_unmerged= gn_known=\${gn_system:-}"
 [ -z "$gn_known" ] || for gn_entry in ${mergedNames.map((name) => `/${name}`).join(' ')}; do
   [ ! -h "$gn_known$gn_entry" ] && [ -d "$gn_known$gn_entry" ] || continue
   if [ -d "$gn_entry" ]; then gn_part=$gn_entry; else gn_part=/lib; fi
@@ -283,9 +283,14 @@ gn_store() {
  * Prepends the copies, deepest first. The root directory, '', is always a copy. The copy of a missing
  * directory also stores those below it, unless they have links.
  */
-const copyParents = `eval "for gn_top in $gn_parents; do"'
+const copyParents = `gn_missing=
+eval "for gn_top in $gn_parents; do"'
   gn_at=$((gn_at + 1))
-  [ -e "\${gn_top%/*}/" ] || case $gn_links in *"$gn_top"/* | *\\\\*) ;; *) gn_note "$gn_top" && continue ;; esac
+  [ -e "\${gn_top%/*}/" ] || case $gn_links in *"$gn_top"/* | *\\\\*) ;; *)
+    [ ! -d "$gn_files$gn_top" ] || continue
+    eval "gn_new$gn_at=\\$gn_files\\$gn_top"
+    gn_note "$gn_top" && gn_missing="$gn_missing \\"\\$gn_new$gn_at\\"" && continue ;;
+  esac
   gn_lacks || [ -z "$gn_top" ] || ! gn_usable "$gn_top" || gn_strands "$gn_top" || continue
   gn_list
   case $gn_top in
@@ -310,7 +315,8 @@ const copyParents = `eval "for gn_top in $gn_parents; do"'
   if [ $gn_copy = stored ]; then set -- --bind "$gn_files$gn_top" "\${gn_top:-/}" "$@"
   elif [ -n "$gn_top" ]; then set -- --tmpfs "$gn_top" "$@"; fi
   [ $gn_copy != sealed ] || set -- "$@" --remount-ro "\${gn_top:-/}"
-done'`
+done'
+[ -z "$gn_missing" ] || eval "mkdir -p $gn_missing" || exit 125`
 
 /** Moves the command to gn_command, so that options can be added at both ends of the parameters. */
 const saveCommand = `gn_count=0 gn_command=

@@ -11,6 +11,7 @@ import {
 import { dialectPreface } from '../../../node/host/foreign-scripts/variables.ts'
 import { recorderScript } from '../../../node/host/lookups/recorder.ts'
 import { portCommand } from '../../../node/host/sessions/port-program.ts'
+import { entryProgram } from '../../../node/host/system/entry-program.ts'
 import { execArguments } from '../../../node/scheduler/batch/exec-channel.ts'
 import { batchScript } from '../../../node/scheduler/batch/job-script.ts'
 import { packedScript } from '../../../node/scheduler/batch/packing/script.ts'
@@ -48,6 +49,7 @@ export function generatedPrograms(scratch: string): Record<string, string> {
     'jsrun.sh': jsrunProgram,
     'aprun.sh': aprunProgram,
     'record.sh': recorderScript,
+    'system.sh': entryProgram,
     'view.sh': viewArguments('/x')[2]!,
     'exec-caller.sh': callerSide!,
     'exec-task.sh': taskSide!,

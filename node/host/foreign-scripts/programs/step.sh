@@ -43,6 +43,7 @@ elif [ "$gn_seen" != "$gn_real" ]; then
       [ ! -e "/proc/$$/fd/$gn_fd" ] || continue
       { eval "command exec $gn_fd<${gn_first%user}mnt"; } 2>/dev/null || break
       export GRIDNODE_VIEW_OF="$gn_real"
+      # shellcheck disable=SC2093 # The loop only finds a free descriptor.
       exec $gn_shell .gridnode/system --join "$GRIDNODE_USERNS_FD" "$gn_fd" "$gn_seen" "$@"
     done
     unset GRIDNODE_USERNS_FD
