@@ -15,6 +15,11 @@ const adminCommands: CommandTable = {
     summary: 'run test jobs, and report what the compute nodes lack',
     load: async () => (await import('./commands/daemon/probe.ts')).probe,
   },
+  'publish-system': {
+    role: 'administrator',
+    summary: "let jobs take the compute nodes' system along",
+    load: async () => (await import('./commands/daemon/publish-system.ts')).publishSystem,
+  },
   reload: {
     role: 'administrator',
     summary: 'reload the configuration',

@@ -18,6 +18,7 @@ import { openSignOn } from './console/sign-on/sign-on.ts'
 import { sourceLookups } from './data/lookups.ts'
 import { openOutputRelay } from './home/native/output-relay.ts'
 import { openSiteSoftware } from './home/software/site-software.ts'
+import { readPublishedSystem } from './host/system/published-system.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
 import { openUsageFiles } from './ledger/usage-files.ts'
@@ -329,6 +330,7 @@ function openSoftware({ directory, config, current, chunks, logger }: FrontendPa
     directory: resolve(directory),
     chunks,
     logger,
+    system: (rules) => readPublishedSystem(resolve(directory), rules),
     settings() {
       const { exportedSoftware: exported, noExport, licensedModules = [] } = current.config.data
       return {

@@ -110,6 +110,7 @@ import type { JobMetrics } from './schemas/task-metrics.ts'
 import type { LinkRow, NewLink, SignOnFinish, SignOnInfo, SignOnStart } from './sign-on.ts'
 import type { SiteLayersBody, SiteLayerState } from './site-software.ts'
 import type { BackupResponse, InviteResponse, InvitesResponse, ReloadResponse } from './site.ts'
+import type { SystemLayerResponse } from './system-layer.ts'
 import type { KeyResponses, TokensResponse } from './tokens.ts'
 import type { RemoteInputs } from './transfers.ts'
 import type {
@@ -173,6 +174,12 @@ export interface Routes {
   'POST /v1/probe': { body: { timeout_seconds: number; account?: string }; response: ProbeResponse }
   'GET /v1/probe': { response: ProbeResponse }
   'POST /v1/probe/cancel': { body: Empty; response: Done }
+  'POST /v1/system': {
+    body: { timeout_seconds: number; account?: string }
+    response: ProbeResponse
+  }
+  'GET /v1/system': { response: SystemLayerResponse }
+  'POST /v1/system/withdraw': { body: Empty; response: Done }
   'POST /v1/reload': { body: Empty; response: ReloadResponse }
   'POST /v1/backup': { body: { directory: string }; response: BackupResponse }
   'GET /v1/clock': { response: ClockStatus }

@@ -121,6 +121,12 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   }
 
   const hasImage = options.image !== undefined
+  // The paths of the option precede those of GRIDNODE_SHARE, which applies only where it can.
+  const outside = listed
+    .slice(0, options.share?.length ?? 0)
+    .find(({ path }) => !isInside(path, top))
+  if (hasImage && outside)
+    throw usageFailure(`cannot share ${outside.path} with a job in an image; send it with --in`)
   const policy = asSeenBy(request.asOwner, request.policy ?? (await sharePolicy(context, options)))
   // A caller with the policy has already decided.
   const mayRunInPlace = request.policy ? request.asOwner?.in_place : policy.inPlace

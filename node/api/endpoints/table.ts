@@ -27,6 +27,7 @@ import { sessionEndpoints } from './sessions.ts'
 import { signOnEndpoints } from './sign-on.ts'
 import { siteLayersEndpoint } from './site-layers.ts'
 import { siteEndpoints } from './site.ts'
+import { systemLayerEndpoints } from './system-layer.ts'
 import { templateEndpoints } from './templates.ts'
 import { tunnelEndpoint } from './tunnel.ts'
 import { usersEndpoints } from './users.ts'
@@ -34,6 +35,7 @@ import { usersEndpoints } from './users.ts'
 export const endpoints: readonly Endpoint<Services>[] = complete([
   ...siteEndpoints,
   ...probeEndpoints,
+  ...systemLayerEndpoints,
   ...clockEndpoints,
   ...invitationEndpoints,
   ...gatewayEndpoints,

@@ -61,6 +61,9 @@ sweoA --ra -  GET /v1/peers
 ----A ---- -  GET /v1/clock
 ----A ---- -  POST /v1/clock/confirm
 ----A ---- -  POST /v1/probe/cancel
+----A ---- -  POST /v1/system
+----A ---- -  GET /v1/system
+----A ---- -  POST /v1/system/withdraw
 ----A ---a -  POST /v1/reload
 ----A ---- -  POST /v1/backup
 ----A ---- -  POST /v1/repair
