@@ -1,6 +1,8 @@
 // Errors that terminate a command, with a message for users and an exit code for scripts. `gridnode
 // help exit-codes` lists the codes.
 
+import type { StayCause, StayCode } from '../../protocol/rules/jobs/stay-reasons.ts'
+
 export const exitCodes = {
   done: 0,
   /** The daemon rejected the request, or the job failed without an exit code. */
@@ -19,6 +21,7 @@ export class CommandFailure extends Error {
   /** A stable identifier for scripts, printed by --json. */
   readonly code: string
   readonly exitCode: number
+  declare readonly stayCause?: StayCause
 
   constructor(exitCode: number, code: string, message: string) {
     super(message)
@@ -35,6 +38,16 @@ export function usageFailure(message: string): CommandFailure {
 /** Creates the error for a valid command that could not be completed. */
 export function failure(code: string, message: string): CommandFailure {
   return new CommandFailure(exitCodes.failed, code, message)
+}
+
+/** [STAY-1] Creates the error for a job that cannot run at another site. */
+export function staying(
+  cause: StayCause | StayCode | undefined,
+  message: string,
+  code = 'not_portable',
+): CommandFailure {
+  const stayCause = typeof cause === 'string' ? { code: cause } : cause
+  return Object.assign(failure(code, message), stayCause && { stayCause })
 }
 
 export function unreachable(message: string): CommandFailure {

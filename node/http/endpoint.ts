@@ -190,7 +190,8 @@ export function endpointsFor<Node, Table extends Contract<Table> = Routes>() {
       log,
       stable,
     }: Access<Socket, Browser, Remote> & {
-      readonly log?: AdminLogArgs<Params, Table[Route]['response']>
+      /** Explicitly undefined for the periodic report of a service, which is not a command. */
+      readonly log?: AdminLogArgs<Params, Table[Route]['response']> | undefined
       readonly stable?: Operation<Response>
     } & LogRequired<Route, Socket>,
     parser: ParamsParser<Params, Sent> & NoInfer<Accepts<Table[Route], Sent>>,

@@ -11,6 +11,7 @@
 //   exit, done   the exit code, or -1 if the job has no outcome; the proxy has exited with it
 // Root writes `listed/UID/`, with an index and the submissions, and the grants in `recorded/ID`.
 
+import type { StayCause } from '../../protocol/rules/jobs/stay-reasons.ts'
 import type { SlurmJob } from './slurm-job.ts'
 
 /** What the service does for the owner of a job [ADMIT-14]. It is a line in `changes/ID`. */
@@ -19,7 +20,7 @@ export type Change =
   | 'back'
   | 'requeue'
   | `limit ${number}`
-  | `${'wait' | 'stay' | 'comment' | 'return' | 'retry'} ${string}`
+  | `${'wait' | 'stay' | 'cause' | 'comment' | 'return' | 'retry'} ${string}`
 
 export const changeBytesMax = 2_048
 /** Begins the reply for a job that the service has cancelled, because it can run nowhere. */
@@ -51,6 +52,7 @@ export interface Submission {
   readonly hasHome: boolean
   /** Why it can have no proxy. */
   readonly obstacle: string | undefined
+  readonly cause?: StayCause | undefined
   /** Absent if the controller's state cannot be read. The script is in base64. */
   readonly saved?: {
     readonly script: string

@@ -10,6 +10,7 @@ import { formatRanges } from '../../../protocol/base/ranges.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode } from '../../base/failure.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
+import { reportStay, stayCauseOf } from '../../jobs/stay-causes.ts'
 import type { Duty, Round } from '../duty.ts'
 import {
   indexOf,
@@ -145,14 +146,17 @@ async function follow(tracked: Tracked, round: Round): Promise<void> {
   try {
     for (let step = advance(tracked, undefined, round); step.action;) {
       const { action } = step
-      const outcome = await perform(acting, action).catch((error: unknown): Outcome => {
+      const outcome = await perform(acting, action).catch(async (error: unknown) => {
         const failed = outcomeOf(action, step.record, error)
         if (failed.kind === 'failed' && !(stop.signal.aborted && action.kind === 'prepare')) {
           hasFailed = true
           round.failed(subject, error)
         }
+        if (failed.kind === 'stays') await reportStay(acting.context, job, stayCauseOf(error))
         return failed
       })
+      if (outcome.kind === 'stale')
+        await reportStay(acting.context, job, { code: 'changing_files' })
       step = advance(tracked, outcome, round)
     }
     if (!hasFailed) round.succeeded(subject)

@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/base/ranges.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Context } from '../../base/command.ts'
-import { failure, messageOf } from '../../base/failure.ts'
+import { messageOf, staying } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import type { HeldTasks } from '../../compat/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
@@ -98,5 +98,5 @@ export function heldJob(
 /** Slurm repeats the cause in the lines after the first. */
 function unmodifiable(refusal: string): Error {
   const cause = refusal.split('\n', 1)[0]
-  return failure('not_portable', `the scheduler does not let its owner modify it: ${cause}`)
+  return staying('submit_filter', `the scheduler does not let its owner modify it: ${cause}`)
 }

@@ -1,7 +1,7 @@
 // [NATIVE-10] [NATIVE-12] Checks in the home's scheduler that a job may still leave it.
 
 import { rangesSize } from '../../../protocol/base/ranges.ts'
-import { failure } from '../../base/failure.ts'
+import { staying } from '../../base/failure.ts'
 import { openNativeRecords, type TravelPlan } from '../../compat/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import type { PlannedJob } from './snapshot.ts'
@@ -17,16 +17,16 @@ export async function requireMovable(job: PlannedJob, scheduler: OwnerScheduler)
   const { work, plan } = job
   const { dialect, shell, signal } = scheduler
   if (await isChanged(job, scheduler)) {
-    throw failure('not_portable', 'it was changed in the scheduler after its submission')
+    throw staying('job_option', 'it was changed in the scheduler after its submission')
   }
   if (throttleOf(plan) !== undefined && !dialect.throttle) {
-    throw failure('not_portable', 'the array limits its concurrent tasks')
+    throw staying('job_option', 'the array limits its concurrent tasks')
   }
-  if (work.array && dialect.whyArraysStay) throw failure('not_portable', dialect.whyArraysStay)
+  if (work.array && dialect.whyArraysStay) throw staying('job_option', dialect.whyArraysStay)
   const dependent = await dialect.dependentOf?.(shell, work, signal)
   if (dependent === undefined) return
   const why = 'and the scheduler would not learn the outcome from another site'
-  throw failure('not_portable', `job ${dependent} depends on it, ${why}`)
+  throw staying('coordination', `job ${dependent} depends on it, ${why}`)
 }
 
 /** gridnode's commands mark a job that they change. The scheduler's own do not. */

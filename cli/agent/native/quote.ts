@@ -4,9 +4,12 @@ import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { formatBytes, formatDuration } from '../../../protocol/base/units.ts'
 import { arrivesLate } from '../../../protocol/rules/jobs/native/native-job.ts'
+import { siteVariablesOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { largeBytesMin } from '../../../protocol/rules/market/locality/staged.ts'
-import { failure, hasCode } from '../../base/failure.ts'
+import { hasCode, staying } from '../../base/failure.ts'
 import { openUser } from '../../base/user-key.ts'
+import { reportStay } from '../../jobs/stay-causes.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
@@ -49,7 +52,7 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
   })
   const { document } = await preflight(context, draft, options)
   const quote = await requestQuote(context, {
-    document: { ...document, environment: [], tasks: work.ready },
+    document: { ...document, environment: siteVariablesOf(document), tasks: work.ready },
     constraints: constraintsOf(options, terminal.nowEpochMs()) ?? {},
     times: '',
   }).catch((error: unknown) => {
@@ -63,12 +66,20 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
   if (bids.length === 0) {
     // The owner's own requirement may refer to free cores or prices, which change.
     const mayChange = !!plan.batch.options.requirements?.length || !!quote.unnamed
-    return withoutBids(others, mayChange ? [] : lastingReasons(plan))
+    const explain = () =>
+      reportStay(
+        job.context,
+        work.job,
+        { code: 'no_host' },
+        { ...document, environment: siteVariablesOf(document) },
+      )
+    return withoutBids(others, mayChange ? [] : lastingReasons(plan), explain)
   }
   // A host may have the layers that were packed before. The round knows that, and decides again.
   const seconds = Math.min(...bids.map(({ transferSeconds = 0 }) => transferSeconds))
   const ownSeconds = Math.floor((seconds * newBytes) / Math.max(1, sizeBytes))
   if (!arrivesLate(work, ownSeconds, terminal.nowEpochMs())) return { kind: 'useful', newBytes }
+  await reportStay(job.context, work.job, { code: 'slow_transfer' })
   const transfer = `${formatBytes(newBytes)} would take ${formatDuration(ownSeconds)} to transfer`
   return { kind: 'waits', reason: `its ${transfer}, and it is expected to start here before that` }
 }
@@ -89,13 +100,18 @@ function lastingReasons({ forwarded }: PlannedJob['plan']): string[] {
   return ['requirements', ...(forwarded?.hasHome === false ? more : [])]
 }
 
-function withoutBids(others: Sites, lasting: readonly string[]): Verdict {
+async function withoutBids(
+  others: Sites,
+  lasting: readonly string[],
+  explain: () => Promise<StayCause>,
+): Promise<Verdict> {
   const responses = others.filter(({ verdict }) => verdict !== 'silent')
   const isPassing = ({ reason = '' }: Sites[number]): boolean => passingReasons.includes(reason)
   if (responses.length === 0 || responses.some(isPassing)) return { kind: 'waits' }
   const reason = `no other site can run it${siteDetails(responses)}`
+  const cause = await explain()
   if (others.every((one) => one.verdict === 'unfit' && lasting.includes(one.reason ?? '')))
-    throw failure('not_portable', reason)
+    throw staying(cause, reason)
   return { kind: 'waits', reason }
 }
 

@@ -12,7 +12,7 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { failure, staying } from '../../base/failure.ts'
 import type { TravelPlan } from '../../compat/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 
@@ -43,7 +43,7 @@ export async function planWithRequest(
   )
   const [request, other] = distinct.values()
   if (!request) throw failure('not_found', `the scheduler does not list job ${id}`)
-  if (other) throw failure('not_portable', 'its pending tasks have different requests')
+  if (other) throw staying('job_option', 'its pending tasks have different requests')
   const { walltimeSeconds } = request
   const hasTime = batch.options.walltimeSeconds !== undefined && walltimeSeconds !== undefined
   const options = {
@@ -60,8 +60,8 @@ function coresOf({ chunks, cores = 1 }: JobOptions): number {
 function withCores(options: JobOptions, { cores }: TaskRequest): JobOptions {
   if ((options.chunks ?? options.cores) === undefined || cores <= coresOf(options)) return options
   if (!options.chunks) return overrideJobOptions(options, { cores })
-  throw failure(
-    'not_portable',
+  throw staying(
+    'job_option',
     `the scheduler has raised its cores from ${coresOf(options)} to ${cores}`,
   )
 }
@@ -77,7 +77,7 @@ function withMemory(options: JobOptions, request: TaskRequest): JobOptions {
   const stated = layout.reduce((sum, chunk) => sum + chunk.nodes * chunk.memoryMib, 0)
   if (stated === 0) return options
   if (request.whyMemoryUnknown !== undefined)
-    throw failure('not_portable', `its memory request is unknown: ${request.whyMemoryUnknown}`)
+    throw staying('job_option', `its memory request is unknown: ${request.whyMemoryUnknown}`)
   const { job = 0, node = 0, core = 0 } = request.memoryMib
   const raised = layout.map((chunk) => {
     const share = job > stated ? divUp(job * chunk.cores, coresOf(options)) : 0

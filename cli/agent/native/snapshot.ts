@@ -9,7 +9,7 @@ import { rangesSize } from '../../../protocol/base/ranges.ts'
 import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { staying } from '../../base/failure.ts'
 import { planBatch, prepareBatch, type PreparedBatch } from '../../compat/batch/submission.ts'
 import {
   compareFiles,
@@ -159,7 +159,7 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
 /** No user is present who could read a warning, so it keeps the job at its home like an obstacle. */
 function requireNoWarning({ draft }: JobShare): void {
   const [first] = draft.warnings
-  if (first) throw failure('not_portable', obstacleText(draft, first))
+  if (first) throw staying(first.cause, obstacleText(draft, first))
 }
 
 /** Output files have a default name, or that of this job's with another job ID. */

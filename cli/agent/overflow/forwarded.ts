@@ -6,6 +6,7 @@ import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { ListedJob } from '../../../node/overflow/spool.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { JobAction } from '../../../protocol/rules/jobs/request.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
@@ -43,6 +44,8 @@ export interface Forwarded {
 
 export interface Return {
   readonly why: string
+  /** Absent if the daemon knows it. */
+  readonly cause?: StayCause
   /** The job could run at another site later. */
   readonly isTemporary?: boolean
 }

@@ -5,12 +5,13 @@ import { relative } from 'node:path'
 import { clip } from '../../../protocol/base/clip.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
 import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
   overrideJobOptions,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
-import { failure } from '../../base/failure.ts'
+import { staying } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { openUser } from '../../base/user-key.ts'
 import { defaultOptions } from '../../compat/batch/defaults.ts'
@@ -143,7 +144,7 @@ async function planOf(agent: Agent, candidate: Candidate, site: JobOptions): Pro
 
 /** @throws CommandFailure if the job must run at its home */
 function portableScript(job: Start['job'], launch: Launch, site: JobOptions) {
-  const stays = (why: string): Error => failure('not_portable', why)
+  const stays = (why: string, code: StayCode = 'job_option'): Error => staying(code, why)
   const why = whyLocal(job, launch)
   if (why !== undefined) throw stays(why)
   // Slurm starts such a job in /tmp.
@@ -151,19 +152,19 @@ function portableScript(job: Start['job'], launch: Launch, site: JobOptions) {
     launch !== unknownLaunch &&
     attempt(() => realpathSync(job.fields.WorkDir)) !== launch.directory
   ) {
-    throw stays(`the proxy machine cannot access ${job.fields.WorkDir}`)
+    throw stays(`the proxy machine cannot access ${job.fields.WorkDir}`, 'proxy_files')
   }
   const script = scriptText(launch.script)
   if (!script) throw stays('the script is not a text file')
   const variable = unsendableVariable(script.text, launch.env)
-  if (variable) throw stays(`it uses $${variable} of this cluster`)
+  if (variable) throw stays(`it uses $${variable} of this cluster`, 'site_addition')
   const defaults = { ...site, ...defaultOptions(launch.env) }
   // Images and remote data would also run the user's programs on this machine.
   if (hasOwnOptions(script.text, defaults)) {
     throw stays("it has #GRID options that only gridnode's own commands apply")
   }
   if ({ ...defaults, ...gridOptions(script.text) }.place === 'home') {
-    throw stays('it is restricted to this site')
+    throw stays('it is restricted to this site', 'restricted')
   }
   return script
 }

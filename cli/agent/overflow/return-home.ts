@@ -4,9 +4,11 @@
 
 import { appendFileSync } from 'node:fs'
 import { strandedPrefix } from '../../../node/overflow/spool.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { failure, hasCode } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { reportStay } from '../../jobs/stay-causes.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { waitedMs, type Agent, type Tracked } from './forwarded.ts'
@@ -21,10 +23,13 @@ export async function returnHome(
   one: Tracked,
   proxy: Proxy | undefined,
 ): Promise<boolean> {
-  const { why, isTemporary } = one.stored!.returning!
+  const { why, isTemporary, cause } = one.stored!.returning!
   if (!(await isWithdrawn(agent, one, why))) return false
   const path = proxy && attempt(() => errorPath(proxy))
   if (proxy) requestLimit(proxy, undefined)
+  const { job } = one.stored!
+  const known = cause ?? (job === undefined ? undefined : await reportStay(agent.context, job))
+  if (known) await sendCause(agent, one.id, known)
   const refusal = await agent.change(one.id, `${isTemporary ? 'retry' : 'return'} ${why}`)
   if (refusal !== undefined && !reportStranded(path, why, refusal)) {
     const state = (await agent.slurm.job(one.id))?.state
@@ -33,6 +38,15 @@ export async function returnHome(
   }
   if (proxy) endProxy(proxy)
   return true
+}
+
+/** [STAY-3] A refusal means that the job no longer waits, or that the service is of an earlier version. */
+export async function sendCause(
+  agent: Agent,
+  id: number,
+  { code, subject = '' }: StayCause,
+): Promise<void> {
+  await agent.change(id, `cause ${code} ${subject}`)
 }
 
 /** Cancels the job at the daemon. Returns whether the files of its run have been removed. */

@@ -6,14 +6,16 @@
 import type { ListedJob } from '../../../node/overflow/spool.ts'
 import { pendingMs } from '../../../protocol/agent/hand-over.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
-import { CommandFailure, failure, hasCode, messageOf } from '../../base/failure.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { CommandFailure, failure, hasCode, messageOf, staying } from '../../base/failure.ts'
 import { asDetail, nativeJobs, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { reportStay, stayCauseOf } from '../../jobs/stay-causes.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import type { Duty, Round } from '../duty.ts'
 import { differenceOf, filesOf, forecast } from './forecast.ts'
 import { awaitingProxy, store, type Agent } from './forwarded.ts'
 import { planOfJob, registerJob, type Candidate } from './plan.ts'
-import { reportStranded } from './return-home.ts'
+import { reportStranded, sendCause } from './return-home.ts'
 import { grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
 
 interface Registered {
@@ -74,7 +76,7 @@ export function waitingDuties(agent: Agent): Duty[] {
       const rows = new Map((await rowsOf(context, [...asked])).map((row) => [row.job, row]))
       for (const [id, one] of registered)
         if (asked.has(one.job))
-          applyRow({ agent, round, registered, postponedMs }, id, rows.get(one.job))
+          await applyRow({ agent, round, registered, postponedMs }, id, rows.get(one.job))
       return retryMs
     },
   }
@@ -133,7 +135,7 @@ async function update(waiting: Waiting): Promise<void> {
       // An error of the file system says nothing about the job, or about the rest of its array.
       if (!(error instanceof CommandFailure) || passingCodes.includes(error.code))
         showWait(waiting, id, why)
-      else keepAtHome(waiting, id, why)
+      else keepAtHome(waiting, id, why, stayCauseOf(error))
       postponedMs.set(id, agent.activeMs + retryMs)
     }
   }
@@ -165,7 +167,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     readSubmission(spool, listed.key)
   if (!submission) return undefined
   const { hasHome, submittedEpochMs, obstacle, fields } = submission
-  if (obstacle !== undefined) throw failure('not_portable', obstacle)
+  if (obstacle !== undefined) throw staying(submission.cause, obstacle)
   const { job, launch } = await forecast(listed, submission)
   const earlier = fields.RestartCnt === '0' ? undefined : launches.get(String(id))
   return {
@@ -177,7 +179,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
   }
 }
 
-function applyRow(waiting: Waiting, id: number, row: BatchRow | undefined): void {
+async function applyRow(waiting: Waiting, id: number, row: BatchRow | undefined): Promise<void> {
   const { agent, registered, postponedMs } = waiting
   const one = registered.get(id)!
   if (hasLeft(agent, id)) return
@@ -193,7 +195,12 @@ function applyRow(waiting: Waiting, id: number, row: BatchRow | undefined): void
   registered.delete(id)
   postponedMs.set(id, agent.activeMs + retryMs)
   if (returnedBecause !== undefined || row.state !== 'cancelled')
-    return keepAtHome(waiting, id, returnedBecause ?? row.note)
+    return keepAtHome(
+      waiting,
+      id,
+      returnedBecause ?? row.note,
+      await reportStay(agent.context, one.job),
+    )
   // It has been cancelled through gridnode, unless Slurm has ended it.
   const isPending = agent.listed.has(id)
   if (!isPending && !awaitingProxy(agent, id)) return
@@ -209,17 +216,19 @@ function showWait(waiting: Waiting, id: number, why: string): void {
 }
 
 /** A refusal means that the job no longer waits. If it is listed again, so is this repeated. */
-function keepAtHome(waiting: Waiting, id: number, reason: string): void {
+function keepAtHome(waiting: Waiting, id: number, reason: string, cause: StayCause): void {
   const { agent, round } = waiting
   const [why, listed] = [asDetail(reason), agent.listed.get(id)]
   agent.launches.remove(String(id))
   round.note(`job ${id}: stays at home: ${why}`)
-  if (awaitingProxy(agent, id)) return store(agent, agent.tracked.get(id)!, { returning: { why } })
+  if (awaitingProxy(agent, id))
+    return store(agent, agent.tracked.get(id)!, { returning: { why, cause } })
   if (!listed) return
   const path = errorFileOf(agent, listed)
-  inBackground(waiting, id, async () =>
-    reportStranded(path, why, await agent.change(id, `stay ${why}`)),
-  )
+  inBackground(waiting, id, async () => {
+    await sendCause(agent, id, cause)
+    reportStranded(path, why, await agent.change(id, `stay ${why}`))
+  })
 }
 
 function errorFileOf({ spool }: Agent, listed: ListedJob): string | undefined {

@@ -16,6 +16,7 @@ import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
 import { checkOfSubmission } from '../../compat/missed-files/fetched-jobs.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
+import { reportObstacle } from '../../jobs/stay-causes.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { hangingText } from '../../submit/notes.ts'
@@ -98,6 +99,8 @@ export async function submitPrepared(
   const sent = { files: files.length, sizeBytes: totalBytes(files), bytes: sentBytes, choice }
   await printSubmitted(context, response, { ...document, ...signed }, sent)
   await onSubmitted(response, document)
+  const { draft, isHomeChosen } = prepared.sent?.planned ?? {}
+  if (!isHomeChosen) await reportObstacle(context, response.job, draft?.obstacles)
   return waitOnRequest(context, response, copyBack?.finishCopyBack)
 }
 

@@ -10,6 +10,7 @@ import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
 import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
@@ -18,9 +19,10 @@ import {
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, failure, hasCode } from '../../base/failure.ts'
+import { CommandFailure, hasCode, staying } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
+import { reportStay, stayCauseOf } from '../../jobs/stay-causes.ts'
 import { hasFinalNames, openRecords, type JobRecord } from '../../results/records.ts'
 import { afterJobsDelayMs } from '../../results/rescan.ts'
 import { beginCopyBack, agentMayRun } from '../../results/start-agent.ts'
@@ -115,12 +117,12 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
     staysWithParents ||
     (isDue && atHome.startsNow && !(await softwareOnlyElsewhere(context, { ...batch, options })))
   try {
-    if (stays) return await atHome.submit()
+    if (stays) return await atHome.submit(staysWithParents ? { code: 'coordination' } : undefined)
     try {
       return await send({ policy, asOwner, afterJobs: parents.all })
     } catch (error) {
       if (!isUnsendable(error, options)) throw error
-      const accepted = await atHome.submit()
+      const accepted = await atHome.submit(stayCauseOf(error))
       await printNote(context.terminal, `gridnode: the job runs at this site: ${error.message}`)
       return accepted
     }
@@ -142,14 +144,15 @@ export function requireNoObstacle(
 ): void {
   const { draft, options } = planned
   const [obstacle] = [...draft.obstacles, ...homeOnlyCommands(planned)]
-  if (obstacle) throw failure('stays_home', obstacleText(draft, obstacle))
+  if (obstacle) throw staying(obstacle.cause, obstacleText(draft, obstacle), 'stays_home')
   const { secret, unfit } = inheritedVariables({ options, env }).withheld
   const words = new Set(script.match(/\w+/g))
   const name = [...secret, ...unfit].find((one) => words.has(one))
   if (name === undefined) return
-  throw failure(
-    'stays_home',
+  throw staying(
+    'unsent_file',
     `it uses the variable ${name}, which is sent only if you name it in --export, -v or --env`,
+    'stays_home',
   )
 }
 
@@ -181,7 +184,7 @@ async function draftAtHome(
   context: Context,
   { batch, options: given, after, asOwner }: HomeJob,
   afterJobs: readonly string[],
-): Promise<{ readonly startsNow: boolean; submit(): Promise<Accepted> }> {
+): Promise<{ readonly startsNow: boolean; submit(cause?: StayCause): Promise<Accepted> }> {
   const { terminal } = context
   const { directory } = asOwner.in_place
   const { dialect, streams, command } = batch
@@ -212,7 +215,7 @@ async function draftAtHome(
     seenAt: directory,
   })
   const { document, notes, startsAtHome = false } = await preflight(context, draft, options)
-  const submit = async (): Promise<Accepted> => {
+  const submit = async (cause?: StayCause): Promise<Accepted> => {
     const response = await postJob(context, {
       ...signJob(document, user.signer),
       user,
@@ -247,6 +250,7 @@ async function draftAtHome(
     }
     if (batch.invocation)
       recordSubmission(terminal, job, batch.invocation, { options, data: undefined })
+    if (cause) await reportStay(context, job, cause)
     await printNotes(context, notes, 'gridnode')
     return { response, document }
   }

@@ -27,6 +27,7 @@ import { CommandFailure, failure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { liveLine, noLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
+import { reportObstacle } from '../../jobs/stay-causes.ts'
 import { earlyCopiesOf } from '../../results/early/follow-files.ts'
 import { openRecords, type JobRecord, type PendingRescan } from '../../results/records.ts'
 import { afterJobsDelayMs, listingOf, startDelayMs } from '../../results/rescan.ts'
@@ -374,6 +375,7 @@ async function submitOnce(
     const { job } = response
     records.addNumbers(response)
     if (batch.invocation) recordSubmission(terminal, job, batch.invocation, { options, data })
+    await reportObstacle(context, job, planned.draft.obstacles)
     for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
     await reportVariables(terminal, options)
     const isSolved = ({ code }: PreflightNote): boolean =>

@@ -9,6 +9,7 @@ import type {
   DefaultedLimits,
   NativeRegistration,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { openTable, type Table } from '../../base/state-table.ts'
@@ -42,6 +43,8 @@ export interface TravelPlan {
 export interface NativeRecord {
   /** Present until the daemon has accepted it. */
   readonly registration?: NativeRegistration
+  /** Why it must stay. It is reported after the registration. */
+  readonly cause?: StayCause
   /** Absent if the job must stay. */
   readonly plan?: TravelPlan
   /** The job has been changed in the scheduler, so the plan is outdated. */

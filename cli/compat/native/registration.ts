@@ -3,6 +3,7 @@
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
 import { isUnreachable } from '../../base/failure.ts'
+import { reportStay } from '../../jobs/stay-causes.ts'
 import { openNativeRecords, type NativeRecord } from './native-records.ts'
 
 /** If the daemon is unreachable, the stored record lets the agent repeat the call. */
@@ -12,7 +13,7 @@ export async function register(
   record: NativeRecord,
 ): Promise<SubmitResponse> {
   const { jobs } = openNativeRecords(context)
-  const { registration, ...registered } = record
+  const { registration, cause, ...registered } = record
   let response: SubmitResponse
   try {
     response = await context.client().call('POST /v1/native-jobs', { body: registration! })
@@ -22,5 +23,6 @@ export async function register(
     throw error
   }
   jobs.put(job, registered)
+  if (cause) await reportStay(context, job, cause)
   return response
 }

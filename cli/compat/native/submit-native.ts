@@ -19,6 +19,7 @@ import {
   type Dialect,
   type JobDocument,
 } from '../../../protocol/rules/jobs/job.ts'
+import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -294,8 +295,9 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
         ...(translation && { translated: 1 }),
         ...(translation?.isByPosition && { task_indices: document.tasks }),
         ...(translation?.firstTaskNumber && { first_task_number: translation.firstTaskNumber }),
-        ...(stays !== undefined && { stays: asDetail(stays) }),
+        ...(stays !== undefined && { stays: asDetail(stays.text) }),
       },
+      ...(stays && { cause: { code: stays.code } }),
       ...(stays === undefined && { plan: planOf(context, reading, options) }),
       ...(translation?.scriptPath && { scriptPath: translation.scriptPath }),
     }
@@ -320,27 +322,41 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
   }
 }
 
-function whyStays(context: Context, accepted: Accepted): string | undefined {
+interface Stay {
+  readonly code: StayCode
+  readonly text: string
+}
+
+function whyStays(context: Context, accepted: Accepted): Stay | undefined {
   const { reading, options, home } = accepted
   const { portable } = reading
   if (portable instanceof CommandFailure) {
-    return portable.message.split('\n', 1)[0]!.replace(/^\w+: error: /, '')
+    return {
+      code: 'job_option',
+      text: portable.message.split('\n', 1)[0]!.replace(/^\w+: error: /, ''),
+    }
   }
   const { place, sites = [], array } = options
   if (place === 'home' || (sites.length === 1 && sites[0] === home.site)) {
-    return 'it is restricted to this site'
+    return { code: 'restricted', text: 'it is restricted to this site' }
   }
-  if (array?.atOnce === 1 && rangesSize(array.tasks) > 1) return 'its tasks run one at a time'
-  if (startsInHome(context, accepted)) return 'it starts in the home directory; add -cwd'
-  return accepted.translation
+  if (array?.atOnce === 1 && rangesSize(array.tasks) > 1)
+    return { code: 'coordination', text: 'its tasks run one at a time' }
+  if (startsInHome(context, accepted))
+    return { code: 'job_option', text: 'it starts in the home directory; add -cwd' }
+  const text = accepted.translation
     ? undefined
     : whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
+  return text === undefined ? undefined : { code: 'job_option', text }
 }
 
-async function whyNoAgent({ terminal }: Context): Promise<string | undefined> {
-  if (!agentMayRun(terminal)) return 'GRIDNODE_BATCH_HELPER is off'
+async function whyNoAgent({ terminal }: Context): Promise<Stay | undefined> {
+  if (!agentMayRun(terminal)) return { code: 'restricted', text: 'GRIDNODE_BATCH_HELPER is off' }
   if (!(await diesAtLogout(terminal))) return undefined
-  return "a logout would end your agent; run 'loginctl enable-linger', or ask for gridnode-agents.service"
+  return {
+    code: 'no_agent',
+    text: "a logout would end your agent; run 'loginctl enable-linger', or ask for gridnode-agents.service",
+  }
 }
 
 /** Without -cwd or -wd, Grid Engine starts a job in the home directory. */

@@ -8,17 +8,24 @@ import type { ScannedCommand } from '../../../protocol/scripts/shell/scan-result
 import { resolveLinks } from '../local-paths.ts'
 import { isUnder, keepAtHome, type Draft } from './share-draft.ts'
 
+const cause = { code: 'coordination' } as const
+
 export function addCoordination(draft: Draft, { array }: JobOptions): void {
   const { sends, scan, mayRunInPlace } = draft
   if (sends !== 'directory') return
   // A task that has run in place leaves no results that its successor could inherit elsewhere.
   if (mayRunInPlace && array?.atOnce === 1 && rangesSize(array.tasks) > 1)
-    keepAtHome(draft, { text: 'each task may continue from the files of the previous one' })
+    keepAtHome(draft, { text: 'each task may continue from the files of the previous one', cause })
   const origin = [...scan.wrappers, ...scan.commands].find((one) => locksCopy(draft, one))
   if (!origin) return
   const text = 'the job uses flock as a lock'
-  if (mayRunInPlace) keepAtHome(draft, { text, origin })
-  else draft.warnings.push({ text: `${text}, but each task has its own copy of the files`, origin })
+  if (mayRunInPlace) keepAtHome(draft, { text, origin, cause })
+  else
+    draft.warnings.push({
+      text: `${text}, but each task has its own copy of the files`,
+      origin,
+      cause,
+    })
 }
 
 /** Other paths, such as those in /tmp, are not shared between the nodes of a cluster either. */

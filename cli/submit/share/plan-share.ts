@@ -85,16 +85,22 @@ export function planShare(request: PlanRequest): Draft {
   for (const used of queue) {
     const key = `${[...used.uses].join()} ${used.path}`
     if (seen.size > pathsMax)
-      keepAtHome(draft, { text: `the job uses more than ${pathsMax} paths` })
+      keepAtHome(draft, {
+        text: `the job uses more than ${pathsMax} paths`,
+        cause: { code: 'unsent_file' },
+      })
     if (seen.size > pathsMax) break
     if (!seen.has(key)) decide(planner, used)
     else draft.passedLinks.push(...used.links)
     seen.add(key)
   }
-  for (const text of software.obstacles) keepAtHome(draft, { text })
+  for (const text of software.obstacles) keepAtHome(draft, { text, cause: { code: 'unsent_file' } })
   // The check finds missed files, but not the modules of a script that was read in part.
   if (scan.incomplete !== undefined && (!draft.returnsOnMiss || scan.isTruncated)) {
-    keepAtHome(draft, { text: `its files cannot all be determined (${scan.incomplete})` })
+    keepAtHome(draft, {
+      text: `its files cannot all be determined (${scan.incomplete})`,
+      cause: { code: 'unsent_file' },
+    })
   }
   return draft
 }
@@ -277,7 +283,12 @@ function addReduced(planner: Planner, path: string, origin?: Origin): void {
   addTo(planner, { path, extent: 'small' })
   if (!draft.mayRunInPlace || draft.hasDeclaredInputs) return
   const advice = 'to let the job run elsewhere, list its inputs with #GRID --in'
-  keepAtHome(draft, { text: `${path} is too large to send whole`, advice, origin })
+  keepAtHome(draft, {
+    text: `${path} is too large to send whole`,
+    advice,
+    origin,
+    cause: { code: 'too_large' },
+  })
 }
 
 function addDirectory(planner: Planner, used: UsedPath): void {

@@ -7,7 +7,7 @@ import { isInside, type Roots } from '../../../protocol/rules/jobs/roots.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { failure } from '../../base/failure.ts'
-import { isWorldReadable, statusOf, type PassedLink } from '../local-paths.ts'
+import { isOwn, isWorldReadable, statusOf, type PassedLink } from '../local-paths.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import type { ListedLayer } from './list-layer.ts'
 import type { PathRules } from './path-rules.ts'
@@ -142,7 +142,8 @@ export function keepAtHome(draft: Draft, obstacle: Obstacle): void {
  *
  * @throws CommandFailure `share_too_large` if the path is too large and no site can read the original
  */
-export function withhold(draft: Draft, path: string, kind: ObstacleKind, obstacle: Obstacle): void {
+export function withhold(draft: Draft, path: string, kind: ObstacleKind, given: Obstacle): void {
+  const obstacle = { cause: causeOf(path, kind), ...given }
   const { homeAccess, isConfined, top } = draft
   const seesOriginal = isVisibleAtHome(draft, path, kind)
   if (!seesOriginal && kind === 'too_large') {
@@ -154,6 +155,19 @@ export function withhold(draft: Draft, path: string, kind: ObstacleKind, obstacl
   if (!status || homeAccess !== 'view' || isConfined || isInside(top, path)) return
   draft.inPlace.push({ path, kind: status.isDirectory() ? 'directory' : 'file' })
   draft.covered.add(path)
+}
+
+function causeOf(path: string, kind: ObstacleKind): StayCause {
+  if (kind === 'too_large') return { code: kind }
+  if (kind === 'other' || isOwn(statusOf(path))) return { code: 'unsent_file' }
+  return { code: 'software_not_exported', subject: siteDirectoryOf(path) }
+}
+
+/** [STAY-1] Returns the start of a path, such as `/apps/vasp`, without a name that a user may have chosen. */
+export function siteDirectoryOf(path: string): string {
+  const start = path.split('/', 3).join('/')
+  const isOfSite = Number(statusOf(start)?.uid) === 0 && isWorldReadable(start)
+  return isOfSite ? start : path.split('/', 2).join('/')
 }
 
 function isVisibleAtHome(draft: Draft, path: string, kind: ObstacleKind): boolean {
@@ -172,7 +186,7 @@ export function copiesAtHome(draft: Draft, path: string, obstacle: Obstacle): bo
   if (lacksRoot(draft, path) && !isInside(path, draft.top)) return false
   if (!add(draft, { path, extent: 'whole', isKeptAtHome: statusOf(path)?.isFile() ?? false }))
     return false
-  draft.obstacles.push(obstacle)
+  draft.obstacles.push({ cause: { code: 'unsent_file' }, ...obstacle })
   draft.foreign.add(statusOf(path)?.isDirectory() ? path : dirname(path))
   return true
 }

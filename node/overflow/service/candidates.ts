@@ -49,7 +49,7 @@ export function isAutomatic(job: QueuedJob, barred: Bars, now: number): boolean 
 }
 
 /** Without an estimate, the past wait stands for the future one. An array's is that of its first task. */
-function isLate(job: QueuedJob, now: number): boolean {
+export function isLate(job: QueuedJob, now: number): boolean {
   const hasWaited = now - (job.accrued || job.submitted) >= marginSeconds
   const hasEstimate = job.starts > now - marginSeconds
   return job.starts > now + marginSeconds || (hasWaited && (!hasEstimate || job.tasks !== ''))

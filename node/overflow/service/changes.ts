@@ -26,6 +26,7 @@ import {
 import { inTurns, readChanges, replyTo, type ChangeRequest } from './requests.ts'
 import { readJob, readJobs, updateJob, type QueuedJob } from './slurm.ts'
 import { whyBytesMax, type Service } from './state.ts'
+import { recordCause } from './stays.ts'
 
 const changesPerPassMax = 16
 /** [ADMIT-8] The most frequent changes need no query if the list of all jobs is this recent. */
@@ -61,8 +62,9 @@ async function answer(service: Service, request: ChangeRequest): Promise<void> {
 async function apply(service: Service, { id, uid, change }: ChangeRequest): Promise<void> {
   const { settings, records, queue, listed, touched } = service
   const [, verb = '', text = ''] = /^(\w+)(?: (.*))?$/s.exec(change) ?? []
-  if ((records.proxies.get(id) ?? listed.get(id))?.uid !== uid)
-    throw refused('you have no such forwarded job')
+  const own = records.proxies.get(id) ?? listed.get(id)
+  if (own?.uid !== uid) throw refused('you have no such forwarded job')
+  if (verb === 'cause') return recordCause(service, own.arrayId ?? id, text)
   const isFrequent = ['move', 'comment'].includes(verb)
   const isRecent = isFrequent && clock.monotonicMs() < queue.atMs + listAgeMsMax
   const job = (isRecent && queue.jobs.find((one) => one.id === id)) || (await readJob(settings, id))

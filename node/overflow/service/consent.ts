@@ -14,7 +14,7 @@ const rememberedMs = 20_000
 /** `no`: overflow does not concern the job. `denied`: it names the partition without access to it. */
 export type Consent = 'yes' | 'no' | 'denied'
 
-export function openConsent(service: Service): (job: QueuedJob) => Promise<Consent> {
+export function openConsent(service: Service) {
   const { settings, market, paths } = service
   const known = new Map<string, unknown>()
   let clearedMs = 0
@@ -59,23 +59,32 @@ export function openConsent(service: Service): (job: QueuedJob) => Promise<Conse
     return partition.get('rootonly') !== 'YES'
   }
 
-  return async (job) => {
+  async function refusalOf(
+    job: QueuedJob,
+  ): Promise<'overflow_off' | 'overflow_denied' | undefined> {
     if (clock.monotonicMs() > clearedMs + rememberedMs) {
       known.clear()
       clearedMs = clock.monotonicMs()
     }
-    const isNamed = job.partitions.includes(settings.partition)
-    if (!isNamed) {
+    if (!job.partitions.includes(settings.partition)) {
       const owner = await remembered(`owner ${job.uid}`, () => readOwner(job.uid))
       const enrolled = remembered('enrolled', () => readEnrolled(paths.state))
-      if (!owner || !isOptedIn(owner, job.account, enrolled)) return 'no'
+      if (!owner || !isOptedIn(owner, job.account, enrolled)) return 'overflow_off'
     }
     for (const partition of service.cluster.partitions) {
       const key = `${partition.get('partitionname')} ${job.uid} ${job.account} ${job.qos}`
-      if (!(await remembered(key, () => allows(partition, job)))) return isNamed ? 'denied' : 'no'
+      if (!(await remembered(key, () => allows(partition, job)))) return 'overflow_denied'
     }
+    return undefined
+  }
+
+  async function of(job: QueuedJob): Promise<Consent> {
+    const isNamed = job.partitions.includes(settings.partition)
+    if (await refusalOf(job)) return isNamed ? 'denied' : 'no'
     // A job of the batch commands finds other sites itself, unless its owner may not hold it.
     const native = await remembered(`native ${job.arrayId}`, () => market.nativeState(job))
     return native === 'unknown' || (isNamed && native === 'stays') ? 'yes' : 'no'
   }
+
+  return { of, refusalOf }
 }

@@ -12,7 +12,7 @@ import { conflictsOf } from '../setup/conflicts.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { indexName, type ListedJob } from '../spool.ts'
 import { isAtLimit, isAutomatic, isWaiting, windowOf } from './candidates.ts'
-import { openConsent } from './consent.ts'
+import type { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { byTurn } from './place.ts'
 import { updateJob, type QueuedJob } from './slurm.ts'
@@ -50,9 +50,8 @@ const unexplainedSecondsMax = 15
 const [jobsMax, examinedMax, bytesMax, readsPerPassMax] = [256, 1_024, 32 * 2 ** 20, 16]
 
 /** Returns the function that makes one pass. */
-export function openListing(service: Service): () => Promise<void> {
+export function openListing(service: Service, consent: Pass['consent']): () => Promise<void> {
   const { settings, records, paths } = service
-  const consent = openConsent(service)
   const users = new Map<number, Listing>()
   const limited = new Map<number, number>()
   let last = service.queue
@@ -164,7 +163,7 @@ async function listUser(
   )
   for (const job of ordered) {
     if (left.room <= 0 || left.bytes <= 0) break
-    const consent = await pass.consent(job)
+    const consent = await pass.consent.of(job)
     if (consent === 'denied')
       await showWait(service, job, `you may not use ${service.settings.partition}`)
     if (consent !== 'yes') continue

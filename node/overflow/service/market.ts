@@ -4,10 +4,11 @@
 // numbers, and none of their text reaches a command or a path [ADMIT-9].
 
 import type { Abortable, ArgsList, JsonRoute } from '../../../protocol/api/route-request.ts'
+import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { domainLogin } from '../../../protocol/rules/jobs/users/login-name.ts'
 import { clock } from '../../system/clock.ts'
 import { isRecord } from '../../system/decoding.ts'
-import { Failure } from '../../system/failure.ts'
+import { Failure, ignoring } from '../../system/failure.ts'
 import { readLogin } from './opt-in.ts'
 import type { QueuedJob } from './slurm.ts'
 
@@ -20,6 +21,8 @@ export interface Market {
   freeCores(): Promise<number>
   /** Returns `unknown` unless the job was submitted with gridnode's batch commands. */
   nativeState(job: QueuedJob): Promise<'unknown' | 'stays' | 'may_leave'>
+  /** [STAY-3] Returns the revision of the daemon's settings, or 0 up to version 0.5.0. */
+  reportStays(staying: readonly { job: QueuedJob; cause: StayCause }[]): Promise<number>
 }
 
 const rowsMax = 10_000
@@ -28,17 +31,37 @@ const countMax = 2 ** 24
 export function openMarket(client: Daemon, stop: AbortSignal): Market {
   const within = (ms: number): AbortSignal => AbortSignal.any([stop, clock.deadline(ms)])
   const names = new Map<number, string>()
+  async function userOf(uid: number): Promise<string | undefined> {
+    const name = names.get(uid) ?? (await readLogin(uid))?.name
+    if (name) names.set(uid, name)
+    return name && (domainLogin(name)?.short ?? name)
+  }
   return {
+    async reportStays(staying) {
+      const jobs = []
+      for (const [uid, own] of Map.groupBy(staying, ({ job }) => job.uid)) {
+        const user = (await userOf(uid)) ?? String(uid)
+        for (const { job, cause } of own)
+          jobs.push({
+            id: job.arrayId,
+            user,
+            tasks: job.tasks.split(',').length,
+            cores: job.cores,
+            cause,
+          })
+      }
+      const response = await client
+        .call('PUT /v1/native-jobs/stays', { body: { jobs }, signal: within(10_000) })
+        .catch(ignoring('not_found'))
+      const revision = isRecord(response) && response['revision']
+      return Number.isSafeInteger(revision) ? Number(revision) : 0
+    },
     freeCores: async () =>
       parseOffers(await client.call('GET /v1/offers', { query: {}, signal: within(5_000) })),
     async nativeState({ arrayId, uid }) {
       // Another user can register a job under this ID.
-      const name = names.get(uid) ?? (await readLogin(uid))?.name
-      if (name) names.set(uid, name)
-      const query = {
-        numbers: [String(arrayId)],
-        ...(name && { user: domainLogin(name)?.short ?? name }),
-      }
+      const user = await userOf(uid)
+      const query = { numbers: [String(arrayId)], ...(user && { user }) }
       const rows = rowsOf(await client.call('GET /v1/batch', { query, signal: within(10_000) }))
       const native = rows.map((row) => row['native']).find(isRecord)
       return !native ? 'unknown' : native['staysBecause'] === undefined ? 'may_leave' : 'stays'

@@ -11,6 +11,7 @@ import { livePartitions } from '../setup/slurm-programs.ts'
 import { isOverflowPartition } from '../slurm-job.ts'
 import { openAgents } from './agents.ts'
 import { changeJobs } from './changes.ts'
+import { openConsent } from './consent.ts'
 import { restoreLimits } from './limits.ts'
 import { openListing } from './listing.ts'
 import { isAway, writeGrants } from './moves.ts'
@@ -18,10 +19,11 @@ import { maintainRoute } from './route.ts'
 import { scontrol } from './slurm.ts'
 import { openRecords, type Cluster, type Service, type ServiceParts } from './state.ts'
 import { statusFile, type ServiceStatus } from './status.ts'
+import { reportStays } from './stays.ts'
 import { openUnblocking } from './unblock.ts'
 import { openWatch } from './watch.ts'
 
-const pauseMs = { prompt: 100, watch: 500, routine: 2_000, cluster: 30_000 } as const
+const pauseMs = { prompt: 100, watch: 500, routine: 2_000, stays: 10_000, cluster: 30_000 } as const
 const problemMs = 120_000
 const problemsMax = 64
 
@@ -85,6 +87,7 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
   const withSlurm = (action: () => Promise<void>) => async (): Promise<void> => {
     if (service.cluster.config !== '') await action()
   }
+  const consent = openConsent(service)
   writeGrants(service)
   await Promise.all([
     repeat("read Slurm's settings", pauseMs.cluster, async () => {
@@ -102,7 +105,8 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
       else publish(hasSlurm ? 'no_daemon' : 'no_slurm')
     }),
     repeat('follow the proxies', pauseMs.watch, withSlurm(openWatch(service))),
-    repeat('list the waiting jobs', pauseMs.prompt, openListing(service)),
+    repeat('list the waiting jobs', pauseMs.prompt, openListing(service, consent)),
+    repeat('report why jobs stay', pauseMs.stays, () => reportStays(service, consent)),
     repeat('start the agents', pauseMs.watch, openAgents(service)),
     repeat(
       'change jobs for their owners',

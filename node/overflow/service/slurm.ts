@@ -65,6 +65,7 @@ export interface QueuedJob {
   readonly tasks: string
   readonly uid: number
   readonly gid: number
+  readonly name: string
   readonly account: string
   /** '' without accounting. */
   readonly qos: string
@@ -282,6 +283,7 @@ function jobOf(row: JobRow): QueuedJob {
     tasks,
     uid: Number(row.UserID),
     gid: numberOf(row.GroupID),
+    name: row.Name,
     account: row.Account,
     qos: row.QOS,
     reason: row.Reason,

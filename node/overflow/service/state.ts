@@ -11,6 +11,7 @@ import {
   text,
   type Shaped,
 } from '../../../protocol/base/shape.ts'
+import { stayCauseShape } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { clock } from '../../system/clock.ts'
 import { parseJson } from '../../system/decoding.ts'
 import { replaceFile } from '../../system/files.ts'
@@ -56,6 +57,8 @@ const limitShape = openRecord({
 const returnShape = openRecord({ ...job, since: number, nice: number, bonus: number, tie: number })
 /** A job that is not listed for a time, after `count` moves that came to nothing. */
 const pauseShape = openRecord({ id: number, until: number, count: number })
+/** [STAY-3] Why a job or array stays, under this revision of the daemon's settings. */
+const causeShape = openRecord({ id: number, cause: stayCauseShape, revision: number })
 
 /** Each record belongs to a job, so Slurm's MaxJobCount is the effective limit. */
 const bounds = { max: 10_000_000 }
@@ -63,6 +66,7 @@ const storedShape = openRecord({
   proxies: list(proxyShape, bounds),
   returns: list(returnShape, bounds),
   pauses: optional(list(pauseShape, bounds)),
+  causes: optional(list(causeShape, bounds)),
   limits: optional(list(limitShape, bounds)),
   barred: list(openRecord({ arrayId: number, until: number, seconds: number }), bounds),
 })
@@ -73,6 +77,7 @@ export interface Records {
   readonly proxies: Map<number, ProxyRecord>
   readonly returns: Map<number, Shaped<typeof returnShape>>
   readonly pauses: Map<number, Shaped<typeof pauseShape>>
+  readonly causes: Map<number, Shaped<typeof causeShape>>
   readonly limits: Map<number, Shaped<typeof limitShape>>
   /** The jobs and arrays that have returned. */
   readonly barred: Map<number, Bar>
@@ -111,6 +116,8 @@ export interface Service extends ServiceParts {
   listed: Map<number, QueuedJob>
   isListing: boolean
   hasDaemon: boolean
+  /** [STAY-5] Changes with the daemon's settings. */
+  revision?: number
 }
 
 export interface Cluster {
@@ -145,6 +152,7 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
     proxies: new Map(stored?.proxies.map((one) => [one.id, one])),
     returns: new Map(stored?.returns.map((one) => [one.id, one])),
     pauses: new Map(stored?.pauses?.map((one) => [one.id, one])),
+    causes: new Map(stored?.causes?.map((one) => [one.id, one])),
     limits: new Map(stored?.limits?.map((one) => [one.id, one])),
     barred: new Map(stored?.barred.map((one) => [one.arrayId, one])),
   }

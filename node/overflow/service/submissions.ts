@@ -2,6 +2,7 @@
 
 import { constants, open } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { codeOf } from '../../system/failure.ts'
 import { exclusivityOf, jobFormat, parseJobs, type SlurmJob } from '../slurm-job.ts'
 import type { Submission } from '../spool.ts'
@@ -65,12 +66,17 @@ export function openSubmissions(service: Service) {
     const perNode = Number.parseInt(fieldOf(request, 'NtasksPerN:B:S:C')) || Infinity
     const stated = Number(/^(\d+)-/.exec(fieldOf(request, 'NumNodes'))?.[1] ?? 1)
     const nodes = Math.max(stated, Math.ceil(Number(record.fields.NumTasks) / perNode) || 1)
-    const obstacles: readonly (readonly [boolean, string])[] = [
+    const obstacles: readonly (readonly [boolean, string, StayCode?])[] = [
       [job.gid !== (await readLogin(job.uid))?.gid, 'it was not submitted with your primary group'],
       [fieldOf(request, 'ReqNodeList') !== '(null)', 'it names nodes of this cluster'],
       [exclusivityOf(record.fields) === 'NODE', 'it requests entire nodes (--exclusive)'],
-      [nodes > settings.nodes.length, `it has more than ${settings.nodes.length} nodes`],
+      [
+        nodes > settings.nodes.length,
+        `it has more than ${settings.nodes.length} nodes`,
+        'proxy_nodes',
+      ],
     ]
+    const [, obstacle, code = 'job_option'] = obstacles.find(([applies]) => applies) ?? []
     return {
       ...saved,
       fields: { ...record.fields, ...transient, NumNodes: String(nodes) },
@@ -80,7 +86,8 @@ export function openSubmissions(service: Service) {
       cluster: fieldOf(cluster.config, 'ClusterName'),
       qos: job.qos,
       hasHome: job.partitions.some((one) => one !== settings.partition),
-      obstacle: obstacles.find(([applies]) => applies)?.[1],
+      obstacle,
+      ...(obstacle !== undefined && { cause: { code } }),
     }
   }
 }

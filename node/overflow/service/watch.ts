@@ -125,7 +125,7 @@ async function scanQueue(watch: Watch): Promise<QueuedJob[]> {
   )
   service.queue = { at, atMs, jobs, ties: tiesOf(jobs), hasNews }
   const unfinished = new Set(jobs.flatMap(({ id, arrayId }) => [id, arrayId]))
-  for (const table of [records.barred, records.pauses])
+  for (const table of [records.barred, records.pauses, records.causes])
     for (const id of table.keys()) if (!unfinished.has(id)) table.delete(id)
   for (const [id, ms] of touched) if (ms + idleScanMs < atMs) touched.delete(id)
   return all

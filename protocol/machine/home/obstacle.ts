@@ -15,6 +15,7 @@ import {
   type Shortfall,
   type SizeReason,
 } from '../../rules/jobs/shortfall.ts'
+import type { StayCause } from '../../rules/jobs/stay-reasons.ts'
 import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance.ts'
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
@@ -36,6 +37,8 @@ interface Miss {
   readonly reason: ObstacleReason
   readonly merit: bigint
   readonly candidate: Candidate
+  /** Present if it is more specific than `reason`. */
+  readonly cause?: StayCause | undefined
   /** @param site `site`, or a qualified form such as `allowed site` */
   explain(site: string, alike: readonly Miss[]): Obstacle
 }
@@ -57,6 +60,23 @@ const nearness: readonly ObstacleReason[] = [
   'budget',
 ]
 
+const stayCauses: Readonly<Record<ObstacleReason, StayCause>> = {
+  placement: { code: 'no_host' },
+  account: { code: 'export_rule' },
+  ability: { code: 'host_ability' },
+  gpu_model: { code: 'gpu' },
+  requirements: { code: 'no_host' },
+  licences: { code: 'job_option', subject: '--licenses' },
+  gpus: { code: 'gpu' },
+  nodes: { code: 'size', subject: 'nodes' },
+  cores: { code: 'size', subject: 'cores' },
+  memory: { code: 'size', subject: 'memory' },
+  walltime: { code: 'time_limit' },
+  credit: { code: 'credit' },
+  allowance: { code: 'allowance' },
+  budget: { code: 'budget' },
+}
+
 /** Attributes that change with a site's load: a requirement on them may be met later. */
 const volatile = /\b(\w+_free|tasks_queued|tasks_running|factor_permille|price_\w+|reputation\w*)\b/
 
@@ -69,15 +89,29 @@ export function obstacleOf(turn: Turn, job: Job): Obstacle | undefined {
 
 /** @param job undefined for a draft, which has not been submitted */
 export function obstacleFor(turn: Turn, document: ConstrainedJob, job?: Job): Obstacle | undefined {
+  return nearestMiss(turn, document, job)?.obstacle
+}
+
+/** [STAY-1] Returns undefined if another site could run the job, or if none has a known offer. */
+export function whyNoOtherSite(turn: Turn, document: ConstrainedJob): StayCause | undefined {
+  const found = nearestMiss(turn, { ...document, place: 'remote' })
+  return found && (found.cause ?? stayCauses[found.obstacle.reason])
+}
+
+function nearestMiss(
+  turn: Turn,
+  document: ConstrainedJob,
+  job?: Job,
+): (Pick<Miss, 'cause'> & { readonly obstacle: Obstacle }) | undefined {
   const { view, self, now } = turn
   const avoid: readonly string[] = (job && view.get('jobOrders', job.id)?.avoid) ?? []
   const members = new Set<string>([self.site, ...[...view.entries('members')].map(([one]) => one)])
   const placed = [...members].filter(
     (site) => isAllowed(turn, document, site) && !avoid.includes(site),
   )
-  if (placed.length === 0) return noSiteAllowed(members.size)
+  if (placed.length === 0) return { obstacle: noSiteAllowed(members.size) }
   const allowed = placed.filter((site) => runsJobs(turn, site))
-  if (allowed.length === 0) return onlyBuyers(placed, placed.length < members.size)
+  if (allowed.length === 0) return { obstacle: onlyBuyers(placed, placed.length < members.size) }
   const requirement = volatile.test(document.requirements)
     ? undefined
     : compiled(document.requirements)
@@ -113,7 +147,10 @@ export function obstacleFor(turn: Turn, document: ConstrainedJob, job?: Job): Ob
     unknown.length === 0
       ? ''
       : ` (no current offer from ${unknown.length === 1 ? unknown[0] : `${unknown.length} sites`})`
-  return { ...obstacle, detail: clip(obstacle.detail, 300) + rest }
+  return {
+    obstacle: { ...obstacle, detail: clip(obstacle.detail, 300) + rest },
+    cause: nearest.cause,
+  }
 }
 
 /** [JOB-17] Returns why the job can never run, if all the sites that it names are retired. */
@@ -214,8 +251,14 @@ function unsuitable(
   requirement: Requirement | undefined,
   candidate: Candidate,
 ): Miss | undefined {
-  const miss = (reason: ObstacleReason, explain: Miss['explain'], merit = 0): Miss => ({
+  const miss = (
+    reason: ObstacleReason,
+    explain: Miss['explain'],
+    cause?: StayCause,
+    merit = 0,
+  ): Miss => ({
     reason,
+    cause,
     merit: BigInt(merit),
     candidate,
     explain,
@@ -232,8 +275,10 @@ function unsuitable(
   const missing = abilities.find((ability) => !site.abilities.includes(ability))
   if (missing === 'gpus' || missing === 'nodes') {
     const sizes = { ...site, gpusTotal: 0, nodesTotal: 1, walltimeSecondsMax: 0 }
-    return miss('ability', (sites) =>
-      sizeObstacle(shortfallOf(missing, document, sizes), document, sites),
+    return miss(
+      'ability',
+      (sites) => sizeObstacle(shortfallOf(missing, document, sizes), document, sites),
+      stayCauses[missing],
     )
   }
   const needs = { abilities, gpus: 0, licences: [], ...(data && { data }) }
@@ -256,28 +301,39 @@ function unsuitable(
                 ? 'change its inputs or image; gridnode sites SITE lists what a site provides'
                 : 'remove that request',
     })
-    return miss('ability', explain, provided)
+    return miss('ability', explain, { code: 'host_ability', subject: missing }, provided)
   }
   if (isMet(requirement, candidate)) {
     const { mismatch, offer } = candidate
     if (!mismatch || mismatch.kind === 'pending') return undefined
-    return miss('requirements', (sites) => ({
-      reason: 'requirements',
-      detail: `needs software or a CPU that no ${sites} has (${offer.site}: ${mismatch.detail})`,
-      advice: 'allow other sites, or submit it without that dependency',
-    }))
+    return miss(
+      'requirements',
+      (sites) => ({
+        reason: 'requirements',
+        detail: `needs software or a CPU that no ${sites} has (${offer.site}: ${mismatch.detail})`,
+        advice: 'allow other sites, or submit it without that dependency',
+      }),
+      mismatch.cause,
+    )
   }
   const model = requiredGpuModel(document.requirements)
   if (model !== undefined && !isMet(compiled(withGpuModel(undefined, model)), candidate)) {
-    return miss('gpu_model', (sites, alike) => modelObstacle(model, sites, alike))
+    return miss('gpu_model', (sites, alike) => modelObstacle(model, sites, alike), {
+      code: 'gpu',
+      subject: model,
+    })
   }
   const program = missingContainerProgram(document.requirements, candidate.attributes)
   if (program !== undefined) {
-    return miss('requirements', (sites) => ({
-      reason: 'requirements',
-      detail: `runs ${program}, which no ${sites} provides`,
-      advice: 'pass the image with --image instead, or ask a site to install the program',
-    }))
+    return miss(
+      'requirements',
+      (sites) => ({
+        reason: 'requirements',
+        detail: `runs ${program}, which no ${sites} provides`,
+        advice: 'pass the image with --image instead, or ask a site to install the program',
+      }),
+      { code: 'host_ability', subject: program },
+    )
   }
   return miss('requirements', (sites) => ({
     reason: 'requirements',

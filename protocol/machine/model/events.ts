@@ -282,6 +282,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly request: string
       readonly job: JobId
       readonly update: NativeUpdate
+      /** [STAY-5] The settings that kept the job have changed. */
+      readonly isReconsidered?: true
       readonly signed?: SignedJob
       /** The stored trees of `update.outputs`. */
       readonly trees?: readonly {

@@ -1,4 +1,6 @@
-// Names the reasons for which a job stays at its home.
+// Names the reasons for which a job stays at its home. `api/text/stay-text.ts` describes them.
+
+import { openRecord, optional, text, type Shape } from '../../base/shape.ts'
 
 export const stayCodes = [
   /** A module, or other software of the site, is not in `data.export_software`. */
@@ -18,6 +20,33 @@ export const stayCodes = [
   'node_name',
   'no_export',
   'too_large',
+  'slow_transfer',
+  'unsent_file',
+  'changing_files',
+  'coordination',
+  'job_option',
+  'restricted',
+  'missed_software',
+  'missed_file',
+  'failed_elsewhere',
+  'submit_filter',
+  'no_agent',
+  'overflow_off',
+  'overflow_denied',
+  'overflow_closed',
+  'proxy_nodes',
+  'proxy_files',
+  'export_rule',
+  'credit',
+  'allowance',
+  'budget',
+  'cpu',
+  'gpu',
+  'size',
+  'time_limit',
+  'cvmfs',
+  'host_ability',
+  'no_host',
   'other',
 ] as const
 export type StayCode = (typeof stayCodes)[number]
@@ -26,4 +55,32 @@ export interface StayCause {
   readonly code: StayCode
   /** The site's module, directory, variable or feature. It never names a user's file. */
   readonly subject?: string | undefined
+}
+
+const sentShape = openRecord({
+  code: text({ bytesMax: 64 }),
+  subject: optional(text({ bytesMax: 256 })),
+})
+
+export const stayCauseShape: Shape<StayCause> = {
+  takes: 'a code and an optional subject',
+  decode: (value, path) => knownCause(sentShape.decode(value, path)),
+}
+
+/** A later version may send other codes. A subject is one printable word. */
+export function knownCause({
+  code,
+  subject = '',
+}: Omit<StayCause, 'code'> & { readonly code: string }): StayCause {
+  return {
+    code: stayCodes.find((one) => one === code) ?? 'other',
+    ...(/^[!-~]{1,100}$/.test(subject) && { subject }),
+  }
+}
+
+/** [STAY-5] Returns whether the job might leave under other settings of its home. */
+export function dependsOnSettings({ code }: StayCause): boolean {
+  return /^(software_\w+|system|site_\w+|node_name|cpu|no_export|too_large|missed_software)$/.test(
+    code,
+  )
 }

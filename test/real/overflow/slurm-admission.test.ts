@@ -55,7 +55,11 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
     searchPath: slurmPath,
     slurmConf: cluster.confPath,
   }
-  const market = { freeCores: async () => 0, nativeState: async () => 'unknown' as const }
+  const market = {
+    freeCores: async () => 0,
+    reportStays: async () => 0,
+    nativeState: async () => 'unknown' as const,
+  }
   const log: string[] = []
   const start = () => {
     const controller = new AbortController()

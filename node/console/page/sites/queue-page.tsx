@@ -3,6 +3,7 @@
 
 import type { QueueRow } from '../../../../protocol/api/console.ts'
 import { pointsText } from '../../../../protocol/api/text/scheduling-text.ts'
+import { Stays } from '../admin/stays.tsx'
 import { CommandFooter, JobLink } from '../shared/components.tsx'
 import { grouped, message, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
@@ -63,6 +64,7 @@ export function Queue(): Rendered {
             : 'This site has neither queues nor fair share: jobs are scheduled oldest first.'}
         </p>
       )}
+      <Stays />
       <CommandFooter line="gridnode status --all-users" />
     </>
   )

@@ -45,6 +45,10 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   if (!job?.native) return refuse('not_found', `job ${event.job} is not in this site's scheduler`)
   const error = (update.leave ?? update.copy) && whyNoDeparture(turn, job, event)
   if (error !== undefined) return refuse('state', error)
+  if (event.isReconsidered && !job.native.snapshots) {
+    const { staysBecause: _, ...native } = job.native
+    changeJob(turn, job.id, { native })
+  }
   if (update.withdraw === 'stale') discardSnapshot(turn, job.id)
   if (update.withdraw === 'unheld') raiseFence(turn, job, update.unheld)
   if (update.stays !== undefined) withdrawCopies(turn, job.id)

@@ -1,0 +1,60 @@
+// [STAY-2] Carries the cause for which a job stays at its home from its failure to the daemon.
+
+import { unshape } from '../../protocol/base/shape.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import {
+  knownCause,
+  type StayCause,
+  type StayCode,
+} from '../../protocol/rules/jobs/stay-reasons.ts'
+import type { Context } from '../base/command.ts'
+import { CommandFailure } from '../base/failure.ts'
+
+const byFailure: Readonly<Record<string, StayCode>> = {
+  share_too_large: 'too_large',
+  too_large: 'too_large',
+  spool_full: 'too_large',
+  no_export: 'no_export',
+  bad_inputs: 'unsent_file',
+  no_input: 'unsent_file',
+  inputs_changed: 'changing_files',
+  usage: 'job_option',
+}
+
+export function stayCauseOf(error: unknown): StayCause {
+  if (!(error instanceof CommandFailure)) return { code: 'other' }
+  return knownCause(error.stayCause ?? { code: byFailure[error.code] ?? 'other' })
+}
+
+/**
+ * Returns the cause as the daemon knows it, also if none is given. The job does not depend on this
+ * request, which daemons up to version 0.5.0 refuse: it is then listed without its cause.
+ *
+ * @param quoted the job that no site has bid for. What the offers lack overrides `cause`.
+ */
+export async function reportStay(
+  context: Context,
+  job: string,
+  cause?: StayCause,
+  quoted?: JobDocument,
+): Promise<StayCause> {
+  const body = {
+    ...(cause && { cause: knownCause(cause) }),
+    ...(quoted && { quoted: unshape(quoted) }),
+  }
+  try {
+    return await context.client().call('PUT /v1/jobs/:id/stay', { id: job, body })
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error
+    return cause ?? { code: 'other' }
+  }
+}
+
+/** Reports the first obstacle of a job that has been submitted, if it has one. */
+export async function reportObstacle(
+  context: Context,
+  job: string,
+  [first]: readonly { readonly cause?: StayCause }[] = [],
+): Promise<void> {
+  if (first) await reportStay(context, job, first.cause ?? { code: 'other' })
+}

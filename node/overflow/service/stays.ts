@@ -1,0 +1,89 @@
+// [STAY-3] Reports the waiting jobs that overflow does not forward, and their causes, to the daemon.
+
+import { overflowStaysMax } from '../../../protocol/api/stays.ts'
+import {
+  dependsOnSettings,
+  knownCause,
+  type StayCause,
+} from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { tagOfName } from '../../scheduler/batch/job-script.ts'
+import { isLate, isWaiting } from './candidates.ts'
+import type { openConsent } from './consent.ts'
+import { isAway, showWait } from './moves.ts'
+import { inTurns } from './requests.ts'
+import { readJob, type QueuedJob } from './slurm.ts'
+import { nowSeconds, type Service } from './state.ts'
+
+type Consent = ReturnType<typeof openConsent>
+
+const updatesPerPassMax = 64
+/** An older list of the queue means that the controller is down. */
+const listSecondsMax = 600
+
+/** Stores what an agent has sent as `CODE SUBJECT`. The tasks of an array share it. */
+export function recordCause({ records, revision = 0 }: Service, id: number, text: string): void {
+  const [code = '', subject] = text.split(' ')
+  records.causes.set(id, { id, cause: knownCause({ code, subject }), revision })
+  records.save()
+}
+
+/** Makes one pass. */
+export async function reportStays(service: Service, consent: Consent): Promise<void> {
+  const { settings, records, queue, listed, market } = service
+  const now = nowSeconds()
+  if (!service.hasDaemon || queue.at + listSecondsMax < now) return
+  const unlisted = queue.jobs.filter(
+    (job) =>
+      isWaiting({ ...job, mark: undefined }, settings.partition, now, false) &&
+      !listed.has(job.id) &&
+      !isAway(records.proxies.get(job.id)),
+  )
+  const staying = []
+  for (const job of inTurns(unlisted)) {
+    if (staying.length === overflowStaysMax || service.signal.aborted) break
+    const cause = await causeOf(service, consent, job)
+    if (cause) staying.push({ job, cause })
+  }
+  service.revision = await market.reportStays(staying)
+  await reconsider(service, consent)
+}
+
+async function causeOf(
+  service: Service,
+  consent: Consent,
+  job: QueuedJob,
+): Promise<StayCause | undefined> {
+  const { settings, records, cluster } = service
+  const isNamed = job.partitions.includes(settings.partition)
+  const isBarred = !isNamed && (records.barred.get(job.arrayId)?.until ?? 0) > nowSeconds()
+  if (job.mark === 'returned' || isBarred)
+    return records.causes.get(job.arrayId)?.cause ?? { code: 'other' }
+  const isOfDaemon = tagOfName(job.name) !== undefined
+  if (!isNamed && (isOfDaemon || !job.isReady || !isLate(job, nowSeconds()))) return undefined
+  const refusal = await consent.refusalOf(job)
+  if (refusal) return { code: refusal }
+  if (!cluster.isOpen || !service.mayLeave(job)) return { code: 'overflow_closed' }
+  return isNamed || (job.isPortable && job.limitMinutes > 0) ? undefined : { code: 'job_option' }
+}
+
+/** [STAY-5] A job is listed again once its comment has no mark. */
+async function reconsider(service: Service, consent: Consent): Promise<void> {
+  const { settings, records, queue, revision } = service
+  const outdated = queue.jobs.filter(({ id, arrayId, mark, state, restarts }) => {
+    const known = mark === 'returned' && state === 'PENDING' && records.causes.get(arrayId)
+    const hasLeft = restarts > 0 || records.proxies.has(id)
+    return (
+      known && revision && known.revision !== revision && dependsOnSettings(known.cause) && !hasLeft
+    )
+  })
+  let left = updatesPerPassMax
+  for (const job of inTurns(outdated)) {
+    if (await consent.refusalOf(job)) continue
+    if (left-- === 0 || service.signal.aborted) break
+    await service.exclusively(async () => {
+      const current = await readJob(settings, job.id)
+      if (current?.state === 'PENDING' && current.mark === 'returned')
+        await showWait(service, current, '')
+    })
+  }
+}

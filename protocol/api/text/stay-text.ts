@@ -1,0 +1,111 @@
+// Describes each reason for which jobs stay at their home, and the step that would remove it.
+
+import type { StayCode } from '../../rules/jobs/stay-reasons.ts'
+import type { StayRow } from '../stays.ts'
+
+const owner = "only the job's owner can change this"
+const largerSite = `another site must allow such jobs; otherwise ${owner}`
+
+export const stayTexts: Readonly<Record<StayCode, readonly [reason: string, fix: string]>> = {
+  software_not_exported: [
+    'software is not exported',
+    'add its directory and its modulefiles to data.export_software',
+  ],
+  software_licensed: [
+    'software is licensed',
+    'if its license allows copies, remove it from data.licensed_modules; or share a platform.stack with another site',
+  ],
+  software_unpacked: [
+    'software cannot be packed',
+    'make it world-readable; if it is too large, raise staging.spool_max',
+  ],
+  modules_unknown: ['modules are not known before the run', owner],
+  system: ["needs this site's operating system", "run 'gridnode admin publish-system'"],
+  site_mpi: [
+    "uses this site's MPI on several nodes",
+    'set platform.stack, if another site has the same software',
+  ],
+  site_addition: [
+    'uses what a prolog or plugin adds',
+    "run 'gridnode admin probe'; if the reason remains, only the job's owner can change it",
+  ],
+  node_name: [
+    'names nodes, a node feature or a GPU type',
+    "define a feature or GPU type in platform.node_names; only the job's owner can remove a node list",
+  ],
+  no_export: ['uses data that must not leave', 'remove the directory from data.no_export'],
+  too_large: ['files are too large', 'raise staging.share_max and staging.spool_max'],
+  slow_transfer: ['the transfer would take longer than the wait', owner],
+  unsent_file: ['uses a file or variable that is not sent', owner],
+  changing_files: ['files change while the job waits', owner],
+  coordination: ['depends on other jobs or tasks at this site', owner],
+  job_option: ['has an option that only this site can apply', owner],
+  restricted: ['submitted for this site only', owner],
+  missed_software: [
+    'an earlier run lacked software of this site',
+    'data.export_software must include it, and the owner must load its module or name its path',
+  ],
+  missed_file: ['an earlier run lacked a file', owner],
+  failed_elsewhere: ['a run at another site failed or was discarded', owner],
+  submit_filter: [
+    'the scheduler does not let owners change their jobs',
+    "let the submit filter accept job holds and new begin times, or run 'gridnode overflow setup'",
+  ],
+  no_agent: [
+    "a logout would end the owner's agent",
+    'enable gridnode-agents.service on the login nodes',
+  ],
+  overflow_off: [
+    'the owner does not use overflow',
+    "run 'gridnode overflow on' for the user or the account",
+  ],
+  overflow_denied: [
+    'the owner may not use the overflow partition',
+    "change the partition's access lists in slurm.conf",
+  ],
+  overflow_closed: ['overflow is paused or not ready', "follow the advice of 'gridnode health'"],
+  proxy_nodes: [
+    'has more nodes than there are proxy nodes',
+    "run 'gridnode overflow setup --nodes N'",
+  ],
+  proxy_files: [
+    "the proxy machine cannot access the job's directory",
+    "mount the users' file systems on the proxy machine",
+  ],
+  export_rule: ['the export rules exclude the other sites', 'change accounts.export'],
+  credit: [
+    'this site lacks credit',
+    'settle the balance, or ask another site to raise credit.limits',
+  ],
+  allowance: ['the allowance or allocation is too small', 'raise that of the user or the project'],
+  budget: ["the job's budget is too small", owner],
+  cpu: ['no other site has the CPU', `another site must offer it; otherwise ${owner}`],
+  gpu: ['no other site has the GPUs', `another site must offer them; otherwise ${owner}`],
+  size: ['too large for the other sites', largerSite],
+  time_limit: ['the time limit exceeds those of the other sites', largerSite],
+  cvmfs: [
+    'no other site has the CVMFS repository',
+    'ask another site to mount it, and to list it in platform.cvmfs',
+  ],
+  host_ability: [
+    'the other sites lack a feature',
+    "ask another site to upgrade, and to follow the advice of 'gridnode admin probe'",
+  ],
+  no_host: [
+    'no other site is allowed, or accepts the job',
+    `add a site with 'gridnode admin invite'; otherwise ${owner}`,
+  ],
+  other: ['another reason', `${owner}; the job's status or comment has the details`],
+}
+
+export function stayLabel({ reason, subject }: StayRow): string {
+  return subject === undefined ? reason : `${reason}: ${subject}`
+}
+
+/** Names the user with the largest share, as in `ada 80%, 2 more`. */
+export function stayUsers({ users, userCount, coreSeconds }: StayRow): string {
+  const [first] = users
+  if (!first || userCount === 1) return first?.user ?? ''
+  const percent = (100n * BigInt(first.coreSeconds)) / BigInt(Math.max(1, coreSeconds))
+  return `${first.user} ${percent}%, ${userCount - 1} more`
+}
