@@ -63,6 +63,11 @@ const adminCommands: CommandTable = {
     summary: 'convert the data directory for the previous version',
     load: async () => (await import('./commands/daemon/downgrade.ts')).downgrade,
   },
+  stays: {
+    role: 'administrator',
+    summary: 'list what keeps waiting jobs at this site',
+    load: async () => (await import('./commands/daemon/stays.ts')).stays,
+  },
   metrics: {
     role: 'administrator',
     summary: 'print metrics in the Prometheus text format',

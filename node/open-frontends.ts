@@ -1,6 +1,7 @@
 // The last phase of startup: opens the services for users and administrators, which are the local
 // API, the web console, the gateway, the ledger server, metrics and notifications.
 
+import { statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join, resolve } from 'node:path'
 import { jobRequests } from './api/job-requests.ts'
@@ -18,6 +19,7 @@ import { openSignOn } from './console/sign-on/sign-on.ts'
 import { sourceLookups } from './data/lookups.ts'
 import { openOutputRelay } from './home/native/output-relay.ts'
 import { openSiteSoftware } from './home/software/site-software.ts'
+import { openStayRecords } from './home/stays/stay-records.ts'
 import { readPublishedSystem } from './host/system/published-system.ts'
 import type { LiveLog } from './ledger/live-log.ts'
 import { startLogServer } from './ledger/serve-log.ts'
@@ -217,6 +219,23 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     }),
     (one) => one.stop(),
   )
+  const stays = opened.add(
+    openStayRecords({
+      directory,
+      loop,
+      watchers,
+      logger,
+      self: () => current.self,
+      settings() {
+        const { data, platform, staging } = current.config
+        const versions = ['system-layer/published.json', 'probe-findings.json'].map(
+          (name) => statSync(join(directory, name), { throwIfNoEntry: false })?.mtimeMs,
+        )
+        return [data, platform, staging, versions]
+      },
+    }),
+    (one) => one.stop(),
+  )
   const trade = openTrade({ tables: loop.tables, store, own: self.site })
   const signOn = openSignOn({
     directory,
@@ -285,6 +304,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     health,
     metrics,
     history,
+    stays,
     trade,
     today: () => todayView({ ...core, tables: loop.tables, history, trade }),
     snapshots: parts.snapshots,

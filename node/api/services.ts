@@ -11,6 +11,7 @@ import type { SourceLookups } from '../data/lookups.ts'
 import type { OutputRelay } from '../home/native/output-relay.ts'
 import type { NativeWatch } from '../home/native/watch-native.ts'
 import type { SiteSoftware } from '../home/software/site-software.ts'
+import type { StayRecords } from '../home/stays/stay-records.ts'
 import type { TicketService } from '../home/ticket-service.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { SiteProbe } from '../host/probe/site-probe.ts'
@@ -82,6 +83,7 @@ export interface Services {
   readonly health: SiteHealth
   readonly metrics: SiteMetrics
   readonly history: History
+  readonly stays: StayRecords
   readonly trade: Trade
   /** Returns the site's status and a summary of today's activity. */
   today(): Promise<TodayResponse>

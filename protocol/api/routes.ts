@@ -13,6 +13,7 @@ import type {
   ProxySubmission,
   NativeUpdate,
 } from '../rules/jobs/native/native-job.ts'
+import type { StayCause } from '../rules/jobs/stay-reasons.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
 import type { BatchRow, ResultTree, TaskLookups } from './batch.ts'
 import type { BidsResponse } from './bids.ts'
@@ -110,6 +111,7 @@ import type { JobMetrics } from './schemas/task-metrics.ts'
 import type { LinkRow, NewLink, SignOnFinish, SignOnInfo, SignOnStart } from './sign-on.ts'
 import type { SiteLayersBody, SiteLayerState } from './site-software.ts'
 import type { BackupResponse, InviteResponse, InvitesResponse, ReloadResponse } from './site.ts'
+import type { OverflowStays, StaysResponse } from './stays.ts'
 import type { SystemLayerResponse } from './system-layer.ts'
 import type { KeyResponses, TokensResponse } from './tokens.ts'
 import type { RemoteInputs } from './transfers.ts'
@@ -330,6 +332,9 @@ export interface Routes {
   'GET /v1/native-jobs': { query: { user?: string; forwarded?: 0 | 1 }; response: NativeJobs }
   'GET /v1/native-jobs/task': { query: { id: number }; response: NativeTask }
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
+  'GET /v1/stays': { query: { days?: number }; response: StaysResponse }
+  'PUT /v1/jobs/:id/stay': { body: { cause?: StayCause; quoted?: unknown }; response: StayCause }
+  'PUT /v1/native-jobs/stays': { body: OverflowStays; response: { revision: number } }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }

@@ -6,10 +6,12 @@ import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { reportStay } from '../../jobs/stay-causes.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { earliest } from '../../results/follow-streams.ts'
 import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
 import { rememberMisses } from '../../results/misses/memory.ts'
+import { missCause } from '../../results/misses/miss-cause.ts'
 import { openOutdated } from '../../results/misses/outdated-files.ts'
 import { noteCost } from '../../results/misses/recorder-cost.ts'
 import { sendMissed } from '../../results/misses/repair.ts'
@@ -206,6 +208,7 @@ async function check(
   if (inputs) job.repairs.set(row.job, inputs)
   const isSent = inputs !== undefined
   const text = missText(misses, job, { advises: !isSent })
+  if (!isSent) await reportStay(context, row.job, missCause(misses, job))
   // The copy-back reports the miss of a task that does not run again.
   return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
 }

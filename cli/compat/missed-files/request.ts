@@ -9,10 +9,11 @@ import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { staying } from '../../base/failure.ts'
 import { addMissed } from '../../results/misses/add-missed.ts'
 import { findMisses, missText } from '../../results/misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from '../../results/misses/memory.ts'
+import { missCause } from '../../results/misses/miss-cause.ts'
 import { localeUseOf } from '../../results/misses/missing-locale.ts'
 import { addedSecondsFor } from '../../results/misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from '../../results/misses/script-patterns.ts'
@@ -156,5 +157,6 @@ export function requireKnownFiles(
     misses.length > 0
       ? missText(misses, job)
       : verdict && `${verdict}; any edit of the script lets it leave again`
-  if (text !== undefined) throw failure('stays_home', `an earlier job of this script ${text}`)
+  if (text !== undefined)
+    throw staying(missCause(misses, job), `an earlier job of this script ${text}`, 'stays_home')
 }

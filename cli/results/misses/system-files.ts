@@ -32,7 +32,10 @@ const searchedDirectory =
   /\/(s?bin|lib(32|64|exec)?|include|[\w-]+-linux(-gnu)?|tls|glibc-hwcaps(\/.*)?)$/
 
 /** Returns whether the site's administrators have installed a path that the job was not given. */
-export function isSiteSoftware(path: string, { record, rules, layers }: TaskView): boolean {
+export function isSiteSoftware(
+  path: string,
+  { record, rules, layers }: Pick<TaskView, 'record' | 'rules' | 'layers'>,
+): boolean {
   if (isUnder(path, [record.root, ...layers]) || isInside(path, rules.home)) return false
   if (systemDirectories.test(path)) return true
   if (isOwn(statusOf(path))) return false

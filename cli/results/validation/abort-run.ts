@@ -7,12 +7,14 @@ import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { reportStay } from '../../jobs/stay-causes.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { lockedReceipt, writeReceipt } from '../append-output.ts'
 import { runOf } from '../delivered-files.ts'
 import type { Task } from '../merge-state.ts'
 import { findMisses, missText } from '../misses/find-misses.ts'
 import { rememberMisses } from '../misses/memory.ts'
+import { missCause } from '../misses/miss-cause.ts'
 import { sendMissed } from '../misses/repair.ts'
 import { expiredJobs, openRecords } from '../records.ts'
 import { markDiscardedRun, outputFilesOf, type BatchTask } from '../write-streams.ts'
@@ -60,6 +62,8 @@ export async function runsAgain(context: Context, one: Task, judged: Judged): Pr
   const mayHelp = isMiss || (!hasHome && verdict.code !== 'unrecorded' && !review.followsRejected)
   const isSent = mayHelp && (await sendAgain(context, one, judged))
   const text = isMiss ? missText(review.misses, review.job, { advises: !isSent }) : verdict.text
+  if (isMiss && !isSent)
+    await reportStay(context, one.row.job, missCause(review.misses, review.job))
   if (!(await requestRerun(context, one, { text, isSent, fails: failureFor(verdict) })))
     return false
   await markDiscardedRun(records, one)

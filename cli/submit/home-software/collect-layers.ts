@@ -6,7 +6,7 @@ import { repositoryAt } from '../../../protocol/rules/jobs/platform/cvmfs.ts'
 import { isInside, layersMax, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../base/command.ts'
 import { resolveLinks, type PassedLink } from '../local-paths.ts'
-import { isUnder, type Obstacle } from '../share/share-draft.ts'
+import { isUnder, siteDirectoryOf, type Obstacle } from '../share/share-draft.ts'
 import { exists } from '../software/file-lookup.ts'
 import { prefixOf, wanted, type Wanted } from './module-paths.ts'
 import { describeSiteLayers } from './site-layers.ts'
@@ -125,8 +125,14 @@ function mayBeLayer(
     detail: string,
     subject = path,
   ): false => {
+    // [STAY-1] A path outside the site's trees may be a user's.
+    const shown = isUnder(subject, site.trees) ? subject : siteDirectoryOf(subject)
     if (isRequired)
-      found.obstacles.push({ text: `${subject} ${detail}`, origin, cause: { code, subject } })
+      found.obstacles.push({
+        text: `${subject} ${detail}`,
+        origin,
+        cause: { code, subject: shown },
+      })
     return false
   }
   const [refusal, repository] = [refused.get(path), repositoryAt(path)]

@@ -25,7 +25,7 @@ import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
-import { failure, usageFailure } from '../../base/failure.ts'
+import { failure, staying, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { homeSetup, linesOf, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
 import {
@@ -180,6 +180,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     if (spellsDirectory && given.isConfined && !request.isMoved) {
       keepAtHome(draft, {
         text: `the job refers to ${top} by its absolute path, which no other site provides`,
+        cause: { code: 'host_ability', subject: 'roots' },
       })
     }
     // A native job should also write below its owner's HOME, as it would in its scheduler.
@@ -196,6 +197,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
       ;(seesOwnHome ? draft.obstacles : draft.warnings).push({
         text,
         advice: 'define it in the script or in a file that it sources',
+        cause: { code: 'unsent_file' },
       })
     }
     const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
@@ -411,7 +413,12 @@ function requireHome(
     ? (['licensed_modules', 'software_licensed'] as const)
     : (['no_export', 'no_export'] as const)
   const text = `${subject} must not leave this site (data.${key})`
-  if (!mayStay) throw failure('no_export', `${text}, but the job uses it and may not run here`)
+  if (!mayStay)
+    throw staying(
+      { code, subject },
+      `${text}, but the job uses it and may not run here`,
+      'no_export',
+    )
   draft.obstacles.unshift({ text, cause: { code, subject } })
 }
 

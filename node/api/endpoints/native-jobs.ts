@@ -176,13 +176,15 @@ export const nativeJobEndpoints = [
       if (!notes.ok) return notes
       const event = { kind: 'nativeUpdated', job: job.id, update, trees, ...notes.value } as const
       const response = await node.watchers.request(node.loop, event)
+      // What has delayed the job so far would not explain its return.
+      if (update.copy && response.kind === 'done') node.stays.causes.delete(job.id)
       node.nativeWatch.pollSoon()
       return response.kind === 'done' ? ok(undefined) : refusalOf(response)
     }),
   ),
 ]
 
-function ownedBy(node: Services, caller: Caller): (job: JobId) => boolean {
+export function ownedBy(node: Services, caller: Caller): (job: JobId) => boolean {
   const reader = strictReaderOf(node, caller)
   return (job) => reader === 'unrestricted' || isOwn(node.tables, job, reader.key)
 }

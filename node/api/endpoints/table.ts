@@ -27,6 +27,7 @@ import { sessionEndpoints } from './sessions.ts'
 import { signOnEndpoints } from './sign-on.ts'
 import { siteLayersEndpoint } from './site-layers.ts'
 import { siteEndpoints } from './site.ts'
+import { stayEndpoints } from './stays.ts'
 import { systemLayerEndpoints } from './system-layer.ts'
 import { templateEndpoints } from './templates.ts'
 import { tunnelEndpoint } from './tunnel.ts'
@@ -44,6 +45,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   siteLayersEndpoint,
   ...copyBackEndpoints,
   ...nativeJobEndpoints,
+  ...stayEndpoints,
   ...jobEndpoints,
   ...sessionEndpoints,
   ...quoteEndpoints,

@@ -16,6 +16,7 @@ import { parseHistory, parseLog, parseQueue } from '../../../node/scheduler/nati
 import { torqueListed } from '../../../node/scheduler/native/torque.ts'
 import { parsePbsJson } from '../../../node/scheduler/pbs/output.ts'
 import { parseData } from '../../../node/scheduler/pbs/torque-output.ts'
+import { overflowStaysShape } from '../../../protocol/api/stays.ts'
 import { decode } from '../../../protocol/base/encoding.ts'
 import { shaped, unshape } from '../../../protocol/base/shape.ts'
 import {
@@ -23,6 +24,7 @@ import {
   nativeUpdateShape,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
+import { stayCodes } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { slurmRecord } from '../../node/overflow/slurm-record.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
@@ -152,6 +154,22 @@ export const nativeTargets: readonly Target[] = [
         requireThat(
           shaped(nativeUpdateShape, unshape(update.value)).ok,
           'a report that can be sent again',
+        )
+    },
+  },
+  {
+    name: 'causes for which jobs stay',
+    cost: 1,
+    seeds: () => [
+      '{"jobs":[{"cause":{"code":"cpu","subject":"avx2"},"cores":2,"id":7,"tasks":1,"user":"ada"}]}',
+    ],
+    check(input) {
+      const value = decode(input, { bytesMax: 100_000 })
+      const report = value.ok ? shaped(overflowStaysShape, value.value) : value
+      for (const { cause } of report.ok ? report.value.jobs : [])
+        requireThat(
+          stayCodes.includes(cause.code) && !/[^!-~]/.test(cause.subject ?? ''),
+          'a cause that can be shown',
         )
     },
   },

@@ -79,6 +79,9 @@ sweoA ---- -  GET /v1/guests
 ----A ---a -  GET /v1/view/user
 -w--A ---- -  PUT /v1/jobs/:id/copy-back
 -w--A ---- -  PUT /v1/jobs/:id/native
+-w--A ---- -  PUT /v1/jobs/:id/stay
+----A ---- -  PUT /v1/native-jobs/stays
+----A ---a -  GET /v1/stays
 sweoA ---- -  POST /v1/native-jobs
 sweoA ---- -  POST /v1/forwarded-jobs
 sweoA ---- -  POST /v1/native-jobs/arguments

@@ -3,6 +3,7 @@
 import { clip } from '../../../base/clip.ts'
 import { hash, list, openRecord, optional, text, type Shaped } from '../../../base/shape.ts'
 import type { Attributes } from '../requirements.ts'
+import { knownCause, type StayCause } from '../stay-reasons.ts'
 import { repositoriesMax } from './cvmfs.ts'
 import type { HomeSoftware } from './home-software.ts'
 import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
@@ -49,6 +50,7 @@ export interface PlatformMismatch {
   /** `unpublished`: the site may have what the job needs. `pending`: the home will soon know. */
   readonly kind: 'lacks' | 'unpublished' | 'pending'
   readonly detail: string
+  readonly cause?: StayCause
 }
 
 /** A certain mismatch takes precedence over missing information. */
@@ -56,37 +58,61 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
   const { arch, libc, distribution, cpu_features: features, programs } = site.attributes
   const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
   const all = [
-    needs.software &&
-      site.accepts !== 'system' &&
-      site.accepts !== needs.software &&
-      lacks(`cannot run a job with its home's ${needs.software}`),
-    needs.stack &&
-      site.stack !== needs.stack &&
-      lacks(`does not have the software stack ${needs.stack}`),
-    needs.arch &&
-      ofText(arch, 'architecture', (has) =>
-        has === needs.arch ? '' : `is ${has}, but the job's software is for ${needs.arch}`,
-      ),
-    needs.libc &&
-      ofText(libc, 'C library', (has) =>
-        isOlder(has) ? `has glibc ${has}, but the job's software needs ${needs.libc}` : '',
-      ),
-    needs.distribution &&
-      ofText(distribution, 'distribution', (has) =>
-        has === needs.distribution
-          ? ''
-          : `runs ${has}, but the job's software needs ${needs.distribution}`,
-      ),
-    ofList(features, 'CPU feature', [...needs.cpuFeatures, ...(needs.homeCpu ?? [])]),
-    ofRepositories(needs.cvmfs ?? [], site),
-    ofModules(needs, site),
-    ofList(programs, 'program', needs.programs),
-  ].flatMap((one) => one || [])
+    because(
+      'host_ability',
+      needs.software &&
+        site.accepts !== 'system' &&
+        site.accepts !== needs.software &&
+        lacks(`cannot run a job with its home's ${needs.software}`, `home_${needs.software}`),
+    ),
+    because(
+      'no_host',
+      needs.stack &&
+        site.stack !== needs.stack &&
+        lacks(`does not have the software stack ${needs.stack}`, needs.stack),
+    ),
+    because(
+      'cpu',
+      needs.arch &&
+        ofText(arch, 'architecture', (has) =>
+          has === needs.arch ? '' : `is ${has}, but the job's software is for ${needs.arch}`,
+        ),
+    ),
+    because(
+      'system',
+      needs.libc &&
+        ofText(libc, 'C library', (has) =>
+          isOlder(has) ? `has glibc ${has}, but the job's software needs ${needs.libc}` : '',
+        ),
+    ),
+    because(
+      'system',
+      needs.distribution &&
+        ofText(distribution, 'distribution', (has) =>
+          has === needs.distribution
+            ? ''
+            : `runs ${has}, but the job's software needs ${needs.distribution}`,
+        ),
+    ),
+    because(
+      'cpu',
+      ofList(features, 'CPU feature', [...needs.cpuFeatures, ...(needs.homeCpu ?? [])]),
+    ),
+    because('cvmfs', ofRepositories(needs.cvmfs ?? [], site)),
+    because('software_not_exported', ofModules(needs, site)),
+    because('system', ofList(programs, 'program', needs.programs)),
+  ].flat()
   const first = (kind: PlatformMismatch['kind']) => all.find((one) => one.kind === kind)
   return first('lacks') ?? first('pending') ?? first('unpublished')
 }
 
-type Found = PlatformMismatch | undefined
+type Found = (PlatformMismatch & Pick<StayCause, 'subject'>) | undefined
+
+function because(code: StayCause['code'], found: Found | false | ''): PlatformMismatch[] {
+  if (!found) return []
+  const { subject, ...mismatch } = found
+  return [{ ...mismatch, cause: knownCause({ code, subject }) }]
+}
 
 /** @param differenceOf returns '' if the value is suitable */
 function ofText(value: unknown, what: string, differenceOf: (has: string) => string): Found {
@@ -101,7 +127,7 @@ function ofList(value: unknown, what: string, required: readonly string[]): Foun
   const missing = required.find((one) => !one.split('|').some((name) => value.includes(name)))
   return missing === undefined
     ? undefined
-    : lacks(`lacks the ${what} ${missing.replaceAll('|', ' or ')}`)
+    : lacks(`lacks the ${what} ${missing.replaceAll('|', ' or ')}`, missing)
 }
 
 function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
@@ -126,6 +152,7 @@ function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
     missing.parents
       ? `has the module ${missing.name} only after ${missing.parents.join(' and ')}`
       : `lacks the module ${missing.name}`,
+    missing.name,
   )
 }
 
@@ -138,8 +165,8 @@ function isInAttributes(module: string, attributes: Attributes, needs: Platform)
   return levels.length === 0 || `${version}.`.startsWith(`${levels.join('/').replace(/^v/, '')}.`)
 }
 
-function lacks(predicate: string): PlatformMismatch {
-  return { kind: 'lacks', detail: clip(`the site ${predicate}`, 250) }
+function lacks(predicate: string, subject?: string): Found {
+  return { kind: 'lacks', detail: clip(`the site ${predicate}`, 250), subject }
 }
 
 function unpublished(what: string): PlatformMismatch {
