@@ -3,6 +3,7 @@
 
 import type { Hash } from '../../protocol/base/ids.ts'
 import { chunksOf, unpackManifest, unpackRoot } from '../../protocol/rules/jobs/manifest.ts'
+import { isArchivePath } from '../../protocol/rules/jobs/roots.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { lengthBytes } from './format.ts'
 
@@ -40,7 +41,9 @@ export async function readSmallTree(
   const manifestBytes = await read(root.value.chunks[0]!)
   const manifest = manifestBytes && unpackManifest(root.value, manifestBytes)
   if (!manifest?.ok) return undefined
-  const files = chunksOf(manifest.value)
+  // [EXPORT-7] An attached chunk enters the host's spool, which serves all homes.
+  const own = manifest.value.files.filter(({ path }) => !isArchivePath(path))
+  const files = chunksOf({ ...manifest.value, files: own })
   if (files.size <= fileChunksMax && bytesWith(files.values()) <= treeBytesMax) {
     await Promise.all(Array.from(files.keys(), read))
   }

@@ -33,9 +33,16 @@ const [spoolGibMin, spoolGibMax] = [25, 1_024]
 /** Every task pays for its copy. */
 const shareGibMax = 32
 
-export function configText(initial: InitialConfig, machine: Machine): string {
+/** @param proposed keys of [data], which are commented out */
+export function configText(
+  initial: InitialConfig,
+  machine: Machine,
+  proposed: readonly Entry[] = [],
+): string {
   const { site, listen, scheduler, set = {} } = initial
   const { cores = machine.cores, memoryBytes = machine.memoryBytes } = initial
+  const commented = commentedKeys(scheduler, machine)
+  for (const [name, value] of proposed) commented.get('data')!.set(name, `#${name} = ${value}\n`)
   return fileText(
     head,
     [
@@ -46,18 +53,18 @@ export function configText(initial: InitialConfig, machine: Machine): string {
         : []),
       ...Object.entries(set),
     ],
-    commentedKeys(scheduler, machine),
+    commented,
   )
 }
 
 /** By standard section and key: a line that is commented out. */
-type CommentedKeys = ReadonlyMap<string, ReadonlyMap<string, string>>
+type CommentedKeys = ReadonlyMap<string, Map<string, string>>
 
 /** The keys and sections that version 0.3.0 lacks. */
 const laterKeys: ReadonlySet<string> = new Set([
   ...newKeys.keys(),
   ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
-    data.export_software data.licensed_modules data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
+    data.export_software data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
     site.fair_share users.end users.start project.NAME.end project.NAME.start
     queue.NAME.urgent_after user.NAME.end user.NAME.start`.split(/\s+/),
 ])

@@ -3,6 +3,7 @@
 import { timeText } from '../../protocol/base/iso-time.ts'
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import { isSerialArray } from '../../protocol/machine/model/serial-arrays.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { keepingPlatform, platformOf } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import { readSharedTree } from '../staging/shared/tree-record.ts'
 import type { Store } from '../store/level.ts'
@@ -34,7 +35,7 @@ async function* inspectJob({ store }: Site, job: Job): AsyncIterable<Found> {
   const { id, number, user } = job
   const signed = (await find(store, 'jobNotes', id))!.document
   const document = { ...signed, ...(await find(store, 'jobOrders', id))?.changed }
-  const features: string[] = []
+  const features = platformFeatures({ ...document, requirements: signed.requirements })
   if (job.proxy) features.push(`forwarded for Slurm job ${job.proxy.id}`)
   else if (job.native) features.push(`job ${job.native.id} of the scheduler`)
   if (document.as_owner) features.push('runs in place')
@@ -49,6 +50,17 @@ async function* inspectJob({ store }: Site, job: Job): AsyncIterable<Found> {
   if (job.failsAt?.length) yield ['failures', id]
   const platform = platformOf(keepingPlatform(document.requirements, signed.requirements))
   if (platform?.cvmfs && job.waiting.length + job.parked.length > 0) yield ['platform', id]
+}
+
+/** Released versions ignore these keys of the platform term. The home's own nodes satisfy most of them. */
+function platformFeatures({
+  requirements,
+  place,
+}: Pick<JobDocument, 'requirements' | 'place'>): string[] {
+  const term = keepingPlatform('', requirements)
+  if (/ software=/.test(term)) return ["uses its home's software"]
+  const isTranslated = place !== 'home' && / (stack|home_cpu|additions|gpu_gb|nodes)=/.test(term)
+  return isTranslated ? ["needs nodes like its home's"] : []
 }
 
 async function* inspectCopyBack({ store }: Site, job: Job): AsyncIterable<Found> {
@@ -86,7 +98,7 @@ async function* inspectHost({ store, jobsDirectory, usesApptainer }: Site): Asyn
     const name = `${known.job} of ${home}`
     const { allocated } = (await find(store, 'hostContracts', contract)) ?? {}
     const hasView = known.document.seen_at !== undefined && !tranche.asOwner
-    const features: string[] = []
+    const features = platformFeatures(known.document)
     // Their directories lack the inputs, whose absence 0.4.0 would return as deletions.
     if (await readSharedTree(jobsDirectory, id)) features.push('inputs in the cache')
     if (await wasCleaned(jobsDirectory, tranche)) features.push('inputs removed by a cleaner')

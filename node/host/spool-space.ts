@@ -4,7 +4,7 @@
 import { statfs } from 'node:fs/promises'
 import type { Tables } from '../../protocol/base/tables.ts'
 import { get } from '../loop/tables.ts'
-import type { ChunkStore } from '../staging/chunk-store.ts'
+import { siteLayersOwner, type ChunkStore } from '../staging/chunk-store.ts'
 import { diskBudgetOf } from '../store/disk-budget.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
@@ -100,7 +100,7 @@ export async function releaseOrphans(
     const table = tablesByOwnerKind.get(kind)
     if (kind === 'result' && get(tables, 'jobs', id)?.isPurged)
       await chunks.release(owner, { discard: true })
-    if (!table || get(tables, table, id)) continue
+    if (!table || owner === siteLayersOwner || get(tables, table, id)) continue
     await chunks.release(owner, {
       discard: table === 'jobs',
       // A submission retains its inputs before the job has a record.

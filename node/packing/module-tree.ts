@@ -39,6 +39,7 @@ export interface TreeRequest {
   isWanted(module: Pick<SiteModule, 'name' | 'file'>): boolean
   /** Directories that a login shell may not have. */
   readonly directories?: readonly string[]
+  readonly evaluationsMax?: number
   readonly earlier?: Evaluations | undefined
   /** Replaces /etc/profile in tests. */
   readonly profile?: string | undefined
@@ -74,14 +75,14 @@ export async function readModuleTree(request: TreeRequest): Promise<ModuleTree> 
   // Users may maintain some trees. Their code must not run under this account.
   const trusted = new Set([0, process.getuid!(), ...[...found.keys()].slice(0, 1).map(ownerOf)])
   const [modules, evaluations]: [SiteModule[], Evaluations] = [[], {}]
-  const budget = { files: filesMax }
+  const budget = { files: filesMax, evaluations: request.evaluationsMax ?? filesMax }
   let visited = 0
   if (found.size === 0) for (const path of request.directories ?? []) add(path, [])
   for (const place of found.values()) {
     for (const { name, file, version, text } of modulefilesIn(place.directory, '', budget)) {
       const isWanted = request.isWanted({ name, file }) || /MODULEPATH|module\s+use/.test(text)
       const key = `${place.directory}/${name} ${version}`
-      if (isWanted && trusted.has(ownerOf(file))) {
+      if (isWanted && trusted.has(ownerOf(file)) && budget.evaluations-- > 0) {
         const [earlier, epochMs] = [request.earlier?.[key], clock.systemNow()]
         evaluations[key] =
           earlier && Math.abs(epochMs - earlier.epochMs) < evaluationMs

@@ -1,7 +1,8 @@
 // [NATIVE-12] Takes the snapshots of a user's jobs side by side, and asks for their first copies.
 //
-// Invariant: a small job never waits for a large one.
+// Invariant: a small job never waits for a large one, or for one whose software the daemon is packing.
 
+import { orAborted } from '../../../node/system/waiting.ts'
 import type { Outcome } from '../../../protocol/agent/hand-over-types.ts'
 import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { SiteClient } from '../../base/client.ts'
@@ -18,46 +19,82 @@ export interface Preparation {
   ask(notes: NonNullable<NativeUpdate['copy']>): Promise<void>
 }
 
+/** Gives up the job's place in its lane until the promise has settled. */
+type Aside = <Result>(waited: Promise<Result>) => Promise<Result>
+
 /** Each lane takes two jobs at a time, because the login node is shared. */
 const jobsPerLane = 2
 const smallBytesMax = 64 * 2 ** 20
 
 export function openPreparer(): (job: PlannedJob, preparation: Preparation) => Promise<Outcome> {
   const [quotes, small, large] = [openLane(), openLane(), openLane()]
+  const polls = new Map<string, Promise<unknown>>()
   return async (planned, { review, signal, ask }) => {
     let job = { ...planned, context: withSignal(planned.context, signal) }
-    const verdict = await quotes(signal, async () => {
-      job = { ...job, plan: await review(job) }
-      return quoteJob(job)
+    const inLane = (aside: Aside): PlannedJob => ({
+      ...job,
+      context: withSignal(pollingAside(planned.context, { polls, aside }), signal),
+    })
+    const verdict = await quotes(signal, async (aside) => {
+      job = { ...job, plan: await review(inLane(aside)) }
+      return quoteJob(inLane(aside))
     })
     if (verdict.kind === 'waits')
       return { ...verdict, reason: verdict.reason && asDetail(verdict.reason) }
     const lane = verdict.newBytes > smallBytesMax ? large : small
-    const { notes } = await storeSnapshot(job, await lane(signal, () => uploadJob(job)))
+    const { notes } = await storeSnapshot(
+      job,
+      await lane(signal, (aside) => uploadJob(inLane(aside))),
+    )
     await ask(notes)
     return { kind: 'done' }
   }
 }
 
-function openLane() {
-  let active = 0
+export function openLane() {
+  const active = new Set<unknown>()
   const waiting: (() => void)[] = []
-  return async <Result>(signal: AbortSignal, work: () => Promise<Result>): Promise<Result> => {
-    while (active >= jobsPerLane && !signal.aborted) {
-      await new Promise<void>((resume) => {
-        waiting.push(resume)
-        signal.addEventListener('abort', () => resume(), { once: true })
-      })
+  return async <Result>(
+    signal: AbortSignal,
+    work: (aside: Aside) => Promise<Result>,
+  ): Promise<Result> => {
+    const place = {}
+    const enter = async (): Promise<void> => {
+      while (active.size >= jobsPerLane)
+        await orAborted(new Promise<void>((resume) => waiting.push(resume)), signal)
+      signal.throwIfAborted()
+      active.add(place)
     }
-    signal.throwIfAborted()
-    active++
-    try {
-      return await work()
-    } finally {
-      active--
+    const leave = (): void => {
+      active.delete(place)
       for (const resume of waiting.splice(0)) resume()
     }
+    await enter()
+    return work((waited) => {
+      leave()
+      return orAborted(waited, signal).finally(enter)
+    }).finally(leave)
   }
+}
+
+/** Jobs with the same modules share one request, because a user's connections are limited. */
+function pollingAside(
+  context: Context,
+  { polls, aside }: { polls: Map<string, Promise<unknown>>; aside: Aside },
+): Context {
+  const client = context.client()
+  const call = (route: string, args: { body?: unknown }): Promise<unknown> => {
+    const send = client.call as typeof call
+    if (route !== 'POST /v1/site-layers') return send(route, args)
+    const key = JSON.stringify(args.body)
+    if (!polls.has(key))
+      polls.set(
+        key,
+        send(route, { body: args.body }).finally(() => polls.delete(key)),
+      )
+    return aside(polls.get(key)!)
+  }
+  return { ...context, client: () => ({ ...client, call }) as SiteClient }
 }
 
 function withSignal(context: Context, signal: AbortSignal): Context {

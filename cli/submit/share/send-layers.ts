@@ -4,8 +4,12 @@ import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
 import { binaryNeeds, joinedNeeds, readElf } from '../../../node/packing/elf.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import { siteLayersVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import {
+  siteBytesVariable,
+  siteLayersVariable,
+} from '../../../protocol/rules/jobs/platform/home-software.ts'
+import {
+  archiveIdOf,
   archivePath,
   changesPaths,
   type Layer,
@@ -56,7 +60,7 @@ export async function sendLayers(
       packed.push(await (line ? uploadLayer(context, layer, line) : knownArchive(context, layer)))
   }
   const layers = planned.layers.map(({ path, kind, diskBytes, key }, at): Layer => {
-    const archive = sha256Hex(packed[at]?.chunks.join(',') ?? key)
+    const archive = packed[at] ? archiveIdOf(packed[at]) : sha256Hex(key)
     return { path, kind, archive, bytes: ofSite.get(path)?.diskBytes ?? diskBytes }
   })
   const archives = packed.flatMap((one, at) => (one ? treeFiles(layers[at]!, one) : []))
@@ -68,11 +72,19 @@ export async function sendLayers(
   ])
   const platform = { ...planned.options.platform, ...needs }
   const unpacked = planned.layers.filter((_, at) => !packed[at])
-  const value = planned.layers.flatMap(({ site }, at) => (site ? at : [])).join(',')
+  const positions = planned.layers.flatMap(({ site }, at) => (site ? at : []))
+  const siteSizes = new Map(
+    positions.map((at) => [
+      layers[at]!.archive,
+      packed[at]?.sizeBytes ?? estimatedBytes(planned.layers[at]!),
+    ]),
+  )
+  const environment = [
+    { name: siteLayersVariable, value: positions.join(',') },
+    { name: siteBytesVariable, value: String(siteSizes.values().reduce((a, b) => a + b, 0)) },
+  ]
   const options =
-    value === ''
-      ? planned.options
-      : overrideJobOptions(planned.options, { environment: [{ name: siteLayersVariable, value }] })
+    positions.length > 0 ? overrideJobOptions(planned.options, { environment }) : planned.options
   return {
     roots: planned.roots && { ...planned.roots, layers },
     archives: [...new Map(archives.map((file) => [file.path, file])).values()],

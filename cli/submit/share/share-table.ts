@@ -31,7 +31,7 @@ export function shareTable({ terminal, style }: Context, planned: JobShare): str
     .map(({ path, access, kind, files, bytes }) => [
       path,
       access,
-      files > 0 ? formatBytes(bytes) : '',
+      files + bytes > 0 ? formatBytes(bytes) : '',
       ...(hasKind ? [kind] : []),
     ])
   const columns = [

@@ -180,13 +180,23 @@ function summaryLine(planned: JobShare): string[] {
   const { draft } = planned
   const sent = sharedPaths(planned).filter(({ files }) => files > 0)
   const results = resultDirectories(draft)
-  if (results.length === 0 && sent.every(({ path }) => path === draft.top)) return []
+  const ofSite = planned.layers.flatMap(({ site }) => site ?? [])
+  if (results.length + ofSite.length === 0 && sent.every(({ path }) => path === draft.top))
+    return []
   const names = sent.map(({ path, kind, bytes }) =>
     path === draft.top
       ? "the job's directory"
       : `${kind && `${kind} `}${shown(draft, path)} (${formatBytes(bytes)})`,
   )
-  const bytes = sent.reduce((sum, one) => sum + one.bytes, 0)
+  const siteBytes = ofSite.reduce((sum, one) => sum + one.sizeBytes, 0)
+  const kinds = new Set(ofSite.map(({ content }) => (content === 'system' ? content : 'modules')))
+  if (kinds.size > 0)
+    names.splice(
+      pathsNamedMax - 1,
+      0,
+      `this site's ${[...kinds].join(' and ')} (${formatBytes(siteBytes)})`,
+    )
+  const bytes = sent.reduce((sum, one) => sum + one.bytes, siteBytes)
   const parts = [
     ...(names.length > 0
       ? [

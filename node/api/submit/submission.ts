@@ -11,10 +11,12 @@ import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import type { Secret } from '../../../protocol/rules/jobs/data/secrets.ts'
 import { readJob, type JobDocument, type SignedJob } from '../../../protocol/rules/jobs/job.ts'
+import { ownInputBytes, siteBytesOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import type { JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import { compileRank, compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
 import { inputsOwner, retainInputs } from '../../home/home-work.ts'
 import { loadPieces } from '../../home/job-pieces.ts'
+import type { SiteSoftware } from '../../home/software/site-software.ts'
 import type { TicketService } from '../../home/ticket-service.ts'
 import { checkSigner, type Viewer } from '../../http/caller.ts'
 import { refused, type ApiRefusal, type ApiRefused, type Reply } from '../../http/refusal.ts'
@@ -38,6 +40,7 @@ interface SubmissionParts {
   readonly loop: Loop
   readonly chunks: ChunkStore
   readonly uploads: Uploads
+  readonly siteSoftware: Pick<SiteSoftware, 'packedBytesOf'>
   readonly watchers: Watchers
   readonly ticketService: TicketService
   readonly users: Pick<
@@ -98,7 +101,7 @@ export async function submit(
   const noChildren = change?.may_submit && (await admitParent(parts, document))
   if (noChildren) return noChildren
   const inputs = parseHash(document.inputs)
-  const unretained = inputs && (await retain(parts, { id, user, inputs }))
+  const unretained = inputs && (await retain(parts, { id, document, inputs }))
   if (unretained) return unretained
   const pieces = inputs && (await loadPieces(chunks, inputs, document))
   const push = () =>
@@ -132,19 +135,34 @@ export async function submit(
 
 /** [SHARE-3] Returns why the job cannot retain its inputs, if it cannot. */
 async function retain(
-  { loop, chunks, uploads, viewer }: SubmissionParts,
-  { id, user, inputs }: { readonly id: JobId; readonly user: string; readonly inputs: Hash },
+  { loop, chunks, uploads, viewer, siteSoftware }: SubmissionParts,
+  {
+    id,
+    document,
+    inputs,
+  }: { readonly id: JobId; readonly document: JobDocument; readonly inputs: Hash },
   isNew = !get(loop.tables, 'jobs', id),
 ): Promise<ApiRefused | undefined> {
   const notUploaded = await uploads.checkInputs(viewer, inputs)
   if (notUploaded) return notUploaded
+  // [EXPORT-6]
+  const siteBytes = siteBytesOf(document)
+  if (siteBytes > 0 && siteBytes > (await siteSoftware.packedBytesOf(document))) {
+    return refused(
+      'conflict',
+      "the job's site software is not this site's current one; submit the script again",
+    )
+  }
+  const ownBytes = siteBytes > 0 ? ownInputBytes(document, document.inputs_bytes) : Infinity
   try {
     const { missing, addedBytes } = await retainInputs(chunks, id, inputs)
     if (missing > 0) {
       return refused('conflict', `${missing} input chunks are missing; upload them first`)
     }
     const usage = { ...chunks.usage(), bytes: chunks.retainedBytes() }
-    const overShare = isNew ? whyInputsExceedShare(loop.tables, usage, user, addedBytes) : undefined
+    const overShare = isNew
+      ? whyInputsExceedShare(loop.tables, usage, document.user, Math.min(addedBytes, ownBytes))
+      : undefined
     if (overShare === undefined) return undefined
     await chunks.release(inputsOwner(id), { discard: true, skipGrace: true })
     throw new StagingError('SPOOL_FULL', overShare)
@@ -177,7 +195,7 @@ export async function admitReplacement(
     return refused('conflict', `the inputs of job ${id} can no longer be replaced`)
   }
   const inputs = parseHash(document.inputs)
-  const unretained = inputs && (await retain(parts, { id, user: document.user, inputs }, true))
+  const unretained = inputs && (await retain(parts, { id, document, inputs }, true))
   if (unretained) return unretained
   const pieces = inputs && (await loadPieces(parts.chunks, inputs, document))
   return ok({

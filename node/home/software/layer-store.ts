@@ -7,7 +7,9 @@ import type { SiteArchive, SiteLayer } from '../../../protocol/api/site-software
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { chunkLength } from '../../../protocol/rules/jobs/manifest.ts'
-import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { archiveIdOf } from '../../../protocol/rules/jobs/roots.ts'
+import { siteLayersOwner, type ChunkStore } from '../../staging/chunk-store.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { ignoreAbsent } from '../../system/failure.ts'
 
 export interface StoredLayer {
@@ -26,11 +28,11 @@ export interface LayerStore {
   known(id: string): SiteLayer | undefined
   /** Returns the archive of this version, if all its chunks exist. They then last for the grace period. */
   archiveOf(layer: SiteLayer): Promise<SiteArchive | undefined>
+  /** Also knows the archives that have been replaced since the daemon started. */
+  sizeOf(archiveId: Hash): number | undefined
   write(): ArchiveWriter
 }
 
-/** Names both the directory below the site's data directory, and the owner of the chunks. */
-export const softwareName = 'site-layers'
 export const storedLayersMax = 2_048
 /** Archives beyond this share of the spool remain only while nothing else needs the space. */
 const spoolShares = 4
@@ -47,12 +49,15 @@ export async function openLayerStore(directory: string, chunks: ChunkStore): Pro
   }
   all.sort((a, b) => a.layer.listedEpochMs - b.layer.listedEpochMs)
   /** The least recently used comes first. */
-  const stored = new Map(all.map((one) => [idOf(one.layer), one]))
+  const stored = new Map<string, StoredLayer>()
+  const sizes = new BoundedMap<Hash, number>(8 * storedLayersMax)
   const writing = new Set<SiteArchive>()
   const use = (one: StoredLayer): void => {
     stored.delete(idOf(one.layer))
     stored.set(idOf(one.layer), one)
+    sizes.refresh(archiveIdOf(one.archive), one.archive.sizeBytes)
   }
+  all.forEach(use)
   const trim = async (): Promise<void> => {
     let leftBytes = chunks.usage().bytesMax / spoolShares
     const kept = [...writing]
@@ -61,7 +66,7 @@ export async function openLayerStore(directory: string, chunks: ChunkStore): Pro
       leftBytes -= archive.sizeBytes
       kept.push(archive)
     }
-    await chunks.narrow(softwareName, new Set(kept.flatMap((one) => one.chunks)))
+    await chunks.narrow(siteLayersOwner, new Set(kept.flatMap((one) => one.chunks)))
     for (const id of [...stored.keys()].slice(0, -storedLayersMax)) {
       stored.delete(id)
       await rm(join(directory, id), { force: true })
@@ -70,6 +75,7 @@ export async function openLayerStore(directory: string, chunks: ChunkStore): Pro
   await trim()
   return {
     known: (id) => stored.get(id)?.layer,
+    sizeOf: (archiveId) => sizes.get(archiveId),
     async archiveOf(layer) {
       const one = stored.get(idOf(layer))
       if (one?.layer.key !== layer.key) return undefined
@@ -89,7 +95,7 @@ export async function openLayerStore(directory: string, chunks: ChunkStore): Pro
           await chunks.put(hash, bytes)
           archive.chunks.push(hash)
           archive.sizeBytes += bytes.length
-          await chunks.retain(softwareName, [hash])
+          await chunks.retain(siteLayersOwner, [hash])
         },
         async finish(layer) {
           await writeCached(join(directory, idOf(layer)), { layer, archive })

@@ -11,7 +11,11 @@ import type {
   SoftwarePolicy,
 } from '../../../protocol/api/site-software.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
+import {
+  siteLayersOf,
+  systemLayerPath,
+  type LayeredJob,
+} from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { compressionDivisor } from '../../packing/archive-stream.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
@@ -23,7 +27,6 @@ import type { ExportRules } from './export-rules.ts'
 import {
   idOf,
   openLayerStore,
-  softwareName,
   storedLayersMax,
   type ArchiveWriter,
   type LayerStore,
@@ -87,7 +90,7 @@ export function openSiteSoftware(parts: SoftwareParts): SiteSoftware {
   const stopping = new AbortController()
   const { signal } = stopping
   setMaxListeners(0, signal)
-  const [run, directory] = [openPackers(signal), join(parts.directory, softwareName)]
+  const [run, directory] = [openPackers(signal), join(parts.directory, 'site-layers')]
   const request = () => {
     const { exported, licensed } = parts.settings()
     return { exported, licensed, profile: parts.profile }
@@ -179,6 +182,15 @@ export class SiteSoftware {
               this.#works.get(`pack ${idOf(layers[at]!)}`)?.writer?.archive.sizeBytes ?? 0,
           },
     )
+  }
+
+  /** Returns the size of the job's archives that this daemon has packed. */
+  async packedBytesOf(job: LayeredJob): Promise<number> {
+    const [store, ids] = [
+      await this.#parts.store,
+      new Set(siteLayersOf(job).map((one) => one.archive)),
+    ]
+    return [...ids].reduce((sum, id) => sum + (store.sizeOf(id) ?? 0), 0)
   }
 
   async stop(): Promise<void> {

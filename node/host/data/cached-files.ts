@@ -4,6 +4,7 @@
 import { chmod } from 'node:fs/promises'
 import {
   contentIdOf,
+  homeCacheName,
   localCacheName,
   sourceCacheName,
 } from '../../../protocol/rules/jobs/data/cache-name.ts'
@@ -31,7 +32,7 @@ export interface CachedFiles {
   /** Its `fetch` throws DataError. */
   source(source: Source, ticket: TicketSource): PendingFile
   /** Its `fetch` throws DataError `cache_full` and `unavailable`, and StagingError. */
-  local(file: ManifestFile): PendingFile
+  local(file: ManifestFile, scope?: 'owner' | 'home'): PendingFile
 }
 
 export function openCachedFiles(staging: Staging): CachedFiles {
@@ -80,11 +81,14 @@ export function openCachedFiles(staging: Staging): CachedFiles {
         fill: (path, stop, onBytes) =>
           download({ client, counters, retries, source, path, ticket, signal: stop, onBytes }),
       }),
-    local(file) {
+    local(file, scope) {
       const { executable, sizeBytes } = file
       const peer = trees.submitted?.peer
       const pending = pendingOf('home', {
-        name: localCacheName(contentIdOf(file), document.key),
+        name:
+          scope === 'home'
+            ? homeCacheName(contentIdOf(file), tranche.home)
+            : localCacheName(contentIdOf(file), document.key),
         sizeBytes,
         fill: (path, stop, onBytes) =>
           assembleFile({ file, path, store, peer, signal: stop, onBytes }).catch(asResumable),

@@ -4,9 +4,15 @@
 import { lstat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import { localCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
-import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  siteBytesOf,
+  siteLayersOf,
+  systemLayerPath,
+} from '../../../protocol/rules/jobs/platform/home-software.ts'
 import {
   ancestorsOf,
+  archiveIdOf,
   archivePath,
   baseOfChanges,
   changesPaths,
@@ -21,7 +27,7 @@ import { prepareLayer, type LayerChanges } from '../../data/layer.ts'
 import type { TaskMount } from '../../scheduler/driver.ts'
 import { quoted, StagingError } from '../../staging/staging-error.ts'
 import { inParallel } from '../../system/parallel.ts'
-import type { CachedFiles } from './cached-files.ts'
+import type { CachedFiles, PendingFile } from './cached-files.ts'
 import type { Mounts } from './data-directory.ts'
 import type { Staging } from './staging.ts'
 
@@ -46,8 +52,8 @@ export async function stageRoots(
   const archives = new Map(
     submitted.files.filter(({ path }) => isArchivePath(path)).map((file) => [file.path, file]),
   )
-  const fetch = async (file: ManifestFile): Promise<string> => {
-    const path = await files.local(file).fetch()
+  const fetch = async (file: PendingFile): Promise<string> => {
+    const path = await file.fetch()
     transfers.setUnpacking(true)
     return path
   }
@@ -63,22 +69,31 @@ export async function stageRoots(
           baseName: localCacheName(base, document.key),
           fetch: async () => ({
             deleted: deleted && (await files.local(deleted).fetch()),
-            changed: await fetch(changed),
+            changed: await fetch(files.local(changed)),
           }),
         }
       })
   const layers: TaskMount[] = []
-  await inParallel(roots.layers, concurrency, async (layer) => {
+  const ofSite = siteLayersOf(document)
+  const originals = tranche.home === site ? ofSite : []
+  const sent = roots.layers.filter((one) => !originals.includes(one))
+  await inParallel(sent, concurrency, async (layer) => {
     const file = archives.get(archivePath(layer))
     if (!file) throw refused(`the inputs have no archive of ${quoted(layer.path)}`)
+    const isShared = ofSite.includes(layer)
+    // The home has verified the size only for the archive that the document names.
+    if (isShared && siteBytesOf(document) > 0 && archiveIdOf(file) !== layer.archive)
+      throw refused(`the archive of ${quoted(layer.path)} was replaced`)
+    const archive = files.local(file, isShared ? 'home' : 'owner')
     const source = await prepareLayer({
       cache: data.cache,
       owner: tranche.id,
       layer,
       signal,
-      archiveName: files.local(file).name,
-      fetch: () => fetch(file),
-      changes: changesOf(layer),
+      archiveName: archive.name,
+      fetch: () => fetch(archive),
+      // [EXPORT-7] Nothing proves that the changes yield the content of the archive.
+      changes: isShared ? [] : changesOf(layer),
     }).catch((error: unknown) => {
       throw error instanceof DataError && error.code === 'bad_image'
         ? refused(error.message)
@@ -95,12 +110,14 @@ export async function stageRoots(
     })),
     ...layers.toSorted((a, b) => (a.path < b.path ? -1 : 1)),
     ...roots.links.map(({ path, target }) => ({ kind: 'link' as const, source: target, path })),
-    ...roots.in_place.map(({ path, kind }) => ({
-      kind: 'original' as const,
-      source: path,
-      path,
-      isFile: kind === 'file',
-    })),
+    ...[...roots.in_place, ...originals.filter(({ path }) => path !== systemLayerPath)].map(
+      ({ path, kind }) => ({
+        kind: 'original' as const,
+        source: path,
+        path,
+        isFile: kind === 'file',
+      }),
+    ),
   ]
   return { roots: mounts, home: roots.home }
 }

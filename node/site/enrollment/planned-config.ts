@@ -5,6 +5,10 @@ import { existsSync, statfsSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import {
+  traitsOf,
+  type SchedulerKind,
+} from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import {
   configFileName,
   localMachine,
   parseConfig,
@@ -34,7 +38,8 @@ import {
   stagingSizes,
   type InitialConfig,
 } from '../../config/text.ts'
-import { Problem } from '../../system/failure.ts'
+import { proposalLines, proposedKeys, proposeExport } from '../../packing/propose-export.ts'
+import { messageOf, Problem } from '../../system/failure.ts'
 import { createFile } from '../../system/files.ts'
 import { advice, hasAdvice, survey } from '../host-environment.ts'
 import { differingKeys } from './existing-site.ts'
@@ -84,11 +89,12 @@ async function planGenerated(choices: ConfigChoices): Promise<PlannedConfig> {
   const sizes = choices.set?.[spoolKey] === undefined ? sizesAt(choices.directory) : {}
   const set = { ...sizes, ...detected?.set, ...choices.set }
   const machine = localMachine()
-  const text = configText({ ...choices, site, listen, scheduler, set }, machine)
+  const proposal = await exportProposal(choices, scheduler, Object.keys(set))
+  const text = configText({ ...choices, site, listen, scheduler, set }, machine, proposal.keys)
   const config = parseConfig(text, configFileName, machine)
   return {
     config,
-    notes: detected?.notes ?? (await advice(config, machine)),
+    notes: [...(detected?.notes ?? (await advice(config, machine))), ...proposal.notes],
     deployed: [],
     write(building) {
       createFile(join(building, configFileName), text, 0o600)
@@ -115,6 +121,11 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
     notes: [
       ...(await advice(loaded.config, localMachine())),
       ...(choices.look ? await detectionNotes(loaded) : []),
+      ...(
+        await exportProposal(choices, loaded.config.scheduler.kind, [
+          ...valuesByKey(loaded.text).keys(),
+        ])
+      ).notes,
       ...listNote('These defaults apply, because the configuration omits the keys:', applied),
     ],
     deployed: isInPlace ? [configFileName, includeName] : [],
@@ -122,6 +133,23 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
       createFile(join(building, initDefaultsName), defaults.text, 0o600)
       if (!isInPlace) symlinkSync(file, join(building, configFileName))
     },
+  }
+}
+
+/** [EXPORT-8] The owner of a personal site cannot decide for the center. */
+async function exportProposal(
+  { look }: ConfigChoices,
+  scheduler: SchedulerKind,
+  set: readonly string[],
+) {
+  const isDecided = set.includes('data.export_software') || set.includes('accounts.own_sites')
+  if (!look || isDecided || traitsOf(scheduler).login !== 'host') return { keys: [], notes: [] }
+  try {
+    const proposal = await proposeExport()
+    const [heading = '', ...lines] = proposalLines(proposal)
+    return { keys: proposedKeys(proposal), notes: listNote(heading, lines) }
+  } catch (error) {
+    return { keys: [], notes: [`The site's modules could not be read: ${messageOf(error)}.`] }
   }
 }
 

@@ -3,6 +3,7 @@
 import { emptyRanges, rangesSize } from '../../base/ranges.ts'
 import { earlierJobIn } from '../../base/rerun-nonce.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
+import { ownInputBytes } from '../../rules/jobs/platform/home-software.ts'
 import type { CommandDelivery } from '../model/control-records.ts'
 import type { EventOf } from '../model/events.ts'
 import type { Job } from '../model/home-records.ts'
@@ -124,7 +125,9 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
     user: document.user,
     submittedEpochMs,
     ...(sequence > 0 && { sequence }),
-    ...(document.inputs_bytes > 0 && { inputBytes: document.inputs_bytes }),
+    ...(document.inputs_bytes > 0 && {
+      inputBytes: ownInputBytes(document, document.inputs_bytes),
+    }),
     total: rangesSize(signed.tasks),
     waiting: signed.tasks,
     parked: emptyRanges,

@@ -10,6 +10,7 @@ import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import { originsMax } from '../../rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { needsOf } from '../../rules/jobs/needs.ts'
+import { ownInputBytes } from '../../rules/jobs/platform/home-software.ts'
 import { compileRank, type Attributes } from '../../rules/jobs/requirements.ts'
 import { mayExport } from '../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../rules/jobs/users/allowance.ts'
@@ -120,7 +121,7 @@ export function callFor(
       cores: document.cores,
       memory_mib: document.memory_mib,
       walltime_seconds: document.walltime_seconds,
-      inputs_bytes: inputsBytes,
+      inputs_bytes: ownInputBytes(document, inputsBytes),
       ...(document.data && { data_bytes: sourceBytesFor(document.data, tasks) }),
       ...(needs && { needs }),
       ...(needsOwner(turn, auction) && {

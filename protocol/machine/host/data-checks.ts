@@ -7,6 +7,7 @@ import { formatBytes } from '../../base/units.ts'
 import { sourceBytesFor } from '../../rules/jobs/data/data-needs.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
 import { needsOf, whyNoData, type SiteResources } from '../../rules/jobs/needs.ts'
+import { ownInputBytes } from '../../rules/jobs/platform/home-software.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { CalledSize } from '../../rules/market/contract.ts'
 import { dataAbilities, offeredData, type DataCapacity } from '../../rules/market/site-data.ts'
@@ -48,7 +49,7 @@ export function whyDataDeclined(
 ): string | undefined {
   const needs = needsOf(
     { ...job.document, ...(tranche.asOwner && { as_owner: tranche.asOwner }) },
-    true,
+    contract.home === self.site,
   )
   const capacity = view.get('capacity', 'own') ?? { data: unobserved }
   const mismatch = needs && whyNoData(needs, dataResources(self, capacity, contract.home))
@@ -64,7 +65,7 @@ function whyLargerThanCalled(
   if (!called) return document.data && 'the call for bids did not announce the data of the job'
   if (called.tasks > rangesSize(tasks)) return 'the job has fewer tasks than its call for bids'
   // A checkpoint is created after the call.
-  const local = restarts > 0 ? 0 : (inputs?.bytes ?? document.inputs_bytes)
+  const local = restarts > 0 ? 0 : ownInputBytes(document, inputs?.bytes ?? document.inputs_bytes)
   const actual = local + sourceBytesFor(document.data, called.tasks)
   const announced = called.inputsBytes + called.dataBytes
   if (actual <= announced) return undefined

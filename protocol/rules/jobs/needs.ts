@@ -12,7 +12,7 @@ import { formatBytes, formatDuration } from '../../base/units.ts'
 import { dataMismatch, dataNeedsOf, dataNeedsShape, type SiteData } from './data/data-needs.ts'
 import type { JobData } from './data/job-data.ts'
 import { addSizes } from './data/upload-report.ts'
-import type { Roots } from './roots.ts'
+import { siteLayersOf, type LayeredJob } from './platform/home-software.ts'
 import type { AsOwner } from './users/as-owner.ts'
 
 /** Capabilities of a scheduler, as configured at a site. */
@@ -70,7 +70,7 @@ export const needsShape = record({
 export type Needs = Shaped<typeof needsShape>
 
 /** The fields of a job document that request resources. */
-export interface ResourceRequest {
+export interface ResourceRequest extends LayeredJob {
   readonly cores: number
   readonly memory_mib: number
   readonly gpus?: number
@@ -78,7 +78,6 @@ export interface ResourceRequest {
   readonly licences?: readonly License[]
   readonly seen_at?: string
   readonly data?: JobData
-  readonly roots?: Roots
   readonly may_submit?: bigint
   readonly as_owner?: AsOwner
 }
@@ -91,7 +90,11 @@ export interface ResourceRequest {
 export function needsOf(job: ResourceRequest, isHome = false): Needs | undefined {
   const { chunks, gpus = 0, licences = [], data } = job
   const { seen_at: seenAt, roots } = isHome && job.as_owner?.in_place ? {} : job
-  const layerBytes = roots?.layers.reduce((sum, { bytes }) => addSizes(sum, bytes), 0) ?? 0
+  const originals = isHome ? siteLayersOf(job) : []
+  const layerBytes =
+    roots?.layers
+      .filter((one) => !originals.includes(one))
+      .reduce((sum, { bytes }) => addSizes(sum, bytes), 0) ?? 0
   const abilities: Ability[] = []
   const several = chunks !== undefined && (chunks.length > 1 || chunks[0]!.nodes > 1)
   if (several) abilities.push('nodes')

@@ -5,12 +5,13 @@
 // below `rootsDirectory`, at their absolute paths. A layer is a read-only root, which the tree
 // contains as one archive.
 
+import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
 import { hash, integer, list, oneOf, record, text, type Shaped } from '../../base/shape.ts'
 import { dataDirectory } from './data/data-list.ts'
 import { isHomeCache } from './data/outside-writes.ts'
-import { pathErrorOf, type Manifest } from './manifest.ts'
+import { pathErrorOf, type Manifest, type ManifestFile } from './manifest.ts'
 
 export const rootsDirectory = '.gridnode-roots'
 /** [ROOT-3] Where a task sees the files of its image that its roots cover. No root can be there. */
@@ -75,6 +76,10 @@ export function ancestorsOf(inner: string): string[] {
     ancestors.push(inner.slice(0, at))
   }
   return ancestors
+}
+
+export function archiveIdOf({ chunks }: Pick<ManifestFile, 'chunks'>): Layer['archive'] {
+  return sha256Hex(chunks.join(','))
 }
 
 export function archivePath({ archive }: Pick<Layer, 'archive'>): string {

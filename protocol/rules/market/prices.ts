@@ -35,6 +35,7 @@ import {
   type Zone,
 } from '../jobs/hours.ts'
 import type { ResourceRequest } from '../jobs/needs.ts'
+import { ownInputBytes } from '../jobs/platform/home-software.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import { guestMarginMs } from './guests.ts'
 
@@ -159,7 +160,7 @@ export function pricedTask(
   },
 ) {
   const { cores, memory_mib: memoryMib, walltime_seconds: walltimeSeconds, gpus = 0 } = job
-  const bytes = (job.inputs_bytes ?? 0) + (job.data?.source_bytes ?? 0)
+  const bytes = ownInputBytes(job, job.inputs_bytes ?? 0) + (job.data?.source_bytes ?? 0)
   const tasks = bytes > 0 ? parseRanges(job.tasks ?? '0', { last: limits.taskNumberMax }) : []
   const perTask = bytesPerTaskOf(bytes, rangesSize(tasks ?? []))
   const gpuModel = gpus > 0 ? requiredGpuModel(job.requirements ?? '') : undefined

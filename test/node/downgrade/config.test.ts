@@ -73,3 +73,11 @@ t('an upgrade does not discard an edit', (ctx) => {
   appendFileSync(join(directory, 'gridnode.toml'), 'edit')
   assert.throws(() => restoreConfig(directory), /was edited after the downgrade/)
 })
+
+t('the licensed modules are a limit that the release would not enforce', (ctx) => {
+  const keys = 'data.licensed_modules = ["vasp"]\nplatform.stack = "campus"'
+  assert.equal(convert(directoryWith(ctx, { 'gridnode.toml': site + keys })).differences, [
+    ['config_limits', 'data.licensed_modules'],
+    ['settings', 'platform.stack'],
+  ])
+})

@@ -160,9 +160,20 @@ t('what 0.4.0 would misread is named, and ordinary jobs are not', async (ctx) =>
   const { document } = pair.view(home).get('jobNotes', id)!
   const [own, guest] = [`${id} of ${document.user}`, `${id} of ${home.name}`]
   const [state, native] = [{ kind: 'ended' }, { id: 7, away: [[0, 0]] }]
+  const needing = (word: string) => ({
+    document: { ...document, requirements: `"platform: ${word}" != ""` },
+  })
   const cases: [pair.Site, Table, object, ...string[]][] = [
     [home, 'jobs', { native }, `jobs: ${own} (job 7 of the scheduler)`],
     [home, 'jobs', { proxy: { id: 7 } }, `jobs: ${own} (forwarded for Slurm job 7)`],
+    [home, 'jobNotes', needing('software=modules'), `jobs: ${own} (uses its home's software)`],
+    [home, 'jobNotes', needing('gpu_gb=32'), `jobs: ${own} (needs nodes like its home's)`],
+    [
+      host,
+      'hostJobs',
+      needing('software=system'),
+      `guest_jobs: ${guest} (uses its home's software)`,
+    ],
     [home, 'jobs', { discardedTasks: [[0, 0]] }, `discarded_runs: ${own}`],
     [home, 'jobs', { state, native }, `in_place: ${own}`],
     [

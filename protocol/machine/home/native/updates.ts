@@ -11,6 +11,7 @@ import {
   type Ranges,
 } from '../../../base/ranges.ts'
 import type { Checked } from '../../../rules/jobs/data/lookups.ts'
+import { ownInputBytes } from '../../../rules/jobs/platform/home-software.ts'
 import { emptyJobControl } from '../../model/control-records.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -125,7 +126,7 @@ function applyNotes(
     const { defaulted = [] } = (update.leave ?? update.copy)!
     discardSnapshot(turn, id)
     view.put('jobNotes', id, { note, document })
-    changeJob(turn, id, { sid, inputBytes: document.inputs_bytes })
+    changeJob(turn, id, { sid, inputBytes: ownInputBytes(document, document.inputs_bytes) })
     const snapshots = (native!.snapshots ?? 0) + 1
     const copyRounds = { count: 0, epochMs: 0 }
     changeNative(turn, id, {

@@ -1,6 +1,7 @@
 // Keeps the task of a copy at its gate until its home gives it the right to run.
 
 import { rangesSize } from '../../../base/ranges.ts'
+import { ownInputBytes } from '../../../rules/jobs/platform/home-software.ts'
 import type { HostTranche } from '../../model/host-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, isUp, setTimer, type Turn } from '../../model/turn.ts'
@@ -25,16 +26,13 @@ function fitsInSpool({ view }: Turn, { home, contract }: HostTranche): boolean {
   if (!own) return true
   const trees = new Map<string, number>()
   for (const [, other] of view.having('hostTranches', homeOfCopy, home)) {
-    const {
-      key,
-      inputs = '',
-      inputs_bytes: bytes = 0,
-    } = view.get('hostJobs', other.contract)?.document ?? {}
-    if (key === own.key && inputs !== own.inputs) trees.set(inputs, bytes)
+    const job = view.get('hostJobs', other.contract)?.document
+    if (job?.key === own.key && job.inputs !== own.inputs)
+      trees.set(job.inputs, ownInputBytes(job, job.inputs_bytes))
   }
   const taken = [...trees.values()].reduce((sum, bytes) => sum + bytes, 0)
   const free = view.get('capacity', 'own')?.spoolBytesFree ?? 0
-  return taken === 0 || 2 * (taken + own.inputs_bytes) <= free + taken
+  return taken === 0 || 2 * (taken + ownInputBytes(own, own.inputs_bytes)) <= free + taken
 }
 
 export function isAtGate({ view }: Turn, { id, gate, tasks, directive }: HostTranche): boolean {

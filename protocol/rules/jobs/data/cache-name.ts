@@ -43,6 +43,11 @@ export function localCacheName(contentId: string, ownerKey: string): string {
   return nameOf(['local', ownerKey, contentId])
 }
 
+/** [EXPORT-7] Names an archive that all users of one home share. */
+export function homeCacheName(contentId: string, home: string): string {
+  return nameOf(['home', home, contentId])
+}
+
 /** Names an unpacked image after the cache names of its parts, whose scope it thereby inherits. */
 export function imageCacheName(partNames: readonly string[]): string {
   return nameOf(['image', ...partNames])

@@ -1,0 +1,105 @@
+// Tests which files enter a site layer, and the order in which waiting work starts.
+
+import { execFileSync } from 'node:child_process'
+import { setImmediate as turn } from 'node:timers/promises'
+import { openLane as openAgentLane } from '../../../../cli/agent/native/prepare.ts'
+import { listEntries, type Listing } from '../../../../node/home/software/list-entries.ts'
+import { openLane } from '../../../../node/home/software/packers.ts'
+import { tarBlocks } from '../../../../node/home/software/write-archive.ts'
+import { tokenOf } from '../../../cli/submit/secrets/secret-samples.ts'
+import { assert, suite } from '../../../harness.ts'
+import { createTree, shell } from './software-rig.ts'
+
+const t = suite('export rules')
+const empty = (names: string) => Object.fromEntries(names.split(/\s+/).map((name) => [name, '']))
+
+function list(
+  apps: string,
+  name: string,
+  content: 'installation' | 'modulefiles' = 'installation',
+) {
+  const layer = { path: apps + name, content }
+  const rules = {
+    exported: [apps],
+    noExport: [`${apps}/a/patients`],
+    licensed: ['matlab'],
+    licensedPaths: [`${apps}/g16`],
+  }
+  const listing = listEntries({ ...layer, rules, entriesMax: 100 })
+  const names = (): string[] => {
+    const input = Buffer.concat([...tarBlocks(layer, (listing as Listing).entries)])
+    return execFileSync('tar', ['-t'], { input, encoding: 'utf8' }).trim().split('\n')
+  }
+  return { refusal: undefined, omitted: [], ...listing, names }
+}
+
+t('[EXPORT-2] only public, free and exported files leave, whatever is requested', (ctx) => {
+  const apps = createTree(ctx, {
+    ...empty(
+      'a/LICENSE.txt a/lib/matlab a/patients/x a/own a/closed/open/x a/a.lic a/.netrc g16/x MATLAB/R2/x ../other/x',
+    ),
+    'a/lib/server': `-----BEGIN PRIVATE KEY-----\n${tokenOf('', 64)}\n`,
+    'a/flex.txt': 'SERVER lic1 001122334455 27000\n',
+    'a/settings.yml': `token: ${tokenOf('ghp_', 36)}`,
+  })
+  shell(apps, 'chmod 750 a/own a/closed; mkfifo a/pipe')
+  const sent = ['', '/a', '/a/LICENSE.txt', '/a/lib', '/a/lib/matlab'].map((one) => `apps${one}`)
+  assert.equal(list(apps, '').names(), sent)
+  assert.equal(list(apps, '', 'modulefiles').names(), [
+    'apps',
+    'apps/MATLAB',
+    'apps/MATLAB/R2',
+    ...sent.slice(1, -1),
+    'apps/g16',
+  ])
+  shell(apps, 'ln -s ../other link')
+  const refused = {
+    not_exported: ['x', '/a/patients/x', '/a/.netrc'],
+    licensed: ['/g16/x', '/MATLAB/R2', '/a/a.lic'],
+    unreadable: ['/a/own', '/a/closed/open', '/link', '/link/x', '/../other', '/none', '/a/pipe'],
+  }
+  for (const [refusal, names] of Object.entries(refused))
+    for (const name of names) assert.equal<unknown>(list(apps, name).refusal, refusal, name)
+  assert.throws(list(apps, '/a/lib/server').names, /credentials/)
+  shell(apps, 'touch a/{1..100}')
+  assert.equal(list(apps, '/a').refusal, 'too_large')
+})
+
+t('[EXPORT-2] a file that is replaced after the listing is not read', (ctx) => {
+  const apps = createTree(ctx, { 'a/lib/x': 'public', '../other/x': 'secret' })
+  const { names } = list(apps, '/a')
+  shell(apps, 'rm -r a/lib; ln -s ../../other a/lib')
+  assert.throws(names, /keeps changing/)
+})
+
+t('[EXPORT-2] a conda base has only the mount points of its environments', (ctx) => {
+  const apps = createTree(ctx, empty('c/conda-meta/h c/pkgs/p/x c/conda-bld/x c/envs/e/x'))
+  const { names, omitted } = list(apps, '/c')
+  assert.equal(
+    names().join(' '),
+    'c c/conda-bld c/conda-meta c/conda-meta/h c/envs c/envs/e c/pkgs',
+  )
+  assert.equal(
+    omitted,
+    ['conda-bld', 'envs/e', 'pkgs'].map((one) => `${apps}/c/${one}`),
+  )
+  assert.equal(list(apps, '/c/envs/e').names(), ['e', 'e/x'])
+})
+
+t('[EXPORT-1] users take turns in a lane of the daemon', async () => {
+  const [lane, started] = [openLane(), [] as string[]]
+  await Promise.all(
+    'aaabbc'.split('').map((user) => lane(new Set([user]), () => turn(started.push(user)))),
+  )
+  assert.equal(started.join(''), 'abcaba')
+})
+
+t(
+  "[EXPORT-1] jobs that wait for the daemon leave the agent's lane to others",
+  async ({ signal }) => {
+    const [lane, packed] = [openAgentLane(), Promise.withResolvers<string>()]
+    const waiting = [1, 2, 3].map(() => lane(signal, (aside) => aside(packed.promise)))
+    await lane(signal, async () => packed.resolve('a'))
+    assert.equal(await Promise.all(waiting), ['a', 'a', 'a'])
+  },
+)

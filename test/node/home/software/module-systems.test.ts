@@ -1,0 +1,154 @@
+// Tests the licensed paths, the stand-ins and the proposal with the real Lmod and Environment Modules.
+// tier: full
+
+import { existsSync, writeFileSync } from 'node:fs'
+import { localMachine, parseConfig } from '../../../../node/config/config.ts'
+import { configText } from '../../../../node/config/text.ts'
+import { proposedKeys, proposeExport } from '../../../../node/packing/propose-export.ts'
+import { withheldDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
+import { modulePackages } from '../../../campus/software.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
+import { createTree, openSite, shell } from './software-rig.ts'
+
+const t = suite('exported module trees')
+const tcl = (...lines: string[]): string => ['#%Module', ...lines, ''].join('\n')
+const programs = (names: string) =>
+  Object.fromEntries(names.split(' ').map((name) => [`${name}/run`, '']))
+
+/** Returns a profile that defines `module`. */
+function profileOf(ctx: Context, isLmod: boolean, modulePath: string): string {
+  if (!existsSync(modulePackages)) ctx.skip('run test/campus/install-modules')
+  const profile = `${ctx.tmp()}/profile`
+  const command = isLmod
+    ? `${modulePackages}/lmod/usr/share/lmod/lmod/libexec/lmod`
+    : `tclsh ${modulePackages}/environment-modules/usr/lib/*/modulecmd.tcl`
+  writeFileSync(
+    profile,
+    `export MODULEPATH=${modulePath} LMOD_FAST_TCL_INTERP=no\nmodule() { eval "$(${command} bash "$@")"; }`,
+  )
+  return profile
+}
+
+for (const system of ['Lmod', 'Environment Modules']) {
+  const isLmod = system === 'Lmod'
+
+  t(
+    `[EXPORT-4] [EXPORT-8] ${system}: licensed installations are found under any name`,
+    async (ctx) => {
+      const apps = createTree(ctx, {
+        ...programs(
+          'chem/g16 chem/xtb/6/bin fftw/3/lib gcc/12/bin v6/bin old/vasp5 m24/bin st/bin scratch ../local/ab/bin',
+        ),
+        'mf/core/fftw/3': tcl('prepend-path LD_LIBRARY_PATH @/fftw/3/lib', 'setenv APPS @'),
+        'mf/core/xtb/6': tcl('prepend-path PATH @/chem/xtb/6/bin'),
+        'mf/core/gcc/12': tcl(
+          'set top @',
+          'setenv TOP $top',
+          'prepend-path MODULEPATH $top/mf/gcc',
+        ),
+        'mf/core/gaussian/16': tcl(
+          'set top @',
+          'setenv BASE $top',
+          'setenv g16root $top/chem',
+          'setenv GAUSS_SCRDIR @/scratch',
+          'prepend-path PATH $top/chem/g16:/usr/local/bin:/bin',
+          'prepend-path LD_LIBRARY_PATH @/fftw/3/lib',
+        ),
+        'mf/core/abaqus/1': tcl('prepend-path PATH @/../local/ab/bin'),
+        'mf/core/stata/.1': tcl('module load fftw/3', 'prepend-path PATH $env(APPS)/st/bin'),
+        'mf/gcc/VASP/6': tcl('module load fftw/3', 'prepend-path PATH $env(TOP)/v6/bin'),
+        ...(isLmod
+          ? {
+              'extra/modulefiles/matlab/24.lua':
+                'prepend_path("PATH", pathJoin("@", "m" .. myModuleVersion(), "bin"))',
+            }
+          : {
+              'extra/modulefiles/matlab/24': tcl(
+                'prepend-path PATH @/m[file tail [module-info name]]/bin',
+              ),
+            }),
+      })
+      const profile = profileOf(ctx, isLmod, `${apps}/mf/core`)
+      const licensed = ['abaqus', 'gaussian', 'stata', 'vasp']
+      const site = await openSite(ctx, apps, { profile, licensed: [...licensed, 'matlab'] })
+      const outside = apps.replace(/apps$/, 'local/ab')
+      assert.equal(await site.service().licensedPaths(), [
+        ...['chem/g16', 'm24', 'old/vasp5', 'st', 'v6'].map((one) => `${apps}/${one}`),
+        outside,
+      ])
+      assert.equal(
+        [await site.refusalOf('v6'), await site.refusalOf('fftw/3'), site.log],
+        ['licensed', false, []],
+      )
+
+      const proposal = await proposeExport(profile)
+      assert.equal(proposal, { exportedSoftware: [apps, outside], licensedModules: licensed })
+      const text = configText(
+        { site: 'a', listen: [], scheduler: 'embedded' },
+        localMachine(),
+        proposedKeys(proposal),
+      )
+      const exported = (config: string) =>
+        parseConfig(config, '', localMachine()).data.exportedSoftware
+      assert.equal(
+        [exported(text), exported(text.replace('#export_', 'export_'))],
+        [[], [apps, outside]],
+      )
+    },
+  )
+
+  t(
+    `[EXPORT-3] ${system}: defaults are kept, and a stand-in acts only when it is loaded`,
+    async (ctx) => {
+      const secret = tcl('setenv V secret')
+      const apps = createTree(ctx, {
+        ...Object.fromEntries(
+          ['all/a/1', 'mf/a/2', 'mf/b/1', 'mf/b/2', 'all/c/1'].map((name) => [
+            name,
+            tcl(`append-path V ${name}`),
+          ]),
+        ),
+        'mf/b/.version': tcl('set ModulesVersion 1'),
+        'mf/vasp/6': secret,
+        'mf/own/1': secret,
+        'mf/group/1': secret,
+        '../other/1': secret,
+        'mf/db/1': tcl('setenv DB_PASSWORD secret123x'),
+        'mf/vasp/5.lua': 'setenv("V", "secret")',
+      })
+      shell(
+        `${apps}/mf`,
+        'chmod 750 own/1 group; ln -s ../../all/a/1 a; ln -s $PWD/../all/a/1 a/default; ln -s ../all/c; ln -s ../../other/1 far',
+      )
+      const site = await openSite(ctx, apps, { licensed: ['vasp'] })
+      const copy = await site.unpack(await site.list('mf', { content: 'modulefiles' }))
+      const profile = profileOf(ctx, isLmod, `${copy}/mf`)
+      const run = (script: string): string =>
+        shell(
+          copy,
+          `HOME=$PWD strace -f -e trace=file -o trace bash -c '. ${profile}; ${script}' 2>/dev/null
+        grep -o '${withheldDirectory}[^"]*' trace | uniq`,
+        )
+      assert.equal(shell(copy, `rm -r ${apps}; grep -r secret . || true`), '')
+      assert.equal(
+        run(
+          'for c in avail spider whatis show help unload; do module $c vasp; done; module load a b c; echo $V',
+        ),
+        'all/a/1:mf/b/1:all/c/1\n',
+      )
+      for (const file of [
+        'vasp/6',
+        'own/1',
+        'group/1',
+        'db/1',
+        'far',
+        ...(isLmod ? ['vasp/5.lua'] : []),
+      ]) {
+        assert.equal(
+          run(`module load ${file.replace('.lua', '')} || echo failed`),
+          `failed\n${withheldDirectory}${apps}/mf/${file}\n`,
+        )
+      }
+    },
+  )
+}

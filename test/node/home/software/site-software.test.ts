@@ -1,0 +1,224 @@
+// Tests the listing, packing and caching of site layers, from the client's request to the host's mount.
+// tier: full
+
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { listedLayerOf } from '../../../../cli/submit/home-software/site-layers.ts'
+import type { JobShare } from '../../../../cli/submit/share/job-share.ts'
+import { sendLayers } from '../../../../cli/submit/share/send-layers.ts'
+import { openDataCache } from '../../../../node/data/cache.ts'
+import { openCachedFiles } from '../../../../node/host/data/cached-files.ts'
+import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
+import { releaseOrphans } from '../../../../node/host/spool-space.ts'
+import { contentIdOf } from '../../../../protocol/rules/jobs/data/cache-name.ts'
+import { needsOf } from '../../../../protocol/rules/jobs/needs.ts'
+import {
+  siteBytesOf,
+  systemLayerPath,
+  type LayeredJob,
+} from '../../../../protocol/rules/jobs/platform/home-software.ts'
+import { changesPaths } from '../../../../protocol/rules/jobs/roots.ts'
+import { pricedTask } from '../../../../protocol/rules/market/prices.ts'
+import { assert, suite } from '../../../harness.ts'
+import { withRoots } from '../../../protocol/rules/jobs/roots-sample.ts'
+import { randomBytes } from '../../../seed.ts'
+import { createTree, line, openSite, shell } from './software-rig.ts'
+
+const t = suite('site layers')
+const mebibyte = 2 ** 20
+
+t(
+  '[EXPORT-1] an archive has the files, links and times of an installation, and names its needs',
+  async (ctx) => {
+    const apps = createTree(ctx, {
+      'tool/bin/script': '#!@/python/bin/python\n',
+      [`tool/share/${'größe'.repeat(30)}`]: randomBytes(5 * mebibyte),
+      'python/bin/python': '',
+      'mpi/lib/a.c': 'int f(void) { return 0; }',
+      'main.c': 'int f(void); int main(void) { return f(); }',
+    })
+    shell(
+      apps,
+      `cc -shared -o mpi/lib/libmpi.so mpi/lib/a.c
+    cc -o tool/bin/tool main.c -Lmpi/lib -lmpi -Wl,-rpath,$PWD/none:$PWD/mpi/lib
+    cd tool; ln share/g* twin; ln -s share/g* long; ln -s ../main.c out; ln -s /bin/sh sh`,
+    )
+    const site = await openSite(ctx, apps)
+    const [tool, mpi, file] = [
+      await site.list('tool'),
+      await site.list('mpi'),
+      await site.list('main.c'),
+    ]
+    assert.equal(tool.needed, [`${apps}/mpi/lib/libmpi.so`])
+    assert.equal(tool.linked, [`${apps}/main.c`, `${apps}/python/bin/python`])
+    assert.equal([tool.hasMpi, mpi.hasMpi, !!tool.libc, file.kind], [false, true, true, 'file'])
+    const contents =
+      "find tool ! -type d -printf '%p %l %m %n %Ts\\n' -type f -exec cksum {} + | sort"
+    assert.equal(shell(await site.unpack(tool), contents), shell(apps, contents))
+    assert.equal(shell(await site.unpack(file), 'cat main.c'), shell(apps, 'cat main.c'))
+  },
+)
+
+t(
+  '[EXPORT-5] an archive is packed once, survives a restart, and is the same after its loss',
+  async (ctx) => {
+    const apps = createTree(ctx, {
+      'a/data': randomBytes(mebibyte),
+      'b/data': randomBytes(mebibyte + 1),
+    })
+    const site = await openSite(ctx, apps, { bytesMax: 6 * mebibyte })
+    const layer = await site.list('a')
+    const [first] = await Promise.all([site.pack(layer), site.pack(layer)])
+    await site.restart()
+    await releaseOrphans(new Map(), site.chunks, Infinity)
+    await site.chunks.gc()
+    assert.equal([await site.pack(layer), site.log.length], [first, 1])
+    const second = await site.pack(await site.list('b'))
+    await site.restart()
+    assert.equal(site.chunks.retainedBytes(), second.sizeBytes)
+    await site.chunks.gc()
+    assert.equal([await site.pack(layer), site.log.length], [first, 3])
+  },
+)
+
+t(
+  '[EXPORT-1] a listing lasts until it expires, a client reports a change, or the rules change',
+  async (ctx) => {
+    const apps = createTree(ctx, { 'a/one': '1' })
+    const site = await openSite(ctx, apps)
+    const first = await site.list('a')
+    shell(apps, 'printf 2 >a/two')
+    assert.equal(await site.list('a'), first)
+    assert.equal((await site.list('a', { changedEpochMs: Date.now() + 1e9 })).sizeBytes, 2)
+    shell(apps, 'printf 3 >a/three')
+    site.time.ms += 600_000
+    assert.equal(shell(await site.unpack(await site.list('a')), 'cat a/*'), '132')
+    site.settings.noExport.push(`${apps}/a/two`)
+    assert.equal(shell(await site.unpack(first), 'cat a/*'), '13')
+    site.settings.exported = []
+    await assert.rejects(site.pack(first), /is not in data.export_software/)
+  },
+)
+
+t('[EXPORT-4] nothing leaves until the licensed modules are known', async (ctx) => {
+  const apps = createTree(ctx, {
+    'a/one': '',
+    profile: 'until [ -e @/go ]; do sleep 0.1; done; [ -e @/fixed ] || exit',
+  })
+  const site = await openSite(ctx, apps, { licensed: ['vasp'], profile: `${apps}/profile` })
+  await assert.rejects(
+    site.describe('a', {}, false).finally(() => shell(apps, 'touch go')),
+    /the site is listing/,
+  )
+  assert.equal(
+    [await site.refusalOf('a'), (await site.service().policy()).licensedPaths],
+    ['licensed', [apps]],
+  )
+  shell(apps, 'touch fixed')
+  assert.equal(await site.refusalOf('a'), false)
+})
+
+t(
+  '[EXPORT-1] a small layer overtakes the system layer, which ends with its publication',
+  async (ctx) => {
+    const apps = createTree(ctx, { 'a/one': '' })
+    shell(apps, 'mkfifo archive')
+    const published = [
+      {
+        archivePath: `${apps}/archive`,
+        key: 'k',
+        listedEpochMs: 1,
+        sizeBytes: 2 ** 31,
+        diskBytes: 2 ** 31,
+        hasMpi: false,
+      },
+    ]
+    const site = await openSite(ctx, apps, { system: async () => published[0] })
+    const system = await site.list('', { path: systemLayerPath, content: 'system' })
+    const large = site.pack(system)
+    await site.pack(await site.list('a'))
+    shell(apps, '(printf system >archive) >/dev/null 2>&1 &')
+    assert.equal((await large).sizeBytes, 6)
+    published.pop()
+    await assert.rejects(site.pack(system), /is not published/)
+  },
+)
+
+t(
+  '[EXPORT-6] [EXPORT-7] the users of one home share a layer at no cost, and none can alter it',
+  async (ctx) => {
+    const apps = createTree(ctx, { 'good/tool/x': 'good', 'bad/tool/x': 'bad' })
+    const site = await openSite(ctx, apps)
+    const send = async (name: string, shown?: typeof line) => {
+      const draft = { software: { programs: [] }, selection: { bytes: 0 } }
+      const planned = {
+        layers: [listedLayerOf(await site.list(name))],
+        roots: { ...withRoots.roots, in_place: [] },
+        options: {},
+        draft,
+      }
+      const { roots, options, archives } = await sendLayers(
+        site.context,
+        planned as unknown as JobShare,
+        shown,
+      )
+      return { archives, ...({ roots, environment: options.environment } as Required<LayeredJob>) }
+    }
+    const dry = await send('good/tool')
+    assert.equal([dry.archives, site.log, await site.service().packedBytesOf(dry)], [[], [], 0])
+    const [good, bad] = [await send('good/tool', line), await send('bad/tool', line)]
+    const { sizeBytes, path } = good.archives[0]!
+    const job = {
+      ...good,
+      cores: 1,
+      memory_mib: 1,
+      walltime_seconds: 1,
+      inputs_bytes: sizeBytes + 7,
+    }
+    assert.equal(
+      [siteBytesOf(job), await site.service().packedBytesOf(job)],
+      [sizeBytes, sizeBytes],
+    )
+    assert.equal(pricedTask('a' as never, job).bytesPerTask, 7)
+    assert.equal([!!needsOf(job)?.data, !!needsOf(job, true)?.data], [true, false])
+
+    const cache = await openDataCache({
+      directory: join(ctx.tmp(), 'cache'),
+      bytesMax: () => 2 ** 30,
+      counters: { add() {} },
+      logger: { warn() {} },
+    })
+    ctx.after(() => cache.close())
+    const stage = async (sent: typeof good, key: string, home = 'a') => {
+      const staging = {
+        document: { ...sent, key },
+        site: 'host',
+        data: { cache, jobsDirectory: '/srv/jobs' },
+        tranche: { id: '0'.repeat(16), home },
+        store: site.chunks,
+        trees: {},
+        transfers: { setUnpacking() {}, expect: () => ({ onBytes() {}, finish() {} }) },
+        signal: ctx.signal,
+      } as unknown as Parameters<typeof stageRoots>[0]
+      const mounts = await stageRoots(
+        { ...staging, files: openCachedFiles(staging) },
+        { files: sent.archives, directories: [] },
+      )
+      return mounts.roots!.find((one) => one.path.endsWith('/tool'))!
+    }
+    await stage({ ...bad, environment: [] }, 'eve')
+    const other = bad.archives[0]!
+    await assert.rejects(stage({ ...good, archives: [{ ...other, path }] }, 'eve'), /was replaced/)
+    const changes = {
+      ...other,
+      path: changesPaths(good.roots.layers[0]!, contentIdOf(other)).changed,
+    }
+    const { source } = await stage({ ...good, archives: [...good.archives, changes] }, 'eve')
+    assert.equal(
+      [(await stage(good, 'ada')).source, readFileSync(`${source}/x`, 'utf8')],
+      [source, 'good'],
+    )
+    assert.ok((await stage(good, 'ada', 'b')).source !== source)
+    assert.equal((await stage(good, 'ada', 'host')).kind, 'original')
+  },
+)
