@@ -57,9 +57,9 @@ function platformFeatures({
   requirements,
   place,
 }: Pick<JobDocument, 'requirements' | 'place'>): string[] {
-  const term = keepingPlatform('', requirements)
-  if (/ software=/.test(term)) return ["uses its home's software"]
-  const isTranslated = place !== 'home' && / (stack|home_cpu|additions|gpu_gb|nodes)=/.test(term)
+  if (/ software=/.test(requirements)) return ["uses its home's software"]
+  const isTranslated =
+    place !== 'home' && / (stack|home_cpu|additions|gpu_gb|nodes)=/.test(requirements)
   return isTranslated ? ["needs nodes like its home's"] : []
 }
 

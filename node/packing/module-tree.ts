@@ -3,6 +3,7 @@
 
 import { basename, dirname } from 'node:path'
 import { singleQuoted } from '../../protocol/base/shell-word.ts'
+import { ancestorsOf } from '../../protocol/rules/jobs/roots.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { fileVersion } from './file-version.ts'
@@ -72,17 +73,22 @@ export async function readModuleTree(request: TreeRequest): Promise<ModuleTree> 
     if (directory && !found.has(directory)) found.set(directory, { directory, parents })
   }
   for (const path of modulePath.split(':')) add(path, [])
-  // Users may maintain some trees. Their code must not run under this account.
-  const trusted = new Set([0, process.getuid!(), ...[...found.keys()].slice(0, 1).map(ownerOf)])
+  const owners = new Set([0, process.getuid!(), ...Array.from(found.keys(), ownerOf)])
   const [modules, evaluations]: [SiteModule[], Evaluations] = [[], {}]
   const budget = { files: filesMax, evaluations: request.evaluationsMax ?? filesMax }
-  let visited = 0
-  if (found.size === 0) for (const path of request.directories ?? []) add(path, [])
-  for (const place of found.values()) {
+  function* places(): Generator<Directory & { readonly isTrusted: boolean }> {
+    for (const place of found.values()) yield { ...place, isTrusted: true }
+    const count = found.size
+    for (const path of request.directories ?? []) add(path, [])
+    // Users may maintain these, and their code must not run under this account.
+    for (const place of found.values().drop(count))
+      yield { ...place, isTrusted: isControlled(place.directory, owners) }
+  }
+  for (const { isTrusted, ...place } of places()) {
     for (const { name, file, version, text } of modulefilesIn(place.directory, '', budget)) {
       const isWanted = request.isWanted({ name, file }) || /MODULEPATH|module\s+use/.test(text)
       const key = `${place.directory}/${name} ${version}`
-      if (isWanted && trusted.has(ownerOf(file)) && budget.evaluations-- > 0) {
+      if (isWanted && isTrusted && budget.evaluations-- > 0) {
         const [earlier, epochMs] = [request.earlier?.[key], clock.systemNow()]
         evaluations[key] =
           earlier && Math.abs(epochMs - earlier.epochMs) < evaluationMs
@@ -96,8 +102,6 @@ export async function readModuleTree(request: TreeRequest): Promise<ModuleTree> 
         if (variable === 'MODULEPATH') add(path, [...place.parents, name])
       }
     }
-    // These come last, because their parents are unknown.
-    if (++visited === found.size) for (const path of request.directories ?? []) add(path, [])
   }
   return { system, directories: [...found.keys()], modules, evaluations }
 }
@@ -168,6 +172,18 @@ shown=$(module show "$1" 2>&1) && case $shown in *' load '* | *'load('* | *depen
 function shell({ profile = '/etc/profile' }: TreeRequest, commands: string) {
   const script = `. ${singleQuoted(profile)} >/dev/null 2>&1\nset +eu\n${commands}`
   return run(['bash', '--noprofile', '--norc', '-c', script], { timeoutMs: 120_000, env, cwd: '/' })
+}
+
+/** Returns whether only these accounts can change the tree. */
+function isControlled(top: string, owners: ReadonlySet<number>): boolean {
+  const isSafe = (path: string, isAbove: boolean): boolean => {
+    const status = entryAt(path || '/')
+    if (!status || !owners.has(Number(status.uid))) return false
+    if (status.isSymbolicLink() || (isAbove && status.mode & 0o1000n)) return true
+    const names = status.isDirectory() && !isAbove ? namesIn(path) : []
+    return !(status.mode & 0o022n) && names.every((name) => isSafe(`${path}/${name}`, false))
+  }
+  return ancestorsOf(top).every((one) => isSafe(one, true)) && isSafe(top, false)
 }
 
 function ownerOf(path: string): number {

@@ -30,6 +30,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'remote-status': () => measure('remote-status', 'current'),
   environment: () => measure('environment', 'current'),
   'changed-environment': () => measure('changed-environment', 'current'),
+  modules: () => measure('modules', 'current'),
   'copy-back': () => measure('copy-back', 'current'),
   'unread-files': () => measure('unread-files', 'current'),
   recording: async () => (await import('./recording.ts')).recordingFigures(),

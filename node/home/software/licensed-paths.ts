@@ -19,7 +19,7 @@ export type SurveyRequest = Pick<ExportRules, 'exported' | 'licensed'> &
 
 export interface Survey extends Pick<ModuleTree, 'evaluations'> {
   readonly paths: readonly string[]
-  /** The licensed modulefiles that could not be evaluated, and whose text names no installation. */
+  /** The licensed modulefiles that could not be evaluated. Only the paths in their text count. */
   readonly unresolved: readonly string[]
 }
 
@@ -59,9 +59,7 @@ export async function findLicensedPaths(request: SurveyRequest): Promise<Survey>
     paths: [...all]
       .filter((path) => !ancestorsOf(path).some((one) => all.has(one)))
       .sort(compareBytes),
-    unresolved: found
-      .filter((one) => !one.isEvaluated && one.paths.length === 0)
-      .map(({ file }) => file),
+    unresolved: found.filter((one) => !one.isEvaluated).map(({ file }) => file),
     evaluations: tree.evaluations,
   }
 }
@@ -74,9 +72,8 @@ function openAttribution(
 ) {
   const stem = (name: string): string => name.toLowerCase().replace(/-\d.*/, '')
   const stemOf = ({ name }: SiteModule): string => stem(name.split('/').at(-2) ?? name)
-  const stemsOf = (path: string): string[] => [
-    stem(basename(/\/v?\d[^/]*$/.test(path) ? dirname(path) : path)),
-  ]
+  const stemAt = (path: string): string =>
+    stem(basename(/\/v?\d[^/]*$/.test(path) ? dirname(path) : path))
   const freeNames = new Set(free.map(stemOf))
   const bases = new Set(
     [
@@ -85,14 +82,21 @@ function openAttribution(
         one.file,
         ...one.settings
           .map(({ path }) => prefixOf(path))
-          .filter((path) => stemsOf(path).includes(stemOf(one)))
+          .filter((path) => stemAt(path) === stemOf(one))
           .flatMap((path) => realPathAt(path) ?? []),
       ]),
     ].flatMap(ancestorsOf),
   )
+  const byPackage = Map.groupBy(
+    free.filter(({ name }) => name.includes('/')),
+    ({ name }) => name.split('/')[0],
+  )
+  const hasFree = (path: string): boolean =>
+    namesIn(path).some((entry) =>
+      byPackage.get(entry)?.some(({ name }) => entryAt(`${path}/${name}`)),
+    )
   const isBase = (path: string): boolean =>
-    !isLicensed(basename(path)) &&
-    (bases.has(path) || free.some(({ name }) => name.includes('/') && entryAt(`${path}/${name}`)))
+    !isLicensed(basename(path)) && (bases.has(path) || hasFree(path))
   const isCommon = (path: string): boolean =>
     commonDirectories.test(path) || (systemDirectories.test(path) && dirname(path) === '/')
   return ({ settings }: SiteModule): string[] => {
@@ -104,19 +108,11 @@ function openAttribution(
       if (path === undefined || isCommon(path) || (entryAt(path)?.mode ?? 0n) & 0o1000n) return []
       const isProgram = variable === 'PATH'
       // An alias or a variable may name an interpreter or a library of the system.
-      if (
-        !isProgram &&
-        prefixOf(path) !== '/usr/local' &&
-        /^\/usr\/(s?bin|lib\w*)\//.test(path) &&
-        entryAt(path)?.isFile()
-      )
-        return []
+      if (!isProgram && /^\/usr\/(s?bin|lib\w*)\//.test(path) && entryAt(path)?.isFile()) return []
       const own = [prefixOf(path), path].find((one) => !isCommon(one) && !isBase(one))
       return own !== undefined || isProgram ? { path: own ?? path, isProgram } : []
     })
-    const own = candidates.filter(
-      ({ path }) => isLicensed(path) || !stemsOf(path).some((one) => freeNames.has(one)),
-    )
+    const own = candidates.filter(({ path }) => isLicensed(path) || !freeNames.has(stemAt(path)))
     const hasProgram = own.some(
       ({ path, isProgram }) => isProgram || (isLicensed(path) && entryAt(path)?.isDirectory()),
     )

@@ -55,19 +55,24 @@ for (const system of ['Lmod', 'Environment Modules']) {
           'prepend-path LD_LIBRARY_PATH @/fftw/3/lib',
         ),
         'mf/core/abaqus/1': tcl('prepend-path PATH @/../local/ab/bin'),
-        'mf/core/stata/.1': tcl('module load fftw/3', 'prepend-path PATH $env(APPS)/st/bin'),
+        'mf/core/stata/2': tcl('prepend-path PATH $env(UNSET)/bin'),
+        'users/modules/vasp/1': tcl('exec touch @/evaluated'),
         'mf/gcc/VASP/6': tcl('module load fftw/3', 'prepend-path PATH $env(TOP)/v6/bin'),
         ...(isLmod
           ? {
+              'mf/core/stata/.1.lua':
+                'load("fftw/3")\nprepend_path("PATH", pathJoin(os.getenv("APPS"), "st/bin"))',
               'extra/modulefiles/matlab/24.lua':
                 'prepend_path("PATH", pathJoin("@", "m" .. myModuleVersion(), "bin"))',
             }
           : {
+              'mf/core/stata/.1': tcl('module load fftw/3', 'prepend-path PATH $env(APPS)/st/bin'),
               'extra/modulefiles/matlab/24': tcl(
                 'prepend-path PATH @/m[file tail [module-info name]]/bin',
               ),
             }),
       })
+      shell(apps, 'chmod 777 users/modules')
       const profile = profileOf(ctx, isLmod, `${apps}/mf/core`)
       const licensed = ['abaqus', 'gaussian', 'stata', 'vasp']
       const site = await openSite(ctx, apps, { profile, licensed: [...licensed, 'matlab'] })
@@ -77,9 +82,14 @@ for (const system of ['Lmod', 'Environment Modules']) {
         outside,
       ])
       assert.equal(
-        [await site.refusalOf('v6'), await site.refusalOf('fftw/3'), site.log],
-        ['licensed', false, []],
+        [
+          await site.refusalOf('v6'),
+          await site.refusalOf('fftw/3'),
+          site.log.map((one) => one.split(';')[0]),
+        ],
+        ['licensed', false, ['cannot evaluate licensed modulefiles']],
       )
+      assert.ok(!existsSync(`${apps}/evaluated`))
 
       const proposal = await proposeExport(profile)
       assert.equal(proposal, { exportedSoftware: [apps, outside], licensedModules: licensed })
@@ -127,7 +137,7 @@ for (const system of ['Lmod', 'Environment Modules']) {
         shell(
           copy,
           `HOME=$PWD strace -f -e trace=file -o trace bash -c '. ${profile}; ${script}' 2>/dev/null
-        grep -o '${withheldDirectory}[^"]*' trace | uniq`,
+        grep -o '${withheldDirectory}/[^"]*' trace | uniq`,
         )
       assert.equal(shell(copy, `rm -r ${apps}; grep -r secret . || true`), '')
       assert.equal(
