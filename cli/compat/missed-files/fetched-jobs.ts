@@ -3,6 +3,7 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import { readElf } from '../../../node/packing/elf.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
@@ -14,7 +15,6 @@ import { listingOf } from '../../results/rescan.ts'
 import { printNote } from '../../submit/notes.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
 import { destinationOf } from '../../submit/share/share.ts'
-import { readElf } from '../../submit/software/elf.ts'
 import { mayBeChecked, snapshotOf, usesTracer } from './request.ts'
 
 export interface Stored extends Pick<SentJob, 'record' | 'sent'> {

@@ -2,18 +2,12 @@
 // are cached, so that a repeated submission opens only those that have changed.
 
 import { closeSync, constants, openSync, readSync, statSync, type BigIntStats } from 'node:fs'
+import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
 import { inspectedBytesMax, inspectedText } from '../../../node/packing/private-files.ts'
 import { roleOf, rulesVersion, secretIn, type Secret } from '../../../node/packing/secret-text.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../local-paths.ts'
-import {
-  cacheFilesMin,
-  changedEpochMsOf,
-  fileVersion,
-  isQuiet,
-  readCacheFile,
-  writeCacheFile,
-} from '../share/file-hashes.ts'
+import { cacheFilesMin, readCacheFile, writeCacheFile } from '../share/file-hashes.ts'
 
 /** Disposal saves the cache. */
 export interface Inspection extends Disposable {

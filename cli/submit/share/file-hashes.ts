@@ -38,8 +38,6 @@ export function isMissingFile(error: unknown): boolean {
   return code === 'ENOENT' || code === 'ENOTDIR' || code === 'ESTALE'
 }
 
-export { changedEpochMsOf, fileVersion, isQuiet }
-
 interface Hashed {
   readonly hashes: readonly Hash[]
   readonly stats: BigIntStats

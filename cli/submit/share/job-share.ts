@@ -5,6 +5,7 @@
 
 import { userInfo } from 'node:os'
 import { resolve } from 'node:path'
+import { secretIn } from '../../../node/packing/secret-text.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
@@ -35,7 +36,6 @@ import {
 } from '../home-software/sent-software.ts'
 import { listedLayerOf } from '../home-software/site-layers.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
-import { secretIn } from '../secrets/secret-text.ts'
 import { workerKeys } from '../secrets/worker-keys.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'

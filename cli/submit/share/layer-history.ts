@@ -6,11 +6,12 @@
 
 import { lstatSync, readlinkSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { isQuiet, entryVersion } from '../../../node/packing/file-version.ts'
 import { inParallel } from '../../../node/system/parallel.ts'
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { digestNow, isQuiet, readCacheFile, writeCacheFile } from './file-hashes.ts'
-import { entryVersion, type ListedLayer } from './list-layer.ts'
+import { digestNow, readCacheFile, writeCacheFile } from './file-hashes.ts'
+import { type ListedLayer } from './list-layer.ts'
 
 interface Changes {
   /** The content id of the earlier archive. */

@@ -159,5 +159,3 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     isRestricted,
   }
 }
-
-export { entryVersion }

@@ -6,10 +6,10 @@
 // directories such as $SCRATCH are never sent whole.
 
 import { dirname } from 'node:path'
+import { readElf } from '../../../node/packing/elf.ts'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
-import { readElf } from '../software/elf.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
 import { addLayer, addListedLayers, addSoftware, shareAdvice, tooLarge } from './plan-layers.ts'

@@ -2,8 +2,8 @@
 // and its shared libraries.
 
 import { basename, dirname, isAbsolute, join, resolve } from 'node:path'
+import { readElf, type Elf } from '../../../node/packing/elf.ts'
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
-import { readElf, type Elf } from './elf.ts'
 import {
   directoriesFrom,
   entriesOf,

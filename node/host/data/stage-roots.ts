@@ -5,11 +5,7 @@ import { lstat } from 'node:fs/promises'
 import { basename, dirname, join, relative } from 'node:path'
 import { localCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
-import {
-  siteBytesOf,
-  siteLayersOf,
-  systemLayerPath,
-} from '../../../protocol/rules/jobs/platform/home-software.ts'
+import { siteBytesOf, siteLayersOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import {
   ancestorsOf,
   archiveIdOf,
@@ -75,8 +71,13 @@ export async function stageRoots(
       })
   const layers: TaskMount[] = []
   const ofSite = siteLayersOf(document)
-  const originals = tranche.home === site ? ofSite : []
-  const sent = roots.layers.filter((one) => !originals.includes(one))
+  const others = [
+    document.seen_at ?? '/',
+    ...rootPaths({ ...roots, layers: roots.layers.filter((one) => !ofSite.includes(one)) }),
+  ]
+  // [EXPORT-7] At its home a task sees the originals, unless another root covers them.
+  const isVisible = (layer: Layer): boolean => !others.some((one) => isInside(layer.path, one))
+  const sent = roots.layers.filter((one) => tranche.home !== site || !isVisible(one))
   await inParallel(sent, concurrency, async (layer) => {
     const file = archives.get(archivePath(layer))
     if (!file) throw refused(`the inputs have no archive of ${quoted(layer.path)}`)
@@ -110,14 +111,12 @@ export async function stageRoots(
     })),
     ...layers.toSorted((a, b) => (a.path < b.path ? -1 : 1)),
     ...roots.links.map(({ path, target }) => ({ kind: 'link' as const, source: target, path })),
-    ...[...roots.in_place, ...originals.filter(({ path }) => path !== systemLayerPath)].map(
-      ({ path, kind }) => ({
-        kind: 'original' as const,
-        source: path,
-        path,
-        isFile: kind === 'file',
-      }),
-    ),
+    ...roots.in_place.map(({ path, kind }) => ({
+      kind: 'original' as const,
+      source: path,
+      path,
+      isFile: kind === 'file',
+    })),
   ]
   return { roots: mounts, home: roots.home }
 }

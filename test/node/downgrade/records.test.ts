@@ -167,7 +167,7 @@ t('what 0.4.0 would misread is named, and ordinary jobs are not', async (ctx) =>
     [home, 'jobs', { native }, `jobs: ${own} (job 7 of the scheduler)`],
     [home, 'jobs', { proxy: { id: 7 } }, `jobs: ${own} (forwarded for Slurm job 7)`],
     [home, 'jobNotes', needing('software=modules'), `jobs: ${own} (uses its home's software)`],
-    [home, 'jobNotes', needing('gpu_gb=32'), `jobs: ${own} (needs nodes like its home's)`],
+    [home, 'jobNotes', needing('home_gpu=32'), `jobs: ${own} (needs nodes like its home's)`],
     [
       host,
       'hostJobs',

@@ -191,7 +191,7 @@ t(
     ctx.after(() => cache.close())
     const stage = async (sent: typeof good, key: string, home = 'a') => {
       const staging = {
-        document: { ...sent, key },
+        document: { ...sent, key, seen_at: '/job' },
         site: 'host',
         data: { cache, jobsDirectory: '/srv/jobs' },
         tranche: { id: '0'.repeat(16), home },
@@ -219,6 +219,6 @@ t(
       [source, 'good'],
     )
     assert.ok((await stage(good, 'ada', 'b')).source !== source)
-    assert.equal((await stage(good, 'ada', 'host')).kind, 'original')
+    assert.equal(await stage(good, 'ada', 'host'), undefined as never)
   },
 )

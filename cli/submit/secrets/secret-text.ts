@@ -1,3 +1,0 @@
-// Provides the check for secrets.
-
-export { secretIn } from '../../../node/packing/secret-text.ts'

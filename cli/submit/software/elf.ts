@@ -1,3 +1,0 @@
-// Provides the ELF reader.
-
-export { readElf, type Elf } from '../../../node/packing/elf.ts'
