@@ -78,11 +78,11 @@ export async function readModuleTree(request: TreeRequest): Promise<ModuleTree> 
   const budget = { files: filesMax, evaluations: request.evaluationsMax ?? filesMax }
   function* places(): Generator<Directory & { readonly isTrusted: boolean }> {
     for (const place of found.values()) yield { ...place, isTrusted: true }
-    const count = found.size
+    const ofLogin = new Set(found.values())
     for (const path of request.directories ?? []) add(path, [])
     // Users may maintain these, and their code must not run under this account.
-    for (const place of found.values().drop(count))
-      yield { ...place, isTrusted: isControlled(place.directory, owners) }
+    for (const place of found.values())
+      if (!ofLogin.has(place)) yield { ...place, isTrusted: isControlled(place.directory, owners) }
   }
   for (const { isTrusted, ...place } of places()) {
     for (const { name, file, version, text } of modulefilesIn(place.directory, '', budget)) {

@@ -11,7 +11,7 @@ import type {
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { layersMax } from '../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { failure, staying } from '../../base/failure.ts'
 import { liveLine, type LiveLine } from '../../base/progress.ts'
 import type { ListedLayer } from '../share/list-layer.ts'
 
@@ -86,7 +86,11 @@ export async function siteArchives(
       const states = await call(context, { layers, action: line ? 'pack' : 'find' })
       const found = states.flatMap(({ layer, archive }) => {
         if (layer && 'refusal' in layer)
-          throw failure('bad_inputs', `${layer.path} ${layer.detail}`)
+          throw staying(
+            { code: 'software_unpacked', subject: layer.path },
+            `${layer.path} ${layer.detail}`,
+            'bad_inputs',
+          )
         return layer && archive
           ? [[layer.path, { ...archive, diskBytes: layer.diskBytes }] as const]
           : []

@@ -81,7 +81,7 @@ export async function sendLayers(
   )
   const environment = [
     { name: siteLayersVariable, value: positions.join(',') },
-    { name: siteBytesVariable, value: String(siteSizes.values().reduce((a, b) => a + b, 0)) },
+    { name: siteBytesVariable, value: String([...siteSizes.values()].reduce((a, b) => a + b, 0)) },
   ]
   const options =
     positions.length > 0 ? overrideJobOptions(planned.options, { environment }) : planned.options

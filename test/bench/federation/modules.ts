@@ -17,7 +17,12 @@ const rounds = 3
 const prefix = '/opt/software/large/1.0'
 
 export async function figures(ctx: Context): Promise<Figure[]> {
-  const set = { 'data.export_software': '["/opt/software"]', 'data.licensed_modules': '["vasp"]' }
+  // The jobs are too large for their home.
+  const set = {
+    'scheduler.cores': '1',
+    'data.export_software': '["/opt/software"]',
+    'data.licensed_modules': '["vasp"]',
+  }
   const campus = await openCampus(ctx, { sites: { embedded: { set }, slurm: {} }, inPlace: true })
   const [home, host] = [campus.site('embedded'), campus.site('slurm')]
   const root = home.user('root')
@@ -40,7 +45,7 @@ export async function figures(ctx: Context): Promise<Figure[]> {
     user.write(`${script}/job.sh`, `#!/bin/bash\ndate +%s%3N\n${body}\n`)
     const before = await received()
     const submit =
-      'date +%s%3N; gridnode submit --quiet --place remote --walltime 5m job.sh; date +%s%3N'
+      'date +%s%3N; gridnode submit --quiet --cores 2 --walltime 5m job.sh; date +%s%3N'
     const [beginMs, job, submittedMs] = (
       await user.run(submit, { cwd: script }).finally(onSubmitted)
     ).split('\n')

@@ -59,7 +59,7 @@ t('[EXPORT-2] only public, free and exported files leave, whatever is requested'
     unreadable: ['/a/own', '/a/closed/open', '/link', '/link/x', '/../other', '/none', '/a/pipe'],
   }
   for (const [refusal, names] of Object.entries(refused))
-    for (const name of names) assert.equal<unknown>(list(apps, name).refusal, refusal, name)
+    for (const name of names) assert.equal(String(list(apps, name).refusal), refusal, name)
   assert.throws(list(apps, '/a/lib/server').names, /credentials/)
   shell(apps, 'touch a/{1..100}')
   assert.equal(list(apps, '/a').refusal, 'too_large')
