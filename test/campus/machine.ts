@@ -52,6 +52,8 @@ export interface Machine {
 export interface MachinePlan {
   readonly hostname: string
   readonly accounts: readonly AccountPlan[]
+  /** The directory with its `usr`, `etc` and `var`. Default: the real machine's root. */
+  readonly system?: string | undefined
   /** The arguments that run a program in the machine's network namespace. */
   readonly network: readonly string[]
   /** Directories outside, by the path at which the machine sees them read-only. */
@@ -76,6 +78,7 @@ export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Mach
     join(import.meta.dirname, 'boot-machine'),
     ctx.tmp(),
     plan.hostname,
+    plan.system ?? '/',
     ...Object.entries(plan.mounts).map(([target, source]) => `ro:${source}:${target}`),
     ...Object.entries(plan.shared ?? {}).map(([target, source]) => `rw:${source}:${target}`),
   ]

@@ -26,7 +26,7 @@ export type SiteId =
   | 'south'
 export type Flavour = (typeof flavours)[number]
 
-export interface SiteOptions {
+export interface SiteOptions extends Pick<MachinePlan, 'system'> {
   /** Config keys with TOML values, such as `{ 'tariff.core_hour': '"2 cr"' }`. */
   readonly set?: Readonly<Record<string, string>>
   /**
@@ -184,6 +184,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   }))
   const machine = await bootMachine(ctx, {
     hostname: `${id}-head`,
+    system: plan.system,
     accounts,
     network,
     mounts,

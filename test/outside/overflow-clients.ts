@@ -26,7 +26,7 @@ let home: CampusSite
 let host: CampusSite
 let ada: User
 t.before(async (ctx) => {
-  centers = await openCenters(ctx, { variant: 'normal', modules: [], own: [], hasBusyHost: true })
+  centers = await openCenters(ctx, { variant: 'normal', own: [], hasBusyHost: true })
   home = centers.home
   host = centers.host
   ada = home.user('ada')

@@ -8,19 +8,28 @@ import { slurmPrefix } from '../../real/debian/slurm-installation.ts'
 import { slurmMissing, type SlurmClusterOptions } from '../../real/slurm-cluster.ts'
 import { openCampus, type Campus, type CampusSite, type SiteOptions } from '../campus.ts'
 import { setUpOverflow, slurmDirectory, type OverflowSite } from '../overflow/overflow-site.ts'
+import { layouts } from '../site.ts'
 import {
   installCenterModules,
   installOwnPrograms,
-  isUnpacked,
+  missingSoftware,
   softwareMount,
   softwarePrefix,
-  versionsOf,
   type CenterId,
-  type Program,
+  type OwnProgram,
 } from './software.ts'
 
 export const variants = ['normal', 'unfiltered', 'exchanged', 'refusing'] as const
 export type Variant = (typeof variants)[number]
+
+/**
+ * - `published`: north is Debian 12 and south Debian 13. The home exports its modules and its system.
+ * - `unpublished`: the same, but the home exports only its modules.
+ * - `home-only`: as `unpublished`, but the host has this machine's system and none of the modules.
+ * - `machine`: both have this machine's system and none of the modules, and nothing is exported.
+ */
+export const systemChoices = ['published', 'unpublished', 'home-only', 'machine'] as const
+export type Systems = (typeof systemChoices)[number]
 
 export interface CentersPlan {
   /**
@@ -28,10 +37,12 @@ export interface CentersPlan {
    * also bids but starts no guest job. `exchanged` makes south the home.
    */
   readonly variant: Variant
-  /** The programs to install as modules, at the centers that have them. */
-  readonly modules: readonly Program[]
+  /** Default: `machine`. */
+  readonly systems?: Systems
+  /** The prefix of an Apptainer that the host uses instead of bubblewrap. */
+  readonly apptainer?: string | undefined
   /** The programs to install in ada's home directory. */
-  readonly own: readonly Program[]
+  readonly own: readonly OwnProgram[]
   /** The host too has a running job and a wide one that waits for it, from before the setup. */
   readonly hasBusyHost?: boolean
   /** The users of both centers, including ada and bob. */
@@ -40,9 +51,9 @@ export interface CentersPlan {
   readonly set?: Readonly<Record<string, string>>
   /** Further lines of the home's slurm.conf. */
   readonly homeConfiguration?: readonly string[]
-  /** The Slurm of north, as a directory of `install-slurm`. Default: that of the tests. */
+  /** The Slurm of north, as a directory of `install-slurm`. Default: its Debian's, or that of the tests. */
   readonly northSlurm?: string | undefined
-  /** The Slurm of south, as a directory of `install-slurm`. Default: the machine's own. */
+  /** The Slurm of south, as a directory of `install-slurm`. Default: its system's. */
   readonly southSlurm?: string | undefined
 }
 
@@ -69,41 +80,36 @@ export function homeOf(variant: Variant): CenterId {
 }
 
 export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Centers> {
-  const {
-    variant,
-    own,
-    users = ['ada', 'bob'],
-    northSlurm = slurmPrefix,
-    southSlurm = '/usr',
-  } = plan
-  const modules = plan.modules.flatMap(versionsOf)
+  const { variant, own, apptainer, systems = 'machine', users = ['ada', 'bob'] } = plan
+  const homeId = homeOf(variant)
+  const hostId = homeId === 'north' ? 'south' : 'north'
+  const rooted: CenterId[] =
+    systems === 'machine' ? [] : systems === 'home-only' ? [homeId] : [homeId, hostId]
+  const { northSlurm = rooted.includes('north') ? '/usr' : slurmPrefix, southSlurm = '/usr' } = plan
   const missing = [
     ...slurmMissing({ accounting: true }),
     ...(northSlurm === undefined ? ['test/real/install-slurm'] : []),
     ...[northSlurm, southSlurm]
       .filter((prefix) => prefix !== undefined && !existsSync(`${prefix}/sbin/slurmd`))
       .map((prefix) => `Slurm in ${prefix}`),
-    ...['system' as const, ...modules, ...own]
-      .filter((program) => !isUnpacked(program))
-      .map((program) => `${program} of test/campus/centers/install-software`),
+    ...missingSoftware(rooted, homeId, own).map(
+      (program) => `${program} of test/campus/centers/install-software`,
+    ),
   ]
   if (missing.length > 0) ctx.skip(`the centers need ${missing.join(', ')}; see .ci/run`)
-  const homeId = homeOf(variant)
-  const hostId = homeId === 'north' ? 'south' : 'north'
   const hasFilter = variant === 'normal' || variant === 'exchanged'
-  const center = (id: CenterId, prefix: string, options: SiteOptions): SiteOptions => ({
-    ...options,
-    slurmPrefix: prefix,
-    users,
-    slurm: withCommonSettings(
-      options.slurm!,
-      id === hostId ? rateLimit(prefix) : plan.homeConfiguration,
-    ),
-    async prepareSystem(site) {
-      await options.prepareSystem?.(site)
-      await installCenterModules(site, modules)
-    },
-  })
+  const center = (id: CenterId, prefix: string, common: SiteOptions): SiteOptions => {
+    const options = rooted.includes(id) ? withOwnSystem(id, common, id === homeId) : common
+    return {
+      ...(id === hostId && apptainer ? withApptainer(options, apptainer) : options),
+      slurmPrefix: prefix,
+      users,
+      slurm: withCommonSettings(
+        options.slurm!,
+        id === hostId ? rateLimit(prefix, options.system) : plan.homeConfiguration,
+      ),
+    }
+  }
   const north = northWith(users)
   const campus = await openCampus(ctx, {
     sites: {
@@ -114,13 +120,17 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
       ),
       south: center('south', southSlurm, south),
     },
-    mounts: { [softwareMount]: softwarePrefix },
+    mounts: { [softwareMount]: softwarePrefix, ...(apptainer && { [apptainer]: apptainer }) },
     set: plan.set ?? {},
     inPlace: true,
   })
   const [home, host] = [campus.site(homeId), campus.site(hostId)]
   await associateJobAccounts(campus.site('north'))
   await installOwnPrograms(home, own)
+  if (systems !== 'machine') {
+    await Promise.all([home, host].map((site) => site.user('gridnode').run('gridnode admin probe')))
+  }
+  if (systems === 'published') await home.user('gridnode').run('gridnode admin publish-system')
   await Promise.all([home, host].map(queueBlockedJobs))
   await Promise.all((plan.hasBusyHost ? [home, host] : [home]).map(queueWideJob))
   const overflow = await setUpOverflow(home)
@@ -214,6 +224,37 @@ function slurm_job_modify(change, job, partitions, uid) return slurm.SUCCESS end
       done </dev/null &>/dev/null &`),
 }
 
+function withOwnSystem(id: CenterId, options: SiteOptions, isHome: boolean): SiteOptions {
+  return {
+    ...options,
+    system: `${softwarePrefix}/${id}/root`,
+    // Environment Modules is a package of south's system.
+    ...(id === 'south' && { modules: 'none' }),
+    set: {
+      ...options.set,
+      ...(isHome && {
+        'data.export_software': `["${layouts[id].software}"]`,
+        'data.licensed_modules': '["Solver"]',
+      }),
+    },
+    async prepareSystem(site) {
+      await options.prepareSystem?.(site)
+      await installCenterModules(site)
+    },
+  }
+}
+
+function withApptainer(options: SiteOptions, prefix: string): SiteOptions {
+  return {
+    ...options,
+    set: { ...options.set, 'scheduler.bubblewrap': 'false', 'scheduler.apptainer': '"userns"' },
+    async prepareSystem(site) {
+      await options.prepareSystem?.(site)
+      await site.user('root').run(`rm /usr/bin/bwrap; ln -s ${prefix}/bin/apptainer /usr/local/bin`)
+    },
+  }
+}
+
 function withCommonSettings(
   options: SlurmClusterOptions,
   further: readonly string[] = [],
@@ -236,8 +277,9 @@ function withCommonSettings(
 }
 
 /** Slurm has `rl_enable` since 23.02. */
-function rateLimit(prefix: string): string[] {
-  const version = execFileSync(`${prefix}/sbin/slurmd`, ['-V'], { encoding: 'utf8' })
+function rateLimit(prefix: string, system = '/'): string[] {
+  const args = [prefix === '/usr' ? system : '/', `${prefix}/sbin/slurmd`, '-V']
+  const version = execFileSync('/usr/sbin/chroot', args, { encoding: 'utf8' })
   return Number(/ (\d+)\./.exec(version)?.[1]) >= 23 ? ['SlurmctldParameters=rl_enable'] : []
 }
 

@@ -3,9 +3,7 @@
 
 import { outcomeSuite } from './outcome-suite.ts'
 
-outcomeSuite(
-  'centers: three ordinary jobs',
-  'normal',
-  ['mpi', 'array-merge', 'sweep-shell'],
-  ['overflow'],
-)
+outcomeSuite('centers: three ordinary jobs', 'normal', ['mpi', 'array-merge', 'sweep-shell'], {
+  testedWays: ['overflow'],
+  systems: 'machine',
+})

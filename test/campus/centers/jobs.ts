@@ -1,23 +1,25 @@
 // Lists the ordinary jobs. Their scripts and inputs are in test/fixtures/ordinary-jobs/.
 
-import type { Program } from './software.ts'
+import type { OwnProgram } from './software.ts'
 
 export interface OrdinaryJob {
   /** The folders that are copied into its directory, in this order. Default: that of its name. */
   readonly folders?: readonly string[]
-  /** The programs that it loads as modules. */
-  readonly modules?: readonly Program[]
   /** The programs that it uses from the user's own directories. */
-  readonly own?: readonly Program[]
+  readonly own?: readonly OwnProgram[]
   /** It needs something of north's system, so it cannot run under plain Slurm at south. */
   readonly needsNorth?: true
+  /** `result` does not apply at south, which has other versions and defaults. */
+  readonly differsAtSouth?: true
+  /** After its end, the script runs once more under plain Slurm, and continues from its restart file. */
+  readonly continuesAtHome?: true
   /** It is submitted alone to a home with two free cores, so that it runs at both centers at once. */
   readonly isSplit?: true
   /** Commands that the user runs in its directory before the submission. */
   readonly prepare?: string
   /** Default: `sbatch job.sh`. */
   readonly submit?: string
-  /** A file and its content under plain Slurm at north, which shows that the job works. */
+  /** A file and its content under plain Slurm, which shows that the job works. */
   readonly result: readonly [path: string, content: RegExp]
   /** Files that differ between two plain runs, such as by times. They only have to exist. */
   readonly volatile?: readonly string[]
@@ -37,12 +39,17 @@ const sweep = {
   prepare: buildModel,
 } as const
 const restarted = { submit: twoSegments, result: ['energy.txt', /^100 -\d/] } as const
+const gromacs = {
+  result: ['md.log', /Restarting from checkpoint/],
+  volatile: ['md.tpr', 'md.log', 'md.cpt', 'md_prev.cpt', 'mdout.mdp', 'mdrun.log', 'prepare.log'],
+} as const
 const testInR = ['result.json', /"significant":\[false\]/] as const
 
 export const ordinaryJobs = {
   steps: { result: ['task1.txt', /^task 1 of 2\n$/] },
   mpi: { own: ['mpich'], prepare: buildSum, result: ['sum.txt', /^4 ranks on 2 nodes: 500500\n$/] },
   'mpi-default': {
+    differsAtSouth: true,
     folders: ['mpi', 'mpi-default'],
     own: ['mpich'],
     prepare: buildSum,
@@ -94,44 +101,49 @@ export const ordinaryJobs = {
     prepare: setUpR('~/opt/r'),
     result: testInR,
   },
-  gromacs: {
-    modules: ['gromacs'],
-    submit: twoSegments,
-    result: ['md.log', /Restarting from checkpoint/],
-    volatile: [
-      'md.tpr',
-      'md.log',
-      'md.cpt',
-      'md_prev.cpt',
-      'mdout.mdp',
-      'mdrun.log',
-      'prepare.log',
-    ],
-  },
-  lammps: { ...restarted, modules: ['lammps'] },
+  gromacs: { ...gromacs, submit: twoSegments },
+  'gromacs-restart': { ...gromacs, folders: ['gromacs'], continuesAtHome: true },
+  lammps: restarted,
+  'lammps-restart': { folders: ['lammps'], continuesAtHome: true, result: restarted.result },
   espresso: {
-    modules: ['espresso'],
     result: ['energy.txt', /total energy += +-2\.\d+ Ry/],
     volatile: ['H.UPF', 'hydrogen.log', 'scf.log'],
   },
   blast: {
     folders: ['genome', 'blast'],
-    modules: ['blast'],
     result: ['hits.tsv', /^gene\tchr1\t100/],
   },
   'bwa-samtools': {
     folders: ['genome', 'bwa-samtools'],
-    modules: ['bwa', 'samtools'],
     result: ['sample1.stats', /^3 \+ 0 mapped/m],
   },
-  r: { modules: ['r'], prepare: `module load R; ${setUpR('$EBROOTR')}`, result: testInR },
-  'default-module': { modules: ['jq'], result: ['doses.json', /"dose":1\.5\}/] },
+  r: {
+    prepare: `module load R/4.2.2-foss-2022a; ${setUpR('$(dirname $(which R))/..')}`,
+    result: testInR,
+  },
+  'default-module': { differsAtSouth: true, result: ['doses.json', /"dose":1\.5\}/] },
   collection: {
     folders: ['genome', 'collection'],
-    modules: ['bwa'],
     prepare: 'module load BWA/0.7.17-GCCcore-11.3.0; module save bio',
     result: ['ref.fa.ann', /chr1/],
   },
+  preloaded: {
+    folders: ['genome', 'preloaded'],
+    submit: 'module load BWA/0.7.17-GCCcore-11.3.0; sbatch job.sh',
+    result: ['sample1.sam', /VN:0\.7\.1/],
+  },
+  'login-shell': { result: ['modules.txt', /1\) jq\/1\./] },
+  'conda-site': {
+    folders: ['conda', 'conda-site'],
+    result: ['primes.txt', /envs\/course 2 168\n$/],
+  },
+  'conda-user': {
+    folders: ['conda', 'conda-user'],
+    own: ['environment'],
+    result: ['primes.txt', /\.conda\/envs\/mine 2 168\n$/],
+  },
+  licensed: { result: ['squares.txt', /^49\n$/] },
+  'licensed-needed': { result: ['squares.txt', /^4\n9\n$/] },
   'node-scratch': { needsNorth: true, result: ['sorted.txt', /^1\n2\n3\n$/] },
   bc: { needsNorth: true, result: ['input2.txt', /= 305\.0\n$/] },
   'system-library': {
@@ -139,8 +151,8 @@ export const ordinaryJobs = {
     prepare: 'cc -o spectrum spectrum.c -l:libfftw3.so.3',
     result: ['spectrum.txt', /^30\.000\n/],
   },
-  locale: { result: ['count1.txt', /control/] },
-  'time-zone': { result: ['seconds.txt', /^1591030800\n/] },
+  locale: { differsAtSouth: true, result: ['count1.txt', /control/] },
+  'time-zone': { differsAtSouth: true, result: ['seconds.txt', /^1591030800\n/] },
 } as const satisfies Readonly<Record<string, OrdinaryJob>>
 
 export type JobName = keyof typeof ordinaryJobs

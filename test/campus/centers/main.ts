@@ -3,9 +3,10 @@
 
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
+import { apptainerPrefix } from '../../real/data/apptainer.ts'
 import { allReleased, programOf } from '../../released/versions.ts'
 import { withContext, writeCommands } from '../manual-use.ts'
-import { variants } from './centers.ts'
+import { systemChoices, variants } from './centers.ts'
 import { allJobs } from './jobs.ts'
 import { formatTable, openTrial, runnable, type Verdicts } from './outcomes.ts'
 import { ways, type Way } from './rounds.ts'
@@ -14,6 +15,8 @@ const usage = `usage: npm run centers -- [OPTION...] [JOB...]
 
   --way WAY           ${ways.join(' or ')} (default: both)
   --variant VARIANT   ${variants.join(', ')} (default: normal)
+  --systems SYSTEMS   ${systemChoices.join(', ')} (default: published)
+  --apptainer         the host has Apptainer instead of bubblewrap
   --version VERSION   runs a commit, or N for release 0.N.0, instead of the checkout
   --north-slurm DIR   runs this Slurm of test/real/install-slurm at north
   --south-slurm DIR   the same at south
@@ -28,6 +31,8 @@ const { values, positionals } = parseArgs({
   options: {
     way: { type: 'string', multiple: true, default: [...ways] },
     variant: { type: 'string', default: 'normal' },
+    systems: { type: 'string', default: 'published' },
+    apptainer: { type: 'boolean' },
     version: { type: 'string' },
     'north-slurm': { type: 'string' },
     'south-slurm': { type: 'string' },
@@ -66,6 +71,8 @@ else {
     const trial = await openTrial(ctx, {
       variant,
       jobs,
+      systems: oneOf(systemChoices, values.systems),
+      apptainer: values.apptainer ? apptainerPrefix(ctx) : undefined,
       northSlurm: values['north-slurm'],
       southSlurm: values['south-slurm'],
     })

@@ -1,24 +1,29 @@
 // Registers one test for each ordinary job and way, which compares its outcome with the recorded one.
 
 import { assert, suite } from '../../harness.ts'
-import type { Variant } from './centers.ts'
+import type { Systems, Variant } from './centers.ts'
 import { expectedOf, knownFaults } from './expected.ts'
 import type { JobName } from './jobs.ts'
 import { formatTable, openTrial, runnable, type Trial, type Verdicts } from './outcomes.ts'
 import { ways, type Way } from './rounds.ts'
 
+interface Options {
+  readonly testedWays?: readonly Way[]
+  readonly systems?: Systems
+}
+
 export function outcomeSuite(
   title: string,
   variant: Variant,
   selected: readonly JobName[],
-  testedWays: readonly Way[] = ways,
+  { testedWays = ways, systems = 'published' }: Options = {},
 ): void {
   const t = suite(title)
   const jobs = runnable(variant, selected)
   const rounds = new Map<Way, Promise<Verdicts>>()
   const columns = new Map<Way, Verdicts>()
   let trial: Trial
-  t.before(async (ctx) => void (trial = await openTrial(ctx, { variant, jobs })))
+  t.before(async (ctx) => void (trial = await openTrial(ctx, { variant, jobs, systems })))
   t.after(() => void (columns.size > 0 && process.stdout.write(`\n${formatTable(columns)}`)))
 
   for (const way of testedWays) {

@@ -6,7 +6,7 @@ import { homeOf, openCenters, type Centers, type CentersPlan, type Variant } fro
 import { differingFiles, isOutputFile } from './comparison.ts'
 import { jobNamed, type JobName } from './jobs.ts'
 import { runRound, type Run, type Way } from './rounds.ts'
-import { moduleOf } from './software.ts'
+import { licensedMark } from './software.ts'
 
 export type Outcome = 'elsewhere' | 'split' | 'stayed' | 'returned' | 'wrong'
 
@@ -25,7 +25,7 @@ export interface Trial {
   run(way: Way): Promise<Verdicts>
 }
 
-export interface TrialPlan extends Omit<CentersPlan, 'modules' | 'own' | 'hasBusyHost'> {
+export interface TrialPlan extends Omit<CentersPlan, 'own' | 'hasBusyHost'> {
   readonly jobs: readonly JobName[]
 }
 
@@ -33,23 +33,15 @@ const shownCharactersMax = 600
 
 /** Omits the jobs that cannot run under plain Slurm at the variant's home. */
 export function runnable(variant: Variant, jobs: readonly JobName[]): JobName[] {
-  const home = homeOf(variant)
-  return jobs.filter((name) => {
-    const { needsNorth, modules = [] } = jobNamed(name)
-    return (home === 'north' || !needsNorth) && modules.every((one) => moduleOf(home, one))
-  })
+  return jobs.filter((name) => homeOf(variant) === 'north' || !jobNamed(name).needsNorth)
 }
 
 /** Opens the centers, and runs the jobs twice under plain Slurm. Throws if those runs disagree. */
 export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
   const { variant, jobs } = plan
-  const programs = (key: 'modules' | 'own') => [
-    ...new Set(jobs.flatMap((name) => jobNamed(name)[key] ?? [])),
-  ]
   const centers = await openCenters(ctx, {
     ...plan,
-    modules: programs('modules'),
-    own: programs('own'),
+    own: [...new Set(jobs.flatMap((name) => jobNamed(name).own ?? []))],
     // Idle cores are the strongest reason to leave, so a refusal matters most there.
     hasBusyHost: variant !== 'refusing',
   })
@@ -59,7 +51,8 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
     const [reference, run] = [plain.get(name)!, again.get(name)!]
     const [path, content] = jobNamed(name).result
     const result = reference.files.get(path)
-    const works = result !== undefined && (homeOf(variant) !== 'north' || content.test(result))
+    const isOtherResult = homeOf(variant) === 'south' && jobNamed(name).differsAtSouth
+    const works = result !== undefined && (isOtherResult || content.test(result))
     const fault = works ? faultOf(name, run, reference) : `${path} has ${JSON.stringify(result)}`
     return fault === undefined ? [] : [`${name}: ${fault}\n${diagnose(name, run, reference)}`]
   })
@@ -68,6 +61,7 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
     centers,
     async run(way) {
       const runs = await runRound(centers, way, jobs)
+      if (jobs.some((name) => name.startsWith('licensed'))) await assertLicensedAbsent(centers)
       return new Map(
         jobs.map((name) => {
           const [run, reference] = [runs.get(name)!, plain.get(name)!]
@@ -77,6 +71,14 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
       )
     },
   }
+}
+
+/** Searches the daemon's data, the unpacked layers, the jobs' directories and the nodes' disks. */
+async function assertLicensedAbsent({ host }: Centers): Promise<void> {
+  const control = '/shared/control'
+  const { out } = await host.user('root').attempt(`echo ${licensedMark} >${control}
+    LC_ALL=C grep -rlF ${licensedMark} /srv /shared /scratch /local /tmp /var/spool`)
+  assert.equal(out, `${control}\n`, `the host has files of the licensed module:\n${out}`)
 }
 
 function judge(

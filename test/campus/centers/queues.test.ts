@@ -23,7 +23,6 @@ let reports: RunReports
 t.before(async (ctx) => {
   centers = await openCenters(ctx, {
     variant: 'normal',
-    modules: [],
     own: [],
     hasBusyHost: true,
     // Even the shortest run then has a price.

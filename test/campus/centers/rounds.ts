@@ -11,7 +11,7 @@ import { checkoutMount } from '../software.ts'
 import type { Centers } from './centers.ts'
 import { readFiles, type Files } from './comparison.ts'
 import { jobNamed, type JobName } from './jobs.ts'
-import { moduleOf, type CenterId } from './software.ts'
+import { withModuleNames, type CenterId } from './software.ts'
 
 export const ways = ['overflow', 'batch'] as const
 export type Way = (typeof ways)[number]
@@ -82,7 +82,8 @@ async function runTogether(
   const preamble = round === 'overflow' ? 'sbatch() { command sbatch -p main,grid "$@"; }' : ''
   const submissions: Ran[] = []
   for (const name of names) {
-    const script = `set -e; ${preamble}\n${jobNamed(name).submit ?? 'sbatch job.sh'}`
+    const { submit = 'sbatch job.sh' } = jobNamed(name)
+    const script = `set -e; ${preamble}\n${withModuleNames(centers.home.id as CenterId, submit)}`
     submissions.push(await ada.attempt(script, { cwd: directoryOf(name), ...compat }))
   }
   if (free) {
@@ -102,6 +103,11 @@ async function runTogether(
       compat,
     )
     const hanging = own.find(isActive)
+    if (jobNamed(name).continuesAtHome && !hanging) {
+      await ada.run('sbatch --wait -p main -o home.log job.sh; echo $? >home.code', {
+        cwd: directory,
+      })
+    }
     return [
       name,
       {
@@ -131,20 +137,16 @@ async function runTogether(
 
 /** The inputs are as old as a user's often are, which makes them a target for scratch cleaners. */
 async function prepare({ home }: Centers, name: JobName, directory: string): Promise<void> {
-  const { folders = [name], modules = [], prepare: commands = '' } = jobNamed(name)
+  const { folders = [name], prepare: commands = '' } = jobNamed(name)
   const sources = folders.map((one) => `${checkoutMount}/test/fixtures/ordinary-jobs/${one}/.`)
   const ada = home.user('ada')
-  const withOwnNames = (script: string): string =>
-    modules.reduce(
-      (text, one) => text.replace(moduleOf('north', one)!, moduleOf(home.id as CenterId, one)!),
-      script,
-    )
+  const withOwnNames = (script: string): string => withModuleNames(home.id as CenterId, script)
   await home.user('root').run(`set -e
     install -d -o ada -g ada $(dirname ${directory}) ${directory}
     for source in ${sources.join(' ')}; do cp -r $source ${directory}; done
     chmod -R go+rX ${directory}; chown -R ada: ${directory}`)
   const script = `${directory}/job.sh`
-  if (modules.length > 0) ada.write(script, withOwnNames(ada.read(script)))
+  if (ada.exists(script)) ada.write(script, withOwnNames(ada.read(script)))
   await ada.run(
     `set -e; ${withOwnNames(commands)}\nfind -type f -exec touch -d '90 days ago' {} +`,
     {

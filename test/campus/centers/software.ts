@@ -1,94 +1,166 @@
-// Installs the real programs of install-software at the two centers: as modules under EasyBuild's
-// and Spack's names, and in the user's own directories.
+// Installs the real programs of install-software at the two centers: as modules in the style of
+// EasyBuild with Lmod or of Spack with Environment Modules, and in the user's own directories.
 
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import type { CampusSite } from '../site.ts'
 
 export type CenterId = 'north' | 'south'
 
-/** A directory of install-software. */
+/** A program of modules.txt. */
 export type Program =
-  | 'system'
-  | 'mpich'
-  | 'bwa'
-  | 'samtools'
-  | 'jq'
-  | 'newer-bwa'
-  | 'newer-jq'
   | 'blast'
-  | 'lammps'
+  | 'bwa'
+  | 'compiler'
   | 'espresso'
+  | 'fftw'
   | 'gromacs'
+  | 'jq'
+  | 'lammps'
+  | 'miniforge'
+  | 'pipeline'
   | 'r'
-  | 'conda'
+  | 'samtools'
+  | 'solver'
+
+/** Where ada installs each program. */
+const ownPaths = {
+  bwa: 'opt/bwa',
+  mpich: 'opt/mpich',
+  lammps: 'opt/lammps',
+  r: 'opt/r',
+  conda: 'miniforge3',
+  environment: '.conda/envs/mine',
+} as const
+export type OwnProgram = keyof typeof ownPaths
 
 export const softwarePrefix =
   process.env['GRIDNODE_TEST_CENTERS_PREFIX'] ?? '/opt/gridnode-test/centers'
 /** Where a center sees that directory. Only root can enter it. */
 export const softwareMount = '/admin/software'
 
-const modules: Readonly<Record<CenterId, Readonly<Partial<Record<Program, string>>>>> = {
-  north: {
-    blast: 'BLAST+/2.12.0-gompi-2022a',
-    bwa: 'BWA/0.7.17-GCCcore-11.3.0',
-    espresso: 'QuantumESPRESSO/6.7-foss-2022a',
-    gromacs: 'GROMACS/2022.5-foss-2022a',
-    jq: 'jq/1.6-GCCcore-11.3.0',
-    lammps: 'LAMMPS/29Sep2021-foss-2022a',
-    r: 'R/4.2.2-foss-2022a',
-    samtools: 'SAMtools/1.16.1-GCC-11.3.0',
-  },
-  south: {
-    blast: 'blast-plus/2.12.0-gcc-12.2.0-k3vq7xw',
-    gromacs: 'gromacs/2022.5-gcc-12.2.0-d5hzr2m',
-    'newer-bwa': 'bwa/0.7.18-gcc-14.2.0-u6tyb4n',
-    'newer-jq': 'jq/1.7.1-gcc-14.2.0-p2wce7a',
-  },
+/** Every file of the licensed module contains this, including its modulefile. */
+export const licensedMark = 'Qz7Lw2Xv9Kj4Rt6Yp1Hn8Bm3'
+const scripts: Readonly<Partial<Record<Program, string>>> = {
+  solver: `#!/bin/sh\n# ${licensedMark}\necho $(($1 * $1))\n`,
+  pipeline: '#!/bin/sh\nfor n; do solver "$n"; done\n',
+}
+/** At south, only the RPATH of the programs refers to FFTW. */
+const dependencies: Readonly<Record<CenterId, Partial<Record<Program, Program>>>> = {
+  north: { gromacs: 'fftw', espresso: 'fftw', fftw: 'compiler', pipeline: 'solver' },
+  south: { gromacs: 'compiler', pipeline: 'solver' },
+}
+/** The level of north's hierarchy that the compiler's module adds. It has SAMtools. */
+const compilerLevel = '/apps/modules/Compiler/GCC/11.3.0'
+
+interface Module {
+  readonly program: Program
+  readonly name: string
+  readonly directory: string
 }
 
-export function isUnpacked(program: Program): boolean {
-  return existsSync(join(softwarePrefix, `${program}.complete`))
+function modulesAt(center: CenterId): Module[] {
+  return readFileSync(join(import.meta.dirname, 'modules.txt'), 'utf8')
+    .split('\n')
+    .map((line) => line.split(/ +/))
+    .filter(([first]) => first === center)
+    .map(([, program, name = '', directory = '']) => ({
+      program: program as Program,
+      name,
+      directory,
+    }))
 }
 
-/** Returns the center's module with any version of the program. */
-export function moduleOf(center: CenterId, program: Program): string | undefined {
-  return modules[center][program] ?? modules[center][`newer-${program}` as Program]
+function moduleOf(center: CenterId, program: Program): string {
+  return modulesAt(center).find((one) => one.program === program)!.name
 }
 
-/** Returns the directories from which the centers' modules of this program are made. */
-export function versionsOf(program: Program): Program[] {
-  return [program, `newer-${program}` as Program].filter(
-    (one) => one in modules.north || one in modules.south,
+/** Replaces north's module names, which the jobs use, with those of the center. */
+export function withModuleNames(center: CenterId, script: string): string {
+  return modulesAt(center).reduce(
+    (text, { program, name }) => text.replaceAll(moduleOf('north', program), name),
+    script,
   )
 }
 
-export async function installCenterModules(
-  site: CampusSite,
-  programs: readonly Program[],
-): Promise<void> {
-  const root = site.user('root')
-  const isSpack = site.id === 'south'
-  for (const program of programs) {
-    const name = modules[site.id as CenterId][program]
-    if (name === undefined) continue
-    const directory = isSpack ? `/spack/${program}` : `/apps/software/${name}`
-    const variable = name.split('/')[0]!.toUpperCase().replace('+', 'PLUS').replace('-', '_')
-    await root.run(`mkdir -p ${directory}; mount --bind ${softwareMount}/${program} ${directory}`)
-    root.write(
-      `${isSpack ? '/spack' : '/apps'}/modulefiles/${name}.lua`,
-      `prepend_path("PATH", "${directory}/bin")\n` +
-        `setenv("${isSpack ? `${variable}_ROOT` : `EBROOT${variable}`}", "${directory}")\n`,
-    )
-  }
+/** Returns the directories of install-software that are missing for these centers and ada's programs. */
+export function missingSoftware(
+  centers: readonly CenterId[],
+  home: CenterId,
+  own: readonly OwnProgram[],
+): string[] {
+  return [
+    'system',
+    ...own.map((program) => ownSource(home, program)),
+    ...centers.flatMap((center) =>
+      ['root', ...modulesAt(center).map(({ program }) => program)]
+        .filter((name) => !(name in scripts))
+        .map((name) => `${center}/${name}`),
+    ),
+  ].filter((path) => !existsSync(join(softwarePrefix, `${path}.complete`)))
 }
 
-/** Puts conda in ~/miniforge3, and the other programs in ~/opt. */
+export async function installCenterModules(site: CampusSite): Promise<void> {
+  const [root, center] = [site.user('root'), site.id as CenterId]
+  const mounts: string[] = []
+  for (const module of modulesAt(center)) {
+    const { program, name, directory } = module
+    const script = scripts[program]
+    if (script) root.write(`${directory}/bin/${program}`, script)
+    else
+      mounts.push(
+        `mkdir -p ${directory}; mount --bind -r ${softwareMount}/${center}/${program} ${directory}`,
+      )
+    const level = program === 'samtools' ? compilerLevel : '/apps/modulefiles'
+    if (center === 'north') root.write(`${level}/${name}.lua`, luaModulefile(module))
+    else root.write(`/spack/modulefiles/${name}`, tclModulefile(module))
+  }
+  if (center === 'south') root.write('/etc/environment-modules/modulespath', '/spack/modulefiles\n')
+  await root.run(`set -e\n${mounts.join('\n')}`)
+}
+
+function luaModulefile({ program, name, directory }: Module): string {
+  const dependency = dependencies.north[program]
+  return lines(
+    `local root = "${directory}"`,
+    `conflict("${dirname(name)}")`,
+    dependency && `depends_on("${moduleOf('north', dependency)}")`,
+    program === 'compiler' && `prepend_path("MODULEPATH", "${compilerLevel}")`,
+    program === 'compiler' || program === 'fftw'
+      ? 'prepend_path("LD_LIBRARY_PATH", pathJoin(root, "lib"))'
+      : 'prepend_path("PATH", pathJoin(root, "bin"))',
+    `setenv("EBROOT${dirname(name).toUpperCase().replace('+', 'PLUS')}", root)`,
+    program === 'solver' && `setenv("SOLVER_SERIAL", "${licensedMark}")`,
+  )
+}
+
+function tclModulefile({ program, name, directory }: Module): string {
+  const dependency = dependencies.south[program]
+  return lines(
+    '#%Module1.0',
+    dependency && `module load ${moduleOf('south', dependency)}`,
+    `conflict ${dirname(name)}`,
+    program !== 'compiler' && program !== 'fftw' && `prepend-path PATH {${directory}/bin}`,
+    `prepend-path CMAKE_PREFIX_PATH {${directory}/.}`,
+    program === 'solver' && `setenv SOLVER_SERIAL ${licensedMark}`,
+  )
+}
+
+function lines(...all: readonly (string | false | undefined)[]): string {
+  return `${all.filter(Boolean).join('\n')}\n`
+}
+
+/** The other programs run on both distributions. */
+function ownSource(home: CenterId, program: OwnProgram): string {
+  return program === 'lammps' || program === 'r' ? `${home}/${program}` : program
+}
+
 export async function installOwnPrograms(
   site: CampusSite,
-  programs: readonly Program[],
+  programs: readonly OwnProgram[],
 ): Promise<void> {
-  await site.user('root').run(`set -e; cd ~ada; mkdir opt
-    ${programs.map((one) => `cp -a ${softwareMount}/${one} ${one === 'conda' ? 'miniforge3' : 'opt'}`).join('\n')}
-    chown -R ada: .`)
+  const copy = (program: OwnProgram): string =>
+    `mkdir -p ${dirname(ownPaths[program])}
+    cp -a ${softwareMount}/${ownSource(site.id as CenterId, program)} ${ownPaths[program]}`
+  await site.user('root').run(`set -e; cd ~ada\n${programs.map(copy).join('\n')}\nchown -R ada: .`)
 }

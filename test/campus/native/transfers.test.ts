@@ -10,7 +10,7 @@ let centers: Centers
 let ada: NativeUser
 
 t.before(async (ctx) => {
-  centers = await openCenters(ctx, { variant: 'unfiltered', modules: [], own: [] })
+  centers = await openCenters(ctx, { variant: 'unfiltered', own: [] })
   ada = nativeUser(centers.campus, 'north', 'slurm')
 })
 

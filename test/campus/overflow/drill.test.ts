@@ -39,7 +39,6 @@ t.before(async (ctx) => {
   }
   centers = await openCenters(ctx, {
     variant: 'normal',
-    modules: [],
     own: [],
     hasBusyHost: true,
     users,

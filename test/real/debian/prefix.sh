@@ -1,21 +1,26 @@
 # Functions for bash scripts that unpack packages of a newer Debian into a directory. Nothing else on
 # the machine changes, and no package has to be installed first.
 
-# unpack_packages RELEASE PACKAGE...: unpacks the packages, and that release's C library, into
-# $unpacked, which is removed when the script exits.
-unpack_packages() {
-  local release=$1 debian keys=/usr/share/keyrings/debian-archive-keyring.gpg package
-  shift
+# debian_source RELEASE: prints the line of sources.list.
+debian_source() {
+  local release=$1 debian keys=/usr/share/keyrings/debian-archive-keyring.gpg
+  # The machine's own mirror. Without release information, this needs no `apt-get update`.
+  debian=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' \
+    "Release: $(. /etc/os-release && echo "$VERSION_CODENAME")" 'Component: main' | sed -n 1p)
+  echo "deb [signed-by=$keys] $debian $release main"
+}
+
+# open_release RELEASE: creates $work, which is removed when the script exits. With
+# APT_CONFIG=$work/apt.conf, apt sees that release, and the installed packages of $work/status.
+open_release() {
+  local release=$1
   umask 022
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   unpacked=$work/root
   mkdir -p "$work"/{lists,archives}/partial "$work/debs" "$unpacked"
   touch "$work/status"
-  # The machine's own mirror. Without release information, this needs no `apt-get update`.
-  debian=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' 'Created-By: Packages' \
-    "Release: $(. /etc/os-release && echo "$VERSION_CODENAME")" 'Component: main' | sed -n 1p)
-  echo "deb [signed-by=$keys] $debian $release main" >"$work/sources"
+  debian_source "$release" >"$work/sources"
   cat >"$work/apt.conf" <<END
 Dir::State "$work"; Dir::State::Lists "$work/lists"; Dir::State::status "$work/status";
 Dir::Cache "$work"; Dir::Cache::Archives "$work/archives";
@@ -23,10 +28,18 @@ Dir::Etc::SourceList "$work/sources"; Dir::Etc::SourceParts "/dev/null";
 Dir::Etc::PreferencesParts "/dev/null"; Acquire::Languages "none"; Acquire::Retries "3";
 APT::Sandbox::User "root";
 END
+  APT_CONFIG=$work/apt.conf apt-get -qq update
+}
+
+# unpack_packages RELEASE PACKAGE...: unpacks the packages, and that release's C library, into
+# $unpacked, which is removed when the script exits.
+unpack_packages() {
+  local package
+  open_release "$1"
+  shift
   (
     export APT_CONFIG=$work/apt.conf
     cd "$work/debs"
-    apt-get -qq update
     apt-get -qq download "$@" libc6 libstdc++6 libgcc-s1 patchelf
   )
   for package in "$work"/debs/*.deb; do dpkg-deb -x "$package" "$unpacked"; done
