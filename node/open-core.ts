@@ -37,6 +37,7 @@ import { withHistory } from './host/accounts/recording-driver.ts'
 import { openBidder } from './host/bidder.ts'
 import { openTaskSubmission, type TaskSubmission } from './host/children/task-submission.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
+import { openKnownFacts, type KnownFacts } from './host/facts/known-facts.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { KeptTasks } from './host/kept-tasks.ts'
 import { watchPlatform } from './host/platform/watch-platform.ts'
@@ -226,6 +227,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.stop(),
   )
   await pool.start()
+  const facts = openKnownFacts(parts)
   const performers: PerformParts = {
     host: {
       ...shared,
@@ -235,6 +237,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       data,
       pool,
       kept,
+      facts,
       jobsSpace,
       refreshCapacity: () => pollRequested.notify(),
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),
@@ -288,8 +291,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   })
   parts.time.changed.add(() => loop.push({ kind: 'woken' }))
   const probed = { ...parts, ...performers.host, keyPath: keyPath(directory, 'network') }
-  const probe = opened.add(openSiteProbe(probed), (one) => one.stop())
-  const watch = openWatch(parts, probe.observed, loop, { data, jobsSpace })
+  const probe = opened.add(openSiteProbe({ ...probed, facts, native }), (one) => one.stop())
+  const watch = openWatch(parts, probe.observed, loop, { data, jobsSpace, facts })
   opened.add(watch, (one) => one.stop())
   pollRequested.add(() => watch.poll())
   submitted.add(() => watch.pollWhenRested())
@@ -474,10 +477,10 @@ function openWatch(
   { directory, config, current, logger, chunks }: CoreParts,
   driver: Driver,
   loop: Loop,
-  { data, jobsSpace }: Pick<Core, 'data' | 'jobsSpace'>,
+  { data, jobsSpace, facts }: Pick<Core, 'data' | 'jobsSpace'> & { readonly facts: KnownFacts },
 ): Watch {
   const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
-  const platform = watchPlatform({ current, logger, onChange: () => watch.poll() })
+  const platform = watchPlatform({ current, logger, facts, onChange: () => watch.poll() })
   current.reloaded.add(() => platform.expire())
   const watch = watchScheduler({
     platform,
@@ -494,6 +497,4 @@ function openWatch(
   return { ...watch, stop: async () => void (await Promise.all([platform.stop(), watch.stop()])) }
 }
 
-function asError(error: unknown): Error {
-  return error instanceof Error ? error : new Error(messageOf(error))
-}
+const asError = (error: unknown) => (error instanceof Error ? error : new Error(messageOf(error)))

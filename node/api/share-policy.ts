@@ -18,7 +18,7 @@ interface Job extends Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'> 
 }
 
 export function sharePolicy(
-  site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info' | 'mpiDefault'>,
+  site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info' | 'mpiDefault' | 'probe'>,
   { sites, place, user, project = '', software }: Job,
   exported?: Omit<SoftwarePolicy, 'hosts'>,
 ): SharePolicy {
@@ -74,6 +74,7 @@ export function sharePolicy(
     checksFiles: true,
     walltimeLimits: [...walltimeLimits],
     matchesSoftware: true,
+    facts: site.probe.facts(),
     ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
     ...(!mayLeave && { isAlone: true }),

@@ -3,6 +3,7 @@
 import * as v from 'valibot'
 import { cpuFeatureNames } from '../../protocol/rules/jobs/platform/cpu-features.ts'
 import { repositoryName } from '../../protocol/rules/jobs/platform/cvmfs.ts'
+import { parseMeaning, type NodeNames } from '../../protocol/rules/jobs/platform/hardware-names.ts'
 import * as fields from './fields.ts'
 import { optionalKey } from './fields.ts'
 
@@ -41,6 +42,24 @@ export const platformSchema = v.object({
       'version are the same software. Jobs with licensed modules or on several nodes can move between them.',
     fields.text('a name such as "campus-2027"', /^[\w.-]{1,64}$/),
     { otherwise: 'none', example: '"campus-2027"' },
+  ),
+  node_names: optionalKey(
+    'What the node features, GPU types and partitions of this site mean at other sites: CPU ' +
+      'features or a generation such as "haswell", a GPU such as "gpu:v100-32gb", several of these, ' +
+      '"any" if any node will do, or "home" if the job must stay.',
+    v.pipe(
+      fields.tableOf(
+        'names',
+        {
+          expected: 'a name of the scheduler',
+          ok: (name) => /^\w[\w.:=+-]{0,99}$/.test(name),
+          max: 256,
+        },
+        fields.textAs('CPU features, "gpu:MODEL", "any" or "home"', parseMeaning),
+      ),
+      v.metadata({ table: undefined }),
+    ) as fields.Field<NodeNames>,
+    { otherwise: "what 'gridnode admin probe' shows", example: '{ ib = "any", new = "icelake" }' },
   ),
   modules_file: optionalKey(
     "File that lists the modules of the compute nodes, as 'module -t avail' prints them. With an " +

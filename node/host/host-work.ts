@@ -41,6 +41,8 @@ import { inputTreesOf, stageOwner } from './data/input-trees.ts'
 import { stageInputs, type StagedInputs } from './data/stage-inputs.ts'
 import { SourcesFailed, type Staging } from './data/staging.ts'
 import { openTransferTotals } from './data/transfer-totals.ts'
+import type { KnownFacts } from './facts/known-facts.ts'
+import { selectedNodes } from './facts/selected-nodes.ts'
 import { processesOf, type ProcessFields } from './foreign-scripts/processes.ts'
 import { isSetByPreface, requiredMpiPlugin } from './foreign-scripts/scheduler-variables.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
@@ -75,6 +77,7 @@ export interface HostParts {
   /** [OWNER-3] */
   readonly privateVariablesOf?: (job: JobId) => string
   readonly guestYieldSeconds?: () => number
+  readonly facts?: KnownFacts
   readonly logger: Logger
   /** Maximum size of the outputs of one task. */
   readonly outputBytesMax: number
@@ -291,7 +294,7 @@ export async function submitTranche(
         memoryBytesPerTask: contract.memoryMib * 2 ** 20,
         walltimeSeconds: contract.walltimeSeconds,
         ...optionalResources(document),
-        ...(tranche.home === parts.site && selectedNodes(document)),
+        ...selectedNodes(document.requirements, tranche.home === parts.site, parts.facts),
         ...nodesToExclude(parts, work),
       },
       ...(loadsModules(document) && { loadsModules: true }),
@@ -350,12 +353,6 @@ function nodesToExclude({ loop }: HostParts, { tranche, contract }: Work): Parti
 
 function loadsModules({ requirements, data }: JobDocument): boolean {
   return !data?.image && (platformOf(requirements)?.modules.length ?? 0) > 0
-}
-
-/** [PLATFORM-6] */
-function selectedNodes({ place, requirements }: JobDocument): Partial<Resources> {
-  const nodeSelectors = place === 'home' ? platformOf(requirements)?.nodeSelectors : undefined
-  return nodeSelectors ? { nodeSelectors } : {}
 }
 
 /** Returns the optional resources of a job: processes, GPUs, node chunks and licenses. */

@@ -74,6 +74,7 @@ export function isBareCommand(document: JobDocument, environment: TaskEnvironmen
 function setupLines(environment: TaskEnvironment): string[] {
   return [
     ...variableLines(environment),
+    ...(environment.additions?.setup ?? []),
     ...(environment.hasRoots ? [whoamiSetup] : []),
     ...(environment.submitCommands ? [submitSetup(environment.submitCommands)] : []),
     ...(environment.variables.has('MODULESHOME') ? [zshLine, bashLine] : []),
@@ -199,19 +200,24 @@ function ownCommandsFor(isLogin: boolean, shell: string, code: string): string {
   )
 }
 
-type Restored = Pick<TaskEnvironment, 'planned' | 'scratch' | 'variables' | 'moduleState'>
+type Restored = Pick<
+  TaskEnvironment,
+  'planned' | 'scratch' | 'variables' | 'moduleState' | 'additions'
+>
 
 /** Returns commands that undo a profile's changes to the planned variables, without a newline. */
 function restorationFor(
   shell: string,
-  { planned, scratch, variables, moduleState }: Restored,
+  { planned, scratch, variables, moduleState, additions }: Restored,
 ): string {
   const isCsh = /^t?csh$/.test(basename(shell))
   if (!isCsh && !/^(ba|da|m?k|z)?sh$/.test(basename(shell))) return ''
-  const assignments = [...planned, ...(moduleState ?? [])]
+  const assignments = [...planned, ...(moduleState ?? []), ...(additions?.directories.keys() ?? [])]
     .filter((name) => !/[\n!]/.test(variables.get(name) ?? ''))
     .map((name) => {
-      const value = scratch.includes(name) ? `"$${scratchCopy}"` : quotedWord(variables.get(name)!)
+      const value =
+        additions?.directories.get(name) ??
+        (scratch.includes(name) ? `"$${scratchCopy}"` : quotedWord(variables.get(name)!))
       // An assignment to a read-only variable would end the script.
       return isCsh
         ? `setenv ${name} ${value}; `

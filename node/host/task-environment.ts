@@ -13,12 +13,14 @@ import {
   unpackedVariables,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { additionsVariable } from '../../protocol/rules/jobs/platform/home-facts.ts'
 import {
   homeLoginVariable,
   systemLayerPath,
 } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, rootPaths } from '../../protocol/rules/jobs/roots.ts'
 import type { SubmitCommands } from './children/task-commands.ts'
+import { providedAdditions, type ProvidedAdditions } from './facts/provided-additions.ts'
 
 export interface TaskHost {
   readonly login: ReadonlyMap<string, string>
@@ -43,6 +45,7 @@ export interface TaskEnvironment {
   readonly ownPath: readonly string[]
   /** Variables that are set to a temporary directory of the task. */
   readonly scratch: readonly string[]
+  readonly additions?: ProvidedAdditions
   /** Variables that lead to the job's files or scratch directory. A profile must not change them. */
   readonly planned: readonly string[]
   /** A job account may have no home directory. The task then gets a temporary one. */
@@ -140,6 +143,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     fallbacks: new Map([...merged.fallbacks].filter(([name]) => !named.has(name))),
     ownPath: named.get('PATH')?.split(':') ?? merged.ownPath,
     scratch,
+    ...(!host.isHome && named.has(additionsVariable) && { additions: providedAdditions(named) }),
     planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
     ...(merged.moduleState && { moduleState: merged.moduleState }),

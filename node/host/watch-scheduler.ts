@@ -254,7 +254,7 @@ export function watchScheduler(options: WatchOptions): Watch {
           capacityRecord(capacity, await options.spoolBytesFree()),
         )
         const data = await options.dataCapacity?.()
-        const platform = await options.platform?.read(capacity.nodeFeatures ?? [])
+        const platform = await options.platform?.read(capacity)
         pushCapacity({ ...record, ...(data && { data }), ...(platform && { platform }) })
         capacityReadMs = requestedMs
       }

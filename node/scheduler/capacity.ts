@@ -1,5 +1,6 @@
 // Defines what a driver reports about its scheduler's queues, nodes and free resources.
 
+import type { NodeKind } from '../../protocol/rules/jobs/platform/home-facts.ts'
 import type { AllocationUnit } from '../../protocol/rules/market/allocation-unit.ts'
 import type { RunningLimits, TaskLimit } from '../../protocol/rules/market/routes.ts'
 
@@ -67,6 +68,13 @@ export function commonNode(nodes: readonly NodeCapacity[]): Pick<Capacity, 'node
   return { node: { cores, memoryBytes } }
 }
 
+/** [FACT-4] Nodes that the scheduler describes alike. */
+export interface NodeGroup extends Omit<NodeKind, 'count' | 'gpus' | 'cpu'> {
+  readonly nodes: readonly string[]
+  /** '' for GPUs without a type. */
+  readonly gpuTypes: readonly string[]
+}
+
 export interface NamedQueue {
   readonly name: string
   readonly capacity: Capacity
@@ -95,6 +103,8 @@ export interface Capacity {
   readonly gpuModels?: readonly string[]
   /** The CPU features that some nodes declare, in the scheduler's spelling. */
   readonly nodeFeatures?: readonly string[]
+  /** The nodes of all queues, also of those that the site does not offer. */
+  readonly nodeGroups?: readonly NodeGroup[]
   /** Licenses that the scheduler manages, with their total counts. */
   readonly licences?: readonly { readonly name: string; readonly count: number }[]
   /**

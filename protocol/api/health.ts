@@ -1,5 +1,7 @@
 // Response types of the local API for health checks and probes.
 
+import type { HomeFacts } from '../rules/jobs/platform/home-facts.ts'
+
 /** The severity of each check's finding, in the order in which findings are shown. */
 export const healthChecks = {
   quarantine: 'critical',
@@ -209,6 +211,9 @@ export interface ProbeResponse {
   /** `incomplete`: nothing has failed, but some jobs have not finished in time. */
   readonly state: 'running' | 'passed' | 'failed' | 'incomplete'
   readonly jobs: readonly ProbeJob[]
+  /** [FACT-1] What the site knows once the probe has ended, and what it could not find out. */
+  readonly facts?: HomeFacts
+  readonly unexamined?: readonly string[]
 }
 
 export interface RepairResponse {

@@ -1,6 +1,7 @@
 // Response types of the local API for quotes.
 
 import type { SiteName } from '../base/ids.ts'
+import type { HomeFacts } from '../rules/jobs/platform/home-facts.ts'
 import type { WhyResponse, WhyRow } from './jobs.ts'
 import type { SoftwarePolicy } from './site-software.ts'
 
@@ -156,6 +157,8 @@ export interface SharePolicy {
   readonly mpiDefault?: string
   /** [SOFT-1] Absent up to version 0.5.0. */
   readonly software?: SoftwarePolicy
+  /** [FACT-2] Absent up to version 0.5.0. */
+  readonly facts?: HomeFacts
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

@@ -209,8 +209,24 @@ function memoryMibOf(options: JobOptions, cores: number): number {
 function requirementsOf(request: JobRequest, facts: ScriptFacts): string {
   const { gpuModel } = request.options
   const stated = requirementWithContainers(facts.containerProgram, request.options)
-  const requirements = withPlatform(stated, platformFor(request, facts))
+  const requirements = withPlatform(
+    stated,
+    withHomeFacts(platformFor(request, facts), request.options),
+  )
   return gpuModel === undefined ? (requirements ?? '') : withGpuModel(requirements, gpuModel)
+}
+
+/** [FACT-5] The home gets the job's own selection, and other sites what it means. */
+function withHomeFacts(platform: Platform, options: JobOptions): Platform {
+  const { place, homeNodes, needsAdditions, nodeSelection = [] } = options
+  if (place === 'home') return platform
+  return {
+    ...platform,
+    ...(homeNodes && place !== 'remote' && { nodeSelectors: nodeSelection }),
+    homeCpu: [...(platform.homeCpu ?? []), ...(homeNodes?.cpu ?? [])],
+    homeGpu: homeNodes?.gpu,
+    needsAdditions,
+  }
 }
 
 /** [PLATFORM-1] A job in an image uses none of a site's software. */

@@ -11,6 +11,7 @@ import { secretTarget } from './cli/secret-target.ts'
 import { tesTarget } from './cli/tes-target.ts'
 import { consoleTargets } from './console-targets.ts'
 import { corpus } from './corpus.ts'
+import { factTargets } from './fact-targets.ts'
 import { federationTargets } from './federation-targets.ts'
 import { leaderTokenTarget } from './leader-token-target.ts'
 import { billingTarget } from './ledger/billing-target.ts'
@@ -46,6 +47,7 @@ export function allTargets(): Target[] {
     ...userTargets(),
     ...apiTargets,
     ...routeTargets,
+    ...factTargets,
     leaderTokenTarget,
     billingTarget,
     tableBlockTarget,

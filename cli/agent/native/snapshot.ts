@@ -141,11 +141,15 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
   const silent = { ...context.terminal.err, write: async () => undefined }
   const terminal = { ...context.terminal, env, cwd, err: silent }
   // The scheduler has applied these, and its partitions are not queues of the daemon.
-  const { dependencies: _, hold: __, begin: ___, queue: ____, ...options } = batch.options
+  const { dependencies: _, hold: __, begin: ___, queue: homeQueue, ...options } = batch.options
   const array = options.array && { array: { ...options.array, atOnce: 0 } }
   return {
     context: { ...context, terminal },
-    batch: { ...batch, options: { ...options, ...array, place: 'remote' as const }, waits: true },
+    batch: {
+      ...batch,
+      options: { ...options, ...array, homeQueue, place: 'remote' as const },
+      waits: true,
+    },
     deferred: {
       owner: context,
       variables,

@@ -19,13 +19,15 @@ export interface Start {
 }
 
 const loginMsMax = 60_000
+const allMemory = /^#SBATCH[^#\n]* --mem[= ]0+[KMGT]?B?\s/im
 /** slurmd sets these. */
 const nodeNames = /^(SLURM|SRUN_|(HOSTNAME|ENVIRONMENT|TMPDIR|DISPLAY|XAUTHORITY|PWD)$)/
 
 export async function forecast(listed: ListedJob, submission: Submission): Promise<Start> {
   const { saved, isMemoryPerCpu } = submission
-  // A job shows 0 if neither it nor its partition requests memory.
-  const MinMemory = submission.fields.MinMemory.replace(/^0$/, defaultMemory)
+  // A job shows 0 if it requests all memory, and if neither it nor its partition requests any.
+  const isAll = allMemory.test(Buffer.from(saved?.script ?? '', 'base64').toString('latin1'))
+  const MinMemory = submission.fields.MinMemory.replace(/^0$/, isAll ? '0' : defaultMemory)
   const fields = {
     ...submission.fields,
     MinMemory,

@@ -12,7 +12,7 @@ import {
   isSlurmLauncherSetting,
   pbsIdVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
-import type { EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
+import { readQueue, type EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
 import type { Launch } from './spool.ts'
 
 type Variables = Launch['env']
@@ -70,6 +70,7 @@ export function whyLocal(
 export function sbatchArguments(
   { fields, minutes }: Pick<SlurmJob, 'fields' | 'minutes'>,
   env: Variables,
+  homeQueue = '',
 ): string[] {
   const option = (name: string, value: string | number | false | undefined): string[] =>
     value === undefined || value === '' || value === false ? [] : [`--${name}=${value}`]
@@ -92,6 +93,7 @@ export function sbatchArguments(
     ...option(isPerCpu ? 'mem-per-cpu' : 'mem', hasMemory && memory),
     ...option('tmp', fields.MinTmpDisk !== '0' && fields.MinTmpDisk),
     ...gpuOptions.flatMap(([field, name]) => option(name, gpusIn(fields[field]))),
+    ...option('partition', readQueue(homeQueue).ok && homeQueue),
     ...option('constraint', fields.Feature),
     ...option('account', fields.Account),
     ...option('export', exportedNames(env)),

@@ -46,6 +46,7 @@ export interface Candidate {
   readonly key: string
   readonly start: Start
   readonly hasHome: boolean
+  readonly homeQueue?: string | undefined
   readonly submittedEpochMs: number
 }
 
@@ -79,7 +80,7 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   const { batch } = plan
   const { share } = await planJob({ context, plan })
   const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
-  const { merged } = await withSiteNames(context, layers)
+  const { queue: _, ...merged } = (await withSiteNames(context, layers)).merged
   const document = lightDocument(context, 'slurm', { ...batch, name: batch.fallbackName }, merged)!
   const { note, sid } = signJob({ ...document, place: 'remote' }, openUser(context.terminal).signer)
   const proxy = { partition, has_home: Number(candidate.hasHome) }
@@ -107,7 +108,8 @@ async function planOf(agent: Agent, candidate: Candidate, site: JobOptions): Pro
   // Slurm's record does not show --signal.
   const { environment = [] } = understood('slurm', [], script).options
   const signals = environment.filter(({ name }) => name === signalVariable)
-  const { job: read } = await readBatchScript(context, 'slurm', sbatchArguments(job, launch.env), {
+  const request = sbatchArguments(job, launch.env, candidate.homeQueue)
+  const { job: read } = await readBatchScript(context, 'slurm', request, {
     script: withHomeId(script),
     command: job.fields.Command || '(null)',
     options: {

@@ -152,6 +152,11 @@ export function grantOf(spool: string, id: number): { readonly hasHome: boolean 
   return status && { hasHome: status.size > 0 }
 }
 
+/** [FACT-5] Returns the partition from which the service has moved the job. */
+export function grantedQueue(spool: string, id: number): string | undefined {
+  return /^home (\S+)/.exec(readFileSync(join(spool, '../../recorded', String(id)), 'utf8'))?.[1]
+}
+
 /** Shows the service that the agent reads its lists. */
 export function announceAgent(spool: string): void {
   writeFileSync(join(spool, 'lists'), '')

@@ -16,7 +16,7 @@ import { differenceOf, filesOf, forecast } from './forecast.ts'
 import { awaitingProxy, store, type Agent } from './forwarded.ts'
 import { planOfJob, registerJob, type Candidate } from './plan.ts'
 import { reportStranded, sendCause } from './return-home.ts'
-import { grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
+import { grantedQueue, grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
 
 interface Registered {
   readonly job: string
@@ -158,7 +158,14 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
   if (proxy) {
     const { start, hasHome } = proxy
     launches.put(String(id), start.launch!)
-    return { id, key: '', start, hasHome, submittedEpochMs: context.terminal.nowEpochMs() }
+    return {
+      id,
+      key: '',
+      start,
+      hasHome,
+      homeQueue: grantedQueue(spool, id),
+      submittedEpochMs: context.terminal.nowEpochMs(),
+    }
   }
   const submission =
     listed &&
@@ -175,6 +182,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     key: listed.key,
     start: { job, launch: earlier ?? launch },
     hasHome,
+    homeQueue: submission.homeQueue,
     submittedEpochMs,
   }
 }

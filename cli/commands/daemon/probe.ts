@@ -7,6 +7,7 @@ import { rejectWords } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
+import { findingsText } from './probe-findings.ts'
 
 export const probe: Command = {
   usage: ['[options]'],
@@ -35,6 +36,8 @@ export const probe: Command = {
     'Each job examines one node: the first that the scheduler gives it. A problem makes jobs fail; ' +
       "a note names a setting that could be better. 'gridnode health' reports the problems until " +
       'the next probe or restart.',
+    'Further jobs examine each kind of node, and what prologs and plugins add to a job. The daemon ' +
+      'keeps these findings, so that more jobs can leave. Repeat the probe when a prolog changes.',
     'Exit codes: 0 no problem, 1 a problem, 124 no problem so far, but some jobs were still queued ' +
       'or running, 130 interrupted.',
   ].join('\n\n'),
@@ -92,7 +95,8 @@ function progressText({ jobs }: ProbeResponse): string {
   return `  ${counts.map(([state, all]) => `${all.length} ${state}`).join(', ')}\n`
 }
 
-function probeText(context: Context, { site, state, jobs }: ProbeResponse): string {
+function probeText(context: Context, response: ProbeResponse): string {
+  const { site, state, jobs } = response
   const count = (...states: readonly ProbeJob['state'][]): number =>
     jobs.filter((job) => states.includes(job.state)).length
   const [all, open] = [plural(jobs.length, 'test job'), count('queued', 'running')]
@@ -106,7 +110,7 @@ function probeText(context: Context, { site, state, jobs }: ProbeResponse): stri
     open > 0 ? `\nTo wait longer: ${context.suggest('probe', '--timeout', '8h')}\n` : ''
   return (
     `${state.toUpperCase()}: ${summary}\n\n${jobs.map(jobLine).join('')}` +
-    `${checksText(context, jobs)}${advice}`
+    `${findingsText(response)}${checksText(context, jobs)}${advice}`
   )
 }
 

@@ -2,7 +2,7 @@
 // continues with an empty variable or after a failed `cd`, and may then delete the job's inputs.
 //
 // A variable that only a program reads, such as OMP_NUM_THREADS, does not count. Prologs set such
-// variables for every job, so no job could leave, and each host has its own defaults for them.
+// variables for every job, so no job could leave. known-additions.ts sends those that it can.
 
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
@@ -112,21 +112,31 @@ function certainAssignments(lines: readonly { readonly text: string }[]): string
 export function addedUse(
   { variables, jobDirectories, paths }: JobUses,
   site: SiteAdditions,
-  { scan, isDefined }: { readonly scan: Scan; isDefined(name: string): boolean },
+  {
+    scan,
+    provided,
+    isDefined,
+  }: {
+    readonly scan: Scan
+    readonly provided?: ReadonlySet<string> | undefined
+    isDefined(name: string): boolean
+  },
 ): Obstacle | undefined {
-  const stays = (origin: Origin, text: string, advice: string): Obstacle => ({
+  const stays = (origin: Origin, text: string, advice: string, subject?: string): Obstacle => ({
     text,
+    cause: { code: 'site_addition', subject },
     advice: `to let the job run elsewhere, ${advice}`,
     origin,
   })
   const hasPrivate = site.privateDirectories.length > 0
   const assigned = new Set(scan.assignments.map(({ name }) => name))
   for (const [name, origin] of variables) {
+    if (provided?.has(name)) continue
     // The value at submission says nothing about the job's, because Slurm replaces it.
     const isTemporary = name === 'TMPDIR'
     if (site.variables.has(name) || (isTemporary && hasPrivate)) {
       const text = `it uses $${name}, which this cluster sets when a job starts`
-      return stays(origin, text, `set ${name} in the script`)
+      return stays(origin, text, `set ${name} in the script`, name)
     }
     const isUndefined =
       scan.references.has(name) &&
@@ -148,7 +158,12 @@ export function addedUse(
   for (const [path, origin] of paths) {
     const directory = site.privateDirectories.find((one) => isInside(path, one))
     if (directory === undefined) continue
-    return stays(origin, `it uses ${directory}, which is private to each job here`, 'use mktemp -d')
+    return stays(
+      origin,
+      `it uses ${directory}, which is private to each job here`,
+      'use mktemp -d',
+      directory,
+    )
   }
   return undefined
 }

@@ -1,12 +1,14 @@
 // Decides whether a job would get at another site what its home sets up for it: the versions of its
 // modules, and what prologs and plugins add. If not, the job stays.
 
+import type { ProbedAdditions } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import type { Context } from '../../base/command.ts'
 import { messageOf } from '../../base/failure.ts'
 import type { Obstacle } from '../share/share-draft.ts'
 import { exists } from '../software/file-lookup.ts'
 import { addedUse, jobUses, type JobLine, type JobText } from './added-uses.ts'
+import { provide, type AddedJob, type Provided } from './known-additions.ts'
 import { runModules } from './module-login.ts'
 import {
   moduleSteps,
@@ -18,7 +20,8 @@ import {
 import { cached } from './recent.ts'
 import { siteAdditions } from './site-additions.ts'
 
-export interface SetupRequest extends Omit<JobText & ModuleJob, 'lines'> {
+export interface SetupRequest extends Omit<JobText & ModuleJob & AddedJob, 'lines'> {
+  readonly probed?: ProbedAdditions | undefined
   readonly args: readonly string[]
   /** The files that the scan has read, by path. */
   readonly texts: ReadonlyMap<string, string>
@@ -30,13 +33,14 @@ export interface SetupRequest extends Omit<JobText & ModuleJob, 'lines'> {
 
 export interface HomeSetup {
   readonly obstacles: readonly Obstacle[]
+  readonly provided?: Provided
   /** The script for other sites, and the modules that they must have in exactly these versions. */
   readonly pinned?: { readonly script: string; readonly modules: readonly string[] }
 }
 
 /** @param context runs the scheduler's commands */
 export async function homeSetup(context: Context, request: SetupRequest): Promise<HomeSetup> {
-  const { scan, env, scheduler } = request
+  const { scan, env, scheduler, probed } = request
   const job = { ...request, lines: linesOf(request) }
   const { versions, variables } = request.moduleVariables
     ? { versions: { kind: 'sent' } as const, variables: request.moduleVariables }
@@ -49,9 +53,15 @@ export async function homeSetup(context: Context, request: SetupRequest): Promis
   const isDefined = (name: string): boolean =>
     isForeign || env[name] !== undefined || variables.includes(name)
   const mayUse = uses.variables.size + uses.jobDirectories.size + uses.paths.size > 0
-  const site = mayUse && (await cached(context, scheduler, () => siteAdditions(context, scheduler)))
-  const added = site && addedUse(uses, site, { scan, isDefined })
+  const site =
+    (mayUse || probed) &&
+    (await cached(context, `${scheduler} ${probed?.epochMs}`, () =>
+      siteAdditions(context, scheduler, probed),
+    ))
+  const provided = site ? provide(site.known ?? [], uses, request) : undefined
+  const added = site && addedUse(uses, site, { scan, isDefined, provided: provided?.names })
   return {
+    ...(provided && { provided }),
     obstacles: [added || [], versions.kind === 'unknown' ? versions.obstacle : []].flat(),
     ...(versions.kind === 'known' && { pinned: versions }),
   }

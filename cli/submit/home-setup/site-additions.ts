@@ -1,14 +1,22 @@
-// Determines what the home's scheduler adds to a job when it starts, from the text of its prologs.
-// No prolog is run, because it may create or remove directories.
+// Determines what the home's scheduler adds to a job when it starts, from the text of its prologs
+// and the findings of the probe. No prolog is run here, because it may create or remove directories.
 
 import { basename } from 'node:path'
+import type { Addition, ProbedAdditions } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
 import type { Context } from '../../base/command.ts'
 import { openOwnerScheduler, type OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import { localFiles } from '../local-files.ts'
 import { textOf } from '../software/file-lookup.ts'
 
+export interface KnownAddition extends Addition {
+  /** Whether it replaces a value of the submission. Only a prolog's text shows that. */
+  readonly replaces: 'always' | 'never' | 'unknown'
+}
+
 export interface SiteAdditions {
+  /** [FACT-2] Absent without current findings of the probe. */
+  readonly known?: readonly KnownAddition[]
   /** The variables that a prolog sets or unsets. */
   readonly variables: ReadonlySet<string>
   /** A prolog or plugin may set others. */
@@ -36,6 +44,9 @@ const unknownStart: JobStart = {
   privateDirectories: [],
 }
 
+/** No digest shows a change of a prolog that is unreadable, or of the programs that it runs. */
+const opaqueMsMax = 30 * 86_400_000
+
 /** These run no other program, and print no line that a scheduler would apply. */
 const plainCommands = new RegExp(
   '^(\\[\\[?|test|:|true|false|exit|return|set|export|unset|local|cd|umask|ulimit|mkdir|install|' +
@@ -46,25 +57,68 @@ const plainCommands = new RegExp(
 export async function siteAdditions(
   context: Context,
   scheduler: string,
+  probed?: ProbedAdditions,
 ): Promise<SiteAdditions | undefined> {
   const { nativeDialectOf } = await import('../../../node/scheduler/native/observe.ts')
   if (!nativeDialectOf(scheduler)) return undefined
   const { dialect, shell, signal } = await openOwnerScheduler(context, scheduler)
   // This machine may lack the scheduler's commands. Any addition is then possible.
   const start = await dialect.jobStart?.(shell, signal).catch(() => undefined)
-  return additionsOf(start ?? unknownStart)
+  return additionsOf(start ?? unknownStart, probed, context.terminal.nowEpochMs())
 }
 
-export function additionsOf(start: JobStart): SiteAdditions {
+export function additionsOf(
+  start: JobStart,
+  probed?: ProbedAdditions,
+  nowEpochMs = 0,
+): SiteAdditions {
   const exporting = start.exporting.map(readProlog)
   const all = [...exporting, ...start.preparing.map(readProlog)]
+  const code = exporting.map(({ text }) => text).join('\n')
+  const isOpaque = exporting.some(({ isComplete }) => !isComplete)
+  const isCurrent =
+    probed !== undefined &&
+    probed.digest === start.digest &&
+    !(isOpaque && nowEpochMs > probed.epochMs + opaqueMsMax)
+  const found = isCurrent ? probed.variables : []
+  // Slurm itself sets TMPDIR, to a directory that any host has.
+  const names = found
+    .map(({ name }) => name)
+    .filter((name) => name !== 'TMPDIR' || start.hasPlugins)
   return {
-    variables: new Set(exporting.flatMap(({ text }) => variablesIn(text))),
-    maySetOthers: start.hasPlugins || exporting.some(({ isComplete }) => !isComplete),
+    ...(isCurrent && { known: found.flatMap((one) => confirmed(one, code) ?? []) }),
+    variables: new Set([...variablesIn(code), ...names]),
+    maySetOthers: (start.hasPlugins && !isCurrent) || isOpaque,
     text: all.map(({ text }) => text).join('\n'),
     mayCreateOthers: start.hasPlugins || all.some(({ isComplete }) => !isComplete),
     privateDirectories: start.privateDirectories,
   }
+}
+
+/** Returns undefined if the prologs' text suggests another value for other jobs than the probe's. */
+function confirmed(addition: Addition, code: string): KnownAddition | undefined {
+  const { name, kind, value } = addition
+  if (kind === 'unknown') return undefined
+  const settings = code.split('\n').filter((line) => variablesIn(line).includes(name))
+  if (settings.length === 0) return { ...addition, replaces: 'unknown' }
+  const reading = new RegExp(`\\$\\{?${name}\\b`)
+  const keepsOwn = new RegExp(`\\$\\{${name}:?[-=]|(\\[|\\btest) .*${reading.source}`).test(code)
+  const literal = new RegExp(
+    `\\b${name}=(\\$\\{${name}:?-)?["']?${value.replaceAll(/[.+]/g, '\\$&')}\\}?(["'\\s;]|\\\\n|$)`,
+  )
+  // An indented line may be in a branch.
+  const isFixed = (line: string): boolean =>
+    literal.test(line) && (keepsOwn || /^(echo|printf|export) /.test(line))
+  const isSame = {
+    constant: settings.every(isFixed),
+    scratch:
+      settings.length === 1 || settings.every((line) => /JOB_?ID/.test(line) || reading.test(line)),
+    task_cpus: settings.every(
+      (line) => /CPUS_PER_TASK|=\W{0,2}\$\{?[a-z]/.test(line) || literal.test(line),
+    ),
+    node_cpus: settings.length === 1 && !/=["']?\d/.test(settings[0]!),
+  }[kind]
+  return isSame ? { ...addition, replaces: keepsOwn ? 'never' : 'always' } : undefined
 }
 
 /** A prolog that exists only on the compute nodes has no text. */

@@ -28,6 +28,7 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, staying, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { homeNames, type HomeNames } from '../home-setup/home-names.ts'
 import { homeSetup, linesOf, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
 import {
   planSoftware,
@@ -132,8 +133,12 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const mayRunInPlace = request.policy ? request.asOwner?.in_place : policy.inPlace
   const isHomeChosen = options.place === 'home' || (sites.length === 1 && sites[0] === policy.site)
   const mayStay = options.place !== 'remote' && (sites.length === 0 || sites.includes(policy.site))
-  const selection = selectionAt(policy, options)
-  const mustStay = isHomeChosen || (selection !== undefined && selection.kind !== 'ignored')
+  const names = homeNames(policy, options, request.queuedBy !== undefined)
+  const selection = names ? undefined : selectionAt(policy, options)
+  const mustStay =
+    isHomeChosen ||
+    names?.kind === 'stays' ||
+    (selection !== undefined && selection.kind !== 'ignored')
   const isOverridden = hasImage || (!mustStay && (options.place === 'anywhere' || noShare))
   // At a home without a sandbox, a job that its owner keeps there reads the originals.
   const needsNoRoots = noShare || (isHomeChosen && policy.homeAccess !== 'sandbox')
@@ -206,6 +211,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     draft.obstacles.push(...setup.obstacles)
     if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
     requireHome(draft, { ...request, licensedPaths }, mayStay && policy.homeAccess !== 'none')
+    if (names?.kind === 'stays') draft.obstacles.unshift(names.obstacle)
     if (selection) addSelection(draft, selection, isHomeChosen)
     if (kept.length > 0) draft.obstacles.splice(0, Infinity, ...kept)
     return draft
@@ -230,6 +236,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     declared,
     isHomeChosen,
     startup,
+    names,
     setup: sent ? setup : rest,
   })
 }
@@ -244,6 +251,7 @@ interface Decided {
   readonly isHomeChosen: boolean
   readonly startup: ReturnType<typeof scanWithStartup>['startup']
   readonly setup: HomeSetup & SoftwarePlan
+  readonly names: HomeNames | undefined
 }
 
 /** Arranges the paths, and adds the job's place, platform and variables. */
@@ -260,8 +268,10 @@ function completed(request: ShareRequest, decided: Decided): JobShare {
     draft.warnings.unshift({ text })
   }
   const hasHome = (request.queuedBy ?? request.asOwner) !== undefined
+  const [names, provided] = place === 'home' ? [] : [decided.names, setup.provided]
   const added = [
     ...startup.variables,
+    ...(provided?.variables ?? []),
     ...(sent ? [sent.login] : []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasHome && !hasImage ? zoneVariables(request, terminal.env) : []),
@@ -293,6 +303,8 @@ function completed(request: ShareRequest, decided: Decided): JobShare {
     options: {
       ...options,
       ...(place && { place }),
+      ...(names?.kind === 'translated' && names.options),
+      ...(provided?.needsHost && { needsAdditions: true }),
       ...platformOf(draft, pinned, setup),
       ...variables,
       scriptFacts: {
@@ -332,7 +344,12 @@ async function setupFor(
   const moduleVariables = software.sent?.variables
   return {
     ...software,
-    ...(await homeSetup(queuedBy ?? context, { ...work, scheduler, moduleVariables })),
+    ...(await homeSetup(queuedBy ?? context, {
+      ...work,
+      scheduler,
+      moduleVariables,
+      probed: policy.facts?.additions,
+    })),
   }
 }
 

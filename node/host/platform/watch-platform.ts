@@ -13,19 +13,19 @@ import {
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
+import type { Capacity } from '../../scheduler/capacity.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
+import type { KnownFacts } from '../facts/known-facts.ts'
 import { detectHierarchy, detectPlatform, type Detected } from './detect-platform.ts'
 import { parseAvailable, softwareOf } from './module-output.ts'
 
 export interface PlatformWatch {
   /**
    * Starts a detection if one is due. The first call waits for it, so that the first offer has it.
-   *
-   * @param nodeFeatures the features that the scheduler's nodes declare
    */
-  read(nodeFeatures: readonly string[]): Promise<OwnPlatform | undefined>
+  read(capacity: Capacity): Promise<OwnPlatform | undefined>
   /** Makes a detection due. */
   expire(): void
   stop(): Promise<void>
@@ -41,6 +41,7 @@ const nothing: Detected = { machine: {}, available: '', loaded: [], separators: 
 export function watchPlatform(parts: {
   readonly current: CurrentConfig
   readonly logger: Logger
+  readonly facts: KnownFacts
   readonly onChange: () => void
 }): PlatformWatch {
   const { current, logger } = parts
@@ -98,21 +99,23 @@ export function watchPlatform(parts: {
   }
 
   return {
-    async read(nodeFeatures) {
+    async read(capacity) {
+      const { nodeFeatures = [] } = capacity
       if (!running && clock.monotonicMs() >= dueMs && !stopping.signal.aborted) start()
       await first.promise
-      const { modules_file: file, ...overrides } = current.config.platform
+      const { modules_file: file, node_names: _, ...overrides } = current.config.platform
       const configured = Object.entries(overrides).filter(([, value]) => value !== undefined)
       // The hosts behind a gateway are unknown, which is not the same as having no modules.
       if (login === 'none' && file === undefined && configured.length === 0) return undefined
       const has = new Set([...(platform?.cpu_features ?? []), ...nodeFeatures.map(cpuFeatureNamed)])
       const features = cpuFeatureNames.filter((name) => has.has(name))
-      return {
+      const own = {
         software: [],
         ...platform,
         ...(features.length > 0 && { cpu_features: features }),
         ...Object.fromEntries(configured),
       }
+      return parts.facts.publish(own, capacity)
     },
     expire() {
       dueMs = hierarchy.dueMs = -Infinity

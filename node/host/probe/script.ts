@@ -7,6 +7,7 @@ import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { osReleasePaths } from '../../../protocol/rules/jobs/platform/distribution.ts'
 import { viewArguments } from '../../scheduler/batch/view.ts'
 import { changeRootArguments, prefacePrograms } from '../../scheduler/processes/image-entry.ts'
+import { hardwareLines, variableLines } from '../facts/survey.ts'
 import { recorderTest } from '../lookups/recorder.ts'
 
 export interface ScriptPlan {
@@ -127,9 +128,7 @@ try recorder ${recorderTest}
 for name in ${words([...requiredPrograms, ...cleanupPrograms, 'nsenter', ...plan.programs])}; do has "$name" || echo "missing $name"; done
 echo "libc $(getconf GNU_LIBC_VERSION)"
 for file in ${words(osReleasePaths)}; do [ ! -r "$file" ] || { each os_release <"$file"; break; }; done
-while read -r name rest; do
-  case $name in flags | Features) echo "cpu_flags $rest"; break ;; esac
-done </proc/cpuinfo
+${hardwareLines}
 for name in ${words(plan.cvmfs)}; do limited ls "/cvmfs/$name/" >/dev/null || echo "missing_cvmfs $name"; done
 echo "cores_allocated \${SLURM_CPUS_ON_NODE:-\${NSLOTS:-\${LSB_DJOB_NUMPROC:-\${PBS_NUM_PPN:-$NCPUS}}}}"
 echo "cores_usable $(unset OMP_NUM_THREADS OMP_THREAD_LIMIT; nproc)"
@@ -143,6 +142,14 @@ echo "clock $(date +%s)"
 echo 'done yes'
 `
 }
+
+/** [FACT-1] */
+export const surveyScript = `exec 2>/dev/null
+${functions}
+${variableLines}
+${hardwareLines}
+echo 'done yes'
+`
 
 export function parseReport(text: string): Report {
   const report = new Map<string, string[]>()

@@ -5,7 +5,10 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { containerPrograms } from '../../../protocol/rules/jobs/container-program.ts'
-import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
+import {
+  cpuFeatureNamed,
+  cpuFeatureNames,
+} from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { namedAccounts, type Owner } from '../../../protocol/rules/jobs/users/account-map.ts'
 import type { Config } from '../../config/config.ts'
@@ -38,6 +41,9 @@ export function promisesOf(site: ProbedSite, capacity: Capacity): Promises {
   const isOffered = (name: string): boolean =>
     attribute(`software_${name}`) !== undefined ||
     data?.programs?.some((one) => one.name === name) === true
+  const kinds = (capacity.nodeGroups ?? []).filter(({ queues }) =>
+    capacity.queues.some(({ name }) => queues.includes(name)),
+  )
   const runtime = current.config.data.images === 'apptainer' ? 'apptainer' : 'bubblewrap'
   return {
     jobsDirectory: resolve(directory, config.staging.jobsDirectory),
@@ -51,7 +57,11 @@ export function promisesOf(site: ProbedSite, capacity: Capacity): Promises {
     program: config.taskProgram,
     arch: String(attribute('arch')),
     platform,
-    nodeFeatures: (capacity.nodeFeatures ?? []).flatMap((name) => cpuFeatureNamed(name) ?? []),
+    // [FACT-4] Among several kinds of nodes, a job gets one with the features that it needs.
+    nodeFeatures:
+      kinds.length > 1
+        ? cpuFeatureNames
+        : (capacity.nodeFeatures ?? []).flatMap((name) => cpuFeatureNamed(name) ?? []),
   }
 }
 

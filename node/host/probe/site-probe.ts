@@ -10,16 +10,20 @@ import { join } from 'node:path'
 import type { ProbeResponse } from '../../../protocol/api/health.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
+import type { HomeFacts } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 import { hasOwnNodes, traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { sorted } from '../../loop/tables.ts'
 import type { Driver, TaskStatus } from '../../scheduler/driver.ts'
+import type { JobStart, NativeDialect, NativeShell } from '../../scheduler/native/native-dialect.ts'
 import { clock } from '../../system/clock.ts'
 import { entropy } from '../../system/entropy.ts'
 import { messageOf, Problem } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
 import { orTimeout } from '../../system/waiting.ts'
+import type { KnownFacts } from '../facts/known-facts.ts'
 import type { HostParts } from '../host-work.ts'
 import { notePackages } from '../system/published-system.ts'
-import { probeScript } from './script.ts'
+import { probeScript, surveyScript } from './script.ts'
 import {
   accountsToTest,
   guestOwner,
@@ -27,8 +31,9 @@ import {
   promisesOf,
   type ProbedSite,
 } from './site-facts.ts'
+import { findingsOf, surveyTargets } from './surveys.ts'
 import { targetsOf, type Target } from './targets.ts'
-import { openTestJob, type ServiceJob, type TestJob } from './test-job.ts'
+import { openTestJob, type ServiceJob, type TestJob, type TestJobPlan } from './test-job.ts'
 
 export interface ProbeRequest {
   readonly timeoutSeconds: number
@@ -46,13 +51,17 @@ export interface SiteProbe {
   start(request: ProbeRequest): Promise<ProbeResponse>
   /** Returns the current or last probe since the daemon started. */
   latest(kind?: RunKind): ProbeResponse | undefined
+  facts(): HomeFacts
   /** Ends the probe as its deadline would. */
   cancel(): void
   stop(): Promise<void>
 }
 
 type Parts = ProbedSite &
-  Pick<HostParts, 'workspace' | 'logger' | 'chargeAccount' | 'refreshCapacity'>
+  Pick<HostParts, 'workspace' | 'logger' | 'chargeAccount' | 'refreshCapacity'> & {
+    readonly facts: KnownFacts
+    readonly native: { readonly dialect: NativeDialect; readonly shell: NativeShell } | undefined
+  }
 
 type RunKind = 'probe' | 'service'
 
@@ -61,6 +70,14 @@ interface Run {
   readonly jobs: TestJob[]
   readonly ending: AbortController
   isDone: boolean
+  unexamined?: readonly string[]
+}
+
+interface Plan {
+  readonly jobs: readonly TestJob[]
+  /** Returns the jobs that follow once the scheduler has accepted or rejected the first ones. */
+  otherJobs(): TestJob[]
+  readonly start?: JobStart | undefined
 }
 
 const tagsName = 'probe-jobs'
@@ -128,52 +145,7 @@ export function openSiteProbe(parts: Parts): SiteProbe {
     return Promise.all(all)
   }
 
-  async function plan({ account, addresses, service }: ProbeRequest) {
-    if (!hasOwnNodes(driver.kind))
-      throw new Problem('scheduler', `${traitsOf(driver.kind).title} has no nodes to probe`)
-    const accounts = accountsToTest(parts, account)
-    const capacity = await driver.capacity(callSignal())
-    const site = promisesOf(parts, capacity)
-    const script = probeScript({
-      programs: site.platform.programs ?? [],
-      cvmfs: site.platform.cvmfs ?? [],
-      triesContainers: site.isBatch,
-      program: site.program,
-      addresses: addresses.slice(0, 4),
-      keyPath: parts.keyPath,
-    })
-    const owner = guestOwner(parts)
-    const chargeAccount = parts.chargeAccount?.(owner)
-    const guestCores = current.config.guests?.cores || Infinity
-    const jobFor = (target: Target, accountName: string | undefined): TestJob => {
-      const terms = {
-        owner: { user: owner.user, home: current.self.site },
-        ...(chargeAccount !== undefined && { chargeAccount }),
-        // Only local jobs can be larger.
-        ...(target.resources.coresPerTask <= guestCores && { guest: true as const }),
-      }
-      const tag = toHex(entropy.randomBytes(8)) as TrancheId
-      return openTestJob(parts, { tag, target, accountName, site, script, terms, ...service })
-    }
-    const jobs = targetsOf(capacity, listedQueues(parts)).map((one) => jobFor(one, accounts[0]))
-    if (service) {
-      const cost = ({ plan: { target } }: TestJob) =>
-        target.obstacle ? Number.MAX_VALUE : costOf(target) / target.resources.walltimeSeconds
-      return { jobs: jobs.toSorted((a, b) => cost(a) - cost(b)).slice(0, 1), otherJobs: () => [] }
-    }
-    /** The other accounts take the cheapest request that the scheduler has accepted. */
-    const otherJobs = (): TestJob[] => {
-      const [target] = jobs
-        .filter((job) => job.view().state !== 'failed')
-        .map((job) => job.plan.target)
-        .toSorted((a, b) => costOf(a) - costOf(b))
-      const others = target ? accounts.slice(1) : []
-      return others.map((name) => jobFor({ ...target!, name: `account ${name}` }, name))
-    }
-    return { jobs, otherJobs }
-  }
-
-  async function perform(own: Run, otherJobs: () => TestJob[], signal: AbortSignal): Promise<void> {
+  async function perform(own: Run, { otherJobs, start }: Plan, signal: AbortSignal): Promise<void> {
     const { jobs } = own
     const advanceAll = async (): Promise<void> => {
       const added = jobs.filter(({ plan: { tag } }) => !stored.has(tag))
@@ -190,12 +162,19 @@ export function openSiteProbe(parts: Parts): SiteProbe {
       }
       notePackages(
         directory,
-        jobs.flatMap((job) => job.packages()),
+        jobs.flatMap((job) => job.report()?.get('packages') ?? []),
       )
     } catch (error) {
       if (!signal.aborted) logger.error('the probe failed', { error: messageOf(error) })
     }
     own.ending.abort()
+    const { unexamined, ...findings } = findingsOf(jobs, start, own.startedEpochMs)
+    own.unexamined = unexamined
+    try {
+      if (findings.nodes.length > 0) parts.facts.keep(findings)
+    } catch (error) {
+      own.unexamined = [`the findings cannot be stored: ${messageOf(error)}`]
+    }
     await orTimeout(cleanUp(jobs.map((job) => job.plan.tag)), cleanupWaitMs)
     own.isDone = true
   }
@@ -203,12 +182,26 @@ export function openSiteProbe(parts: Parts): SiteProbe {
   function latest(kind: RunKind = 'probe'): ProbeResponse | undefined {
     const shown = last.get(kind)
     if (!shown) return undefined
-    const jobs = shown.jobs.map((job) => job.view())
+    const tests = shown.jobs.filter(({ plan }) => !plan.isSurvey)
+    const jobs = tests.map((job) => job.view())
     const hasFailed = jobs.some(({ state }) => state === 'failed')
-    const result = hasFailed ? 'failed' : shown.jobs.some(isOpen) ? 'incomplete' : 'passed'
-    const { startedEpochMs, isDone } = shown
-    return { site: current.self.site, startedEpochMs, state: isDone ? result : 'running', jobs }
+    const result = hasFailed ? 'failed' : tests.some(isOpen) ? 'incomplete' : 'passed'
+    const { startedEpochMs, isDone, unexamined = [] } = shown
+    const found = isDone && kind === 'probe' && { facts: facts(), unexamined }
+    return {
+      site: current.self.site,
+      startedEpochMs,
+      state: isDone ? result : 'running',
+      jobs,
+      ...found,
+    }
   }
+
+  const facts = (): HomeFacts =>
+    parts.facts.read(
+      current.self.site,
+      sorted(parts.tables, 'offers').map(([, { offer }]) => offer),
+    )
 
   const query: Driver['query'] = async (signal) => {
     const [sinceEpochMs, sinceMs] = [clock.now(), clock.monotonicMs()]
@@ -227,25 +220,22 @@ export function openSiteProbe(parts: Parts): SiteProbe {
   return {
     observed: Object.assign(Object.create(driver) as Driver, { query }),
     latest,
+    facts,
     async start(request) {
       if (isStarting || run?.isDone === false)
         throw new Problem('locked', 'another probe is running; try again when it has ended')
       isStarting = true
-      const { jobs, otherJobs } = await running
-        .then(() => plan(request))
+      const plan = await running
+        .then(() => planJobs(parts, request, callSignal()))
         .finally(() => (isStarting = false))
       run = {
         startedEpochMs: clock.now(),
-        jobs: [...jobs],
+        jobs: [...plan.jobs],
         ending: new AbortController(),
         isDone: false,
       }
       const deadline = clock.deadline(request.timeoutSeconds * 1000)
-      running = perform(
-        run,
-        otherJobs,
-        AbortSignal.any([stopping.signal, run.ending.signal, deadline]),
-      )
+      running = perform(run, plan, AbortSignal.any([stopping.signal, run.ending.signal, deadline]))
       const kind = request.service ? 'service' : 'probe'
       last.set(kind, run)
       return latest(kind)!
@@ -257,6 +247,70 @@ export function openSiteProbe(parts: Parts): SiteProbe {
       await Promise.all(removals)
     },
   }
+}
+
+async function planJobs(
+  parts: Parts,
+  { account, addresses, service }: ProbeRequest,
+  signal: AbortSignal,
+): Promise<Plan> {
+  const { current, driver, native, logger } = parts
+  if (!hasOwnNodes(driver.kind))
+    throw new Problem('scheduler', `${traitsOf(driver.kind).title} has no nodes to probe`)
+  const accounts = accountsToTest(parts, account)
+  const capacity = await driver.capacity(signal)
+  const site = promisesOf(parts, capacity)
+  const script = probeScript({
+    programs: site.platform.programs ?? [],
+    cvmfs: site.platform.cvmfs ?? [],
+    triesContainers: site.isBatch,
+    program: site.program,
+    addresses: addresses.slice(0, 4),
+    keyPath: parts.keyPath,
+  })
+  const owner = guestOwner(parts)
+  const chargeAccount = parts.chargeAccount?.(owner)
+  const guestCores = current.config.guests?.cores || Infinity
+  const jobFor = (
+    target: Target,
+    accountName: string | undefined,
+    more: Partial<TestJobPlan> | undefined = service,
+  ): TestJob => {
+    const terms = {
+      owner: { user: owner.user, home: current.self.site },
+      ...(chargeAccount !== undefined && { chargeAccount }),
+      // Only local jobs can be larger.
+      ...(target.resources.coresPerTask <= guestCores && { guest: true as const }),
+    }
+    const tag = toHex(entropy.randomBytes(8)) as TrancheId
+    return openTestJob(parts, { tag, target, accountName, site, script, terms, ...more })
+  }
+  const jobs = targetsOf(capacity, listedQueues(parts)).map((one) => jobFor(one, accounts[0]))
+  if (service) {
+    const cost = ({ plan: { target } }: TestJob) =>
+      target.obstacle ? Number.MAX_VALUE : costOf(target) / target.resources.walltimeSeconds
+    return { jobs: jobs.toSorted((a, b) => cost(a) - cost(b)).slice(0, 1), otherJobs: () => [] }
+  }
+  const start = await native?.dialect
+    .jobStart?.(native.shell, signal)
+    .catch(
+      (error: unknown) => void logger.warn('cannot find the prologs', { error: messageOf(error) }),
+    )
+  /** The other accounts take the cheapest request that the scheduler has accepted. */
+  const otherJobs = (): TestJob[] => {
+    const accepted = jobs
+      .filter((job) => job.view().state !== 'failed')
+      .map((job) => job.plan.target)
+      .toSorted((a, b) => costOf(a) - costOf(b))
+    const [target] = accepted
+    const survey = { script: surveyScript, isSurvey: true } as const
+    const others = target ? accounts.slice(1) : []
+    return [
+      ...others.map((name) => jobFor({ ...target!, name: `account ${name}` }, name)),
+      ...surveyTargets(capacity, accepted, start).map((one) => jobFor(one, accounts[0], survey)),
+    ]
+  }
+  return { jobs, otherJobs, start }
 }
 
 function isOpen(job: TestJob): boolean {

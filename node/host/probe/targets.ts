@@ -17,6 +17,8 @@ import { routeOptions, sizeOf } from '../../scheduler/routes.ts'
 export interface Target {
   readonly name: string
   readonly queue?: string
+  /** The queue that the driver selects for it. */
+  readonly reaches?: string
   readonly resources: Resources
   /** The scheduler does not know the memory of the nodes. */
   readonly lacksMemory: boolean
@@ -106,6 +108,7 @@ function search(way: Way, { gpusMin }: { readonly gpusMin: number }): Target | u
       const ignoresNice = capacity.queues.some((one) => one.ignoresNice)
       return {
         name,
+        reaches: selected.value.queue,
         resources,
         lacksMemory,
         ignoresNice,

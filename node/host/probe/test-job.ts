@@ -40,6 +40,8 @@ export interface TestJobPlan extends Partial<Pick<ServiceJob, 'collect'>> {
   readonly target: Target
   readonly accountName: string | undefined
   readonly site: Promises
+  /** [FACT-1] It is not judged, and gets no variables of a login, which would hide a prolog's. */
+  readonly isSurvey?: true
   readonly script: string
   readonly terms: Pick<Submission, 'owner' | 'guest' | 'chargeAccount'>
 }
@@ -47,8 +49,8 @@ export interface TestJobPlan extends Partial<Pick<ServiceJob, 'collect'>> {
 export interface TestJob {
   readonly plan: TestJobPlan
   view(): ProbeJob
-  /** Has the digest of its node's packages, once it has finished. */
-  packages(): readonly string[]
+  /** Undefined until it has finished. */
+  report(): Report | undefined
   /** Submits the job, or reads its report, if either is due. Rejects only if `signal` is aborted. */
   advance(signal: AbortSignal): Promise<void>
   /** @param sinceEpochMs when the scheduler was queried */
@@ -78,7 +80,7 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
   let fromEpochMs = clock.now()
   let end: { readonly status: EndedTask; readonly epochMs: number } | undefined
   let wasHeld = false
-  let packages: readonly string[] = []
+  let finished: Report | undefined
 
   function finish(checks: readonly ProbeCheck[]): void {
     const { reason: _, ...rest } = job
@@ -102,7 +104,9 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
       jobName: 'gridnode-probe',
       tasks: [{ taskIndex: 0, directory }],
       command: ['/bin/sh', '-c', plan.script],
-      environment: Object.fromEntries(variables),
+      environment: Object.fromEntries(
+        [...variables].filter(([name]) => !plan.isSurvey || name === 'PATH'),
+      ),
       resources: target.resources,
       ...(target.queue !== undefined && { queue: target.queue }),
       ...(account && { account }),
@@ -151,7 +155,8 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
         )
     }
     if (report.has('done')) {
-      packages = report.get('packages') ?? []
+      finished = report
+      if (plan.isSurvey) return finish([])
       const period = { fromEpochMs, untilEpochMs: epochMs }
       return finish(judge({ report, target, site, period, account: submission?.account }))
     }
@@ -182,7 +187,7 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
   return {
     plan,
     view: () => job,
-    packages: () => packages,
+    report: () => finished,
     async advance(signal) {
       if (job.state === 'passed' || job.state === 'failed') return
       try {

@@ -11,7 +11,7 @@ import { ignoring } from '../../system/failure.ts'
 import { conflictsOf } from '../setup/conflicts.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { indexName, type ListedJob } from '../spool.ts'
-import { isAtLimit, isAutomatic, isWaiting, windowOf } from './candidates.ts'
+import { isAtLimit, isAutomatic, isWaiting, wholeNodesMax, windowOf } from './candidates.ts'
 import type { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { byTurn } from './place.ts'
@@ -35,6 +35,8 @@ interface Pass {
   /** By array: the tasks that have left recently, and those that count toward its limit. */
   readonly moved: ReadonlyMap<number, readonly unknown[]>
   readonly active: ReadonlyMap<number, readonly unknown[]>
+  /** The proxy nodes that are left for exclusive jobs. */
+  wholeNodes: number
 }
 
 interface Listing {
@@ -67,6 +69,10 @@ export function openListing(service: Service, consent: Pass['consent']): () => P
       consent,
       read: openSubmissions(service),
       moved: Map.groupBy(records.proxies.values(), ({ arrayId = 0 }) => arrayId),
+      wholeNodes: away.reduce(
+        (left, job) => left - (job.isExclusive ? job.nodes : 0),
+        wholeNodesMax(settings),
+      ),
       active: Map.groupBy(active, ({ arrayId }) => arrayId),
     }
     // [PROXY-7] With a conflict, a job may list the partition without its owner's consent.
@@ -183,8 +189,12 @@ async function listUser(
       (file.throttle || Infinity) - size(pass.active),
     )
     const used = taken.get(job.arrayId) ?? 0
-    const count = Math.min(window - used, left.room, job.tasks.split(',').length)
+    // A job that can never fit is listed, so that its owner gets the reason.
+    const whole = job.isExclusive && job.nodes <= wholeNodesMax(service.settings) ? job.nodes : 0
+    const fitting = whole > 0 ? Math.floor(pass.wholeNodes / whole) : Infinity
+    const count = Math.min(window - used, left.room, fitting, job.tasks.split(',').length)
     if (count <= 0) continue
+    pass.wholeNodes -= count * whole
     taken.set(job.arrayId, used + count)
     left.room -= count
     if (isUnsplit(job)) await split(service, job, count)

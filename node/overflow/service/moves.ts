@@ -70,8 +70,8 @@ export function writeGrants(service: Service): void {
   const present = new Set(readdirSync(directory))
   for (const known of service.records.proxies.values()) {
     if (known.returning || known.returned || present.delete(String(known.id))) continue
-    const hasHome = computePartitions(service, known.homes ?? []).length > 0
-    writeFileSync(join(directory, String(known.id)), hasHome ? 'home\n' : '')
+    const [homeQueue] = computePartitions(service, known.homes ?? []).sort()
+    writeFileSync(join(directory, String(known.id)), homeQueue ? `home ${homeQueue}\n` : '')
   }
   for (const name of present) rmSync(join(directory, name))
 }

@@ -99,6 +99,8 @@ export interface QueuedJob {
   readonly isBatch: boolean
   /** A batch job that can be requeued, and requests nothing that is specific to this cluster. */
   readonly isPortable: boolean
+  /** It requests whole nodes. */
+  readonly isExclusive?: true
   readonly reservation: string
   /** Slurm holds the job for this reason. */
   readonly hasLaunchFailed: boolean
@@ -276,7 +278,7 @@ function jobOf(row: JobRow): QueuedJob {
   const resources = row['tres-alloc']
   const [, memory = '0', unit = 'M'] = /\bmem=(\d{1,9}(?:\.\d+)?)([MGT])/.exec(resources) ?? []
   const isBatch = row.BatchFlag !== '0'
-  const local = row.HetJobID + row.Licenses + row.ReqNodes + row.Feature + row.Reservation
+  const local = row.HetJobID + row.Licenses + row.ReqNodes + row.Reservation
   return {
     id: Number(row.JobID),
     arrayId: Number(row.ArrayJobID),
@@ -302,7 +304,7 @@ function jobOf(row: JobRow): QueuedJob {
     eligible: row.Dependency === '' ? parseSeconds(row.EligibleTime) : 0,
     preempted: parseSeconds(row.PreemptTime),
     request: [
-      local,
+      local + row.Feature,
       row.Partition.split(',').sort().join(),
       ...requestFields.map((field) => row[field]),
     ].join('\0'),
@@ -314,6 +316,7 @@ function jobOf(row: JobRow): QueuedJob {
     gpus: numberOf(/gres\/gpu=(\d+)/.exec(resources)?.[1]) || requestedGpus(row),
     isBatch,
     isPortable: isBatch && row.Requeue === '1' && local === '' && exclusivityOf(row) === 'NO',
+    ...(exclusivityOf(row) === 'NODE' && { isExclusive: true }),
     reservation: row.Reservation,
     hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
     comment: row.Comment,

@@ -3,9 +3,13 @@
 import { constants, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { parseExpression } from '../../../protocol/scripts/node-facts.ts'
 import { codeOf } from '../../system/failure.ts'
-import { exclusivityOf, jobFormat, parseJobs, type SlurmJob } from '../slurm-job.ts'
+import { definedNodes, featuresOf } from '../setup/layout.ts'
+import { readSlurmConf } from '../setup/slurm-conf.ts'
+import { jobFormat, parseJobs, type SlurmJob } from '../slurm-job.ts'
 import type { Submission } from '../spool.ts'
+import { wholeNodesMax } from './candidates.ts'
 import { readLogin } from './opt-in.ts'
 import { findArguments, parseEnvironment } from './saved-job.ts'
 import { command, fieldOf, nameOf, scontrol, type QueuedJob } from './slurm.ts'
@@ -54,6 +58,13 @@ export function openSubmissions(service: Service) {
     }
   }
 
+  function hasFeatures(constraint: string): boolean {
+    const alternatives = parseExpression(constraint)
+    if (!alternatives) return true
+    const [node] = definedNodes(settings, readSlurmConf(settings.slurmConf)).values()
+    return alternatives.some((names) => names.every((name) => featuresOf(node).includes(name)))
+  }
+
   return async (job: QueuedJob): Promise<Submission | undefined> => {
     const name = nameOf({ ...job, tasks: job.tasks.split(',', 1)[0]! })
     const argv = ['squeue', '--all', '--local', '--array', '--noconvert', '-h', `--jobs=${name}`]
@@ -68,8 +79,17 @@ export function openSubmissions(service: Service) {
     const nodes = Math.max(stated, Math.ceil(Number(record.fields.NumTasks) / perNode) || 1)
     const obstacles: readonly (readonly [boolean, string, StayCode?])[] = [
       [job.gid !== (await readLogin(job.uid))?.gid, 'it was not submitted with your primary group'],
-      [fieldOf(request, 'ReqNodeList') !== '(null)', 'it names nodes of this cluster'],
-      [exclusivityOf(record.fields) === 'NODE', 'it requests entire nodes (--exclusive)'],
+      [fieldOf(request, 'ReqNodeList') !== '(null)', 'it names nodes of this cluster', 'node_name'],
+      [
+        !!job.isExclusive && job.nodes > wholeNodesMax(settings),
+        `it requests more than ${wholeNodesMax(settings)} entire nodes (--exclusive)`,
+        'proxy_nodes',
+      ],
+      [
+        !hasFeatures(record.fields.Feature),
+        "the proxy nodes lack its features; see 'gridnode overflow setup'",
+        'proxy_nodes',
+      ],
       [
         nodes > settings.nodes.length,
         `it has more than ${settings.nodes.length} nodes`,
@@ -86,6 +106,7 @@ export function openSubmissions(service: Service) {
       cluster: fieldOf(cluster.config, 'ClusterName'),
       qos: job.qos,
       hasHome: job.partitions.some((one) => one !== settings.partition),
+      homeQueue: job.partitions.toSorted().find((one) => one !== settings.partition),
       obstacle,
       ...(obstacle !== undefined && { cause: { code } }),
     }

@@ -44,6 +44,7 @@ export interface Layout {
 export const memoryMibPerNode = 2 ** 24
 /** Slurm allows 1,024 GPUs on a node. */
 const [gpuModelsMax, gpusPerModel] = [16, 64]
+const featuresMax = 256
 const unknownModel = 'other'
 /** These concern submission, and would block or hide a job that the service has moved. */
 const accessKey = /^(allow|deny|allocnodes|alternate|default$|hidden|reqresv|rootonly)/
@@ -108,11 +109,17 @@ export function planLayout(
   const offered = offers.flatMap((one) => words(one.attributes['cpu_features']))
   // A node set would add the proxy nodes to the partitions that use it.
   const selecting = recordsOf(conf, 'nodeset').flatMap((set) => words(set.get('feature')))
+  // [FACT-5] The owner's agent translates the cluster's own names.
+  const own = [...new Set(nodes.flatMap((one) => one.features))].filter((name) =>
+    /^\w[\w.:+-]*$/.test(name),
+  )
   const features = [
-    ...new Set([...cpuFeatureNames, 'avx512', ...nodes.flatMap((one) => one.features)]),
-  ].filter((name) => offered.includes(cpuFeatureNamed(name) ?? ''))
+    ...[...cpuFeatureNames, 'avx512'].filter((name) => offered.includes(cpuFeatureNamed(name)!)),
+    ...own.slice(0, featuresMax),
+  ]
+  const typesIn = (gres = ''): string[] => gres.match(/(?<=gpu:)[\w.-]+(?=:)/g) ?? []
   const models = [
-    ...((defined?.get('gres') ?? '').match(/(?<=gpu:)[^:,]+(?=:)/g) ?? []),
+    ...typesIn(defined?.get('gres')),
     ...offers
       .filter(({ gpusTotal = 0 }) => gpusTotal > 0)
       .flatMap(({ attributes }) => {
@@ -123,6 +130,8 @@ export function planLayout(
         )
       }),
   ]
+  if (models.length > 0)
+    models.push(...nodes.flatMap(({ gres }) => typesIn(gres.replaceAll(':no_consume', ''))))
   return {
     nodeCount,
     cpusPerNode: Math.min(4_096, 2 ** Math.ceil(Math.log2(cpus))),

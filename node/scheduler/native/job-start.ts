@@ -1,12 +1,14 @@
 // Finds the programs and plugins with which a cluster prepares each job. Another site has none of them.
 
-import { existsSync, globSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, readFileSync, statSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobStart, NativeShell } from './native-dialect.ts'
 
 /** Where slurmd and sackd keep the files of a configless cluster. */
 const configlessDirectory = '/run/slurm/conf'
 const filesMax = 100
+const programBytesMax = 2 ** 20
 const usualPrivate = ['/tmp', '/var/tmp', '/dev/shm']
 
 /** Asks the controller, because the local slurm.conf may be that of the proxy nodes [PROXY-2]. */
@@ -29,9 +31,11 @@ export function parseSlurmJobStart(config: string): JobStart {
     .flatMap((name) => (isContained ? (linesOf(placed(name)) ?? []) : []))
     .flatMap((line) => /\bdirs *[=:] *"?([^\s"]+)/i.exec(line)?.[1]?.split(',') ?? [])
   const hasPrivate = isContained || !!stack?.some((line) => /te?mp/i.test(pluginOf(line)))
+  const [exporting, preparing] = [values('TaskProlog').map(placed), values('Prolog').map(placed)]
   return {
-    exporting: values('TaskProlog').map(placed),
-    preparing: values('Prolog').map(placed),
+    exporting,
+    preparing,
+    digest: digestOf([...exporting, ...preparing], [stack, hasPrivate, listed]),
     hasPlugins: conf === undefined || stack === undefined || stack.length > 0,
     privateDirectories: hasPrivate ? [...usualPrivate, ...listed] : [],
   }
@@ -51,9 +55,29 @@ export async function gridEngineJobStart(
   return {
     exporting: [...new Set(paths)],
     preparing: [],
+    digest: digestOf(paths, settings),
     hasPlugins: !settings.every(isNamed),
     privateDirectories: [],
   }
+}
+
+/** Includes the files that the programs source. All accounts must get the same result. */
+function digestOf(programs: readonly string[], settings: unknown): string {
+  const [files, parts] = [new Set(programs), [settings]]
+  for (const file of files) {
+    try {
+      const status = statSync(file)
+      const isPublic = status.isFile() && status.mode & 0o004 && status.size <= programBytesMax
+      const text = isPublic ? readFileSync(file, 'latin1') : String(status.size)
+      parts.push(file, text)
+      for (const [, sourced] of text.matchAll(/(?:^|\s)(?:source|\.) +["']?(\/[\w./-]+)/g))
+        if (files.size < filesMax) files.add(sourced!)
+    } catch {
+      // It may exist only on the compute nodes.
+      parts.push(file)
+    }
+  }
+  return sha256Hex(JSON.stringify(parts))
 }
 
 function pluginOf(line: string): string {

@@ -81,6 +81,8 @@ export interface JobStart {
   readonly preparing: readonly string[]
   /** The cluster has, or may have, a mechanism whose effect no text shows. */
   readonly hasPlugins: boolean
+  /** [FACT-2] Changes with the programs and the list of plugins. */
+  readonly digest?: string
   /** Each job has its own instance of these. */
   readonly privateDirectories: readonly string[]
 }

@@ -8,7 +8,13 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { parseIndexes } from '../batch/indexes.ts'
-import { commonNode, type Capacity, type NodeCapacity, type QueueCapacity } from '../capacity.ts'
+import {
+  commonNode,
+  type Capacity,
+  type NodeCapacity,
+  type NodeGroup,
+  type QueueCapacity,
+} from '../capacity.ts'
 import { largestNodes } from '../largest.ts'
 import { parseTime, phaseOf } from './output.ts'
 import { isProxy, isProxyJob, noProxies, proxiesOf, proxyPartitionText } from './proxies.ts'
@@ -67,6 +73,8 @@ export interface NodeRow {
   readonly gpuModels: readonly string[]
   readonly features: readonly string[]
   readonly lacksMemory?: true
+  /** What the node has, also while it is down. */
+  readonly hardware: Pick<NodeGroup, 'cores' | 'memoryMib' | 'gpuTypes'>
 }
 
 /**
@@ -207,6 +215,13 @@ function parseNode(line: string, usableStates: RegExp): NodeRow | undefined {
     gpus: usable ? gpusOf(gres) : 0,
     gpuModels: usable ? gpuModelsOf(gres) : [],
     features: features.split(','),
+    hardware: {
+      cores: Number(cores[4]),
+      memoryMib: (mebibytes(memory) ?? 0) / mebibyte,
+      gpuTypes: [
+        ...new Set(gpuEntries(gres).flatMap(({ model = '', count }) => (count > 0 ? model : []))),
+      ],
+    },
     gpusFree: isOpen ? Math.max(0, gpusOf(gres) - gpusOf(gresUsed)) : 0,
   }
 }

@@ -27,6 +27,7 @@ import {
   targetOf,
   usersArgument,
 } from './commands.ts'
+import { nodeGroupsOf } from './node-kinds.ts'
 import { parseJobs, parseSubmitted, refusalOf } from './output.ts'
 import { withPolicy } from './policy.ts'
 import { preemptionFault } from './preemption.ts'
@@ -267,6 +268,7 @@ export function slurmDialect(
           .map(withPart)
           .map((queue) => withPolicy(queue, policy, selection))
           .map((queue) => withUnit(queue, policy, { nodes: text, args: extraArguments, route })),
+        ...(!route && { nodeGroups: nodeGroupsOf(rows) }),
         tasksQueued: queued,
         tasksRunning: running,
         licences: parseLicenses(licenses),

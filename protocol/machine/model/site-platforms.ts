@@ -67,7 +67,7 @@ function factsOf(reader: PlatformReader, offer: ClusterOffer): SiteFacts {
   const [attributes, modules] = [offerAttributes(offer), modulesOf(reader, offer)]
   const { platform, data } = offer
   const accepts = data?.home_system ? 'system' : data?.home_modules ? 'modules' : undefined
-  return { attributes, modules, accepts, cvmfs: platform?.cvmfs, stack: platform?.stack }
+  return { ...platform, attributes, modules, accepts }
 }
 
 /** An outdated list is used until the current one arrives. */

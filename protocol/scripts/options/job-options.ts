@@ -69,7 +69,7 @@ export interface JobOptions extends PlatformOptions, ShareOptions {
   readonly startWithinSeconds?: number
   readonly gpus?: number
   /** The required GPU model, matched against a site's `gpu_model`. */
-  readonly gpuModel?: string
+  readonly gpuModel?: string | undefined
   /** With `nodes`, the cores, memory and GPUs are those of each node. */
   readonly nodes?: number
   readonly processesPerNode?: number

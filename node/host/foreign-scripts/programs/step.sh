@@ -61,4 +61,6 @@ fi
 cd "$1" || { echo "gridnode: cannot change to $1: using /tmp" >&2; cd /tmp || exit 126; }
 shift
 gn_identity
+# shellcheck disable=SC1091 # provided-additions.ts writes it.
+[ ! -f "$gn_seen/.gridnode/additions" ] || . "$gn_seen/.gridnode/additions"
 gn_exec "$@"

@@ -12,6 +12,11 @@ export interface PlatformOptions {
   /** `a|b` accepts either feature. */
   readonly cpuFeatures?: readonly string[]
   readonly nodeSelection?: readonly SelectionOption[]
+  /** The queue in which the job waits in its home's scheduler. */
+  readonly homeQueue?: string | undefined
+  /** [FACT-5] What its selection means for other sites. */
+  readonly homeNodes?: { readonly cpu: readonly string[]; readonly gpu: string | undefined }
+  readonly needsAdditions?: true
 }
 
 /** A node selector with the directive that states it. */
@@ -60,6 +65,10 @@ export interface Platform {
   readonly stack?: string | undefined
   /** The CPU features of the nodes on which the job would run at its home. Only other sites need them. */
   readonly homeCpu?: readonly string[] | undefined
+  /** [FACT-6] The GPU that the requested model must stand for, as `gpuTypeWord` formats it. */
+  readonly homeGpu?: string | undefined
+  /** [FACT-3] The host must provide the additions of the home's prologs. */
+  readonly needsAdditions?: true | undefined
   /** For the home's scheduler only. */
   readonly nodeSelectors?: readonly NodeSelector[]
 }
@@ -101,6 +110,8 @@ export function withPlatform(
   const first = [
     ...new Set(platform.nodeSelectors?.map((one) => `nodes=${selectorWord(one)}`)),
     ...words('software', [platform.software]),
+    ...words('additions', [platform.needsAdditions && '1']),
+    ...words('home_gpu', [platform.homeGpu]),
     ...words('stack', [platform.stack]),
     ...words('home_cpu', platform.homeCpu ?? []),
     ...words('arch', [platform.arch]),
@@ -135,6 +146,8 @@ export function platformOf(requirement: string): Platform | undefined {
     ...(values('cvmfs').length > 0 && { cvmfs: values('cvmfs') }),
     ...(values('names')[0] === 'full' && { hasFullNames: true }),
     ...(software && { software: software === 'modules' ? software : 'system' }),
+    ...(values('additions').length > 0 && { needsAdditions: true }),
+    ...(values('home_gpu').length > 0 && { homeGpu: values('home_gpu')[0] }),
     ...(stack && { stack }),
     ...(values('home_cpu').length > 0 && { homeCpu: values('home_cpu') }),
     arch: values('arch')[0],

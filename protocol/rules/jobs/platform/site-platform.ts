@@ -1,10 +1,20 @@
 // Defines the platform that a site publishes [PLATFORM-2], and explains why a job cannot run on it.
 
 import { clip } from '../../../base/clip.ts'
-import { hash, list, openRecord, optional, text, type Shaped } from '../../../base/shape.ts'
+import {
+  hash,
+  integer,
+  list,
+  openRecord,
+  optional,
+  text,
+  type Shaped,
+} from '../../../base/shape.ts'
 import type { Attributes } from '../requirements.ts'
 import { knownCause, type StayCause } from '../stay-reasons.ts'
 import { repositoriesMax } from './cvmfs.ts'
+import { gpuTypeOf, grantedType, offeredGpuTypes } from './gpu-types.ts'
+import { gpuText } from './hardware-names.ts'
 import type { HomeSoftware } from './home-software.ts'
 import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
 import type { Platform } from './platform-term.ts'
@@ -24,6 +34,10 @@ export const offeredPlatformShape = openRecord({
   cvmfs: optional(list(word, { max: repositoriesMax })),
   /** The value of `platform.stack`. */
   stack: optional(word),
+  /** [FACT-6] What the scheduler's GPU types stand for. */
+  gpus: optional(list(text({ bytesMax: 120 }), { max: 32 })),
+  /** [FACT-3] 1 if tasks get the additions of their home's prologs. */
+  additions: optional(integer({ min: 0, max: 1 })),
   /** The digest of the site's module list; absent if it has no modules. */
   modules: optional(hash()),
 })
@@ -40,6 +54,8 @@ export interface SiteFacts {
   readonly attributes: Attributes
   readonly cvmfs?: readonly string[] | undefined
   readonly stack?: string | undefined
+  readonly gpus?: readonly string[] | undefined
+  readonly additions?: number | undefined
   /** The most that a task can have of its home's software. */
   readonly accepts?: HomeSoftware | undefined
   /** `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
@@ -57,6 +73,7 @@ export interface PlatformMismatch {
 export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMismatch | undefined {
   const { arch, libc, distribution, cpu_features: features, programs } = site.attributes
   const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
+  const gpu = gpuTypeOf(needs.homeGpu ?? '')
   const all = [
     because(
       'host_ability',
@@ -97,6 +114,18 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
     because(
       'cpu',
       ofList(features, 'CPU feature', [...needs.cpuFeatures, ...(needs.homeCpu ?? [])]),
+    ),
+    because(
+      'host_ability',
+      needs.needsAdditions &&
+        !site.additions &&
+        lacks("cannot provide what the prologs of the job's home add", 'additions'),
+    ),
+    because(
+      'gpu',
+      gpu &&
+        !grantedType(gpu, offeredGpuTypes(site.attributes, site.gpus)) &&
+        lacks(`lacks the GPU ${gpuText(gpu)}`, gpu.model),
     ),
     because('cvmfs', ofRepositories(needs.cvmfs ?? [], site)),
     because('software_not_exported', ofModules(needs, site)),

@@ -1,0 +1,39 @@
+// [FACT-6] States which GPU a scheduler's type stands for, in offers and in the platform term.
+
+import { matchingGpuModel, offeredGpuModels } from '../gpu-model.ts'
+import { gpuNamed, gpuSuffices, type Gpu } from './hardware-names.ts'
+
+export interface GpuType extends Gpu {
+  /** The name by which a job requests it. */
+  readonly type: string
+}
+
+export function gpuTypeWord({ type, model, memoryGb }: GpuType): string {
+  return `${type}:${model}:${memoryGb}`
+}
+
+export function gpuTypeOf(word: string): GpuType | undefined {
+  const [, type, model, size] = /^([\w.-]+):([\w.-]+):(\d{1,4})$/.exec(word) ?? []
+  return type && model ? { type, model, memoryGb: Number(size) } : undefined
+}
+
+/** Returns a site's types. One that the site does not describe is taken by its name. */
+export function offeredGpuTypes(
+  attributes: Readonly<Record<string, unknown>>,
+  described: readonly string[] = [],
+): GpuType[] {
+  return offeredGpuModels(attributes).map(
+    (type) =>
+      described.map(gpuTypeOf).find((one) => one?.type === type) ?? {
+        type,
+        ...(gpuNamed(type) ?? { model: type.toLowerCase(), memoryGb: 0 }),
+      },
+  )
+}
+
+/** Returns the type that a site would request from its scheduler, if that suffices. */
+export function grantedType(wanted: GpuType, types: readonly GpuType[]): string | undefined {
+  const names = types.map(({ type }) => type)
+  const type = matchingGpuModel(wanted.type, names)
+  return types.some((one) => one.type === type && gpuSuffices(one, wanted)) ? type : undefined
+}
