@@ -1,10 +1,13 @@
 // Recognizes modulefiles, and writes the stand-in for one that must not leave the site [EXPORT-3].
 
 import { withheldDirectory } from '../../protocol/rules/jobs/platform/home-software.ts'
+import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
 import { secretIn } from './secret-text.ts'
 
 /** These select the default versions. They are evaluated without being loaded. */
 export const defaultsFiles = /\/\.(version|modulerc(\.lua)?)$/
+/** As in EasyBuild's EBVERSIONLIBSECRET. */
+const version = /^\d+\.\d/
 
 /** @param text undefined if the file is unreadable */
 export function isModulefile(path: string, text: string | undefined): boolean {
@@ -14,11 +17,14 @@ export function isModulefile(path: string, text: string | undefined): boolean {
 }
 
 export function hasCredential(modulefile: string): boolean {
-  const assignments = modulefile.replaceAll(
-    /\b(?:set|push)env[ \t("']{1,20}(\w{1,80})[ \t,"'{]{1,80}/g,
-    '\n$1=',
+  const literals =
+    /\b(?:set|push)env(?:[ \t]{1,40}(\w{1,80})[ \t]{1,80}["{]?|\( ?["'](\w{1,80})["'][ \t,]{1,80}["'])([^\s"'$/[][^\s"'}]{3,255})/g
+  return (
+    secretIn(modulefile, 'settings') !== undefined ||
+    [...modulefile.matchAll(literals)].some(
+      ([, tcl, lua, value]) => !version.test(value!) && looksSecret((tcl ?? lua)!, value!),
+    )
   )
-  return secretIn(assignments, 'settings') !== undefined
 }
 
 export function standInFor(path: string): string {

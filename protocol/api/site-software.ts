@@ -63,6 +63,8 @@ export interface SoftwarePolicy {
   readonly stack?: string
   /** The real paths at which the licensed modules are installed. */
   readonly licensedPaths: readonly string[]
+  /** The daemon is still locating them, so `licensedPaths` has all exported software. */
+  readonly isPending?: true
   /** The administrator has published the system layer. */
   readonly hasSystem: boolean
   /** The other sites of the job: all, and those that accept modules or the system, or have the same stack. */

@@ -1,6 +1,7 @@
 // Requests the listings and archives of the site's software from its daemon [EXPORT-1]. The daemon
 // responds within two seconds with what it has, and continues the work.
 
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import type {
   RefusedLayer,
   SiteArchive,
@@ -41,6 +42,26 @@ export async function describeSiteLayers(
   }
   line.clear()
   return all.map((one) => found.get(one)!)
+}
+
+/**
+ * [EXPORT-4] Returns the policy once the daemon has located the licensed modules.
+ *
+ * @throws CommandFailure `software_pending` unless it `waits`
+ */
+export async function settledPolicy(
+  { terminal }: Context,
+  first: SharePolicy,
+  { waits, again }: { readonly waits: boolean; readonly again: () => Promise<SharePolicy> },
+): Promise<SharePolicy> {
+  const [line, text] = [liveLine(terminal), 'the site is locating its licensed modules']
+  let policy = first
+  while (policy.software?.isPending) {
+    if (!waits) throw failure('software_pending', text)
+    line.show(text)
+    policy = await again().finally(() => line.clear())
+  }
+  return policy
 }
 
 export function listedLayerOf(site: SiteLayer): ListedLayer {

@@ -54,6 +54,11 @@ export function describeLayer(
   }
 }
 
+/** Returns an estimate. */
+export function entriesOf({ diskBytes, sizeBytes }: SiteLayer): number {
+  return (diskBytes - sizeBytes) / blockBytes
+}
+
 function librariesOf(binaries: readonly Elf[]): string[] {
   const known = new Map<string, boolean>()
   const exists = (path: string): boolean => {

@@ -23,6 +23,7 @@ import { clock } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { orTimeout } from '../../system/waiting.ts'
+import { entriesOf } from './describe-layer.ts'
 import type { ExportRules } from './export-rules.ts'
 import {
   idOf,
@@ -78,7 +79,6 @@ interface Demand extends Pick<SiteLayersBody, 'action'> {
 const listingMs = 5 * 60_000
 const refusalMs = 10_000
 const responseMs = 2_000
-const policyMs = 10_000
 const [fewEntries, entriesMax] = [5_000, 1_000_000]
 const layerBytesMax = 32 * 2 ** 30
 /** Each class of size has its own lane. */
@@ -137,11 +137,12 @@ export class SiteSoftware {
   /** While the licensed paths are unknown, all exported software counts as licensed. */
   async policy(): Promise<Omit<SoftwarePolicy, 'hosts'>> {
     const { exported, licensed, stack } = this.#parts.settings()
-    const rules = await orTimeout(this.#rules(), policyMs).catch(() => undefined)
+    const rules = await orTimeout(this.#rules(), responseMs).catch(() => null)
     return {
       licensed,
       ...(stack !== undefined && { stack }),
       licensedPaths: rules?.licensedPaths ?? exported,
+      ...(rules === undefined && { isPending: true }),
       hasSystem: !!rules && !!(await this.#parts.system?.(rules)),
     }
   }
@@ -286,11 +287,13 @@ export class SiteSoftware {
     if (request.content === 'system') return this.#system(request, rules)
     const { run } = this.#parts
     const task = { ...(await this.#task(request, rules)), packs: false }
+    const many = () => this.#listLanes.many(users, () => run('layer', task))
+    if (task.known && entriesOf(task.known) > fewEntries) return many()
     const layer = await this.#listLanes.few(users, () =>
       run('layer', { ...task, entriesMax: fewEntries }),
     )
     const isLarge = 'refusal' in layer && layer.refusal === 'too_large'
-    return isLarge ? this.#listLanes.many(users, () => run('layer', task)) : layer
+    return isLarge ? many() : layer
   }
 
   /** Packs the files as they are now, which may be later than the client's listing. */

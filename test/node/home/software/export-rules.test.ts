@@ -6,6 +6,7 @@ import { openLane as openAgentLane } from '../../../../cli/agent/native/prepare.
 import { listEntries, type Listing } from '../../../../node/home/software/list-entries.ts'
 import { openLane } from '../../../../node/home/software/packers.ts'
 import { tarBlocks } from '../../../../node/home/software/write-archive.ts'
+import { hasCredential } from '../../../../node/packing/modulefiles.ts'
 import { tokenOf } from '../../../cli/submit/secrets/secret-samples.ts'
 import { assert, suite } from '../../../harness.ts'
 import { createTree, shell } from './software-rig.ts'
@@ -103,3 +104,16 @@ t(
     assert.equal(await Promise.all(waiting), ['a', 'a', 'a'])
   },
 )
+
+t('[EXPORT-3] only a literal secret counts as the credential of a modulefile', () => {
+  const secret = ['setenv DB_PASSWORD swordfish', 'setenv("API_TOKEN", "abcd1234")']
+  const plain = [
+    'setenv("API_TOKEN", os.getenv("T"))',
+    'setenv DB_PASSWORD $env(P)',
+    'setenv("EBVERSIONTOKENIZERS", "0.15.2")',
+    'setenv("EBVERSIONLIBSECRET", "0.20.5")',
+    'setenv TOKENIZERS_PARALLELISM false',
+    'setenv("EBEXTSLISTPYTHON", "keyring-23.13.1,SecretStorage-3.3.3")',
+  ]
+  assert.equal([...secret, ...plain].filter(hasCredential), secret)
+})

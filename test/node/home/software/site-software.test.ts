@@ -3,13 +3,14 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { listedLayerOf } from '../../../../cli/submit/home-software/site-layers.ts'
+import { listedLayerOf, settledPolicy } from '../../../../cli/submit/home-software/site-layers.ts'
 import type { JobShare } from '../../../../cli/submit/share/job-share.ts'
 import { sendLayers } from '../../../../cli/submit/share/send-layers.ts'
 import { openDataCache } from '../../../../node/data/cache.ts'
 import { openCachedFiles } from '../../../../node/host/data/cached-files.ts'
 import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
 import { releaseOrphans } from '../../../../node/host/spool-space.ts'
+import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { contentIdOf } from '../../../../protocol/rules/jobs/data/cache-name.ts'
 import { needsOf } from '../../../../protocol/rules/jobs/needs.ts'
 import {
@@ -106,6 +107,8 @@ t('[EXPORT-4] nothing leaves until the licensed modules are known', async (ctx) 
     profile: 'until [ -e @/go ]; do sleep 0.1; done; [ -e @/fixed ] || exit',
   })
   const site = await openSite(ctx, apps, { licensed: ['vasp'], profile: `${apps}/profile` })
+  const again = async () => ({ software: await site.service().policy() }) as SharePolicy
+  const early = await again()
   await assert.rejects(
     site.describe('a', {}, false).finally(() => shell(apps, 'touch go')),
     /the site is listing/,
@@ -116,6 +119,9 @@ t('[EXPORT-4] nothing leaves until the licensed modules are known', async (ctx) 
   )
   shell(apps, 'touch fixed')
   assert.equal(await site.refusalOf('a'), false)
+  await assert.rejects(settledPolicy(site.context, early, { waits: false, again }), /is locating/)
+  const late = await settledPolicy(site.context, early, { waits: true, again })
+  assert.equal([early.software!.licensedPaths, late.software!.licensedPaths], [[apps], []])
 })
 
 t(
