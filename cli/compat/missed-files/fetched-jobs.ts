@@ -43,7 +43,7 @@ export function checkOfSubmission(
   const { planned, policy, epochMs, hasScript, hasInputs, seenAt } = sent
   const { share, draft } = planned
   const { manifest } = tree
-  const hasLocalFiles = hasScript || manifest.files.length > 0
+  const hasLocalFiles = hasScript || manifest.files.length > 0 || planned.software !== undefined
   const needsNone =
     draft.isListedOnly || usesTracer(draft.scan) || checksLeaks(tree, draft.software.programs)
   if (!hasLocalFiles || needsNone || !mayBeChecked(context, policy, options)) return undefined

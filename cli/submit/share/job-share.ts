@@ -26,7 +26,7 @@ import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
-import { failure, staying, usageFailure } from '../../base/failure.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { homeNames, type HomeNames } from '../home-setup/home-names.ts'
 import { homeSetup, linesOf, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
@@ -42,10 +42,11 @@ import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { addCoordination } from './coordination.ts'
 import { mpiVariables } from './mpi-plugin.ts'
+import { requireHome } from './no-export.ts'
 import { openPathRules } from './path-rules.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
-import { isUnder, keepAtHome, type Draft, type Obstacle, type PlanRequest } from './share-draft.ts'
+import { keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor } from './share-options.ts'
 import {
@@ -122,12 +123,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   }
 
   const hasImage = options.image !== undefined
-  // The paths of the option precede those of GRIDNODE_SHARE, which applies only where it can.
-  const outside = listed
-    .slice(0, options.share?.length ?? 0)
-    .find(({ path }) => !isInside(path, top))
-  if (hasImage && outside)
-    throw usageFailure(`cannot share ${outside.path} with a job in an image; send it with --in`)
+  if (hasImage) requireInside(listed.slice(0, options.share?.length ?? 0), top)
   const policy = asSeenBy(request.asOwner, request.policy ?? (await sharePolicy(context, options)))
   // A caller with the policy has already decided.
   const mayRunInPlace = request.policy ? request.asOwner?.in_place : policy.inPlace
@@ -177,72 +173,98 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     isFree: mayStay && !isHomeChosen,
     hasRoots: !base.isConfined && !noShare,
   })
-  const seesOwnHome = base.runsAsUser && ['view', 'plain'].includes(base.homeAccess)
-  const kept: Obstacle[] = []
-  const plan = (given: PlanRequest): Draft => {
-    const draft = planShare(given)
-    const spellsDirectory = sends !== 'directory' && namesDirectory(scanned, request)
-    if (spellsDirectory && given.isConfined && !request.isMoved) {
-      keepAtHome(draft, {
-        text: `the job refers to ${top} by its absolute path, which no other site provides`,
-        cause: { code: 'host_ability', subject: 'roots' },
-      })
-    }
-    // A native job should also write below its owner's HOME, as it would in its scheduler.
-    const isNative = !!given.returnsOnMiss && !request.policy
-    draft.needsHome ||=
-      spellsDirectory || usesUserName(draft, env) || (isNative && !given.isConfined)
-
-    const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
-    if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)
-    if (given.siteLayers) draft.passedLinks.push(...setup.sent!.links)
-    draft.passedLinks.push(...extra.flatMap(({ links }) => links))
-    for (const noun of startup.missing) {
-      const text = `${noun} comes from a shell start-up file, which is not sent`
-      ;(seesOwnHome ? draft.obstacles : draft.warnings).push({
-        text,
-        advice: 'define it in the script or in a file that it sources',
-        cause: { code: 'unsent_file' },
-      })
-    }
-    const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
-    if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
-    addCoordination(draft, options)
-    draft.obstacles.push(...setup.obstacles)
-    if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
-    requireHome(draft, { ...request, licensedPaths }, mayStay && policy.homeAccess !== 'none')
-    if (names?.kind === 'stays') draft.obstacles.unshift(names.obstacle)
-    if (selection) addSelection(draft, selection, isHomeChosen)
-    if (kept.length > 0) draft.obstacles.splice(0, Infinity, ...kept)
-    return draft
-  }
-  const withSoftware =
-    setup.sent &&
-    plan({ ...base, software: setup.sent.found, siteLayers: setup.sent.layers.map(listedLayerOf) })
-  const sent = withSoftware?.obstacles.length === 0 ? setup.sent : undefined
-  // A job that stays has the originals.
-  kept.push(...(withSoftware?.obstacles ?? []))
-  let draft = sent ? withSoftware! : plan(base)
-  const needsOriginals = base.homeAccess === 'plain' || (seesOwnHome && startup.missing.length > 0)
-  if (draft.obstacles.length > 0 && needsOriginals && !base.isConfined) {
-    draft = plan({ ...base, isConfined: true })
-  }
-  const { sent: _, ...rest } = setup
-  return completed(request, {
-    draft,
+  const links = extra.flatMap((one) => one.links)
+  const job = {
+    links,
+    request,
     terminal,
     env,
+    scanned,
     policy,
     declared,
     isHomeChosen,
+    mayStay,
     startup,
     names,
-    setup: sent ? setup : rest,
-  })
+    selection,
+    setup,
+  }
+  const { sent, ...rest } = setup
+  const withSoftware =
+    sent &&
+    draftOf({ ...base, software: sent.found, siteLayers: sent.layers.map(listedLayerOf) }, job)
+  if (withSoftware?.obstacles.length === 0) return completed(withSoftware, job)
+  // A job that stays has the originals of the site's software.
+  const first = draftOf(base, job)
+  const needsOriginals =
+    base.homeAccess === 'plain' || (seesOwnHome(base) && startup.missing.length > 0)
+  const isConfined = (withSoftware ?? first).obstacles.length > 0 && needsOriginals
+  const draft = isConfined && !base.isConfined ? draftOf({ ...base, isConfined }, job) : first
+  return completed(
+    { ...draft, obstacles: (withSoftware ?? draft).obstacles },
+    { ...job, setup: rest },
+  )
+}
+
+/** `--share` must apply. GRIDNODE_SHARE, whose entries follow, applies only where it can. */
+function requireInside(listed: PlanRequest['listed'], top: string): void {
+  const outside = listed.find(({ path }) => !isInside(path, top))
+  if (outside)
+    throw usageFailure(`cannot share ${outside.path} with a job in an image; send it with --in`)
+}
+
+function seesOwnHome({ runsAsUser, homeAccess }: PlanRequest): boolean {
+  return runsAsUser && ['view', 'plain'].includes(homeAccess)
+}
+
+/** Plans the job's paths, and adds its other reasons to stay. */
+function draftOf(given: PlanRequest, job: Decided): Draft {
+  const { request, terminal, env, scanned, policy, startup, names, selection, setup } = job
+  const { top, sends, rules, scan } = given
+  const { options } = request
+  const hasImage = options.image !== undefined
+  const { licensedPaths = [] } = policy.software ?? {}
+  const draft = planShare(given)
+  const spellsDirectory = sends !== 'directory' && namesDirectory(scanned, request)
+  if (spellsDirectory && given.isConfined && !request.isMoved) {
+    keepAtHome(draft, {
+      text: `the job refers to ${top} by its absolute path, which no other site provides`,
+      cause: { code: 'host_ability', subject: 'roots' },
+    })
+  }
+  // A native job should also write below its owner's HOME, as it would in its scheduler.
+  const isNative = !!given.returnsOnMiss && !request.policy
+  draft.needsHome ||= spellsDirectory || usesUserName(draft, env) || (isNative && !given.isConfined)
+
+  const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
+  if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)
+  if (given.siteLayers) draft.passedLinks.push(...setup.sent!.links)
+  draft.passedLinks.push(...job.links)
+  for (const noun of startup.missing) {
+    const text = `${noun} comes from a shell start-up file, which is not sent`
+    ;(seesOwnHome(given) ? draft.obstacles : draft.warnings).push({
+      text,
+      advice: 'define it in the script or in a file that it sources',
+      cause: { code: 'unsent_file' },
+    })
+  }
+  const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
+  if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
+  addCoordination(draft, options)
+  draft.obstacles.push(...setup.obstacles)
+  if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
+  requireHome(draft, { ...request, licensedPaths }, job.mayStay && policy.homeAccess !== 'none')
+  if (names?.kind === 'stays') draft.obstacles.unshift(names.obstacle)
+  if (selection) addSelection(draft, selection, job.isHomeChosen)
+  return draft
 }
 
 interface Decided {
-  readonly draft: Draft
+  readonly request: ShareRequest
+  readonly scanned: Scan
+  readonly links: Draft['passedLinks']
+  readonly mayStay: boolean
+  readonly selection: SelectionPlan | undefined
   readonly terminal: Terminal
   /** The variables with which the job starts. */
   readonly env: Terminal['env']
@@ -255,8 +277,8 @@ interface Decided {
 }
 
 /** Arranges the paths, and adds the job's place, platform and variables. */
-function completed(request: ShareRequest, decided: Decided): JobShare {
-  const { draft, terminal, env, policy, declared, isHomeChosen, startup, setup } = decided
+function completed(draft: Draft, decided: Decided): JobShare {
+  const { request, terminal, env, policy, declared, isHomeChosen, startup, setup } = decided
   const { options, script, inheritsEnvironment } = request
   const { sent } = setup
   const hasImage = options.image !== undefined
@@ -399,44 +421,6 @@ function usesUserName({ scan }: Draft, env: Terminal['env']): boolean {
     scan.commands.some(({ words }) => words[0] === 'whoami')
   const name = env['USER'] ?? env['LOGNAME']
   return asksName && !!name && scan.paths.some(({ path }) => path.split('/').includes(name))
-}
-
-/** Keeps a job at its home if it uses a path that must not leave the site. */
-function requireHome(
-  draft: Draft,
-  { inputs = [], licensedPaths }: ShareRequest & { readonly licensedPaths: readonly string[] },
-  mayStay: boolean,
-): void {
-  const { noExport, selection, scan, layers } = draft
-  if (noExport.length === 0) return
-  const named = scan.paths
-    .filter(({ use }) => use !== 'parent')
-    .map(({ path }) => resolveLinks(path).real)
-  const readOnly = [
-    ...layers.filter(({ site }) => !site),
-    ...draft.listed.filter(({ isReadOnly }) => isReadOnly),
-  ]
-  const trees = [...readOnly.map(({ path }) => path), ...inputs, ...draft.skipped]
-  const linked = [...selection.links.values()].map(({ real }) => real)
-  // The files below such a link are copied under its name.
-  const copied = [...selection.links.values()].filter((link) => link.place === 'inside')
-  const entered = [...trees, ...copied.map(({ real }) => real)]
-  const used = [...named, ...trees, ...draft.writable, ...selection.files.keys(), ...linked]
-  const path =
-    used.find((one) => isUnder(one, noExport)) ?? noExport.find((one) => isUnder(one, entered))
-  if (path === undefined) return
-  const subject = noExport.find((one) => isInside(path, one))!
-  const [key, code] = licensedPaths.includes(subject)
-    ? (['licensed_modules', 'software_licensed'] as const)
-    : (['no_export', 'no_export'] as const)
-  const text = `${subject} must not leave this site (data.${key})`
-  if (!mayStay)
-    throw staying(
-      { code, subject },
-      `${text}, but the job uses it and may not run here`,
-      'no_export',
-    )
-  draft.obstacles.unshift({ text, cause: { code, subject } })
 }
 
 function checkRoots({ share, roots, layers }: Arrangement, place = 'anywhere'): void {
