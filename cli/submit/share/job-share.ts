@@ -35,7 +35,7 @@ import {
   type SoftwarePlan,
   type SoftwareSnapshot,
 } from '../home-software/sent-software.ts'
-import { listedLayerOf } from '../home-software/site-layers.ts'
+import { listedLayerOf, settledPolicy } from '../home-software/site-layers.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
 import { workerKeys } from '../secrets/worker-keys.ts'
 import { findSoftware } from '../software/find-software.ts'
@@ -124,7 +124,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
 
   const hasImage = options.image !== undefined
   if (hasImage) requireInside(listed.slice(0, options.share?.length ?? 0), top)
-  const policy = asSeenBy(request.asOwner, request.policy ?? (await sharePolicy(context, options)))
+  const policy = asSeenBy(request.asOwner, await policyFor(context, request, scan))
   // A caller with the policy has already decided.
   const mayRunInPlace = request.policy ? request.asOwner?.in_place : policy.inPlace
   const isHomeChosen = options.place === 'home' || (sites.length === 1 && sites[0] === policy.site)
@@ -437,4 +437,15 @@ function treePathsIn({ share, roots }: Arrangement): (path: string) => readonly 
   const layout = { seen_at: share.root, roots }
   return (path) =>
     [...new Set([path, resolveLinks(path).real])].flatMap((one) => treePathOf(layout, one) ?? [])
+}
+
+/** A command waits for the licensed paths only if its job may use the site's software. */
+async function policyFor(context: Context, request: ShareRequest, scan: PlanRequest['scan']) {
+  const again = (): Promise<SharePolicy> => sharePolicy(context, request.options)
+  const [policy, waits] = [request.policy ?? (await again()), !request.queuedBy]
+  const mayUse =
+    scan.moduleCalls.length > 0 ||
+    !!context.terminal.env['LOADEDMODULES'] ||
+    scan.paths.some(({ path }) => policy.exportedSoftware.some((one) => isInside(path, one)))
+  return waits && !mayUse ? policy : settledPolicy(context, policy, { waits, again })
 }
