@@ -68,6 +68,8 @@ export function isBareCommand(document: JobDocument, environment: TaskEnvironmen
   if (script !== commandScript || args.length === 0 || hasPreface(document)) return false
   // The script of a job with a data list may set GRIDNODE_INPUT.
   if (data !== undefined) return false
+  // The recorder starts the script.
+  if (environment.recordsLookups) return false
   return environment.special.size === 0 && setupLines(environment).length === 0
 }
 
