@@ -33,7 +33,7 @@ export function openExportCheck(rules: ExportRules): (path: string) => Refusal |
     if (!closed.has(path) && path !== '/') closed.set(path, ofDirectory(dirname(path)))
     return closed.get(path)
   }
-  const byName = new Map<string, boolean>()
+  const isLicensed = openNameCheck(rules.licensed)
   return (path) => {
     const tree = exported.find((one) => isInside(path, one))
     if (tree === undefined)
@@ -42,10 +42,17 @@ export function openExportCheck(rules: ExportRules): (path: string) => Refusal |
     if (refusal) return refusal
     if (isCredentialName(path))
       return { refusal: 'not_exported', detail: 'may contain credentials' }
-    const name = installationName(path, tree)
-    if (!byName.has(name)) byName.set(name, licenseOf(name, rules.licensed) !== undefined)
-    return byName.get(name) || isLicenseName(path) ? licensed : undefined
+    return isLicensed(installationName(path, tree)) || isLicenseName(path) ? licensed : undefined
   }
+}
+
+/** `licenseOf` is too slow for every file, so one pattern excludes most names first. */
+export function openNameCheck(licensed: readonly string[]): (name: string) => boolean {
+  const starts = new RegExp(
+    `(^|/)\\.?(${licensed.map((one) => one.split(/\W/)[0]).join('|')})`,
+    'i',
+  )
+  return (name) => starts.test(name) && licenseOf(name, licensed) !== undefined
 }
 
 /** Omits the part inside an installation, because `scipy/io/matlab` is not MATLAB. */

@@ -2,7 +2,6 @@
 
 import { basename, dirname } from 'node:path'
 import { compareBytes } from '../../../protocol/base/ids.ts'
-import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import {
   prefixOf,
@@ -12,7 +11,7 @@ import {
   type TreeRequest,
 } from '../../packing/module-tree.ts'
 import { entryAt, namesIn, realPathAt } from '../../packing/site-files.ts'
-import { installationName, realPaths, type ExportRules } from './export-rules.ts'
+import { installationName, openNameCheck, realPaths, type ExportRules } from './export-rules.ts'
 
 export type SurveyRequest = Pick<ExportRules, 'exported' | 'licensed'> &
   Omit<TreeRequest, 'isWanted' | 'directories'>
@@ -31,7 +30,7 @@ const commonDirectories =
 
 export async function findLicensedPaths(request: SurveyRequest): Promise<Survey> {
   const exported = realPaths(request.exported)
-  const isLicensed = (name: string): boolean => licenseOf(name, request.licensed) !== undefined
+  const isLicensed = openNameCheck(request.licensed)
   const { named, directories } = walkTrees(exported, isLicensed)
   const tree = await readModuleTree({
     ...request,

@@ -4,7 +4,6 @@
 import { readlinkSync, type BigIntStats } from 'node:fs'
 import { basename, dirname, relative, resolve } from 'node:path'
 import type { SiteLayerRequest } from '../../../protocol/api/site-software.ts'
-import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { defaultsFiles, isModulefile } from '../../packing/modulefiles.ts'
 import { entryAt, namesIn, realPathAt, textAt } from '../../packing/site-files.ts'
@@ -12,6 +11,7 @@ import {
   isWorldReachable,
   notReadable,
   openExportCheck,
+  openNameCheck,
   type ExportRules,
   type Refusal,
 } from './export-rules.ts'
@@ -37,6 +37,7 @@ export interface Listing {
 
 interface Walk extends Listing, ListRequest {
   readonly check: (path: string) => Refusal | undefined
+  readonly isLicensed: (name: string) => boolean
   visited: number
 }
 
@@ -45,6 +46,7 @@ export function listEntries(request: ListRequest): Listing | Refusal {
   const walk: Walk = {
     ...request,
     check: openExportCheck(request.rules),
+    isLicensed: openNameCheck(request.rules.licensed),
     entries: [],
     omitted: [],
     visited: 0,
@@ -137,6 +139,6 @@ function addModuleLink(walk: Walk, place: Place, status: BigIntStats): void {
   addModulefiles(walk, { ...place, source: real, isOpen: place.isOpen && isWorldReachable(real) })
 }
 
-function hasLicensedName({ path: top, rules }: Walk, path: string): boolean {
-  return licenseOf(path.slice(top.length), rules.licensed) !== undefined
+function hasLicensedName({ path: top, isLicensed }: Walk, path: string): boolean {
+  return isLicensed(path.slice(top.length))
 }
