@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { seal } from '../../../protocol/base/envelope.ts'
 import { userSignerName } from '../../../protocol/rules/jobs/job.ts'
+import { siteBytesVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { openFederation } from '../../e2e/federation.ts'
 import { cancel, newUser, prepare, submit, type User } from '../../e2e/jobs.ts'
 import { assert, suite } from '../../harness.ts'
@@ -39,6 +40,15 @@ t("[SHARE-3] one user's pending jobs cannot fill the spool with their inputs", a
   const refusal =
     /would leave only 2\d\d(\.\d)? KiB of the spool free, and ada has other unfinished jobs/
   await assert.rejects(submitWith(ada, refused), refusal)
+  // [EXPORT-6] Only the daemon's own archives are exempt.
+  const options = { environment: [{ name: siteBytesVariable, value: '9000000' }] }
+  const claimed = submit(site, {
+    user: ada,
+    script: 'true',
+    inputs: [{ path: large, name: 'data' }],
+    options,
+  })
+  await assert.rejects(claimed, /site software is not this site's/)
   await site.stop()
   await site.start()
   await assert.rejects(submitWith(ada, refused), refusal)

@@ -104,3 +104,14 @@ t(
     assert.equal([uploads.bytesFree(undefined), uploads.bytesFree(ada)], [5_000, 5_000])
   },
 )
+
+t("[EXPORT-6] a login can use the site's archive without uploading it", async (ctx) => {
+  const { uploads, putTree } = await open(ctx)
+  const archive = Buffer.alloc(spoolBytes / 2)
+  await uploads.put(undefined, sha256Hex(archive), archive)
+  const tree = await putTree(ada, archive)
+  const free = uploads.bytesFree(ada)
+  uploads.grant(ada, [sha256Hex(archive)])
+  assert.equal([await uploads.checkInputs(ada, tree), uploads.bytesFree(ada)], [undefined, free])
+  assert.equal((await uploads.missing(eve, [sha256Hex(archive)])).length, 1)
+})
