@@ -70,9 +70,11 @@ export function openLane() {
       for (const resume of waiting.splice(0)) resume()
     }
     await enter()
-    return work((waited) => {
+    return work(async (waited) => {
       leave()
-      return orAborted(waited, signal).finally(enter)
+      await orAborted(Promise.allSettled([waited]), signal)
+      await enter()
+      return waited
     }).finally(leave)
   }
 }

@@ -253,7 +253,7 @@ export class SiteSoftware {
     const name = `${step} ${id}`
     const work: Work = this.#works.get(name) ?? { users: new Set() }
     if (work.users.size < userWorksMax) work.users.add(user)
-    if (work.done) return void (await orTimeout(work.done, responseMs))
+    if (work.done) return orTimeout(work.done, responseMs)
     const own = [...this.#works.values()].filter(({ users }) => users.has(user))
     if (this.#works.size >= worksMax || own.length >= userWorksMax) return clock.sleep(responseMs)
     const epochMs = clock.systemNow()

@@ -39,7 +39,7 @@ function* piecesOf(
   layer: Layer,
   entry: Entry,
   written: Map<string, string>,
-): Generator<Uint8Array> {
+): Generator<Uint8Array, void, void> {
   const { kind, path, source, status } = entry
   const name = path.slice(layer.path.lastIndexOf('/') + 1)
   const head = (fields: Partial<TarEntry>): Uint8Array =>
