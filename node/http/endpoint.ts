@@ -60,7 +60,10 @@ export type Call<Allowed extends Caller = Caller> = Allowed & {
   readonly signal: AbortSignal
 }
 
-/** Returns the arguments of the equivalent command, which the admin log records. */
+/**
+ * Returns the arguments of the equivalent command, which the admin log records. They are empty for a
+ * further request of a running command that is already recorded.
+ */
 type AdminLogArgs<Params, Response = unknown> = (
   params: Params,
   response: Response,
@@ -190,8 +193,7 @@ export function endpointsFor<Node, Table extends Contract<Table> = Routes>() {
       log,
       stable,
     }: Access<Socket, Browser, Remote> & {
-      /** Explicitly undefined for the periodic report of a service, which is not a command. */
-      readonly log?: AdminLogArgs<Params, Table[Route]['response']> | undefined
+      readonly log?: AdminLogArgs<Params, Table[Route]['response']>
       readonly stable?: Operation<Response>
     } & LogRequired<Route, Socket>,
     parser: ParamsParser<Params, Sent> & NoInfer<Accepts<Table[Route], Sent>>,

@@ -299,8 +299,8 @@ async function callEndpoint(
   // Other methods have taken effect by now, and may themselves have revoked the key.
   if (revoked.signal.aborted && request.method === 'GET') return keyRevoked
   borrowed?.recycle() // After a timeout, the handler may still be using the body.
-  if (endpoint.log)
-    shared.logAction?.(caller, endpoint.log(params.value, result.value), result.value)
+  const command = shared.logAction && endpoint.log?.(params.value, result.value)
+  if (command?.length) shared.logAction?.(caller, command, result.value)
   const streams = isStream(result.value) || isUpgrade(result.value)
   if (streams) shared.counters.add('api_streams_open')
   try {

@@ -44,8 +44,13 @@ export const stayEndpoints = [
   /** [STAY-3] */
   endpoint(
     'PUT /v1/native-jobs/stays',
-    { socket: 'admin', browser: 'none', remote: 'local', log: undefined },
+    {
+      socket: 'admin',
+      browser: 'none',
+      remote: 'local',
+      log: (_, { isFirst }) => (isFirst ? ['overflow', 'serve'] : []),
+    },
     json(overflowStaysShape, 512 * overflowStaysMax),
-    async ({ stays }, report) => ok({ revision: stays.setOverflow(report) }),
+    async ({ stays }, report) => ok(stays.setOverflow(report)),
   ),
 ]

@@ -33,8 +33,8 @@ import { staysResponse, withInterval, type Total, type Waiting } from './stay-to
 export interface StayRecords {
   /** The causes that owners have reported, for jobs that are open or have just ended. */
   readonly causes: Map<JobId, StayCause>
-  /** [STAY-3] Returns a number that changes with the settings. */
-  setOverflow(report: OverflowStays): number
+  /** [STAY-3] `revision` changes with the settings. `isFirst`: there was no current report. */
+  setOverflow(report: OverflowStays): { revision: number; isFirst: boolean }
   read(days: number): Promise<StaysResponse>
   stop(): Promise<void>
 }
@@ -127,8 +127,9 @@ export function openStayRecords(parts: Parts): StayRecords {
   return {
     causes,
     setOverflow({ jobs }) {
+      const isFirst = clock.now() - overflow.epochMs >= gapMsMax
       overflow = { jobs, epochMs: clock.now() }
-      return revision
+      return { revision, isFirst }
     },
     async read(days) {
       // With a long queue, the previous sample must do.

@@ -25,14 +25,14 @@ t('the Queue page lists each reason with its setting, the largest first', async 
       cause: { code: 'software_licensed', subject: 'VASP' },
     },
   ] as const
-  await site.client.call('PUT /v1/native-jobs/stays', { body: { jobs } })
+  const send = () => site.client.call('PUT /v1/native-jobs/stays', { body: { jobs } })
+  assert.equal([(await send()).isFirst, (await send()).isFirst], [true, false])
   const page = await (await openChromium(ctx)).newPage()
-  await page.goto(await openConsole(ctx, site, ctx.tmp(), ['--admin']))
-  await page.getByRole('link', { name: 'Queue', exact: true }).click()
+  await page.goto(await openConsole(ctx, site, ctx.tmp(), ['--admin', 'site/queue']))
   await page.getByText('GROMACS').waitFor()
   const [first, , last] = await page.locator('tbody tr').allInnerTexts()
   assert.match(first!, /GROMACS[^]*data\.export_software[^]*1,000\s+ada/)
-  assert.match(last!, /Only the job's owner/)
+  assert.match(last!, /only the job's owner/)
   for (const width of [1_280, 360]) {
     await page.setViewportSize({ width, height: 800 })
     await hasNoFaults(page)

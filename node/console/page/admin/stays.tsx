@@ -3,7 +3,7 @@
 import type { StayRow } from '../../../../protocol/api/stays.ts'
 import { stayLabel, stayUsers } from '../../../../protocol/api/text/stay-text.ts'
 import { Table, type Column } from '../shared/components.tsx'
-import { grouped, plain, plural, sentence } from '../shared/format.ts'
+import { grouped, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
@@ -24,7 +24,7 @@ export function Stays(): Rendered {
   return (
     <Card
       title={title}
-      subtitle={`By cores times waiting time in the last ${days} days.${more}`}
+      subtitle={`By cores times waiting time in the last ${days} days, including the jobs in the cluster’s own queue.${more}`}
       flush={rows.length > 0}
     >
       {rows.length === 0 ? (
@@ -42,8 +42,8 @@ const columns: readonly Column<StayRow>[] = [
     wide: true,
     cell: (row) => (
       <>
-        <b>{sentence(stayLabel(row))}</b>
-        <div>{sentence(row.fix)}</div>
+        <b>{plain(stayLabel(row))}</b>
+        <div>{plain(row.fix)}</div>
       </>
     ),
   },
