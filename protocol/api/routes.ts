@@ -334,7 +334,10 @@ export interface Routes {
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
   'GET /v1/stays': { query: { days?: number }; response: StaysResponse }
   'PUT /v1/jobs/:id/stay': { body: { cause?: StayCause; quoted?: unknown }; response: StayCause }
-  'PUT /v1/native-jobs/stays': { body: OverflowStays; response: { revision: number } }
+  'PUT /v1/native-jobs/stays': {
+    body: OverflowStays
+    response: { revision: number; isFirst: boolean }
+  }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
