@@ -71,9 +71,9 @@ export function omissionOf(path: string, rules: SystemRules): OmissionReason | u
 export function settingCovering(path: string, rules: SystemRules) {
   if (rules.noExport.some((one) => isInside(path, one))) return 'no_export'
   // Elsewhere, a name such as gaussian.py belongs to other software.
-  const isNamed = isModulefile(path) || /^\/usr\/local(\/[^/]+){1,2}$/.test(path)
+  const named = isModulefile(path) ? path : /^\/usr\/local(\/[^/]+){1,2}/.exec(path)?.[0]
   const isLicensed =
     rules.licensedPaths.some((one) => isInside(path, one)) ||
-    (isNamed && licenseOf(path, rules.licensed) !== undefined)
+    (named !== undefined && licenseOf(named, rules.licensed) !== undefined)
   return isLicensed ? 'licensed' : undefined
 }

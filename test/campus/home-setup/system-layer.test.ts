@@ -2,6 +2,7 @@
 // bubblewrap, one Apptainer, and one the embedded executor.
 // tier: full
 
+import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import type { SystemLayerResponse } from '../../../protocol/api/system-layer.ts'
 import { assert, eventually, suite } from '../../harness.ts'
@@ -28,6 +29,10 @@ t.before(async (ctx) => {
     modules: 'none' as const,
   })
   const apptainer = apptainerPrefix(ctx)
+  // The centers have Open MPI without its headers.
+  const built = ctx.tmp()
+  const source = `${import.meta.dirname}/../../fixtures/ordinary-jobs/mpi/sum.c`
+  execFileSync('mpicc', [source, '-o', `${built}/open-sum`])
   campus = await openCampus(ctx, {
     sites: {
       north: {
@@ -39,7 +44,11 @@ t.before(async (ctx) => {
       south: { ...center('south'), rhel8: true },
       embedded: {},
     },
-    mounts: { '/opt/mpich': `${softwarePrefix}/mpich`, [apptainer]: apptainer },
+    mounts: {
+      '/opt/built': built,
+      '/opt/mpich': `${softwarePrefix}/mpich`,
+      [apptainer]: apptainer,
+    },
   })
   for (const id of ['north', 'south'] as const) {
     await campus.site(id).user('root').run(`set -e
@@ -48,7 +57,7 @@ t.before(async (ctx) => {
       chmod 755 /usr/local/bin/release; mkdir -p ~ada/mpi; cd ~ada/mpi; cp -r /opt/mpich/lib .
       cc -I /opt/mpich/include ${checkoutMount}/test/fixtures/ordinary-jobs/mpi/sum.c -o sum \\
         -L lib -lmpich -Wl,--disable-new-dtags,-rpath,"$PWD/lib"
-      mpicc ${checkoutMount}/test/fixtures/ordinary-jobs/mpi/sum.c -o /usr/local/bin/open-sum
+      install /opt/built/open-sum /usr/local/bin
       chown -R ada: .`)
     await setUpOverflow(campus.site(id))
     console.log(await admin(id, 'publish-system'))
