@@ -12,6 +12,8 @@ gn_own=$PWD/.gridnode
 echo "node $(uname -n)"
 echo "arch $(uname -m)"
 cd /
+gn_is_mounted() { [ -d "$1" ] && [ "$(stat -c %d "$1")" != "$(stat -c %d "${1%/*}")" ]; }
+! gn_is_mounted usr/local || gn_tops="$gn_tops usr/local"
 for gn_top in $gn_tops; do
   [ -e "$gn_top" ] || [ -h "$gn_top" ] || continue
   find "$gn_top" -xdev -type l -print0 -o \
@@ -21,8 +23,10 @@ for gn_top in $gn_tops; do
   head -n 1000 "$gn_own/unreadable"
 done
 awk '$2 ~ "^/usr/" { print $2 }' /proc/self/mounts | while read -r gn_top; do
-  [ ! -d "$gn_top" ] || [ "$(stat -c %d "$gn_top")" = "$(stat -c %d /usr)" ] || echo "mounted $gn_top"
+  [ "$gn_top" = /usr/local ] || ! gn_is_mounted "$gn_top" || echo "mounted $gn_top"
 done
+# 64 GiB, unless the limit is lower already.
+ulimit -f 134217728 2>/dev/null || :
 tar -c -f "$gn_own/$gn_archive" --format=gnu --numeric-owner --no-recursion --null -T "$gn_own/names"
 chmod g+r "$gn_own/$gn_archive"
 echo 'done yes'
