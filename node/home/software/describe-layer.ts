@@ -65,13 +65,19 @@ function librariesOf(binaries: readonly Elf[]): string[] {
     if (!known.has(path)) known.set(path, path.startsWith('/') && entryAt(path) !== undefined)
     return known.get(path)!
   }
-  return binaries.flatMap(({ loader, needed, searchPath }) =>
-    [...needed, ...(loader ? [loader] : [])].flatMap(
-      (name) =>
-        (name.includes('/') ? [name] : searchPath.map((one) => `${one}/${name}`)).find(exists) ??
-        [],
-    ),
-  )
+  const find = (name: string, directories: readonly string[]): string | undefined =>
+    (name.includes('/') ? [name] : directories.map((one) => `${one}/${name}`)).find(exists)
+  const [found, others] = [new Set<string>(), new Set<string>()]
+  for (const { loader, needed, searchPath } of binaries) {
+    for (const name of [...needed, ...(loader ? [loader] : [])]) {
+      const path = find(name, searchPath)
+      if (path !== undefined) found.add(path)
+      else if (!loader) others.add(name)
+    }
+  }
+  // A library inherits the RPATH of the program that loads it.
+  const inherited = [...new Set(binaries.flatMap((one) => (one.loader ? one.searchPath : [])))]
+  return [...found, ...[...others].flatMap((name) => find(name, inherited) ?? [])]
 }
 
 /** Spack moves a long `#!` line to the second line, and runs it with `sbang`. */
