@@ -1,12 +1,16 @@
 // Formats what `gridnode admin probe` has found out for the jobs that leave this site.
 
+import { proposalLines, proposeExport } from '../../../node/packing/propose-export.ts'
 import type { ProbeResponse } from '../../../protocol/api/health.ts'
 import { formatBytes, mebibyte, plural } from '../../../protocol/base/units.ts'
 import { gpuText } from '../../../protocol/rules/jobs/platform/hardware-names.ts'
 import type { Addition, HomeFacts } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 import { translate, type NodeRequest } from '../../../protocol/scripts/node-facts.ts'
+import { wrap, type Context } from '../../base/command.ts'
+import { messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { wholeNode } from '../../submit/node-size.ts'
+import { sharePolicy } from '../../submit/share/share-settings.ts'
 
 type Row = readonly [name: string, text: string]
 
@@ -18,6 +22,17 @@ export function findingsText({ facts, unexamined = [] }: ProbeResponse): string 
     section('Names, and what other sites must have (platform.node_names):', nameRows(facts)),
     ...unexamined.map((text) => `\nNot examined: ${printable(text)}\n`),
   ].join('')
+}
+
+/** [EXPORT-8] Returns '' if the site has chosen its exports, or has no modules. */
+export async function proposalText(context: Context): Promise<string> {
+  if ((await sharePolicy(context, {})).exportedSoftware.length > 0) return ''
+  const [heading, ...keys] = await proposeExport().then(proposalLines, (error: unknown) => [
+    `Not examined: the modules: ${messageOf(error)}`,
+  ])
+  if (heading === undefined) return ''
+  const width = Math.min(context.terminal.out.columns(), 100)
+  return `\n${[...wrap(heading, width), ...keys.map((key) => `  ${key}`)].map((line) => `${printable(line)}\n`).join('')}`
 }
 
 function section(title: string, rows: readonly Row[]): string {

@@ -7,7 +7,7 @@ import { rejectWords } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import { findingsText } from './probe-findings.ts'
+import { findingsText, proposalText } from './probe-findings.ts'
 
 export const probe: Command = {
   usage: ['[options]'],
@@ -80,7 +80,8 @@ async function runProbe(context: Context): Promise<number> {
         throw failure('conflict', 'another probe has replaced the result of this one')
     }
     const result = response
-    await printResult(context, result, () => probeText(context, result))
+    const proposal = json || isInterrupted ? '' : await proposalText(context)
+    await printResult(context, result, () => probeText(context, result, proposal))
     if (isInterrupted) return exitCodes.interrupted
     return { passed: exitCodes.done, failed: exitCodes.failed, incomplete: exitCodes.timedOut }[
       response.state
@@ -95,7 +96,7 @@ function progressText({ jobs }: ProbeResponse): string {
   return `  ${counts.map(([state, all]) => `${all.length} ${state}`).join(', ')}\n`
 }
 
-function probeText(context: Context, response: ProbeResponse): string {
+function probeText(context: Context, response: ProbeResponse, proposal: string): string {
   const { site, state, jobs } = response
   const count = (...states: readonly ProbeJob['state'][]): number =>
     jobs.filter((job) => states.includes(job.state)).length
@@ -110,7 +111,7 @@ function probeText(context: Context, response: ProbeResponse): string {
     open > 0 ? `\nTo wait longer: ${context.suggest('probe', '--timeout', '8h')}\n` : ''
   return (
     `${state.toUpperCase()}: ${summary}\n\n${jobs.map(jobLine).join('')}` +
-    `${findingsText(response)}${checksText(context, jobs)}${advice}`
+    `${findingsText(response)}${proposal}${checksText(context, jobs)}${advice}`
   )
 }
 

@@ -75,10 +75,8 @@ function copiesItself({ scan, directory }: AddedJob): boolean {
   return scan.commands.some(
     ({ words: [program = '', ...args] }) =>
       basename(program) === 'cp' &&
-      // The scan omits a destination that is an undefined variable.
-      args
-        .filter((one) => !one.startsWith('-'))
-        .filter((_, at, all) => at === 0 || at < all.length - 1)
-        .some((one) => /[^/]/.test(one) && isInside(directory, resolve(directory, one))),
+      // The scan writes an unknown value as `*`.
+      args.some((one) => one.startsWith('*')) &&
+      args.slice(0, -1).some((one) => one !== '' && isInside(directory, resolve(directory, one))),
   )
 }

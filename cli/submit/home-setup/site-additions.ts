@@ -80,14 +80,19 @@ export function additionsOf(
     probed !== undefined &&
     probed.digest === start.digest &&
     !(isOpaque && nowEpochMs > probed.epochMs + opaqueMsMax)
-  const found = isCurrent ? probed.variables : []
-  // Slurm itself sets TMPDIR, to a directory that any host has.
-  const names = found
-    .map(({ name }) => name)
-    .filter((name) => name !== 'TMPDIR' || start.hasPlugins)
+  const written = variablesIn(code)
+  // The scheduler itself sets TMPDIR, as that of any host does.
+  const setsTemporary =
+    start.hasPlugins ||
+    isOpaque ||
+    start.privateDirectories.length > 0 ||
+    written.includes('TMPDIR')
+  const found = isCurrent
+    ? probed.variables.filter(({ name }) => name !== 'TMPDIR' || setsTemporary)
+    : []
   return {
     ...(isCurrent && { known: found.flatMap((one) => confirmed(one, code) ?? []) }),
-    variables: new Set([...variablesIn(code), ...names]),
+    variables: new Set([...written, ...found.map(({ name }) => name)]),
     maySetOthers: (start.hasPlugins && !isCurrent) || isOpaque,
     text: all.map(({ text }) => text).join('\n'),
     mayCreateOthers: start.hasPlugins || all.some(({ isComplete }) => !isComplete),

@@ -82,6 +82,7 @@ t('[FACT-1] the probe shows the additions and the translations', () => {
     'feature ib any node',
     'feature secure no translation',
     'gpu:volta GPU v100 with 32 GB',
+    'export_software = ["/apps"',
   ])
     assert.match(flat(printed), row)
   assert.equal(/Not examined.*/.exec(printed)?.[0], undefined)
@@ -101,6 +102,8 @@ for (const way of ['overflow', 'departing', 'inCopy'] as const) {
     assert.match(expected, /a\.dat:2[^]*OMP_NUM_THREADS=1[^]*OMP_NUM_THREADS=2/)
     const seen = await ways[way]('staged', staged)
     assert.equal([seen.files, seen.isAtHome], [expected, false], seen.shown)
+    const host = campus.site('south').user('root')
+    await eventually(async () => (await host.run('find /shared/gridnode -name left')) === '')
   })
 }
 
@@ -137,6 +140,11 @@ t('[FACT-7] overflow: a waiting job has the GPU and the memory of its partition'
   } finally {
     await bob.run('scancel -u bob')
   }
+})
+
+t('[FACT-7] overflow: an exclusive job does not take all proxy nodes', async () => {
+  const seen = await waysAt(campus).overflow('wide', job('#SBATCH -N 2 --exclusive\ntrue'))
+  assert.match(seen.shown, /\|main\|.*entire nodes/)
 })
 
 t('[FACT-5] submit: the job may leave, and has its own selection at its home', async () => {

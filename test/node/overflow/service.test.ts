@@ -138,7 +138,6 @@ t('[ADMIT-7] only portable jobs that wait for their turn are moved', () => {
     { Reservation: 'course' },
     { Licenses: 'matlab' },
     { ReqNodes: 'n1' },
-    { Feature: 'old' },
     { OverSubscribe: 'NO' },
     { Comment: 'mine; gridnode: returned: too large' },
   ]) {

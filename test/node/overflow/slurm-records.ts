@@ -62,6 +62,7 @@ function assertQueue({ service }: Records): void {
     sized: [4, 1, 1_500, 0, 90],
     perCpu: [2, 1, 4_096, 0, 1_440],
     nodes: [4, 2, 0, 0, 1_440],
+    feature: [1, 1, 0, 0, 1_440],
     gpu: [1, 1, 0, 1, 1_440],
     taskGpus: [2, 1, 0, 2, 1_440],
     oversubscribe: [1, 1, 0, 0, 1_440],

@@ -1,6 +1,6 @@
 // [FACT-6] States which GPU a scheduler's type stands for, in offers and in the platform term.
 
-import { matchingGpuModel, offeredGpuModels } from '../gpu-model.ts'
+import { isGpuSlice, matchingGpuModel, offeredGpuModels } from '../gpu-model.ts'
 import { gpuNamed, gpuSuffices, type Gpu } from './hardware-names.ts'
 
 export interface GpuType extends Gpu {
@@ -26,9 +26,14 @@ export function offeredGpuTypes(
     (type) =>
       described.map(gpuTypeOf).find((one) => one?.type === type) ?? {
         type,
-        ...(gpuNamed(type) ?? { model: type.toLowerCase(), memoryGb: 0 }),
+        ...gpuInName(type),
       },
   )
+}
+
+function gpuInName(type: string): Gpu {
+  const names = isGpuSlice(type) ? [] : [type, ...type.split(/[ _.-]/)]
+  return names.map(gpuNamed).find(Boolean) ?? { model: type.toLowerCase(), memoryGb: 0 }
 }
 
 /** Returns the type that a site would request from its scheduler, if that suffices. */

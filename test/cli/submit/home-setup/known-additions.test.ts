@@ -66,6 +66,7 @@ echo export KEPT=/local/kept
 echo export FULL=/local/full$SLURM_JOB_ID`,
   )
   assert.equal(plan('cp a $DISK; cp -r $DISK/* .'), 'GRIDNODE_ADDITIONS=DISK:scratch:0')
+  assert.match(plan('cd $DISK; cp -r . $SLURM_SUBMIT_DIR/out'), 'scratch')
   assert.equal(plan('true'), '')
   assert.equal(plan('cd $KEPT'), 'stays KEPT')
   assert.equal(plan('cd $FULL'), 'stays FULL')
