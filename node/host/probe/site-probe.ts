@@ -7,7 +7,7 @@
 
 import { readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ProbeResponse } from '../../../protocol/api/health.ts'
+import type { ProbeCheck, ProbeResponse } from '../../../protocol/api/health.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import type { HomeFacts } from '../../../protocol/rules/jobs/platform/home-facts.ts'
@@ -70,6 +70,8 @@ interface Run {
   readonly jobs: TestJob[]
   readonly ending: AbortController
   isDone: boolean
+  /** Findings of all jobs together. */
+  notes?: readonly ProbeCheck[]
   unexamined?: readonly string[]
 }
 
@@ -160,7 +162,7 @@ export function openSiteProbe(parts: Parts): SiteProbe {
         await advanceAll()
         await clock.sleep(stepMs, signal)
       }
-      notePackages(
+      own.notes = notePackages(
         directory,
         jobs.flatMap((job) => job.report()?.get('packages') ?? []),
       )

@@ -2,6 +2,7 @@
 // installed software, because administrators keep the secrets of services there. Pure.
 
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { hasCredential as setsCredential } from '../../packing/modulefiles.ts'
 import {
   inspectedText,
   isCredentialName,
@@ -18,9 +19,8 @@ const localPaths =
 const keyNames = /(\.(key|jks|keystore|secret|htpasswd)|_key|\/(g?shadow-?|slurmdbd\.conf))$/
 /** A keytab, and a private key in DER. */
 const binaryKeys = /^(05020000|30(82....|81..|[2-7].)02010[01](02|04|30))/
-/** A literal value in a shell, in Tcl or in Lua. */
-const assignments =
-  /(?:\b([A-Z]\w{1,80})=|\b(?:set|push)env[ \t("']{1,9}(\w{1,80})[ \t,"']{1,40})["']?([^\s"'$`/(][^\s"';]{3,255})/g
+/** A literal value in a shell. */
+const assignments = /\b([A-Z]\w{1,80})=["']?([^\s"'$`/(][^\s"';]{3,255})/g
 
 /** @param start the start of a file; undefined for a directory */
 export function hasCredential(path: string, start: Buffer | undefined): boolean {
@@ -33,8 +33,7 @@ export function hasCredential(path: string, start: Buffer | undefined): boolean 
   return (
     keyNames.test(path) ||
     secretIn(text, roleOf(path)) !== undefined ||
-    text
-      .matchAll(assignments)
-      .some(([, name, other, value]) => looksSecret((name ?? other)!, value!))
+    setsCredential(text) ||
+    [...text.matchAll(assignments)].some(([, name, value]) => looksSecret(name!, value!))
   )
 }

@@ -55,7 +55,7 @@ export async function canMountSystem(
     (await readFile(`/proc/sys/${setting}`, 'utf8').catch(() => '')).trim() === value
   const needed = [
     config.staging.jobsDirectory,
-    ...config.data.datasets.values().map((one) => one.path),
+    ...Array.from(config.data.datasets.values(), (one) => one.path),
   ]
   // Without capabilities, root cannot keep its id in a new user namespace.
   const runsAsRoot = process.getuid?.() === 0 && config.accounts.map.length === 0

@@ -4,8 +4,8 @@
 import { basename, dirname } from 'node:path'
 import type { OmissionReason } from '../../../protocol/api/system-layer.ts'
 import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
-import { standInFor } from '../../packing/modulefiles.ts'
-import { Problem } from '../../system/failure.ts'
+import { defaultsFiles, standInFor } from '../../packing/modulefiles.ts'
+import { Failure } from '../../system/failure.ts'
 import { isAllowed, isModulefile, omissionOf, type SystemRules } from './contents.ts'
 import { hasCredential } from './credentials.ts'
 import { driverPrograms } from './entry-program.ts'
@@ -33,7 +33,7 @@ const top = systemLayerPath.slice(1)
 const plain = { target: '', mode: 0o755, modifiedSeconds: 0, sizeBytes: 0 }
 const openedByName = ['cuda.so', 'cuda.so.1', 'nvidia-ml.so.1', 'nvidia-ptxjitcompiler.so.1']
 
-/** @throws Problem `archive` */
+/** @throws Failure `archive` */
 export async function* filterArchive(
   read: ReadArchive,
   rules: SystemRules,
@@ -48,7 +48,7 @@ export async function* filterArchive(
     const [path, name] = [pathOf(entry.name), `${top}/${entry.name}`]
     if (!directories.has(dirname(path)) || paths.has(path) || !isAllowed(path)) continue
     if (paths.size + directories.size + reasons.size > entriesMax)
-      throw new Problem('archive', `the system has more than ${entriesMax} files`)
+      throw new Failure('archive', `the system has more than ${entriesMax} files`)
     const start = await read(offset, Math.min(sizeBytes, pieceBytes))
     const original = kind === 'hard_link' ? pathOf(entry.target) : undefined
     let reason = omissionOf(path, rules)
@@ -60,14 +60,14 @@ export async function* filterArchive(
     if (reason && !(hasStandIn && kind === 'directory')) {
       reasons.set(path, reason)
       if ((omitted[reason] ??= []).length < omittedMax) omitted[reason]!.push(path)
-      if (hasStandIn && !/\/(default|\.version|\.modulerc.*)$/.test(path))
+      if (hasStandIn && !defaultsFiles.test(path) && basename(path) !== 'default')
         yield* fileBlocks(name, Buffer.from(standInFor(path)))
       continue
     }
     if (kind === 'directory') directories.add(path)
     else paths.add(path)
     if ((inventory.sizeBytes += sizeBytes) > sizeBytesMax)
-      throw new Problem('archive', 'the system exceeds 64 GiB')
+      throw new Failure('archive', 'the system exceeds 64 GiB')
     yield headerOf({ ...entry, name, ...(original && { target: `${top}/${entry.target}` }) })
     yield start
     for (let at = start.length; at < sizeBytes; at += pieceBytes)
@@ -75,7 +75,7 @@ export async function* filterArchive(
     yield paddingOf(sizeBytes)
   }
   if (!paths.has('/usr/bin/sh') && !paths.has('/bin/sh'))
-    throw new Problem('archive', 'the layer would lack /bin/sh')
+    throw new Failure('archive', 'the layer would lack /bin/sh')
   yield* hostLinks(paths, reasons).map(headerOf)
   yield archiveEnd
 }

@@ -2,7 +2,7 @@
 
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { clock } from '../../system/clock.ts'
-import { Problem } from '../../system/failure.ts'
+import { Failure } from '../../system/failure.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { printPackages } from '../probe/script.ts'
 import type { ServiceJob } from '../probe/test-job.ts'
@@ -31,7 +31,7 @@ ${program}`,
           signal.throwIfAborted()
           window = Buffer.from(await peek(archiveName, { offset, bytesMax: 4 * pieceBytes }))
           start = offset
-          if (window.length < sizeBytes) throw new Problem('archive', 'the archive is incomplete')
+          if (window.length < sizeBytes) throw new Failure('archive', 'the archive is incomplete')
         }
         return window.subarray(offset - start, offset - start + sizeBytes)
       }

@@ -8,6 +8,7 @@ import { mkdir, readdir, readFile, realpath, rename, rm, writeFile } from 'node:
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createZstdCompress } from 'node:zlib'
+import type { ProbeCheck } from '../../../protocol/api/health.ts'
 import type { SystemLayer } from '../../../protocol/api/system-layer.ts'
 import { clock } from '../../system/clock.ts'
 import { ignoreAbsent } from '../../system/failure.ts'
@@ -72,9 +73,15 @@ async function compare(directory: string, { key }: SystemLayer, given: SystemRul
 }
 
 /** [SYSTEM-4] Partitions may have different packages, so one matching node is enough. */
-export function notePackages(directory: string, digests: readonly string[]): void {
+export function notePackages(directory: string, digests: readonly string[]): ProbeCheck[] {
   const isOutdated = ({ packages }: SystemLayer) => !digests.includes(packages)
   if (digests.length > 0) suspend(directory, "the nodes' packages have changed", isOutdated)
+  const why = readRecord(directory)?.suspended
+  const [text, todo] = [
+    `jobs do not take the system along: ${why}`,
+    'run gridnode admin publish-system',
+  ]
+  return why === undefined ? [] : [{ check: 'platform', result: 'note', text, todo }]
 }
 
 function suspend(directory: string, suspended: string, applies: (layer: SystemLayer) => boolean) {

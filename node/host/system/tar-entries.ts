@@ -1,7 +1,7 @@
 // Reads and writes the entries of an archive in the format of GNU tar, as a stream. Names have one
 // character for each byte, so that those in any encoding are preserved.
 
-import { Problem } from '../../system/failure.ts'
+import { Failure } from '../../system/failure.ts'
 
 export interface ArchiveEntry {
   readonly name: string
@@ -22,7 +22,7 @@ const [blockBytes, nameBytes, longNameBytesMax] = [512, 100, 4_097]
 
 export const archiveEnd = Buffer.alloc(2 * blockBytes)
 
-/** Yields each entry with the offset of its content. @throws Problem `archive` */
+/** Yields each entry with the offset of its content. @throws Failure `archive` */
 export async function* readEntries(read: ReadArchive): AsyncIterable<[ArchiveEntry, number]> {
   const long = new Map<string, string>()
   for (let offset = 0; ;) {
@@ -35,7 +35,7 @@ export async function* readEntries(read: ReadArchive): AsyncIterable<[ArchiveEnt
     const isName = (flag === 'L' || flag === 'K') && sizeBytes <= longNameBytesMax
     const isValid = isName || (kind === 'file' ? sizeBytes >= 0 : kind && sizeBytes === 0)
     if (!isValid || number(148, 8) !== checksumOf(header))
-      throw new Problem('archive', `the archive has an invalid header at byte ${offset}`)
+      throw new Failure('archive', `the archive has an invalid header at byte ${offset}`)
     offset += blockBytes
     if (kind) {
       const name = (long.get('L') ?? text(0, nameBytes)).replace(/\/$/, '')

@@ -60,7 +60,7 @@ t.before(async (ctx) => {
       install /opt/built/open-sum /usr/local/bin
       chown -R ada: .`)
     await setUpOverflow(campus.site(id))
-    console.log(await admin(id, 'publish-system'))
+    await admin(id, 'publish-system')
   }
 })
 
@@ -128,8 +128,15 @@ t(
     await site.user('gridnode').attempt('gridnode admin probe')
     assert.equal((await layerOf('south'))?.suspended, undefined)
     await site.user('root').run("sed -i '0,/^Version: .*/s//&.1/' /var/lib/dpkg/status")
-    await site.user('gridnode').attempt('gridnode admin probe')
-    assert.equal((await layerOf('south'))?.suspended, "the nodes' packages have changed")
+    const { out } = await site.user('gridnode').attempt('gridnode admin probe')
+    assert.match(out, /do not take the system along: the nodes' packages have changed/)
     assert.match(await admin('south', 'publish-system --withdraw'), /^no system is published/)
   },
 )
+
+t('a job in an image cannot share a path outside its directory', async () => {
+  const { code, err } = await campus.site('embedded').user('ada').attempt(`mkdir -p run data; cd run
+    mksquashfs ../data empty.sqsh; gridnode submit --image ./empty.sqsh --share ../data -- true`)
+  assert.match(err, /cannot share .*data with a job in an image/)
+  assert.equal(code, 2)
+})

@@ -126,3 +126,17 @@ for (const shell of ['dash', 'bash']) {
     },
   )
 }
+
+t('the parents of many layers are writable, and need no mounts of their own', (ctx) => {
+  need(ctx)
+  const [cwd, source] = [ctx.tmp(), ctx.tmp()]
+  const roots = Array.from({ length: 120 }, (_, at) => ({
+    kind: 'layer' as const,
+    source,
+    path: `/not-here/software/p${at}/1.0`,
+  }))
+  const script = 'touch /not-here/software/p7/new; grep -c " /not-here/software" /proc/self/mounts'
+  const [program, ...words] = [...viewArguments('/not-here/run', { roots }), 'sh', '-c', script]
+  assert.equal(spawnSync(program, words, { cwd, encoding: 'utf8' }).stdout, '120\n')
+  assert.ok(existsSync(join(cwd, '.gridnode/outside/files/not-here/software/p7/new')))
+})
