@@ -25,7 +25,7 @@ export interface Exports {
 export interface Collected {
   readonly layers: SiteLayer[]
   readonly links: PassedLink[]
-  /** The installations of the scheduler, which the host replaces, and the CVMFS repositories. */
+  /** The installations of the scheduler and of Apptainer, which the host replaces, and the CVMFS repositories. */
   readonly ofHost: Set<string>
   readonly repositories: Set<string>
   readonly obstacles: Obstacle[]
@@ -143,13 +143,25 @@ function mayBeLayer(
   if (systemDirectories.test(path))
     return !site.hasSystem && stay('system', "is part of this site's system", named)
   if (repository && isRequired) found.repositories.add(repository)
-  if (['sbatch', 'qsub', 'bsub'].some((name) => exists(join(path, 'bin', name))))
-    found.ofHost.add(path)
+  if (isOfHost(path)) found.ofHost.add(path)
   if (repository || found.ofHost.has(path)) return false
   return (
     isUnder(path, site.trees) ||
     stay('software_not_exported', 'is software that this site does not export')
   )
+}
+
+/** A wrapper named `sbatch` among other programs does not make their directory the scheduler's. */
+function isOfHost(path: string): boolean {
+  const has = (name: string): boolean => exists(join(path, name))
+  if (has('conda-meta')) return false
+  return [
+    ['bin/sbatch', 'bin/scontrol'],
+    ['bin/qsub', 'bin/qdel'],
+    ['bin/bsub', 'bin/bkill'],
+    ['libexec/apptainer'],
+    ['libexec/singularity'],
+  ].some((names) => names.every(has))
 }
 
 /** An inner path follows in the next round, if the outer one is refused or omits it. */

@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { containerProgram } from '../../../protocol/scripts/container-calls.ts'
 import { sizeOf } from '../../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
@@ -53,6 +54,8 @@ export interface SentSoftware extends Pick<Collected, 'layers' | 'links' | 'repo
   readonly login: { readonly name: string; readonly value: string }
   readonly platform: NonNullable<JobOptions['platform']>
   readonly snapshot: SoftwareSnapshot
+  /** The host must provide this runtime, even if a module does at the home. */
+  readonly container?: string | undefined
 }
 
 /** With neither `sent` nor `obstacle`, modules match by name, at sites with `stack` if that is set. */
@@ -70,7 +73,9 @@ export async function planSoftware(
 ): Promise<SoftwarePlan> {
   if (!policy.software) return {}
   const { hosts, stack, licensed, licensedPaths } = policy.software
-  const hasSystem = policy.software.hasSystem && hosts.system > 0
+  // A container runtime needs the host's installation and settings.
+  const container = containerProgram({ ...job.scan, moduleCalls: [] })
+  const hasSystem = policy.software.hasSystem && hosts.system > 0 && container === undefined
   const trees = policy.exportedSoftware.map(realPathOf)
   const mayUseModules = job.scan.moduleCalls.length > 0 || !!job.env['LOADEDMODULES']
   if (hosts.modules === 0 || hosts.stack === hosts.all) return {}
@@ -110,7 +115,7 @@ export async function planSoftware(
       ({ content, arch }) => content === 'installation' && arch && resolved.login.loaded.length > 0,
     )
   const homeCpu = isTuned ? homeCpuFeatures(policy, job.options) : []
-  return { sent: { ...sent, platform: { ...sent.platform, homeCpu } } }
+  return { sent: { ...sent, container, platform: { ...sent.platform, homeCpu } } }
 }
 
 async function selectSoftware(

@@ -331,7 +331,10 @@ function completed(draft: Draft, decided: Decided): JobShare {
       ...variables,
       scriptFacts: {
         ...facts,
-        ...(sent && { cvmfs: [...(facts.cvmfs ?? []), ...sent.repositories] }),
+        ...(sent && {
+          cvmfs: [...(facts.cvmfs ?? []), ...sent.repositories],
+          containerProgram: sent.container,
+        }),
         ...(pinned && { modules: pinned.modules }),
       },
     },
