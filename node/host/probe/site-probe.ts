@@ -162,10 +162,6 @@ export function openSiteProbe(parts: Parts): SiteProbe {
         await advanceAll()
         await clock.sleep(stepMs, signal)
       }
-      own.notes = notePackages(
-        directory,
-        jobs.flatMap((job) => job.report()?.get('packages') ?? []),
-      )
     } catch (error) {
       if (!signal.aborted) logger.error('the probe failed', { error: messageOf(error) })
     }
@@ -174,6 +170,9 @@ export function openSiteProbe(parts: Parts): SiteProbe {
     own.unexamined = unexamined
     try {
       if (findings.nodes.length > 0) parts.facts.keep(findings)
+      const packages = jobs.flatMap((job) => job.report()?.get('packages') ?? [])
+      if (own === last.get('probe') && jobs.every((job) => job.plan.isSurvey || !isOpen(job)))
+        own.notes = notePackages(directory, packages)
     } catch (error) {
       own.unexamined = [`the findings cannot be stored: ${messageOf(error)}`]
     }
@@ -185,7 +184,9 @@ export function openSiteProbe(parts: Parts): SiteProbe {
     const shown = last.get(kind)
     if (!shown) return undefined
     const tests = shown.jobs.filter(({ plan }) => !plan.isSurvey)
-    const jobs = tests.map((job) => job.view())
+    const jobs = tests
+      .map((job) => job.view())
+      .map((job) => ({ ...job, checks: [...job.checks, ...(shown.notes ?? [])] }))
     const hasFailed = jobs.some(({ state }) => state === 'failed')
     const result = hasFailed ? 'failed' : tests.some(isOpen) ? 'incomplete' : 'passed'
     const { startedEpochMs, isDone, unexamined = [] } = shown
