@@ -27,6 +27,7 @@ import { slurmPolicyTarget } from './schedulers/slurm-policy-target.ts'
 import { sessionTargets } from './session-targets.ts'
 import { stepTargets } from './step-targets.ts'
 import { tableBlockTarget } from './store/table-block-target.ts'
+import { systemTarget } from './store/system-target.ts'
 import type { Target } from './target.ts'
 import { ticketTargets } from './ticket-targets.ts'
 import { userTargets } from './user-targets.ts'
@@ -54,6 +55,7 @@ export function allTargets(): Target[] {
     elfTarget,
     proxyNodesTarget,
     secretTarget,
+    systemTarget,
     tesTarget,
     ...overflowServiceTargets,
     keptListingTarget,
