@@ -47,6 +47,7 @@ const builtins =
   /^(\[|cd|command|echo|false|kill|printf|pwd|read|test|true|type|ulimit|umask|wait)$/
 const loginShell = /^#!.*sh([ \t]+-\w+)*[ \t]+(-[a-z]*l|--login)/
 const containerRuntimes = /^(singularity|apptainer|shifter|ch-run)$/
+const siteRuntimes = /^(shifter|sarus|enroot|docker|podman(-hpc)?)$/
 
 export function findSoftware(scan: Scan, request: SoftwareRequest): FoundSoftware {
   const started = startSearch(scan, request)
@@ -170,6 +171,8 @@ function follow(
     else shell.hasModules ||= loadsModule(words)
   } else if (condaTools.test(name)) followConda(search, words, run)
   else {
+    if (search.request.sentModules && siteRuntimes.test(name))
+      addObstacle(search, `${name} needs the images and privileges that it has at this site`)
     addProgram(search, program)
     followPackageChanges(search, words)
     if (isProjectTool(name)) followProjectTool(search, words, run)
