@@ -5,9 +5,7 @@ import { variants, type Variant } from './centers.ts'
 import type { JobName } from './jobs.ts'
 import { ways, type Way } from './rounds.ts'
 
-export const knownFaults: Readonly<Record<string, string>> = {
-  plugin: "srun uses the host's MpiDefault if the home's is none",
-}
+export const knownFaults: Readonly<Record<string, string>> = {}
 
 /** A cell has an outcome, the name of a known fault, or a dash if the job cannot run at that home. */
 const table = `
@@ -15,7 +13,7 @@ const table = `
                  overflow  batch     overflow  batch     overflow  batch     overflow  batch
 steps            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 mpi              elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
-mpi-default      elsewhere stayed    elsewhere elsewhere plugin    plugin    stayed    stayed
+mpi-default      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 array-merge      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 sweep-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 sweep-fopen      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
@@ -29,19 +27,27 @@ failure          returned  stayed    returned  returned  returned  returned  sta
 script-directory elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 conda            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 own-lammps       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
-own-r            returned  stayed    returned  returned  elsewhere elsewhere stayed    stayed
-gromacs          stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-lammps           stayed    stayed    stayed    stayed    -         -         stayed    stayed
-espresso         stayed    stayed    stayed    stayed    -         -         stayed    stayed
-blast            stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-bwa-samtools     stayed    stayed    stayed    stayed    -         -         stayed    stayed
-r                stayed    stayed    stayed    stayed    -         -         stayed    stayed
-default-module   stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-collection       stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
-node-scratch     stayed    stayed    stayed    stayed    -         -         stayed    stayed
-bc               returned  stayed    returned  returned  -         -         stayed    stayed
-system-library   returned  stayed    returned  returned  -         -         stayed    stayed
-locale           returned  stayed    returned  returned  elsewhere elsewhere stayed    stayed
+own-r            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+gromacs          elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+gromacs-restart  elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+lammps           elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+lammps-restart   elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+espresso         elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+blast            elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+bwa-samtools     elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+r                elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+default-module   elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+collection       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+preloaded        elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+login-shell      elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+conda-site       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+conda-user       elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
+licensed         stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+licensed-needed  stayed    stayed    stayed    stayed    stayed    stayed    stayed    stayed
+node-scratch     elsewhere stayed    elsewhere elsewhere -         -         stayed    stayed
+bc               elsewhere stayed    elsewhere elsewhere -         -         stayed    stayed
+system-library   elsewhere stayed    elsewhere elsewhere -         -         stayed    stayed
+locale           elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 time-zone        elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 `
 
