@@ -182,7 +182,7 @@ export function ineligibilityOf(
   const listed = job.sites.length === 0 || job.sites.includes(offer.site)
   if (!listed) return { reason: 'placement', detail: `the job allows only ${job.sites.join(', ')}` }
   if (job.place === 'home' && !own)
-    return { reason: 'placement', detail: 'excluded by --sites home' }
+    return { reason: 'placement', detail: 'the job must run at its home' }
   if (job.place === 'remote' && own)
     return { reason: 'placement', detail: 'excluded by --sites remote' }
   if (isBuyerOnly(offer)) {

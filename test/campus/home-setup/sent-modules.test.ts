@@ -167,6 +167,7 @@ t('[SOFT-6] a run that uses other software of the site is repeated at the home',
   await compare({
     shadowed: unseen('module load hostname; hostname', '/apps/hostname/9'),
     foreign: unseen('module load gmx/2024; gmx', '/apps/gmx/2024'),
+    listed: unseen('echo /apps/cc/*', '/apps/cc/11'),
     withheld: unseen('module load gaussian', 'gaussian/16'),
   })
   const search = `grep -rlsF -e ${licensedText} -e 'echo /apps/hostname' /shared/gridnode /srv/gridnode`
