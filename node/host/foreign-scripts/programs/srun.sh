@@ -33,6 +33,8 @@ option() {
 while [ $# -gt 0 ]; do
   case $1 in
     --) shift; break ;;
+    # Open MPI 5 requests it in every Slurm job.
+    -V | --version) echo 'slurm 22.05.0-gridnode'; exit ;;
     --*=*) option "${1%%=*}" "${1#*=}" ;;
     --bcast | --contiguous | --disable-status | --exact | --exclusive | --immediate | \
     --interactive | --kill-on-bad-exit | --label | --multi-prog | --nice | --no-kill | \
