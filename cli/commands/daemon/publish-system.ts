@@ -19,7 +19,7 @@ export const publishSystem: Command = {
     `Jobs of this site then run on these files at other sites, whatever their distribution. ${caveat}`,
   options: {
     show: { kind: 'flag', help: 'only show what is published, and what was left out' },
-    withdraw: { kind: 'flag', help: 'stop sending the system with new jobs' },
+    withdraw: { kind: 'flag', help: 'stop sending the system with new jobs; queued jobs keep it' },
     timeout: {
       kind: 'value',
       short: 't',
@@ -101,13 +101,13 @@ function layerText(layer: SystemLayer, pathsMax: number): string {
   const { node, entries, sizeBytes, listedEpochMs, omitted, suspended } = layer
   const day = new Date(listedEpochMs).toISOString().slice(0, 10)
   const lines = Object.entries(titles).flatMap(([reason, title]) => {
-    const paths = omitted[reason as OmissionReason] ?? []
+    const paths = omitted[reason as OmissionReason]?.toSorted() ?? []
     const more = paths.length > pathsMax ? [`and ${paths.length - pathsMax} more (--show)`] : []
     const shown = [...paths.slice(0, pathsMax), ...more].map((path) => `  ${path}`)
     return paths.length > 0 ? [`left out (${title}):`, ...shown] : []
   })
-  lines.push(
-    `published the system of ${node} on ${day}: ${entries} files, ${formatBytes(sizeBytes)}`,
+  lines.unshift(
+    `system of ${node}, published on ${day}: ${entries} files, ${formatBytes(sizeBytes)}`,
   )
   if (suspended) lines.push(`SUSPENDED: ${suspended}; publish it again`)
   return lines.map((line) => `${printable(line)}\n`).join('')
