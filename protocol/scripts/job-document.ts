@@ -222,9 +222,9 @@ function withHomeFacts(platform: Platform, options: JobOptions): Platform {
   if (place === 'home') return platform
   return {
     ...platform,
+    ...homeNodes,
     ...(homeNodes && place !== 'remote' && { nodeSelectors: nodeSelection }),
-    homeCpu: [...(platform.homeCpu ?? []), ...(homeNodes?.cpu ?? [])],
-    homeGpu: homeNodes?.gpu,
+    homeCpu: [...(platform.homeCpu ?? []), ...(homeNodes?.homeCpu ?? [])],
     needsAdditions,
   }
 }

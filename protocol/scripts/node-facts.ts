@@ -3,9 +3,11 @@
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
 import { cpuFeatureNamed } from '../rules/jobs/platform/cpu-features.ts'
 import {
+  anyLike,
   commonFeatures,
   generationNamed,
   gpuNamed,
+  unknownGpu,
   type Gpu,
   type Meaning,
 } from '../rules/jobs/platform/hardware-names.ts'
@@ -15,7 +17,7 @@ import type { JobOptions } from './options/job-options.ts'
 
 export type NodeRequest = Pick<
   JobOptions,
-  'queue' | 'homeQueue' | 'gpuModel' | 'gpus' | 'chunks' | 'cpuFeatures'
+  'queue' | 'homeQueue' | 'gpuModel' | 'gpus' | 'chunks' | 'cpuFeatures' | 'isExclusive'
 > & { readonly nodeSelection?: readonly NodeSelector[] }
 
 export interface Translation {
@@ -27,6 +29,8 @@ export interface Translation {
 /** `name` is absent for host names, and for an expression that is not understood. */
 interface Untranslated {
   readonly name?: string | undefined
+  /** It gets the GPUs of its nodes without a request. */
+  readonly impliesGpus?: true
 }
 
 /** Each alternative lists the names that a node must all have. */
@@ -36,8 +40,9 @@ const alternativesMax = 64
 /** These mean the processor or the GPU that their nodes have. */
 const cpuWords =
   /^(cpu|cpuonly|nogpu|mc|x86[_-]64|(intel|amd|xeon|epyc)([_-]?\d+)?|e5-?\d{4}(v\d)?)$/i
-const gpuWords =
-  /^(gpu|cuda|nvidia|tesla|(kepler|maxwell|pascal|volta|turing|ampere|hopper)([_-]?\d\d(gb?)?)?|(gpu|vram|hbm)[_-]?\d\dgb?)$/i
+const gpuGenerations = /^(kepler|maxwell|pascal|volta|turing|ampere|hopper)([_-]?\d\d(gb?)?)?$/i
+/** On nodes with GPUs, these mean only their vendor and memory. */
+const gpuWords = /^(gpu|cuda|nvidia|tesla|(gpu|vram|hbm|mem|[_:-])*\d\d?gb?)$/i
 const hardwareKey =
   /^(arch|model|features?|(cpu|node|gpu)_?(type|model|arch|gen))\s*==?\s*(?=[\w(])/i
 
@@ -108,8 +113,16 @@ function translateAll(
     cpu: commonFeatures(kinds.map(({ cpu }) => cpu ?? facts.cpu)),
     gpus: found.length === present.length ? found : [],
   }
+  const hasGpus = kinds.length > 0 && kinds.every(({ gpus }) => gpus.length > 0)
+  if (
+    request.isExclusive &&
+    hasGpus &&
+    !usesGpus(request) &&
+    !configuredMeaning(facts, queue ?? '')
+  )
+    return refuse({ name: queue, impliesGpus: true })
   const cpu: string[] = []
-  let [stated, implied]: (readonly Gpu[] | undefined)[] = []
+  let [stated, named, implied]: (readonly Gpu[] | undefined)[] = []
   for (const name of [queue ?? [], names, gpuModel ?? []].flat()) {
     const meaning = configuredMeaning(facts, name)
     const [features, gpu] = [generationNamed(name) ?? cpuFeatureNamed(name), gpuNamed(name)]
@@ -121,13 +134,19 @@ function translateAll(
       if (present.length > found.length && !stated) return refuse({ name })
       implied = present.length > 0 ? found : gpu && [gpu]
     } else if (!names.includes(name)) {
-      if (new Set(ofNodes.gpus.map(({ model }) => model)).size === 1) implied = ofNodes.gpus
+      // A partition only suggests a GPU, so a site that does not describe its own will do.
+      if (ofNodes.gpus.length > 0) implied = [...ofNodes.gpus.map(anyLike), unknownGpu]
     } else if (kinds.length === 0 && facts.kinds.length > 0) return refuse({ name })
     else if (features) cpu.push(...[features].flat())
     else if (cpuWords.test(name) && kinds.length > 0) cpu.push(...ofNodes.cpu)
     // Without a request for GPUs, such a job relies on getting those of a whole node.
-    else if (!usesGpus(request) || !(gpu || gpuWords.test(name))) return refuse({ name })
-    else if (ofNodes.gpus.length > 0) implied = ofNodes.gpus
+    else if (
+      !usesGpus(request) ||
+      !(gpu || gpuGenerations.test(name) || (hasGpus && gpuWords.test(name)) || name === 'gpu')
+    )
+      return refuse({ name })
+    else if (ofNodes.gpus.length > 0)
+      implied = gpuWords.test(name) ? (named ?? ofNodes.gpus.map(anyLike)) : (named = ofNodes.gpus)
     else if (gpu) implied = [gpu]
     else if (name.toLowerCase() !== 'gpu') return refuse({ name })
   }
@@ -154,15 +173,18 @@ function usesGpus({ gpus = 0, chunks = [] }: NodeRequest): boolean {
   return gpus > 0 || chunks.some((chunk) => chunk.gpus > 0)
 }
 
+/** No other site has the nodes that a job excludes. */
 function alternativesOf({ nodeSelection = [] }: NodeRequest): Alternatives | undefined {
-  const terms = nodeSelection.map(({ kind, value }) => {
-    if (kind === 'constraint') return value
-    if (kind === 'gres') return value.split(':', 1)[0]
-    const namesHosts =
-      ['nodelist', 'exclude', 'hosts', 'node'].includes(kind) ||
-      /\b(h|hname|host|hostname|vnode)\s*=/i.test(value)
-    return namesHosts ? undefined : value.replace(hardwareKey, '').replace(/=(true|1)$/i, '')
-  })
+  const terms = nodeSelection
+    .filter(({ kind }) => kind !== 'exclude')
+    .map(({ kind, value }) => {
+      if (kind === 'constraint') return value
+      if (kind === 'gres') return value.split(':', 1)[0]
+      const namesHosts =
+        ['nodelist', 'hosts', 'node'].includes(kind) ||
+        /\b(h|hname|host|hostname|vnode)\s*=/i.test(value)
+      return namesHosts ? undefined : value.replace(hardwareKey, '').replace(/=(true|1)$/i, '')
+    })
   if (terms.includes(undefined)) return undefined
   return terms.length === 0 ? [[]] : parseExpression(terms.map((one) => `(${one})`).join('&'))
 }

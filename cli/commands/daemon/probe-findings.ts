@@ -3,7 +3,7 @@
 import { proposalLines, proposeExport } from '../../../node/packing/propose-export.ts'
 import type { ProbeResponse } from '../../../protocol/api/health.ts'
 import { formatBytes, mebibyte, plural } from '../../../protocol/base/units.ts'
-import { gpuText } from '../../../protocol/rules/jobs/platform/hardware-names.ts'
+import { gpusText } from '../../../protocol/rules/jobs/platform/hardware-names.ts'
 import type { Addition, HomeFacts } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 import { translate, type NodeRequest } from '../../../protocol/scripts/node-facts.ts'
 import { wrap, type Context } from '../../base/command.ts'
@@ -58,7 +58,7 @@ function nameRows(facts: HomeFacts): Row[] {
     const found = translate(facts, { ...request, gpus: 1 })
     if (!found.ok) return 'no translation; a job that names it stays'
     const { cpu, gpus } = found.value
-    const models = distinct(gpus.map(gpuText)).join(' or ')
+    const models = gpusText(gpus)
     return [models && `GPU ${models}`, cpu.join(' ')].filter(Boolean).join('; ') || 'any node'
   }
   const features =

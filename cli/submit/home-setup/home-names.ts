@@ -2,12 +2,15 @@
 // the job at its home.
 
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { matchingGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import {
+  chosenType,
   gpuTypeWord,
   grantedType,
+  openType,
   type GpuType,
 } from '../../../protocol/rules/jobs/platform/gpu-types.ts'
-import { gpuText, type Gpu } from '../../../protocol/rules/jobs/platform/hardware-names.ts'
+import type { Gpu } from '../../../protocol/rules/jobs/platform/hardware-names.ts'
 import type { HomeFacts } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 import { appliesTo } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { configuredMeaning, translate } from '../../../protocol/scripts/node-facts.ts'
@@ -29,10 +32,13 @@ export function homeNames(
   isQueued: boolean,
 ): HomeNames | undefined {
   const { nodeSelection = [], place, sites = [], gpuModel } = options
-  const isChosen = sites.length > 0 && !sites.includes(site)
-  if (!facts || isChosen || !nodeSelection.every((one) => appliesTo(one, scheduler)))
+  const isHomeChosen = place === 'home' || (sites.length === 1 && sites[0] === site)
+  const isSentAway =
+    (place === 'remote' && !isQueued) || (sites.length > 0 && !sites.includes(site))
+  // An owner who excludes the home has chosen the hardware, except for a type of GPU.
+  if (isSentAway && (nodeSelection.length > 0 || gpuModel === undefined)) return undefined
+  if (!facts || isHomeChosen || !nodeSelection.every((one) => appliesTo(one, scheduler)))
     return undefined
-  if (!isQueued && (place === 'home' || place === 'remote' || sites.length === 1)) return undefined
   const { own, others } = facts.gpus
   let found = translate(facts, options)
   // Sites that use the same name for a GPU of unknown model, such as a slice, match by that name.
@@ -40,36 +46,60 @@ export function homeNames(
   if (!found.ok && isShared && !configuredMeaning(facts, gpuModel!)) {
     found = translate({ ...facts, names: [...facts.names, [gpuModel!, {}]] }, options)
   }
-  if (!found.ok) return stays(options, found.refusal.name)
-  const { cpu, gpus } = found.value
-  // The home's own scheduler gets the model of the job's requirement, like any host's.
-  const suitsHome = (one: GpuType): boolean => {
-    const granted = grantedType(one, own)
-    return isQueued || (granted !== undefined && granted === (gpuModel ?? granted))
+  if (!found.ok) {
+    const { name, impliesGpus } = found.refusal
+    const why = impliesGpus && '--exclusive gives it their GPUs, which it does not request'
+    return isSentAway ? undefined : stays(options, name, why)
   }
-  const gpu = requestsFor(gpus, facts).find(suitsHome)
-  if (!gpu && gpus.length > 0 && gpuModel === undefined && nodeSelection.length > 0) {
-    const why = `this site does not offer its GPU (${gpuText(gpus[0]!)}) as a model`
-    return stays(options, nodeSelection[0]!.value, why)
+  const { cpu: homeCpu, gpus } = found.value
+  const mayStay = !isQueued && !isSentAway
+  if (gpus.length === 0) {
+    const isAny = !mayStay && gpuModel && configuredMeaning(facts, gpuModel)
+    return {
+      kind: 'translated',
+      options: { homeNodes: { homeCpu }, ...(isAny && { gpuModel: undefined }) },
+    }
   }
-  const isAny = isQueued && !gpu && gpuModel && configuredMeaning(facts, gpuModel)
-  const homeNodes = { cpu, gpu: gpu && gpuTypeWord(gpu) }
-  const model = gpu || isAny ? { gpuModel: gpu?.type } : {}
-  return { kind: 'translated', options: { homeNodes, ...model } }
+  const ownGpu =
+    mayStay && gpuModel
+      ? matchingGpuModel(
+          gpuModel,
+          own.map(({ type }) => type),
+        )
+      : undefined
+  // Prices, routes and released sites know only a model's name, so one that loses no site is best.
+  const named = gpuModel === undefined && mayStay ? [] : requestsFor(gpus, facts)
+  const best = named.find(
+    (one) =>
+      (ownGpu === undefined || grantedType(one, own) === ownGpu) &&
+      others.every((types) => grantedType(one, types) || !chosenType(gpus, types)),
+  )
+  // Only the name keeps the job from a home that does not offer this GPU.
+  const gpu =
+    best ??
+    (mayStay && gpuModel && !ownGpu ? (named[0] ?? { ...gpus[0]!, type: gpuModel }) : undefined)
+  const homeGpus = [
+    ...new Set((gpu ? [gpu] : gpus.map((one) => ({ ...one, type: openType }))).map(gpuTypeWord)),
+  ]
+  return {
+    kind: 'translated',
+    options: { gpuModel: gpu?.type, homeNodes: { homeCpu, homeGpus, ...(!gpu && { ownGpu }) } },
+  }
 }
 
-/** A job requests one name. Returns the possible ones, first those that most other sites would grant. */
+/** Returns the names by which sites know these GPUs, if they have one model. */
 function requestsFor(gpus: readonly Gpu[], { gpus: { own, others } }: HomeFacts): GpuType[] {
-  const offered = [...others.flat(), ...own].filter(({ type }) => /^[\w.-]{1,64}$/.test(type))
-  return [...Map.groupBy(gpus, ({ model }) => model)]
-    .flatMap(([model, all]) => {
-      const memoryGb = Math.min(...all.map((one) => one.memoryGb))
-      const types = offered.filter((one) => one.model === model).map(({ type }) => type)
-      return [...new Set([model, ...types])].map((type) => ({ type, model, memoryGb }))
-    })
-    .map((gpu) => ({ gpu, sites: others.filter((types) => grantedType(gpu, types)).length }))
-    .sort((a, b) => b.sites - a.sites)
-    .map(({ gpu }) => gpu)
+  const { model } = gpus[0]!
+  if (/^(nvidia|amd)$/.test(model) || gpus.some((one) => one.model !== model)) return []
+  const memoryGb = Math.min(...gpus.map((one) => one.memoryGb))
+  const offered = [...others.flat(), ...own].filter(
+    (one) => one.model === model && /^[\w.-]{1,64}$/.test(one.type),
+  )
+  return [...new Set([model, ...offered.map(({ type }) => type)])].map((type) => ({
+    type,
+    model,
+    memoryGb,
+  }))
 }
 
 function stays(

@@ -397,7 +397,7 @@ function addSelection(
   isHomeChosen: boolean,
 ): void {
   const reason = { text, origin: { file: '', line } }
-  if (kind !== 'ignored') draft.obstacles.unshift(reason)
+  if (kind !== 'ignored') draft.obstacles.unshift({ ...reason, cause: { code: 'node_name' } })
   // Obstacles are not printed for a user who has chosen the home.
   if (kind === 'ignored' || (kind === 'unapplied' && isHomeChosen)) draft.warnings.unshift(reason)
 }

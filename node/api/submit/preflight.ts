@@ -151,8 +151,8 @@ function projectNotes({ self, tables }: Site, { project }: JobDocument): Preflig
 function queueNotes({ self }: Site, { queue = 'gridnode' }: JobDocument): PreflightNote[] {
   if (queue === 'gridnode' || self.queues?.queues.length) return []
   const text =
-    `the partition or queue ${queue} is only a label and selects no nodes: it is not a queue of ` +
-    'this site, and is not passed to a scheduler'
+    `the partition or queue ${queue} is only a label for this site, and is not passed to a ` +
+    'scheduler; if your cluster has it, other sites must match its hardware'
   return [{ code: 'unknown_queue', text }]
 }
 

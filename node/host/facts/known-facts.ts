@@ -6,7 +6,12 @@ import { join } from 'node:path'
 import * as v from 'valibot'
 import { isGpuSlice } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { cpuFeatureNamed } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
-import { gpuTypeWord, offeredGpuTypes } from '../../../protocol/rules/jobs/platform/gpu-types.ts'
+import {
+  chosenType,
+  gpuTypesOf,
+  gpuTypeWord,
+  offeredGpuTypes,
+} from '../../../protocol/rules/jobs/platform/gpu-types.ts'
 import {
   commonFeatures,
   generationNamed,
@@ -45,13 +50,15 @@ export interface KnownFacts {
   /** Adds to the stored findings. */
   keep(findings: Findings): void
   read(site: string, offers: readonly ClusterOffer[]): HomeFacts
+  /** [FACT-6] Returns the type for a job that leaves the choice to this site. */
+  gpuTypeFor(wanted: readonly string[]): string | undefined
   /** Returns the offered nodes that lack one of these CPU features. `a|b` accepts either. */
   nodesWithout(features: readonly string[]): string[]
 }
 
 interface Parts {
   readonly directory: string
-  readonly current: { readonly config: Pick<Config, 'platform' | 'scheduler'> }
+  readonly current: { readonly config: Pick<Config, 'platform' | 'scheduler' | 'prices'> }
   readonly logger: Pick<Logger, 'warn'>
 }
 
@@ -94,7 +101,13 @@ export function openKnownFacts({ directory, current, logger }: Parts): KnownFact
   }
   const offered = (among = seen.queues) =>
     kinds.filter(({ queues }) => queues.some((one) => among.includes(one)))
+  // A job that names no model would get it at the price of any GPU.
+  const choosesGpus = () => current.config.prices.rows.every((row) => row.gpu_model === undefined)
   return {
+    gpuTypeFor: (wanted) =>
+      choosesGpus()
+        ? chosenType(gpuTypesOf(wanted), gpuTypesOf(describedTypes(offered())))
+        : undefined,
     publish(detected, { nodeGroups: groups = [], queues, named = [], routes = [] }) {
       const { platform, scheduler } = current.config
       const { cpu_features: cpu = [] } = detected
@@ -112,7 +125,7 @@ export function openKnownFacts({ directory, current, logger }: Parts): KnownFact
       return {
         ...detected,
         ...(features.length > 0 && !platform.cpu_features && { cpu_features: features }),
-        ...(gpus.length > 0 && { gpus }),
+        ...(gpus.length > 0 && { gpus, chooses_gpus: Number(choosesGpus()) }),
         ...(traitsOf(scheduler.kind).tasksRun !== 'forwarded' && { additions: 1 }),
       }
     },

@@ -1,6 +1,7 @@
 // [PLATFORM-6] [FACT-4] Selects a task's nodes: by the job's own selection at its home, and by its
-// home's processor elsewhere.
+// home's processor and GPU elsewhere.
 
+import { requiredGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { requiredCpuFeatures } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { platformOf } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Resources } from '../../scheduler/driver.ts'
@@ -11,12 +12,14 @@ export function selectedNodes(
   isHome: boolean,
   facts: KnownFacts | undefined,
 ): Partial<Resources> {
-  const { nodeSelectors: own = [], homeCpu = [] } = platformOf(requirements) ?? {}
+  const { nodeSelectors: own = [], homeCpu = [], homeGpus, ownGpu } = platformOf(requirements) ?? {}
   const features = [...requiredCpuFeatures(requirements), ...(isHome ? [] : homeCpu)]
   const value = facts?.nodesWithout(features).join(',')
   const nodeSelectors = [
     ...(isHome ? own : []),
     ...(value ? [{ kind: 'exclude', value } as const] : []),
   ]
-  return nodeSelectors.length > 0 ? { nodeSelectors } : {}
+  const isOpen = homeGpus && requiredGpuModel(requirements) === undefined
+  const gpuModel = isOpen && (isHome ? ownGpu : facts?.gpuTypeFor(homeGpus))
+  return { ...(nodeSelectors.length > 0 && { nodeSelectors }), ...(gpuModel && { gpuModel }) }
 }

@@ -296,6 +296,7 @@ function takeExclusive(
   item: ParsedOption,
   given: readonly ParsedOption[],
 ): boolean {
+  if (item.value === '') reading.options.push({ isExclusive: true })
   const cores = item.value !== '' || specifiesCores(given)
   return exclusiveNode(reading, item, { cores }) !== undefined
 }

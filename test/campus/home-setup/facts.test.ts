@@ -77,7 +77,7 @@ t('[FACT-1] the probe shows the additions and the translations', () => {
     'CENTER lakeside',
     'OMP_NUM_THREADS the CPUs per task',
     'SCRATCH_DIR an empty directory',
-    'partition small GPU v100 with 32 GB; a whole node is 3 cores',
+    'partition small GPU nvidia with 32 GB; a whole node is 3 cores',
     'feature haswell ssse3',
     'feature ib any node',
     'feature secure no translation',
@@ -112,9 +112,9 @@ for (const [at, [way, directives, expected]] of (
   [
     ['overflow', "-C 'haswell|broadwell'", 'n2 1'],
     ['overflow', '--gres=gpu:volta:1', 'n2 1'],
-    ['overflow', '-C haswell --exclusive', 'n2 3'],
+    ['overflow', '-C broadwell --exclusive', 'n2 5'],
     ['departing', '-p small --gres=gpu:1 --exclusive', 'n2 3'],
-    ['departing', '-C gpu,ib --gres=gpu:1', 'n2 1'],
+    ['departing', '-C gpu,ib -x n1 --gres=gpu:1', 'n2 1'],
   ] as const
 ).entries()) {
   t(`[FACT-4] [FACT-5] [FACT-7] ${way}: ${directives} runs on the host's equivalent`, async () => {
@@ -151,7 +151,7 @@ t('[FACT-5] submit: the job may leave, and has its own selection at its home', a
   const ada = campus.site('slurm').user('ada')
   ada.write(
     'own/job.sh',
-    '#!/bin/sh\n#SBATCH -t 2 --mem 100 -C haswell\necho $GRIDNODE_SITE $(uname -n)\n',
+    '#!/bin/sh\n#SBATCH -t 2 --mem 100 -C haswell --gres=gpu:volta:1\necho $GRIDNODE_SITE $(uname -n)\n',
   )
   for (const site of ['slurm.example', 'south.example']) {
     const command = `gridnode submit --name ${site} --wait --rank 'site == "${site}" ? 1 : 0' job.sh >&2; gridnode logs ${site}`

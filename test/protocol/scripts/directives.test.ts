@@ -333,7 +333,7 @@ slurm(
     const whole = (...lines: readonly string[]): JobOptions => {
       assert.equal(readDirectives(script(...lines)).ok, false)
       const {
-        options: { runVariables: _run, ...rest },
+        options: { runVariables: _run, isExclusive: _, ...rest },
         ignored,
       } = assert.accepted(readDirectives(script(...lines), { node }))
       assert.ok(ignored.some(({ why }) => why.includes('the most common node size at this site')))

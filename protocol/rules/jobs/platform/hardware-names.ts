@@ -4,7 +4,7 @@ import { isGpuSlice } from '../gpu-model.ts'
 import { cpuFeatureNamed, cpuFeatureNames } from './cpu-features.ts'
 
 export interface Gpu {
-  /** Without the vendor and the form factor, such as `v100`. */
+  /** Without the vendor and the form factor, such as `v100`. A job may also need just a vendor. */
   readonly model: string
   /** The nominal memory; 0 if it is unknown. */
   readonly memoryGb: number
@@ -45,8 +45,26 @@ const gpuName = new RegExp(
     '[1-5]0[6-9]0(?: ?ti)?|(?<=rtx ?)[4-8]000(?: ?ada)?|titan ?(?:v|xp?|rtx))' +
     '(?:[smx]|sxm\\d?|pcie|nvl|hbm\\d?e?|generation|gpu| |(?<= )\\d{2,3}(?!\\d)(?:gb?)?)*$',
 )
-/** The smallest memory of the models that come in several sizes. */
-const smallestGb: Readonly<Record<string, number>> = { p100: 12, v100: 16, a100: 40, h100: 80 }
+/** The models by their smallest memory. */
+const modelsByGb: Readonly<Record<number, string>> = {
+  5: 'k20',
+  8: 'm60 1070 1080 2070 2080 3070 4000',
+  10: '3080',
+  11: '1080ti 2080ti',
+  12: 'k40 k80 m40 p100 titanv titanx titanxp 3080ti',
+  16: 'v100 t4 a4000 4080 5000 mi50',
+  24: 'p40 a10 a30 a5000 l4 3090 4090 6000 titanrtx',
+  32: 'mi100 5090',
+  40: 'a100',
+  48: 'a40 a6000 l40 l40s 6000ada 8000',
+  64: 'mi210 mi250 mi250x',
+  80: 'h100',
+  96: 'gh200',
+  128: 'mi300a',
+  141: 'h200',
+  180: 'b200',
+  192: 'mi300x',
+}
 
 /** Parses names such as `v100-32g`, `tesla_v100` and `NVIDIA A100-SXM4-80GB`. */
 export function gpuNamed(name: string): Gpu | undefined {
@@ -56,12 +74,22 @@ export function gpuNamed(name: string): Gpu | undefined {
   if (!whole || !found) return undefined
   const size = /(?<![a-z\d])\d{2,3}/.exec(text.slice(text.indexOf(found) + found.length))?.[0]
   const model = found.replaceAll(' ', '')
-  return { model, memoryGb: Number(size ?? smallestGb[model] ?? 0) }
+  const [least] = Object.entries(modelsByGb).find(([, all]) => all.split(' ').includes(model)) ?? []
+  return { model, memoryGb: Number(size ?? least ?? 0) }
 }
 
-/** Returns whether `has` can replace `wanted`. Most models have only one size, which names omit. */
+export const unknownGpu: Gpu = { model: 'unknown', memoryGb: 0 }
+
+/** Returns the need for any GPU with the vendor and the memory of this one. */
+export function anyLike(gpu: Gpu): Gpu {
+  if (!gpuNamed(`rtx ${gpu.model}`)) return gpu
+  return { ...gpu, model: gpu.model.startsWith('mi') ? 'amd' : 'nvidia' }
+}
+
+/** Returns whether `has` can replace `wanted`. */
 export function gpuSuffices(has: Gpu, wanted: Gpu): boolean {
-  return has.model === wanted.model && (has.memoryGb === 0 || has.memoryGb >= wanted.memoryGb)
+  if (has.memoryGb === 0) return [has.model, unknownGpu.model].includes(wanted.model)
+  return [has.model, anyLike(has).model].includes(wanted.model) && has.memoryGb >= wanted.memoryGb
 }
 
 /** Returns all CPU features of a generation such as `haswell` or `CPU_GEN:SKX`. */
@@ -81,11 +109,17 @@ export function parseMeaning(text: string): Meaning | undefined {
   for (const word of text.split(' ')) {
     const model = /^gpu:([\w.-]{1,40})$/.exec(word)?.[1]
     const features = generationNamed(word) ?? cpuFeatureNamed(word)
-    if (model && !gpu) gpu = gpuNamed(model) ?? { model: model.toLowerCase(), memoryGb: 0 }
+    if (model && !gpu) gpu = gpuNamed(model) ?? otherGpu(model.toLowerCase())
     else if (features) cpu.push(...[features].flat())
     else return undefined
   }
   return { ...(cpu.length > 0 && { cpu }), ...(gpu && { gpu }) }
+}
+
+/** Parses `11gb`, `amd-64gb`, or a model that is not built in. */
+function otherGpu(name: string): Gpu {
+  const [, model = 'nvidia', size] = /^(?:(.+)-)?(\d{1,3})gb$/.exec(name) ?? []
+  return size ? { model, memoryGb: Number(size) } : { model: name, memoryGb: 0 }
 }
 
 /** Returns the features that are in all of the lists; none if there is no list. */
@@ -94,6 +128,9 @@ export function commonFeatures(lists: readonly (readonly string[])[]): string[] 
   return cpuFeatureNames.filter((name) => lists.every((one) => one.includes(name)))
 }
 
-export function gpuText({ model, memoryGb }: Gpu): string {
-  return memoryGb > 0 ? `${model} with ${memoryGb} GB` : model
+export function gpusText(gpus: readonly Gpu[]): string {
+  const texts = gpus
+    .filter(({ model }) => model !== unknownGpu.model)
+    .map(({ model, memoryGb }) => (memoryGb > 0 ? `${model} with ${memoryGb} GB` : model))
+  return [...new Set(texts)].join(' or ')
 }

@@ -15,7 +15,9 @@ export interface PlatformOptions {
   /** The queue in which the job waits in its home's scheduler. */
   readonly homeQueue?: string | undefined
   /** [FACT-5] What its selection means for other sites. */
-  readonly homeNodes?: { readonly cpu: readonly string[]; readonly gpu: string | undefined }
+  readonly homeNodes?: Pick<Platform, 'homeCpu' | 'homeGpus' | 'ownGpu'>
+  /** It would have whole nodes at its home. */
+  readonly isExclusive?: true
   readonly needsAdditions?: true
 }
 
@@ -65,8 +67,10 @@ export interface Platform {
   readonly stack?: string | undefined
   /** The CPU features of the nodes on which the job would run at its home. Only other sites need them. */
   readonly homeCpu?: readonly string[] | undefined
-  /** [FACT-6] The GPU that the requested model must stand for, as `gpuTypeWord` formats it. */
-  readonly homeGpu?: string | undefined
+  /** [FACT-6] Other sites need one of these GPUs, as `gpuTypeWord` formats them. */
+  readonly homeGpus?: readonly string[] | undefined
+  /** The GPU type for the home's scheduler, if the requirement has no model. */
+  readonly ownGpu?: string | undefined
   /** [FACT-3] The host must provide the additions of the home's prologs. */
   readonly needsAdditions?: true | undefined
   /** For the home's scheduler only. */
@@ -111,7 +115,8 @@ export function withPlatform(
     ...new Set(platform.nodeSelectors?.map((one) => `nodes=${selectorWord(one)}`)),
     ...words('software', [platform.software]),
     ...words('additions', [platform.needsAdditions && '1']),
-    ...words('home_gpu', [platform.homeGpu]),
+    ...words('home_gpu', platform.homeGpus ?? []),
+    ...words('own_gpu', [platform.ownGpu]),
     ...words('stack', [platform.stack]),
     ...words('home_cpu', platform.homeCpu ?? []),
     ...words('arch', [platform.arch]),
@@ -147,7 +152,10 @@ export function platformOf(requirement: string): Platform | undefined {
     ...(values('names')[0] === 'full' && { hasFullNames: true }),
     ...(software && { software: software === 'modules' ? software : 'system' }),
     ...(values('additions').length > 0 && { needsAdditions: true }),
-    ...(values('home_gpu').length > 0 && { homeGpu: values('home_gpu')[0] }),
+    ...(values('home_gpu').length > 0 && {
+      homeGpus: values('home_gpu'),
+      ownGpu: values('own_gpu')[0],
+    }),
     ...(stack && { stack }),
     ...(values('home_cpu').length > 0 && { homeCpu: values('home_cpu') }),
     arch: values('arch')[0],

@@ -13,8 +13,8 @@ import {
 import type { Attributes } from '../requirements.ts'
 import { knownCause, type StayCause } from '../stay-reasons.ts'
 import { repositoriesMax } from './cvmfs.ts'
-import { gpuTypeOf, grantedType, offeredGpuTypes } from './gpu-types.ts'
-import { gpuText } from './hardware-names.ts'
+import { gpuTypesOf, hasGpu, offeredGpuTypes } from './gpu-types.ts'
+import { gpusText } from './hardware-names.ts'
 import type { HomeSoftware } from './home-software.ts'
 import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
 import type { Platform } from './platform-term.ts'
@@ -36,6 +36,8 @@ export const offeredPlatformShape = openRecord({
   stack: optional(word),
   /** [FACT-6] What the scheduler's GPU types stand for. */
   gpus: optional(list(text({ bytesMax: 120 }), { max: 32 })),
+  /** 1 if it selects one of them for a job that requests no model. */
+  chooses_gpus: optional(integer({ min: 0, max: 1 })),
   /** [FACT-3] 1 if tasks get the additions of their home's prologs. */
   additions: optional(integer({ min: 0, max: 1 })),
   /** The digest of the site's module list; absent if it has no modules. */
@@ -55,6 +57,7 @@ export interface SiteFacts {
   readonly cvmfs?: readonly string[] | undefined
   readonly stack?: string | undefined
   readonly gpus?: readonly string[] | undefined
+  readonly chooses_gpus?: number | undefined
   readonly additions?: number | undefined
   /** The most that a task can have of its home's software. */
   readonly accepts?: HomeSoftware | undefined
@@ -73,7 +76,7 @@ export interface PlatformMismatch {
 export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMismatch | undefined {
   const { arch, libc, distribution, cpu_features: features, programs } = site.attributes
   const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
-  const gpu = gpuTypeOf(needs.homeGpu ?? '')
+  const gpus = gpuTypesOf(needs.homeGpus)
   const all = [
     because(
       'host_ability',
@@ -123,9 +126,13 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
     ),
     because(
       'gpu',
-      gpu &&
-        !grantedType(gpu, offeredGpuTypes(site.attributes, site.gpus)) &&
-        lacks(`lacks the GPU ${gpuText(gpu)}`, gpu.model),
+      gpus[0] &&
+        !hasGpu(
+          gpus,
+          offeredGpuTypes(site.attributes, site.gpus),
+          gpuTypesOf(site.chooses_gpus ? site.gpus : []),
+        ) &&
+        lacks(`lacks the GPU ${gpusText(gpus)}`, gpus[0].model),
     ),
     because('cvmfs', ofRepositories(needs.cvmfs ?? [], site)),
     because('software_not_exported', ofModules(needs, site)),

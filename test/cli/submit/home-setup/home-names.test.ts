@@ -24,7 +24,7 @@ const sinfo = [
   ['c1', 'main*', 16, '(null)', '(null)'],
   ['g1', 'volta', 32, 'gpu:tesla:4(S:0-1)', 'gpu,v100-32gb'],
   ['g2', 'gpu', 64, 'gpu:a100:4', 'gpu,milan'],
-  ['g3', 'gpu', 64, 'gpu:rtx_2080_ti:4', 'gpu,milan'],
+  ['g3', 'gpu', 64, 'gpu:rtx_2080_ti:4', 'gpu,milan,11GB,rtx2080ti'],
   ['g4', 'odd', 8, 'gpu:fast:1', '(null)'],
   ['grid1', 'grid', 256, '(null)', 'gridnode-proxy,haswell'],
 ]
@@ -48,7 +48,11 @@ const sinfo = [
 
 function site(directory: string, names: Record<string, string> = {}, kind = 'slurm') {
   const node_names = Object.entries(names).map(([name, text]) => [name, parseMeaning(text)])
-  const config = { platform: { node_names }, scheduler: { kind } } as unknown as Config
+  const config = {
+    platform: { node_names },
+    scheduler: { kind },
+    prices: { rows: [] },
+  } as unknown as Config
   const known = openKnownFacts({ directory, current: { config }, logger: console })
   const nodeGroups = kind === 'slurm' ? nodeGroupsOf(parseAllNodeRows(sinfo)!) : []
   const offered = known.publish(
@@ -65,8 +69,8 @@ function site(directory: string, names: Record<string, string> = {}, kind = 'slu
   const needs = (line: string, isQueued = true): string => {
     const found = homeNames(policy, optionsOf(line), isQueued)!
     if (found.kind === 'stays') return `stays ${found.obstacle.cause!.subject ?? ''}`.trim()
-    const { cpu, gpu } = found.options.homeNodes!
-    return [cpu.at(-1), gpu].filter(Boolean).join(' ')
+    const { homeCpu, homeGpus = [], ownGpu } = found.options.homeNodes!
+    return [homeCpu!.at(-1), ...homeGpus, ownGpu].filter(Boolean).join(' ')
   }
   return {
     known,
@@ -97,17 +101,20 @@ t('[FACT-5] a name becomes CPU features or a GPU, or keeps the job', (ctx) => {
     '-C haswell -w a1': 'stays',
     '--gres=nvme:100': 'stays nvme',
     '-C gpu': 'stays gpu',
-    '-p gpu -C gpu -G 1': '2080ti:2080ti:0',
-    '-p gpu -G 1': '',
+    '-p gpu -C gpu -G 1': 'any:nvidia:40 any:nvidia:11',
+    '-C 11GB -G 1': 'any:nvidia:11',
+    '-C "v100-32gb|rtx2080ti" -G 1': 'any:v100:32 any:2080ti:11',
+    '-x a1': '',
+    '-p gpu -c 2 --exclusive': 'stays gpu',
     '-p volta': '',
-    '-p volta -G 1': 'v100_32g:v100:32',
+    '-p volta -G 1': 'any:nvidia:32 any:unknown:0',
     '--gres=gpu:tesla:1': 'v100_32g:v100:32',
     '--gres=gpu:a100:1 -C milan': 'sha_ni a100:a100:40',
     '--gres=gpu:fast:1': 'stays fast',
     '--gres=gpu:elsewhere:1': '',
   }
   assert.equal(Object.fromEntries(Object.keys(expected).map((one) => [one, needs(one)])), expected)
-  assert.equal(needs('--gres=gpu:tesla:1', false), 'tesla:v100:32')
+  assert.equal(needs('--gres=gpu:tesla:1', false), 'any:v100:32 tesla')
 })
 
 t('[FACT-5] the administrator adds and corrects translations', (ctx) => {
@@ -178,13 +185,22 @@ t(
     assert.equal(mismatch('home_gpu=a100:a100:40'), undefined)
     assert.match(mismatch('home_gpu=a100:a100:80')!, 'lacks the GPU a100 with 80 GB')
     assert.equal(mismatch('home_gpu=a100:a100:80', { gpus: ['a100:a100:80'] }), undefined)
+    const mixed = { attributes: { gpu_models: 't4,a100' }, gpus: ['t4:t4:16', 'a100:a100:40'] }
+    assert.equal(mismatch('home_gpu=any:nvidia:11', mixed), undefined)
+    assert.match(mismatch('home_gpu=any:nvidia:32', mixed)!, 'nvidia with 32 GB')
+    assert.equal(mismatch('home_gpu=any:nvidia:32', { ...mixed, chooses_gpus: 1 }), undefined)
+    assert.match(mismatch('home_gpu=any:amd:16 home_gpu=any:unknown:0')!, 'amd')
+    assert.equal(
+      mismatch('home_gpu=any:amd:16 home_gpu=any:unknown:0', { attributes: {} }),
+      undefined,
+    )
     assert.match(mismatch('additions=1')!, 'prologs')
     assert.equal(mismatch('additions=1', { additions: 1 }), undefined)
     assert.equal(
       ['NVIDIA H100 80GB HBM3', 'NVIDIA RTX A4000', 'a100_1g.10gb', 'm4000', 'v100l'].map(gpuNamed),
       [
         { model: 'h100', memoryGb: 80 },
-        { model: 'a4000', memoryGb: 0 },
+        { model: 'a4000', memoryGb: 16 },
         undefined,
         undefined,
         undefined,
