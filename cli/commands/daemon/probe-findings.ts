@@ -24,9 +24,16 @@ export function findingsText({ facts, unexamined = [] }: ProbeResponse): string 
   ].join('')
 }
 
-/** [EXPORT-8] Returns '' if the site has chosen its exports, or has no modules. */
+/** [EXPORT-8] Returns what the site exports, or else a proposal. */
 export async function proposalText(context: Context): Promise<string> {
-  if ((await sharePolicy(context, {})).exportedSoftware.length > 0) return ''
+  const { exportedSoftware, software } = await sharePolicy(context, {})
+  if (exportedSoftware.length > 0) {
+    return section('Software that jobs take along:', [
+      ...exportedSoftware.map((path): Row => ['exported', path]),
+      ...(software?.licensedPaths ?? []).map((path): Row => ['withheld', path]),
+      ['system', software?.hasSystem ? 'published' : 'not published'],
+    ])
+  }
   const [heading, ...keys] = await proposeExport().then(proposalLines, (error: unknown) => [
     `Not examined: the modules: ${messageOf(error)}`,
   ])
