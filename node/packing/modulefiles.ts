@@ -8,6 +8,7 @@ import { secretIn } from './secret-text.ts'
 export const defaultsFiles = /\/\.(version|modulerc(\.lua)?)$/
 /** As in EasyBuild's EBVERSIONLIBSECRET. */
 const version = /^\d+\.\d/
+const keyNames = /^KEY_|LICEN[CS]E_(ID|CODE)$/
 
 /** @param text undefined if the file is unreadable */
 export function isModulefile(path: string, text: string | undefined): boolean {
@@ -22,7 +23,9 @@ export function hasCredential(modulefile: string): boolean {
   return (
     secretIn(modulefile, 'settings') !== undefined ||
     [...modulefile.matchAll(literals)].some(
-      ([, tcl, lua, value]) => !version.test(value!) && looksSecret((tcl ?? lua)!, value!),
+      ([, tcl, lua, value]) =>
+        !version.test(value!) &&
+        (keyNames.test((tcl ?? lua)!) || looksSecret((tcl ?? lua)!, value!)),
     )
   )
 }

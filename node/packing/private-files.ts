@@ -21,6 +21,15 @@ const licenseNames = /(\.lic|licen[cs]e[^/]*\.(dat|key)|\/\.flexlmrc)$/i
 /** The formats of FlexNet and RLM. */
 const licenseLines =
   /^((SERVER|HOST) \S+ \S+ \d+\s*$|USE_SERVER\s*$|(FEATURE|INCREMENT|LICENSE) \S+ \S+ [\d.]+ (permanent|\d+-\w+-\d+) )/m
+/** FreeSurfer's key has an address and a number. */
+const registration = /^\S+@\S+\r?\n\d+\r?\n \*/
+/** Administrators edit these, unless they belong to a package of a language. */
+const editedFiles = /\/(s?bin|etc|easybuild|\.spack)\/|\.(t?csh|bash|site)$/
+const languagePackages =
+  /\/((site|dist)-packages|node_modules|conda-meta|include|python[\d.]+|perl5?|doc|man)\//
+/** EasyBuild and Spack record the builder's variables, in files that may be large or compressed. */
+export const buildLogs =
+  /\/(easybuild\/[^/]+\.(log(\.\w+)?|md)|\.spack\/[^/]*(build|environment)[^/]*)$/
 
 export function isCredentialName(path: string): boolean {
   return (
@@ -35,8 +44,12 @@ export function isLicenseName(path: string): boolean {
 /** Returns whether a small file of the site's software has a private key, a license key or a login. */
 export function mustNotLeave(path: string, bytes: Buffer): boolean {
   const text = inspectedText(bytes)
-  if (hasPrivateKey(text) || licenseLines.test(text)) return true
-  return (activationFiles.test(path) || mayBeLogin(path)) && !!secretIn(text, roleOf(path))
+  if (hasPrivateKey(text) || licenseLines.test(text) || registration.test(text)) return true
+  const isEdited =
+    !languagePackages.test(path) && (editedFiles.test(path) || roleOf(path) !== 'other')
+  return (
+    (isEdited || activationFiles.test(path) || mayBeLogin(path)) && !!secretIn(text, roleOf(path))
+  )
 }
 
 /** Returns '' for a binary file. */

@@ -14,9 +14,10 @@ export interface ExportProposal {
 
 /** Their licenses are known to restrict copies. */
 const restricted = `abaqus adf amber ams ansys aocc arm-forge castep cce cfx charmm comsol converge
-  cplex crystal cst ddt dorado fhi-aims fluent forge g09 g16 gamess gaussian gaussview gurobi guppy
+  cplex cryosparc crystal cst ddt dorado fhi-aims fluent forge freesurfer
+  g09 g16 gamess gaussian gaussview gurobi guppy
   icc iccifort idl ifort intel jaguar knitro linaro-forge ls-dyna lsdyna lumerical maple
-  mathematica matlab molcas molpro mosek nag namd nastran nvhpc orca pgi q-chem qchem rosetta sas
+  mathematica matlab modeller molcas molpro mosek nag namd nastran nvhpc orca pgi q-chem qchem rosetta sas
   schrodinger spss star-ccm starccm stata tecplot terachem totalview turbomole vasp vmd wien2k`.split(
   /\s+/,
 )

@@ -21,7 +21,7 @@ export interface SiteLayer extends Pick<SiteLayerRequest, 'path' | 'content'> {
   readonly diskBytes: number
   /** The libraries and loaders outside the layer and the system that its binaries name by a path or find through their RPATH. */
   readonly needed: readonly string[]
-  /** The destinations of its links and `#!` lines outside the layer and the system. */
+  /** The destinations of its links, `#!` lines and wrappers outside the layer and the system. */
   readonly linked: readonly string[]
   /** Directories whose contents are not sent, such as conda's `pkgs`. */
   readonly omitted: readonly string[]

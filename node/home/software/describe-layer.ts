@@ -7,7 +7,7 @@ import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.
 import { binaryNeeds, readElf, type Elf } from '../../packing/elf.ts'
 import { bytecodeCache, entryVersion } from '../../packing/file-version.ts'
 import { rulesVersion } from '../../packing/secret-text.ts'
-import { entryAt, textAt } from '../../packing/site-files.ts'
+import { entryAt, realPathAt, textAt } from '../../packing/site-files.ts'
 import type { Entry, Listing } from './list-entries.ts'
 
 /** Increment this when the same files yield another archive or description. */
@@ -47,7 +47,7 @@ export function describeLayer(
     needed: outside(listed.path, librariesOf(binaries.flatMap((one) => one ?? []))),
     linked: outside(listed.path, [
       ...links.map(({ path, source }) => resolve(dirname(path), source)),
-      ...programs.filter((_, at) => !binaries[at]).flatMap(interpretersOf),
+      ...programs.filter((_, at) => !binaries[at]).flatMap(filesRunBy),
     ]),
     omitted: omitted.slice(0, pathsMax),
     hasMpi: entries.some(({ path }) => mpiLibraries.test(path)),
@@ -80,10 +80,15 @@ function librariesOf(binaries: readonly Elf[]): string[] {
   return [...found, ...[...others].flatMap((name) => find(name, inherited) ?? [])]
 }
 
-/** Spack moves a long `#!` line to the second line, and runs it with `sbang`. */
-function interpretersOf({ source }: Entry): string[] {
-  const lines = /^(#![^\n\0]*\n){1,2}/.exec(textAt(source, 1_024) ?? '')?.[0] ?? ''
-  return lines.match(/(?<=[!\s])\/\S+/g) ?? []
+/** Returns a script's interpreter, which Spack may move to the second line, and the files that a wrapper names. */
+function filesRunBy({ source }: Entry): string[] {
+  const text = textAt(source, blockBytes) ?? ''
+  const head = /^(#![^\n\0]*\n){1,2}/.exec(text)?.[0] ?? ''
+  const isWrapper =
+    /sh\b/.test(head) && basename(dirname(source)) === 'bin' && text.length < blockBytes
+  const lines = isWrapper ? text.replaceAll(/^[ \t]*#(?!!).*/gm, '') : head
+  const paths = lines.match(/(?<=[!\s"'=])\/[\w.+@~/-]+/g) ?? []
+  return paths.filter((path) => entryAt(realPathAt(path) ?? path)?.isFile())
 }
 
 /** Of too many paths, as in a view of links, one represents each directory or ancestor. */

@@ -4,7 +4,12 @@ import { dirname } from 'node:path'
 import type { RefusedLayer } from '../../../protocol/api/site-software.ts'
 import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { isCredentialName, isLicenseName, packageDirectories } from '../../packing/private-files.ts'
+import {
+  buildLogs,
+  isCredentialName,
+  isLicenseName,
+  packageDirectories,
+} from '../../packing/private-files.ts'
 import { entryAt, realPathAt } from '../../packing/site-files.ts'
 
 export interface ExportRules {
@@ -18,6 +23,11 @@ export interface ExportRules {
 export type Refusal = Omit<RefusedLayer, 'path'>
 
 export const notReadable: Refusal = { refusal: 'unreadable', detail: 'is not world-readable' }
+
+/** As in `x86_64/intel/haswell`. */
+const cpuVendor = /(?<=x86_64)\/intel(?=$|\/[a-z_]*(well|lake|bridge|rapids))/
+/** `NAME/VERSION` or `NAME-VERSION` */
+const versioned = /[^/][/-]v?\d[^/]*$/
 
 /** The result takes a real path. */
 export function openExportCheck(rules: ExportRules): (path: string) => Refusal | undefined {
@@ -40,9 +50,9 @@ export function openExportCheck(rules: ExportRules): (path: string) => Refusal |
       return { refusal: 'not_exported', detail: 'is not in data.export_software' }
     const refusal = closed.get(path) ?? ofDirectory(dirname(path))
     if (refusal) return refusal
-    if (isCredentialName(path))
+    if (isCredentialName(path) || buildLogs.test(path))
       return { refusal: 'not_exported', detail: 'may contain credentials' }
-    return isLicensed(installationName(path, tree)) || isLicenseName(path) ? licensed : undefined
+    return isLicensedPath(path, tree, isLicensed) || isLicenseName(path) ? licensed : undefined
   }
 }
 
@@ -52,13 +62,34 @@ export function openNameCheck(licensed: readonly string[]): (name: string) => bo
     `(^|/)\\.?(${licensed.map((one) => one.split(/\W/)[0]).join('|')})`,
     'i',
   )
-  return (name) => starts.test(name) && licenseOf(name, licensed) !== undefined
+  return (name) =>
+    starts.test(name) && licenseOf(name.replace(cpuVendor, ''), licensed) !== undefined
 }
 
-/** Omits the part inside an installation, because `scipy/io/matlab` is not MATLAB. */
-export function installationName(path: string, tree: string): string {
+/**
+ * Ignores the names inside an installation, because `scipy/io/matlab` is not MATLAB, and that of an
+ * EasyBuild prefix, which may be named after its compiler.
+ */
+export function isLicensedPath(
+  path: string,
+  tree: string,
+  isLicensed: (name: string) => boolean,
+): boolean {
   const inner = path.slice(tree.length + 1).search(packageDirectories)
-  return path.slice(tree.lastIndexOf('/'), inner < 0 ? undefined : tree.length + 1 + inner)
+  const outer = inner < 0 ? path : path.slice(0, tree.length + 1 + inner)
+  if (!isLicensed(outer.slice(tree.lastIndexOf('/')))) return false
+  let name = ''
+  for (const one of [...ancestorsOf(outer), outer].filter((above) => isInside(above, tree))) {
+    const has = (entry: string): boolean => entryAt(`${one}/${entry}`) !== undefined
+    if (!['software', 'modules/all'].every(has)) name += one.slice(one.lastIndexOf('/'))
+    if (
+      versioned.test(one.slice(tree.length)) &&
+      ['bin', 'easybuild', '.spack'].some(has) &&
+      !has('software')
+    )
+      break
+  }
+  return isLicensed(name)
 }
 
 /** Outer directories come first. */

@@ -11,7 +11,7 @@ import {
   type TreeRequest,
 } from '../../packing/module-tree.ts'
 import { entryAt, namesIn, realPathAt } from '../../packing/site-files.ts'
-import { installationName, openNameCheck, realPaths, type ExportRules } from './export-rules.ts'
+import { isLicensedPath, openNameCheck, realPaths, type ExportRules } from './export-rules.ts'
 
 export type SurveyRequest = Pick<ExportRules, 'exported' | 'licensed'> &
   Omit<TreeRequest, 'isWanted' | 'directories'>
@@ -126,7 +126,7 @@ function walkTrees(exported: readonly string[], isLicensed: (name: string) => bo
   const [named, directories]: [string[], string[]] = [[], []]
   const queue = exported.map((tree) => ({ tree, path: tree, depth: 0 }))
   for (const { tree, path, depth } of queue) {
-    if (isLicensed(installationName(path, tree))) named.push(realPathAt(path) ?? path)
+    if (isLicensedPath(path, tree, isLicensed)) named.push(realPathAt(path) ?? path)
     else if (!entryAt(path)?.isDirectory()) continue
     else if (/module(s|files)$/i.test(path) && !path.endsWith('node_modules'))
       directories.push(path)

@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { setImmediate as turn } from 'node:timers/promises'
 import { openLane as openAgentLane } from '../../../../cli/agent/native/prepare.ts'
+import { describeLayer } from '../../../../node/home/software/describe-layer.ts'
 import { listEntries, type Listing } from '../../../../node/home/software/list-entries.ts'
 import { openLane } from '../../../../node/home/software/packers.ts'
 import { tarBlocks } from '../../../../node/home/software/write-archive.ts'
@@ -23,7 +24,7 @@ function list(
   const rules = {
     exported: [apps],
     noExport: [`${apps}/a/patients`],
-    licensed: ['matlab'],
+    licensed: ['matlab', 'intel'],
     licensedPaths: [`${apps}/g16`],
   }
   const listing = listEntries({ ...layer, rules, entriesMax: 100 })
@@ -106,7 +107,11 @@ t(
 )
 
 t('[EXPORT-3] only a literal secret counts as the credential of a modulefile', () => {
-  const secret = ['setenv DB_PASSWORD swordfish', 'setenv("API_TOKEN", "abcd1234")']
+  const secret = [
+    'setenv KEY_MODELLER ABCDEF',
+    'setenv DB_PASSWORD swordfish',
+    'setenv("API_TOKEN", "abcd1234")',
+  ]
   const plain = [
     'setenv("API_TOKEN", os.getenv("T"))',
     'setenv DB_PASSWORD $env(P)',
@@ -116,4 +121,49 @@ t('[EXPORT-3] only a literal secret counts as the credential of a modulefile', (
     'setenv("EBEXTSLISTPYTHON", "keyring-23.13.1,SecretStorage-3.3.3")',
   ]
   assert.equal([...secret, ...plain].filter(hasCredential), secret)
+})
+
+t(
+  '[EXPORT-2] settings, wrappers and build logs with a secret stay, and the samples of packages leave',
+  (ctx) => {
+    const [sample, ...secret] =
+      `lib/site-packages/p/config.ini lib64/R/etc/Renviron.site share/x/config.ini
+    share/x/.git/config bin/x.py env.csh`.split(/\s+/)
+    const apps = createTree(ctx, {
+      ...Object.fromEntries(
+        [sample, ...secret].map((name) => [`a/${name}`, `A=${tokenOf('ghp_', 36)}`]),
+      ),
+      ...empty('a/easybuild/a.log.bz2 a/.spack/spack-build-env.txt'),
+      'a/license.txt': Buffer.from('a@example.org\n12345\n *Cx9\n'),
+    })
+    assert.equal(
+      shell(apps, `find ${list(apps, '/a').names().join(' ')} -maxdepth 0 -type f`),
+      `a/${sample}\n`,
+    )
+  },
+)
+
+t(
+  '[EXPORT-4] a name counts neither inside an installation nor for a processor or a toolchain',
+  (ctx) => {
+    const free =
+      'fs/7/bin/x fs/7/matlab/x x86_64/intel/haswell/bwa/x intel18/software/bwa/x intel18/modules/all/x el8/bin/x'
+    const licensed = 'el8/matlab/x intel/19/bin/x x86_64/intel/19/x intel18/software/intel/x'
+    const apps = createTree(ctx, empty(`${free} ${licensed}`))
+    const refused = `${free} ${licensed}`
+      .split(' ')
+      .filter((name) => list(apps, `/${name}`).refusal)
+    assert.equal(refused.join(' '), licensed)
+  },
+)
+
+t('[EXPORT-1] a layer names the program that its wrapper runs', (ctx) => {
+  const apps = createTree(ctx, {
+    'a/bin/w': '#!/bin/sh\n# @/b/old\nD=@/b exec "@/b/tool"',
+    ...empty('b/tool b/old'),
+  })
+  const layer = { path: `${apps}/a`, content: 'installation', listedEpochMs: 0 } as const
+  assert.equal(describeLayer(layer, list(apps, '/a') as Listing, undefined).linked, [
+    `${apps}/b/tool`,
+  ])
 })
