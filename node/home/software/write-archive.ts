@@ -27,7 +27,7 @@ export function* tarBlocks(layer: Layer, entries: readonly Entry[]): Generator<B
     for (const piece of piecesOf(layer, entry, written)) {
       pending.push(piece)
       if ((pendingBytes += piece.length) < blockBytes) continue
-      yield Buffer.concat(pending)
+      yield joined(pending)
       ;[pending, pendingBytes] = [[], 0]
     }
   }
@@ -65,7 +65,7 @@ function* piecesOf(
     yield* contentOf(entry)
     return yield tarPadding(sizeBytes)
   }
-  const bytes = Buffer.concat([...contentOf(entry)])
+  const bytes = joined([...contentOf(entry)])
   const text = isModules ? bytes.toString() : ''
   if (!mustNotLeave(`/${name}`, bytes) && !(isModules && hasCredential(text))) yield* whole(bytes)
   else if (isModules && isModulefile(path, text)) yield* whole(Buffer.from(standInFor(path)))
@@ -93,4 +93,9 @@ function* contentOf({ source, status }: Entry): Generator<Buffer> {
   } finally {
     closeSync(descriptor)
   }
+}
+
+/** Each copy brings the next garbage collection closer, which must visit the entire listing. */
+function joined(pieces: readonly Uint8Array[]): Buffer {
+  return pieces.length === 1 && Buffer.isBuffer(pieces[0]) ? pieces[0] : Buffer.concat(pieces)
 }
