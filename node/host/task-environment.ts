@@ -18,7 +18,7 @@ import {
   homeLoginVariable,
   systemLayerPath,
 } from '../../protocol/rules/jobs/platform/home-software.ts'
-import { isInside, rootPaths } from '../../protocol/rules/jobs/roots.ts'
+import { isInside, rootPaths, systemDirectories } from '../../protocol/rules/jobs/roots.ts'
 import type { SubmitCommands } from './children/task-commands.ts'
 import { providedAdditions, type ProvidedAdditions } from './facts/provided-additions.ts'
 
@@ -200,11 +200,9 @@ function withHomeSoftware(job: Job, home: Merged, { login }: TaskHost): Merged {
   const applies = ([name, value]: readonly [string, string]): boolean => {
     if (leadsToJob(job, name, value)) return true
     if (condaNames.test(name)) return hasConda
-    return (
-      !isOfHost(name) &&
-      !/^(LD_PRELOAD|ZDOTDIR)$/.test(name) &&
-      !isSlurmLauncherSetting(name, value)
-    )
+    // Some sites preload a library for their statistics, and do not export it.
+    if (name === 'LD_PRELOAD') return !value.startsWith('/') || systemDirectories.test(value)
+    return !isOfHost(name) && name !== 'ZDOTDIR' && !isSlurmLauncherSetting(name, value)
   }
   const values = new Map([
     ...[...login].filter(([name]) => isOfHost(name)),

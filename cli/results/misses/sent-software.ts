@@ -10,7 +10,7 @@ import {
 import { containerPrograms } from '../../../protocol/rules/jobs/container-program.ts'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { withheldDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
-import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { sends } from '../../submit/home-software/collect-layers.ts'
 import type { SoftwareSnapshot } from '../../submit/home-software/sent-software.ts'
 import { mayAccess, resolveLinks, statusOf } from '../../submit/local-paths.ts'
@@ -28,12 +28,15 @@ type Layer = SoftwareSnapshot['layers'][number]
 /** Lmod works without its caches, and the submission has applied conda's settings. */
 const optionalFiles = /\/(spiderT[^/]*|timestamp|system\.txt|glibc-hwcaps|\.(conda|mamba)rc)$/
 const entriesMax = 200_000
+const changeTimes = new WeakMap<TaskView, Map<string, number>>()
 
 /** Returns the miss, `none`, or undefined if the other rules decide. */
 export function softwareMiss({ kind, path }: Lookup, view: TaskView): Lookup | 'none' | undefined {
   const { record, rules, seen, startedEpochMs = Infinity } = view
   const { software } = record.snapshot ?? {}
   const isListing = listingKinds.includes(kind)
+  const isUse = kind === 'opened' || kind === 'examined' || isListing
+  if (software && isUse && isInChangedDirectory(path, software, view)) return { kind: 'read', path }
   if (!software || !(kind === 'missing' || kind === 'opened' || isListing)) return undefined
   if (path.startsWith(`${withheldDirectory}/`))
     return { kind, path: path.slice(withheldDirectory.length) }
@@ -63,6 +66,21 @@ export function softwareMiss({ kind, path }: Lookup, view: TaskView): Lookup | '
     return layer || isSystem || !status.isFile() ? 'none' : { kind: 'missing', path: real }
   const counts = status.isFile() || (!seen.has(path) && isLackOfSystem(path, view))
   return counts ? { kind, path: real } : 'none'
+}
+
+/** An entry was added, removed or replaced on the way to the path. Modulefiles are added every day. */
+function isInChangedDirectory(path: string, software: SoftwareSnapshot, view: TaskView): boolean {
+  const layer = software.layers.find((one) => sends(one, path))
+  if (!layer || isUnder(path, software.probed) || isOptional(path, view)) return false
+  const known = changeTimes.get(view) ?? new Map<string, number>()
+  changeTimes.set(view, known)
+  return ancestorsOf(`${path}/`).some((one) => {
+    if (!isInside(one, layer.path)) return false
+    if (!known.has(one)) known.set(one, statusOf(one)?.ctimeMs ?? 0)
+    return (
+      known.get(one)! >= layer.listedEpochMs && known.get(one)! < (view.startedEpochMs ?? Infinity)
+    )
+  })
 }
 
 function isOptional(path: string, { rules }: TaskView): boolean {

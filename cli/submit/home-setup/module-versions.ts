@@ -82,7 +82,7 @@ export function moduleVersions(job: ModuleJob, { hasModules, states }: ModuleRun
       !before.directories.some(isIn)
     if (isMissing && required !== undefined) return { kind: 'lacking' }
     if (isMissing) continue
-    const isUncertain = isShadowed || isAfterBranch || mayBeOwn || hasOwnDefaults(env)
+    const isUncertain = isShadowed || isAfterBranch || mayBeOwn || ownDefaultsFiles(env).length > 0
     const key = `${line} ${name}`
     if (fullName === undefined || (fullName !== name && isUncertain)) {
       const mayHelp = fullName !== undefined || name.includes('*')
@@ -196,13 +196,13 @@ export function mayHave(directory: string, name: string): boolean {
   return entriesOf(dirname(path)).some((one) => `${basename(one)}.`.startsWith(start))
 }
 
-export function hasOwnDefaults(env: Terminal['env']): boolean {
+export function ownDefaultsFiles(env: Terminal['env']): string[] {
   const home = env['HOME'] ?? '/'
   const named = ['MODULERCFILE', 'LMOD_MODULERC', 'LMOD_MODULERCFILE'].flatMap((name) =>
     listOf(env[name]),
   )
   const isOwn = (path: string): boolean => statusOf(path)?.uid === process.getuid?.()
-  return ownDefaults.some((name) => exists(join(home, name))) || named.some(isOwn)
+  return [...ownDefaults.map((name) => join(home, name)).filter(exists), ...named.filter(isOwn)]
 }
 
 function isConditional({ commands }: Scan, { file, line }: Origin): boolean {

@@ -22,7 +22,7 @@ export interface Wanted extends SiteLayerRequest {
 
 const prefixParts = /^(s?bin|condabin|lib(32|64|exec)?|include|share|man|etc|easybuild)$/
 /** A module that extends one of these is useless without the directory. */
-const programPaths = /^((LD_LIBRARY_|PYTHON|CLASS)?PATH|PERL5LIB|R_LIBS(_SITE)?)$/
+const programPaths = /^((LD_LIBRARY_|PYTHON|CLASS)?PATH|LD_PRELOAD|PERL5LIB|R_LIBS(_SITE)?)$/
 /** The state of a shell and of its module system. */
 const ownNames =
   /^(_.*|(OLD)?PWD|HOME|BASH_\w+.*|ENV|FPATH|(MAN|INFO)PATH|MODULE.*|LMOD_.*|.*_modshare)$/
@@ -38,6 +38,14 @@ export function addedModules({ before, after }: ModuleStep): { name: string; fil
   return after.loaded
     .map((name, at) => ({ name, file: files![at] ?? '' }))
     .filter(({ file }) => !earlier!.includes(file))
+}
+
+/** Returns a modulefile without its comments, and with the paths that Tcl's variables stand for. */
+export function codeOfModule(file: string): string {
+  const code = textOf(file).replaceAll(/^[ \t]*(#|--).*/gm, '')
+  const assignments = code.matchAll(/^[ \t]*set[ \t]+(\w+)[ \t]+"?(\/[\w.+/-]{1,200})"?[ \t]*$/gm)
+  const values = new Map(Array.from(assignments, ([, name, path]) => [name, path]))
+  return code.replaceAll(/\$\{?(\w+)\}?/g, (word, name: string) => values.get(name) ?? word)
 }
 
 /** Returns the directories of the module path, and the installations of the modules. */
@@ -133,7 +141,7 @@ function installationsOf(
     )
   // A modulefile may read a common script, or define a shell function instead of a variable.
   const spelled = modules
-    .flatMap(({ file }) => pathsIn(textOf(file).replaceAll(/^[ \t]*(#|--).*/gm, '')))
+    .flatMap(({ file }) => pathsIn(codeOfModule(file)))
     .filter((path) => !repositoryAt(path) && (statusOf(path)?.isFile() || isRootOf(names, path)))
     .map((path) => ({ path, isSearched: false }))
   return [...set, ...spelled]

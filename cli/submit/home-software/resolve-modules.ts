@@ -2,7 +2,7 @@
 
 import { repositoryAt } from '../../../protocol/rules/jobs/platform/cvmfs.ts'
 import { resetsModules } from '../../../protocol/scripts/script-modules.ts'
-import type { ModuleCall, Origin } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { ModuleCall } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import {
   isModuleName,
@@ -13,7 +13,7 @@ import {
 } from '../home-setup/module-login.ts'
 import {
   callsOf,
-  hasOwnDefaults,
+  ownDefaultsFiles,
   loadedAs,
   loads,
   mayHave,
@@ -34,7 +34,7 @@ export interface ModuleStep {
   readonly after: ModuleState
   /** The user has asked for these modules, so the job cannot do without them. */
   readonly isChosen: boolean
-  readonly origin?: Origin
+  readonly origin?: ModuleCall
 }
 
 export interface ResolvedModules {
@@ -131,7 +131,7 @@ function doubtOf(
     const text = `the module ${name} is in ${other}, which this site does not export`
     return { text, origin, cause: { code: 'software_not_exported' } }
   }
-  const isDefault = hasOwnDefaults(env) && loadedAs(name, before, after) !== name
+  const isDefault = ownDefaultsFiles(env).length > 0 && loadedAs(name, before, after) !== name
   if (isModuleName(name) && !other && !isDefault) return undefined
   const remedy = other ? `add 'module use ${other}' to the script` : 'state the full version'
   const text = `the version of the module ${name} is not known before the job runs`

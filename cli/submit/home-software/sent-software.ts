@@ -2,10 +2,12 @@
 
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import type { SiteLayer } from '../../../protocol/api/site-software.ts'
-import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  isSchedulerVariable,
+  isSessionVariable,
+} from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   homeLoginVariable,
-  licenseOf,
   systemLayerPath,
 } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
@@ -26,6 +28,7 @@ import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { listOf } from '../software/search.ts'
 import { collectLayers, sends, type Collected, type Exports } from './collect-layers.ts'
+import { moduleObstacle } from './module-obstacles.ts'
 import { addedModules, pathsOfModuleSystem, pathsOfSteps, wanted } from './module-paths.ts'
 import { resolveModules, type ResolvedModules } from './resolve-modules.ts'
 
@@ -87,9 +90,7 @@ export async function planSoftware(
     const text = `its modules cannot be determined (${resolved})`
     return { obstacle: { text, cause: { code: 'modules_unknown' } } }
   }
-  const chosen = resolved.steps
-    .filter(({ isChosen }) => isChosen)
-    .flatMap((step) => addedModules(step).map((one) => ({ ...one, origin: step.origin })))
+  const chosen = resolved.steps.filter(({ isChosen }) => isChosen).flatMap(addedModules)
   const directories = new Set(resolved.steps.flatMap(({ after }) => after.directories))
   const isExporting =
     [...directories].some((one) => isUnder(realPathOf(one), trees)) ||
@@ -99,12 +100,8 @@ export async function planSoftware(
   const hasModules = chosen.length > 0 || resolved.steps.some(({ origin }) => origin)
   const isOfRepository = chosen.length === 0 && requiredRepositories(job.scan).length > 0
   if (resolved.isLacking || isOfRepository || !(hasModules || hasSystem)) return {}
-  const barred = chosen.find(({ name }) => licenseOf(name, licensed))
-  if (barred) {
-    const { name: subject, origin } = barred
-    const text = `it needs the module ${subject}, which is licensed to this site`
-    return stays({ text, origin, cause: { code: 'software_licensed', subject } })
-  }
+  const obstacle = moduleObstacle(resolved.steps, { licensed, env: job.env })
+  if (obstacle) return stays(obstacle)
   const site = { trees, licensedPaths, hasSystem, waits, own: job.own }
   const sent = await selectSoftware(context, job, { resolved, site, hasModules })
   if ('text' in sent) return stays(sent)
@@ -187,10 +184,13 @@ function siteMpi(
   }
 }
 
-/** A job that inherits the submitter's variables already has those of a login. */
-function loginVariables({ env, inheritsEnvironment }: Job, { login }: ResolvedModules) {
-  if (inheritsEnvironment && env['MODULEPATH'] !== undefined) return []
-  return Object.entries(login.env)
-    .filter(([name, value]) => !isSessionVariable(name) && !looksSecret(name, value))
-    .map(([name, value]) => [name, personalized(value, env)])
+/** A job that inherits the submitter's variables lacks only those that are named like a session's. */
+function loginVariables({ env, inheritsEnvironment }: Job, { login, steps }: ResolvedModules) {
+  const isInherited = inheritsEnvironment && env['MODULEPATH'] !== undefined
+  const isOfModule = (name: string, value: string): boolean =>
+    /^XDG_\w+_DIRS$/.test(name) || (value !== login.env[name] && !isSchedulerVariable(name))
+  return Object.entries(steps[1]!.after.env)
+    .filter(([name, value]) => (isSessionVariable(name) ? isOfModule(name, value) : !isInherited))
+    .map(([name, value]) => [name, (isInherited && env[name]) || personalized(value, env)] as const)
+    .filter(([name, value]) => !looksSecret(name, value) && !/LICEN[CS]E/.test(name))
 }

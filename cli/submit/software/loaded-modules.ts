@@ -35,7 +35,9 @@ export function applySentModules({ shell, request, scan }: Search): void {
   for (const { before, after, origin } of request.sentModules?.steps ?? []) {
     if (!isHere(origin)) continue
     for (const name of Object.keys({ ...before.env, ...after.env })) {
-      const [old, value] = [before.env[name], after.env[name]]
+      const [old, value] = [before, after].map(
+        ({ env }) => env[name] && personalized(env[name], request.env),
+      )
       if (old === value) continue
       const applied = (current: readonly string[]): string[] => [
         ...listOf(value).filter((one) => !listOf(old).includes(one)),
@@ -44,7 +46,7 @@ export function applySentModules({ shell, request, scan }: Search): void {
       if (name === 'PATH') shell.path = applied(shell.path)
       else if (searchPathNames.test(name))
         shell.env[name] = applied(listOf(shell.env[name])).join(':')
-      else shell.env[name] = value && personalized(value, request.env)
+      else shell.env[name] = value
     }
   }
   shell.hasModules ||= scan.moduleCalls.some((one) => isHere(one) && one.mayBeOwn)

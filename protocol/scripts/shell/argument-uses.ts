@@ -82,6 +82,10 @@ export function reportArguments(
       write,
     )
   } else if (program === 'module' || program === 'ml') {
+    // `ml -NAME` unloads a module.
+    const unloaded = args.flat().flatMap((word) => /^-(\w.+|[A-CE-Z])$/.exec(word)?.[1] ?? [])
+    if (program === 'ml' && unloaded.length > 0)
+      reportModuleCommand(shell, 'module', [['unload'], unloaded], streams)
     reportModuleCommand(shell, program, parsed.operands, streams)
   } else return reportOptions(shell, program, args)
   return []

@@ -23,10 +23,11 @@ async function installAtHome(site: CampusSite): Promise<void> {
     add('solver/1', {
       tree,
       top: `/apps/cc-${version}-builds/solver/1`,
-      more: 'setenv("BASE", "/apps")',
+      more: 'setenv("BASE", "/apps"); setenv("XDG_DATA_DIRS", "/usr/share")',
     })
   }
   add('gaussian/16', { top: '/apps/g16', more: `-- ${licensedText}` })
+  add('edition/1', { more: 'if userInGroup("ada") then setenv("EDITION", "full") end' })
   add('viewer/1', { more: 'depends_on("gaussian")' })
   add('extra/1', { top: '/opt/extra/1' })
   for (const name of ['linked/1', 'plugin/1', 'mpi/4']) add(name)
@@ -101,7 +102,7 @@ const hierarchy = {
   files: job('module load cc/11 solver; solver; module swap cc cc/12; solver; module list'),
 }
 const loaded = {
-  files: job('solver; module load gmx; gmx; module -t list'),
+  files: job('solver; env | grep XDG_DATA; module load gmx; gmx; module -t list'),
   before: 'module load cc/11 solver',
 }
 
@@ -118,7 +119,7 @@ t('[SOFT-1] [SOFT-2] [SOFT-7] a job leaves the files of plain Slurm', async () =
     own: { files: job('module use ~/modules; module load mine; gmx') },
     purged: {
       files: job('module purge; module load linked; linked'),
-      before: 'module load gaussian',
+      before: 'module load extra',
     },
   })
   await compare({ hierarchy }, 'departing')
@@ -150,6 +151,12 @@ t('[SOFT-3] [SOFT-4] [SOFT-5] a job stays if its software cannot leave', () =>
     },
     library: { files: job('module load plugin; plugin'), reason: '/apps/g16 is licensed' },
     path: { files: job('/apps/g16/bin/gaussian'), reason: '/apps/g16 must not leave' },
+    unloaded: {
+      files: job('module purge'),
+      before: 'module load gaussian',
+      reason: 'unloads the module gaussian',
+    },
+    group: { files: job('module load edition'), reason: "the user's groups" },
     unexported: { files: job('module load extra; extra'), reason: 'does not export' },
     computed: { files: job('module load gmx/$(expr 2000 + 24); gmx'), reason: 'is not known' },
     nodes: {

@@ -1,0 +1,35 @@
+// Tests that a run does not count if the site's software differed from its layer.
+
+import { execFileSync } from 'node:child_process'
+import { softwareMiss } from '../../../../cli/results/misses/sent-software.ts'
+import type { TaskView } from '../../../../cli/results/misses/task-view.ts'
+import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, suite } from '../../../harness.ts'
+
+const t = suite("misses in the home's software")
+
+t('[SOFT-6] removed, withheld and unreplaced files are misses', (ctx) => {
+  const top = ctx.tmp()
+  const files = 'tool/d/public tool/d/group slurm/bin/sort slurm/bin/squeue'
+  execFileSync('sh', ['-c', `mkdir -p tool/d slurm/bin; touch ${files}; chmod 640 tool/d/group`], {
+    cwd: top,
+  })
+  const missOf = (kind: Lookup['kind'], name: string, listedEpochMs = Infinity) => {
+    const layers = [{ path: `${top}/tool`, omitted: [], listedEpochMs }]
+    const software = { layers, trees: [top], ofHost: [`${top}/slurm`], probed: [] }
+    const view = {
+      record: { root: '/home/ada/run', snapshot: { software } },
+      rules: { home: '/home/ada' },
+      layers: [],
+      seen: new Set(),
+      openedNames: new Set(['sort']),
+    }
+    const miss = softwareMiss({ kind, path: `${top}/${name}` }, view as unknown as TaskView)
+    return typeof miss === 'object' ? `${miss.kind} ${miss.path.slice(top.length + 1)}` : miss
+  }
+  assert.equal(missOf('opened', 'tool/d/public'), 'none')
+  assert.equal(missOf('opened', 'tool/d/removed', 1), 'read tool/d/removed')
+  assert.equal(missOf('listed', 'tool/d'), 'listed tool/d/group')
+  assert.equal(missOf('missing', 'slurm/bin/sort'), 'missing slurm/bin/sort')
+  assert.equal(missOf('missing', 'slurm/bin/squeue'), 'none')
+})
