@@ -1,4 +1,5 @@
 // Sends all ordinary jobs from one Slurm center to the other.
+// time limit: 3600 s
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'

@@ -1,4 +1,5 @@
 // Offers all ordinary jobs to a host that bids for them, and then starts none.
+// time limit: 3600 s
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'

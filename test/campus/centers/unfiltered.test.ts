@@ -1,4 +1,5 @@
 // Sends all ordinary jobs from a center whose users may modify their jobs.
+// time limit: 3600 s
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'
