@@ -120,7 +120,7 @@ async function runTogether(
             : `the submission ended with ${code}`,
         ranAtHome: own.some(({ nodes }) => /^n[[\d]/.test(nodes)),
         ranAtHost: own.some(hasRunAtHost),
-        wasDiscarded: own.some((job) => reasonToStay(job) && hasRunAtHost(job)),
+        wasDiscarded: own.some(wasDiscarded),
         reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? []))],
         notes: [
           ...new Set((err + shown.err).split('\n').filter(Boolean).slice(0, messagesMax)),
@@ -196,6 +196,12 @@ function isSettled(job: SlurmJob, all: readonly SlurmJob[]): boolean {
 function reasonToStay({ comment, known }: SlurmJob): string | undefined {
   const shown = /gridnode: returned: (.*)/.exec(comment)?.[1]
   return shown ?? (known?.proxy ? undefined : known?.native?.staysBecause)
+}
+
+/** [NATIVE-14] If only the remaining tasks of an array stay, the results of the others are kept. */
+function wasDiscarded(job: SlurmJob): boolean {
+  const reason = reasonToStay(job)
+  return reason !== undefined && !reason.endsWith('since its first tasks left') && hasRunAtHost(job)
 }
 
 /** A run of less than a second may be free. */
