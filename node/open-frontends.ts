@@ -260,7 +260,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     watchers,
     chunks,
     uploads,
-    siteSoftware: opened.add(openSoftware(parts), (one) => one.stop()),
+    siteSoftware: opened.add(openSoftware(parts, core), (one) => one.stop()),
     serving,
     ticketService: core.ticketService,
     pool: core.pool,
@@ -342,11 +342,11 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
   }
 }
 
-function openSoftware({ directory, config, current, chunks, logger }: FrontendParts) {
+function openSoftware({ directory, config, current, chunks, logger }: FrontendParts, core: Core) {
   const own = [config.staging.jobsDirectory, config.api.shared].map((one) =>
     resolve(directory, one),
   )
-  return openSiteSoftware({
+  const software = openSiteSoftware({
     directory: resolve(directory),
     chunks,
     logger,
@@ -362,6 +362,8 @@ function openSoftware({ directory, config, current, chunks, logger }: FrontendPa
       }
     },
   })
+  core.serving.restrict((document) => software.mayLeave(document))
+  return software
 }
 
 /** Serves the ledger over HTTP without authentication, if `ledger.listen` is set. */

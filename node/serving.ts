@@ -14,6 +14,7 @@ import {
 import { limits } from '../protocol/base/limits.ts'
 import { integer, oneOf, record, shaped, trancheId } from '../protocol/base/shape.ts'
 import { taskKey } from '../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../protocol/rules/jobs/job.ts'
 import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
 import { peekInPlace } from './host/in-place/streams.ts'
 import { accountOf } from './host/local-account.ts'
@@ -59,6 +60,8 @@ interface RequestHandler {
 export interface Serving {
   /** Adds a handler. It overrides earlier handlers that match the same request. */
   register(handler: RequestHandler): void
+  /** Sets the test of whether a job's inputs may still leave the site. */
+  restrict(mayLeave: (document: JobDocument) => Promise<boolean>): void
   fetch(from: SiteName, header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   request(from: SiteName, text: string): Promise<string>
 }
@@ -74,7 +77,15 @@ export function openServing(parts: ServingParts): Serving {
     return set
   }
   const handlers: RequestHandler[] = []
+  let mayLeave: Parameters<Serving['restrict']>[0] | undefined
+  const isWithheld = async (contract: string): Promise<boolean> => {
+    const { tables } = parts.loop
+    const job = get(tables, 'homeContracts', parseContractId(contract) ?? '')?.job
+    const document = job && get(tables, 'jobNotes', job)?.document
+    return !!document && (await mayLeave?.(document)) === false
+  }
   return {
+    restrict: (test) => void (mayLeave = test),
     register: (handler) => void handlers.push(handler),
     async *fetch(from, header, signal) {
       if (parts.log.handles(header)) {
@@ -83,8 +94,9 @@ export function openServing(parts: ServingParts): Serving {
       }
       const { scope } = decodeRequest(header)
       const tree = treeOf(parts.loop, from, scope)
-      const set = tree ? await chunksIn(tree) : new Set<Hash>()
       const contract = scope.startsWith('in/') ? scope.split('/')[1] : undefined
+      const isServed = tree && !(contract && (await isWithheld(contract)))
+      const set = isServed ? await chunksIn(tree) : new Set<Hash>()
       const { store } = parts
       const allowed = (_: string, hash: Hash): boolean => set.has(hash)
       for await (const piece of serve({ header, store, allowed, signal })) {

@@ -17,7 +17,7 @@ export const orders: Readonly<Record<string, string>> = {
     'model',
   'protocol/scripts':
     'explain-rows | interpreter | site-defaults | site-templates | dependencies → ' +
-    'job-document → script-facts → node-selection | container-calls → script-modules → ' +
+    'job-document → script-facts → node-selection | node-facts | container-calls → script-modules → ' +
     'script-warnings | directives → ' +
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
     'option-layers | job-times | work-directory | data-names → options | shell',

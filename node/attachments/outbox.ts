@@ -12,6 +12,7 @@ import {
   type Message,
   type MessageOf,
 } from '../../protocol/machine/model/messages.ts'
+import { siteLayersOf } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { get } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
@@ -121,9 +122,11 @@ function resultsOf(tables: Tables, { reports }: MessageOf<'reports'>): Named[] {
 function inputsOf(tables: Tables, { tranche: id }: MessageOf<'documents'>): Named[] {
   const tranche = get(tables, 'homeTranches', id)
   if (!tranche) return []
-  const submitted = get(tables, 'jobNotes', tranche.job)?.document.inputs
+  const document = get(tables, 'jobNotes', tranche.job)?.document
+  // [EXPORT-9] The host must fetch these.
+  if (document && siteLayersOf(document).length > 0) return []
   const isAcknowledged = (): boolean => get(tables, 'homeTranches', id)?.state.kind !== 'awarded'
-  return namedOf([submitted ?? '', tranche.inputs?.tree ?? ''], isAcknowledged)
+  return namedOf([document?.inputs ?? '', tranche.inputs?.tree ?? ''], isAcknowledged)
 }
 
 function namedOf(trees: readonly string[], isAcknowledged: () => boolean): Named[] {

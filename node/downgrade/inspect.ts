@@ -59,7 +59,7 @@ function platformFeatures({
 }: Pick<JobDocument, 'requirements' | 'place'>): string[] {
   if (/ software=/.test(requirements)) return ["uses its home's software"]
   const isTranslated =
-    place !== 'home' && / (stack|home_cpu|additions|home_gpu|nodes)=/.test(requirements)
+    place !== 'home' && / (stack|home_cpu|additions|home_gpu|own_gpu|nodes)=/.test(requirements)
   return isTranslated ? ["needs nodes like its home's"] : []
 }
 

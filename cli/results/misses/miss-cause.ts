@@ -2,6 +2,7 @@
 
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { prefixOf } from '../../submit/home-software/module-paths.ts'
 import { siteDirectoryOf } from '../../submit/share/share-draft.ts'
 import type { Miss, SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
@@ -12,7 +13,7 @@ export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
   if (kind === 'read') return { code: 'changing_files' }
   if (kind === 'illegal') return { code: 'cpu' }
   const tree = job.record.snapshot?.software?.trees.find((one) => isInside(path, one))
-  if (tree !== undefined) return { code: 'missed_software', subject: siteDirectoryOf(tree) }
+  if (tree !== undefined) return { code: 'missed_software', subject: prefixOf(path, [tree]) }
   if (systemDirectories.test(path)) return { code: 'system' }
   return isSiteSoftware(path, { ...job, layers: [] })
     ? { code: 'missed_software', subject: siteDirectoryOf(path) }

@@ -11,6 +11,7 @@ import type {
   SoftwarePolicy,
 } from '../../../protocol/api/site-software.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import {
   siteLayersOf,
   systemLayerPath,
@@ -24,7 +25,7 @@ import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { orTimeout } from '../../system/waiting.ts'
 import { entriesOf } from './describe-layer.ts'
-import type { ExportRules } from './export-rules.ts'
+import { openExportCheck, type ExportRules } from './export-rules.ts'
 import {
   idOf,
   openLayerStore,
@@ -192,6 +193,27 @@ export class SiteSoftware {
       new Set(siteLayersOf(job).map((one) => one.archive)),
     ]
     return [...ids].reduce((sum, id) => sum + (store.sizeOf(id) ?? 0), 0)
+  }
+
+  /** [EXPORT-9] The rules may have changed since the job was submitted. */
+  async mayLeave(document: JobDocument): Promise<boolean> {
+    const layers = siteLayersOf(document)
+    if (layers.length === 0) return true
+    const [rules, store] = [await this.#rules(), await this.#parts.store]
+    const check = openExportCheck(rules)
+    for (const { path } of layers) {
+      const refusal = check(path)?.refusal
+      const hasStandIns =
+        refusal === 'licensed' && store.known(idOf({ path, content: 'modulefiles' }))
+      if (path === systemLayerPath ? await this.#parts.system?.(rules) : !refusal || hasStandIns)
+        continue
+      this.#parts.logger.warn('withheld the inputs of a job whose software is no longer exported', {
+        user: document.user,
+        path,
+      })
+      return false
+    }
+    return true
   }
 
   async stop(): Promise<void> {

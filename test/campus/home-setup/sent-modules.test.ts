@@ -16,7 +16,7 @@ async function installAtHome(site: CampusSite): Promise<void> {
     root.write(`${top}/bin/${name.split('/')[0]}`, `#!/bin/sh\necho ${top}\n`)
     root.write(`/apps/${tree}/${name}.lua`, `prepend_path("PATH", "${top}/bin")\n${more}\n`)
   }
-  for (const name of ['gmx/2021.1', 'gmx/2022.5', 'gmx/2024', 'hostname/9']) add(name)
+  for (const name of ['gmx/2021.1', 'gmx/2022.5', 'gmx/2024', 'hostname/9', 'late/1']) add(name)
   for (const version of ['11', '12']) {
     const tree = `compiler/${version}`
     add(`cc/${version}`, { more: `prepend_path("MODULEPATH", "/apps/${tree}")` })
@@ -179,4 +179,19 @@ t('[SOFT-6] a run that uses other software of the site is repeated at the home',
   })
   const search = `grep -rlsF -e ${licensedText} -e 'echo /apps/hostname' /shared/gridnode /srv/gridnode`
   assert.equal((await campus.site('sge').user('root').attempt(search)).out, '')
+})
+
+t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async () => {
+  const [ada, admin] = ['ada', 'gridnode'].map((name) => campus.site('slurm').user(name))
+  const options = `-q --hold -t 1m -m 64MiB --rank 'site == "sge.example" ? 1 : 0'`
+  const id = (
+    await ada!.run(`module load late; gridnode submit ${options} -- late`, { cwd: 'probe' })
+  ).trim()
+  await admin!.run(`sed -i 's/"Gaussian"/&, "late"/' /srv/gridnode/*.toml; gridnode admin reload`)
+  const { out } = await ada!.attempt(
+    `gridnode job release ${id}; gridnode wait ${id}; gridnode status ${id}; gridnode logs ${id}`,
+  )
+  assert.match(campus.site('slurm').log(), 'whose software is no longer exported')
+  assert.equal(await campus.site('sge').user('root').run('find /shared/gridnode -name late'), '')
+  assert.match(out, /^\/apps\/late\/1$/m)
 })
