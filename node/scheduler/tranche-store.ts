@@ -17,7 +17,7 @@ import { join } from 'node:path'
 import { syncDirectory } from '../system/files.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Submission } from './driver.ts'
-import { withHeldVariables } from './processes/system-entry.ts'
+import { withHeldVariables } from './system-entry.ts'
 
 export interface StoredTranche<Note> {
   /** Submission order. */

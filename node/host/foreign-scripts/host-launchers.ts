@@ -4,7 +4,7 @@
 // the preface.
 
 import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
-import { heldPrefix, heldVariables } from '../../scheduler/processes/system-entry.ts'
+import { heldPrefix, heldVariables } from '../../scheduler/system-entry.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { stepProgram, patternFunction } from './step.ts'
 

@@ -296,9 +296,7 @@ async function planJobs(
   }
   const start = await native?.dialect
     .jobStart?.(native.shell, signal)
-    .catch(
-      (error: unknown) => void logger.warn('cannot find the prologs', { error: messageOf(error) }),
-    )
+    .catch((error: unknown) => logger.warn('cannot find the prologs', { error: messageOf(error) }))
   /** The other accounts take the cheapest request that the scheduler has accepted. */
   const otherJobs = (): TestJob[] => {
     const accepted = jobs

@@ -4,7 +4,7 @@ import { basename } from 'node:path'
 import type { OmissionReason } from '../../../protocol/api/system-layer.ts'
 import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { mergedNames } from '../../scheduler/processes/system-entry.ts'
+import { mergedNames } from '../../scheduler/system-entry.ts'
 import { driverLibraries } from './entry-program.ts'
 
 export interface SystemRules {

@@ -8,7 +8,7 @@ import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Config } from '../../config/config.ts'
 import type { Driver } from '../../scheduler/driver.ts'
-import { heldPrefix, heldVariables, mergedNames } from '../../scheduler/processes/system-entry.ts'
+import { heldPrefix, heldVariables, mergedNames } from '../../scheduler/system-entry.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { launcherNames } from '../foreign-scripts/host-launchers.ts'
 import { recorderFiles } from '../lookups/recorder.ts'

@@ -10,8 +10,8 @@ import { nodePattern, quickMsMax } from '../../../protocol/rules/jobs/failures.t
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { EndedTask, Submission, TaskStatus } from '../driver.ts'
 import { setupFailure, whyNotStarted } from '../processes/setup-failure.ts'
-import { systemLayerIn } from '../processes/system-entry.ts'
 import { readRecord } from '../processes/task-records.ts'
+import { systemLayerIn } from '../system-entry.ts'
 
 /** Nodes with AMD devices may have NVIDIA's tools too. */
 const gpuCheck = `[ -e /dev/kfd ] || ! command -v nvidia-smi >/dev/null ||

@@ -26,8 +26,8 @@ import {
   taskMounts,
 } from '../processes/root-mounts.ts'
 import { restoreTaskSignals, taskSignals } from '../processes/signal-shield.ts'
-import { mergedNames, systemLayerIn, systemPrefix } from '../processes/system-entry.ts'
 import type { RenamedVariables } from '../processes/task-variables.ts'
+import { mergedNames, systemLayerIn, systemPrefix } from '../system-entry.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { launchView } from './view-launch.ts'
 

@@ -30,9 +30,9 @@ import {
   type SupervisedTask,
 } from '../processes/supervisor.ts'
 import { accountArguments } from '../processes/switch-account.ts'
-import { systemPrefix } from '../processes/system-entry.ts'
 import { readStart } from '../processes/task-records.ts'
 import { renamedForSandbox, type RenamedVariables } from '../processes/task-variables.ts'
+import { systemPrefix } from '../system-entry.ts'
 import { taskEnvironment } from '../tranche-store.ts'
 import { ownerPrefix } from './as-owner.ts'
 import { nextBookingEpochMs, rentalElapsedMs } from './bookings.ts'

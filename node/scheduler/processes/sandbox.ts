@@ -30,6 +30,7 @@ import {
   type TaskImage,
   type TaskMount,
 } from '../driver.ts'
+import { unmergedDirectories } from '../system-entry.ts'
 import { run } from './exec.ts'
 import { changeRootArguments } from './image-entry.ts'
 import { imageMounts } from './image-mounts.ts'
@@ -38,7 +39,6 @@ import { mountArguments, outerMounts, taskMounts } from './root-mounts.ts'
 import { bubblewrapWith, sandboxHome } from './sandbox-writes.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
-import { unmergedDirectories } from './system-entry.ts'
 import { expandingArguments } from './task-variables.ts'
 
 export interface SandboxOptions {

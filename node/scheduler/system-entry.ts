@@ -1,9 +1,9 @@
 // [SYSTEM-5] Defines how the view and the sandbox start a task that has its home's system layer.
 
 import { lstatSync } from 'node:fs'
-import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
-import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
-import type { TaskMount } from '../driver.ts'
+import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
+import { systemLayerPath } from '../../protocol/rules/jobs/platform/home-software.ts'
+import type { TaskMount } from './driver.ts'
 
 /** The top-level directories that most distributions have replaced by links into /usr. */
 export const mergedNames = ['bin', 'sbin', 'lib', 'lib32', 'lib64', 'libx32']
