@@ -294,9 +294,10 @@ async function planJobs(
       target.obstacle ? Number.MAX_VALUE : costOf(target) / target.resources.walltimeSeconds
     return { jobs: jobs.toSorted((a, b) => cost(a) - cost(b)).slice(0, 1), otherJobs: () => [] }
   }
-  const start = await native?.dialect
-    .jobStart?.(native.shell, signal)
-    .catch((error: unknown) => logger.warn('cannot find the prologs', { error: messageOf(error) }))
+  const start = await native?.dialect.jobStart?.(native.shell, signal).catch((error: unknown) => {
+    logger.warn('cannot find the prologs', { error: messageOf(error) })
+    return undefined
+  })
   /** The other accounts take the cheapest request that the scheduler has accepted. */
   const otherJobs = (): TestJob[] => {
     const accepted = jobs

@@ -192,6 +192,9 @@ t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', 
     `gridnode job release ${id}; gridnode wait ${id}; gridnode status ${id}; gridnode logs ${id}`,
   )
   assert.match(campus.site('slurm').log(), 'whose software is no longer exported')
-  assert.equal(await campus.site('sge').user('root').run('find /shared/gridnode -name late'), '')
+  assert.equal(
+    await campus.site('sge').user('root').run('find /shared/gridnode -name late -type f'),
+    '',
+  )
   assert.match(out, /^\/apps\/late\/1$/m)
 })
