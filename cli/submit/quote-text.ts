@@ -125,6 +125,8 @@ function notesText(
   for (const row of response.sites) {
     const terms = planned.has(row.site) ? bidTermsText(row) : undefined
     if (terms !== undefined) lines.push(terms)
+    if (all && isBidder(row) && !planned.has(row.site) && response.all === response.plans.length)
+      lines.push(`${row.site} bids, but is in no plan within the job's budget, credit and limits`)
   }
   lines.push(...excludedLines(response, all))
   return lines.map((line) => `${wrap(printable(line), width).join('\n  ')}\n`).join('')

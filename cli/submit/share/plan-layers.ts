@@ -19,7 +19,7 @@ import {
 } from './share-draft.ts'
 
 /** A layer is sent once and shared by all tasks, so it may be larger than the files that are copied. */
-const layerBytesMax = 32 * 2 ** 30
+export const layerBytesMax = 32 * 2 ** 30
 
 export const shareAdvice = 'if you may send it to other sites, add --share PATH,readonly'
 

@@ -7,12 +7,20 @@
 
 import { dirname } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
+import { formatBytes } from '../../../protocol/base/units.ts'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
-import { addLayer, addListedLayers, addSoftware, shareAdvice, tooLarge } from './plan-layers.ts'
+import {
+  addLayer,
+  addListedLayers,
+  addSoftware,
+  layerBytesMax,
+  shareAdvice,
+  tooLarge,
+} from './plan-layers.ts'
 import { credentialReason, isSentSetting } from './private-paths.ts'
 import type { Part } from './select-files.ts'
 import {
@@ -412,7 +420,10 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
   }
   if (isRestricted || (isDirectory && !mayLeave && !isLocal && !containsOther)) {
     const text = `${path} belongs to another user and is ${isRestricted ? 'not' : 'too large or not entirely'} world-readable`
-    const obstacle = { text, advice: shareAdvice, origin }
+    const advice = isRestricted
+      ? shareAdvice
+      : `${shareAdvice}, for up to ${formatBytes(layerBytesMax)}`
+    const obstacle = { text, advice, origin }
     return copiesAtHome(draft, path, obstacle)
       ? undefined
       : withhold(draft, path, 'other', obstacle)

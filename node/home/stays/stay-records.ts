@@ -71,6 +71,7 @@ const sampleMs = minuteMs
 const gapMsMax = 5 * minuteMs
 /** A sample takes at most a fifth of the daemon's time, in slices of this length. */
 const sliceMs = 5
+const freshJobsMax = 200
 
 export function openStayRecords(parts: Parts): StayRecords {
   const { logger, loop } = parts
@@ -133,7 +134,7 @@ export function openStayRecords(parts: Parts): StayRecords {
     },
     async read(days) {
       // With a long queue, the previous sample must do.
-      await Promise.race([sample(), clock.sleep(2_000, stopping.signal)])
+      if ((loop.tables.get('jobs')?.size ?? 0) <= freshJobsMax) await sample()
       return staysResponse(totals, waiting, { days, nowEpochMs: clock.now() })
     },
     async stop() {

@@ -6,6 +6,7 @@ import { openDataObserver } from '../../../node/host/data-capacity.ts'
 import type { Driver } from '../../../node/scheduler/driver.ts'
 import { assert, suite } from '../../harness.ts'
 
+const site = { staging: { jobsDirectory: 'jobs' }, accounts: { map: [] } }
 const t = suite("host's data settings")
 
 t(
@@ -15,7 +16,7 @@ t(
       ['genomes', { path: ctx.tmp(), homes: ['a.example', 'b.exmaple'] }],
       ['proteins', { path: '/nonexistent/proteins', homes: [] }],
     ])
-    const config = { data: { images: 'none', datasets } } as unknown as Config
+    const config = { ...site, data: { images: 'none', datasets } } as unknown as Config
     const driver = { kind: 'embedded', abilities: { seenAt: true } } as Driver
     const observer = openDataObserver({ config }, driver, (site) => site === 'a.example')
     const capacity = await observer.capacity({ bytesMax: 2 ** 40, diskBytes: 2 ** 30 })
@@ -36,7 +37,7 @@ t(
       ['genomes', { path: volume, homes: [] }],
       ['proteins', { path: elsewhere, homes: [] }],
     ])
-    const config = { data: { images: 'auto', datasets } } as unknown as Config
+    const config = { ...site, data: { images: 'auto', datasets } } as unknown as Config
     const driver = { kind: 'kubernetes', abilities: { seenAt: true } } as Driver
     const observer = openDataObserver({ config }, driver, () => true, volume)
     const { images, pullsImages, programs, missingDatasets } = await observer.capacity({
