@@ -8,7 +8,6 @@ import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
 import { isMetricsRequest } from '../protocol/rules/jobs/metrics/metrics-request.ts'
-import { traitsOf } from '../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { schedulerAccountFor } from '../protocol/rules/jobs/users/billing-rules.ts'
 import { isTaskTokenRequest } from '../protocol/rules/jobs/users/task-token.ts'
 import { addressesMax } from '../protocol/rules/ledger/membership.ts'
@@ -16,7 +15,6 @@ import { openInbox } from './attachments/inbox.ts'
 import { openOutbox } from './attachments/outbox.ts'
 import type { CurrentConfig } from './config/current-config.ts'
 import { queuesIn } from './config/prices.ts'
-import { resultBytesMax } from './config/settings.ts'
 import { taskProgramOf } from './config/task-program.ts'
 import { openHttpClient } from './data/client.ts'
 import type { AddressPolicy } from './data/interface.ts'
@@ -37,10 +35,9 @@ import { withHistory } from './host/accounts/recording-driver.ts'
 import { openBidder } from './host/bidder.ts'
 import { openTaskSubmission, type TaskSubmission } from './host/children/task-submission.ts'
 import { openHostData, type HostData } from './host/data/host-data.ts'
-import { openKnownFacts, type KnownFacts } from './host/facts/known-facts.ts'
+import { openKnownFacts } from './host/facts/known-facts.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { KeptTasks } from './host/kept-tasks.ts'
-import { watchPlatform } from './host/platform/watch-platform.ts'
 import { openSiteProbe, type SiteProbe } from './host/probe/site-probe.ts'
 import { openRemovals } from './host/removals.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
@@ -49,7 +46,7 @@ import { openSpoolSpace } from './host/spool-space.ts'
 import { withJobAccounts } from './host/sudo-workspace.ts'
 import { openTaskAccess, type TaskAccess } from './host/task-access.ts'
 import { openTicketClient } from './host/ticket-client.ts'
-import { watchScheduler, type Watch } from './host/watch-scheduler.ts'
+import { watchCapacity } from './host/watch-capacity.ts'
 import { cosignaturesOf } from './ledger/cosignatures.ts'
 import { openLiveLog, type LiveLog } from './ledger/live-log.ts'
 import { openPeerLog } from './ledger/peer-log.ts'
@@ -65,12 +62,14 @@ import { checkConfigUsable, openDriver } from './open-driver.ts'
 import { openNetwork } from './open-network.ts'
 import type { Storage, StorageParts } from './open-storage.ts'
 import { perform, type PerformParts } from './perform.ts'
-import type { Driver } from './scheduler/driver.ts'
 import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver.ts'
 import { membersOf } from './self.ts'
 import { isJobRequest, openServing, type Serving } from './serving.ts'
 import { keyPath } from './site/identity.ts'
+import { openDiskReserve } from './staging/disk-reserve.ts'
 import { openJobsSpace, type JobsSpace } from './staging/jobs-space.ts'
+import { resultBytesMax } from './staging/space/default-limits.ts'
+import { keepHeadroom } from './staging/space/headroom.ts'
 import { openWorkspace } from './staging/workspace.ts'
 import { markName, markOf, raiseMarkTo } from './store/high-water-mark.ts'
 import { clock } from './system/clock.ts'
@@ -182,7 +181,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     jobsDirectory,
     workspace,
     logger,
-    resultBytesMax: resultBytesMax(config),
+    resultBytesMax: resultBytesMax(config.staging, chunks.usage().bytesMax),
     keepResultsSeconds: () => current.self.keepResultsSeconds,
     isOpen: (tranche) => get(tables, 'hostTranches', tranche) !== undefined,
   })
@@ -227,6 +226,11 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.stop(),
   )
   await pool.start()
+  const space = openSpoolSpace({ ...config.staging, chunks, cache: data.cache, jobsSpace })
+  const jobsDisk = await openDiskReserve(jobsDirectory)
+  // One file system has one account, which the storage phase may already watch.
+  if (jobsDisk.quota !== chunks.disk.quota)
+    opened.add(keepHeadroom(jobsDisk, logger), (one) => one.stop())
   const facts = openKnownFacts(parts)
   const performers: PerformParts = {
     host: {
@@ -242,7 +246,9 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       refreshCapacity: () => pollRequested.notify(),
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),
       privateVariablesOf: ticketService.privateVariablesOf,
-      outputBytesMax: resultBytesMax(config),
+      get outputBytesMax() {
+        return space.resultBytesMax()
+      },
       guestYieldSeconds: () => current.config.guestQueue.yieldSeconds,
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),
@@ -292,11 +298,12 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   parts.time.changed.add(() => loop.push({ kind: 'woken' }))
   const probed = { ...parts, ...performers.host, keyPath: keyPath(directory, 'network') }
   const probe = opened.add(openSiteProbe({ ...probed, facts, native }), (one) => one.stop())
-  const watch = openWatch(parts, probe.observed, loop, { data, jobsSpace, facts })
+  const watch = watchCapacity(parts, probe.observed, loop, { data, jobsSpace, space, facts })
   opened.add(watch, (one) => one.stop())
   pollRequested.add(() => watch.poll())
   submitted.add(() => watch.pollWhenRested())
   current.reloaded.add(() => {
+    for (const { quota } of [chunks.disk, jobsDisk]) quota.forget()
     bidder.use(current.config.bidder)
     driver.trackQueues?.(queuesIn(current.config.prices))
     watch.poll()
@@ -471,30 +478,6 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
     cosignatures: ({ size, text }) => cosignaturesOf(tables, { size, text }),
     snapshots,
   })
-}
-
-function openWatch(
-  { directory, config, current, logger, chunks }: CoreParts,
-  driver: Driver,
-  loop: Loop,
-  { data, jobsSpace, facts }: Pick<Core, 'data' | 'jobsSpace'> & { readonly facts: KnownFacts },
-): Watch {
-  const space = openSpoolSpace({ directory, bytesMax: config.staging.spoolBytesMax, chunks })
-  const platform = watchPlatform({ current, logger, facts, onChange: () => watch.poll() })
-  current.reloaded.add(() => platform.expire())
-  const watch = watchScheduler({
-    platform,
-    driver,
-    loop,
-    logger,
-    allowsChildren: taskProgramOf(config) !== undefined,
-    acceptsCopies: () => current.config.guestQueue.acceptsCopies,
-    spoolBytesFree: () => space.bytesFree(),
-    jobsSpace,
-    ...(traitsOf(driver.kind).images !== 'none' && { dataCapacity: () => data.capacity() }),
-    ...config.polling,
-  })
-  return { ...watch, stop: async () => void (await Promise.all([platform.stop(), watch.stop()])) }
 }
 
 const asError = (error: unknown) => (error instanceof Error ? error : new Error(messageOf(error)))

@@ -38,6 +38,7 @@ import { openRemoteApi } from './remote-api/open-remote-api.ts'
 import { isJobRequest } from './serving.ts'
 import { readStandby } from './site/failover/status-files.ts'
 import { machineLabel } from './site/failover/token-name.ts'
+import { shareLimits } from './staging/space/default-limits.ts'
 import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Opened, type Phase } from './system/opened.ts'
@@ -318,13 +319,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     mpiDefault: () => driver.mpiDefault?.(),
     exportRules() {
       const { noExport, exportedSoftware } = current.config.data
-      const { shareBytesMax } = current.config.staging
-      return {
-        noExport,
-        exportedSoftware,
-        shareBytesMax,
-        spoolBytesMax: config.staging.spoolBytesMax,
-      }
+      const limits = shareLimits(current.config.staging, parts.chunks.usage().bytesMax)
+      return { noExport, exportedSoftware, ...limits }
     },
     probe: core.probe,
     portAddresses: () => portAddresses(config, network),

@@ -14,6 +14,7 @@ import { readKeys, runningKeyUses, type Keys } from './site/identity.ts'
 import { readNamedKeys, requireNewestKeys } from './site/key-rings.ts'
 import type { HeldSite, Leadership } from './site/open-site.ts'
 import { openChunkStore, type ChunkStore } from './staging/chunk-store.ts'
+import { keepHeadroom } from './staging/space/headroom.ts'
 import { checkedReads } from './store/damage/checked-reads.ts'
 import { checkMark, markName } from './store/high-water-mark.ts'
 import type { Store } from './store/level.ts'
@@ -91,6 +92,7 @@ export function openStorage(
     )
     // A step may record that a result has arrived, so its chunks must be durable no later.
     const store: Store = { ...checked, commit: (writes) => chunks.commit(writes) }
+    opened.add(keepHeadroom(chunks.disk, logger), (one) => one.stop())
     opened.add(maintainSpool(tables, chunks, logger), (one) => one.stop())
     return {
       leadership: site.leadership,

@@ -120,8 +120,9 @@ export interface Config {
   readonly queues: QueueRules | undefined
   readonly people: UsersRules | undefined
   readonly staging: {
-    readonly spoolBytesMax: number
-    readonly shareBytesMax: number
+    /** [SPACE-1] If undefined, these follow the free space. */
+    readonly spoolBytesMax: number | undefined
+    readonly shareBytesMax: number | undefined
     readonly keepResultsSeconds: number
     /** Directory for running jobs, absolute or relative to the data directory. */
     readonly jobsDirectory: string

@@ -15,10 +15,10 @@ import { noScheduler } from '../scheduler/no-scheduler.ts'
 import { pbsDriver } from '../scheduler/pbs/driver.ts'
 import { torqueDriver } from '../scheduler/pbs/torque.ts'
 import { slurmDriver, type SlurmConfig as SlurmDriverConfig } from '../scheduler/slurm/driver.ts'
+import { resultBytesMax } from '../staging/space/default-limits.ts'
 import { clusterSettingsOf } from './cluster.ts'
 import type { Config } from './config.ts'
 import type { SlurmConfig } from './scheduler.ts'
-import { resultBytesMax } from './settings.ts'
 
 export interface DriverSite {
   /** The data directory. */
@@ -80,7 +80,7 @@ export function driverFor(config: Config, site: DriverSite): Driver {
         proxy: config.network.proxy,
         site: config.site.name,
         federation,
-        resultBytesMax: resultBytesMax(config),
+        resultBytesMax: (freeBytes) => resultBytesMax(config.staging, freeBytes),
         pollMs: config.polling.busyMs,
       })
     case 'none':

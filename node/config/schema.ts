@@ -369,19 +369,20 @@ export const sections = {
       fields.text('a directory', /^[^\u0000]{1,4000}$/),
       'spool',
     ),
-    spool_max: key(
-      'Maximum disk space for inputs and results in chunks/. The results of one task may use ' +
-        "at most half of it. 'gridnode init' raises it to a quarter of the free disk space, up to " +
-        '1 TiB.',
+    spool_max: optionalKey(
+      'Maximum disk space for inputs and results in chunks/. If it is set, the results of one ' +
+        'task may use at most half of it.',
       fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
-      '20GiB',
+      { otherwise: 'the available disk space', example: '"500GiB"' },
     ),
-    share_max: key(
-      'Maximum size of the files that submission selects to be copied for each task. ' +
-        "Users override it with $GRIDNODE_SHARE_BYTES. 'gridnode init' raises it to a fifth of " +
-        'the spool_max that it chooses, up to 32 GiB.',
+    share_max: optionalKey(
+      'Maximum size of the files that submission selects for a job. Users override it with ' +
+        '$GRIDNODE_SHARE_BYTES.',
       fields.bytes({ min: 2 ** 10, max: 1_024 * tebibyte }),
-      '4GiB',
+      {
+        otherwise: 'spool_max for the inputs that a job names, and 4 to 32 GiB for other files',
+        example: '"4GiB"',
+      },
     ),
     keep_results: key(
       'Time for which finished jobs and their results are retained. A host retains the results of ' +

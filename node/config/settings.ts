@@ -4,6 +4,7 @@
 import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { resultBytesMax } from '../staging/space/default-limits.ts'
 import { version } from '../system/version.ts'
 import type { Config } from './config.ts'
 import { dataRulesOf } from './data.ts'
@@ -42,17 +43,9 @@ export function settingsOf(config: Config): Settings {
       }),
     ),
     keepResultsSeconds: config.staging.keepResultsSeconds,
-    resultsMibMax: Math.floor(resultBytesMax(config) / 2 ** 20),
+    resultsMibMax: Math.floor(resultBytesMax(config.staging) / 2 ** 20),
     accounts: { ...config.accounts, unisolated: unisolatedUse(config) },
   }
-}
-
-/**
- * One task may fill half of the spool, so that the results of two can always be collected
- * concurrently.
- */
-export function resultBytesMax(config: Config): number {
-  return Math.floor(config.staging.spoolBytesMax / 2)
 }
 
 /**

@@ -28,11 +28,6 @@ export interface InitialConfig {
 /** A dotted key and its TOML value. */
 type Entry = readonly [key: string, value: string]
 
-/** The free space of a parallel file system says little about the daemon's quota. */
-const [spoolGibMin, spoolGibMax] = [25, 1_024]
-/** Every task pays for its copy. */
-const shareGibMax = 32
-
 /** @param proposed keys of [data], which are commented out */
 export function configText(
   initial: InitialConfig,
@@ -93,19 +88,8 @@ export function chosenText(chosen: Partial<InitialConfig>): string {
   return text
 }
 
-/**
- * Returns the limits for a data directory with this much free space. On a small disk the defaults
- * stay, and the reserve of free space protects the daemon.
- */
-export function stagingSizes(bytesFree: number): Record<string, string> {
-  const spool = Math.min(spoolGibMax, Math.floor(bytesFree / 4 / 2 ** 30))
-  if (spool < spoolGibMin) return {}
-  const share = Math.min(shareGibMax, Math.floor(spool / 5))
-  return { 'staging.spool_max': `"${spool}GiB"`, 'staging.share_max': `"${share}GiB"` }
-}
-
-export function initDefaults(sizes: Readonly<Record<string, string>> = {}): ConfigSource {
-  const entries = [...newSiteEntries(), ...embeddedEntries, ...Object.entries(sizes)]
+export function initDefaults(): ConfigSource {
+  const entries = [...newSiteEntries(), ...embeddedEntries]
   return { file: initDefaultsName, text: fileText(defaultsHead, [...entries, ...guestEntries]) }
 }
 

@@ -1,11 +1,13 @@
 // Monitors and reclaims spool space. Chunks that no job or tranche needs serve as a cache. When the
-// spool approaches its limit or the disk fills up, those not used recently are deleted.
+// spool approaches its limit, those not used recently are deleted.
 
-import { statfs } from 'node:fs/promises'
 import type { Tables } from '../../protocol/base/tables.ts'
+import type { SpaceCapacity } from '../../protocol/rules/market/site-data.ts'
+import type { DataCache } from '../data/interface.ts'
 import { get } from '../loop/tables.ts'
 import { siteLayersOwner, type ChunkStore } from '../staging/chunk-store.ts'
-import { diskBudgetOf } from '../store/disk-budget.ts'
+import type { JobsSpace } from '../staging/jobs-space.ts'
+import { resultBytesMax } from '../staging/space/default-limits.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
@@ -25,38 +27,53 @@ const tablesByOwnerKind: ReadonlyMap<string, 'jobs' | 'hostTranches'> = new Map(
   ['out', 'hostTranches'],
 ])
 
-interface SpoolSpace {
-  /** Returns the space available for new files, given the spool limit and the free disk space. */
-  bytesFree(): Promise<number>
+export interface SpoolSpace {
+  /** Returns the space for new inputs and results, given the free space of `staging.jobs`. */
+  capacity(jobsBytesFree: number): Promise<SpaceCapacity>
+  /** The highest limit that was offered, because a task's own results reduce the free space. */
+  resultBytesMax(): number
 }
 
 interface SpoolSpaceOptions {
-  readonly directory: string
-  readonly bytesMax: number
+  /** `staging.spool_max` */
+  readonly spoolBytesMax: number | undefined
   readonly chunks: ChunkStore
-  /** Returns the free space of the file system beyond its reserve. Defaults to statfs. */
-  readonly diskBytesFree?: () => Promise<number>
+  readonly cache: Pick<DataCache, 'usage'>
+  readonly jobsSpace: Pick<JobsSpace, 'refusedBytes'>
 }
 
 export function openSpoolSpace(options: SpoolSpaceOptions): SpoolSpace {
-  const { directory, bytesMax, chunks } = options
-  const diskBytesFree =
-    options.diskBytesFree ??
-    (async () => {
-      const disk = await statfs(directory)
-      return disk.bavail * disk.bsize - diskBudgetOf(disk).reserveBytes
-    })
-  const bytesFree = async (): Promise<number> =>
-    Math.max(0, Math.min(await diskBytesFree(), bytesMax - chunks.usage().bytes))
+  const { spoolBytesMax = Infinity, chunks, cache, jobsSpace } = options
+  const { disk } = chunks
   let collectedMs = -collectEveryMs
+  let offeredBytes = resultBytesMax(options, chunks.retainedBytes() + disk.bytesAvailable())
   return {
-    async bytesFree() {
-      const free = await bytesFree()
+    resultBytesMax: () => offeredBytes,
+    async capacity(jobsBytesFree) {
+      // The spool may be on the same file server, which perhaps does not respond.
+      if (jobsBytesFree === 0) return { spoolBytesFree: 0 }
       const now = clock.monotonicMs()
-      if (chunks.usage().bytes <= free || now - collectedMs < collectEveryMs) return free
-      collectedMs = now
-      await chunks.gc()
-      return await bytesFree()
+      if (2 * chunks.usage().bytes > spoolBytesMax && now - collectedMs >= collectEveryMs) {
+        collectedMs = now
+        await chunks.gc()
+      }
+      const free = await disk.bytesFree()
+      const available = Math.min(jobsBytesFree, disk.bytesAvailable())
+      // [SPACE-4] Recent chunks cannot be evicted yet, and the pinned files may be those of other jobs.
+      const refused = jobsSpace.refusedBytes()
+      const spool = Math.min(
+        available,
+        Math.max(free, refused),
+        spoolBytesMax - chunks.usage().bytes,
+      )
+      const { bytesMax, bytesInUse } = cache.usage()
+      const results = resultBytesMax(options, available)
+      offeredBytes = Math.max(offeredBytes, results)
+      return {
+        spoolBytesFree: Math.max(0, spool),
+        cacheBytesFree: Math.min(bytesMax, jobsBytesFree + bytesInUse, refused),
+        resultsMibMax: Math.floor(results / 2 ** 20),
+      }
     },
   }
 }

@@ -16,7 +16,7 @@ import { noNestedContainers } from '../../protocol/rules/jobs/container-program.
 import { gpuModelAttributes } from '../../protocol/rules/jobs/gpu-model.ts'
 import { abilityNames, type Ability } from '../../protocol/rules/jobs/needs.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
-import type { DataCapacity } from '../../protocol/rules/market/site-data.ts'
+import type { DataCapacity, SpaceCapacity } from '../../protocol/rules/market/site-data.ts'
 import type { Polling } from '../config/polling.ts'
 import type { Loop } from '../loop/loop.ts'
 import type { Capacity, NamedQueue, QueueCapacity } from '../scheduler/capacity.ts'
@@ -41,7 +41,7 @@ interface WatchOptions extends Polling {
   readonly allowsChildren?: boolean
   /** [COPY-1] Whether other sites may queue copies here. Default: true. */
   acceptsCopies?(): boolean
-  spoolBytesFree(): Promise<number>
+  space(jobsBytesFree: number): Promise<SpaceCapacity>
   readonly jobsSpace?: Pick<JobsSpace, 'check'>
   /** Without it, the site accepts no jobs that have a data list. */
   dataCapacity?(): Promise<DataCapacity>
@@ -149,11 +149,9 @@ function limitAttributes(isolation: Isolation): CapacityMore['attributes'] {
 }
 
 function limitedBy(jobs: JobsSpaceState | undefined, record: CapacityRecord): CapacityRecord {
-  if (!jobs) return record
-  const limited = { ...record, spoolBytesFree: Math.min(record.spoolBytesFree, jobs.bytesFree) }
-  if (jobs.fault === undefined) return limited
+  if (jobs?.fault === undefined) return record
   const reasons = [clip(jobs.fault, reasonBytesMax), ...(record.reasons ?? [])]
-  return { ...withNothingFree(limited), reasons: reasons.slice(0, reasonsMax) }
+  return { ...withNothingFree(record), reasons: reasons.slice(0, reasonsMax) }
 }
 
 /** Homes retry their waiting jobs when the site offers free cores again. */
@@ -249,10 +247,9 @@ export function watchScheduler(options: WatchOptions): Watch {
         if (changed.length > 0) loop.push({ kind: 'tasksObserved', tasks: changed })
       }
       if (capacity) {
-        const record = limitedBy(
-          await options.jobsSpace?.check(),
-          capacityRecord(capacity, await options.spoolBytesFree()),
-        )
+        const jobs = await options.jobsSpace?.check()
+        const space = await options.space(jobs?.bytesFree ?? Infinity)
+        const record = limitedBy(jobs, capacityRecord(capacity, space))
         const data = await options.dataCapacity?.()
         const platform = await options.platform?.read(capacity)
         pushCapacity({ ...record, ...(data && { data }), ...(platform && { platform }) })
@@ -327,7 +324,7 @@ export function watchScheduler(options: WatchOptions): Watch {
     }
   }
 
-  const capacityRecord = (capacity: Capacity, spoolBytesFree: number): CapacityRecord => {
+  const capacityRecord = (capacity: Capacity, space: SpaceCapacity): CapacityRecord => {
     const { queues, node, named = [], reservesWholeNodes } = capacity
     const capacities = named.flatMap((one) => queueCapacityOf(one) ?? [])
     const reasons = [
@@ -354,7 +351,7 @@ export function watchScheduler(options: WatchOptions): Watch {
         unlimitedSeconds,
         largest((queue) => queue.walltimeSecondsMax),
       ),
-      spoolBytesFree,
+      ...space,
       reachable: true,
       ...(node && {
         node: { cores: node.cores, memoryMib: Math.floor(node.memoryBytes / 2 ** 20) },

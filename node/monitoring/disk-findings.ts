@@ -2,6 +2,8 @@
 
 import type { Finding } from '../../protocol/api/health.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
+import type { Config } from '../config/config.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
 import { describePublicly } from '../store/damage/damage.ts'
 import type { HealthFacts } from './health-facts.ts'
 
@@ -36,13 +38,28 @@ export function checkDamage({
   }
 }
 
+/** Without a configured limit, unused chunks count as free space. */
+export function spoolUsage(chunks: ChunkStore, { staging }: Config): HealthFacts['spool'] {
+  const { bytes, bytesMax } = chunks.usage()
+  return { bytes: staging.spoolBytesMax === undefined ? chunks.retainedBytes() : bytes, bytesMax }
+}
+
 export function checkSpool({
+  quotaBytes,
   spool: { bytes, bytesMax },
 }: HealthFacts): Pick<Finding, 'text' | 'todo'> | undefined {
+  if (quotaBytes !== undefined) {
+    return {
+      text: `a disk quota limits job data to about ${formatBytes(quotaBytes)}; the site does not bid for jobs that need more`,
+      todo:
+        'set staging.directory to a larger file system, or free or raise the quota; the site ' +
+        "tries again by itself, or at once after 'gridnode admin reload'",
+    }
+  }
   if (bytes * 10 <= bytesMax * 9) return undefined
   const part = Math.floor((100 * bytes) / bytesMax)
   return {
     text: `inputs and results use ${part}% of staging.spool_max (${formatBytes(bytesMax)})`,
-    todo: "raise staging.spool_max, lower staging.keep_results, or run 'gridnode job purge'",
+    todo: "add disk space or raise staging.spool_max, lower staging.keep_results, or run 'gridnode job purge'",
   }
 }

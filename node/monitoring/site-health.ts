@@ -31,6 +31,7 @@ import type { SiteClock } from '../time/site-clock.ts'
 import { allocationConflict } from '../users/dated-allocations.ts'
 import { manualDrain } from '../views/site/admission-status.ts'
 import { checkConfigFile } from './config-check.ts'
+import { spoolUsage } from './disk-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { healthOf } from './health.ts'
 import { openIsolationFacts } from './isolation-facts.ts'
@@ -122,7 +123,8 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       ),
     ])
     const { draining, staging, api, notify, billing, accounts } = parts.config()
-    const { keepResultsSeconds, spoolBytesMax } = staging
+    const { keepResultsSeconds } = staging
+    const jobs = await parts.jobsSpace.check()
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
     unknownNames = (await orTimeout(names.current(), namesWaitMs)) ?? unknownNames
@@ -150,8 +152,9 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,
       damage: parts.damage(),
-      jobsFault: (await parts.jobsSpace.check()).fault,
-      spool: { bytes: parts.chunks.usage().bytes, bytesMax: spoolBytesMax },
+      jobsFault: jobs.fault,
+      quotaBytes: jobs.quotaBytes ?? parts.chunks.disk.quota.bytesMax(),
+      spool: spoolUsage(parts.chunks, parts.config()),
       commitSeconds: Math.max(commit.worst(), commit.pending()),
       rootKeyEpochMs,
       standby: parts.standby?.facts(),

@@ -13,6 +13,7 @@ import type { Logger } from '../system/logger.ts'
 import type { Measurements } from '../system/measurements.ts'
 import type { Opened } from '../system/opened.ts'
 import type { Overview } from '../views/jobs/overview.ts'
+import { spoolUsage } from './disk-findings.ts'
 import { contentTypes, exposition, type Format } from './exposition.ts'
 import { metricsOf } from './metrics.ts'
 import { openPagesSeen, type OpenPages } from './open-pages.ts'
@@ -76,7 +77,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
       counters: parts.counters(),
       listeners: Object.fromEntries([...listeners].map(([name, counters]) => [name, counters()])),
       consolePages: pages.count(),
-      spool: { bytes: chunks.usage().bytes, bytesMax: config.staging.spoolBytesMax },
+      spool: spoolUsage(chunks, config),
       cache: parts.dataCache.usage(),
       diskBytesFree,
       jobsBytesFree,

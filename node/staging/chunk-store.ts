@@ -26,16 +26,12 @@ import { inParallel } from '../system/parallel.ts'
 import { hashChunk } from '../web/chunk-hash.ts'
 import { openBufferPool, type BufferPool } from './buffer-pool.ts'
 import { openDiskReserve, type DiskReserve } from './disk-reserve.ts'
+import { spoolBytesMin } from './space/default-limits.ts'
 import { splitFile } from './split-file.ts'
 import { openChunkFiles, type SmallChunkWorker } from './spool/chunk-files.ts'
-import {
-  isInDatabase,
-  isInFile,
-  isUnowned,
-  openChunkIndex,
-  type UnownedKind,
-} from './spool/chunk-index.ts'
+import { isInDatabase, isInFile, openChunkIndex } from './spool/chunk-index.ts'
 import { openChunkOwners, type ReleaseOptions } from './spool/chunk-owners.ts'
+import { collectGarbage, type Removed } from './spool/collect-garbage.ts'
 import { readKeptSince, writeKeptSince } from './spool/kept-since.ts'
 import {
   adoptFile,
@@ -53,8 +49,8 @@ export interface ChunkStoreOptions {
   readonly directory: string
   /** The site's database. A store without a site keeps its own, in `directory`. */
   readonly database?: SpoolDatabase
-  /** Maximum total size of the chunks. */
-  readonly bytesMax: number
+  /** Maximum total size of the chunks. By default, only the disk limits it. */
+  readonly bytesMax: number | undefined
   /** Disk space to leave free. The default depends on the disk. */
   readonly freeBytesMin?: number
   /** How long an unretained chunk is kept after its last use. The default is one hour. */
@@ -71,11 +67,6 @@ export interface ChunkStoreUsage {
   readonly chunks: number
   /** Number of corrupt chunks found and removed since startup. */
   readonly corrupt: number
-}
-
-interface Removed {
-  readonly chunks: number
-  readonly bytes: number
 }
 
 export interface ChunkStore {
@@ -124,6 +115,7 @@ export interface ChunkStore {
   useSmallChunkWorker(worker: SmallChunkWorker): void
   /** Chunk-sized buffers, shared by all staging that uses this store. */
   readonly buffers: BufferPool
+  readonly disk: DiskReserve
   /** Commits the store's changes together with `writes`, which may depend on them. */
   commit(writes: readonly Write[]): Promise<void>
   /** Call it before the database is closed. */
@@ -138,11 +130,10 @@ const recordBytesMax = 4_096
 /** A chunk's timestamp is refreshed at most this many times per grace period. */
 const stampsPerGrace = 10
 const lookupConcurrency = 256
-const removalConcurrency = 16
 const buffersCount = 4
 
 export async function openChunkStore(options: ChunkStoreOptions): Promise<ChunkStore> {
-  assert(options.bytesMax > 0, 'a chunk store must have a positive capacity')
+  assert(options.bytesMax !== 0, 'a chunk store must have a positive capacity')
   const { directory, logger, now = () => clock.now() } = options
   const closing = new AbortController()
   const { signal } = closing
@@ -182,6 +173,8 @@ interface OpenedParts extends SpoolParts {
 
 class Spool implements ChunkStore {
   readonly buffers = openBufferPool({ count: buffersCount, bytes: limits.chunkBytes })
+  readonly disk: DiskReserve
+  readonly #registration: Disposable
   readonly #parts: OpenedParts
   readonly #bytesMax: number
   readonly #graceMs: number
@@ -196,10 +189,16 @@ class Spool implements ChunkStore {
 
   constructor(options: ChunkStoreOptions, parts: OpenedParts) {
     this.#parts = parts
-    this.#bytesMax = options.bytesMax
+    this.#bytesMax = options.bytesMax ?? Infinity
     this.#graceMs = options.graceMs ?? graceMsDefault
     this.#stampMs = this.#graceMs / stampsPerGrace
     this.#keptSinceEpochMs = parts.keptSinceEpochMs
+    this.disk = parts.reserve
+    this.#registration = this.disk.register({
+      bytes: () => parts.index.totals().bytes,
+      unusedBytes: () => parts.index.totals().bytes - this.retainedBytes(),
+      evict: async (bytes, idleMs) => void (await this.#collect({ bytes }, idleMs)),
+    })
   }
 
   async has(hash: Hash): Promise<boolean> {
@@ -241,7 +240,7 @@ class Spool implements ChunkStore {
   async requireSpace(sizeBytes: number): Promise<void> {
     if (!this.#fits(sizeBytes)) await this.gc()
     if (!this.#fits(sizeBytes)) throw this.#full(sizeBytes)
-    using _ = await this.#claim(sizeBytes)
+    using _ = await this.disk.claim(sizeBytes)
   }
 
   async put(hash: Hash, bytes: Uint8Array): Promise<void> {
@@ -294,18 +293,20 @@ class Spool implements ChunkStore {
   }
 
   gc(): Promise<Removed> {
-    return (this.#collecting ??= this.#collect(Infinity).finally(() => {
+    return (this.#collecting ??= this.#collect({}).finally(() => {
       this.#collecting = undefined
     }))
   }
 
   async trim(unownedMax: number, signal?: AbortSignal): Promise<void> {
-    await this.#collect(this.#parts.index.totals().unowned - unownedMax, signal)
+    await this.#collect({ chunks: this.#parts.index.totals().unowned - unownedMax }, 0, signal)
   }
 
   usage(): ChunkStoreUsage {
     const { bytes, chunks } = this.#parts.index.totals()
-    return { bytes, bytesMax: this.#bytesMax, chunks, corrupt: this.#corrupt }
+    const space = Math.max(spoolBytesMin, this.retainedBytes() + this.disk.bytesAvailable())
+    const bytesMax = this.#bytesMax === Infinity ? space : this.#bytesMax
+    return { bytes, bytesMax, chunks, corrupt: this.#corrupt }
   }
 
   retainedBytes(): number {
@@ -328,6 +329,7 @@ class Spool implements ChunkStore {
     const { closing, reconciled, owners, records } = this.#parts
     if (closing.signal.aborted) return
     closing.abort()
+    this.#registration[Symbol.dispose]()
     await Promise.allSettled([
       reconciled,
       owners.idle(),
@@ -341,11 +343,6 @@ class Spool implements ChunkStore {
 
   #fits(sizeBytes: number): boolean {
     return this.#parts.index.totals().bytes + this.#writingBytes + sizeBytes <= this.#bytesMax
-  }
-
-  #claim(sizeBytes: number): Promise<Disposable> {
-    const claim = (): Promise<Disposable> => this.#parts.reserve.claim(sizeBytes)
-    return claim().catch(() => this.gc().then(claim))
   }
 
   #full(sizeBytes: number): StagingError {
@@ -450,7 +447,7 @@ class Spool implements ChunkStore {
     if (!this.#fits(sizeBytes)) throw this.#full(sizeBytes)
     this.#writingBytes += sizeBytes
     try {
-      using _ = await this.#claim(sizeBytes)
+      using _ = await this.disk.claim(sizeBytes)
       const isFile = sizeBytes > recordBytesMax
       if (isFile) await files.write(hash, bytes, this.#worker)
       await index.update([hash], () => {
@@ -460,41 +457,22 @@ class Spool implements ChunkStore {
         index.set(hash, { sizeBytes, isFile, references, usedEpochMs: now() })
         if (!isFile) records.set('spoolContents', hash, Buffer.from(bytes).toString('base64'))
       })
+    } catch (error) {
+      await this.disk.learnFrom(error)
+      throw error
     } finally {
       this.#writingBytes -= sizeBytes
     }
   }
 
-  /** Removes the discarded chunks, and the oldest cached ones up to a total of `count`. */
-  async #collect(count: number, stop?: AbortSignal): Promise<Removed> {
-    const { index, files, now, directory, signal } = this.#parts
-    const usedEpochMsMax = now() - this.#graceMs - this.#stampMs
-    const removed = { chunks: 0, bytes: 0 }
-    const keptBefore = this.#keptSinceEpochMs
-    const remove = (hash: Hash): void => {
-      const chunk = index.get(hash)
-      if (!isUnowned(chunk) || chunk.usedEpochMs > usedEpochMsMax) return
-      // The unlink is synchronous, so that no call can start using the chunk after the check.
-      if (chunk.isFile) rmSync(files.pathOf(hash), { force: true })
-      index.set(hash, { ...chunk, sizeBytes: 0 })
-      removed.chunks++
-      removed.bytes += chunk.sizeBytes
-      const usedEpochMs = chunk.isDiscarded ? 0 : Math.floor(chunk.usedEpochMs + this.#stampMs)
-      this.#keptSinceEpochMs = Math.max(this.#keptSinceEpochMs, usedEpochMs)
+  async #collect(wanted: Partial<Removed>, idleMs = 0, stop?: AbortSignal): Promise<Removed> {
+    const parts = this.#parts
+    const usedEpochMsMax = parts.now() - Math.max(idleMs, this.#graceMs + this.#stampMs)
+    const { usedEpochMs, ...removed } = await collectGarbage(parts, usedEpochMsMax, wanted, stop)
+    if (usedEpochMs > 0 && usedEpochMs + this.#stampMs > this.#keptSinceEpochMs) {
+      this.#keptSinceEpochMs = Math.floor(usedEpochMs + this.#stampMs)
+      await writeKeptSince(parts.directory, this.#keptSinceEpochMs)
     }
-    async function* oldest(kind: UnownedKind, most: number): AsyncIterable<Hash> {
-      if (most <= 0) return
-      let listed = 0
-      for await (const hash of index.unowned(kind, usedEpochMsMax)) {
-        if (signal.aborted || stop?.aborted || ++listed > most) return
-        yield hash
-      }
-    }
-    const removeAll = (hashes: AsyncIterable<Hash>): Promise<void> =>
-      inParallel(hashes, removalConcurrency, (hash) => index.update([hash], () => remove(hash)))
-    await removeAll(oldest('discarded', Infinity))
-    await removeAll(oldest('cached', count - removed.chunks))
-    if (this.#keptSinceEpochMs > keptBefore) await writeKeptSince(directory, this.#keptSinceEpochMs)
     return removed
   }
 }

@@ -2,18 +2,22 @@
 // directory, which may be full, read-only or unresponsive.
 
 import type { StatsFs } from 'node:fs'
-import { rm, statfs, writeFile } from 'node:fs/promises'
+import { rm, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
-import { diskBudgetOf } from '../store/disk-budget.ts'
+import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { orTimeout } from '../system/waiting.ts'
+import { freeInodesMin, openDiskReserve, type DiskReserve } from './disk-reserve.ts'
+import { probeName, writeProbe } from './space/learned-quota.ts'
 
 export interface JobsSpaceState {
-  /** Free space beyond the reserve; 0 if there is a fault. */
+  /** Free space beyond the reserve, including unused cached data; 0 if there is a fault. */
   readonly bytesFree: number
   /** Why the directory can hold no task. */
   readonly fault?: string
+  /** [SPACE-5] The job data that a quota allows, if one is known. */
+  readonly quotaBytes?: number
 }
 
 export interface JobsSpace {
@@ -24,6 +28,10 @@ export interface JobsSpace {
    * Later checks do so too, until a write succeeds.
    */
   checkWriting(): Promise<JobsSpaceState>
+  /** [SPACE-4] Records that inputs of this size could not be staged for lack of space. */
+  noteFull(error: unknown, inputsBytes: number): Promise<void>
+  /** The smallest such size of the last minutes, or Infinity. */
+  refusedBytes(): number
 }
 
 /** Returns why job accounts cannot use the directory. Unless forced, it may reuse a success. */
@@ -32,8 +40,7 @@ export type AccessCheck = (isForced: boolean) => Promise<string | undefined>
 const timeoutSeconds = 20
 /** Larger than what file systems store in the inode. */
 const probeBytes = 64 * 1024
-/** Enough for the directories and records of a few tasks. */
-const freeInodesMin = 256
+const refusedMs = 10 * 60_000
 
 export function openJobsSpace(
   directory: string,
@@ -43,7 +50,11 @@ export function openJobsSpace(
     bytesFree: 0,
     fault: `the job directory ${directory} (staging.jobs) ${why}`,
   })
-  const probe = join(directory, '.probe')
+  const probe = join(directory, probeName)
+  let reserve: DiskReserve | undefined
+  let refused = { bytes: Infinity, untilMs: 0 }
+  const refusedBytes = (): number =>
+    clock.monotonicMs() < refused.untilMs ? refused.bytes : Infinity
   let isWriteDue = false
   let mayHaveProbe = true
   let pending: Promise<JobsSpaceState> | undefined
@@ -53,19 +64,23 @@ export function openJobsSpace(
     if (mayHaveProbe) await rm(probe, { force: true })
     mayHaveProbe = false
     const disk = await statfs(directory)
-    const reserveBytes = freeBytesMin ?? diskBudgetOf(disk).reserveBytes
-    const bytesFree = disk.bavail * disk.bsize - reserveBytes
-    if (bytesFree <= 0) return faulty(`has less than ${formatBytes(reserveBytes)} of free space`)
+    reserve ??= await openDiskReserve(directory, freeBytesMin)
+    if (!(await reserve.evictFor(1))) {
+      return reserve.quota.bytesMax() === undefined
+        ? faulty(`has less than ${formatBytes(reserve.reserveBytes)} of free space`)
+        : faulty('has exhausted a disk quota')
+    }
     if (await lacksInodes(disk, probe)) {
       return faulty(`has fewer than ${freeInodesMin} free inodes; delete files on its file system`)
     }
     const denial = await checkAccess?.(isWriteDue)
     if (denial !== undefined) return faulty(denial)
     if (isWriteDue) {
-      await writeProbe(probe)
+      await writeProbe(probe, probeBytes)
       isWriteDue = false
     }
-    return { bytesFree }
+    const quotaBytes = reserve.quota.bytesMax()
+    return { bytesFree: reserve.bytesAvailable(), ...(quotaBytes !== undefined && { quotaBytes }) }
   }
   // Callers share one measurement, because each call to a hung file server occupies a thread.
   const check = (): Promise<JobsSpaceState> =>
@@ -78,6 +93,12 @@ export function openJobsSpace(
 
   return {
     check,
+    refusedBytes,
+    async noteFull(error, inputsBytes) {
+      const bytes = Math.min(refusedBytes(), inputsBytes)
+      refused = { bytes, untilMs: clock.monotonicMs() + refusedMs }
+      await reserve?.learnFrom(error)
+    },
     async checkWriting() {
       await pending
       isWriteDue = true
@@ -90,17 +111,8 @@ export function openJobsSpace(
 async function lacksInodes({ files, ffree }: StatsFs, probe: string): Promise<boolean> {
   if (files <= 0 || ffree < 0 || ffree >= freeInodesMin) return false
   if (ffree > 0) return true
-  return await writeProbe(probe).then(
+  return await writeProbe(probe, probeBytes).then(
     () => false,
     () => true,
   )
-}
-
-async function writeProbe(path: string): Promise<void> {
-  try {
-    await rm(path, { force: true })
-    await writeFile(path, new Uint8Array(probeBytes), { flag: 'wx', flush: true })
-  } finally {
-    await rm(path, { force: true })
-  }
 }

@@ -48,9 +48,18 @@ export function spoolFull(where: string, need: { sizeBytes: number; limit: strin
 export function writeError(error: unknown, where: string, sizeBytes: number): unknown {
   const code = codeOf(error)
   if (code !== 'ENOSPC' && code !== 'EDQUOT') return error
-  const full = spoolFull(where, { sizeBytes, limit: `the free disk space or inodes (${code})` })
+  const full = spoolFull(where, {
+    sizeBytes,
+    limit: code === 'EDQUOT' ? 'the disk quota (EDQUOT)' : 'the free disk space or inodes (ENOSPC)',
+  })
   full.cause = error
   return full
+}
+
+/** Returns the ENOSPC or EDQUOT among the causes of an error. */
+export function diskFullCause(error: unknown): Error | undefined {
+  if (!(error instanceof Error)) return undefined
+  return ['ENOSPC', 'EDQUOT'].includes(codeOf(error)) ? error : diskFullCause(error.cause)
 }
 
 export function quoted(path: string): string {

@@ -37,7 +37,9 @@ export class Problem extends Failure<ProblemCode> {
 
 /** Returns the code of a `Failure` or a system error, such as `ENOENT`; '' if there is none. */
 export function codeOf(error: unknown): string {
-  const code = (error as { code?: unknown } | null | undefined)?.code
+  const { code, errno } = (error ?? {}) as { code?: unknown; errno?: unknown }
+  // Node.js has no name for this error of Linux.
+  if (errno === -122) return 'EDQUOT'
   return typeof code === 'string' ? code : ''
 }
 

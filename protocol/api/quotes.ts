@@ -153,6 +153,8 @@ export interface SharePolicy {
   /** The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
   readonly spoolBytesMax?: number
   readonly shareBytesMax?: number
+  /** [SPACE-3] Absent up to version 0.5.0, and if `staging.share_max` is set. */
+  readonly namedBytesMax?: number
   /** [VAR-11] The `MpiDefault` of the home's Slurm. Absent up to version 0.5.0. */
   readonly mpiDefault?: string
   /** [SOFT-1] Absent up to version 0.5.0. */

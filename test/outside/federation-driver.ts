@@ -58,7 +58,7 @@ async function openRig(ctx: Context): Promise<DriverRig> {
         taskBudget: 10n ** 8n,
         coreHourMax: undefined,
         startWithinSeconds: 3_600,
-        resultBytesMax: 2 ** 30,
+        resultBytesMax: () => 2 ** 30,
         pollMs: 1_000,
       })
       await driver.start()

@@ -50,7 +50,7 @@ import { keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor } from './share-options.ts'
 import {
-  bytesMaxOf,
+  sizeLimitsOf,
   listedPaths,
   sharePolicy,
   storageDirectories,
@@ -152,7 +152,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     sends,
     listed: extra,
     storage: storageDirectories(terminal),
-    bytesMax: bytesMaxOf(terminal, policy),
+    ...sizeLimitsOf(terminal, policy),
     spoolBytesMax: policy.spoolBytesMax,
     isArray: options.array !== undefined,
     isConfined: !canHaveRoots || (needsNoRoots && extra.length === 0),

@@ -43,6 +43,8 @@ export function selectorOf(share: Share, terminal: Terminal): Selector {
     rules: openPathRules(share.top ?? share.root, terminal, share.declared),
     covered: new Set([...(share.covered ?? []), ...share.excluded]),
     bytesMax: share.bytesMax,
+    named: new Set(share.awaited?.paths),
+    namedBytesMax: share.awaited?.bytesMax,
     selection: emptySelection(),
   }
 }

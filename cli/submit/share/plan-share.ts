@@ -12,6 +12,7 @@ import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rul
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
 import { installationAbove } from '../software/installation-above.ts'
+import { markNamedInputs } from './named-inputs.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
 import {
   addLayer,
@@ -88,6 +89,7 @@ export function planShare(request: PlanRequest): Draft {
     if (!isReadOnly && statusOf(path)?.isDirectory() && !draft.isConfined) draft.writable.add(path)
   }
   queue.push(...addSoftware(draft, queue), ...addListedLayers(draft))
+  markNamedInputs(draft, queue, (path) => isStorage(draft, path))
   if (sends === 'directory') addWorkingDirectory(planner, top)
   const seen = new Set<string>()
   for (const used of queue) {

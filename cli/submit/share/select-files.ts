@@ -49,6 +49,8 @@ export interface Selection {
   /** Entries that are too large for a `small` part. */
   readonly withheld: string[]
   bytes: number
+  /** The part of `bytes` that does not count toward `bytesMax`. */
+  namedBytes: number
 }
 
 export interface Selector {
@@ -56,6 +58,9 @@ export interface Selector {
   /** Mount points, which are not entered. */
   readonly covered: ReadonlySet<string>
   readonly bytesMax: number
+  /** [SPACE-3] The files at and below these paths count toward `namedBytesMax` instead. */
+  readonly named?: ReadonlySet<string>
+  readonly namedBytesMax?: number | undefined
   /** The files of all parts so far. */
   readonly selection: Selection
 }
@@ -86,6 +91,7 @@ export function emptySelection(): Selection {
     omitted: [],
     withheld: [],
     bytes: 0,
+    namedBytes: 0,
   }
 }
 
@@ -107,7 +113,8 @@ export function addPart(
     rules,
     root: path,
     found: emptySelection(),
-    room: { bytes: bytesMax - selection.bytes, entries },
+    room: { bytes: bytesMax - selection.bytes + selection.namedBytes, entries },
+    ...(extent === 'small' && { namedBytesMax: 0 }),
     skipsResults: !rules.isResult(path, true),
   }
   const status = statusNow(path)
@@ -147,6 +154,7 @@ function merge(into: Selection, from: Selection): void {
   for (const one of from.omitted) into.omitted.push(one)
   for (const path of from.withheld) into.withheld.push(path)
   into.bytes += from.bytes
+  into.namedBytes += from.namedBytes
 }
 
 function addSmallEntries(walk: Walk): void {
@@ -280,14 +288,22 @@ function addLink(walk: Walk, path: string, isCopy: boolean): void {
   }
 }
 
-function addFile({ found, selection, room }: Walk, path: string): void {
+function addFile(walk: Walk, path: string): void {
+  const { found, selection, room, named, namedBytesMax = 0 } = walk
   if (selection.files.has(path) || found.files.has(path)) return
   const status = statusNow(path)
   if (!status?.isFile() || basename(path).startsWith(partPrefix)) return
   found.files.set(path, status)
-  found.bytes += Number(status.size)
-  room.bytes -= Number(status.size)
+  const size = Number(status.size)
+  found.bytes += size
+  const fits = selection.bytes + found.bytes <= namedBytesMax
+  if (fits && named && isAtOrBelow(path, named)) found.namedBytes += size
+  else room.bytes -= size
   room.entries--
+}
+
+function isAtOrBelow(path: string, paths: ReadonlySet<string>): boolean {
+  return paths.has(path) || (path !== '/' && isAtOrBelow(dirname(path), paths))
 }
 
 function statusNow(path: string): BigIntStats | undefined {

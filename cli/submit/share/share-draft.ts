@@ -32,6 +32,7 @@ export interface PlanRequest {
   /** The real paths in variables such as SCRATCH, which are never sent whole. */
   readonly storage: ReadonlySet<string>
   readonly bytesMax: number
+  readonly namedBytesMax?: number | undefined
   /** Absent if the daemon does not state it. */
   readonly spoolBytesMax?: number | undefined
   readonly isArray: boolean
@@ -71,6 +72,7 @@ export interface Obstacle {
 
 export interface Draft extends PlanRequest, Selector {
   readonly covered: Set<string>
+  readonly named: Set<string>
   readonly parts: Part[]
   /** Directories and hidden paths of the home directory to which results return. */
   readonly writable: Set<string>
@@ -95,6 +97,7 @@ export function openDraft(request: PlanRequest): Draft {
     ...request,
     selection: emptySelection(),
     covered: new Set([...request.skipped, ...layers.map(({ path }) => path)]),
+    named: new Set(),
     parts: [],
     writable: new Set([request.top]),
     foreign: new Set(),

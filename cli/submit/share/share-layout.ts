@@ -14,6 +14,7 @@ import {
 } from '../../../protocol/rules/jobs/roots.ts'
 import { mayAccess, resolveLinks, type PassedLink } from '../local-paths.ts'
 import type { ListedLayer } from './list-layer.ts'
+import { limitsOfRescan } from './named-inputs.ts'
 import { commonDirectory } from './plan-share.ts'
 import { isUnder, type Draft } from './share-draft.ts'
 import type { Share } from './share.ts'
@@ -32,7 +33,7 @@ const placeholdersMax = 5_000
 const narrowedMax = 16
 
 export function arrange(draft: Draft): Arrangement {
-  const { top, rules, isConfined, bytesMax, software } = draft
+  const { top, rules, isConfined, software } = draft
   const { home } = rules
   const originals = outermost(draft.inPlace.map(({ path }) => path))
   const isKept = (path: string): boolean => !isUnder(path, originals)
@@ -75,7 +76,7 @@ export function arrange(draft: Draft): Arrangement {
       : [root, ...writable.filter((one) => one.startsWith(`${home}/.`))],
     covered: [...layerPaths, ...originals],
     parts: draft.parts.filter(({ path }) => isFree(path)),
-    bytesMax,
+    ...limitsOfRescan(draft),
     links: [...links, ...placeholders].filter(({ path }) => isUnder(path, mounted)),
     generated: hasRoots ? startupFiles(home, software.shellSetup) : [],
     excluded: draft.obstacles.length > 0 ? [] : draft.noExport,

@@ -55,10 +55,14 @@ export function storageDirectories({ env }: Terminal): ReadonlySet<string> {
   return new Set(values.filter(isAbsolute).map((path) => resolveLinks(path).real))
 }
 
-export function bytesMaxOf({ env }: Terminal, { shareBytesMax }: SharePolicy): number {
+export function sizeLimitsOf(
+  { env }: Terminal,
+  { shareBytesMax = bytesMaxDefault, namedBytesMax }: SharePolicy,
+): { readonly bytesMax: number; readonly namedBytesMax?: number | undefined } {
   const limit = env['GRIDNODE_SHARE_BYTES']
-  const bytesMax = limit ? parseBytes(limit) : (shareBytesMax ?? bytesMaxDefault)
-  if (bytesMax !== undefined) return bytesMax
+  if (!limit) return { bytesMax: shareBytesMax, namedBytesMax }
+  const bytesMax = parseBytes(limit)
+  if (bytesMax !== undefined) return { bytesMax }
   throw usageFailure(`GRIDNODE_SHARE_BYTES: expected a size such as 20GiB, got '${limit}'`)
 }
 

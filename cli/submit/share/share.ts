@@ -26,6 +26,8 @@ export interface Destination {
 export interface Share extends Destination {
   readonly parts: readonly Part[]
   readonly bytesMax: number
+  /** [SPACE-3] Named inputs that an earlier job may still create. */
+  readonly awaited?: { readonly paths: readonly string[]; readonly bytesMax: number }
   /** Links in the roots that lead to the parts, and placeholders. */
   readonly links: readonly ManifestLink[]
   /** The content of files that replace the user's own, by path. */

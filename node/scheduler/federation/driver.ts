@@ -4,6 +4,7 @@
 // name before it is submitted again [FED-2]. A task ends only when the other federation reports the
 // end of its job, and only after its results are in the task's directory.
 
+import { statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import * as v from 'valibot'
 import { routeRequest, type QueryOf } from '../../../protocol/api/route-request.ts'
@@ -44,7 +45,7 @@ export interface FederationConfig extends Terms {
   readonly proxy: string
   /** The id of the gateway site's own federation. */
   readonly federation: string
-  readonly resultBytesMax: number
+  readonly resultBytesMax: (freeBytes: number) => number
   /** Interval between queries while tasks are open. */
   readonly pollMs: number
 }
@@ -358,7 +359,9 @@ export class FederationDriver implements Driver {
       return this.#end(task, unstarted('lost', words, clock.now()))
     }
     const { directory } = task
-    const bytesMax = this.#config.resultBytesMax
+    const disk = await statfs(directory).catch(() => undefined)
+    // The spool needs the other half, to collect the copy.
+    const bytesMax = this.#config.resultBytesMax(disk ? (disk.bavail * disk.bsize) / 2 : 0)
     const copy: Copy = { client: this.#client, job, directory, bytesMax, signal }
     const ended = endOf(detail, { isCancelled, last: task.status, nowEpochMs: clock.now() })
     if (ended) {

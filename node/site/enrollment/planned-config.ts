@@ -1,8 +1,8 @@
 // Determines the config of a new site: a file that init generates from its options, or one that the
 // administrator deployed first, which init never changes.
 
-import { existsSync, statfsSync, symlinkSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
 import {
   traitsOf,
@@ -35,7 +35,6 @@ import {
   configText,
   guestDefaults,
   initDefaults,
-  stagingSizes,
   type InitialConfig,
 } from '../../config/text.ts'
 import { proposalLines, proposedKeys, proposeExport } from '../../packing/propose-export.ts'
@@ -65,9 +64,6 @@ interface PlannedConfig {
 /** A machine without IPv6 uses only the IPv4 address. */
 const defaultListen = ['/ip4/0.0.0.0/tcp/7700', '/ip6/::/tcp/7700']
 
-/** If the administrator has chosen it, no limit is derived from the disk. */
-const spoolKey = 'staging.spool_max'
-
 /** @throws Problem */
 export function planConfig(choices: ConfigChoices): Promise<PlannedConfig> {
   const own = join(choices.directory, configFileName)
@@ -86,8 +82,7 @@ async function planGenerated(choices: ConfigChoices): Promise<PlannedConfig> {
   }
   const detected = choices.look ? await survey(choices.scheduler, choices.set) : undefined
   const scheduler = detected?.scheduler ?? choices.scheduler ?? 'embedded'
-  const sizes = choices.set?.[spoolKey] === undefined ? sizesAt(choices.directory) : {}
-  const set = { ...sizes, ...detected?.set, ...choices.set }
+  const set = { ...detected?.set, ...choices.set }
   const machine = localMachine()
   const proposal = await exportProposal(choices, scheduler, Object.keys(set))
   const text = configText({ ...choices, site, listen, scheduler, set }, machine, proposal.keys)
@@ -108,8 +103,7 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
   const own = join(directory, configFileName)
   const isInPlace = isSameFile(own, file)
   if (isInPlace) siteConfigFiles(own)
-  const isSized = valuesByKey(loadDeployed({ file, directory }, initDefaults()).text).has(spoolKey)
-  const defaults = initDefaults(isSized ? {} : sizesAt(directory))
+  const defaults = initDefaults()
   const loaded = loadDeployed({ file, directory }, defaults)
   requireChoices(choices, loaded)
   // Detection would miss a scheduler that is down, or is installed later.
@@ -151,12 +145,6 @@ async function exportProposal(
   } catch (error) {
     return { keys: [], notes: [`The site's modules could not be read: ${messageOf(error)}.`] }
   }
-}
-
-function sizesAt(directory: string): Record<string, string> {
-  if (!existsSync(directory)) return sizesAt(dirname(directory))
-  const { bavail, bsize } = statfsSync(directory)
-  return stagingSizes(bavail * bsize)
 }
 
 /** Reads a config that the site in `directory` does not use yet. @throws Problem */

@@ -168,7 +168,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
   if (!capacity || !tariff) return undefined
   // Without its scheduler, a site withdraws its free cores and then lets the offer expire.
   if (!capacity.reachable && !view.get('offers', self.site)?.offer.cores_free) return undefined
-  const { queues = [] } = capacity
+  const { queues = [], resultsMibMax = self.resultsMibMax } = capacity
   const siteAbilities = [
     ...(self.accounts && self.accounts.map.length > 0 ? ['accounts' as const] : []),
     ...dataAbilities(capacity.data),
@@ -205,7 +205,7 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     ...offeredRentals(turn, capacity),
     prices: publicPrices(turn),
     attributes: attributesOf(turn, capacity),
-    ...(self.resultsMibMax !== undefined && { results_mib_max: self.resultsMibMax }),
+    ...(resultsMibMax !== undefined && { results_mib_max: resultsMibMax }),
     ...(siteAbilities.length > 0 && { abilities: siteAbilities }),
     ...(capacity.data && { data: offeredData(self.data, capacity.data) }),
     ...(capacity.platform && { platform: offeredPlatform(capacity.platform) }),

@@ -101,8 +101,12 @@ export function noteInputs(turn: Turn, event: EventOf<'inputsMerged'>, waits: bo
   if (!job || known.wish !== event.generation) return false
   const { inputs, past, from, sources } = event
   const isMore = inputs.bytes > known.bytesCalled
-  // The inputs will grow further while other parents are still active.
-  const bytesCalled = isMore ? inputs.bytes * (waits || known.series ? 2 : 1) : known.bytesCalled
+  // The inputs will grow further while other parents are still active. A host needs space for
+  // the margin too, so that of large inputs is a smaller part.
+  const margin = Math.min(inputs.bytes, Math.max(2 ** 30, Math.floor(inputs.bytes / 8)))
+  const bytesCalled = isMore
+    ? inputs.bytes + (waits || known.series ? margin : 0)
+    : known.bytesCalled
   turn.view.put('inherited', event.job, {
     ...known,
     inputs,

@@ -23,6 +23,7 @@ import {
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import { isBuyerOnly } from '../../rules/market/offer.ts'
 import { unknownWaitSeconds } from '../../rules/market/queue-wait.ts'
+import { spaceFor } from '../../rules/market/site-data.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
@@ -398,7 +399,7 @@ function hostStateFor(
     bidsOpenToHome: bids.count,
     draining: isDraining(turn),
     tasksTaken: tasksLeft(turn),
-    spoolBytesFree: capacity.spoolBytesFree,
+    spoolBytesFree: spaceFor(capacity, call.inputs_bytes),
     tasksAffordable:
       home === self.site ? limits.tasksPerJob : exposed === undefined ? affordable(left, cap) : 0,
     creditDetail:

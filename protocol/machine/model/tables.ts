@@ -30,7 +30,7 @@ import type { GuestRules } from '../../rules/market/guests.ts'
 import type { ClusterOffer, StoredOffer } from '../../rules/market/offer.ts'
 import type { HostPrices } from '../../rules/market/prices.ts'
 import type { RouteOption } from '../../rules/market/routes.ts'
-import type { DataCapacity, DataRules } from '../../rules/market/site-data.ts'
+import type { DataCapacity, DataRules, SpaceCapacity } from '../../rules/market/site-data.ts'
 import type { AccountTables } from './account-records.ts'
 import type { JobArchiveTables } from './archive-records.ts'
 import type { CalendarRecord } from './calendar-records.ts'
@@ -197,7 +197,7 @@ export interface QueueCapacityRecord
 }
 
 /** The latest capacity of the local scheduler and the spool. */
-export interface CapacityRecord {
+export interface CapacityRecord extends SpaceCapacity {
   readonly observedEpochMs: number
   readonly coresTotal: number
   readonly coresFree: number
@@ -209,7 +209,6 @@ export interface CapacityRecord {
   readonly coresPerTaskMax: number
   readonly memoryMibPerTaskMax: number
   readonly walltimeSecondsMax: number
-  readonly spoolBytesFree: number
   readonly reachable: boolean
   /** The most common node size. If undefined, there is one node and a task may use all of it. */
   readonly node?: { readonly cores: number; readonly memoryMib: number }

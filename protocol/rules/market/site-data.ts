@@ -8,6 +8,7 @@ import { integer, list, openRecord, optional, text, type Shaped } from '../../ba
 import { datasetName } from '../jobs/data/data-list.ts'
 import { datasetsMax, originsMax } from '../jobs/data/job-data.ts'
 import type { Ability } from '../jobs/needs.ts'
+import { largeBytesMin } from './locality/staged.ts'
 
 export const offeredDataBytesMax = 3 * 1024
 
@@ -69,6 +70,23 @@ export interface DataCapacity {
   readonly problems?: readonly string[]
   /** Why images are unavailable, if the config leaves that to detection. */
   readonly imageNote?: string
+}
+
+export interface SpaceCapacity {
+  readonly spoolBytesFree: number
+  /** [SPACE-4] The space for large inputs, including the cached files that tranches use. */
+  readonly cacheBytesFree?: number
+  /** [SPACE-1] Overrides the configured limit. */
+  readonly resultsMibMax?: number
+}
+
+/** [SPACE-4] Returns the space for inputs of this size. Large files bypass the spool. */
+export function spaceFor(
+  { spoolBytesFree, cacheBytesFree = 0 }: SpaceCapacity,
+  inputsBytes: number,
+): number {
+  const mayBeCached = spoolBytesFree > 0 && inputsBytes >= largeBytesMin
+  return Math.max(spoolBytesFree, mayBeCached ? cacheBytesFree : 0)
 }
 
 export function offeredData(rules: DataRules | undefined, capacity: DataCapacity): OfferedData {

@@ -5,7 +5,8 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ConfigProblem, parseConfig, readConfig, type Config } from '../../../node/config/config.ts'
 import { configKeys, defaultText, kindsText } from '../../../node/config/reference.ts'
-import { configText, stagingSizes } from '../../../node/config/text.ts'
+import { configText } from '../../../node/config/text.ts'
+import { resultBytesMax, shareLimits } from '../../../node/staging/space/default-limits.ts'
 import { schedulerKinds } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { assert, suite } from '../../harness.ts'
 import { configWithEveryKey } from './every-key.ts'
@@ -78,18 +79,18 @@ t('the file that init writes sets only a few keys, and names the reference', () 
   assert.equal(read(unset), defaults)
 })
 
-t('init sizes the spool and the copies of a job from the free space, and never lowers them', () => {
-  const sizesWith = (freeGib: number): number[] => {
-    const set = stagingSizes(freeGib * 2 ** 30)
+t('[SPACE-1] init sets no size, so the limits follow the space unless a key is set', () => {
+  const limitsWith = (set: Record<string, string>, gib: number): number[] => {
     const { staging } = read(configText({ ...choices, set }, machine))
-    return [staging.spoolBytesMax / 2 ** 30, staging.shareBytesMax / 2 ** 30]
+    const { shareBytesMax, namedBytesMax = 0 } = shareLimits(staging, gib * 2 ** 30)
+    const results = resultBytesMax(staging, gib * 2 ** 30)
+    return [shareBytesMax, namedBytesMax, results].map((bytes) => bytes / 2 ** 30)
   }
-  assert.equal([0, 60, 400, 1_000_000].map(sizesWith), [
-    [20, 4],
-    [20, 4],
-    [100, 20],
-    [1_024, 32],
-  ])
+  assert.equal(limitsWith({}, 5), [4, 5, 10])
+  assert.equal(limitsWith({}, 400), [20, 400, 400])
+  assert.equal(limitsWith({}, 4_096), [32, 4_096, 4_096])
+  const set = { 'staging.spool_max': '"400GiB"', 'staging.share_max': '"1GiB"' }
+  assert.equal(limitsWith(set, 400), [1, 0, 200])
 })
 
 t('the reference omits no key', () => {

@@ -8,9 +8,11 @@ import {
   releaseOrphans,
 } from '../../../node/host/spool-space.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
+import { openJobsSpace } from '../../../node/staging/jobs-space.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { spaceFor } from '../../../protocol/rules/market/site-data.ts'
 import { assert, suite } from '../../harness.ts'
 import { openSpool } from '../staging/sites.ts'
 
@@ -24,6 +26,13 @@ async function put(store: ChunkStore, fill: number, sizeBytes: number): Promise<
   return hash
 }
 
+function spaceOf(chunks: ChunkStore): { bytesFree(): Promise<number> } {
+  const cache = { usage: () => ({ bytes: 0, bytesInUse: 0, bytesMax: 0 }) }
+  const jobsSpace = { refusedBytes: () => Infinity }
+  const space = openSpoolSpace({ spoolBytesMax: bytesMax, chunks, cache, jobsSpace })
+  return { bytesFree: async () => (await space.capacity(Infinity)).spoolBytesFree }
+}
+
 t('unreferenced chunks are removed once the spool is half full', async (ctx) => {
   const directory = ctx.tmp()
   let now = Date.now()
@@ -31,7 +40,7 @@ t('unreferenced chunks are removed once the spool is half full', async (ctx) => 
   const kept = await put(chunks, 1, 16 * 1024)
   await chunks.retain('job-0123456789ab', [kept])
   await put(chunks, 2, 30 * 1024)
-  const busy = openSpoolSpace({ directory, bytesMax, chunks })
+  const busy = spaceOf(chunks)
   assert.equal(
     await busy.bytesFree(),
     bytesMax - 46 * 1024,
@@ -43,27 +52,24 @@ t('unreferenced chunks are removed once the spool is half full', async (ctx) => 
     bytesMax - 46 * 1024,
     'the spool is not scanned on every query',
   )
-  const later = openSpoolSpace({ directory, bytesMax, chunks })
+  const later = spaceOf(chunks)
   assert.equal(await later.bytesFree(), bytesMax - 16 * 1024)
   assert.ok(await chunks.has(kept))
 })
 
 t(
-  "unreferenced chunks are removed when the disk runs low, even below the spool's size limit",
+  '[SPACE-4] large inputs count against the cache, until such inputs have not fitted',
   async (ctx) => {
-    const directory = ctx.tmp()
-    let now = Date.now()
-    const chunks = await openSpool(ctx, {
-      directory,
-      bytesMax: 2 ** 40,
-      graceMs: 1_000,
-      now: () => now,
-    })
-    await put(chunks, 1, 30 * 1024)
-    now += 10_000
-    const diskBytesFree = async (): Promise<number> => 40 * 1024 - chunks.usage().bytes
-    const room = openSpoolSpace({ directory, bytesMax: 2 ** 40, chunks, diskBytesFree })
-    assert.equal(await room.bytesFree(), 40 * 1024)
+    const GiB = 2 ** 30
+    const jobsSpace = openJobsSpace(ctx.tmp())
+    const cache = { usage: () => ({ bytes: 50 * GiB, bytesInUse: 50 * GiB, bytesMax: 60 * GiB }) }
+    const chunks = await openSpool(ctx)
+    const space = openSpoolSpace({ spoolBytesMax: bytesMax, chunks, cache, jobsSpace })
+    const fits = async (bytes: number) => bytes < spaceFor(await space.capacity(GiB), bytes)
+    const sizes = [2 * bytesMax, 20 * GiB, 50 * GiB, 52 * GiB]
+    assert.equal(await Promise.all(sizes.map(fits)), [false, true, true, false])
+    await jobsSpace.noteFull(undefined, 50 * GiB)
+    assert.equal(await Promise.all(sizes.map(fits)), [false, true, false, false])
   },
 )
 

@@ -67,7 +67,7 @@ async function watching(ctx: Context, keys: string, queryMs = 0) {
     driver,
     loop: { push() {} } as unknown as Loop,
     logger: { info() {}, warn() {} } as unknown as Logger,
-    spoolBytesFree: async () => 0,
+    space: async () => ({ spoolBytesFree: 0 }),
   })
   ctx.after(() => watch.stop())
   /** Returns the numbers of task queries and capacity queries in the next `seconds`. */

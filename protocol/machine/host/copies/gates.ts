@@ -24,15 +24,21 @@ export function whyNoGate(turn: Turn, tranche: HostTranche): string | undefined 
 function fitsInSpool({ view }: Turn, { home, contract }: HostTranche): boolean {
   const own = view.get('hostJobs', contract)?.document
   if (!own) return true
+  const { spoolBytesFree: free = 0, cacheBytesFree = 0 } = view.get('capacity', 'own') ?? {}
+  const ownBytes = ownInputBytes(own, own.inputs_bytes)
+  // [SPACE-4] Trees of almost one size share their large files, unless the cache shows otherwise.
+  const cached = cacheBytesFree - free
+  const margin = 2 * cached >= ownBytes && cached <= free ? Math.floor(ownBytes / 64) : 0
   const trees = new Map<string, number>()
   for (const [, other] of view.having('hostTranches', homeOfCopy, home)) {
     const job = view.get('hostJobs', other.contract)?.document
     if (job?.key === own.key && job.inputs !== own.inputs)
       trees.set(job.inputs, ownInputBytes(job, job.inputs_bytes))
   }
-  const taken = [...trees.values()].reduce((sum, bytes) => sum + bytes, 0)
-  const free = view.get('capacity', 'own')?.spoolBytesFree ?? 0
-  return taken === 0 || 2 * (taken + ownInputBytes(own, own.inputs_bytes)) <= free + taken
+  const taken = [...trees.values()]
+    .filter((bytes) => Math.abs(bytes - ownBytes) >= margin)
+    .reduce((sum, bytes) => sum + bytes, 0)
+  return taken === 0 || 2 * (taken + ownBytes) <= free + taken
 }
 
 export function isAtGate({ view }: Turn, { id, gate, tasks, directive }: HostTranche): boolean {

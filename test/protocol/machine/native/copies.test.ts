@@ -266,6 +266,18 @@ t("[RACE-6] the inputs of a user's waiting copies take at most half of a host's 
   assert.equal(accepted, [true, false, true])
 })
 
+t('[SPACE-4] the copies of a series count their common cached input once', () => {
+  const s = scene({}, { ...full, spoolBytesFree: 10 * 2 ** 30, cacheBytesFree: 16 * 2 ** 30 })
+  for (const at of [0, 1]) {
+    const job = at === 0 ? s.job().id : s.submit()
+    const inputs = { inputs: `0${at}`.repeat(32), inputs_bytes: 11 * 2 ** 30 + at }
+    const signed = jobWith({ policy: 'soonest', place: 'remote', ...inputs })
+    s.update({ copy: {} }, { job, signed })
+    s.pass(1)
+    assert.ok(s.live().some((one) => one.job === job && one.open.length > 0))
+  }
+})
+
 const proxyOf = (hasHome: boolean) => ({ id: 1, partition: 'grid-proxy', defaulted: [], hasHome })
 
 t('[FORWARD-4] a forwarded job queues at busy sites, and only its own agent sees it', () => {

@@ -1,0 +1,45 @@
+// Starts the polling of everything that a site's capacity depends on: scheduler, platform and disks.
+
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { Config } from '../config/config.ts'
+import type { CurrentConfig } from '../config/current-config.ts'
+import { taskProgramOf } from '../config/task-program.ts'
+import type { Loop } from '../loop/loop.ts'
+import type { Driver } from '../scheduler/driver.ts'
+import type { JobsSpace } from '../staging/jobs-space.ts'
+import type { Logger } from '../system/logger.ts'
+import type { HostData } from './data/host-data.ts'
+import type { KnownFacts } from './facts/known-facts.ts'
+import { watchPlatform } from './platform/watch-platform.ts'
+import type { SpoolSpace } from './spool-space.ts'
+import { watchScheduler, type Watch } from './watch-scheduler.ts'
+
+interface Sources {
+  readonly data: HostData
+  readonly jobsSpace: JobsSpace
+  readonly space: SpoolSpace
+  readonly facts: KnownFacts
+}
+
+export function watchCapacity(
+  { config, current, logger }: { config: Config; current: CurrentConfig; logger: Logger },
+  driver: Driver,
+  loop: Loop,
+  { data, jobsSpace, space, facts }: Sources,
+): Watch {
+  const platform = watchPlatform({ current, logger, facts, onChange: () => watch.poll() })
+  current.reloaded.add(() => platform.expire())
+  const watch = watchScheduler({
+    platform,
+    driver,
+    loop,
+    logger,
+    allowsChildren: taskProgramOf(config) !== undefined,
+    acceptsCopies: () => current.config.guestQueue.acceptsCopies,
+    space: space.capacity,
+    jobsSpace,
+    ...(traitsOf(driver.kind).images !== 'none' && { dataCapacity: () => data.capacity() }),
+    ...config.polling,
+  })
+  return { ...watch, stop: async () => void (await Promise.all([platform.stop(), watch.stop()])) }
+}
