@@ -352,6 +352,7 @@ async function openData(
     (one) => one.stop(),
   )
   const data = await openHostData({ ...parts, driver, client, tickets, counters: openCounters() })
+  serving.useFiles(data.files)
   return { data: opened.add(data, (one) => one.close()), ticketService }
 }
 

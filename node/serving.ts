@@ -16,6 +16,7 @@ import { integer, oneOf, record, shaped, trancheId } from '../protocol/base/shap
 import { taskKey } from '../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../protocol/rules/jobs/job.ts'
 import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
+import type { FileIndex } from './host/files/file-index.ts'
 import { peekInPlace } from './host/in-place/streams.ts'
 import { accountOf } from './host/local-account.ts'
 import { peekRecord } from './host/lookups/task-record.ts'
@@ -24,11 +25,12 @@ import type { Loop } from './loop/loop.ts'
 import { get } from './loop/tables.ts'
 import type { ChunkStore } from './staging/chunk-store.ts'
 import { decodeRequest } from './staging/frames.ts'
-import { serve } from './staging/serve.ts'
+import { serve, type ServeOptions } from './staging/serve.ts'
 import { loadTree } from './staging/stored-tree.ts'
 import type { Workspace } from './staging/workspace.ts'
 import { BoundedMap } from './system/bounded-map.ts'
 import { clock } from './system/clock.ts'
+import { Failure } from './system/failure.ts'
 
 export interface ServingParts {
   readonly loop: Loop
@@ -62,6 +64,8 @@ export interface Serving {
   register(handler: RequestHandler): void
   /** Sets the test of whether a job's inputs may still leave the site. */
   restrict(mayLeave: (document: JobDocument) => Promise<boolean>): void
+  /** [FILE-5] Adds the data cache as a source of results. */
+  useFiles(files: FileIndex): void
   fetch(from: SiteName, header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   request(from: SiteName, text: string): Promise<string>
 }
@@ -84,7 +88,23 @@ export function openServing(parts: ServingParts): Serving {
     const document = job && get(tables, 'jobNotes', job)?.document
     return !!document && (await mayLeave?.(document)) === false
   }
+  let files: FileIndex | undefined
+  const resultChunks = async (id: string): Promise<ServeOptions['store']> => {
+    const { loop, store } = parts
+    const tranche = get(loop.tables, 'hostTranches', id)
+    const document = tranche && get(loop.tables, 'hostJobs', tranche.contract)?.document
+    if (!document) return store
+    // The home must try again, instead of taking the results for lost.
+    if (!files) throw new Failure('unavailable', 'the site is still starting')
+    const own = await files(tranche.home, document)
+    return {
+      readSmall: (hashes) => store.readSmall(hashes),
+      readInto: async (hash, buffer) =>
+        (await store.readInto(hash, buffer)) ?? own.readInto(hash, buffer, true),
+    }
+  }
   return {
+    useFiles: (index) => void (files = index),
     restrict: (test) => void (mayLeave = test),
     register: (handler) => void handlers.push(handler),
     async *fetch(from, header, signal) {
@@ -97,7 +117,7 @@ export function openServing(parts: ServingParts): Serving {
       const contract = scope.startsWith('in/') ? scope.split('/')[1] : undefined
       const isServed = tree && !(contract && (await isWithheld(contract)))
       const set = isServed ? await chunksIn(tree) : new Set<Hash>()
-      const { store } = parts
+      const store = tree && !contract ? await resultChunks(scope.split('/')[1]!) : parts.store
       const allowed = (_: string, hash: Hash): boolean => set.has(hash)
       for await (const piece of serve({ header, store, allowed, signal })) {
         yield piece

@@ -6,6 +6,7 @@
 //   unsynced/NAME.BYTES.RANDOM   the boot id, until the files of that directory have been synced
 //   partial/NAME/content         an entry that is being filled, and its scratch files
 //   owners/HASH                  an owner as a JSON string, then the names that it uses, one per line
+//   contents/SCOPE               the chunks of one user's large files [FILE-2]
 //   trash/                       directories that are being deleted
 //   kept-since                   the last use of the most recently used entry that was evicted
 
@@ -43,6 +44,7 @@ const modes = {
   images: 0o711,
   partial: 0o700,
   owners: 0o700,
+  contents: 0o700,
   trash: 0o700,
   unsynced: 0o700,
 }
@@ -154,7 +156,9 @@ export async function publish(
   // A power failure must not leave an entry with a valid name and incomplete content.
   if (stats.isFile()) await handle.sync()
   else createFile(join(directory, 'unsynced', basename(path)), bootId(), 0o600)
-  await handle.chmod(stats.isDirectory() ? 0o755 : 0o444)
+  if (stats.isDirectory()) await handle.chmod(0o755)
+  // [FILE-5] A file with another link is the result of a task, and keeps its mode.
+  else if (stats.nlink === 1) await handle.chmod(stats.mode & 0o100 ? 0o555 : 0o444)
   if (stats.isDirectory()) await writeSentinel(content)
   await fs.rename(content, path)
   return { name, path, bytes, modifiedEpochMs: stats.mtimeMs, usedEpochMs: nowEpochMs }

@@ -4,7 +4,7 @@
 // active, and its space is reserved. An entry that has an owner or a waiting caller is not evicted.
 
 import { appendFile, mkdir, rm } from 'node:fs/promises'
-import { join, resolve as resolvePath } from 'node:path'
+import { basename, join, resolve as resolvePath } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { openDiskReserve } from '../staging/disk-reserve.ts'
@@ -35,7 +35,9 @@ interface Fill {
 }
 
 const partialLifetimeMs = 24 * 3_600_000
-const shortLifetimeMs = 600_000
+/** An input tree can be unpacked again, but a result would have to be fetched [FILE-5]. */
+const shortLifetimeMs = (entry: disk.StoredEntry): number =>
+  basename(entry.path) === entry.name ? 3_600_000 : 600_000
 const maintenanceEveryMs = 120_000
 const spaceCheckMs = 20
 
@@ -118,7 +120,9 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     for (const partial of all) if (!isOld(partial)) partials.add(partial)
     const expired = index
       .unused()
-      .filter((one) => isShortLived(one.name) && one.usedEpochMs < clock.now() - shortLifetimeMs)
+      .filter(
+        (one) => isShortLived(one.name) && one.usedEpochMs < clock.now() - shortLifetimeMs(one),
+      )
     for (const entry of expired) index.delete(entry)
     await Promise.all([
       discard([...all.filter(isOld), ...expired]),
@@ -173,7 +177,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       await Promise.all([deletions.get(name), evict(usedBytes() - bytesMax())])
       await createPartial(path)
       const content = join(path, 'content')
-      await whileSpaceIsFree(path, signal, (stop, check) =>
+      await whileSpaceIsFree(path, { signal, everyMs: spaceCheckMs * fills.size }, (stop, check) =>
         request.fill(content, stop, (bytesDone) => {
           check()
           onBytes(bytesDone)
@@ -262,6 +266,10 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
           if (!entry) {
             isHit = false
             await waitFor(fills.get(name) ?? startFill(request), request)
+          } else if (isHit && (await request.isValid?.(entry.path)) === false) {
+            if (index.get(name) !== entry) continue
+            index.delete(entry)
+            await discard([entry])
           } else if (await markUsed(entry, isHit)) {
             // An aborted tranche may already have been released.
             signal.throwIfAborted()
@@ -299,6 +307,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       await inGroups(entries, disk.touchIfIntact)
       await evict(usedBytes() - bytesMax())
     },
+    pathOf: (name) => index.get(name)?.path,
     owners: () => [...owners.keys()],
     trim,
     keptSinceEpochMs: () => keptSinceEpochMs,
@@ -324,7 +333,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
  */
 async function whileSpaceIsFree(
   directory: string,
-  signal: AbortSignal,
+  { signal, everyMs }: { readonly signal: AbortSignal; readonly everyMs: number },
   fill: (signal: AbortSignal, check: () => void) => Promise<void>,
 ): Promise<void> {
   const reserve = await openDiskReserve(directory)
@@ -338,7 +347,7 @@ async function whileSpaceIsFree(
   await measure()
   full.signal.throwIfAborted()
   // Unpacking an image reports no progress.
-  const timer = clock.every(spaceCheckMs, check)
+  const timer = clock.every(everyMs, check)
   try {
     await fill(AbortSignal.any([signal, full.signal]), check)
   } catch (error) {

@@ -114,6 +114,8 @@ export interface CacheRequest {
    * Concurrent requests for one name share one call, which is aborted when the last caller aborts.
    */
   fill(path: string, signal: AbortSignal, onBytes: (bytesDone: number) => void): Promise<void>
+  /** Checks an existing file, which is filled again if it is not valid. */
+  isValid?(path: string): Promise<boolean>
   readonly onBytes?: (bytesDone: number) => void
   readonly signal: AbortSignal
 }
@@ -131,6 +133,8 @@ export interface DataCache {
     name: string,
     use: (path: string) => Promise<Result>,
   ): Promise<Result | undefined>
+  /** Returns where an entry is now, without retaining or checking it. */
+  pathOf(name: string): string | undefined
   release(owner: string): Promise<void>
   /** Everything that was used after this time is still in the cache. */
   keptSinceEpochMs(): number

@@ -41,9 +41,16 @@ import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, ignoring, messageOf } from '../system/failure.ts'
 import { withInputs } from './collect-checkpoint.ts'
-import { lackedInputs, lackedSharedTree, requireUncleaned } from './data/cleaner-check.ts'
+import {
+  lackedInputs,
+  lackedLargeInputs,
+  lackedSharedTree,
+  requireUncleaned,
+  stagedFilesOf,
+} from './data/cleaner-check.ts'
 import { copiedInputs } from './data/copied-inputs.ts'
 import { withMountPoints } from './data/mount-points.ts'
+import { largeResultsOf } from './files/large-results.ts'
 import { endMarkers } from './foreign-scripts/own-job.ts'
 import {
   dataDirectoryOf,
@@ -91,7 +98,11 @@ export async function collectTask(
       parts.logger.warn('input files were removed before the task started', ids)
       return parts.loop.push(nothing)
     }
-    if (await lackedSharedTree(parts, work, task)) {
+    const files = { task, signal, staged: await stagedFilesOf(parts, work) }
+    if (
+      (await lackedSharedTree(parts, work, task)) ||
+      (await lackedLargeInputs(parts, work, files))
+    ) {
       const streams = { name: 'stderr', bytesMax: 500 }
       const printed = await readOwnFile(
         parts.workspace,
@@ -133,6 +144,7 @@ export async function collectTask(
           document.outputs.includes(rootsDirectory) && !isCheckpoint && !tranche.inputs,
         baseline: await baselineOf(parts, work, { task, isCheckpoint, isVerified }),
         inputs: () => inputsOf(parts, work),
+        large: largeResultsOf(parts, work, files),
         hasNoInputs: !inputTreeOf(work),
         isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.

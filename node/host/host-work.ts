@@ -25,7 +25,6 @@ import type { Network } from '../net/interface.ts'
 import type { Driver, LocalAccount, Resources, Submission } from '../scheduler/driver.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import type { EarlyCopies } from '../staging/early-copies.ts'
 import type { JobsSpace } from '../staging/jobs-space.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
@@ -43,12 +42,13 @@ import { SourcesFailed, type Staging } from './data/staging.ts'
 import { openTransferTotals } from './data/transfer-totals.ts'
 import type { KnownFacts } from './facts/known-facts.ts'
 import { selectedNodes } from './facts/selected-nodes.ts'
+import { createWithLinks } from './files/create-with-links.ts'
 import { processesOf, type ProcessFields } from './foreign-scripts/processes.ts'
 import { isSetByPreface, requiredMpiPlugin } from './foreign-scripts/scheduler-variables.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
 import { hostLogin } from './host-logins.ts'
 import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts'
-import { createTaskDirectories, type DirectoryPlan } from './job-directories.ts'
+import { createTaskDirectories } from './job-directories.ts'
 import type { KeptTasks } from './kept-tasks.ts'
 import { accountOf } from './local-account.ts'
 import { submitChecked } from './open-gate.ts'
@@ -169,23 +169,17 @@ async function prepareTasks(
   // The first job of an account runs a login shell, which overlaps with the transfer.
   void hostLogin(parts, account, asOwner)
   const isBatchHost = traitsOf(parts.driver.kind).hasSchedulerCommands
-  const copies = workspace.earlyCopies(id)
-  try {
-    const inputs = await fetchInputs(parts, work, { account, mayDownload, signal }, copies)
-    if (!inputs) return false
-    const environment = await environmentFor(parts, work, account)
-    const token =
-      work.tranche.maySubmit &&
-      (await parts.taskSubmission.tokenFor(work.tranche, work.document.user, signal))
-    const plan = { ...work, ...inputs, site, account, environment, isBatchHost, copies, token }
-    const privateVariables = asOwner?.in_place && parts.privateVariablesOf?.(work.job)
-    const isRental = work.contract.startEpochMs !== undefined
-    const share = (all: DirectoryPlan) => parts.data.inputs.share(workspace, all, signal)
-    const sharing = inputTreeOf(work) && { isRental, share }
-    await createTaskDirectories(parts, { ...plan, ...sharing, privateVariables }, signal)
-  } finally {
-    if (hasInputs(work)) await copies.remove()
-  }
+  const inputs = await fetchInputs(parts, work, { account, mayDownload, signal })
+  if (!inputs) return false
+  const environment = await environmentFor(parts, work, account)
+  const token =
+    work.tranche.maySubmit &&
+    (await parts.taskSubmission.tokenFor(work.tranche, work.document.user, signal))
+  const plan = { ...work, ...inputs, site, account, environment, isBatchHost, token }
+  const privateVariables = asOwner?.in_place && parts.privateVariablesOf?.(work.job)
+  const isRental = work.contract.startEpochMs !== undefined
+  const create = inputTreeOf(work) ? createWithLinks : createTaskDirectories
+  await create(parts, { ...plan, isRental, privateVariables }, signal)
   if (account && isBatchHost && !usesSudo()) {
     await requireAccess(account, workspace.directory(id, tasks[0]![0]), signal)
   }
@@ -205,11 +199,10 @@ async function fetchInputs(
   parts: HostParts,
   work: Work,
   options: Pick<Staging, 'account' | 'mayDownload' | 'signal'>,
-  copies: EarlyCopies,
 ): Promise<StagedInputs | undefined> {
   const { site, store, data } = parts
   const progress = openStagingProgress(parts.loop, work.tranche.id)
-  const [trees, transfers] = [inputTreesOf(parts, work, copies), openTransferTotals(progress)]
+  const [trees, transfers] = [inputTreesOf(parts, work), openTransferTotals(progress)]
   try {
     return await stageInputs({ ...work, ...options, site, store, data, trees, transfers })
   } finally {
@@ -492,6 +485,5 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
 async function removeInputs(parts: HostParts, id: TrancheId): Promise<void> {
   const work = workOf(parts, id)
   if (work && !hasInputs(work)) return
-  const copies = parts.workspace.earlyCopies(id)
-  await Promise.all([copies.remove(), parts.store.release(stageOwner(id)), parts.data.release(id)])
+  await Promise.all([parts.store.release(stageOwner(id)), parts.data.release(id)])
 }

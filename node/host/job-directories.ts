@@ -3,7 +3,7 @@
 // time, other trees individually.
 
 import { chmod, lstat, mkdir, rm, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
@@ -12,11 +12,16 @@ import { reservedName, sizeOf, type Manifest } from '../../protocol/rules/jobs/m
 import { systemLayerPath } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { realProgramsName } from '../scheduler/batch/view.ts'
 import type { LocalAccount } from '../scheduler/driver.ts'
-import { inputListName, inputTreeName } from '../scheduler/processes/input-check.ts'
+import {
+  copyLinkedName,
+  inputListName,
+  inputTreeName,
+  linkedListName,
+} from '../scheduler/processes/input-check.ts'
 import { temporaryName } from '../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../scheduler/processes/switch-account.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
-import { modeOf as inputModeOf, type EarlyCopies } from '../staging/early-copies.ts'
+import { modeOf as inputModeOf, type CachedInputs } from '../staging/place.ts'
 import { smallBytes, smallEntries, type SmallFile } from '../staging/small-files.ts'
 import { pathsOf } from '../staging/tree-builder.ts'
 import type { Workspace } from '../staging/workspace.ts'
@@ -26,6 +31,14 @@ import { inParallel } from '../system/parallel.ts'
 import { accountFiles } from './account-files.ts'
 import { tokenName } from './children/task-commands.ts'
 import { isDataTarget } from './data/data-directory.ts'
+import { linkAsAccount } from './files/account-links.ts'
+import {
+  cachedInputsOf,
+  linkedFilesOf,
+  linkedList,
+  withoutLinked,
+  type LargeInputs,
+} from './files/staged-files.ts'
 import { dialectPreface, hasPreface } from './foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from './in-place/start.ts'
 import { initialFiles } from './initial-files.ts'
@@ -47,7 +60,12 @@ export interface DirectoryPlan {
   readonly environment: TaskEnvironment
   /** Whether the task runs under a batch scheduler, whose commands it could call. */
   readonly isBatchHost?: boolean
-  readonly copies?: EarlyCopies
+  readonly large?: LargeInputs
+  /** [FILE-3] Set if the tasks get links to `large`: when they replace a link by a copy. */
+  readonly linking?: 'on_write' | 'at_start' | undefined
+  readonly cached?: CachedInputs
+  /** The account itself adds the links to the tasks' directories. */
+  readonly omitsLinks?: boolean
   /** [CHILD-2] The token with which the tasks submit jobs. */
   readonly token?: string | undefined
   /** [OWNER-3] */
@@ -117,6 +135,7 @@ export async function createTaskDirectories(
   const plan = {
     ...given,
     manifest: initialFiles(given, clock.systemNow()),
+    cached: cachedInputsOf(given),
     // A task with an image is not recorded.
     ...(given.environment.recordsLookups && { ownFiles: await recorderFiles() }),
     ...(given.document.roots?.layers.some(({ path }) => path === systemLayerPath) && {
@@ -125,7 +144,7 @@ export async function createTaskDirectories(
     ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
   }
   const nowEpochMs = clock.systemNow()
-  const shared = await plan.share?.(plan)
+  const shared = await plan.share?.({ ...plan, manifest: withoutLinked(plan) })
   const manifest = shared?.ownPartOf(plan.manifest) ?? plan.manifest
   await createForAccount(storage, { ...plan, manifest, shared }, signal)
   const accessedEpochMs = shared?.accessedEpochMs ?? nowEpochMs
@@ -135,8 +154,11 @@ export async function createTaskDirectories(
 }
 
 /** Returns the earliest modification time of the copied inputs and the cached files of links. */
-async function oldestInputEpochMs({ tranche, manifest, inputsOf }: DirectoryPlan): Promise<number> {
+async function oldestInputEpochMs(plan: DirectoryPlan): Promise<number> {
+  const { tranche, manifest, inputsOf, large } = plan
   let oldest = Infinity
+  for (const { modifiedEpochMs } of large?.values() ?? [])
+    oldest = Math.min(oldest, modifiedEpochMs)
   const cached = new Set<string>()
   for (const task of inputsOf ? rangesValues(tranche.tasks) : [0]) {
     const { files, links = [], directoryModes = [] } = inputsOf?.(task).manifest ?? manifest
@@ -159,8 +181,13 @@ async function createForAccount(
   const { tranche, account } = plan
   if (!account || !usesSudo()) return createAll(storage, plan, signal)
   const all = [...rangesValues(tranche.tasks)]
-  const isLarge = (task: number): boolean =>
-    sizeOf(plan.inputsOf ? ownFilesOf(plan, plan.inputsOf(task)) : plan.manifest) > smallBytes
+  const planOf = (task: number): DirectoryPlan =>
+    plan.inputsOf ? planForTask(plan, task, plan.inputsOf(task)) : plan
+  const isLarge = (task: number): boolean => sizeOf(withoutLinked(planOf(task))) > smallBytes
+  const linksOf = (task: number) =>
+    linkedFilesOf(planOf(task)).map(
+      (one) => [join(storage.workspace.directory(tranche.id, task), one.file.path), one] as const,
+    )
   // Both copies exist briefly, so large trees are copied one at a time.
   const batchSize = (plan.inputsOf ? all : all.slice(0, 1)).some(isLarge) ? 1 : smallBatchSize
   for (let at = 0; at < all.length; at += batchSize) {
@@ -170,8 +197,13 @@ async function createForAccount(
       id: preparedName(tranche.id),
       tasks: tasks.map((task) => [task, task] as const),
     }
-    await copyAsAccount(storage.workspace, { tranche: tranche.id, tasks, account, signal }, () =>
-      createAll(storage, { ...plan, tranche: prepared, account: undefined }, signal),
+    const scratch = dirname(storage.workspace.directory(prepared.id, 0))
+    const asDaemon = { ...plan, tranche: prepared, account: undefined, omitsLinks: true }
+    await copyAsAccount(
+      storage.workspace,
+      { tranche: tranche.id, tasks, account, signal },
+      () => createAll(storage, asDaemon, signal),
+      () => linkAsAccount(new Map(tasks.flatMap(linksOf)), { scratch, uid: account.uid, signal }),
     )
   }
 }
@@ -219,7 +251,7 @@ async function createSmall(
 ): Promise<number[]> {
   const { tranche, document, manifest, account } = plan
   const tasks = [...rangesValues(tranche.tasks)]
-  const inputs = await smallInputs(store, manifest)
+  const inputs = !plan.large?.size && (await smallInputs(store, manifest))
   if (!inputs) return tasks
   const own = (name: string, text: string | Buffer): SmallFile => ({
     path: join(reservedName, name),
@@ -283,7 +315,12 @@ async function createOne(
   const directory = workspace.directory(tranche.id, task)
   // An earlier attempt may have transferred the tree to the account, and root must not traverse it.
   if (account) await workspace.remove(directory)
-  await workspace.place(manifest, directory, signal, plan.copies)
+  await workspace.place(
+    plan.omitsLinks ? withoutLinked(plan) : manifest,
+    directory,
+    signal,
+    plan.cached,
+  )
   for (const [name, text] of scriptsOf(plan)) {
     await writeOwnFile(directory, name, text)
   }
@@ -296,19 +333,13 @@ async function createOne(
   }
   if (!account) return
   await mkdir(join(directory, temporaryName), { recursive: true, mode: 0o700 })
-  await workspace.changeOwner(directory, account)
+  const linked = new Set(linkedFilesOf(plan).map(({ file }) => file.path))
+  await workspace.changeOwner(directory, account, linked)
 }
 
-function scriptsOf({
-  document,
-  environment,
-  manifest,
-  isBatchHost = false,
-  token,
-  ownFiles,
-  privateVariables,
-  shared,
-}: DirectoryPlan): Map<string, string | Buffer> {
+function scriptsOf(plan: DirectoryPlan): Map<string, string | Buffer> {
+  const { document, environment, manifest, token, ownFiles, privateVariables, shared } = plan
+  const { isBatchHost = false } = plan
   const refusesSubmissions =
     isBatchHost && !hasPreface(document) && !sharesCommands(document, environment)
   const files: Map<string, string | Buffer> = scriptFiles(document.script, environment, {
@@ -319,6 +350,9 @@ function scriptsOf({
   const inputs = pathsOf(manifest)
   if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)
   if (shared?.copiedFrom) files.set(inputTreeName, `${shared.copiedFrom}\n`)
+  const linked = linkedFilesOf(plan)
+  if (linked.length > 0) files.set(linkedListName, linkedList(linked))
+  if (linked.length > 0 && plan.linking === 'at_start') files.set(copyLinkedName, '\n')
   // Hides `.gridnode` from `git status`, also if the repository is above the task's directory.
   const mayHaveRepository = shared || manifest.files.some(({ path }) => path === '.git/HEAD')
   if (document.seen_at !== undefined || mayHaveRepository) files.set('.gitignore', '*\n')

@@ -48,10 +48,10 @@ closed='( ! -perm -440 -o -type d ! -perm -110 )'
 chmod u+rwx,g+rx ${reservedName}
 find ${reservedName} -mindepth 1 -maxdepth 1 ! -type l ! -path ${outsideDirectory} \\
   -exec chmod -R u+rwX,g+rX {} +
-find . -path './${reservedName}/*' ! -path './${outsideDirectory}*' -prune -o ! -type l \\( $closed -o ! -gid "$group" \\) \\
+find . -path './${reservedName}/*' ! -path './${outsideDirectory}*' -prune -o ! -type l -uid "$(id -u)" \\( $closed -o ! -gid "$group" \\) \\
   -printf '%m %C@ %P\\0' -type d ! -perm -500 -exec chmod u+rx {} \\; | ${appendOriginals}
 find . ! -type l $closed -exec chmod u+rX,g+rX {} +
-find . ! -gid "$group" -exec chgrp -h "$group" {} +; :`
+find . -uid "$(id -u)" ! -gid "$group" -exec chgrp -h "$group" {} +; :`
 const sharePaths = `top=$1
 for path; do
   [ ! -h "$path" ] && [ -e "$path" ] || break
@@ -134,7 +134,8 @@ export function withJobAccounts(workspace: Workspace): Workspace {
 
 /**
  * Calls `prepare` to write the directories of `tasks` under the prepared name, which no job account
- * can access, and then copies them to their destination as the account.
+ * can access, and then copies them to their destination as the account. `link` precedes the copy,
+ * which sets the modes and times of the directories.
  *
  * @throws Problem `account`
  */
@@ -152,6 +153,7 @@ export async function copyAsAccount(
     readonly signal: AbortSignal
   },
   prepare: () => Promise<void>,
+  link?: () => Promise<void>,
 ): Promise<void> {
   const from = dirname(workspace.directory(preparedName(tranche), 0))
   const to = dirname(workspace.directory(tranche, 0))
@@ -164,6 +166,7 @@ export async function copyAsAccount(
   await chown(to, -1, account.gid)
   await chmod(to, 0o770)
   try {
+    await link?.()
     const script = `tar -C "$0" --format=posix -cf - ${tasks.join(' ')} | "$@"`
     const copied = await run(
       [

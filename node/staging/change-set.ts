@@ -7,7 +7,7 @@
 import type { Dirent } from 'node:fs'
 import { lstat, opendir, readlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { changeSetOf, epochUsOf, isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
+import { changeSetOf, isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import { changedFilesPattern } from '../../protocol/rules/jobs/output-names.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
@@ -95,7 +95,7 @@ export async function compareWithBaseline(
 /** Returns a test for a new or changed entry that is not collected, unless there can be none. */
 function unmatchedTest(
   patterns: readonly OutputPattern[],
-  { baseline, isStagedLink }: CollectOptions & { readonly baseline: Baseline },
+  { baseline, isStagedLink, large }: CollectOptions & { readonly baseline: Baseline },
 ): ((directory: FileHandle, entry: Dirent, path: string) => Promise<boolean>) | undefined {
   const takesAll = patterns.some(({ text }) => text === '**' || text === changedFilesPattern)
   if (takesAll || baseline.isCheckpoint || !baseline.earlier.complete) return undefined
@@ -110,7 +110,10 @@ function unmatchedTest(
     }
     const input = files.get(path)
     if (!input) return true
-    const { size, mtimeMs } = await lstat(below(directory, entry.name))
-    return size !== input.sizeBytes || isNewer({ modifiedEpochUs: epochUsOf(mtimeMs) }, input)
+    const stats = await lstat(below(directory, entry.name), { bigint: true })
+    const linked = large?.linkedInput(stats)
+    if (linked) return linked.path !== path
+    const modifiedEpochUs = Number(stats.mtimeNs / 1_000n)
+    return Number(stats.size) !== input.sizeBytes || isNewer({ modifiedEpochUs }, input)
   }
 }

@@ -40,7 +40,12 @@ import { openOutputFilter } from './output-filter.ts'
 import type { Untouched } from './shared/untouched.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
-import { openTreeBuilder, type BuiltTree, type TreeBuilder } from './tree-builder.ts'
+import {
+  openTreeBuilder,
+  type BuiltTree,
+  type LargeResults,
+  type TreeBuilder,
+} from './tree-builder.ts'
 import { walkTree, type Problem, type Walk } from './walk.ts'
 
 export interface CollectOptions {
@@ -76,6 +81,7 @@ export interface CollectOptions {
   readonly external?: SendFiles | undefined
   /** Adds a change set to the tree. */
   readonly baseline?: Baseline | undefined
+  readonly large?: LargeResults | undefined
   /** Set by the workspace for a task with an overlay. */
   readonly untouched?: Untouched | undefined
 }

@@ -1,16 +1,17 @@
 // Writes a tree into a job's directory. A job may have used the directory before, so no link is
 // followed, every file is recreated, and every chunk is verified when it is read.
 
-import { rm, symlink, unlink, type FileHandle } from 'node:fs/promises'
+import { link, open, rm, symlink, unlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
+  chunkLength,
   reservedName,
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf } from '../system/failure.ts'
+import { codeOf, Failure } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import {
@@ -19,11 +20,18 @@ import {
   holeBytes,
   makeDirectory,
   openDirectories,
+  readAll,
   writeSparse,
 } from './confined.ts'
 import { setDirectoryModes } from './directory-modes.ts'
-import { modeOf, type EarlyCopies } from './early-copies.ts'
 import { quoted, StagingError, writeError } from './staging-error.ts'
+
+/** [FILE-1] The files of a tree that are in the data cache instead of the chunk store. */
+export interface CachedInputs {
+  pathOf(file: ManifestFile): string | undefined
+  /** Whether the tree gets a hard link to that path instead of a copy. */
+  readonly isLinked: (file: ManifestFile) => boolean
+}
 
 interface PlaceOptions {
   readonly store: ChunkStore
@@ -32,13 +40,23 @@ interface PlaceOptions {
   readonly where: string
   readonly manifest: Manifest
   readonly signal?: AbortSignal | undefined
-  readonly copies?: EarlyCopies | undefined
+  readonly cached?: CachedInputs | undefined
 }
 
 const fileConcurrency = 4
 const chunkConcurrency = 2
 
-/** @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL */
+export function modeOf(file: Pick<ManifestFile, 'executable' | 'mode'>): number {
+  return file.mode ?? (file.executable === 1 ? 0o755 : 0o644)
+}
+
+/** Some file systems have no hard links, and all limit their number. */
+export function linkFailed(error: unknown): never {
+  if (!['EMLINK', 'EXDEV', 'EPERM', 'ENOTSUP', 'ENOSYS'].includes(codeOf(error))) throw error
+  throw new Failure('no_links', `cannot create a hard link (${codeOf(error)})`)
+}
+
+/** @throws CHUNK_MISSING, PLACE_REFUSED, SPOOL_FULL, Failure `no_links` */
 export async function placeTree(options: PlaceOptions): Promise<void> {
   const { root, where, manifest, signal } = options
   await withDirectory(root, [reservedName], where, async () => undefined)
@@ -87,24 +105,31 @@ async function withDirectory(
 }
 
 async function placeFile(
-  { store, where, copies }: PlaceOptions,
+  { store, where, cached, signal }: PlaceOptions,
   directory: FileHandle,
   file: ManifestFile,
 ): Promise<void> {
   const name = file.path.slice(file.path.lastIndexOf('/') + 1)
-  const copy = await copies?.take(file, below(directory, name))
+  const source = cached?.pathOf(file)
+  if (source !== undefined && cached?.isLinked(file)) {
+    await rm(below(directory, name), { force: true })
+    return link(source, below(directory, name)).catch(linkFailed)
+  }
+  await using from = source === undefined ? undefined : await open(source)
   let created: FileHandle
   try {
-    created = copy?.handle ?? (await createFile(directory, name, modeOf(file)))
+    created = await createFile(directory, name, modeOf(file))
   } catch (error) {
     if (codeOf(error) !== 'EISDIR') throw writeError(error, where, file.sizeBytes)
     throw conflictError(file.path, where, 'expected a file, found a directory')
   }
   try {
-    const missing = [...file.chunks.keys()].filter((index) => !copy?.written.has(index))
-    await inParallel(missing, chunkConcurrency, (index) =>
-      store.buffers.lend((buffer) => copyChunk(store, created, { file, index, buffer })),
-    )
+    await inParallel([...file.chunks.keys()], chunkConcurrency, (index) => {
+      signal?.throwIfAborted()
+      return store.buffers.lend((buffer) =>
+        copyChunk(from ?? store, created, { file, index, buffer }),
+      )
+    })
     // The file may end with a hole.
     if (file.sizeBytes >= holeBytes) await created.truncate(file.sizeBytes)
     await created.chmod(modeOf(file))
@@ -119,18 +144,18 @@ async function placeFile(
 }
 
 async function copyChunk(
-  store: ChunkStore,
+  from: ChunkStore | FileHandle,
   to: FileHandle,
   chunk: { readonly file: ManifestFile; readonly index: number; readonly buffer: Buffer },
 ): Promise<void> {
   const { file, index, buffer } = chunk
-  const hash = file.chunks[index]
-  const length = hash && (await store.readInto(hash, buffer))
-  if (length === undefined) {
+  const [hash, offset] = [file.chunks[index]!, index * limits.chunkBytes]
+  const length = await ('fd' in from ? readAll(from, buffer, offset) : from.readInto(hash, buffer))
+  if (length !== chunkLength(file.sizeBytes, index)) {
     const what = `chunk ${hash} of ${quoted(file.path)} is not in the spool`
     throw new StagingError('CHUNK_MISSING', `${what}; fetch the tree again`)
   }
-  await writeSparse(to, buffer.subarray(0, Number(length)), index * limits.chunkBytes)
+  await writeSparse(to, buffer.subarray(0, length), offset)
 }
 
 function conflictError(path: string, where: string, what: string): StagingError {

@@ -8,7 +8,7 @@ import { decodeRequest, encodeFrameHead } from './frames.ts'
 export interface ServeOptions {
   /** The request as received. */
   readonly header: string
-  readonly store: ChunkStore
+  readonly store: Pick<ChunkStore, 'readSmall' | 'readInto'>
   /** Returns whether the peer may fetch this chunk. A refusal does not reveal whether it exists. */
   allowed(scope: string, hash: Hash): boolean
   readonly signal?: AbortSignal

@@ -21,7 +21,6 @@ import {
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import type { EarlyCopies } from './early-copies.ts'
 import { chunksPerRequest, encodeRequest, openFrameReader, type FrameReader } from './frames.ts'
 import { StagingError } from './staging-error.ts'
 import { loadPackedTree, treeRefused, withAttributes } from './stored-tree.ts'
@@ -55,18 +54,13 @@ export interface FetchOptions {
   readonly bytesMax?: number
   /** An estimate of that size. The default is `bytesMax`. */
   readonly bytesExpected?: number
-  /** Also receives the chunks of the files. */
-  readonly copies?: EarlyCopies | undefined
 }
 
 /** The destination of fetched chunks. `put` verifies a chunk against its hash. */
 export type ChunkSink = Pick<ChunkStore, 'has' | 'missing' | 'put' | 'requireSpace'>
 
 /** The peer from which chunks are fetched, and their destination. */
-export interface ChunkTransfer extends Pick<
-  FetchOptions,
-  'source' | 'scope' | 'signal' | 'copies'
-> {
+export interface ChunkTransfer extends Pick<FetchOptions, 'source' | 'scope' | 'signal'> {
   readonly store: ChunkSink
 }
 
@@ -132,7 +126,6 @@ export async function fetchSelected(
   // A tree that waits for space is fetched many times, and must not add to its owner each time.
   await fetchInto(options, chunks, options.onProgress, async () => {
     await store.retain(owner, [...chunks.keys(), ...packing])
-    await options.copies?.expect(files)
   })
   return (await withAttributes(store, options.treeHash, { manifest, packing })).manifest
 }
@@ -420,7 +413,6 @@ async function storeChunk(state: FetchState, hash: Hash, bytes: Buffer): Promise
     }
   }
   if (isValid) {
-    await options.copies?.write(hash, bytes)
     arrived(state, hash)
     return
   }

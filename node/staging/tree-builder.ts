@@ -2,7 +2,7 @@
 // limit is listed as a problem, so that the other files are still returned. Only a full spool
 // aborts the build.
 
-import type { Stats } from 'node:fs'
+import type { BigIntStats, Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
@@ -30,7 +30,18 @@ import { reopenForReading } from './confined.ts'
 import { StagingError } from './staging-error.ts'
 import type { Problem } from './walk.ts'
 
+/** [FILE-4] Keeps the large files of a task in the data cache instead of the chunk store. */
+export interface LargeResults {
+  /** No smaller file is concerned. */
+  readonly bytesMin: number
+  /** Returns the input to which a file is a link, as the task has seen it. */
+  linkedInput(stats: BigIntStats): ManifestFile | undefined
+  /** Returns undefined if the chunk store must take the file. @throws FILE_CHANGED */
+  add(file: FileHandle, path: string): Promise<ManifestFile | undefined>
+}
+
 interface BuildOptions {
+  readonly large?: LargeResults | undefined
   readonly store: ChunkStore
   /**
    * Size limit for new and changed files. The standard streams have a separate limit of this size.
@@ -159,13 +170,20 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     problem,
     stored,
     async file(path, handle, stats) {
+      const large = stats.size >= (options.large?.bytesMin ?? 0) ? options.large : undefined
+      const linked = large?.linkedInput(await handle.stat({ bigint: true }))
+      if (linked) return stored({ ...linked, path })
       // A file with the size of its input must be read to determine whether it has changed.
       const input = inputs.get(path)
       const mayBeInput = input?.sizeBytes === stats.size
       if (!mayBeInput && !admit(path, stats.size)) return
       try {
         await using open = await reopenForReading(handle)
-        const file = withAttributes(await store.addFile(open, path, input?.chunks), stats)
+        const cached = await large?.add(open, path)
+        const file = withAttributes(
+          cached ?? (await store.addFile(open, path, input?.chunks)),
+          stats,
+        )
         if (mayBeInput) stored(file)
         else files.set(path, file)
       } catch (error) {

@@ -45,9 +45,8 @@ import {
   restoreAccess,
 } from './confined.ts'
 import { openDiskReserve } from './disk-reserve.ts'
-import { modeOf, openEarlyCopies, type EarlyCopies } from './early-copies.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
-import { placeTree } from './place.ts'
+import { modeOf, placeTree, type CachedInputs } from './place.ts'
 import { removeTree } from './removal.ts'
 import {
   placeSentinel,
@@ -60,7 +59,7 @@ import { openTaskMount, withMerged } from './shared/overlay.ts'
 import { readSharedTree, readTreeIndex, type SharedTree } from './shared/tree-record.ts'
 import { findUntouched } from './shared/untouched.ts'
 import { openSmallFiles } from './small-files-thread.ts'
-import type { PlaceSmall } from './small-files.ts'
+import { smallBytes, type PlaceSmall } from './small-files.ts'
 import { StagingError, writeError } from './staging-error.ts'
 import { storePacked } from './stored-tree.ts'
 
@@ -81,10 +80,8 @@ export interface Workspace {
     manifest: Manifest,
     directory: string,
     signal?: AbortSignal,
-    copies?: EarlyCopies,
+    cached?: CachedInputs,
   ): Promise<void>
-  /** Opens the copies that a fetch for this tranche writes, and that `place` then uses. */
-  earlyCopies(trancheId: TrancheId): EarlyCopies
   /**
    * Creates the directories of many tasks with a few small files each. Returns the tasks for which
    * that failed, which need `place`.
@@ -126,6 +123,7 @@ export interface Workspace {
   changeOwner(
     directory: string,
     account: { readonly uid: number; readonly gid: number },
+    except?: ReadonlySet<string>,
   ): Promise<void>
   /** Removes a job's directory, and the tranche's directory once it is empty. Idempotent. */
   remove(directory: string): Promise<void>
@@ -235,10 +233,11 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     { files }: Manifest,
     directory: string,
     signal: AbortSignal | undefined,
+    cached: CachedInputs | undefined,
   ): Promise<readonly ManifestFile[]> => {
     const [tranche, task] = namesOf(directory)
-    const isSmall = ({ chunks, sizeBytes }: ManifestFile): boolean =>
-      chunks.length === 1 && sizeBytes <= placedBytesMax
+    const isSmall = (file: ManifestFile): boolean =>
+      file.chunks.length === 1 && file.sizeBytes <= placedBytesMax && !cached?.pathOf(file)
     const left = files.filter((file) => !isSmall(file))
     const all = files.filter(isSmall)
     for (let at = 0; at < all.length; at += placeBatchSize) {
@@ -260,18 +259,19 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   return {
     directory: directoryOf,
-    earlyCopies: (trancheId) => openEarlyCopies(root, `${trancheId}.early`, reserve),
-    async place(manifest, directory, signal, copies) {
-      const sizeBytes = sizeOf(manifest) - (copies?.bytesOf(manifest.files) ?? 0)
-      using _ = await reserve.claim(sizeBytes)
+    async place(manifest, directory, signal, cached) {
+      const written = manifest.files.filter((file) => !cached?.isLinked(file))
+      using _ = await reserve.claim(sizeOf({ ...manifest, files: written }))
       const created: string[] = []
       try {
         await using handle = await makeDirectories(root, namesOf(directory), directory, created)
         // The contents of an existing directory cannot be trusted.
         const isNew = created.includes(namesOf(directory)[1])
-        const files = isNew ? await placeSmallOf(manifest, directory, signal) : manifest.files
+        const files = isNew
+          ? await placeSmallOf(manifest, directory, signal, cached)
+          : manifest.files
         const rest = { ...manifest, files }
-        await placeTree({ store, root: handle, where: directory, manifest: rest, signal, copies })
+        await placeTree({ store, root: handle, where: directory, manifest: rest, signal, cached })
       } catch (error) {
         // An incomplete tree is useless.
         if (created.includes(namesOf(directory)[1])) await remove(directory)
@@ -298,7 +298,12 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         outsideOf !== undefined &&
         (await opened(directory, (handle) => hasOutsideWrites(handle, outsideOf)))
       const mayBeSmall =
-        streams && !hasOutside && !external && !collectOptions.roots && /^\d+$/.test(task)
+        (collectOptions.large?.bytesMin ?? Infinity) > smallBytes &&
+        streams &&
+        !hasOutside &&
+        !external &&
+        !collectOptions.roots &&
+        /^\d+$/.test(task)
       const comparison =
         baseline &&
         (await opened(directory, (handle) =>
@@ -363,12 +368,12 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       await using running = await openTaskMount(overlay, directory)
       return await (running ? read(running) : withMerged(overlay, directory, read))
     },
-    async changeOwner(directory, account) {
+    async changeOwner(directory, account, except) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)
       await using parent = await openDirectory(root, namesOf(directory)[0])
       await chmod(pathOf(parent), 0o711)
-      await opened(directory, (handle) => chownTree(handle, account))
+      await opened(directory, (handle) => chownTree(handle, account, except))
     },
     remove,
     async removeTasks(trancheId, tasks) {
@@ -398,6 +403,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
 async function chownTree(
   directory: FileHandle,
   account: { readonly uid: number; readonly gid: number },
+  except: ReadonlySet<string> | undefined,
 ): Promise<void> {
   const { uid, gid } = account
   const visit = async (path: string): Promise<void> => {
@@ -405,7 +411,7 @@ async function chownTree(
     for (const entry of entries) {
       const inside = join(path, entry.name)
       if (entry.isDirectory()) await visit(inside)
-      await lchown(inside, uid, gid)
+      if (!except?.has(relative(pathOf(directory), inside))) await lchown(inside, uid, gid)
     }
   }
   await visit(pathOf(directory))

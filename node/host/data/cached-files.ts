@@ -13,7 +13,7 @@ import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { download } from '../../data/download.ts'
 import { DataError, type CacheRequest, type TicketSource } from '../../data/interface.ts'
 import { openRetries } from '../../data/retries.ts'
-import { assembleFile } from '../../staging/assemble-file.ts'
+import { openAssembler } from '../../staging/assemble-file.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Staging } from './staging.ts'
 import type { Transfer } from './transfer-totals.ts'
@@ -83,7 +83,6 @@ export function openCachedFiles(staging: Staging): CachedFiles {
       }),
     local(file, scope) {
       const { executable, sizeBytes } = file
-      const peer = trees.submitted?.peer
       const pending = pendingOf('home', {
         name:
           scope === 'home'
@@ -91,7 +90,10 @@ export function openCachedFiles(staging: Staging): CachedFiles {
             : localCacheName(contentIdOf(file), document.key),
         sizeBytes,
         fill: (path, stop, onBytes) =>
-          assembleFile({ file, path, store, peer, signal: stop, onBytes }).catch(asResumable),
+          openAssembler(
+            store,
+            trees.submitted?.peer,
+          )({ file, path, signal: stop, onBytes }).catch(asResumable),
       })
       const fetch = async (): Promise<string> => {
         const path = await pending.fetch()
@@ -104,7 +106,7 @@ export function openCachedFiles(staging: Staging): CachedFiles {
 }
 
 /** The cache retains a partial file only after the error `unavailable`. */
-function asResumable(error: unknown): never {
+export function asResumable(error: unknown): never {
   if (codeOf(error) !== 'TRANSFER_INTERRUPTED') throw error
   throw new DataError('unavailable', messageOf(error))
 }

@@ -5,9 +5,15 @@ import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { inputsMissingCode } from '../../../protocol/rules/jobs/run.ts'
 import { isUnpackedIntact } from '../../data/cache-directory.ts'
 import { get } from '../../loop/tables.ts'
-import { inputsMissingName, inputTreeName } from '../../scheduler/processes/input-check.ts'
+import {
+  copyLinkedName,
+  inputsMissingName,
+  inputTreeName,
+  linkConflictName,
+} from '../../scheduler/processes/input-check.ts'
 import { readSharedTree } from '../../staging/shared/tree-record.ts'
 import { Failure, ignoring } from '../../system/failure.ts'
+import { filesDirectory, readStagedFiles, stateOf, type StagedFile } from '../files/staged-files.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
 import { unrenamedDirectory } from './overlay-check.ts'
 
@@ -41,13 +47,52 @@ export async function lackedSharedTree(parts: HostParts, work: Work, task: numbe
     const what = `the task could not rename the input directory ${name} in an overlay`
     throw new Failure('overlay', `${what}; this site gives the next attempt a copy`)
   }
-  if (!(await workspace.marker(directory, [inputTreeName]))) return false
-  const request = await workspace
-    .peek(directory, inputTreeName, { offset: 0, bytesMax: 1 })
-    .catch(ignoring('ESTALE', 'PATH_REFUSED'))
-  if (!request?.bytes.length) return false
+  if (!(await isRequested(parts, directory, inputTreeName))) return false
   if (!(await isUnpackedIntact(tree.path))) throw cleaned('input files of the task')
   return true
+}
+
+async function isRequested({ workspace }: HostParts, directory: string, name: string) {
+  if (!(await workspace.marker(directory, [name]))) return false
+  const request = await workspace
+    .peek(directory, name, { offset: 0, bytesMax: 1 })
+    .catch(ignoring('ESTALE', 'PATH_REFUSED'))
+  return Boolean(request?.bytes.length)
+}
+
+export async function stagedFilesOf(
+  { data }: HostParts,
+  work: Work,
+): Promise<readonly StagedFile[]> {
+  return inputTreeOf(work)
+    ? readStagedFiles(filesDirectory(data.jobsDirectory, work.tranche.id))
+    : []
+}
+
+/**
+ * [FILE-6] Returns whether the task has not finished copying its large inputs, and so never started.
+ * @throws Failure `cleaned`, and `link` if the task must run again with copies
+ */
+export async function lackedLargeInputs(
+  parts: HostParts,
+  work: Work,
+  { task, staged }: { readonly task: number; readonly staged: readonly StagedFile[] },
+): Promise<boolean> {
+  if (staged.length === 0) return false
+  const [directory, state] = [
+    parts.workspace.directory(work.tranche.id, task),
+    await stateOf(staged),
+  ]
+  if (state === 'removed') throw cleaned('input files of the task')
+  // A task can feign a conflict, but its user then gets no further chance to.
+  const hasConflict =
+    staged[0]!.isCopiedOnWrite && (await parts.workspace.marker(directory, [linkConflictName]))
+  if (state === 'changed' || hasConflict) {
+    parts.data.inputs.avoidLinks(work)
+    const what = 'a large input could not be copied before it was changed'
+    throw new Failure('link', `${what}; this site gives the next attempt a copy`)
+  }
+  return isRequested(parts, directory, copyLinkedName)
 }
 
 /**

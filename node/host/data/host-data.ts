@@ -4,11 +4,13 @@ import { realpath } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import { clusterSettingsOf } from '../../config/cluster.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
 import type { DataConfig } from '../../config/data.ts'
 import { diskBytes as sizeOfDisk } from '../../data/cache-directory.ts'
+import { removeTree } from '../../data/cache-tree.ts'
 import { openDataCache } from '../../data/cache.ts'
 import type { ImageSupport } from '../../data/image-support.ts'
 import type { DataCache, HttpClient } from '../../data/interface.ts'
@@ -19,6 +21,8 @@ import type { Counters } from '../../system/counters.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { openDataObserver } from '../data-capacity.ts'
+import { openFileIndex, type FileIndex } from '../files/file-index.ts'
+import { filesDirectory } from '../files/staged-files.ts'
 import type { TicketClient } from '../ticket-client.ts'
 import { removeDataDirectory, tranchesWithData } from './data-directory.ts'
 import { openInputSharing, type InputSharing } from './shared-inputs.ts'
@@ -27,6 +31,9 @@ export interface HostData {
   /** The real path of `staging.jobs`. */
   readonly jobsDirectory: string
   readonly cache: DataCache
+  readonly files: FileIndex
+  /** Whether tasks run in their directories, and so can have links to cached files. */
+  readonly sharesFiles: boolean
   readonly inputs: InputSharing
   readonly client: HttpClient
   readonly tickets: TicketClient
@@ -80,7 +87,13 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   current.reloaded.add(() => void cache.trim().catch(warn))
   const inputs = openInputSharing({ jobsDirectory, cache, driver, logger })
   const release = async (tranche: TrancheId): Promise<void> => {
-    await Promise.all([removeDataDirectory(jobsDirectory, tranche), inputs.remove(tranche)])
+    await Promise.all([
+      removeDataDirectory(jobsDirectory, tranche),
+      inputs.remove(tranche),
+      removeTree(filesDirectory(jobsDirectory, tranche)),
+      // Versions up to 0.5.0 wrote large inputs there during their transfer.
+      removeTree(join(jobsDirectory, `${tranche}.early`)),
+    ])
     await cache.release(tranche)
   }
   // A database that was restored from a backup may lack the records of some tranches.
@@ -91,6 +104,8 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   return {
     jobsDirectory,
     cache,
+    files: openFileIndex(join(jobsDirectory, 'cache'), cache),
+    sharesFiles: traitsOf(driver.kind).images === 'unpacked',
     inputs,
     client,
     tickets,

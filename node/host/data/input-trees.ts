@@ -14,7 +14,6 @@ import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manife
 import type { Inbox } from '../../attachments/inbox.ts'
 import type { Network } from '../../net/interface.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
-import type { EarlyCopies } from '../../staging/early-copies.ts'
 import { StagingError } from '../../staging/staging-error.ts'
 import { joinChunks, loadTree } from '../../staging/stored-tree.ts'
 import { fetchSelected, type FetchOptions } from '../../staging/transfer.ts'
@@ -43,7 +42,6 @@ export function inputTreesOf(
     inbox,
   }: { site: string; network: Network; store: ChunkStore; inbox: Inbox },
   { tranche, document }: { readonly tranche: HostTranche; readonly document: JobDocument },
-  copies?: EarlyCopies,
 ): InputTrees {
   const { id, home, contract, inputs } = tranche
   const source: FetchOptions['source'] = {
@@ -60,7 +58,7 @@ export function inputTreesOf(
       async fetch(select, options) {
         if (!peer) return (await loadTree(store, hash)).manifest
         await inbox.store(home, common)
-        return fetchSelected({ ...common, ...peer, ...options, copies }, select)
+        return fetchSelected({ ...common, ...peer, ...options }, select)
       },
     }
   }

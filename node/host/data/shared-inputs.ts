@@ -39,6 +39,10 @@ export interface InputSharing {
     plan: DirectoryPlan,
     signal: AbortSignal,
   ): Promise<SharedInputs | undefined>
+  /** [FILE-3] Returns undefined if the large inputs are written like the others. */
+  linking(workspace: Workspace, plan: DirectoryPlan): Promise<DirectoryPlan['linking']>
+  /** Has this user's tasks copy their large inputs from now on. */
+  avoidLinks(plan: Pick<DirectoryPlan, 'tranche' | 'document'>): void
   /** Returns what the driver must know about a staged tranche. */
   submitted(tranche: TrancheId): Promise<Pick<Submission, 'inputTree'>>
   /** Gives this user copies from now on, where a task could rename a directory. */
@@ -66,6 +70,7 @@ const [entryBytes, pathFactor] = [8_192, 8]
 export function openInputSharing(parts: SharingParts): InputSharing {
   const { jobsDirectory, cache, driver, logger } = parts
   const [seenTrees, renamingUsers] = [new Set<string>(), new Set<string>()]
+  const conflictingUsers = new Set<string>()
   let support: Promise<OverlaySupport> | undefined
   const directoryOf = (id: TrancheId): string => join(jobsDirectory, treeDirectoryName(id))
   const remove = (id: TrancheId): Promise<void> => removeTree(directoryOf(id))
@@ -84,11 +89,7 @@ export function openInputSharing(parts: SharingParts): InputSharing {
     const { mounts, showsRenames } = await support
     if (!mounts || manifest.directoryModes?.length === 0) return mounts
     // A directory of the tree cannot be renamed. The task must then be noticed, and run again.
-    const canRepeat = document.rerun !== 0 && !renamingUsers.has(userOf(plan))
-    const isRecorded =
-      environment.recordsLookups === true &&
-      !manifest.files.some(({ path }) => path === unrecordedName)
-    return showsRenames && isRecorded && canRepeat
+    return showsRenames && isRecordedAndRepeatable(plan) && !renamingUsers.has(userOf(plan))
   }
 
   return {
@@ -98,8 +99,16 @@ export function openInputSharing(parts: SharingParts): InputSharing {
       return tree ? { inputTree: { files: join(tree.path, filesName), work: tree.work } } : {}
     },
     avoidOverlays: (plan) => remember(renamingUsers, userOf(plan)),
+    avoidLinks: (plan) => remember(conflictingUsers, userOf(plan)),
+    async linking(workspace, plan) {
+      if (!plan.large?.size) return undefined
+      if (isRecordedAndRepeatable(plan) && !conflictingUsers.has(userOf(plan))) return 'on_write'
+      const spool = dirname(dirname(workspace.directory(plan.tranche.id, 0)))
+      const manifest = sharedPartOf(plan.tranche.id, plan.manifest)
+      return (await allowsOverlay(plan, manifest, spool)) ? undefined : 'at_start'
+    },
     async share(workspace, plan, signal) {
-      const { tranche, account, copies } = plan
+      const { tranche, account, cached } = plan
       if (traitsOf(driver.kind).images !== 'unpacked') return undefined
       if (!exceeds(plan.manifest, sharingThresholds.tree)) return undefined
       const tasks = [...rangesValues(tranche.tasks)]
@@ -123,7 +132,7 @@ export function openInputSharing(parts: SharingParts): InputSharing {
         return undefined
       }
       await mkdir(directoryOf(tranche.id), { mode: 0o700 })
-      const unpacking = { workspace, tranche: tranche.id, manifest, copies, owner, reader }
+      const unpacking = { workspace, tranche: tranche.id, manifest, cached, owner, reader }
       const entry = await cache
         .acquire({
           name,
@@ -161,6 +170,12 @@ export function openInputSharing(parts: SharingParts): InputSharing {
       }
     },
   }
+}
+
+function isRecordedAndRepeatable({ document, environment, manifest }: DirectoryPlan): boolean {
+  const isRecorded =
+    environment.recordsLookups && !manifest.files.some(({ path }) => path === unrecordedName)
+  return isRecorded === true && document.rerun !== 0
 }
 
 function userOf({ tranche, document }: Pick<DirectoryPlan, 'tranche' | 'document'>): string {

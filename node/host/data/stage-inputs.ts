@@ -4,19 +4,25 @@
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
-import type { Manifest, TreeEntries } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  withoutLinkCopies,
+  type Manifest,
+  type ManifestFile,
+  type TreeEntries,
+} from '../../../protocol/rules/jobs/manifest.ts'
 import { emptyManifest } from '../../staging/stored-tree.ts'
 import { codeOf } from '../../system/failure.ts'
+import { largeFilesOf, obtainLargeInputs } from '../files/large-inputs.ts'
 import type { DirectoryPlan } from '../job-directories.ts'
 import { earlierRecordIn } from '../lookups/task-record.ts'
 import { checkDataList } from './check-list.ts'
 import type { DataDirectory } from './data-directory.ts'
-import { invalidList, listFileOf, readDataList } from './input-trees.ts'
+import { invalidList, listFileOf, readDataList, type InputTree } from './input-trees.ts'
 import { linkInputs } from './link-inputs.ts'
 import { selectInputs, type InputGroup, type LaterTree, type Selection } from './select-inputs.ts'
 import type { Staging } from './staging.ts'
 
-export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf'>
+export type StagedInputs = Pick<DirectoryPlan, 'manifest' | 'inputsOf' | 'large'>
 
 /**
  * Returns undefined if the tranche needs downloads and `staging.mayDownload` is false.
@@ -31,16 +37,19 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
   const given = trees.later ?? trees.submitted
   const inheritedIn = (manifest: Manifest) =>
     trees.later ? listFileOf(manifest, inheritedListPath) : []
-  // A tree without any list is fetched entirely, in this one pass.
+  // A tree without any list or large file is fetched entirely, in this one pass.
   const isPlain = (manifest: Manifest): boolean =>
     !data && !roots && inheritedIn(manifest).length === 0
+  const hasLarge = ({ files }: Manifest): boolean => largeFilesOf(staging, files).length > 0
   const manifest = await given?.fetch(
     (found) =>
-      isPlain(found)
+      isPlain(found) && !hasLarge(found)
         ? found.files
         : [...inheritedIn(found), ...(trees.later ? [] : listFileOf(found, dataListPath))],
     { signal, ...(!data && !roots && { onProgress }) },
   )
+  if (given && manifest && isPlain(manifest) && hasLarge(manifest))
+    return { manifest, large: await fetchFiles(staging, given, withoutLinkCopies(manifest).files) }
   if (isPlain(manifest ?? emptyManifest)) return { manifest: manifest ?? emptyManifest }
   if (!given || !manifest) throw invalidList('the job has no input tree')
   const [inheritedFile] = inheritedIn(manifest)
@@ -70,11 +79,17 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
     return link({ ...dataList, read_only: [] })
   })
   const copied = [...selection.values()].flatMap((group) => group.copied.files)
-  await given.fetch(() => [...copied, ...earlierRecordIn(manifest, tranche.restarts)], {
-    signal,
-    onProgress,
-  })
-  return taskTrees(selection, directory, dataList.each)
+  const needed = [...copied, ...earlierRecordIn(manifest, tranche.restarts)]
+  const large = await fetchFiles(staging, given, needed)
+  return { ...taskTrees(selection, directory, dataList.each), large }
+}
+
+/** [FILE-1] Fetches large files into the data cache, and the others into the chunk store. */
+async function fetchFiles(staging: Staging, tree: InputTree, files: readonly ManifestFile[]) {
+  const large = await obtainLargeInputs(staging, tree, largeFilesOf(staging, files))
+  const options = { signal: staging.signal, onProgress: staging.transfers.onTreeProgress }
+  await tree.fetch(() => files.filter(({ chunks }) => !large.has(chunks)), options)
+  return large
 }
 
 /** Returns the tree that the owner submitted, and its verified list. */

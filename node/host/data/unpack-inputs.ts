@@ -13,7 +13,7 @@ import { reservedName, type Manifest } from '../../../protocol/rules/jobs/manife
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { removeTree } from '../../data/cache-tree.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
-import { modeOf, type EarlyCopies } from '../../staging/early-copies.ts'
+import { modeOf, type CachedInputs } from '../../staging/place.ts'
 import {
   filesName,
   indexName,
@@ -29,7 +29,7 @@ export interface Unpacking {
   readonly workspace: Workspace
   readonly tranche: TrancheId
   readonly manifest: Manifest
-  readonly copies: EarlyCopies | undefined
+  readonly cached: CachedInputs | undefined
   /** The job account, if it copies the files. It can read them, but not change them. */
   readonly reader: LocalAccount | undefined
   /** The job account, if it has an overlay. Its sandbox hides the files. */
@@ -61,7 +61,7 @@ export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
 
 /** @throws the errors of `Workspace.place` */
 export async function unpackInputs(
-  { workspace, tranche, manifest, copies, reader, owner }: Unpacking,
+  { workspace, tranche, manifest, cached, reader, owner }: Unpacking,
   entry: string,
   signal: AbortSignal,
 ): Promise<void> {
@@ -88,7 +88,7 @@ export async function unpackInputs(
   }
   await removeTree(entry)
   await mkdir(tree, { recursive: true, mode: 0o700 })
-  await workspace.place(stored ?? manifest, placed, signal, copies)
+  await workspace.place(stored ?? manifest, placed, signal, cached)
   await rmdir(join(placed, reservedName))
   if (owner) await workspace.changeOwner(placed, owner)
   await rename(placed, join(tree, filesName))

@@ -31,9 +31,12 @@ export function treeDirectoryName(tranche: string): string {
 
 /** The directory must exist. */
 export async function writeSharedTree(jobs: string, tranche: string, tree: SharedTree) {
-  const path = join(jobs, treeDirectoryName(tranche), recordName)
-  await writeFile(path, JSON.stringify(tree), { mode: 0o600, flush: true })
-  // No scratch cleaner selects a file of the future.
+  await writeLastingFile(join(jobs, treeDirectoryName(tranche), recordName), JSON.stringify(tree))
+}
+
+/** Dates the file in the future, so that no scratch cleaner selects it. */
+export async function writeLastingFile(path: string, text: string): Promise<void> {
+  await writeFile(path, text, { mode: 0o600, flush: true })
   const future = new Date(clock.systemNow() + 365 * dayMs)
   await utimes(path, future, future)
 }

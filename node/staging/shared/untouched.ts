@@ -12,7 +12,7 @@ import { hasSameContent } from '../../../protocol/rules/jobs/results.ts'
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import { ignoring } from '../../system/failure.ts'
 import { openDirectory, pathOf } from '../confined.ts'
-import { modeOf } from '../early-copies.ts'
+import { modeOf } from '../place.ts'
 import type { TreeIndex } from './tree-record.ts'
 
 export interface Untouched {

@@ -4,9 +4,11 @@ import { execFileSync } from 'node:child_process'
 import { openDataCache } from '../../../node/data/cache.ts'
 import { collectTask } from '../../../node/host/collect-task.ts'
 import { openInputSharing } from '../../../node/host/data/shared-inputs.ts'
+import { openFileIndex } from '../../../node/host/files/file-index.ts'
 import { stageTranche, type HostParts } from '../../../node/host/host-work.ts'
 import type { Driver } from '../../../node/scheduler/driver.ts'
 import { loadTree } from '../../../node/staging/stored-tree.ts'
+import type { ChunkSource } from '../../../node/staging/transfer.ts'
 import { openCounters } from '../../../node/system/counters.ts'
 import type { Hash, TrancheId } from '../../../protocol/base/ids.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
@@ -22,6 +24,9 @@ interface TaskOptions {
   readonly how?: string
   readonly report?: object
   readonly scheduler?: string
+  /** The chunks of the tranche's home, if that is another site. */
+  readonly source?: ChunkSource
+  readonly outputBytesMax?: number
 }
 
 export function shell(cwd: string, command: string): string {
@@ -50,6 +55,8 @@ export async function openHost(ctx: Context, setup: string, driver?: Driver) {
     driver: driver ?? { kind: 'federation' },
   })
   const release = (id: TrancheId) => Promise.all([inputs.remove(id), cache.release(id)])
+  const files = openFileIndex(`${jobsDirectory}/cache`, cache)
+  const data = { jobsDirectory, inputs, release, cache, files, sharesFiles: true }
   let tranches = 0
   const nextId = () => String(++tranches).padStart(16, '0') as TrancheId
   const source = workspace.directory(nextId(), 0)
@@ -104,13 +111,19 @@ export async function openHost(ctx: Context, setup: string, driver?: Driver) {
       workspace,
       loop: { tables, push: (event: never) => events.push(event) },
       driver: driver ?? { kind: options.scheduler ?? 'embedded' },
-      data: { jobsDirectory, inputs, release },
+      data,
+      inbox: { store: () => Promise.resolve() },
+      network: {
+        prepare() {},
+        fetch: (_: string, header: string, stop: AbortSignal) =>
+          options.source!.fetch(header, stop, 0),
+      },
       pool: { prepare() {}, assignedEpochMs() {}, inspectSoon() {} },
       taskSubmission: {},
       outbox: { prepare: () => Promise.resolve() },
       jobsSpace: { checkWriting: () => Promise.resolve({}) },
       logger,
-      outputBytesMax: MiB,
+      outputBytesMax: options.outputBytesMax ?? MiB,
     } as unknown as HostParts
     await stageTranche(parts, id, signal)
     assert.equal(events.pop(), { kind: 'trancheStaged', tranche: id })
@@ -126,5 +139,5 @@ export async function openHost(ctx: Context, setup: string, driver?: Driver) {
     const paths = manifest.files.map(({ path }) => path)
     return { ...event, manifest, paths, changes: manifest.changes }
   }
-  return { store, sent, stage, run, spool, cache, limit, workspace }
+  return { store, sent, stage, run, spool, cache, limit, workspace, data }
 }

@@ -2,7 +2,7 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assembleFile } from '../../../node/staging/assemble-file.ts'
+import { openAssembler } from '../../../node/staging/assemble-file.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { assert, suite } from '../../harness.ts'
 import { randomBytes } from '../../seed.ts'
@@ -20,11 +20,9 @@ t(
     writeFileSync(original, content)
     const file = await from.store.addFile(original, 'file')
     const assemble = (source: Wire): Promise<void> =>
-      assembleFile({
+      openAssembler(here.store, { source, scope: 'in/test' })({
         file,
         path,
-        store: here.store,
-        peer: { source, scope: 'in/test' },
         signal: ctx.signal,
         onBytes: () => undefined,
       })

@@ -70,32 +70,6 @@ t('transfers a tree byte for byte, and can forward it to a third site', async (c
   assert.ok(statSync(join(directory, 'in/none')).isDirectory())
 })
 
-t(
-  "large files are assembled during the fetch, and then moved into the first task's directory",
-  async (ctx) => {
-    const [home, host] = [await openSite(ctx), await openSite(ctx)]
-    const [known, repeated] = [randomBytes(4 * MiB), randomBytes(4 * MiB)]
-    await host.store.put(sha256Hex(known), known)
-    const big = Buffer.concat([repeated, known, repeated, randomBytes(5)])
-    const tree = await snapshotOf(ctx, home, { 'in/big': big, unused: randomBytes(MiB) })
-    const copies = host.workspace.earlyCopies(tranche)
-    const fetched = await fetchTree({ ...into(host, tree, wireTo(home.store)), copies })
-    const manifest = { ...fetched, files: fetched.files.filter(({ path }) => path !== 'unused') }
-    assert.equal(copies.bytesOf(manifest.files), 4 * MiB + 5)
-    const spool = join(host.workspace.directory(tranche, 0), '../..')
-    assert.equal(statSync(join(spool, `${tranche}.early`)).mode & 0o777, 0o700)
-    const { ino } = statSync(join(spool, `${tranche}.early/0`))
-    for (const task of [0, 1]) {
-      const directory = host.workspace.directory(tranche, task)
-      await host.workspace.place(manifest, directory, undefined, copies)
-      assert.ok(readFileSync(join(directory, 'in/big')).equals(big))
-      assert.equal(statSync(join(directory, 'in/big')).ino === ino, task === 0)
-    }
-    await copies.remove()
-    assert.equal(readdirSync(spool), [tranche])
-  },
-)
-
 t('requests no chunk that is present, and a repeated chunk only once', async (ctx) => {
   const [home, host] = [await openSite(ctx), await openSite(ctx)]
   const block = randomBytes(4 * MiB)
