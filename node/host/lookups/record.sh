@@ -1,10 +1,17 @@
 # shellcheck shell=sh
 # Starts the recorder in the task's directory [MISS-1]: record --task|--step COMMAND...
 # A node on which it does not run, such as one of another architecture, runs the command without it.
+# `record --copy` only copies the linked inputs. This file follows copy-linked.sh.
 
 gn_mode=$1
 shift
-if [ -e .gridnode-unrecorded ] || ! .gridnode/recorder --check 2>/dev/null; then
+if [ "$gn_mode" = --copy ] || [ -e .gridnode-unrecorded ] || ! .gridnode/recorder --check 2>/dev/null; then
+  gn_copy_linked '' || {
+    echo 'the inputs could not be copied' >>.gridnode/record-conflict
+    echo 'gridnode: the command cannot start: its inputs could not be copied' >&2
+    exit 125
+  }
+  [ "$gn_mode" != --copy ] || exit 0
   [ ! -e .gridnode/lookups-intact ] || true >.gridnode/lookups-intact || exit 125
   exec "$@"
 fi

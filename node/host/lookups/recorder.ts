@@ -5,11 +5,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { run } from '../../scheduler/processes/exec.ts'
+import { copyLinkedFunction } from '../../scheduler/processes/input-check.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { recorderBinary } from './recorder-binary.ts'
 
 export const recorderPrefix = ['/bin/sh', `${reservedName}/record`, '--task']
-export const recorderScript = `#!/bin/sh\n${readProgram('./record.sh', import.meta.url)}\n`
+export const recorderScript = `#!/bin/sh\n${copyLinkedFunction}\n${readProgram('./record.sh', import.meta.url)}\n`
 /** Shell code that exits with 1 if the recorder runs, but cannot trace. */
 export const recorderTest = `${reservedName}/recorder --task /bin/sh -c '[ -s ${reservedName}/lookups-intact ]'`
 

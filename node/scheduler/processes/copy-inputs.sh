@@ -1,7 +1,7 @@
 # Copies a shared input tree into a task's directory, in which it starts [STAGE-13]. It runs under
 # the task's account, and can be repeated after an interruption.
 #
-# Parameter: `gn_request`, the file that names the tree. Its removal shows that the copy is complete.
+# Parameter: `gn_request`, the file that names the tree.
 # shellcheck shell=sh
 
 IFS= read -r tree <"$gn_request" || exit 1
@@ -17,5 +17,3 @@ xargs -0 touch -a -h -- <"$tree/paths" || exit 1
 for list in "$tree"/mode-*; do
   [ ! -f "$list" ] || xargs -0 chmod "${list##*-}" -- <"$list" || exit 1
 done
-# An NFS client may still find the name, but reads the current content.
-true >"$gn_request" && rm "$gn_request"

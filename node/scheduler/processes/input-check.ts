@@ -17,17 +17,31 @@ export const copyLinkedName = 'copy-linked'
 /** Exists if such a link could not be made to behave as a private file. */
 export const linkConflictName = 'record-conflict'
 
-const request = `.gridnode/${inputTreeName}`
-const copyProgram = `gn_request=${request}\n${readProgram('./copy-inputs.sh', import.meta.url)}`
+/** Defines the shell function `gn_copy_linked`. */
+export const copyLinkedFunction = readProgram('./copy-linked.sh', import.meta.url)
+
+/** By the file that requests each. */
+const copyPrograms = {
+  [inputTreeName]: readProgram('./copy-inputs.sh', import.meta.url),
+  [copyLinkedName]: `${copyLinkedFunction}\ngn_copy_linked .gridnode-roots || exit 1`,
+}
 
 /**
- * Returns a command for the task's directory, which fails if the shared tree cannot be copied.
+ * Returns a command for the task's directory, which fails if the shared tree or the links cannot be
+ * copied.
  *
  * @param prefix switches to the task's account
  */
 export function copyInputs(prefix: readonly string[] = []): string {
-  const argv = [...prefix, '/bin/sh', '-c', `exec 2>>.gridnode/stderr\n${copyProgram}`]
-  return `[ ! -s ${request} ] || ${argv.map(quotedWord).join(' ')} </dev/null`
+  const commands = Object.entries(copyPrograms).map(([name, program]) => {
+    const request = `.gridnode/${name}`
+    // An NFS client may still find the name, but reads the current content.
+    const finish = 'true >"$gn_request" && rm "$gn_request"'
+    const script = `exec 2>>.gridnode/stderr\ngn_request=${request}\n${program}\n${finish}`
+    const argv = [...prefix, '/bin/sh', '-c', script]
+    return `{ [ ! -s ${request} ] || ${argv.map(quotedWord).join(' ')} </dev/null; }`
+  })
+  return commands.join(' && ')
 }
 
 const list = `.gridnode/${inputListName}`

@@ -4,7 +4,7 @@
 typedef enum {
   RUNNING,
   // The thread will stop at the exit of its call.
-  CHANGING, SUBSTITUTED, PERMITTING,
+  CHANGING, SUBSTITUTED, OBSERVED, INSERTED, PERMITTING,
   // See `transfer` in tracer.h.
   ARRIVING, ARRIVED,
 } Phase;
@@ -20,6 +20,13 @@ typedef struct Thread {
   __u64 signal_mask;
   Action action;
   long flags, result;
+  // See linked.h: how often the call has waited, and what remains to be done at its exit.
+  long attempts;
+  struct {
+    Link *held[2], *shown;
+    long address, names;
+    bool is_emptied, has_other_argument;
+  } linked;
   // The remaining fields are not cleared for a new thread.
   Registers entry;
   Target target, source;
@@ -48,7 +55,7 @@ static bool is_forced_removal(Thread *thread) {
 }
 
 static void substitute(Thread *thread, long result, int number, long first, long second) {
-  replace_call(thread->tid, thread->entry, number, first, second);
+  replace_call(thread->tid, thread->entry, number, first, second, 0);
   thread->result = result;
   thread->phase = SUBSTITUTED;
 }
@@ -108,11 +115,17 @@ static bool resolve_argument(Thread *thread, const Call *call, int position, Tar
   static Path name;
   int directory = call->traits & AT ? ARGUMENT(thread->entry, position - 2) : AT_FDCWD;
   long address = ARGUMENT(thread->entry, position - 1);
-  if (!address || !read_name(address, name)) return false;
-  if (!*name && !(call->flags && thread->flags & AT_EMPTY_PATH)) return false;
-  if (!resolve(target, directory, name, follows, use)) return false;
-  count_examinations(thread, name);
-  return true;
+  Subject *subject = &subjects[target == &thread->source];
+  subject->position = position;
+  if (address && !read_name(address, name)) return false;
+  bool allows_empty = call->flags && thread->flags & AT_EMPTY_PATH;
+  if (links && (address ? !*name && allows_empty : allows_empty || call->action == TOUCH))
+    identify_open_file(subject, proc_path(caller, "fd/", directory), BY_DESCRIPTOR);
+  if (!address || (!*name && !allows_empty)) return false;
+  bool is_resolved = resolve(target, directory, name, follows, use);
+  if (links && *name) identify(subject, target, is_resolved);
+  if (is_resolved) count_examinations(thread, name);
+  return is_resolved;
 }
 
 static void enter_path_call(Thread *thread, const Call *call) {
@@ -164,14 +177,16 @@ static void enter_path_call(Thread *thread, const Call *call) {
   else if (action != OPEN || area_of(as_seen(target->real)) == ORDINARY) thread->phase = CHANGING;
 }
 
-static void enter_call(Thread *thread) {
+// Returns NULL for an unknown call.
+static const Call *enter_call(Thread *thread) {
   static Path path;
   const Call *call = calls;
   while (call->number != (int)thread->entry.words[NUMBER]) {
     if (++call < calls + COUNT(calls)) continue;
     set_incomplete();
-    return;
+    return NULL;
   }
+  subjects[0].link = subjects[1].link = NULL;
   long first = ARGUMENT(thread->entry, 0);
   switch (call->action) {
   case LIST:
@@ -199,8 +214,9 @@ static void enter_call(Thread *thread) {
     thread->is_transferable = false;
     break;
   default:
-    enter_path_call(thread, call);
+    if (!is_on_descriptor(call, &thread->entry)) enter_path_call(thread, call);
   }
+  return call;
 }
 
 // Only mkdir(1) shows whether its caller would accept an existing directory.
@@ -291,13 +307,15 @@ static void note_failed_change(const Thread *thread, int error) {
 }
 
 static void exit_call(Thread *thread, long result) {
-  if (thread->phase == PERMITTING) repeat_call(thread->tid, thread->entry);
+  if (thread->phase == PERMITTING || thread->phase == INSERTED) repeat_call(thread->tid, thread->entry);
   else if (thread->phase == SUBSTITUTED) {
     if (result < 0 && result != -EBADF) set_incomplete();
     thread->entry.words[RESULT] = result < 0 ? result : thread->result;
     set_registers(thread->tid, thread->entry);
-  } else if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
-  else if (result >= 0) note_change(thread);
-  else note_failed_change(thread, -result);
+  } else if (thread->phase == CHANGING) {
+    if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
+    else if (result >= 0) note_change(thread);
+    else note_failed_change(thread, -result);
+  }
   thread->phase = RUNNING;
 }

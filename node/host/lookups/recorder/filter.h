@@ -8,6 +8,10 @@ typedef enum {
 
 // AT: a descriptor precedes each path. NO_FOLLOW: the call acts on a link itself.
 enum { AT = 1, NO_FOLLOW = 2 };
+// The call returns a file's status, or changes its owner or another attribute.
+enum { STATUS = 4, OWNER = 8, ATTRIBUTE = 16 };
+// The call stops only in a task with linked inputs, or only in a process that has opened one.
+enum { IF_LINKED = 32, IF_OPENED = 64 };
 
 typedef struct {
   short number;
@@ -18,8 +22,8 @@ typedef struct {
 
 static const Call calls[] = {
   {__NR_openat, OPEN, AT, 2, 0},
-  {__NR_newfstatat, STAT, AT, 2, 4},
-  {__NR_statx, STAT, AT, 2, 3},
+  {__NR_newfstatat, STAT, AT | STATUS, 2, 4},
+  {__NR_statx, STAT, AT | STATUS, 2, 3},
   {__NR_getdents64, LIST, 0, 0, 0},
   {NR_OPENAT2, OPEN_HOW, AT, 2, 0},
   {__NR_faccessat, ACCESS, AT, 2, 0},
@@ -29,9 +33,9 @@ static const Call calls[] = {
   {__NR_statfs, STAT, 0, 1, 0},
   {__NR_getxattr, STAT, 0, 1, 0},
   {__NR_listxattr, STAT, 0, 1, 0},
-  {__NR_setxattr, STAT, 0, 1, 0},
+  {__NR_setxattr, STAT, ATTRIBUTE, 1, 0},
   {__NR_inotify_add_watch, STAT, 0, 2, 0},
-  {__NR_fchownat, STAT, AT, 2, 5},
+  {__NR_fchownat, STAT, AT | OWNER, 2, 5},
   {__NR_execve, EXECUTE, 0, 1, 0},
   {__NR_execveat, EXECUTE, AT, 2, 5},
   {__NR_flock, LOCK, 0, 0, 0},
@@ -58,15 +62,27 @@ static const Call calls[] = {
   {__NR_chroot, CHANGE_ROOT, 0, 0, 0},
   {__NR_pivot_root, CHANGE_ROOT, 0, 0, 0},
   {__NR_prctl, SET_TRACER, 0, 0, 0},
+  {__NR_lsetxattr, STAT, IF_LINKED | ATTRIBUTE | NO_FOLLOW, 1, 0},
+  {__NR_removexattr, STAT, IF_LINKED | ATTRIBUTE, 1, 0},
+  {__NR_lremovexattr, STAT, IF_LINKED | ATTRIBUTE | NO_FOLLOW, 1, 0},
+  {NR_SETXATTRAT, STAT, IF_LINKED | ATTRIBUTE | AT, 2, 3},
+  {NR_REMOVEXATTRAT, STAT, IF_LINKED | ATTRIBUTE | AT, 2, 3},
+  {NR_FILE_SETATTR, STAT, IF_LINKED | ATTRIBUTE | AT, 2, 5},
+  {__NR_fstat, STAT, IF_OPENED | STATUS, 1, 0},
+  {__NR_fchmod, CHMOD, IF_OPENED, 1, 0},
+  {__NR_fchown, STAT, IF_OPENED | OWNER, 1, 0},
+  {__NR_fsetxattr, STAT, IF_OPENED | ATTRIBUTE, 1, 0},
+  {__NR_fremovexattr, STAT, IF_OPENED | ATTRIBUTE, 1, 0},
+  {__NR_ioctl, STAT, IF_OPENED | ATTRIBUTE, 1, 0},
 #ifdef __x86_64__
   {__NR_open, OPEN, 0, 1, 0},
   {__NR_creat, CREAT, 0, 1, 0},
-  {__NR_stat, STAT, 0, 1, 0},
-  {__NR_lstat, STAT, NO_FOLLOW, 1, 0},
+  {__NR_stat, STAT, STATUS, 1, 0},
+  {__NR_lstat, STAT, NO_FOLLOW | STATUS, 1, 0},
   {__NR_access, ACCESS, 0, 1, 0},
   {__NR_readlink, STAT, NO_FOLLOW, 1, 0},
-  {__NR_chown, STAT, 0, 1, 0},
-  {__NR_lchown, STAT, NO_FOLLOW, 1, 0},
+  {__NR_chown, STAT, OWNER, 1, 0},
+  {__NR_lchown, STAT, NO_FOLLOW | OWNER, 1, 0},
   {__NR_getdents, LIST, 0, 0, 0},
   {__NR_chmod, CHMOD, 0, 1, 0},
   {__NR_utime, TOUCH, 0, 1, 0},
@@ -143,6 +159,7 @@ static bool install_filter(void) {
   // io_uring would bypass the filter. Programs use ordinary calls without it, as on RHEL.
   return_if(BPF_JEQ, NR_IO_URING_SETUP, SECCOMP_RET_ERRNO | ENOSYS);
   for (const Call *call = calls; call < calls + COUNT(calls); call++) {
+    if (call->traits & IF_OPENED || (call->traits & IF_LINKED && !links)) continue;
     int test = program_size;
     add_statement(BPF_JMP | BPF_JEQ, call->number);
     add_statement(BPF_RET, add_conditions(call));
@@ -153,4 +170,34 @@ static bool install_filter(void) {
   // Before Linux 5.16, a filter without this flag enables mitigations that slow computation.
   return !SYS(prctl, PR_SET_NO_NEW_PRIVS, 1) &&
          !SYS(seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter);
+}
+
+// A stop reports the data of the newest filter, so an open shows whether a process has this one.
+enum { DESCRIPTOR_FILTER = 1 };
+
+// Builds the additional filter for a process that opens a linked input. It must fit on any stack.
+static void build_descriptor_filter(void) {
+  program_size = 0;
+  LOAD(arch);
+  add_statement(BPF_JMP | BPF_JEQ, ARCHITECTURE);
+  LOAD(nr);
+  for (const Call *call = calls; call < calls + COUNT(calls); call++)
+    if (call->number != __NR_ioctl && (call->action <= OPEN_HOW || call->traits & (IF_OPENED | STATUS)))
+      add_statement(BPF_JMP | BPF_JEQ, call->number);
+  program[program_size++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, __NR_ioctl, 0, 3);
+  LOAD(args[1]);
+  add_statement(BPF_JMP | BPF_JEQ, FS_IOC_SETFLAGS);
+  add_statement(BPF_JMP | BPF_JEQ, FS_IOC_FSSETXATTR);
+  program[1].jf = program_size - 2;
+  for (int at = 0; at < program_size; at++)
+    if (BPF_CLASS(program[at].code) == BPF_JMP && !program[at].jf) program[at].jt = program_size - at;
+  add_statement(BPF_RET, SECCOMP_RET_ALLOW);
+  add_statement(BPF_RET, SECCOMP_RET_TRACE | DESCRIPTOR_FILTER);
+}
+
+// Returns whether only that filter stops at the call, which is then not part of the record.
+static bool is_on_descriptor(const Call *call, const Registers *entry) {
+  return call->traits & IF_OPENED ||
+         (call->traits & STATUS && call->flags && (int)ARGUMENT(*entry, 0) != AT_FDCWD &&
+          ARGUMENT(*entry, call->flags - 1) & AT_EMPTY_PATH);
 }

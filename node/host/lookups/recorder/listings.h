@@ -6,6 +6,9 @@
 // descriptor is the index of the last entry that it has read, so it stays valid during deletions,
 // and across dup, fork and seekdir.
 
+// Starts the name of an unfinished copy of a linked input.
+#define COPY_PREFIX ".gridnode-copy."
+
 static struct stat top_status, own_status;
 static int order_fd, lock_fd;
 static char entry_buffer[1 << 16] __attribute__((aligned(8)));
@@ -113,7 +116,7 @@ static bool scan_directory(Fact *directory, int callers_fd, const struct stat *s
     DirectoryEntry *found;
     for (long at = 0; at < size; at += found->size) {
       found = (DirectoryEntry *)(entry_buffer + at);
-      if (is_top && is_own_name(found->name)) continue;
+      if (is_top ? is_own_name(found->name) : !!after(found->name, COPY_PREFIX)) continue;
       Fact *entry = entry_of(directory, found->name);
       if (!(is_whole = is_whole && entry)) break;
       entry->scan = directory->scan + 1;
@@ -151,8 +154,7 @@ static long copy_entries(const Fact *directory, const Registers *call, long *off
     used += size;
   }
   if (!used) return at ? -EINVAL : 0;
-  struct iovec local = {entry_buffer, used}, remote = {(void *)ARGUMENT(*call, 1), used};
-  return SYS(process_vm_writev, caller, &local, 1, &remote, 1) == (long)used ? (long)used : -EFAULT;
+  return write_memory(caller, ARGUMENT(*call, 1), entry_buffer, used) == (long)used ? (long)used : -EFAULT;
 }
 
 // Returns false if the kernel serves the call. Otherwise the descriptor must be moved to `*offset`.

@@ -3,7 +3,8 @@
 //   recorder --check        exits with 0
 //   recorder --mount ...    see mounts.h
 // It starts in the task's directory. The command keeps the id, parent, signals and descriptors of
-// this process, and the tracer is not its child. If tracing fails, the command runs nevertheless.
+// this process, and the tracer is not its child. If tracing fails, the command runs nevertheless,
+// unless linked inputs remain.
 //
 // The headers are the parts of this program. Each uses only those before it.
 
@@ -12,8 +13,12 @@
 #include "record.h"
 #include "paths.h"
 #include "listings.h"
+#include "link-list.h"
+#include "link-readers.h"
+#include "link-copy.h"
 #include "filter.h"
 #include "calls.h"
+#include "linked.h"
 #include "tracer.h"
 #include "mounts.h"
 
@@ -58,6 +63,7 @@ static bool prepare_tracer(const char *mode) {
       number_of(path) != SYS(getpid, 0) || SYS(getcwd, top, PATH_MAX) < 0 ||
       SYS(newfstatat, AT_FDCWD, ".", &top_status) || SYS(fstat, own_fd, &own_status))
     return false;
+  if (links && !watch_readers(!equals(mode, "--step"))) return false;
   if (equals(mode, "--step")) return true;
   emit(FULL, "/");
   put(put(path, home), "/.");
@@ -100,6 +106,18 @@ static bool start_tracer(const char *mode) {
   return SYS(write, down[1], "", 1) == 1 && SYS(read, up[0], &tracer, 1) == 1;
 }
 
+// [PRIVATE-6] Exits unless record.sh replaces all links by copies.
+static void copy_before_start(void) {
+  const char *words[] = {"/bin/sh", ".gridnode/record", "--copy", NULL};
+  long child = SYS(clone, SIGCHLD);
+  if (child == 0) quit(SYS(execve, *words, words, environment));
+  if (child > 0) SYS(wait4, child);
+  links = NULL;
+  if (has_entry(own_fd, "record-copied")) return;
+  set_conflict("a process could not be traced\n");
+  quit(125);
+}
+
 __attribute__((used)) void start(long *stack) {
   char **words = (char **)stack + 1;
   environment = words + *stack + 1;
@@ -110,7 +128,15 @@ __attribute__((used)) void start(long *stack) {
   // A step that the task itself has started is already traced.
   if (is_task || SYS(prctl, PR_IS_RECORDED) != -EALREADY) {
     own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (!(open_log(is_task) && start_tracer(words[1]) && install_filter()) && !set_incomplete())
+    if (!load_links() || (links && !recognizes_links())) copy_before_start();
+    bool is_first_run = links && is_task && !has_entry(own_fd, "record-traced");
+    bool is_traced = (!is_first_run || set_traced()) && open_log(is_task) &&
+                     start_tracer(words[1]) && install_filter();
+    if (links && !is_traced) {
+      if (is_first_run) SYS(unlinkat, own_fd, "record-traced");
+      copy_before_start();
+    }
+    if (!is_traced && !set_incomplete())
       fail(125, "gridnode: the command cannot start: .gridnode is not writable\n");
   }
   long error = SYS(execve, words[2], words + 2, environment);

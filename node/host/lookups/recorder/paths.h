@@ -14,6 +14,8 @@ typedef struct {
   Path given;
   // Without links and dots, up to the component that has the error.
   Path real;
+  // The link in /proc that leads to the file itself, if any. It is also set for a deleted file.
+  Path proc_link;
 } Target;
 
 static bool is_same_file(const struct stat *one, const struct stat *other) {
@@ -81,6 +83,7 @@ static void note_use(Kind use, const char *path, int mode) {
 static bool resolve(Target *target, int directory, const char *name, bool follows, Kind use) {
   static Path remaining, link;
   char *real = target->real, *end = real;
+  *target->proc_link = 0;
   if (*name != '/') {
     if (!path_of_descriptor(directory, real)) return false;
     if (real[1]) end += length_of(real);
@@ -110,6 +113,7 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
       if (!is_last) put(end, name);
     } else if (S_ISLNK(target->status.st_mode) && (*name || follows)) {
       if (++links > LINKS_MAX) return false;
+      if (!*name && inside(real, "/proc")) put(target->proc_link, real);
       if (inside(real, "/proc") ? !read_proc_link(real, link) : read_link(reachable(real), link) < 0)
         return false;
       if (length_of(link) + length_of(name) >= PATH_MAX) {

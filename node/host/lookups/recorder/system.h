@@ -3,8 +3,10 @@
 
 #include <asm/ptrace.h>
 #include <asm/stat.h>
+#include <asm/statfs.h>
 #include <asm/unistd.h>
 #include <linux/audit.h>
+#include <linux/capability.h>
 #include <linux/elf.h>
 #include <linux/errno.h>
 #include <linux/fcntl.h>
@@ -26,8 +28,10 @@
 
 // The headers of RHEL 8 lack these. They are the same on both architectures.
 enum { NR_IO_URING_SETUP = 425, NR_MOVE_MOUNT = 429, NR_OPENAT2 = 437 };
-enum { NR_FACCESSAT2 = 439, NR_FCHMODAT2 = 452 };
-enum { MAY_WRITE = 2, MAY_READ = 4 };
+enum { NR_FACCESSAT2 = 439, NR_FCHMODAT2 = 452, NR_SETXATTRAT = 463 };
+enum { NR_REMOVEXATTRAT = 466, NR_FILE_SETATTR = 469 };
+enum { MAY_WRITE = 2, MAY_READ = 4, UTIME_OMIT = (1 << 30) - 2 };
+enum { ERESTART_RESTARTBLOCK = 516, OVERFLOW_ID = 65534 };
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 #define ADD(place, amount) __atomic_add_fetch(&(place), amount, __ATOMIC_SEQ_CST)
@@ -37,7 +41,7 @@ enum { MAY_WRITE = 2, MAY_READ = 4 };
 
 #if defined __x86_64__
 enum { ARCHITECTURE = AUDIT_ARCH_X86_64, COMPAT_OPENAT = 295 };
-enum { RESULT = 10, NUMBER = 15, COUNTER = 16, REGISTERS = 27, INSTRUCTION_BYTES = 2 };
+enum { RESULT = 10, NUMBER = 15, COUNTER = 16, STACK = 19, REGISTERS = 27, INSTRUCTION_BYTES = 2 };
 static const int argument_registers[] = {14, 13, 12, 7, 9, 8};
 __asm__(".text\n.globl _start\n_start: mov %rsp, %rdi\ncall start");
 
@@ -51,7 +55,7 @@ static long system_call(long number, long a, long b, long c, long d, long e, lon
 }
 #elif defined __aarch64__
 enum { ARCHITECTURE = AUDIT_ARCH_AARCH64, COMPAT_OPENAT = 322 };
-enum { RESULT = 0, NUMBER = 8, COUNTER = 32, REGISTERS = 34, INSTRUCTION_BYTES = 4 };
+enum { RESULT = 0, NUMBER = 8, COUNTER = 32, STACK = 31, REGISTERS = 34, INSTRUCTION_BYTES = 4 };
 static const int argument_registers[] = {0, 1, 2, 3, 4, 5};
 __asm__(".text\n.globl _start\n_start: mov x0, sp\nbl start");
 
@@ -88,8 +92,8 @@ static void set_registers(int tid, Registers registers) {
 }
 
 // Replaces the call at whose entry a thread has stopped. The further arguments are 0.
-static void replace_call(int tid, Registers registers, int number, long first, long second) {
-  for (int at = 0; at < 6; at++) ARGUMENT(registers, at) = at == 0 ? first : at == 1 ? second : 0;
+static void replace_call(int tid, Registers registers, int number, long first, long second, long third) {
+  for (int at = 0; at < 6; at++) ARGUMENT(registers, at) = (long[6]){first, second, third}[at];
   registers.words[NUMBER] = number;
   set_registers(tid, registers);
 #ifdef __aarch64__
@@ -111,6 +115,11 @@ static void repeat_call(int tid, Registers registers) {
 static long read_memory(int tid, long address, void *to, size_t size) {
   struct iovec local = {to, size}, remote = {(void *)address, size};
   return SYS(process_vm_readv, tid, &local, 1, &remote, 1);
+}
+
+static long write_memory(int tid, long address, const void *from, size_t size) {
+  struct iovec local = {(void *)from, size}, remote = {(void *)address, size};
+  return SYS(process_vm_writev, tid, &local, 1, &remote, 1);
 }
 
 static void *allocate(size_t size, int sharing) {

@@ -4,6 +4,7 @@
 enum {
   TRACE_OPTIONS = PTRACE_O_TRACESECCOMP | PTRACE_O_TRACESYSGOOD | PTRACE_O_TRACECLONE |
                   PTRACE_O_TRACEFORK | PTRACE_O_TRACEVFORK | PTRACE_O_EXITKILL,
+  PEEK = WEXITED | WNOWAIT | WNOHANG | __WALL,
   // A transfer costs a process, which a short command would not repay.
   CONTENDED_STOPS_MAX = 100,
   TRACERS_PER_CORE = 4,
@@ -13,7 +14,6 @@ enum {
 
 static Thread *threads[1024], *free_threads;
 static int command_pid, first_tracer, cores;
-static __u64 reported_ns;
 
 static Thread **slot_of(int tid) {
   Thread **slot = &threads[tid % COUNT(threads)];
@@ -39,9 +39,7 @@ static void forget(Thread *thread) {
 
 // A stop costs its thread about twice the tracer's CPU time, and the tracers work in parallel.
 static __u64 add_cost(void) {
-  struct timespec used;
-  SYS(clock_gettime, CLOCK_PROCESS_CPUTIME_ID, &used);
-  __u64 added_ns = used.tv_sec * 1000000000ull + used.tv_nsec - reported_ns;
+  __u64 added_ns = clock_ns(CLOCK_PROCESS_CPUTIME_ID) - reported_ns;
   int tracers = shared->tracers;
   reported_ns += added_ns;
   return ADD(shared->cost_ns, 2 * added_ns / (tracers < cores ? tracers : cores)) / 1000000;
@@ -86,7 +84,7 @@ static bool transfer(Thread *thread) {
   if (child > 0) {
     ADD(shared->tracers, 1);
     SYS(ptrace, PTRACE_SETSIGMASK, tid, sizeof all, &all);
-    replace_call(tid, thread->entry, __NR_ppoll, 0, 0);
+    replace_call(tid, thread->entry, __NR_ppoll, 0, 0, 0);
     SYS(ptrace, PTRACE_DETACH, tid);
     forget(thread);
   }
@@ -115,12 +113,14 @@ static bool handle_entry(Thread *thread) {
     // Yama requires the thread's permission. MPI libraries need the wider one that they have set.
     long tracer = shared->allows_any_tracer ? -1 : first_tracer;
     thread->contended_stops = 0;
-    replace_call(tid, thread->entry, __NR_prctl, PR_SET_PTRACER, tracer);
+    replace_call(tid, thread->entry, __NR_prctl, PR_SET_PTRACER, tracer, 0);
     thread->phase = PERMITTING;
     return true;
   }
   set_caller(tid);
-  enter_call(thread);
+  if (links) release_links(thread);
+  const Call *call = enter_call(thread);
+  if (links) enter_linked(thread, call);
   return true;
 }
 
@@ -137,7 +137,19 @@ static void handle_exit(Thread *thread) {
     thread->is_transferable = result ? SYS(faccessat, AT_FDCWD, "/proc/sys/kernel/yama") != 0
                                      : !shared->has_other_roots;
   set_caller(thread->tid);
+  if (links) exit_linked(thread, result);
   exit_call(thread, result);
+}
+
+static void guard_links(int tid, int event) {
+  unsigned long child;
+  readers->is_traced[tid % PIDS_MAX] = true;
+  // A child has its parent's descriptors before its own first stop.
+  if (event >= PTRACE_EVENT_FORK && event <= PTRACE_EVENT_CLONE &&
+      !SYS(ptrace, PTRACE_GETEVENTMSG, tid, 0, &child) && SYS(waitid, P_PID, child, 0, PEEK) != -ECHILD)
+    readers->is_traced[child % PIDS_MAX] = true;
+  // [PRIVATE-6] A call that the record lacks may also change a link.
+  if (shared->is_incomplete && !links->are_copied && !copy_all_links()) SYS(tkill, tid, SIGKILL);
 }
 
 static void handle_stop(int tid, int status) {
@@ -156,6 +168,7 @@ static void handle_stop(int tid, int status) {
   else if (awaits_exit(thread)) thread->phase = RUNNING;
   if (thread && delivered == SIGILL)
     thread->is_illegal = read_link(proc_path(tid, "exe", -1), thread->illegal_program) > 0;
+  if (links) guard_links(tid, event);
   if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) SYS(ptrace, PTRACE_LISTEN, tid);
   else SYS(ptrace, awaits_exit(thread) ? PTRACE_SYSCALL : PTRACE_CONT, tid, 0, delivered);
 }
@@ -179,8 +192,11 @@ static void handle_death(int tid, int signal) {
     decide_listing(thread, NULL);
     if (thread->phase == CHANGING && thread->action != CHANGE_ROOT) note_interrupted(thread);
     if (thread->is_illegal && signal == SIGILL) note_anywhere(ILLEGAL, thread->illegal_program);
+    release_links(thread);
     forget(thread);
   }
+  if (links) readers->is_traced[tid % PIDS_MAX] = false;
+  if (links && tid == command_pid) refresh_marks();
   // The command's parent is notified only afterwards, and may then end the sandbox.
   if (tid == command_pid) report();
   SYS(wait4, tid, 0, __WALL | WNOHANG);
