@@ -31,6 +31,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   environment: () => measure('environment', 'current'),
   'changed-environment': () => measure('changed-environment', 'current'),
   modules: () => measure('modules', 'current'),
+  'large-inputs': () => measure('large-inputs', 'current'),
   'copy-back': () => measure('copy-back', 'current'),
   'unread-files': () => measure('unread-files', 'current'),
   recording: async () => (await import('./recording.ts')).recordingFigures(),

@@ -1,20 +1,26 @@
 // Starts an sshd with its own keys at the far end of a line, for baselines that use scp, rsync and ssh.
 
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { run } from '../../e2e/command.ts'
 import { assert, eventually, exitOf, type Context } from '../../harness.ts'
 import type { Line } from '../../wan/line.ts'
+import { cpuSecondsOf } from './machine-usage.ts'
 
 export interface Ssh {
   copy(source: string, target: string): Promise<void>
   run(script: string): Promise<void>
   sync(source: string, target: string): Promise<void>
+  /** Runs `rsync -a`, and returns the CPU time of both ends. No other child may exit meanwhile. */
+  cpuSecondsOfSync(source: string, target: string): Promise<number>
 }
 
-export async function openSsh(ctx: Context, { ends: [near, far] }: Line): Promise<Ssh> {
+export async function openSsh(
+  ctx: Context,
+  { ends: [near, far] }: Pick<Line, 'ends'>,
+): Promise<Ssh> {
   const key = join(ctx.tmp(), 'key')
   execFileSync('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key])
   mkdirSync('/run/sshd', { recursive: true })
@@ -51,11 +57,24 @@ export async function openSsh(ctx: Context, { ends: [near, far] }: Line): Promis
     const { code, err } = await run(near.within[0]!, [...near.within.slice(1), ...argv])
     assert.equal(code, 0, `${err}${log}`)
   }
+  const rsync = (flags: string, source: string, target: string): Promise<void> =>
+    client('rsync', flags, '-e', `ssh ${login.join(' ')}`, source, `${far.address}:${target}`)
+  const cpuSeconds = (): number =>
+    [process.pid, sshd.pid]
+      .map((pid) => cpuSecondsOf(readFileSync(`/proc/${pid}/stat`, 'utf8'), 'children'))
+      .reduce((sum, one) => sum + one)
   return {
     copy: (source, target) => client('scp', ...login, source, `${far.address}:${target}`),
     run: (script) => client('ssh', ...login, far.address, script),
-    sync: (source, target) =>
-      client('rsync', '-az', '-e', `ssh ${login.join(' ')}`, source, `${far.address}:${target}`),
+    sync: (source, target) => rsync('-az', source, target),
+    async cpuSecondsOfSync(source, target) {
+      const before = cpuSeconds()
+      await rsync('-a', source, target)
+      await eventually(() => spawnSync('pgrep', ['-P', String(sshd.pid)]).status === 1, {
+        what: 'the session ends',
+      })
+      return cpuSeconds() - before
+    },
   }
 }
 
