@@ -318,9 +318,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     },
     mpiDefault: () => driver.mpiDefault?.(),
     exportRules() {
-      const { noExport, exportedSoftware } = current.config.data
+      const { noExport, exportedSoftware, datasets } = current.config.data
       const limits = shareLimits(current.config.staging, parts.chunks.usage().bytesMax)
-      return { noExport, exportedSoftware, ...limits }
+      return { noExport, exportedSoftware, datasets, ...limits }
     },
     probe: core.probe,
     portAddresses: () => portAddresses(config, network),

@@ -24,7 +24,7 @@ const parallelUploads = 8
  * chunks, or its record of who uploaded them, so the missing ones are sent once more.
  */
 export async function uploadAndPost<Response>(
-  snapshot: Snapshot,
+  snapshot: Pick<Snapshot, 'chunks'>,
   client: Pick<Client, 'call'>,
   line: LiveLine,
   post: () => Promise<Response>,
@@ -41,7 +41,7 @@ export async function uploadAndPost<Response>(
 
 /** Uploads the missing chunks and returns the number of bytes sent. */
 export async function uploadSnapshot(
-  snapshot: Snapshot,
+  snapshot: Pick<Snapshot, 'chunks'>,
   client: Pick<Client, 'call'>,
   line: LiveLine,
 ): Promise<number> {
@@ -91,7 +91,7 @@ function requireSpace({ totalBytes, bytesFree }: { totalBytes: number; bytesFree
 /** `buffers` has the idle buffers for large chunks: at most one for each concurrent request. */
 async function readChunks(
   hashes: readonly Hash[],
-  { snapshot, buffers }: { snapshot: Snapshot; buffers: Buffer[] },
+  { snapshot, buffers }: { snapshot: Pick<Snapshot, 'chunks'>; buffers: Buffer[] },
   send: (contents: Uint8Array[]) => Promise<void>,
 ): Promise<void> {
   const hash = hashes[0]!
@@ -112,7 +112,7 @@ async function readChunks(
   buffers.push(buffer)
 }
 
-async function readAgain(hash: Hash, snapshot: Snapshot): Promise<Uint8Array> {
+async function readAgain(hash: Hash, snapshot: Pick<Snapshot, 'chunks'>): Promise<Uint8Array> {
   const location = snapshot.chunks.get(hash)!
   if (location.kind === 'memory') return location.content
   const content = await readInto(Buffer.allocUnsafe(location.bytes), location)

@@ -94,7 +94,7 @@ export interface Services {
   /** Returns the currently configured domains in which job owners may receive mail. */
   mailDomains(): readonly string[]
   /** Returns the current `data.no_export` and `data.export_software`, and the size limits. */
-  exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware'> & {
+  exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware' | 'datasets'> & {
     readonly spoolBytesMax: number
     readonly shareBytesMax: number
   }

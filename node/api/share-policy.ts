@@ -5,17 +5,24 @@ import type { HomeAccess, SharePolicy } from '../../protocol/api/quotes.ts'
 import type { SoftwarePolicy } from '../../protocol/api/site-software.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
-import { hasSoftware, softwareMissingAtHome } from '../../protocol/machine/model/site-platforms.ts'
+import {
+  hasSoftware,
+  mountableDatasets,
+  softwareMissingAtHome,
+} from '../../protocol/machine/model/site-platforms.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import type { Software } from '../../protocol/rules/jobs/platform/platform-term.ts'
+import { datasetWord, type Software } from '../../protocol/rules/jobs/platform/platform-term.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { accountFor, mayExport } from '../../protocol/rules/jobs/users/account-map.ts'
+import type { ClusterOffer } from '../../protocol/rules/market/offer.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { Services } from './services.ts'
 
 interface Job extends Pick<JobDocument, 'sites' | 'place' | 'user' | 'project'> {
   readonly software?: Software | undefined
 }
+
+const hostsNamedMax = 4
 
 export function sharePolicy(
   site: Pick<Services, 'self' | 'tables' | 'exportRules' | 'info' | 'mpiDefault' | 'probe'>,
@@ -81,7 +88,28 @@ export function sharePolicy(
     ...(mpiDefault !== undefined && { mpiDefault }),
     ...(exported && { software: { ...exported, hosts } }),
     ...site.exportRules(),
+    hasArchiveHosts:
+      allowed.some((offer) => offer.abilities?.includes('roots') && !offer.data?.file_layers) ||
+      // The version of a site without an offer is unknown.
+      (!isHomeAllowed && allowed.length === 0) ||
+      sites.some((name) => name !== self.site && !reader.view.get('offers', name)),
+    datasets: mirroredDatasets(site, allowed),
   }
+}
+
+function mirroredDatasets(
+  site: Pick<Services, 'self' | 'exportRules'>,
+  offers: readonly ClusterOffer[],
+) {
+  return [...site.exportRules().datasets].flatMap(
+    ([name, { path, version, homes, isMirrored }]) => {
+      if (!isMirrored || (homes.length > 0 && !homes.includes(site.self.site))) return []
+      const hosts = offers
+        .filter((offer) => mountableDatasets(offer)?.includes(datasetWord({ name, version })))
+        .map((offer) => offer.site)
+      return { name, version, path, hosts: hosts.toSorted().slice(0, hostsNamedMax) }
+    },
+  )
 }
 
 function homeAccessOf({ tables, info }: Pick<Services, 'tables' | 'info'>): HomeAccess {

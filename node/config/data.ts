@@ -12,6 +12,7 @@ import { formatBytes } from '../../protocol/base/units.ts'
 import { datasetName } from '../../protocol/rules/jobs/data/data-list.ts'
 import { publicOrigins } from '../../protocol/rules/jobs/data/data-needs.ts'
 import { datasetsMax, originName, originsMax } from '../../protocol/rules/jobs/data/job-data.ts'
+import { isMountPoint } from '../../protocol/rules/jobs/roots.ts'
 import {
   offeredData,
   offeredDataBytesMax,
@@ -26,6 +27,8 @@ interface DatasetConfig {
   readonly version: string
   /** The sites whose jobs may use the data set; empty means all. */
   readonly homes: readonly SiteName[]
+  /** [ROOT-8] */
+  readonly isMirrored?: true
 }
 
 export interface DataConfig {
@@ -113,6 +116,13 @@ export const datasetSchema = v.strictObject({
     fields.siteNames(),
     [],
     { otherwise: 'all sites' },
+  ),
+  mirrored: key(
+    'Whether the data sets of other sites with this name and version have the same files. A job of ' +
+      'this site that reads below path then sends none of them, and runs only at such sites, if ' +
+      'there are any. Requires version.',
+    fields.flag(),
+    false,
   ),
 })
 
@@ -215,7 +225,10 @@ export function buildData({ data, dataset }: DataRead): DataConfig {
     exportedSoftware: data.export_software,
     licensedModules: data.licensed_modules,
     datasets: new Map(
-      dataset.map(([name, { path, version = '', homes }]) => [name, { path, version, homes }]),
+      dataset.map(([name, { path, version = '', homes, mirrored }]) => [
+        name,
+        { path, version, homes, ...(mirrored && { isMirrored: mirrored }) },
+      ]),
     ),
   }
 }
@@ -240,6 +253,11 @@ export function* dataIssues(read: DataRead): fields.Issues {
     yield [['data', 'no_proxy'], `expected exact origins of data.allow, got "${unlisted}"`]
   }
   if (proxyResolves && proxy === '') yield [['data', 'proxy_resolves'], 'requires data.proxy']
+  for (const [name, { path, version, mirrored }] of read.dataset) {
+    const at = ['dataset', name, 'mirrored']
+    if (mirrored && version === undefined) yield [at, `requires dataset.${name}.version`]
+    if (mirrored && !isMountPoint(resolve(path))) yield [at, `other sites cannot mount ${path}`]
+  }
   const largest = offeredData(rules, { cacheBytesMax: 2 ** 50, images: 'gpu', missingDatasets: [] })
   const size = Buffer.byteLength(encode(unshape(largest)))
   if (size <= offeredDataBytesMax) return

@@ -19,7 +19,7 @@ export interface LayerRequest {
   readonly cache: DataCache
   /** See `CacheRequest`. */
   readonly owner: string
-  readonly layer: Layer
+  readonly layer: Pick<Layer, 'path' | 'bytes'>
   /** The name of the archive's cache entry [DATA-10], from which that of the layer is derived. */
   readonly archiveName: string
   /** Returns the archive's path. Not called if the layer is in the cache. */
@@ -88,17 +88,19 @@ interface Versions {
   readonly from: string
   readonly to: string
   readonly deleted: ReadonlySet<string>
+  /** Whether the directories that exist already also get the times of `from`. */
+  readonly hasSourceTimes?: boolean
   readonly signal: AbortSignal
 }
 
 /** Adds the entries of a directory that are neither replaced nor deleted. Follows no symbolic link. */
-async function linkUnchanged(versions: Versions, directory: string): Promise<void> {
+export async function linkUnchanged(versions: Versions, directory: string): Promise<void> {
   const { from, to, deleted, signal } = versions
   signal.throwIfAborted()
   const [source, target] = [join(from, directory), join(to, directory)]
   const changed = await lstat(target).catch(ignoreAbsent)
   if (changed && !changed.isDirectory()) return
-  const { atime, mtime, mode } = changed ?? (await lstat(source))
+  const { atime, mtime, mode } = changed && !versions.hasSourceTimes ? changed : await lstat(source)
   if (!changed) await mkdir(target).then(() => chmod(target, mode))
   const replaced = new Set(changed ? await readdir(target) : [])
   const kept = (await readdir(source, { withFileTypes: true })).filter(

@@ -161,6 +161,18 @@ export interface SharePolicy {
   readonly software?: SoftwarePolicy
   /** [FACT-2] Absent up to version 0.5.0. */
   readonly facts?: HomeFacts
+  /**
+   * [ROOT-7] Whether the job may run at a site that mounts only archives. This field and the next
+   * are absent up to version 0.5.0.
+   */
+  readonly hasArchiveHosts?: boolean
+  /** [ROOT-8] The site's mirrored data sets, each with some of the job's other sites that offer it. */
+  readonly datasets?: readonly {
+    readonly name: string
+    readonly version: string
+    readonly path: string
+    readonly hosts: readonly string[]
+  }[]
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]

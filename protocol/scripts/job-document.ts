@@ -235,8 +235,9 @@ function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
   const none = { cpuFeatures, programs: [], modules: [], shellModules: [] }
   if (place === 'home') return { ...none, nodeSelectors: nodeSelection }
   if (image !== undefined) return { ...none, arch: platform.arch }
-  const { arch, software, stack, homeCpu } = platform
-  const common = { ...none, arch, software, stack, homeCpu, cvmfs: facts.cvmfs ?? [] }
+  const { arch, software, stack, homeCpu, hasFileLayers, datasets } = platform
+  const data = { hasFileLayers, datasets, cvmfs: facts.cvmfs ?? [] }
+  const common = { ...none, ...data, arch, software, stack, homeCpu }
   if (software === 'system') return common
   const system = {
     ...common,

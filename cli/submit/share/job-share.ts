@@ -44,6 +44,7 @@ import { addCoordination } from './coordination.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { requireHome } from './no-export.ts'
 import { openPathRules } from './path-rules.ts'
+import { datasetsOf } from './plan-datasets.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
 import { keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
@@ -154,6 +155,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     storage: storageDirectories(terminal),
     ...sizeLimitsOf(terminal, policy),
     spoolBytesMax: policy.spoolBytesMax,
+    hasArchiveHosts: policy.hasArchiveHosts,
+    datasets: datasetsOf(policy),
     isArray: options.array !== undefined,
     isConfined: !canHaveRoots || (needsNoRoots && extra.length === 0),
     isListedOnly: noShare,

@@ -54,6 +54,10 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   readonly isRestricted: boolean
   /** Set if the daemon lists and packs it. The lists above are then empty. */
   readonly site?: SiteLayer
+  /** [ROOT-8] The `datasetWord` if hosts have it. The lists are empty too. */
+  readonly dataset?: string
+  /** [ROOT-7] The layer has further files, which are not packed. */
+  readonly isRest?: boolean
 }
 
 export interface EntryState {
@@ -62,6 +66,21 @@ export interface EntryState {
   /** Both are 0 unless the entry is a regular file. */
   readonly sizeBytes: number
   readonly changedEpochMs: number
+}
+
+export const unlistedLayer: Omit<ListedLayer, 'path' | 'label' | 'key'> = {
+  kind: 'directory',
+  isSoftware: false,
+  names: [],
+  entries: [],
+  sizeBytes: 0,
+  diskBytes: 0,
+  changedEpochMs: 0,
+  binaries: [],
+  linked: [],
+  withheld: [],
+  exposed: [],
+  isRestricted: false,
 }
 
 const entriesMax = 1_000_000

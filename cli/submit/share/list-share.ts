@@ -1,7 +1,7 @@
 // Hashes the selected files of a share, and builds the job's tree from them. A growing file is read
 // up to its current length.
 
-import { lstatSync } from 'node:fs'
+import { lstatSync, type BigIntStats } from 'node:fs'
 import { dirname, relative } from 'node:path'
 import { inParallel } from '../../../node/system/parallel.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -76,18 +76,7 @@ export async function listShare(
     signal?.throwIfAborted()
     const name = nameOf(path)
     const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
-    if (!hashed) return
-    const { hashes, stats } = hashed
-    const sizeBytes = Number(stats.size)
-    hashes.forEach((hash, index) => {
-      const start = index * limits.chunkBytes
-      const bytes = Math.min(limits.chunkBytes, sizeBytes - start)
-      if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
-    })
-    const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
-    const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
-    const mode = fileModeOf(Number(stats.mode))
-    files.push({ path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode })
+    if (hashed) files.push(treeFileOf({ name, path, ...hashed }, chunks))
   })
   cache.save()
   const generated = new Map(share.generated)
@@ -126,6 +115,28 @@ export async function listShare(
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }
+}
+
+/** Describes the file at `path` as `name`, and adds the locations of its chunks. */
+export function treeFileOf(
+  {
+    name,
+    path,
+    hashes,
+    stats,
+  }: Record<'name' | 'path', string> & { hashes: readonly Hash[]; stats: BigIntStats },
+  chunks: Map<Hash, ChunkLocation>,
+): ManifestFile {
+  const sizeBytes = Number(stats.size)
+  hashes.forEach((hash, index) => {
+    const start = index * limits.chunkBytes
+    const bytes = Math.min(limits.chunkBytes, sizeBytes - start)
+    if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
+  })
+  const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
+  const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
+  const mode = fileModeOf(Number(stats.mode))
+  return { path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode }
 }
 
 /** If the target of a link inside a part is not itself sent, only the copy is sent. */

@@ -43,6 +43,12 @@ export interface PackedLayer extends Uploaded, BinaryNeeds {
 }
 
 const concurrentUploads = 4
+const wholeFormat = ['--format=gnu', '-b', '2048']
+/** Has times as precise as those of the files beside it, so that an index stays newer than its data. */
+const restFormat = [
+  '--format=posix',
+  '--pax-option=exthdr.name=%d/pax/%f,delete=atime,delete=ctime',
+]
 
 /** Returns the archive from an earlier submission, which the daemon may no longer have. */
 export function knownArchive({ terminal }: Context, layer: ListedLayer) {
@@ -108,10 +114,11 @@ async function packWithChanges(
 }
 
 async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promise<Uploaded> {
-  const options = ['--format=gnu', '--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
+  const options = ['--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
+  const format = layer.isRest ? restFormat : wholeFormat
   // Loaded here, because most submissions pack nothing.
   const { spawn } = process.getBuiltinModule('node:child_process')
-  const tar = spawn('tar', ['-c', '-b', '2048', '-f', '-', ...options, '--null', '-T', '-'], {
+  const tar = spawn('tar', ['-c', ...format, '-f', '-', ...options, '--null', '-T', '-'], {
     cwd: dirname(layer.path),
     signal: context.signal,
     env: { PATH: '/usr/bin:/bin', LC_ALL: 'C' },

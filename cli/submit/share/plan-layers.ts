@@ -1,5 +1,6 @@
 // Decides which software and which read-only entries of `--share` become layers.
 
+import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { isInside, isMountPoint, layersMax } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess, resolveLinks, statusOf } from '../local-paths.ts'
@@ -7,6 +8,7 @@ import type { Installation } from '../software/found-software.ts'
 import { isEnvironment } from '../software/installation-above.ts'
 import { listLayer, type LayerRequest } from './list-layer.ts'
 import { usedPath, type UsedPath } from './path-uses.ts'
+import { addDataset, containsRoot } from './plan-datasets.ts'
 import {
   isCovered,
   isListed,
@@ -19,7 +21,9 @@ import {
 } from './share-draft.ts'
 
 /** A layer is sent once and shared by all tasks, so it may be larger than the files that are copied. */
-export const layerBytesMax = 32 * 2 ** 30
+export function layerBytesMax({ bytesMax, namedBytesMax, spoolBytesMax }: Draft): number {
+  return Math.max(bytesMax, namedBytesMax ?? spoolBytesMax ?? 0)
+}
 
 export const shareAdvice = 'if you may send it to other sites, add --share PATH,readonly'
 
@@ -40,6 +44,7 @@ export function addSoftware(draft: Draft, used: readonly UsedPath[]): UsedPath[]
     draft.passedLinks.push(...one.links)
     const outer = handled.findLast(({ real }) => isInside(path, real))
     if (!isMountPoint(path) || (outer && !isUnder(path, omittedOf(outer)))) continue
+    if (draft.layers.some((layer) => layer.dataset && isInside(path, layer.path))) continue
     handled.push(one)
     const isWritten = writes.some((write) => isInside(write.path, path))
     const problem = problemOf(draft, one, { path, isWritten })
@@ -55,7 +60,7 @@ export function addSoftware(draft: Draft, used: readonly UsedPath[]): UsedPath[]
     } else {
       const omitted = omittedOf(one)
       const nested = resolved.map(({ real }) => real).filter((real) => isUnder(real, omitted))
-      const bytesMax = Math.max(layerBytesMax, draft.bytesMax)
+      const bytesMax = compressionDivisor * layerBytesMax(draft)
       const linked = addLayer(draft, { path, label, isSoftware: true, omitted, nested, bytesMax })
       if (linked) further.push(...linked)
       else if (statusOf(path))
@@ -98,12 +103,11 @@ function problemOf(
 
 /** Of a read-only entry that is too large for a layer, only what the job names is sent. */
 export function addListedLayers(draft: Draft): UsedPath[] {
-  const writable = [draft.top, draft.rules.home, ...draft.writable]
   return draft.listed
     .filter(({ isReadOnly }) => isReadOnly)
     .toSorted((a, b) => a.path.length - b.path.length)
     .flatMap(({ path }) => {
-      const containsOther = [...writable, ...draft.covered].some((one) => isInside(one, path))
+      const containsOther = containsRoot(draft, path) || isInside(draft.rules.home, path)
       if (isCovered(draft, path)) return []
       if ([draft.top, draft.rules.home].some((one) => isInside(one, path))) {
         const text = `--share ${path},readonly sends only the files that the job names, because the job writes below it`
@@ -114,7 +118,7 @@ export function addListedLayers(draft: Draft): UsedPath[] {
         return usedPath(path, 'read', 'named')
 
       if (containsOther || draft.isConfined) return usedPath(path, 'read', 'linked')
-      const bytesMax = Math.max(layerBytesMax, draft.bytesMax)
+      const bytesMax = layerBytesMax(draft)
       const request = { path, label: '', isSoftware: false, omitted: [], nested: [], bytesMax }
       const linked = addLayer(draft, request)
       if (!linked) draft.selection.withheld.push(path)
@@ -124,8 +128,15 @@ export function addListedLayers(draft: Draft): UsedPath[] {
 
 /** Returns what the layer's links lead to, or undefined if the path cannot be a layer. */
 export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | undefined {
-  const isPossible = draft.layers.length < layersMax && isMountPoint(request.path)
-  const layer = isPossible ? listLayer(request, draft.rules) : undefined
+  const datasets = draft.usableDatasets.filter(
+    ({ path }) =>
+      path.startsWith(`${request.path}/`) &&
+      !request.isSoftware &&
+      !draft.rules.isIgnored(path, true),
+  )
+  const nested = [...request.nested, ...datasets.map(({ path }) => path)]
+  const isPossible = draft.layers.length + datasets.length < layersMax && isMountPoint(request.path)
+  const layer = isPossible ? listLayer({ ...request, nested }, draft.rules) : undefined
   if (!layer) return undefined
   if (layer.isRestricted && !layer.isSoftware && !isListed(draft, layer.path)) return undefined
   for (const path of layer.exposed) {
@@ -134,6 +145,7 @@ export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | unde
       advice: 'remove them, or permit the file with --share FILE',
     })
   }
+  for (const dataset of datasets) addDataset(draft, dataset)
   draft.layers.push(layer)
   draft.covered.add(layer.path)
   return layer.linked.map((path) => usedPath(path, 'read', 'linked'))

@@ -14,6 +14,7 @@ import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import { markNamedInputs } from './named-inputs.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
+import { addDatasetsAt, containsRoot, usableDatasets } from './plan-datasets.ts'
 import {
   addLayer,
   addListedLayers,
@@ -88,6 +89,8 @@ export function planShare(request: PlanRequest): Draft {
       queue.push(usedPath(path, statusOf(path)?.isFile() ? 'read' : 'parent', 'named'))
     if (!isReadOnly && statusOf(path)?.isDirectory() && !draft.isConfined) draft.writable.add(path)
   }
+  draft.usableDatasets.push(...usableDatasets(draft, queue))
+  for (const used of [...queue, ...listed]) addDatasetsAt(draft, { links: [], ...used })
   queue.push(...addSoftware(draft, queue), ...addListedLayers(draft))
   markNamedInputs(draft, queue, (path) => isStorage(draft, path))
   if (sends === 'directory') addWorkingDirectory(planner, top)
@@ -131,6 +134,7 @@ function decide(planner: Planner, used: UsedPath): void {
   const { draft } = planner
   const { path, uses, certainty, origin } = used
   const { rules, top } = draft
+  addDatasetsAt(draft, used)
   const privacy = rules.privacyOf(path)
   if (privacy === 'startup' && rules.namesOf(path).some((one) => dirname(one) === rules.home)) {
     // The task gets a generated file instead, also through another path to the home directory.
@@ -406,7 +410,7 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
   }
   const isRestricted = !mayLeave && !isWorldReadable(path)
   const isLocal = isRestricted || isUnder(path, draft.noExport)
-  const containsOther = [...draft.covered, ...draft.writable].some((one) => isInside(one, path))
+  const containsOther = containsRoot(draft, path)
   if (!isDirectory) queueSiblings(planner, used)
   if (
     !isLocal &&
@@ -424,7 +428,7 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
     const text = `${path} belongs to another user and is ${isRestricted ? 'not' : 'too large or not entirely'} world-readable`
     const advice = isRestricted
       ? shareAdvice
-      : `${shareAdvice}, for up to ${formatBytes(layerBytesMax)}`
+      : `${shareAdvice}, for up to ${formatBytes(layerBytesMax(draft))}`
     const obstacle = { text, advice, origin }
     return copiesAtHome(draft, path, obstacle)
       ? undefined

@@ -3,6 +3,7 @@
 import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
 import { binaryNeeds, joinedNeeds, readElf } from '../../../node/packing/elf.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   siteBytesVariable,
@@ -12,6 +13,10 @@ import {
   archiveIdOf,
   archivePath,
   changesPaths,
+  datasetIdOf,
+  fileLayerIdOf,
+  layerFilesPath,
+  restOf,
   type Layer,
   type Roots,
 } from '../../../protocol/rules/jobs/roots.ts'
@@ -22,8 +27,10 @@ import {
 import type { Context } from '../../base/command.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import { siteArchives } from '../home-software/site-layers.ts'
+import { totalBytes } from '../inputs.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
 import type { JobShare } from './job-share.ts'
+import { knownFiles, splitLayers, uploadFiles, type SplitLayer } from './layer-files.ts'
 import type { ListedLayer } from './list-layer.ts'
 import { knownArchive, uploadLayer, type PackedLayer, type Uploaded } from './pack-layer.ts'
 
@@ -31,7 +38,7 @@ export interface SentLayers {
   readonly roots: Roots | undefined
   /** The files of the job's tree, whose chunks the daemon has. */
   readonly archives: readonly ManifestFile[]
-  /** The estimated size of the archives that a dry run has not packed. */
+  /** The estimated size of what a dry run has not packed or hashed. */
   readonly unpackedBytes: number
   readonly options: JobOptions
 }
@@ -45,33 +52,53 @@ export async function sendLayers(
   planned: JobShare,
   line?: LiveLine,
 ): Promise<SentLayers> {
-  const own = planned.layers.filter(({ site }) => !site)
-  const sizes = own.map((one) => knownArchive(context, one)?.sizeBytes ?? estimatedBytes(one))
+  const split = splitOf(planned)
+  const own = split.filter(({ rest }) => !rest.site)
+  const sizes = own.map(
+    ({ rest, files }) =>
+      (knownArchive(context, rest)?.sizeBytes ?? estimatedBytes(rest)) + totalBytes(files),
+  )
   await checkSpoolLimit(
     context,
     sizes.reduce((sum, one) => sum + one, planned.draft.selection.bytes),
-    own[sizes.indexOf(Math.max(...sizes))]?.path,
+    own[sizes.indexOf(Math.max(...sizes))]?.rest.path,
   )
   const ofSite = await siteArchives(context, planned.layers, line)
   const packed: (PackedLayer | undefined)[] = []
-  for (const layer of planned.layers) {
-    if (layer.site) packed.push(ofSite.get(layer.path))
-    else
-      packed.push(await (line ? uploadLayer(context, layer, line) : knownArchive(context, layer)))
+  const [layers, archives]: [Layer[], ManifestFile[]] = [[], []]
+  let unpackedBytes = 0
+  for (const one of split) {
+    const { rest } = one
+    const { path, kind, site, dataset } = rest
+    const archive =
+      site || dataset
+        ? ofSite.get(path)
+        : await (line ? uploadLayer(context, rest, line) : knownArchive(context, rest))
+    const files = await (line ? uploadFiles(context, one, line) : knownFiles(context, one))
+    const fileBytes = totalBytes(line ? files : one.files)
+    const bytes = (ofSite.get(path) ?? rest).diskBytes + fileBytes
+    const layer = { path, kind, archive: idOf(rest, archive, files), bytes }
+    packed.push(archive)
+    layers.push(layer)
+    archives.push(
+      ...(archive ? treeFiles(rest.isRest ? restOf(layer) : layer, archive) : []),
+      ...files.map((file) => ({ ...file, path: `${layerFilesPath(layer)}/${file.path}` })),
+    )
+    unpackedBytes += (archive ? 0 : estimatedBytes(rest)) + fileBytes - totalBytes(files)
   }
-  const layers = planned.layers.map(({ path, kind, diskBytes, key }, at): Layer => {
-    const archive = packed[at] ? archiveIdOf(packed[at]) : sha256Hex(key)
-    return { path, kind, archive, bytes: ofSite.get(path)?.diskBytes ?? diskBytes }
-  })
-  const archives = packed.flatMap((one, at) => (one ? treeFiles(layers[at]!, one) : []))
   const needs = joinedNeeds([
     ...planned.layers.map(
       (layer, at) => layer.site ?? packed[at] ?? binaryNeeds(layer.binaries.map(readElf)),
     ),
     binaryNeeds(planned.draft.software.programs.map(readElf)),
   ])
-  const platform = { ...planned.options.platform, ...needs }
-  const unpacked = planned.layers.filter((_, at) => !packed[at])
+  const datasets = planned.layers.flatMap(({ dataset }) => dataset ?? [])
+  const platform = {
+    ...planned.options.platform,
+    ...needs,
+    ...(split.some(({ rest }) => rest.isRest) && { hasFileLayers: true as const }),
+    ...(datasets.length > 0 && { datasets }),
+  }
   const positions = planned.layers.flatMap(({ site }, at) => (site ? at : []))
   const siteSizes = new Map(
     positions.map((at) => [
@@ -88,16 +115,37 @@ export async function sendLayers(
   return {
     roots: planned.roots && { ...planned.roots, layers },
     archives: [...new Map(archives.map((file) => [file.path, file])).values()],
-    unpackedBytes: unpacked.reduce((sum, one) => sum + estimatedBytes(one), 0),
+    unpackedBytes,
     options: { ...options, ...(Object.keys(platform).length > 0 && { platform }) },
   }
+}
+
+/** [ROOT-7] A released site cannot run a job that needs a full record or its home's software anyway. */
+function splitOf({ layers, options, share, draft }: JobShare): SplitLayer[] {
+  const { hasArchiveHosts, selection } = draft
+  const whole = layers.map((rest) => ({ rest, files: [] }))
+  if (hasArchiveHosts === undefined) return whole
+  const check = checkOf({ environment: options.environment ?? [], seen_at: share.root })
+  const excludesThem =
+    (check?.full && check.required && !options.sites?.length) ||
+    options.place === 'home' ||
+    options.platform?.software !== undefined ||
+    layers.some(({ dataset }) => dataset)
+  if (hasArchiveHosts && !excludesThem) return whole
+  return splitLayers(layers, selection.files.size + selection.directories.size)
+}
+
+function idOf(layer: ListedLayer, archive: Uploaded | undefined, files: readonly ManifestFile[]) {
+  if (layer.dataset) return datasetIdOf(layer.dataset)
+  if (layer.isRest) return fileLayerIdOf(layer, files)
+  return archive ? archiveIdOf(archive) : sha256Hex(layer.key)
 }
 
 function estimatedBytes({ sizeBytes, isSoftware }: ListedLayer): number {
   return Math.ceil(sizeBytes / (isSoftware ? compressionDivisor : 1))
 }
 
-function treeFiles(layer: Layer, packed: PackedLayer): ManifestFile[] {
+function treeFiles(layer: { readonly archive: string }, packed: PackedLayer): ManifestFile[] {
   const file = (path: string, content: Uploaded | undefined): ManifestFile[] =>
     content ? [{ path, executable: 0, sizeBytes: content.sizeBytes, chunks: content.chunks }] : []
   const changes = (packed.changes ?? []).flatMap(({ base, changed, deleted }) => {

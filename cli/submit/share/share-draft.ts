@@ -2,7 +2,7 @@
 // sent: the job runs at its home, or the user is warned.
 
 import { dirname } from 'node:path'
-import type { HomeAccess } from '../../../protocol/api/quotes.ts'
+import type { HomeAccess, SharePolicy } from '../../../protocol/api/quotes.ts'
 import { isInside, type Roots } from '../../../protocol/rules/jobs/roots.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
@@ -57,6 +57,13 @@ export interface PlanRequest {
   readonly exportedSoftware: readonly string[]
   /** [SOFT-1] The layers that the site's daemon provides. */
   readonly siteLayers?: readonly ListedLayer[]
+  readonly hasArchiveHosts?: SharePolicy['hasArchiveHosts']
+  /** [ROOT-8] With real paths, the longest first. */
+  readonly datasets?: readonly Dataset[]
+}
+
+export type Dataset = NonNullable<SharePolicy['datasets']>[number] & {
+  readonly links: readonly PassedLink[]
 }
 
 type ObstacleKind = 'site_software' | 'too_large' | 'other'
@@ -79,6 +86,7 @@ export interface Draft extends PlanRequest, Selector {
   /** Directories of copies that the user cannot write to. */
   readonly foreign: Set<string>
   readonly layers: ListedLayer[]
+  readonly usableDatasets: Dataset[]
   readonly passedLinks: PassedLink[]
   readonly inPlace: Roots['in_place'][number][]
   /** Files that are shown as broken links, because only their names are needed. */
@@ -102,6 +110,7 @@ export function openDraft(request: PlanRequest): Draft {
     writable: new Set([request.top]),
     foreign: new Set(),
     layers,
+    usableDatasets: [],
     passedLinks: [],
     inPlace: [],
     placeholders: [],
@@ -146,7 +155,11 @@ export function keepAtHome(draft: Draft, obstacle: Obstacle): void {
  * @throws CommandFailure `share_too_large` if the path is too large and no site can read the original
  */
 export function withhold(draft: Draft, path: string, kind: ObstacleKind, given: Obstacle): void {
-  const obstacle = { cause: causeOf(path, kind), ...given }
+  const dataset = draft.datasets?.find((one) => one.hosts.length === 0 && isInside(path, one.path))
+  const lack = dataset
+    ? `, and no other site offers the data set ${dataset.name} ${dataset.version}`
+    : ''
+  const obstacle = { cause: causeOf(path, kind), ...given, text: given.text + lack }
   const { homeAccess, isConfined, top } = draft
   const seesOriginal = isVisibleAtHome(draft, path, kind)
   if (!seesOriginal && kind === 'too_large') {

@@ -4,7 +4,7 @@ import { formatBytes } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { printable, table } from '../../base/output.ts'
 import type { JobShare } from './job-share.ts'
-import { gitIgnoredPaths, obstacleText, sharedPaths } from './share-text.ts'
+import { datasetPaths, gitIgnoredPaths, obstacleText, sharedPaths } from './share-text.ts'
 
 const rowsShown = 100
 
@@ -16,7 +16,12 @@ export function shareJson(planned: JobShare) {
     .map((path) => ({ path, why: 'it is too large' }))
   return {
     paths: sharedPaths(planned),
-    omitted: [...omitted, ...large, ...layers.flatMap((layer) => layer.withheld)],
+    omitted: [
+      ...datasetPaths(planned),
+      ...omitted,
+      ...large,
+      ...layers.flatMap((layer) => layer.withheld),
+    ],
     gitIgnored: gitIgnoredPaths(planned),
     runsAtHome: draft.obstacles.map((one) => obstacleText(draft, one)),
     warnings: draft.warnings.map((one) => obstacleText(draft, one)),

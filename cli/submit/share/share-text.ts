@@ -47,13 +47,15 @@ export function sharedPaths({ draft, share, layers }: JobShare): SharedPath[] {
       kind: '',
       ...total,
     }))
-  const shared = layers.map(({ path, label, names, sizeBytes }): SharedPath => ({
-    path,
-    access: 'read-only',
-    kind: label,
-    files: names.length,
-    bytes: sizeBytes,
-  }))
+  const shared = layers
+    .filter(({ dataset }) => !dataset)
+    .map(({ path, label, names, sizeBytes }): SharedPath => ({
+      path,
+      access: 'read-only',
+      kind: label,
+      files: names.length,
+      bytes: sizeBytes,
+    }))
   const unsent = (access: SharedPath['access']) => (path: string) => ({
     path,
     access,
@@ -71,6 +73,13 @@ export function sharedPaths({ draft, share, layers }: JobShare): SharedPath[] {
   ]
 }
 
+/** [ROOT-8] Returns the paths that tasks get from their host. */
+export function datasetPaths({ layers }: JobShare): OmittedPath[] {
+  return layers.flatMap(({ path, label, dataset }) =>
+    dataset ? { path, why: `the job reads the ${label}` } : [],
+  )
+}
+
 /** Returns the lines for standard error, without the program's name. */
 export function shareLines(planned: JobShare): string[] {
   const { draft, options, isHomeChosen } = planned
@@ -84,6 +93,7 @@ export function shareLines(planned: JobShare): string[] {
   ].map(({ text, ...origin }): Obstacle => ({ text, origin }))
   return [
     ...summaryLine(planned),
+    ...(first ? [] : limited(datasetPaths(planned).map(omissionText))),
     ...(first ? [`the job runs at this site: ${obstacleText(draft, first)}${more}`] : []),
     ...omissionLines(planned),
     ...gitIgnoredLine(planned),

@@ -15,6 +15,7 @@ import { readSharedTree } from '../../staging/shared/tree-record.ts'
 import { Failure, ignoring } from '../../system/failure.ts'
 import { filesDirectory, readStagedFiles, stateOf, type StagedFile } from '../files/staged-files.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
+import { isLayerIntact } from './file-layers.ts'
 import { unrenamedDirectory } from './overlay-check.ts'
 
 /** Returns whether the task did not start because an input was missing. A task can feign that. */
@@ -109,7 +110,7 @@ export async function requireUncleaned(parts: HostParts, work: Work): Promise<bo
     (await dataDirectoryOf(parts, work)?.readMounts({ isRequired: false })) ?? {}
   const layers = roots.filter(({ kind }) => kind === 'layer').map(({ source }) => source)
   for (const path of [...layers, ...(image ? [image.root] : [])]) {
-    if (!(await isUnpackedIntact(path)))
+    if (!(await isLayerIntact(path)))
       throw cleaned("files of the task's software or read-only data")
   }
   return sentinel === 'intact'

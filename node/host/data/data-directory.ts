@@ -1,5 +1,5 @@
 // [DATA-11] Manages the data directory of a tranche, into which the links of its tasks point:
-// `<staging.jobs>/<tranche>.data/<token>/{all,<task>}/<path>`. It contains hard links to cache
+// `<staging.jobs>/<tranche>.data/<token>/{all,layers,<task>}/<path>`. It contains hard links to cache
 // entries and symbolic links to data sets, under the names that the tasks use.
 //
 // Invariants: the directory and its files belong to the daemon. It is outside the tranche's own
@@ -25,10 +25,10 @@ import type { HostTranche } from '../../../protocol/machine/model/host-records.t
 import type { LocalAccount, Submission } from '../../scheduler/driver.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 
-/** A path in the directory of one task, or of all tasks. */
+/** A path in the directory of one task, of all tasks, or of the layers [ROOT-7]. */
 interface InputPath {
   readonly path: string
-  readonly task?: number | undefined
+  readonly task?: number | 'layers' | undefined
 }
 
 /** The part of a submission that staging determines. */

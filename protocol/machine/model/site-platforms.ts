@@ -3,7 +3,7 @@
 import type { View } from '../../base/tables.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
 import { matchingModules } from '../../rules/jobs/platform/module-list.ts'
-import { platformOf, type Software } from '../../rules/jobs/platform/platform-term.ts'
+import { datasetWord, platformOf, type Software } from '../../rules/jobs/platform/platform-term.ts'
 import {
   platformMismatch,
   type PlatformMismatch,
@@ -67,7 +67,12 @@ function factsOf(reader: PlatformReader, offer: ClusterOffer): SiteFacts {
   const [attributes, modules] = [offerAttributes(offer), modulesOf(reader, offer)]
   const { platform, data } = offer
   const accepts = data?.home_system ? 'system' : data?.home_modules ? 'modules' : undefined
-  return { ...platform, attributes, modules, accepts }
+  return { ...platform, attributes, modules, accepts, datasets: mountableDatasets(offer) }
+}
+
+/** [ROOT-8] Returns undefined for a site that mounts only archives. */
+export function mountableDatasets({ data }: ClusterOffer): string[] | undefined {
+  return data?.file_layers ? data.datasets.map(datasetWord) : undefined
 }
 
 /** An outdated list is used until the current one arrives. */

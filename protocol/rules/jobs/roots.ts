@@ -3,7 +3,7 @@
 //
 // Files of the job's directory keep their relative paths in the tree. Files of a writable root are
 // below `rootsDirectory`, at their absolute paths. A layer is a read-only root, which the tree
-// contains as one archive.
+// contains as one archive, as files beside an archive [ROOT-7], or not at all [ROOT-8].
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
@@ -11,7 +11,7 @@ import { limits } from '../../base/limits.ts'
 import { hash, integer, list, oneOf, record, text, type Shaped } from '../../base/shape.ts'
 import { dataDirectory } from './data/data-list.ts'
 import { isHomeCache } from './data/outside-writes.ts'
-import { pathErrorOf, type Manifest, type ManifestFile } from './manifest.ts'
+import { comparePaths, pathErrorOf, type Manifest, type ManifestFile } from './manifest.ts'
 
 export const rootsDirectory = '.gridnode-roots'
 /** [ROOT-3] Where a task sees the files of its image that its roots cover. No root can be there. */
@@ -82,8 +82,38 @@ export function archiveIdOf({ chunks }: Pick<ManifestFile, 'chunks'>): Layer['ar
   return sha256Hex(chunks.join(','))
 }
 
-export function archivePath({ archive }: Pick<Layer, 'archive'>): string {
+interface Archived {
+  readonly archive: string
+}
+
+export function archivePath({ archive }: Archived): string {
   return `${archivesDirectory}/${archive}`
+}
+
+/** [ROOT-7] Returns the tree directory with the files of a layer that are not in its archive. */
+export function layerFilesPath(layer: Archived): string {
+  return `${archivePath(layer)}.files`
+}
+
+/** Names that archive. A released host does not find it, and so refuses the job. */
+export function restOf({ archive }: Archived): Archived {
+  return { archive: `${archive}.rest` }
+}
+
+/** Returns the `archive` of such a layer. The paths of `files` start with the layer's base name. */
+export function fileLayerIdOf(
+  layer: Pick<Layer, 'path'>,
+  files: readonly ManifestFile[],
+): Layer['archive'] {
+  const sorted = files.toSorted((a, b) => comparePaths(a.path, b.path))
+  return sha256Hex(
+    [layer.path, ...sorted.flatMap((one) => [one.path, one.chunks.join()])].join('\0'),
+  )
+}
+
+/** [ROOT-8] Returns the `archive` of a layer that is a data set. @param word its `datasetWord` */
+export function datasetIdOf(word: string): Layer['archive'] {
+  return sha256Hex(`data set ${word}`)
 }
 
 /**
@@ -91,13 +121,13 @@ export function archivePath({ archive }: Pick<Layer, 'archive'>): string {
  *
  * @param base the `contentIdOf` that version's archive
  */
-export function changesPaths(layer: Pick<Layer, 'archive'>, base: string) {
+export function changesPaths(layer: Archived, base: string) {
   const changed = `${archivePath(layer)}.${base}`
   return { changed, deleted: `${changed}.deleted` }
 }
 
 /** Returns the earlier version to which a file of the tree adds the changes of this layer. */
-export function baseOfChanges(layer: Pick<Layer, 'archive'>, treePath: string): string | undefined {
+export function baseOfChanges(layer: Archived, treePath: string): string | undefined {
   const base = treePath.slice(-64)
   return treePath === changesPaths(layer, base).changed ? base : undefined
 }

@@ -33,6 +33,8 @@ export const offeredDataShape = openRecord({
   /** [SOFT-1] 1 if a task can have its home's modules, or also its home's system. */
   home_modules: optional(integer({ min: 0, max: 1 })),
   home_system: optional(integer({ min: 0, max: 1 })),
+  /** [ROOT-7] [ROOT-8] 1 if a layer may have files beside its archive, or be a data set. */
+  file_layers: optional(integer({ min: 0, max: 1 })),
 })
 type OfferedData = Shaped<typeof offeredDataShape>
 
@@ -100,6 +102,7 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
     ...(capacity.pullsImages && { pulls_images: 1 }),
     ...(capacity.images !== 'none' && !capacity.pullsImages && { url_images: 1 }),
     ...(capacity.recordsLookups && { lookups: 1, full_lookups: 1 }),
+    ...(capacity.hasRoots && { file_layers: 1 }),
     ...(capacity.hasRoots &&
       capacity.recordsLookups && {
         home_modules: 1,

@@ -2,7 +2,7 @@
 // and the host checks its own configuration when it bids and again when it receives the job.
 
 import { clip } from '../../../base/clip.ts'
-import { integer, list, optional, record, type Shaped } from '../../../base/shape.ts'
+import { integer, list, optional, record, shaped, type Shaped } from '../../../base/shape.ts'
 import { formatBytes } from '../../../base/units.ts'
 import { architectureName, datasetName } from './data-list.ts'
 import { datasetsMax, originName, originsMax, unpullableKind, type JobData } from './job-data.ts'
@@ -39,9 +39,20 @@ export interface SiteData {
   readonly restricted?: readonly string[]
 }
 
-/** @param layerBytes the size of the job's unpacked layers [ROOT-4] */
-export function dataNeedsOf(data: JobData | undefined, layerBytes = 0): DataNeeds {
-  const { origins = [], datasets = [], image } = data ?? {}
+/**
+ * @param layerBytes the size of the job's unpacked layers [ROOT-4]
+ * @param mounted the data sets in the job's requirement, which its owner can write [ROOT-8]
+ */
+export function dataNeedsOf(
+  data: JobData | undefined,
+  layerBytes = 0,
+  mounted: readonly string[] = [],
+): DataNeeds {
+  const { origins = [], datasets: listed = [], image } = data ?? {}
+  const names = mounted
+    .map((word) => word.split('@', 1)[0]!)
+    .filter((name) => !listed.includes(name) && shaped(datasetName, name).ok)
+  const datasets = [...listed, ...names].slice(0, datasetsMax)
   // Local inputs alone are limited by the spool.
   const isCached = data !== undefined && (data.source_bytes > 0 || image !== undefined)
   const listBytes = isCached ? data.common_bytes + data.task_bytes_max : 0

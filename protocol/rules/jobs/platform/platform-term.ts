@@ -30,7 +30,10 @@ export interface SelectionOption extends NodeSelector {
 }
 
 /** What the files that are sent with a job need from another site. */
-interface PlatformOption extends Pick<Platform, 'software' | 'stack' | 'homeCpu'> {
+interface PlatformOption extends Pick<
+  Platform,
+  'software' | 'stack' | 'homeCpu' | 'hasFileLayers' | 'datasets'
+> {
   readonly arch?: string
   /** The lowest version of glibc, such as `2.28`. */
   readonly libc?: string
@@ -63,6 +66,10 @@ export interface Platform {
   readonly hasFullNames?: true
   /** [SOFT-1] The job has this software of its home, and needs a host that can run it. */
   readonly software?: HomeSoftware | undefined
+  /** [ROOT-7] A layer has files beside its archive. */
+  readonly hasFileLayers?: true | undefined
+  /** [ROOT-8] The `datasetWord` of each layer that is a data set. */
+  readonly datasets?: readonly string[] | undefined
   /** The host must declare this `platform.stack`. */
   readonly stack?: string | undefined
   /** The CPU features of the nodes on which the job would run at its home. Only other sites need them. */
@@ -91,6 +98,10 @@ const lengthMax = 3_900
 const wordPattern = /^[\w+.@/|:~,-]{1,200}$/
 const termPattern = /"platform: ([^"\\]*)" != ""/
 
+export function datasetWord({ name, version }: Record<'name' | 'version', string>): string {
+  return `${name}@${version}`
+}
+
 export function isPlatformWord(word: string): boolean {
   return wordPattern.test(word)
 }
@@ -114,6 +125,8 @@ export function withPlatform(
   const first = [
     ...new Set(platform.nodeSelectors?.map((one) => `nodes=${selectorWord(one)}`)),
     ...words('software', [platform.software]),
+    ...words('layers', [platform.hasFileLayers && 'files']),
+    ...words('dataset', platform.datasets ?? []),
     ...words('additions', [platform.needsAdditions && '1']),
     ...words('home_gpu', platform.homeGpus ?? []),
     ...words('own_gpu', [platform.ownGpu]),
@@ -151,6 +164,8 @@ export function platformOf(requirement: string): Platform | undefined {
     ...(values('cvmfs').length > 0 && { cvmfs: values('cvmfs') }),
     ...(values('names')[0] === 'full' && { hasFullNames: true }),
     ...(software && { software: software === 'modules' ? software : 'system' }),
+    ...(values('layers').length > 0 && { hasFileLayers: true }),
+    ...(values('dataset').length > 0 && { datasets: values('dataset') }),
     ...(values('additions').length > 0 && { needsAdditions: true }),
     ...(values('home_gpu').length > 0 && {
       homeGpus: values('home_gpu'),

@@ -61,6 +61,8 @@ export interface SiteFacts {
   readonly additions?: number | undefined
   /** The most that a task can have of its home's software. */
   readonly accepts?: HomeSoftware | undefined
+  /** [ROOT-7] [ROOT-8] The `datasetWord` of its data sets. Absent if all layers must be archives. */
+  readonly datasets?: readonly string[] | undefined
   /** `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
   readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
 }
@@ -78,6 +80,7 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
   const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
   const gpus = gpuTypesOf(needs.homeGpus)
   const all = [
+    ...ofLayers(needs, site),
     because(
       'host_ability',
       needs.software &&
@@ -164,6 +167,13 @@ function ofList(value: unknown, what: string, required: readonly string[]): Foun
   return missing === undefined
     ? undefined
     : lacks(`lacks the ${what} ${missing.replaceAll('|', ' or ')}`, missing)
+}
+
+function ofLayers(needs: Platform, { datasets }: SiteFacts): PlatformMismatch[] {
+  if (!needs.hasFileLayers && !needs.datasets?.length) return []
+  return datasets
+    ? because('no_host', ofList(datasets, 'data set', needs.datasets ?? []))
+    : because('host_ability', lacks("needs an upgrade to mount the job's read-only data", 'roots'))
 }
 
 function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
