@@ -39,6 +39,7 @@ import { withShellSetup } from './share/send-layers.ts'
 import { sharePolicy } from './share/share-settings.ts'
 import { shareLines } from './share/share-text.ts'
 import { planSubmitShare, returnsToRoots, withShare } from './share/submit-share.ts'
+import { requireSiteWithSpace } from './size-quote.ts'
 import { beginEpochMs, findParents } from './start-conditions.ts'
 import { reportVariables } from './variables.ts'
 
@@ -91,12 +92,17 @@ export async function prepareJob(
   const inputs = await resolveWorkInputs(context, work, layers)
   const { data } = inputs
   const dry = args.flag('dry-run')
-  const given = await readInputTree(context, inputs, line)
   const policy = await sharePolicy(context, inputs.options)
   // The links of a job with data lead into the cache, which only a sandbox or view protects.
   const asOwner =
     command.mayRunAsOwner && !data ? asOwnerAt(context, policy, inputs.options) : undefined
   const planned = await planSubmitShare(context, work, { ...inputs, policy, asOwner })
+  const given = await readInputTree(context, inputs, line, async (otherBytes) => {
+    // A new quote would replace the one from which --take selects. Rentals have their own.
+    if (dry || args.value('take') !== undefined || command.name === 'rent') return
+    const job = { ...work, planned, otherBytes, dialect: directives.dialect }
+    await requireSiteWithSpace(context, { ...job, seenAt: planned.roots && planned.share.root })
+  })
   const {
     snapshot,
     manifest,

@@ -1,21 +1,14 @@
 // [NATIVE-12] Asks the other sites whether a job is worth a snapshot, before any of its files is read.
 
 import type { QuoteResponse } from '../../../protocol/api/quotes.ts'
-import { toHex } from '../../../protocol/base/crypto.ts'
 import { formatBytes, formatDuration } from '../../../protocol/base/units.ts'
 import { arrivesLate } from '../../../protocol/rules/jobs/native/native-job.ts'
-import { siteVariablesOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { largeBytesMin } from '../../../protocol/rules/market/locality/staged.ts'
-import { hasCode, staying } from '../../base/failure.ts'
-import { openUser } from '../../base/user-key.ts'
+import { staying } from '../../base/failure.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
-import { constraintsOf } from '../../submit/constraints.ts'
-import { totalBytes } from '../../submit/inputs.ts'
-import { jobDocument } from '../../submit/job-request.ts'
-import { requestQuote } from '../../submit/plan-selection.ts'
-import { preflight } from '../../submit/preflight.ts'
 import { sendLayers } from '../../submit/share/send-layers.ts'
+import { quoteSizes, siteDetails } from '../../submit/size-quote.ts'
 import { asSubmitted, planJob, type PlannedJob } from './snapshot.ts'
 
 type Sites = QuoteResponse['sites']
@@ -34,30 +27,11 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
   const { context, batch } = asSubmitted(job)
   const { terminal } = context
   const planned = await planJob(job)
-  const { options, roots, archives, unpackedBytes } = await sendLayers(context, planned)
-  const newBytes = planned.draft.selection.bytes + unpackedBytes
-  const sizeBytes = newBytes + totalBytes(archives)
-  const user = openUser(terminal)
-  const draft = jobDocument({
-    options,
-    fallbackName: batch.fallbackName,
-    script: '',
-    args: [],
-    inputs: { treeHash: '', sizeBytes },
-    user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
-    nonce: '00'.repeat(16),
-    env: terminal.env,
-    dialect: batch.dialect,
-    ...(!batch.hasNoDirectory && { seenAt: planned.share.root, roots }),
-  })
-  const { document } = await preflight(context, draft, options)
-  const quote = await requestQuote(context, {
-    document: { ...document, environment: siteVariablesOf(document), tasks: work.ready },
-    constraints: constraintsOf(options, terminal.nowEpochMs()) ?? {},
-    times: '',
-  }).catch((error: unknown) => {
-    if (!hasCode(error, 'busy')) throw error
-  })
+  const layers = await sendLayers(context, planned)
+  const newBytes = planned.draft.selection.bytes + layers.unpackedBytes
+  const seenAt = batch.hasNoDirectory ? undefined : planned.share.root
+  const sized = { ...batch, planned, seenAt, tasks: work.ready }
+  const { document, quote, sizeBytes } = await quoteSizes(context, sized, layers)
   // A burst of jobs exceeds the limit on quotes, and a small snapshot costs no more than a quote.
   if (!quote) return newBytes < largeBytesMin ? { kind: 'useful', newBytes } : { kind: 'waits' }
   const { site: home } = await context.client().call('GET /v1/info')
@@ -66,13 +40,7 @@ export async function quoteJob(job: PlannedJob): Promise<Verdict> {
   if (bids.length === 0) {
     // The owner's own requirement may refer to free cores or prices, which change.
     const mayChange = !!plan.batch.options.requirements?.length || !!quote.unnamed
-    const explain = () =>
-      reportStay(
-        job.context,
-        work.job,
-        { code: 'no_host' },
-        { ...document, environment: siteVariablesOf(document) },
-      )
+    const explain = () => reportStay(job.context, work.job, { code: 'no_host' }, document)
     return withoutBids(others, mayChange ? [] : lastingReasons(plan), explain)
   }
   // A host may have the layers that were packed before. The round knows that, and decides again.
@@ -113,10 +81,4 @@ async function withoutBids(
   if (others.every((one) => one.verdict === 'unfit' && lasting.includes(one.reason ?? '')))
     throw staying(cause, reason)
   return { kind: 'waits', reason }
-}
-
-/** Returns the responses of the first sites in parentheses, or '' if there is none. */
-function siteDetails(sites: Sites): string {
-  const details = sites.slice(0, 3).map(({ site, detail }) => `${site}: ${detail ?? 'busy'}`)
-  return details.length === 0 ? '' : ` (${details.join('; ')})`
 }

@@ -44,6 +44,7 @@ import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
 import { destinationOf } from '../../submit/share/share.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withSiteNames } from '../../submit/site-names.ts'
+import { requireSiteWithSpace } from '../../submit/size-quote.ts'
 import { beginEpochMs, findParents } from '../../submit/start-conditions.ts'
 import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
@@ -249,6 +250,8 @@ async function prepareOnce(
   const { planned, check, directory } = await planOnce(context, batch, inputs, deferred)
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
+  // The agent has requested its own quote.
+  if (!deferred) await requireSpace(context, batch, { ...inputs, planned })
   const line = liveLine(terminal)
   const { roots, archives, options: shared } = await sendLayers(context, planned, line)
   const { snapshot, manifest } = await readBatchInputs(
@@ -348,6 +351,16 @@ async function prepareOnce(
   }
   const signed = { document, note, sid, user, constraints, notes }
   return { ...signed, planned, options, record, listing, rescan, isLate }
+}
+
+function requireSpace(
+  context: Context,
+  batch: BatchJob,
+  { planned, data, asOwner, policy }: JobInputs & Partial<HomePlan> & { planned: JobShare },
+): Promise<void> {
+  const seenAt = batch.hasNoDirectory ? undefined : planned.share.root
+  const job = { ...batch, planned, seenAt, otherBytes: data?.localImage?.sizeBytes ?? 0 }
+  return requireSiteWithSpace(context, job, asOwner && policy?.site)
 }
 
 async function submitOnce(

@@ -37,13 +37,17 @@ export async function readInputTree(
   context: Context,
   { local, data, options }: JobInputs,
   line: LiveLine,
+  beforeReading?: (sizeBytes: number) => Promise<void>,
 ): Promise<InputTree> {
   if (local.length === 0 && !data) {
+    await beforeReading?.(0)
     const manifest = { files: [], directories: [] }
     return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
   }
   const found = await findPublicInputs(context, { local, options })
-  await checkSpoolLimit(context, totalBytes(found.files) + (data?.localImage?.sizeBytes ?? 0))
+  const sizeBytes = totalBytes(found.files) + (data?.localImage?.sizeBytes ?? 0)
+  await checkSpoolLimit(context, sizeBytes)
+  await beforeReading?.(sizeBytes)
   const chunks = new Map<Hash, ChunkLocation>()
   const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }
   return data ? packWithData(data, { manifest, chunks }, line) : packSnapshot(manifest, chunks)

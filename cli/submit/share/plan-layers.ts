@@ -152,11 +152,7 @@ export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | unde
 }
 
 /** Advises only what can succeed. The size of a directory is unknown, so the advice states the limit. */
-export function tooLarge(
-  draft: Draft,
-  path: string,
-  bytesMax = draft.bytesMax,
-): { text: string; advice: string } {
+export function tooLarge(draft: Draft, path: string, bytesMax = draft.bytesMax): Obstacle {
   const { spoolBytesMax = Infinity } = draft
   const status = statusOf(path)
   const mayFit = bytesMax < spoolBytesMax && !(status?.isFile() && status.size > spoolBytesMax)
@@ -175,6 +171,7 @@ export function tooLarge(
         ]),
   ]
   return {
+    largePath: path,
     text: `${path} does not fit into the ${formatBytes(bytesMax)} or the number of files that a job can send`,
     advice: `${ways.slice(0, -1).join(', ')}, or ${ways.at(-1)}`,
   }

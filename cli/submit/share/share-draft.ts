@@ -74,6 +74,8 @@ export interface Obstacle {
   readonly text: string
   readonly advice?: string
   readonly cause?: StayCause
+  /** The path that exceeds the size limit. */
+  readonly largePath?: string
   readonly origin?: Origin | undefined
 }
 

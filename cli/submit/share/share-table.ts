@@ -4,7 +4,13 @@ import { formatBytes } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { printable, table } from '../../base/output.ts'
 import type { JobShare } from './job-share.ts'
-import { datasetPaths, gitIgnoredPaths, obstacleText, sharedPaths } from './share-text.ts'
+import {
+  datasetPaths,
+  gitIgnoredPaths,
+  obstacleLines,
+  obstacleText,
+  sharedPaths,
+} from './share-text.ts'
 
 const rowsShown = 100
 
@@ -29,7 +35,7 @@ export function shareJson(planned: JobShare) {
 }
 
 export function shareTable({ terminal, style }: Context, planned: JobShare): string {
-  const { paths, omitted, gitIgnored, runsAtHome, warnings } = shareJson(planned)
+  const { paths, omitted, gitIgnored, warnings } = shareJson(planned)
   const hasKind = paths.some(({ kind }) => kind !== '')
   const rows = paths
     .slice(0, rowsShown)
@@ -60,7 +66,7 @@ export function shareTable({ terminal, style }: Context, planned: JobShare): str
       omitted.map(({ path, why }) => `${path}: ${why}`),
     ),
     section('ignored by git, but sent', gitIgnored),
-    section('the job runs at this site', runsAtHome),
+    section('the job runs at this site', obstacleLines(planned.draft)),
     section('warnings', warnings),
   ].join('')
 }

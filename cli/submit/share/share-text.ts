@@ -167,6 +167,16 @@ function gitIgnoredLine(planned: JobShare): string[] {
     : []
 }
 
+/** States the size limit only for the first path that exceeds it. */
+export function obstacleLines(draft: Draft): string[] {
+  const further = new Set(draft.obstacles.filter(({ largePath }) => largePath).slice(1))
+  const paths = [...further].map(({ largePath }) => shown(draft, largePath!))
+  return [
+    ...draft.obstacles.filter((one) => !further.has(one)).map((one) => obstacleText(draft, one)),
+    ...(paths.length > 0 ? [`also beyond that limit: ${listed(paths)}`] : []),
+  ]
+}
+
 export function obstacleText({ top }: Draft, { text, advice, origin }: Obstacle): string {
   return `${originText(top, origin)}${text}${advice ? `; ${advice}` : ''}`
 }
