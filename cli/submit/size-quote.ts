@@ -98,7 +98,7 @@ export async function requireSiteWithSpace(
   const text = `no ${inPlaceAt ? 'other ' : ''}site can take the job with its ${formatBytes(sizeBytes)} of inputs${siteDetails(small)}`
   if (inPlaceAt) throw staying('too_large', text, 'share_too_large')
   // The earlier jobs of a sweep may fill a host with the same files.
-  const query = { user: document.user, state: 'active', limit: 1 } as const
+  const query = { user: document.user, state: 'open', limit: 1 } as const
   if ((await context.client().call('GET /v1/jobs', { query })).length > 0) return
   const advice = 'reduce them, or submit the job with --hold and release it to wait for space'
   throw staying('too_large', `${text}; ${advice}`, 'share_too_large')

@@ -58,6 +58,7 @@ function platformFeatures({
   place,
 }: Pick<JobDocument, 'requirements' | 'place'>): string[] {
   if (/ software=/.test(requirements)) return ["uses its home's software"]
+  if (/ (layers|dataset)=/.test(requirements)) return ['has read-only data without an archive']
   const isTranslated =
     place !== 'home' && / (stack|home_cpu|additions|home_gpu|own_gpu|nodes)=/.test(requirements)
   return isTranslated ? ["needs nodes like its home's"] : []

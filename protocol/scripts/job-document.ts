@@ -232,12 +232,12 @@ function withHomeFacts(platform: Platform, options: JobOptions): Platform {
 /** [PLATFORM-1] A job in an image uses none of a site's software. */
 function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
   const { platform = {}, cpuFeatures = [], image, place, nodeSelection = [] } = request.options
-  const none = { cpuFeatures, programs: [], modules: [], shellModules: [] }
+  const { hasFileLayers, datasets } = platform
+  const none = { hasFileLayers, datasets, cpuFeatures, programs: [], modules: [], shellModules: [] }
   if (place === 'home') return { ...none, nodeSelectors: nodeSelection }
   if (image !== undefined) return { ...none, arch: platform.arch }
-  const { arch, software, stack, homeCpu, hasFileLayers, datasets } = platform
-  const data = { hasFileLayers, datasets, cvmfs: facts.cvmfs ?? [] }
-  const common = { ...none, ...data, arch, software, stack, homeCpu }
+  const { arch, software, stack, homeCpu } = platform
+  const common = { ...none, arch, software, stack, homeCpu, cvmfs: facts.cvmfs ?? [] }
   if (software === 'system') return common
   const system = {
     ...common,

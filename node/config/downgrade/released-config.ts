@@ -28,6 +28,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['billing.number_suffix_from', 'settings'],
   ['credit.require_approval', 'config_limits'],
   ['data.licensed_modules', 'config_limits'],
+  ['dataset.NAME.mirrored', 'settings'],
   ['guests.copies', 'settings'],
   ['guests.yield_for', 'settings'],
   ['platform.cvmfs', 'settings'],
