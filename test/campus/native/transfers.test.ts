@@ -58,8 +58,9 @@ t('[NATIVE-12] a large job is not packed in vain, and delays no other job', asyn
   const isPacking = async () => (await ada.plain('pgrep -u ada -x tar || :')) !== ''
   const large = async (name: string, size: string): Promise<string> => {
     await ada.enter(name)
-    await ada.plain(`truncate -s ${size} ~/${name}.h5`)
-    ada.write('job.sh', script(`#GRID --share /home/ada/${name}.h5,readonly\nwc -c ~/${name}.h5`))
+    // No tree can have this name, so tar reads the file, and can be stopped.
+    await ada.plain(`mkdir ~/${name}.h5; truncate -s ${size} ~/${name}.h5/'a\\b'`)
+    ada.write('job.sh', script(`#GRID --share /home/ada/${name}.h5,readonly\nls ~/${name}.h5`))
     return submit('job.sh')
   }
   await reconfigure('/^spool_max/d; /^\\[staging\\]/a spool_max = "1TiB"')
