@@ -98,10 +98,11 @@ export function otherCostText(cost: string, other: string | undefined): string {
 export function uploadText(
   files: number,
   bytes: number,
-  { readBytes, hereBytes, isOver }: UploadCheck,
+  { readBytes, hereBytes, isOver, refusal }: UploadCheck,
 ): string {
   const all = `${plural(files, 'file')}, ${formatBytes(bytes)}`
   if (bytes === 0) return all
+  if (refusal) return `${all}: ${refusal}`
   if (!isOver) return `${all}; scanned ${Math.floor((readBytes / bytes) * 100)} %`
   return hereBytes === 0
     ? `${all} to upload`

@@ -9,6 +9,8 @@ export interface UploadCheck {
   readonly readBytes: number
   readonly hereBytes: number
   readonly isOver: boolean
+  /** Why the files are not read. */
+  readonly refusal?: string
 }
 
 export const notChecked: UploadCheck = { readBytes: 0, hereBytes: 0, isOver: false }

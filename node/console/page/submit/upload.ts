@@ -4,6 +4,7 @@
 import { bundleHeader } from '../../../../protocol/api/chunk-bundle.ts'
 import type { TreeResponse } from '../../../../protocol/api/drafts.ts'
 import type { DraftBody, DraftTreeFile } from '../../../../protocol/api/request-bodies.ts'
+import { formatBytes } from '../../../../protocol/base/units.ts'
 import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../../web/chunk-upload.ts'
 import { call, Refused } from '../shared/session.ts'
 import type { Dropped } from './dropped.ts'
@@ -13,6 +14,7 @@ import { withRetry } from './retry.ts'
 type Content = Part['file']
 
 const concurrency = 4
+const uncheckedBytesMax = 64 * 2 ** 20
 
 const site: ChunkTarget<Content> = {
   findMissing: (hashes) => call('POST /v1/chunks/missing', { body: { hashes } }),
@@ -45,6 +47,8 @@ export async function upload(
 ): Promise<TreeResponse> {
   if (!draft && files.length + directories.length === 0)
     return again ?? { treeHash: '', sizeBytes: 0 }
+  const refusal = await retrying(() => whyTooLarge(files), lost)
+  if (refusal) throw new Refused('too_large', `the inputs are ${refusal}`)
   const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
   const parts = new Map<string, Part>()
   const listed: DraftTreeFile[] = []
@@ -72,6 +76,16 @@ export async function upload(
     onProgress: (sentBytes, totalBytes) => onProgress('sending', sentBytes, totalBytes),
   })
   return tree
+}
+
+/** Decides from the sizes alone, before any file is read. */
+export async function whyTooLarge(files: Dropped['files']): Promise<string | undefined> {
+  const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
+  if (total <= uncheckedBytesMax) return undefined
+  const { spoolBytesMax = Infinity } = await call('GET /v1/info')
+  return total > spoolBytesMax
+    ? `more than this site's limit of ${formatBytes(spoolBytesMax)}`
+    : undefined
 }
 
 function listing(path: string, { chunks, ...file }: ReadFile): DraftTreeFile {
