@@ -1,7 +1,6 @@
-// Obtains the files of a tranche through the shared cache: sources by URL, and local files from the
-// home. The tranche owns each entry until it is removed.
+// Obtains the files of a tranche through the shared cache: sources by URL, and archives and images
+// from the home. The tranche owns each entry until it is removed.
 
-import { chmod } from 'node:fs/promises'
 import {
   contentIdOf,
   homeCacheName,
@@ -82,8 +81,8 @@ export function openCachedFiles(staging: Staging): CachedFiles {
           download({ client, counters, retries, source, path, ticket, signal: stop, onBytes }),
       }),
     local(file, scope) {
-      const { executable, sizeBytes } = file
-      const pending = pendingOf('home', {
+      const { sizeBytes } = file
+      return pendingOf('home', {
         name:
           scope === 'home'
             ? homeCacheName(contentIdOf(file), tranche.home)
@@ -95,12 +94,6 @@ export function openCachedFiles(staging: Staging): CachedFiles {
             trees.submitted?.peer,
           )({ file, path, signal: stop, onBytes }).catch(asResumable),
       })
-      const fetch = async (): Promise<string> => {
-        const path = await pending.fetch()
-        if (executable === 1) await chmod(path, 0o555)
-        return path
-      }
-      return { ...pending, fetch }
     },
   }
 }

@@ -9,7 +9,7 @@
 import {
   chmod,
   chown,
-  copyFile,
+  cp,
   link,
   mkdir,
   readdir,
@@ -72,7 +72,7 @@ export class DataDirectory {
     } catch (error) {
       // Some file systems have no hard links, and all limit their number.
       if (!['EMLINK', 'EXDEV', 'EPERM', 'ENOTSUP'].includes(codeOf(error))) throw error
-      await copyFile(cachedPath, path)
+      await cp(cachedPath, path, { preserveTimestamps: true })
     }
   }
 

@@ -10,6 +10,7 @@ import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { sourceErrorText } from '../../data/download.ts'
 import { DataError } from '../../data/interface.ts'
 import { inParallel } from '../../system/parallel.ts'
+import { obtainFiles } from '../files/obtain-files.ts'
 import { openCachedFiles, type CachedFiles } from './cached-files.ts'
 import { DataDirectory, type Mounts } from './data-directory.ts'
 import { resolveDataset } from './datasets.ts'
@@ -57,11 +58,19 @@ export async function linkInputs(given: Staging, request: LinkRequest): Promise<
   const readOnly = new Set(request.linked.length > 0 ? [directory.root] : [])
   const linking = { ...staging, directory, files: openCachedFiles(staging), readOnly }
   // Data sets need no transfer, so their errors are found first.
-  const [datasets, files] = [true, false].map((isDataset) =>
-    request.linked
-      .filter(({ kind }) => (kind === 'dataset') === isDataset)
-      .map((input) => linkStep(linking, input)),
+  const [datasets, sources] = (['dataset', 'source'] as const).map((kind) =>
+    request.linked.flatMap((input) => (input.kind === kind ? linkStep(linking, input) : [])),
   )
+  const shared = request.linked.filter((input) => input.kind === 'shared')
+  const sharedStep: Step = {
+    label: 'the read-only inputs',
+    isLocal: true,
+    async run() {
+      const files = new Set(shared.map(({ file }) => file))
+      const paths = await obtainFiles(linking, [...files], { hasExactTimes: true })
+      await inParallel(shared, concurrency, (one) => directory.addFile(one, paths.get(one.file)!))
+    },
+  }
   let image: Mounts | undefined
   const imageSteps = (request.image ? [request.image] : []).map((one): Step => ({
     label: imageLabel,
@@ -74,7 +83,7 @@ export async function linkInputs(given: Staging, request: LinkRequest): Promise<
     isLocal: true,
     run: async () => (roots = await stageRoots(linking, request.submitted)),
   }
-  await runSteps(linking, [...datasets!, ...imageSteps, rootsStep, ...files!], failed)
+  await runSteps(linking, [...datasets!, ...imageSteps, rootsStep, sharedStep, ...sources!], failed)
   await directory.writeMounts({ readOnly: [...readOnly], ...image, ...roots })
   return directory
 }
@@ -108,16 +117,13 @@ async function runSteps(
   if (failures.length > 0) throw new SourcesFailed(failures)
 }
 
-function linkStep(linking: Linking, input: LinkedInput): Step {
+function linkStep(linking: Linking, input: Exclude<LinkedInput, { kind: 'shared' }>): Step {
   const { directory, files, data, tranche } = linking
-  const step = { label: input.path, task: input.task, isLocal: input.kind === 'shared' }
+  const step = { label: input.path, task: input.task, isLocal: false }
   if (input.kind === 'dataset') {
     return { ...step, run: async () => directory.addLink(input, await datasetPath(linking, input)) }
   }
-  const pending =
-    input.kind === 'shared'
-      ? files.local(input.file)
-      : files.source(input, data.tickets.forSource(tranche, input))
+  const pending = files.source(input, data.tickets.forSource(tranche, input))
   pending.announce()
   return { ...step, run: async () => directory.addFile(input, await pending.fetch()) }
 }
