@@ -149,7 +149,7 @@ export function siteAt(
 
 /** Sets `section.key` in a config file that `init` wrote. */
 export function setKey(file: string, path: string, value: string): void {
-  const [section = '', key = ''] = path.split('.')
+  const [section = '', key = ''] = path.split(/\.(?=[^.]*$)/)
   const lines = readFileSync(file, 'utf8').split('\n')
   // The file may be that of a released version, so a key is added under the given name.
   const [standardSection, standardName] = standardPath([section, key])
