@@ -199,7 +199,7 @@ export async function collectTask(
 
 /** [STAGE-11] Returns undefined if no deletion can follow from the task's results. */
 async function baselineOf(
-  { store, driver }: HostParts,
+  { store, driver, site }: HostParts,
   work: Work,
   {
     task,
@@ -211,7 +211,7 @@ async function baselineOf(
   const isCopiedBack = outputs[0] === '**'
   if (!isCheckpoint && !isCopiedBack && (!inputTreeOf(work) || outputs.length === 0))
     return undefined
-  const inputs = await copiedInputs(store, work, task).catch(ignoring('CHUNK_MISSING'))
+  const inputs = await copiedInputs(store, work, task).catch(ignoreReleased(site, work))
   const unknown = { complete: false, deleted: [] }
   if (!inputs) return { staged: emptyManifest, earlier: unknown }
   const placed = withMountPoints(withoutLinkCopies(withoutDataDirectory(inputs)), work.document)
@@ -418,18 +418,16 @@ async function unmatchedFiles(
     }))
 }
 
-/**
- * Returns the input manifest. If the host is also the home, the inputs of a cancelled job may
- * already be released; all files are then treated as new.
- */
-async function inputsOf({ store }: HostParts, work: Work): Promise<Manifest> {
+/** Returns the input manifest. Without it, all files are treated as new. */
+async function inputsOf({ store, site }: HostParts, work: Work): Promise<Manifest> {
   const tree = inputTreeOf(work)
-  try {
-    return tree ? (await loadTree(store, tree)).manifest : emptyManifest
-  } catch (error) {
-    if (codeOf(error) === 'CHUNK_MISSING') return emptyManifest
-    throw error
-  }
+  const loaded = tree && (await loadTree(store, tree).catch(ignoreReleased(site, work)))
+  return loaded?.manifest ?? emptyManifest
+}
+
+/** A home may have released the inputs of a cancelled job. Those of a guest can only have been lost. */
+function ignoreReleased(site: string, { tranche }: Work) {
+  return tranche.home === site ? ignoring('CHUNK_MISSING') : ignoring()
 }
 
 /** [RUN-13] Collects the outputs, or only stdout and stderr if there are too many files to list. */

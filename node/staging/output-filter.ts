@@ -27,6 +27,9 @@ export interface OutputFilter {
   missing(): string[]
 }
 
+/** [PRIVATE-2] A task that is killed while the recorder copies an input leaves this file. */
+const unfinishedCopy = /(^|\/)\.gridnode-copy\.\d+$/
+
 export function openOutputFilter(
   patterns: readonly OutputPattern[],
   streams: boolean,
@@ -36,7 +39,8 @@ export function openOutputFilter(
   const matching = (path: string, kind: Kind): number[] =>
     matchingPatterns(patterns, states.of(path), kind)
   return {
-    enters: (path) => path !== reservedName && !canPrune(states.of(path)),
+    enters: (path) =>
+      path !== reservedName && !unfinishedCopy.test(path) && !canPrune(states.of(path)),
     takes: (path, kind) =>
       !(streams && streamNames.includes(path)) && matching(path, kind).length > 0,
     isShadowed: (path) =>

@@ -15,6 +15,7 @@ import { readSharedTree } from '../../staging/shared/tree-record.ts'
 import { Failure, ignoring } from '../../system/failure.ts'
 import { filesDirectory, readStagedFiles, stateOf, type StagedFile } from '../files/staged-files.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
+import { readOwnFile } from '../own-file.ts'
 import { isLayerIntact } from './file-layers.ts'
 import { unrenamedDirectory } from './overlay-check.ts'
 
@@ -90,7 +91,11 @@ export async function lackedLargeInputs(
     staged[0]!.isCopiedOnWrite && (await parts.workspace.marker(directory, [linkConflictName]))
   if (state === 'changed' || hasConflict) {
     parts.data.inputs.avoidLinks(work)
-    const what = 'a large input could not be copied before it was changed'
+    const reason = await readOwnFile(parts.workspace, directory, {
+      name: linkConflictName,
+      bytesMax: 100,
+    })
+    const what = /^[ -~]+/.exec(reason.toString())?.[0] ?? 'a large input was changed'
     throw new Failure('link', `${what}; this site gives the next attempt a copy`)
   }
   return isRequested(parts, directory, copyLinkedName)

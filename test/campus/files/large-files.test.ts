@@ -31,10 +31,8 @@ for (const [at, from] of [
       `sbatch -W ${options} job.sh >&2 || echo failed; cat slurm-out`,
       { cwd, compat: 'slurm', host },
     )
-    assert.not.match(
-      host.log(),
-      /collecting results failed|links are unavailable|copied to the spool/,
-    )
+    const fallback = /.*(collecting results failed|links are unavailable|copied to the spool).*/
+    assert.equal(fallback.exec(host.log())?.[0], undefined)
     return printed
   }
 
