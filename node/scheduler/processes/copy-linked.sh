@@ -14,13 +14,14 @@ gn_copy_linked() (
   for entry; do
     mode=${entry%% *} time=${entry#* } file=./${entry#* * * * }
     case $file in ./.gridnode-roots/*) file=$roots${file#./.gridnode-roots} ;; esac
-    parent=${file%/*}/ sealed=
-    copy=$parent.gridnode-copy.0
-    touch -r "$parent" .gridnode/record-time || exit 255
-    [ -w "$parent" ] || { sealed=1 && chmod u+w "$parent"; } || exit 255
+    parent=${file%/*}/ inode=${time#* }
+    copy=$parent.gridnode-copy.0 saved=.gridnode/record-parent.${inode%% *}
+    [ -e "$saved" ] || touch -r "$parent" "$saved" || exit 255
+    [ -w "$parent" ] || { true >"$saved.sealed" && chmod u+w "$parent"; } || exit 255
     cp --reflink=auto --remove-destination "$file" "$copy" && touch -m -d "@${time%% *}" "$copy" &&
       chmod "$mode" "$copy" && mv -f "$copy" "$file" || { rm -f "$copy"; exit 255; }
-    [ -z "$sealed" ] || chmod u-w "$parent" || exit 255
-    [ ! -O "$parent" ] || touch -m -r .gridnode/record-time "$parent" || exit 255
+    [ ! -e "$saved.sealed" ] || chmod u-w "$parent" || exit 255
+    [ ! -O "$parent" ] || touch -m -r "$saved" "$parent" || exit 255
+    rm -f "$saved" "$saved.sealed"
   done' sh "$1" <.gridnode/record-linked && echo >.gridnode/record-copied
 )

@@ -87,7 +87,6 @@ async function stage(ctx: Context, { who = 'other', isPlain, hasOverlay, prepare
   const inView = (script: string, ...args: string[]) =>
     shell(`${hasOverlay ? overlay : ''} ${view} sh -c "$@"`, script, 'sh', ...args)
   return {
-    cwd,
     shell,
     inView,
     run: (script: string, prefix = '') =>
@@ -170,6 +169,21 @@ t(
   },
 )
 
+t('[PRIVATE-3] a link can be opened at the end of the stack', async (ctx) => {
+  const prepare = `cc -w -o deep -include sys/stat.h -include fcntl.h -include unistd.h -include sys/wait.h -xc - <<END
+    int main() {
+      struct stat status;
+      int code = close(open("deep", 0));
+      for (int depth = 0; depth < 4096 && !code; depth += 128) {
+        if (fork()) { wait(&code); continue; }
+        *(volatile char *)__builtin_alloca(1000000 + depth) = 0;
+        return fstat(open("f", 0), &status) || status.st_nlink != 1;
+      }
+      return code != 0;
+    }\nEND\n:`
+  await compare(ctx, './deep', '', { prepare })
+})
+
 /** Defines `task` and `step`, whose recorders are independent, as on different nodes. */
 const launchers = `mkfifo p q
   task() { sh .gridnode/record --task /bin/sh -ec "$1"; }
@@ -200,6 +214,7 @@ const conflicts = {
   'a deleted link': `task 'exec 3<f; rm f; echo >/dev/fd/3'`,
   'an exclusive lock': `task 'flock 3 3<f'`,
   'a failed copy': `ulimit -f 16; task 'echo 1<>f'`,
+  'a damaged list': `sed -zi 's/ .*//' .gridnode/${linkedListName}; task :`,
   'an untraced step': `task :; chmod 0 .gridnode/recorder; step 'echo >f'`,
   'an untraced process after a rename': `task 'mv f h; [ -e .gridnode/lookups-bypassed ] || :'`,
 }
@@ -213,18 +228,20 @@ for (const [name, script] of Object.entries(conflicts))
 
 t('[PRIVATE-6] a task that is not traced gets copies, also if it is requeued', async (ctx) => {
   const script = `echo x >>f; [ ! -e g ] || mv g h; ${listing}`
-  const plain = await stage(ctx, { isPlain: true })
+  const prepare = 'seq 100000 >sealed/f'
+  const plain = await stage(ctx, { prepare, isPlain: true })
   const expected = [plain.run(script), plain.run(script)]
   const list = `.gridnode/${linkedListName}`
   const request = `.gridnode/${copyLinkedName}`
   for (const [before, prefix] of [
     ['touch .gridnode-unrecorded'],
+    [`echo >${request}; (ulimit -f 500; ${copyInputs()}) && exit 1; ${copyInputs()}`],
     ['chmod 0 .gridnode/recorder'],
     [':', 'strace -fo /dev/null -e trace=none'],
     [`sed -zi 's/012345 /&9/' ${list}`],
     [`echo >${request}; ${copyInputs()} && [ ! -e ${request} ]`],
   ]) {
-    const { shell, run, unlinked, hasConflict } = await stage(ctx)
+    const { shell, run, unlinked, hasConflict } = await stage(ctx, { prepare })
     assert.equal(shell(before!), 'exit 0')
     assert.equal([run(script, prefix), run(script, prefix)], expected, before)
     assert.equal([unlinked(), hasConflict()], [Object.keys(inputs).join(' '), false])

@@ -21,7 +21,7 @@ typedef struct Thread {
   Action action;
   long flags, result;
   // See linked.h: how often the call has waited, and what remains to be done at its exit.
-  long attempts;
+  long attempts, waiting_stack;
   struct {
     Link *held[2], *shown;
     long address, names;

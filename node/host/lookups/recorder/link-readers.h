@@ -15,6 +15,12 @@ static struct {
 
 static char readers_name[32];
 static bool is_in_use[LINKED_MAX + 1];
+static __u32 unconfirmed_marks;
+
+static void confirm_mark(const Link *link) {
+  long at = link ? link - links->all : 0;
+  if (readers->marks[at] && !is_in_use[at]) is_in_use[at] = true, unconfirmed_marks--;
+}
 
 // Returns 0, an error, or the first other result of `visit`.
 static long visit_entries(int parent, const char *path, long visit(int, const char *, long), long value) {
@@ -40,8 +46,8 @@ static long scan_descriptor(int directory, const char *name, long unused __attri
   Link *link = S_ISREG(file.stx_mode) ? link_with(file.stx_ino) : NULL;
   // The entry for an O_PATH descriptor has no permissions.
   if (link && !SYS(newfstatat, directory, name, &entry, AT_SYMLINK_NOFOLLOW) && entry.st_mode & S_IRUSR)
-    is_in_use[link - links->all] = true;
-  return 0;
+    confirm_mark(link);
+  return !unconfirmed_marks;
 }
 
 static long scan_mappings(int pid) {
@@ -51,14 +57,14 @@ static long scan_mappings(int pid) {
   while ((size = SYS(read, fd, entry_buffer, sizeof entry_buffer)) > 0) {
     for (const char *at = entry_buffer; at < entry_buffer + size; at++) {
       if (*at == '\n') {
-        is_in_use[(link_with(inode) ?: links->all) - links->all] = true;
+        confirm_mark(link_with(inode));
         inode = field = 0;
       } else if (*at == ' ') field++;
       else if (field == 4) inode = inode * 10 + *at - '0';
     }
   }
   SYS(close, fd);
-  return size;
+  return size ?: !unconfirmed_marks;
 }
 
 static long scan_process(int directory __attribute__((unused)), const char *name, long unused) {
@@ -69,12 +75,16 @@ static long scan_process(int directory __attribute__((unused)), const char *name
   return error == -ENOENT || error == -ESRCH ? 0 : error;
 }
 
-// Clears the marks of the links that have been closed. After an error, the marks stay.
+// Clears the marks of the links that have been closed. The scan ends early, and the marks stay,
+// after an error or once all are confirmed.
 static void refresh_marks(void) {
   if (!readers->mark_count) return;
   set_lock(F_WRLCK);
-  __u32 before = readers->mark_count;
-  for (__u32 at = 1; at <= links->count; at++) is_in_use[at] = readers->marks[at] && links->all[at].holds;
+  __u32 before = unconfirmed_marks = readers->mark_count;
+  for (__u32 at = 1; at <= links->count; at++) {
+    is_in_use[at] = false;
+    if (readers->marks[at] && links->all[at].holds) confirm_mark(&links->all[at]);
+  }
   // One pass can miss a descriptor that moves to a lower number or to a new process.
   if (!visit_entries(AT_FDCWD, "/proc", scan_process, 0) && !visit_entries(AT_FDCWD, "/proc", scan_process, 0))
     for (__u32 at = 1; at <= links->count; at++)
@@ -123,8 +133,8 @@ static long remove_entry(int directory, const char *name, long flags) {
   return SYS(unlinkat, directory, name, flags);
 }
 
-// Starts a process that refreshes the marks until the last tracer has ended, so that `close` need
-// not be traced. It is not a child, for which the tracer would wait.
+// Starts a process that refreshes the marks for other steps, so that `close` need not be traced. It
+// ends with the last tracer, and is not a child, for which the first would wait.
 static bool watch_readers(bool is_task) {
   __u64 id;
   int alive[2];
@@ -134,14 +144,17 @@ static bool watch_readers(bool is_task) {
   if (links_fd < 0 || !readers || SYS(getrandom, &id, sizeof id) != sizeof id || SYS(pipe2, alive))
     return false;
   // A run that the scheduler has requeued may have left marks and claims.
-  if (is_task && visit_entries(links_fd, ".", remove_entry, 0)) return false;
+  if (is_task ? visit_entries(links_fd, ".", remove_entry, 0) : !write_at(links_fd, "steps", "", 0, 0))
+    return false;
   put_number(put(readers_name, "readers."), id);
   long child = SYS(clone, SIGCHLD);
   if (child == 0) {
     if (SYS(clone, SIGCHLD)) quit(0);
     SYS(close, alive[1]);
-    for (bool has_ended = false; !has_ended; refresh_marks())
-      has_ended = SYS(ppoll, ((int[]){alive[0], 0}), 1, (&(struct timespec){REFRESH_SECONDS, 0})) > 0;
+    bool has_steps = !is_task;
+    while (SYS(ppoll, ((int[]){alive[0], 0}), 1, (&(struct timespec){REFRESH_SECONDS, 0})) <= 0)
+      if (readers->mark_count && (has_steps = has_steps || has_entry(links_fd, "steps"))) refresh_marks();
+    refresh_marks();
     quit(0);
   }
   if (child > 0) SYS(wait4, child);

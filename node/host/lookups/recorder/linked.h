@@ -198,7 +198,9 @@ static void enter_linked(Thread *thread, const Call *call) {
   } else if (call->action == LINK) {
     if (subjects[1].link) change_link(thread, subjects + 1, false);
   } else if (subjects->link) enter_link(thread, call);
-  if (thread->phase != INSERTED) thread->attempts = 0;
+  // The calls of a signal handler do not extend a wait.
+  if (thread->phase == INSERTED) thread->waiting_stack = thread->entry.words[STACK];
+  else if (thread->waiting_stack == thread->entry.words[STACK]) thread->attempts = 0;
 }
 
 // [PRIVATE-3] The other times are those of staging.

@@ -192,6 +192,8 @@ static void handle_death(int tid, int signal) {
     decide_listing(thread, NULL);
     if (thread->phase == CHANGING && thread->action != CHANGE_ROOT) note_interrupted(thread);
     if (thread->is_illegal && signal == SIGILL) note_anywhere(ILLEGAL, thread->illegal_program);
+    // The program's own filter may forbid a call that the tracer has put in.
+    if (links && signal == SIGSYS && awaits_exit(thread)) set_conflict("a process could not be traced\n");
     release_links(thread);
     forget(thread);
   }
