@@ -9,6 +9,7 @@ import type * as Early from '../../cli/results/early/follow-files.ts'
 import type * as Records from '../../cli/results/records.ts'
 import type * as Rescan from '../../cli/results/rescan.ts'
 import type * as Sharing from '../../node/host/data/shared-inputs.ts'
+import type * as Large from '../../node/host/files/large-inputs.ts'
 import type * as View from '../../node/scheduler/batch/view.ts'
 import type * as Embedded from '../../node/scheduler/embedded/driver.ts'
 import type * as Enroll from '../../node/site/enroll.ts'
@@ -22,6 +23,7 @@ interface Modules {
   'cli/results/records.ts': typeof Records
   'cli/results/rescan.ts': typeof Rescan
   'node/host/data/shared-inputs.ts': typeof Sharing
+  'node/host/files/large-inputs.ts': typeof Large
   'node/scheduler/batch/view.ts': typeof View
   'node/scheduler/embedded/driver.ts': typeof Embedded
   'node/site/enroll.ts': typeof Enroll

@@ -18,7 +18,9 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
   assert.equal(code, 0, out + err)
   assert.match(
     out,
-    new RegExp(`^${cases} cases: \\d+ equal, .* rejected.* repeated.* interrupted in [1-9]`),
+    new RegExp(
+      `^${cases} cases: \\d+ equal, .* rejected.* repeated.* interrupted in [1-9].*; [1-9]\\d* runs kept their links`,
+    ),
   )
 })
 

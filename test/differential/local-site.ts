@@ -1,16 +1,20 @@
 // Runs whole sites and their user's commands inside this process, from the sources of any checkout.
 // Only the tasks are separate processes, in the sandbox of the embedded executor.
 
-import { mkdirSync, mkdtempSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { openClient } from '../../cli/base/client.ts'
 import type { Terminal } from '../../cli/base/terminal.ts'
+import { copyLinkedName, linkedListName } from '../../node/scheduler/processes/input-check.ts'
 import { openAgent } from './agent.ts'
 import { resultLimits } from './case.ts'
 import { openCheckout, type Checkout } from './checkout.ts'
 import { hostName, type Bench, type Host, type Site } from './site.ts'
 import { removeTree } from './tree.ts'
+
+/** Counts the runs with linked inputs. */
+type Runs = Record<'linked' | 'copied', number>
 
 /** The test has its own network namespace, so these ports are free. */
 const [homePort, hostPort] = [7001, 7002]
@@ -24,7 +28,8 @@ const offerPollsMax = 6_000
 export async function openLocalSites(options: {
   readonly checkout: string
   readonly parent: string
-}): Promise<Pick<Bench, 'siteFor'> & AsyncDisposable> {
+  readonly runs: Runs
+}): Promise<Pick<Bench, 'siteFor'> & { linkAll(isOn: boolean): void } & AsyncDisposable> {
   const checkout = openCheckout(options.checkout)
   const enroll = await checkout.load('node/site/enroll.ts')
   const { start } = await checkout.load('node/start.ts')
@@ -35,11 +40,18 @@ export async function openLocalSites(options: {
     sharingThresholds.tree.entries = 1
     sharingThresholds.overlay.entries = 1
   }
+  const large = checkout.has('node/host/files')
+    ? (await checkout.load('node/host/files/large-inputs.ts')).largeThresholds
+    : {}
+  const defaults = { ...large }
+  const linkAll = (isOn: boolean): void =>
+    void Object.assign(large, isOn ? { fileBytes: 1, totalBytes: 1 } : defaults)
   const stack = new AsyncDisposableStack()
+  stack.defer(() => linkAll(false))
   const top = stack.adopt(mkdtempSync(join(options.parent, 'site-')), removeTree)
   const host: Host = { pipes: join(top, 'pipes'), observers: new Map() }
   mkdirSync(host.pipes)
-  stack.defer(await observeDriver(checkout, host))
+  stack.defer(await observeDriver(checkout, host, options.runs))
   const open = async (
     site: string,
     { port, token, inPlace = false }: { port?: number; token?: string; inPlace?: boolean },
@@ -92,6 +104,7 @@ export async function openLocalSites(options: {
   let single: Promise<Site> | undefined
   let pair: Promise<Site> | undefined
   return {
+    linkAll,
     siteFor: (mode) =>
       mode === 'home' ? (pair ??= openPair()) : (single ??= open('single.test', {})),
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
@@ -99,7 +112,11 @@ export async function openLocalSites(options: {
 }
 
 /** Shows each case the submissions of its jobs. Returns the function that ends this. */
-async function observeDriver(checkout: Checkout, { observers }: Host): Promise<() => void> {
+async function observeDriver(
+  checkout: Checkout,
+  { observers }: Host,
+  runs: Runs,
+): Promise<() => void> {
   const { prototype } = (await checkout.load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
   const { viewArguments } = await checkout.load('node/scheduler/batch/view.ts')
   const [submit, query] = [Reflect.get(prototype, 'submit'), Reflect.get(prototype, 'query')]
@@ -109,6 +126,10 @@ async function observeDriver(checkout: Checkout, { observers }: Host): Promise<(
     const { tag, asOwner } = submission
     const directory = asOwner?.innerPrefix.at(-1) ?? seenAt
     const observer = observers.get(/^.*\/home-\w+/.exec(directory)?.[0] ?? '')
+    for (const task of submission.tasks) {
+      const has = (name: string): boolean => existsSync(join(task.directory, '.gridnode', name))
+      if (has(linkedListName)) runs[has(copyLinkedName) ? 'copied' : 'linked']++
+    }
     await observer?.onQueued({
       submission,
       disconnect: () => void lost.add(tag),

@@ -28,6 +28,7 @@ interface Options {
 
 /** A site retains its jobs, and its spool is small. */
 const casesPerSite = 1_000
+const casesPerRound = 200
 const concurrency = 8
 const seedsShownMax = 8
 
@@ -38,6 +39,7 @@ export async function runSeeds(options: Options): Promise<boolean> {
   const outcomes: string[] = []
   const groups = new Map<string, number[]>()
   const tasks = { all: 0, repeated: 0, rejected: 0 }
+  const runs = { linked: 0, copied: 0 }
   let [started, interrupted, shown] = [0, 0, 0]
   const hasTime = (): boolean => started === 0 || performance.now() < endMs
   // The agent of version 0.5.0 or older cannot be run round by round.
@@ -45,9 +47,9 @@ export async function runSeeds(options: Options): Promise<boolean> {
   await interceptWrites()
   await using shell = openShell()
   for (let at = 0; at < seeds.length && hasTime(); at += casesPerSite) {
-    await using sites = await openLocalSites({ checkout, parent: directory })
+    await using sites = await openLocalSites({ checkout, parent: directory, runs })
     const bench = { siteFor: sites.siteFor, shell, directory }
-    await inParallel(seeds.slice(at, at + casesPerSite), concurrency, async (seed) => {
+    const check = async (seed: number): Promise<void> => {
       if (!hasTime()) return
       started++
       const generated = (options.isBasic ? generateCase : generateMixed)(seed)
@@ -64,13 +66,23 @@ export async function runSeeds(options: Options): Promise<boolean> {
       const group = groupOf(failure)
       groups.set(group, [...(groups.get(group) ?? []), seed])
       if (shown++ < options.shownMax) print(failureText(failure, `${options.command} ${seed}`))
-    })
+    }
+    // The thresholds apply to the whole process, so the two kinds of cases take turns.
+    const turns = Map.groupBy(
+      seeds.slice(at, at + casesPerSite),
+      (seed, index) => 2 * Math.floor(index / casesPerRound) + (seed % 2),
+    )
+    for (const [turn, selected] of turns) {
+      sites.linkAll(turn % 2 === 1)
+      await inParallel(selected, concurrency, check)
+    }
     const counts = [...Map.groupBy(outcomes.toSorted(), String)].map(
       ([name, all]) => `${all.length} ${name}`,
     )
     print(
       `${outcomes.length} cases: ${counts.join(', ')}; copy-back was interrupted in ${interrupted}; ` +
-        `${tasks.all} tasks, ${tasks.repeated} repeated runs, ${tasks.rejected} rejected tasks`,
+        `${tasks.all} tasks, ${tasks.repeated} repeated runs, ${tasks.rejected} rejected tasks; ` +
+        `${runs.linked} runs kept their links, ${runs.copied} copied them`,
     )
   }
   for (const group of [...groups.keys()].toSorted()) {
