@@ -127,6 +127,8 @@ export interface Submission {
    * directories, each gets an overlay. Otherwise it copies them when it starts (input-check.ts).
    */
   readonly inputTree?: { readonly files: string; readonly work?: string | undefined }
+  /** [FILE-3] The tasks may have to copy their linked inputs before they start. */
+  readonly hasLargeInputs?: true
   /** The value of HOME, in a sandbox too. Set with `roots`. */
   readonly home?: string
   /** [OWNER-1] The tasks have no sandbox. A session's command follows `innerPrefix`. */

@@ -28,6 +28,7 @@ import type { Workspace } from '../../staging/workspace.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { sha256InPool } from '../../system/sha256.ts'
+import { filesDirectory } from '../files/staged-files.ts'
 import type { DirectoryPlan, SharedInputs } from '../job-directories.ts'
 import { probeOverlays, type OverlaySupport } from './overlay-check.ts'
 import { sharedPartOf, treeName, unpackInputs } from './unpack-inputs.ts'
@@ -44,7 +45,7 @@ export interface InputSharing {
   /** Has this user's tasks copy their large inputs from now on. */
   avoidLinks(plan: Pick<DirectoryPlan, 'tranche' | 'document'>): void
   /** Returns what the driver must know about a staged tranche. */
-  submitted(tranche: TrancheId): Promise<Pick<Submission, 'inputTree'>>
+  submitted(tranche: TrancheId): Promise<Pick<Submission, 'inputTree' | 'hasLargeInputs'>>
   /** Gives this user copies from now on, where a task could rename a directory. */
   avoidOverlays(plan: Pick<DirectoryPlan, 'tranche' | 'document'>): void
   /** Removes the record of a tranche. Idempotent. */
@@ -96,7 +97,11 @@ export function openInputSharing(parts: SharingParts): InputSharing {
     remove,
     async submitted(id) {
       const tree = await readSharedTree(jobsDirectory, id)
-      return tree ? { inputTree: { files: join(tree.path, filesName), work: tree.work } } : {}
+      const large = await lstat(filesDirectory(jobsDirectory, id)).catch(ignoreAbsent)
+      return {
+        ...(tree && { inputTree: { files: join(tree.path, filesName), work: tree.work } }),
+        ...(large && { hasLargeInputs: true }),
+      }
     },
     avoidOverlays: (plan) => remember(renamingUsers, userOf(plan)),
     avoidLinks: (plan) => remember(conflictingUsers, userOf(plan)),

@@ -197,7 +197,7 @@ run() {
   ${submission.pathSetup === undefined ? '' : pathPreparation(submission.pathSetup)}
   read -r up idle </proc/uptime
   (
-  ${submission.inputTree ? `${copyInputs()} || exit ${inputsMissingCode}` : ''}
+  ${submission.inputTree || submission.hasLargeInputs ? `${copyInputs()} || exit ${inputsMissingCode}` : ''}
   if ${lacksInputs}; then exit ${inputsMissingCode}; fi
   ${dialect.printNode === undefined ? '' : `${dialect.printNode} >"$base.node"`}
   ${start.lines}

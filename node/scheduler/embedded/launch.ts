@@ -77,7 +77,10 @@ export function launch(launcher: Launcher, task: Task): void {
   const wrapper = wrapperOf(launcher, task)
   const copies = submission.inputTree && submission.inputTree.work === undefined
   const settings = {
-    copy: copies ? copyInputs(accountArguments(submission.account)) : undefined,
+    copy:
+      copies || submission.hasLargeInputs
+        ? copyInputs(accountArguments(submission.account))
+        : undefined,
     streams: submission.account === undefined ? '.gridnode' : '',
     groups: launcher.groups,
     variables,

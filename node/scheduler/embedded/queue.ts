@@ -144,6 +144,7 @@ function areAlike(a: Submission, b: Submission): boolean {
     one.readOnly,
     one.roots,
     one.inputTree,
+    one.hasLargeInputs,
     one.image,
     one.asOwner,
     one.startsEpochMs,
