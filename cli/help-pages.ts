@@ -173,6 +173,7 @@ The data directory contains the following. Some entries exist only when they are
   chunks/                    input and result files over 4 KiB, stored by content hash
   secrets/                   the S3 keys, tokens and registry logins of open jobs; not backed up
   spool/                     working directories of running tasks, TRANCHE/TASK/
+  job-data.json              where chunks/ and spool/ are, if [staging] names other places
   embedded/, slurm/, ...     the scheduler driver's records of submitted tasks
   own-templates/             job templates that users saved in the web console
   own-choices/               users' web console preferences

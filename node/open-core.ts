@@ -66,7 +66,6 @@ import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver
 import { membersOf } from './self.ts'
 import { isJobRequest, openServing, type Serving } from './serving.ts'
 import { keyPath } from './site/identity.ts'
-import { openDiskReserve } from './staging/disk-reserve.ts'
 import { openJobsSpace, type JobsSpace } from './staging/jobs-space.ts'
 import { resultBytesMax } from './staging/space/default-limits.ts'
 import { keepHeadroom } from './staging/space/headroom.ts'
@@ -227,7 +226,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   )
   await pool.start()
   const space = openSpoolSpace({ ...config.staging, chunks, cache: data.cache, jobsSpace })
-  const jobsDisk = await openDiskReserve(jobsDirectory)
+  const jobsDisk = data.cache.disk
   // One file system has one account, which the storage phase may already watch.
   if (jobsDisk.quota !== chunks.disk.quota)
     opened.add(keepHeadroom(jobsDisk, logger), (one) => one.stop())
@@ -303,7 +302,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   pollRequested.add(() => watch.poll())
   submitted.add(() => watch.pollWhenRested())
   current.reloaded.add(() => {
-    for (const { quota } of [chunks.disk, jobsDisk]) quota.forget()
+    chunks.disk.quota.forget()
+    jobsSpace.forget()
     bidder.use(current.config.bidder)
     driver.trackQueues?.(queuesIn(current.config.prices))
     watch.poll()

@@ -19,6 +19,7 @@ const backupsMax = 1_000
 
 export function openDriver(config: Config, site: Omit<DriverSite, 'hidden'>): Driver {
   const hidden = (): string[] => [
+    ...(config.staging.directory === '.' ? [] : [config.staging.chunksDirectory]),
     ...knownBackups(site.directory),
     ...privatePaths(join(site.directory, configFileName)),
   ]

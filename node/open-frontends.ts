@@ -339,8 +339,8 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
 }
 
 function openSoftware({ directory, config, current, chunks, logger }: FrontendParts, core: Core) {
-  const own = [config.staging.jobsDirectory, config.api.shared].map((one) =>
-    resolve(directory, one),
+  const own = [config.staging.jobsDirectory, config.staging.chunksDirectory, config.api.shared].map(
+    (one) => resolve(directory, one),
   )
   const software = openSiteSoftware({
     directory: resolve(directory),

@@ -1,10 +1,11 @@
 // The first phase of startup: opens the database, the keys and the chunk store of a site that this
 // process holds. It starts no service.
 
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import type { Tables } from '../protocol/base/tables.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
+import { placeJobData } from './host/job-data-place.ts'
 import { chunkGraceMs, maintainSpool } from './host/spool-space.ts'
 import { get } from './loop/tables.ts'
 import { requireFreePorts } from './net/free-ports.ts'
@@ -34,6 +35,7 @@ export interface StorageParts {
   readonly config: Config
   readonly logger: Logger
   readonly onClockSetBack?: (() => void) | undefined
+  readonly onProgress?: ((status: string) => void) | undefined
 }
 
 export interface Storage extends Phase {
@@ -46,12 +48,14 @@ export interface Storage extends Phase {
   readonly self: Self
   readonly snapshots: SnapshotFiles
   readonly chunks: ChunkStore
+  /** The configuration with the job directory that is in use [SPACE-8]. */
+  readonly config: Config
   readonly time: ClockWatch
   readonly damageWatch: DamageWatch
 }
 
 export function openStorage(
-  { directory, config, logger, onClockSetBack }: StorageParts,
+  { directory, config, logger, onClockSetBack, onProgress }: StorageParts,
   site: HeldSite,
   signal?: AbortSignal,
 ): Promise<Storage> {
@@ -79,9 +83,20 @@ export function openStorage(
       ...database,
       ...checkedReads(database, (damage) => database.inspection?.damageMet.notify(damage)),
     }
+    const jobsDirectory = await placeJobData({
+      directory,
+      config,
+      tables,
+      logger,
+      signal,
+      onProgress,
+    })
+    const next = config.staging.jobsDirectory
+    const moving = jobsDirectory !== next && { jobsDirectory, nextJobsDirectory: next }
     const chunks = opened.add(
       await openChunkStore({
-        directory: join(directory, 'chunks'),
+        directory: resolve(directory, config.staging.chunksDirectory),
+        databaseDirectory: directory,
         database: checked,
         bytesMax: config.staging.spoolBytesMax,
         graceMs: chunkGraceMs,
@@ -96,6 +111,7 @@ export function openStorage(
     opened.add(maintainSpool(tables, chunks, logger), (one) => one.stop())
     return {
       leadership: site.leadership,
+      config: { ...config, staging: { ...config.staging, ...moving } },
       keys,
       store,
       tables,

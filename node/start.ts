@@ -10,6 +10,7 @@ import { limits } from '../protocol/base/limits.ts'
 import { configFileName, loadConfig, type Config } from './config/config.ts'
 import { CurrentConfig } from './config/current-config.ts'
 import { restoreConfig } from './config/downgrade/saved-config.ts'
+import { watchJobsDirectory } from './host/job-data-place.ts'
 import { get } from './loop/tables.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
 import { openCore, type CoreOptions } from './open-core.ts'
@@ -34,6 +35,10 @@ interface StartOptions extends CoreOptions {
   readonly onStandby?: (standby: { readonly site: SiteName; readonly leader: string }) => void
   /** [CLOCK-5] The caller must stop the daemon and start it again. */
   readonly onClockSetBack?: () => void
+  /** [SPACE-8] Likewise. */
+  readonly onRestartNeeded?: (why: string) => void
+  /** Called every few seconds while a long step of the start advances. */
+  readonly onProgress?: (status: string) => void
   /** Aborts the wait for the leader token and the copy of the database. */
   readonly signal?: AbortSignal
 }
@@ -52,7 +57,7 @@ interface RunningNode {
 /** Starts the daemon. @throws Problem or StoreError, with the cause and the fix */
 export async function start(options: StartOptions): Promise<RunningNode> {
   const directory = resolve(options.directory)
-  const { signal, onClockSetBack } = options
+  const { signal, onClockSetBack, onRestartNeeded, onProgress } = options
   const first = configure(directory, options)
   requireSite(directory)
   await requireSafeFailover(first.config)
@@ -79,15 +84,17 @@ export async function start(options: StartOptions): Promise<RunningNode> {
     const closePhase = (phase: Phase): Promise<void> => phase.close()
     opened.add(held, (site) => site.release())
     const storage = opened.add(
-      await openStorage({ directory, config, logger, onClockSetBack }, held, signal),
+      await openStorage({ directory, config, logger, onClockSetBack, onProgress }, held, signal),
       closePhase,
     )
     recordMembership(directory, get(storage.tables, 'ledgerHead', 'head')!)
     const self = { ...storage.self, linkedToAll: options.links?.toAll ?? limits.linkedToAll }
-    const current = new CurrentConfig(config, self)
-    const parts = { ...storage, directory, config, configText, current, logger, self, options }
+    const current = new CurrentConfig(storage.config, self)
+    const parts = { ...storage, directory, configText, current, logger, self, options }
     const core = opened.add(await openCore(parts), closePhase)
     const { socketPath, health, reload } = opened.add(await openFrontends(parts, core), closePhase)
+    if (onRestartNeeded)
+      opened.add(await watchJobsDirectory(parts, onRestartNeeded), (one) => one.stop())
     if (held.leadership?.wasAbandoned) {
       opened.add(held, async (site) => {
         await storage.store.confirmed?.()

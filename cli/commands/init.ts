@@ -119,7 +119,7 @@ async function runInit(context: Context): Promise<number> {
   }
   const options = {
     directory,
-    ...withPersonal(args, configOptions(args)),
+    ...withPersonal(args, configOptions(args), hasConfig(directory) ? undefined : terminal.env),
     ...(site !== undefined && { site }),
     ...(config !== undefined && { config: resolve(terminal.cwd, config) }),
   }
@@ -238,13 +238,22 @@ interface ConfigOptions {
 }
 
 /** Adds the defaults of a personal site. Its daemon stops whenever the user's laptop is off. */
-function withPersonal(args: Arguments, options: ConfigOptions): ConfigOptions {
+function withPersonal(
+  args: Arguments,
+  options: ConfigOptions,
+  env?: Context['terminal']['env'],
+): ConfigOptions {
   const sites = args.value('personal')?.split(',')
   if (!sites) return options
   const [site = ''] = args.words
   const other = ['config', 'join', 'job-accounts'].find((one) => args.value(one) !== undefined)
   if (other !== undefined) throw usageFailure(`--personal cannot be combined with --${other}`)
   if (!sites.includes(site)) throw usageFailure(`--personal: the list must include ${site}`)
+  // A home directory has a small quota. An existing site, which gets no `env`, keeps its layout.
+  const scratch = env?.['SCRATCH'] ?? ''
+  const bulk =
+    options.set?.['staging.jobs'] ??
+    (existsSync(scratch) ? JSON.stringify(resolve(scratch, `gridnode-${site}`)) : '')
   return {
     ...(site === sites[0] && { found: 'personal' }),
     listen: ['/ip4/127.0.0.1/tcp/0'],
@@ -254,6 +263,7 @@ function withPersonal(args: Arguments, options: ConfigOptions): ConfigOptions {
       'tariff.core_hour': '"0 cr"',
       'market.lease': '"7d"',
       'notify.backup_age': '"off"',
+      ...(env && bulk.startsWith('"/') && { 'staging.directory': bulk }),
       ...options.set,
     },
   }

@@ -16,6 +16,7 @@ import type { Viewer } from '../http/caller.ts'
 import { refused, type ApiRefusal, type ApiRefused } from '../http/refusal.ts'
 import { stagingRefusal } from '../loop/refusals.ts'
 import { graceMsDefault, type ChunkStore } from '../staging/chunk-store.ts'
+import { openUploadWriter } from '../staging/space/upload-writer.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadPackedTree } from '../staging/stored-tree.ts'
 import { clock } from '../system/clock.ts'
@@ -43,7 +44,7 @@ export interface Uploads {
 
 interface UploadsParts {
   readonly tables: Tables
-  readonly chunks: Pick<ChunkStore, 'has' | 'read' | 'put' | 'usage' | 'retainedBytes'>
+  readonly chunks: ChunkStore
   /** Replaces the system clock in tests. */
   readonly now?: () => number
 }
@@ -65,6 +66,7 @@ export function openUploads({
   now = () => clock.monotonicMs(),
 }: UploadsParts): Uploads {
   const known = openKnownChunks()
+  const store = openUploadWriter(chunks)
   const unusedByUser = new Map<string, Unused>()
   let sweptMs = now()
   const bytesMax = (): number => Math.floor(chunks.usage().bytesMax / spoolShares)
@@ -118,11 +120,12 @@ export function openUploads({
           return true
         }),
       )
+      if (isHere.includes(false)) await chunks.disk.bytesFree()
       return hashes.filter((_, index) => !isHere[index])
     },
 
     async put(viewer, hash, bytes) {
-      if (!viewer) return chunks.put(hash, bytes)
+      if (!viewer) return store(hash, bytes)
       const unused = unusedOf(viewer.user)
       const before = unused.chunks.get(hash)?.bytes
       if (before === undefined) {
@@ -133,7 +136,7 @@ export function openUploads({
         count(unused, hash, bytes.length)
       }
       try {
-        await chunks.put(hash, bytes)
+        await store(hash, bytes)
       } catch (error) {
         if (before === undefined) forget(unused, hash)
         throw error
@@ -147,7 +150,10 @@ export function openUploads({
     },
 
     bytesFree(viewer) {
-      const free = chunks.usage().bytesMax - chunks.retainedBytes()
+      const free = Math.min(
+        chunks.usage().bytesMax - chunks.retainedBytes(),
+        chunks.disk.bytesAvailable(),
+      )
       return Math.max(0, viewer ? Math.min(free, bytesMax() - unusedOf(viewer.user).bytes) : free)
     },
 

@@ -7,7 +7,7 @@
 
 import { existsSync, statSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
-import { dirname } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import * as v from 'valibot'
 import { releasedPath, standardPath } from '../../protocol/api/config-aliases.ts'
 import { clip } from '../../protocol/base/clip.ts'
@@ -126,6 +126,12 @@ export interface Config {
     readonly keepResultsSeconds: number
     /** Directory for running jobs, absolute or relative to the data directory. */
     readonly jobsDirectory: string
+    /** [SPACE-8] The configured job directory, while tasks still need `jobsDirectory`. */
+    readonly nextJobsDirectory?: string
+    readonly chunksDirectory: string
+    /** The keys from which these paths follow. */
+    readonly directory: string
+    readonly jobs: string
   }
   readonly data: DataConfig
   /** Mapping of jobs to local accounts, and rules for exporting local jobs. */
@@ -413,7 +419,10 @@ function build(read: ConfigRead): Config {
       spoolBytesMax: staging.spool_max,
       shareBytesMax: staging.share_max,
       keepResultsSeconds: staging.keep_results,
-      jobsDirectory: staging.jobs,
+      directory: staging.directory ?? '.',
+      jobs: staging.jobs,
+      chunksDirectory: staging.directory ? resolve(staging.directory, 'chunks') : 'chunks',
+      jobsDirectory: staging.directory ? resolve(staging.directory, staging.jobs) : staging.jobs,
     },
     data: buildData(read),
     platform: read.platform,

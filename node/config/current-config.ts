@@ -18,7 +18,12 @@ export class CurrentConfig {
   }
 
   update(config: Config, restartKeys: readonly string[], self: Self): void {
-    this.config = config
+    // Only a restart changes the other keys of this section.
+    const { keepResultsSeconds, shareBytesMax } = config.staging
+    this.config = {
+      ...config,
+      staging: { ...this.config.staging, keepResultsSeconds, shareBytesMax },
+    }
     this.restartKeys = restartKeys
     this.self = self
     this.reloaded.notify()

@@ -39,7 +39,7 @@ export interface DataConfig {
   readonly proxy: string | undefined
   readonly noProxy?: readonly string[]
   readonly proxyResolves?: boolean
-  /** Undefined means a quarter of the file system of `staging.jobs`. */
+  /** [SPACE-1] If undefined, it follows the free space. */
   readonly cacheBytesMax: number | undefined
   readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
   readonly noExport: readonly string[]
@@ -163,7 +163,7 @@ export const dataSections = {
     cache_max: optionalKey(
       'Maximum disk space for cached inputs and images, in cache/ below staging.jobs.',
       fields.bytes({ min: 2 ** 20, max: 2 ** 50 }),
-      { otherwise: 'a quarter of the file system of staging.jobs', example: '"500GiB"' },
+      { otherwise: 'the available disk space', example: '"500GiB"' },
     ),
     images: key(
       'Runtime for jobs with a container image. "auto" selects bubblewrap if tasks already run ' +

@@ -362,8 +362,14 @@ export const sections = {
     { example: `ada = "${'5f3c'.repeat(16)}"` },
   ),
   staging: v.object({
+    directory: optionalKey(
+      'Directory for all bulk data: stored inputs and results, the data cache and running jobs. ' +
+        'After a change, the next start moves the data. Its parent must exist.',
+      fields.text('an absolute path', /^\/[^\u0000]{1,4000}$/),
+      { otherwise: 'the data directory', example: '"/scratch/gridnode"' },
+    ),
     jobs: key(
-      'Directory for running jobs, either relative to the data directory or absolute, such as ' +
+      'Directory for running jobs, either relative to staging.directory or absolute, such as ' +
         '"/shared/gridnode". On a cluster it must be available under the same path on all ' +
         'compute nodes.',
       fields.text('a directory', /^[^\u0000]{1,4000}$/),

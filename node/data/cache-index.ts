@@ -11,7 +11,7 @@ interface CacheIndex {
   pin(name: string): void
   unpin(name: string): void
   /** Removes and returns the least recently used entries that are not pinned, for `bytes` in total. */
-  evict(bytes: number): StoredEntry[]
+  evict(bytes: number, usedEpochMsMax?: number): StoredEntry[]
   /** The entries that are not pinned. */
   unused(): StoredEntry[]
   bytes(): number
@@ -58,10 +58,11 @@ export function createCacheIndex(): CacheIndex {
       else pins.delete(name)
       setUnused(entries.get(name), count <= 0)
     },
-    evict(wantedBytes) {
+    evict(wantedBytes, usedEpochMsMax = Infinity) {
       const [victims, targetBytes] = [[] as StoredEntry[], bytes - wantedBytes]
       for (const entry of unused) {
         if (bytes <= targetBytes && entries.size <= entriesMax) break
+        if (entry.usedEpochMs > usedEpochMsMax) break
         remove(entry)
         victims.push(entry)
       }

@@ -7,7 +7,8 @@ import { appendFile, mkdir, rm } from 'node:fs/promises'
 import { basename, join, resolve as resolvePath } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
-import { openDiskReserve } from '../staging/disk-reserve.ts'
+import { openDiskReserve, type DiskReserve } from '../staging/disk-reserve.ts'
+import { diskFullCause } from '../staging/staging-error.ts'
 import { clock } from '../system/clock.ts'
 import type { Counters } from '../system/counters.ts'
 import { codeOf, Failure, ignoring, messageOf } from '../system/failure.ts'
@@ -15,13 +16,15 @@ import type { Logger } from '../system/logger.ts'
 import { orAborted } from '../system/waiting.ts'
 import * as disk from './cache-directory.ts'
 import { createCacheIndex } from './cache-index.ts'
+import { createCacheShares } from './cache-shares.ts'
 import { inGroups, removeTree } from './cache-tree.ts'
 import { DataError, isShortLived, type CacheRequest, type DataCache } from './interface.ts'
 
 interface DataCacheOptions {
   readonly directory: string
-  /** Returns the current limit. The default is a quarter of the disk. */
+  /** Returns the current limit. The default follows the disk [SPACE-1]. */
   readonly bytesMax: () => number | undefined
+  readonly userOf?: (owner: string) => string | undefined
   readonly counters: Pick<Counters, 'add'>
   readonly logger: Pick<Logger, 'warn'>
 }
@@ -46,8 +49,11 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   const directory = resolvePath(options.directory)
   const warn = (error: unknown): void =>
     logger.warn('cannot update the data cache', { directory, error: messageOf(error) })
-  const defaultBytesMax = Math.floor((await disk.diskBytes(directory)) / 4)
-  const bytesMax = (): number => options.bytesMax() ?? defaultBytesMax
+  const quarterBytes = Math.floor((await disk.diskBytes(directory)) / 4)
+  const reserve = await openDiskReserve(directory)
+  const spaceBytes = (): number => index.pinnedBytes() + writtenBytes + reserve.bytesAvailable()
+  const bytesMax = (): number => options.bytesMax() ?? Math.max(quarterBytes, spaceBytes())
+  const shares = createCacheShares((owner) => options.userOf?.(owner) ?? owner)
   const stored = await disk.readCache(directory, clock.now())
   const index = createCacheIndex()
   /** Interrupted fills, which a later request may resume. They are evicted first. */
@@ -57,6 +63,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   /** Deletions in progress by entry name. A new fill of that name waits for them. */
   const deletions = new Map<string, Promise<unknown>>()
   let reservedBytes = 0
+  /** The part of `reservedBytes` that is on the disk. */
+  let writtenBytes = 0
   let keptSinceEpochMs = stored?.keptSinceEpochMs ?? 0
   /** Serializes the writes to the files of owners and to `kept-since`. */
   let journal = Promise.resolve()
@@ -70,6 +78,17 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   }
   for (const entry of stored?.entries.toSorted(byUse) ?? []) index.add(entry)
   for (const entry of stored?.partials.toSorted(byUse) ?? []) partials.add(entry)
+  for (const [owner, { names }] of owners) {
+    for (const name of names) shares.set(owner, index.get(name) ?? { name, bytes: 0 })
+  }
+  const registration = reserve.register({
+    bytes: () => index.bytes() + partials.bytes() + writtenBytes,
+    unusedBytes: () => index.bytes() - index.pinnedBytes() + partials.bytes(),
+    async evict(bytes, idleMs) {
+      await evict(bytes, idleMs > 0 ? clock.now() - idleMs : Infinity)
+      await Promise.all(deletions.values())
+    },
+  })
   const emptied = stored && disk.emptyTrash(directory).catch(warn)
   const timer = clock.every(maintenanceEveryMs, () => {
     trim().catch(warn)
@@ -100,10 +119,10 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   }
 
   /** Deletes `bytes` of unused data, or all of it if there is less. */
-  async function evict(bytes: number): Promise<void> {
+  async function evict(bytes: number, usedEpochMsMax?: number): Promise<void> {
     const targetBytes = usedBytes() - bytes
-    const abandoned = partials.evict(bytes)
-    const victims = index.evict(usedBytes() - targetBytes)
+    const abandoned = partials.evict(bytes, usedEpochMsMax)
+    const victims = index.evict(usedBytes() - targetBytes, usedEpochMsMax)
     for (const { usedEpochMs } of victims)
       keptSinceEpochMs = Math.max(keptSinceEpochMs, usedEpochMs)
     if (victims.length > 0) {
@@ -162,40 +181,56 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     onBytes: (bytesDone: number) => void,
   ): Promise<void> {
     const { name, sizeBytes } = request
-    const freeBytes = Math.max(0, bytesMax() - index.pinnedBytes() - reservedBytes)
-    if (sizeBytes > freeBytes) {
-      const [needed, free] = [sizeBytes, freeBytes].map(formatBytes)
+    let ownBytes = 0
+    const setWritten = (bytes: number): void => {
+      writtenBytes += bytes - ownBytes
+      ownBytes = bytes
+    }
+    using _ = { [Symbol.dispose]: () => setWritten(0) }
+    if (request.isLink) setWritten(sizeBytes)
+    const freeBytes = (): number => Math.max(0, bytesMax() - index.pinnedBytes() - reservedBytes)
+    if (sizeBytes > freeBytes()) await reserve.bytesFree()
+    if (sizeBytes > freeBytes()) {
+      const [needed, free] = [sizeBytes, freeBytes()].map(formatBytes)
       throw cacheFull(`needs ${needed} in the data cache, but only ${free} is available`)
     }
     const resumed = partials.get(name)
     if (resumed) partials.delete(resumed)
     const path = disk.partialDirectory(directory, name)
     const partial = { name, path, bytes: sizeBytes, modifiedEpochMs: 0, usedEpochMs: 0 }
-    let isResumable = false
+    let [isResumable, isWriting] = [false, true]
     reservedBytes += sizeBytes
     try {
       await Promise.all([deletions.get(name), evict(usedBytes() - bytesMax())])
       await createPartial(path)
       const content = join(path, 'content')
-      await whileSpaceIsFree(path, { signal, everyMs: spaceCheckMs * fills.size }, (stop, check) =>
-        request.fill(content, stop, (bytesDone) => {
-          check()
-          onBytes(bytesDone)
-        }),
+      await whileSpaceIsFree(
+        reserve,
+        { signal, everyMs: spaceCheckMs * fills.size },
+        (stop, check) =>
+          request.fill(content, stop, (bytesDone) => {
+            if (isWriting) setWritten(Math.max(ownBytes, Math.min(bytesDone, sizeBytes)))
+            check()
+            onBytes(bytesDone)
+          }),
       )
       const limits = { name, bytesMax: sizeBytes, nowEpochMs: clock.now() }
       const entry = await disk.publish(directory, content, limits)
       if (!entry)
         throw cacheFull(`exceeds the ${formatBytes(sizeBytes)} reserved in the data cache`)
       index.add(entry)
+      setWritten(0)
     } catch (error) {
       isResumable = signal.aborted || codeOf(error) === 'unavailable'
-      if (codeOf(error) !== 'ENOSPC' && codeOf(error) !== 'EDQUOT') throw error
+      if (codeOf(error) !== 'RESERVE' && !diskFullCause(error)) throw error
+      isResumable = false
+      await reserve.learnFrom(error)
       // Other data has filled the disk. Eviction lets the next attempt succeed.
       await evict(sizeBytes)
       throw cacheFull('the disk of the data cache is full')
     } finally {
       reservedBytes -= sizeBytes
+      isWriting = false
       if (isResumable) partials.add({ ...partial, usedEpochMs: clock.now() })
       else await removeTree(path).catch(warn)
     }
@@ -233,7 +268,19 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     }
   }
 
-  function addOwner(owner: string, name: string): Promise<void> {
+  function admit(
+    owner: string,
+    entry: { name: string; bytes: number },
+    { isLink }: CacheRequest,
+  ): void {
+    const all = index.pinnedBytes() + reservedBytes
+    if (!isLink && !shares.admits(owner, entry, { all, max: Math.min(bytesMax(), spaceBytes()) }))
+      throw cacheFull("the user's other jobs fill their share of the data cache")
+    shares.set(owner, entry)
+  }
+
+  function addOwner(owner: string, { name, bytes }: disk.StoredEntry): Promise<void> {
+    shares.set(owner, { name, bytes })
     const known = owners.get(owner)
     if (known?.names.has(name)) return known.saved
     const state = known ?? { names: new Set<string>(), saved: journal }
@@ -256,6 +303,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     async acquire(request) {
       const { name, owner, signal } = request
       assert(/^[0-9a-f]{64}$/.test(name), 'a cache name must have 64 hexadecimal digits')
+      if (owner !== undefined)
+        admit(owner, index.get(name) ?? { name, bytes: request.sizeBytes }, request)
       let isHit = true
       index.pin(name)
       try {
@@ -273,7 +322,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
           } else if (await markUsed(entry, isHit)) {
             // An aborted tranche may already have been released.
             signal.throwIfAborted()
-            if (owner !== undefined) await addOwner(owner, name)
+            if (owner !== undefined) await addOwner(owner, entry)
             if (isHit) counters.add('cache_hits')
             if (isHit) counters.add('cache_hit_bytes', entry.bytes)
             return { path: entry.path, isHit }
@@ -283,6 +332,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
         }
       } finally {
         index.unpin(name)
+        if (owner !== undefined && !owners.get(owner)?.names.has(name)) shares.delete(owner, [name])
       }
     },
     async ifCached(name, use) {
@@ -297,7 +347,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
         index.unpin(name)
       }
     },
-    async release(owner) {
+    async release(owner, how) {
+      shares.delete(owner)
       const names = [...(owners.get(owner)?.names ?? [])]
       if (!owners.delete(owner)) return
       const entries = names.flatMap((name) => index.get(name) ?? [])
@@ -305,8 +356,15 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
       for (const name of names) index.unpin(name)
       await record(() => rm(disk.ownerPath(directory, owner), { force: true }))
       await inGroups(entries, disk.touchIfIntact)
+      if (how?.discard) {
+        const own = new Set(entries)
+        const unused = index.unused().filter((entry) => own.has(entry))
+        for (const entry of unused) index.delete(entry)
+        await discard(unused)
+      }
       await evict(usedBytes() - bytesMax())
     },
+    disk: reserve,
     pathOf: (name) => index.get(name)?.path,
     owners: () => [...owners.keys()],
     trim,
@@ -318,6 +376,7 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
     }),
     async close() {
       closing.abort()
+      registration[Symbol.dispose]()
       timer.stop()
       for (const { controller } of fills.values()) controller.abort()
       await Promise.allSettled([...fills.values()].map(({ done }) => done))
@@ -329,18 +388,20 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
 /**
  * Runs a fill until it reaches the reserve of free space, which the database may depend on. Its
  * size cannot be claimed beforehand: that of an image is an estimate, and part of a file may exist.
- * @throws ENOSPC
+ * @throws RESERVE
  */
 async function whileSpaceIsFree(
-  directory: string,
+  reserve: DiskReserve,
   { signal, everyMs }: { readonly signal: AbortSignal; readonly everyMs: number },
   fill: (signal: AbortSignal, check: () => void) => Promise<void>,
 ): Promise<void> {
-  const reserve = await openDiskReserve(directory)
   const full = new AbortController()
+  // Eviction starts early, because the fill continues meanwhile.
+  const hasSpace = async (): Promise<boolean> =>
+    (await reserve.evictFor(reserve.reserveBytes / 4)) || reserve.bytesAvailable() > 0
   const measure = async (): Promise<void> => {
-    if ((await reserve.bytesFree().catch(() => Infinity)) > 0) return
-    full.abort(new Failure('ENOSPC', 'only the reserve of disk space is free'))
+    if (await hasSpace().catch(() => true)) return
+    full.abort(new Failure('RESERVE', 'only the reserve of disk space is free'))
   }
   let measuring: Promise<void> | undefined
   const check = (): void => void (measuring ??= measure().finally(() => (measuring = undefined)))

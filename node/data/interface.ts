@@ -2,6 +2,7 @@
 // are separate from the implementations, so that these do not import each other.
 
 import type { Readable } from 'node:stream'
+import type { DiskReserve } from '../staging/disk-reserve.ts'
 import { Failure } from '../system/failure.ts'
 
 /**
@@ -114,6 +115,8 @@ export interface CacheRequest {
    * Concurrent requests for one name share one call, which is aborted when the last caller aborts.
    */
   fill(path: string, signal: AbortSignal, onBytes: (bytesDone: number) => void): Promise<void>
+  /** `fill` links a file that already takes its space. */
+  readonly isLink?: true
   /** Checks an existing file, which is filled again if it is not valid. */
   isValid?(path: string): Promise<boolean>
   readonly onBytes?: (bytesDone: number) => void
@@ -133,9 +136,11 @@ export interface DataCache {
     name: string,
     use: (path: string) => Promise<Result>,
   ): Promise<Result | undefined>
+  readonly disk: DiskReserve
   /** Returns where an entry is now, without retaining or checking it. */
   pathOf(name: string): string | undefined
-  release(owner: string): Promise<void>
+  /** `discard` deletes the entries that have no other owner. */
+  release(owner: string, options?: { readonly discard: boolean }): Promise<void>
   /** Everything that was used after this time is still in the cache. */
   keptSinceEpochMs(): number
   /** `bytesInUse` is the part of `bytes` that cannot be evicted now. */

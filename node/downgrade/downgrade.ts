@@ -4,10 +4,12 @@
 // Invariants: nothing changes while a finding blocks. From the first changed record to the last,
 // the database has a layout that no daemon opens, and repeating the command completes the work.
 
+import { rm } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { timeText } from '../../protocol/base/iso-time.ts'
 import { releasedConfig } from '../config/downgrade/released-config.ts'
 import { replaceConfig } from '../config/downgrade/saved-config.ts'
+import { movedPlaces, placesFileName } from '../host/job-data-place.ts'
 import { requireOwner } from '../site/directory-access.ts'
 import { holdStoppedSite } from '../site/open-site.ts'
 import { layouts, setLayout } from '../store/layout.ts'
@@ -59,6 +61,7 @@ export async function downgrade(
   const nowEpochMs = clock.now()
   async function* inspect(): AsyncIterable<Found> {
     yield* differences
+    for (const path of await movedPlaces(directory)) yield ['job_data', path]
     // A personal site on the proxy machine does not serve the partition.
     const mayForward = !accounts.ownSites?.length
     if (mayForward && options.overflowSettings) yield ['overflow', options.overflowSettings]
@@ -81,6 +84,7 @@ export async function downgrade(
   await removeSentinels(store, jobsDirectory)
   // 0.4.0 does not update it, so the next upgrade would doubt all the time in between.
   await removeClockRecord(directory)
+  await rm(resolve(directory, placesFileName), { force: true })
   replaceConfig(directory, replacements)
   await store.commit([setLayout(layouts.archive)])
   return { ...plan, converted: true }

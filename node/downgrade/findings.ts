@@ -53,6 +53,11 @@ const kinds = {
     text: 'These files have keys that 0.4.0 rejects, and this account cannot replace them',
     remedy: 'remove the keys that are new in this version',
   },
+  job_data: {
+    text: '0.4.0 would not find the job data outside the data directory',
+    remedy:
+      "remove staging.directory, and run this version until 'gridnode health' reports no move",
+  },
   config_limits: {
     text: '0.4.0 does not enforce these settings, so they are omitted from its config',
     remedy: 'enforce them by other means and remove them',

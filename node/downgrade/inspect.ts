@@ -9,7 +9,7 @@ import { readSharedTree } from '../staging/shared/tree-record.ts'
 import type { Store } from '../store/level.ts'
 import type { Found } from './findings.ts'
 import { all, find, resident } from './records.ts'
-import { keptDirectories, wasCleaned } from './task-files.ts'
+import { keptDirectories, usesCachedFiles, wasCleaned } from './task-files.ts'
 
 interface Site {
   readonly store: Store
@@ -95,6 +95,8 @@ async function* inspectHost({ store, jobsDirectory, usesApptainer }: Site): Asyn
   for await (const [id, tranche] of resident(store, 'hostTranches')) {
     const { contract, home, phase, gate } = tranche
     const known = await find(store, 'hostJobs', contract)
+    if (phase !== 'settled' && (await usesCachedFiles(store, jobsDirectory, tranche)))
+      yield ['guest_jobs', `${known?.job ?? id} of ${home} (files in the cache)`]
     if (!known || phase === 'claimed' || phase === 'settled') continue
     const name = `${known.job} of ${home}`
     const { allocated } = (await find(store, 'hostContracts', contract)) ?? {}

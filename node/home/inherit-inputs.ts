@@ -53,7 +53,7 @@ import { createdDirectories } from '../../protocol/scripts/shell/created-directo
 import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile, withFiles } from '../staging/generated-file.ts'
-import { StagingError } from '../staging/staging-error.ts'
+import { lostChunkCause, StagingError } from '../staging/staging-error.ts'
 import { emptyManifest, loadTree, storeTree } from '../staging/stored-tree.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import { messageOf } from '../system/failure.ts'
@@ -307,7 +307,9 @@ async function concatenate(
     chunks.push(hash)
   }
   for (const hash of filled.flatMap((file) => file.chunks)) {
-    rest = Buffer.concat([rest, (await store.read(hash)) ?? Buffer.alloc(0)])
+    const bytes = await store.read(hash)
+    if (!bytes) throw new StagingError('CHUNK_MISSING', `a result is missing: ${lostChunkCause}`)
+    rest = Buffer.concat([rest, bytes])
     if (rest.length < limits.chunkBytes) continue
     await put(rest.subarray(0, limits.chunkBytes))
     rest = rest.subarray(limits.chunkBytes)

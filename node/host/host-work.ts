@@ -28,7 +28,7 @@ import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { JobsSpace } from '../staging/jobs-space.ts'
 import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf, Failure, messageOf } from '../system/failure.ts'
+import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { requireAccess } from './account-check.ts'
 import type { PoolKeeper } from './accounts/pool-keeper.ts'
@@ -53,6 +53,7 @@ import type { KeptTasks } from './kept-tasks.ts'
 import { accountOf } from './local-account.ts'
 import { submitChecked } from './open-gate.ts'
 import { asRental } from './rentals/rental-submission.ts'
+import { stagingFailure } from './staging-failure.ts'
 import { openStagingProgress } from './staging-progress.ts'
 import { commandOf } from './task-command.ts'
 import { taskEnvironmentOf, type TaskEnvironment } from './task-environment.ts'
@@ -89,17 +90,6 @@ export interface HostParts {
 
 const submitTimeoutMs = 120_000
 const cancelTimeoutMs = 60_000
-/** Errors that a retry at this host cannot fix. */
-const permanent = new Set([
-  'account',
-  'no_children',
-  'SPOOL_FULL',
-  'TREE_REFUSED',
-  'TREE_TOO_LARGE',
-  'CHUNK_ABSENT',
-  'CHUNK_REFUSED',
-  'PATH_REFUSED',
-])
 
 export interface Work {
   readonly tranche: HostTranche
@@ -142,17 +132,8 @@ export async function stageTranche(
       parts.logger.info('a source failed', { tranche: id, count: failures.length, error: detail })
       return parts.loop.push({ kind: 'trancheSourcesFailed', tranche: id, failures })
     }
-    const code = error instanceof Failure ? codeOf(error) : ''
-    parts.logger.warn('staging failed', { tranche: id, code, error: detail })
-    const failed = { kind: 'trancheStagingFailed', tranche: id } as const
-    const { fault } = await parts.jobsSpace.checkWriting()
-    if (signal.aborted) return
-    if (fault === undefined) {
-      return parts.loop.push({ ...failed, permanent: permanent.has(code), detail })
-    }
-    // [RUN-9] With this prefix the tasks keep their attempts. The site stops bidding for them.
-    parts.refreshCapacity()
-    parts.loop.push({ ...failed, permanent: true, detail: `full: ${fault}` })
+    const failure = await stagingFailure(parts, work, error)
+    if (!signal.aborted) parts.loop.push({ kind: 'trancheStagingFailed', tranche: id, ...failure })
   }
 }
 

@@ -38,7 +38,7 @@ interface SpoolSpaceOptions {
   /** `staging.spool_max` */
   readonly spoolBytesMax: number | undefined
   readonly chunks: ChunkStore
-  readonly cache: Pick<DataCache, 'usage'>
+  readonly cache: Pick<DataCache, 'usage' | 'disk'>
   readonly jobsSpace: Pick<JobsSpace, 'refusedBytes'>
 }
 
@@ -57,7 +57,7 @@ export function openSpoolSpace(options: SpoolSpaceOptions): SpoolSpace {
         collectedMs = now
         await chunks.gc()
       }
-      const free = await disk.bytesFree()
+      const [free] = await Promise.all([disk.bytesFree(), cache.disk.bytesFree()])
       const available = Math.min(jobsBytesFree, disk.bytesAvailable())
       // [SPACE-4] Recent chunks cannot be evicted yet, and the pinned files may be those of other jobs.
       const refused = jobsSpace.refusedBytes()

@@ -46,6 +46,8 @@ export function spoolUsage(chunks: ChunkStore, { staging }: Config): HealthFacts
 
 export function checkSpool({
   quotaBytes,
+  hasLostChunks,
+  nextJobsDirectory,
   spool: { bytes, bytesMax },
 }: HealthFacts): Pick<Finding, 'text' | 'todo'> | undefined {
   if (quotaBytes !== undefined) {
@@ -54,6 +56,18 @@ export function checkSpool({
       todo:
         'set staging.directory to a larger file system, or free or raise the quota; the site ' +
         "tries again by itself, or at once after 'gridnode admin reload'",
+    }
+  }
+  if (hasLostChunks) {
+    return {
+      text: 'stored inputs or results have disappeared from the spool within the last day',
+      todo: 'exempt staging.directory from the scratch cleaner, or lower staging.keep_results below its age limit',
+    }
+  }
+  if (nextJobsDirectory !== undefined) {
+    return {
+      text: `the job directory moves to ${nextJobsDirectory} once the site has no tasks or kept results`,
+      todo: 'wait, or drain a site that is never idle; the daemon then restarts by itself',
     }
   }
   if (bytes * 10 <= bytesMax * 9) return undefined

@@ -48,6 +48,10 @@ export interface HealthFacts {
   /** Free space in the data directory; undefined if the system does not report it. */
   readonly diskBytesFree: number | undefined
   readonly damage?: readonly Damage[]
+  /** [SPACE-8] */
+  readonly nextJobsDirectory?: string | undefined
+  /** [SPACE-9] */
+  readonly hasLostChunks?: boolean
   /** [SPACE-5] The job data that a disk quota allows, if a write has exceeded one. */
   readonly quotaBytes?: number | undefined
   /** Why `staging.jobs` can hold no task. */

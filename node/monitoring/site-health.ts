@@ -124,7 +124,6 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
     ])
     const { draining, staging, api, notify, billing, accounts } = parts.config()
     const { keepResultsSeconds } = staging
-    const jobs = await parts.jobsSpace.check()
     const ageSecondsMax = notify.backupAgeSecondsMax
     const { commit } = measures
     unknownNames = (await orTimeout(names.current(), namesWaitMs)) ?? unknownNames
@@ -152,8 +151,10 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,
       damage: parts.damage(),
-      jobsFault: jobs.fault,
-      quotaBytes: jobs.quotaBytes ?? parts.chunks.disk.quota.bytesMax(),
+      jobsFault: (await parts.jobsSpace.check()).fault,
+      nextJobsDirectory: staging.nextJobsDirectory,
+      hasLostChunks: parts.chunks.hasLostChunks(),
+      quotaBytes: parts.jobsSpace.quotaBytes() ?? parts.chunks.disk.quota.bytesMax(),
       spool: spoolUsage(parts.chunks, parts.config()),
       commitSeconds: Math.max(commit.worst(), commit.pending()),
       rootKeyEpochMs,

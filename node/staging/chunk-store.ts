@@ -9,8 +9,6 @@
 
 import { rmSync, statSync } from 'node:fs'
 import { stat, type FileHandle } from 'node:fs/promises'
-import { join } from 'node:path'
-import { assert } from '../../protocol/base/assert.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -18,48 +16,21 @@ import type { Write } from '../../protocol/base/tables.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { ChunkRecord } from '../../protocol/machine/model/spool-records.ts'
 import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
-import { openStore } from '../store/level.ts'
-import { clock } from '../system/clock.ts'
-import { codeOf, ignoreAbsent, messageOf } from '../system/failure.ts'
-import type { Logger } from '../system/logger.ts'
+import { codeOf, ignoreAbsent } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import { hashChunk } from '../web/chunk-hash.ts'
 import { openBufferPool, type BufferPool } from './buffer-pool.ts'
-import { openDiskReserve, type DiskReserve } from './disk-reserve.ts'
+import type { DiskReserve } from './disk-reserve.ts'
 import { spoolBytesMin } from './space/default-limits.ts'
 import { splitFile } from './split-file.ts'
-import { openChunkFiles, type SmallChunkWorker } from './spool/chunk-files.ts'
-import { isInDatabase, isInFile, openChunkIndex } from './spool/chunk-index.ts'
-import { openChunkOwners, type ReleaseOptions } from './spool/chunk-owners.ts'
+import type { SmallChunkWorker } from './spool/chunk-files.ts'
+import { isInDatabase, isInFile } from './spool/chunk-index.ts'
+import type { ReleaseOptions } from './spool/chunk-owners.ts'
 import { collectGarbage, type Removed } from './spool/collect-garbage.ts'
-import { readKeptSince, writeKeptSince } from './spool/kept-since.ts'
-import {
-  adoptFile,
-  importSpool,
-  markClosed,
-  reconcileFiles,
-  removeOwnerFiles,
-  takeClosedMark,
-  type SpoolParts,
-} from './spool/reconcile.ts'
-import { openRecordBuffer, type SpoolDatabase } from './spool/record-buffer.ts'
+import { writeKeptSince } from './spool/kept-since.ts'
+import { openSpoolParts, type OpenedParts, type SpoolOptions } from './spool/open-spool.ts'
+import { adoptFile, markClosed } from './spool/reconcile.ts'
 import { spoolFull, StagingError } from './staging-error.ts'
-
-export interface ChunkStoreOptions {
-  readonly directory: string
-  /** The site's database. A store without a site keeps its own, in `directory`. */
-  readonly database?: SpoolDatabase
-  /** Maximum total size of the chunks. By default, only the disk limits it. */
-  readonly bytesMax: number | undefined
-  /** Disk space to leave free. The default depends on the disk. */
-  readonly freeBytesMin?: number
-  /** How long an unretained chunk is kept after its last use. The default is one hour. */
-  readonly graceMs?: number
-  readonly now?: () => number
-  readonly logger?: Pick<Logger, 'info' | 'warn'>
-  /** Interrupts the import of a spool that an older version wrote. */
-  readonly signal?: AbortSignal | undefined
-}
 
 export interface ChunkStoreUsage {
   readonly bytes: number
@@ -107,6 +78,8 @@ export interface ChunkStore {
   /** Like `gc`, but only for discarded chunks, and the oldest ones beyond `unownedMax`. */
   trim(unownedMax: number, signal?: AbortSignal): Promise<void>
   usage(): ChunkStoreUsage
+  /** [SPACE-9] Returns whether the file of a retained chunk was found missing within the last day. */
+  hasLostChunks(): boolean
   /** Returns the size of the chunks that garbage collection cannot remove. */
   retainedBytes(): number
   /** Every chunk that was used after this time is still stored, unless it was discarded. */
@@ -130,45 +103,12 @@ const recordBytesMax = 4_096
 /** A chunk's timestamp is refreshed at most this many times per grace period. */
 const stampsPerGrace = 10
 const lookupConcurrency = 256
-const buffersCount = 4
+const buffersCount = 8
+
+export type ChunkStoreOptions = SpoolOptions
 
 export async function openChunkStore(options: ChunkStoreOptions): Promise<ChunkStore> {
-  assert(options.bytesMax !== 0, 'a chunk store must have a positive capacity')
-  const { directory, logger, now = () => clock.now() } = options
-  const closing = new AbortController()
-  const { signal } = closing
-  const own = options.database ? undefined : await openStore(join(directory, 'db'))
-  const records = openRecordBuffer(options.database ?? own!)
-  const index = await openChunkIndex(records)
-  const files = await openChunkFiles(directory, now, signal)
-  const removeFiles = (owner: string): Promise<void> => removeOwnerFiles(directory, owner)
-  const owners = openChunkOwners({ records, index, now, removeFiles })
-  const parts = { directory, records, index, owners, files, logger, signal }
-  const reserve = await openDiskReserve(directory, options.freeBytesMin)
-  const keptSinceEpochMs = await readKeptSince(directory)
-  let isConsistent = await takeClosedMark(parts)
-  if (!index.totals().isImported) {
-    await importSpool({ ...parts, signal: options.signal ?? signal })
-    isConsistent = true
-  }
-  const reconciled = (isConsistent ? Promise.resolve() : reconcileFiles(parts)).then(
-    () => true,
-    (error: unknown) => {
-      if (!signal.aborted) logger?.warn('cannot index the spool', { error: messageOf(error) })
-      return false
-    },
-  )
-  return new Spool(options, { ...parts, own, now, reserve, closing, reconciled, keptSinceEpochMs })
-}
-
-interface OpenedParts extends SpoolParts {
-  readonly own: { close(): Promise<void> } | undefined
-  now(): number
-  readonly reserve: DiskReserve
-  readonly closing: AbortController
-  /** Whether the records match the directory. */
-  readonly reconciled: Promise<boolean>
-  readonly keptSinceEpochMs: number
+  return new Spool(options, await openSpoolParts(options))
 }
 
 class Spool implements ChunkStore {
@@ -183,6 +123,7 @@ class Spool implements ChunkStore {
   /** Counting a chunk before it is written keeps concurrent writes within the quota. */
   #writingBytes = 0
   #corrupt = 0
+  #lostEpochMs = -Infinity
   #keptSinceEpochMs: number
   #worker: SmallChunkWorker | undefined
   #collecting: Promise<Removed> | undefined
@@ -309,6 +250,10 @@ class Spool implements ChunkStore {
     return { bytes, bytesMax, chunks, corrupt: this.#corrupt }
   }
 
+  hasLostChunks(): boolean {
+    return this.#parts.now() - this.#lostEpochMs < 24 * 3_600_000
+  }
+
   retainedBytes(): number {
     return this.#parts.index.totals().retainedBytes ?? 0
   }
@@ -424,7 +369,7 @@ class Spool implements ChunkStore {
       if (found) {
         rmSync(files.pathOf(hash), { force: true })
         this.#corrupt++
-      }
+      } else if (index.get(hash).references > 0) this.#lostEpochMs = this.#parts.now()
       index.set(hash, { ...index.get(hash), sizeBytes: 0 })
     })
   }
@@ -447,9 +392,15 @@ class Spool implements ChunkStore {
     if (!this.#fits(sizeBytes)) throw this.#full(sizeBytes)
     this.#writingBytes += sizeBytes
     try {
-      using _ = await this.disk.claim(sizeBytes)
       const isFile = sizeBytes > recordBytesMax
-      if (isFile) await files.write(hash, bytes, this.#worker)
+      using _ = await (isFile ? this.disk : this.#parts.databaseReserve).claim(sizeBytes)
+      const write = (): Promise<void> => files.write(hash, bytes, this.#worker)
+      if (isFile) {
+        await write().catch((error: unknown) => {
+          ignoreAbsent(error)
+          return this.#parts.restoreDirectories().then(write)
+        })
+      }
       await index.update([hash], () => {
         const { references } = index.get(hash)
         // An imported file of the wrong size is replaced by the record.

@@ -11,7 +11,7 @@ import { dirname } from 'node:path'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { diskBudgetOf } from '../store/disk-budget.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf, ignoreAbsent } from '../system/failure.ts'
+import { codeOf, ignoring } from '../system/failure.ts'
 import { openLearnedQuota, type LearnedQuota } from './space/learned-quota.ts'
 import { diskFullCause, spoolFull } from './staging-error.ts'
 
@@ -52,6 +52,7 @@ interface Account {
   /** Totals since startup. */
   claimedBytes: number
   writtenBytes: number
+  evicted: Promise<unknown>
   readonly users: Set<DiskUser>
   readonly quota: LearnedQuota
 }
@@ -88,14 +89,19 @@ export async function openDiskReserve(
     return measuring.then(free)
   }
   const evictFor = async (sizeBytes: number, idleMs = 0): Promise<boolean> => {
-    await bytesFree()
-    for (const user of users) {
-      if (sizeBytes <= free()) break
-      await user.evict(sizeBytes - free(), idleMs)
+    if (sizeBytes <= (await bytesFree())) return true
+    // Concurrent callers would each evict for the same shortage.
+    const evicted = account.evicted.then(async () => {
+      for (const user of users) {
+        await measuring
+        if (sizeBytes <= (await bytesFree())) return true
+        await user.evict(sizeBytes - free(), idleMs)
+      }
       await measuring
-      await bytesFree()
-    }
-    return sizeBytes <= free()
+      return sizeBytes <= (await bytesFree())
+    })
+    account.evicted = evicted.catch(() => false)
+    return await evicted
   }
   return {
     reserveBytes,
@@ -147,12 +153,13 @@ function accountOf(device: number): Account {
   if (!account) {
     const users = new Set<DiskUser>()
     const quota = openLearnedQuota(() => [...users].reduce((sum, one) => sum + one.bytes(), 0))
-    accountsByDevice.set(device, (account = { claimedBytes: 0, writtenBytes: 0, users, quota }))
+    account = { claimedBytes: 0, writtenBytes: 0, evicted: Promise.resolve(), users, quota }
+    accountsByDevice.set(device, account)
   }
   return account
 }
 
 /** A scratch cleaner may have removed the directory, which its writer then creates again. */
-async function atOrAbove<T>(path: string, read: (path: string) => Promise<T>): Promise<T> {
-  return (await read(path).catch(ignoreAbsent)) ?? atOrAbove(dirname(path), read)
+export async function atOrAbove<T>(path: string, read: (path: string) => Promise<T>): Promise<T> {
+  return (await read(path).catch(ignoring('ENOENT', 'ENOTDIR'))) ?? atOrAbove(dirname(path), read)
 }

@@ -16,8 +16,6 @@ export interface JobsSpaceState {
   readonly bytesFree: number
   /** Why the directory can hold no task. */
   readonly fault?: string
-  /** [SPACE-5] The job data that a quota allows, if one is known. */
-  readonly quotaBytes?: number
 }
 
 export interface JobsSpace {
@@ -32,6 +30,10 @@ export interface JobsSpace {
   noteFull(error: unknown, inputsBytes: number): Promise<void>
   /** The smallest such size of the last minutes, or Infinity. */
   refusedBytes(): number
+  /** Forgets the quota and the refusals. */
+  forget(): void
+  /** [SPACE-5] The job data that a quota allows, if one is known. */
+  quotaBytes(): number | undefined
 }
 
 /** Returns why job accounts cannot use the directory. Unless forced, it may reuse a success. */
@@ -79,8 +81,7 @@ export function openJobsSpace(
       await writeProbe(probe, probeBytes)
       isWriteDue = false
     }
-    const quotaBytes = reserve.quota.bytesMax()
-    return { bytesFree: reserve.bytesAvailable(), ...(quotaBytes !== undefined && { quotaBytes }) }
+    return { bytesFree: reserve.bytesAvailable() }
   }
   // Callers share one measurement, because each call to a hung file server occupies a thread.
   const check = (): Promise<JobsSpaceState> =>
@@ -94,6 +95,11 @@ export function openJobsSpace(
   return {
     check,
     refusedBytes,
+    forget() {
+      refused.untilMs = 0
+      reserve?.quota.forget()
+    },
+    quotaBytes: () => reserve?.quota.bytesMax(),
     async noteFull(error, inputsBytes) {
       const bytes = Math.min(refusedBytes(), inputsBytes)
       refused = { bytes, untilMs: clock.monotonicMs() + refusedMs }

@@ -35,6 +35,8 @@ export class StagingError extends Failure<StagingCode> {
   override readonly name = 'StagingError'
 }
 
+export const lostChunkCause = 'a scratch cleaner has removed it, or it was corrupt'
+
 export function spoolFull(where: string, need: { sizeBytes: number; limit: string }): StagingError {
   const more = need.sizeBytes === 0 ? 'file' : formatBytes(need.sizeBytes)
   return new StagingError(

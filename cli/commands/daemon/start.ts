@@ -61,11 +61,13 @@ async function runStart(context: Context): Promise<number> {
   if (args.flag('attached'))
     return (await import('../remote/connect/attached.ts')).runAttached(context)
   if (args.flag('wait')) return startAndWait(context)
-  let outcome = await runSite(context)
+  // The first run removes the variables of systemd from the environment.
+  const env = { ...process.env }
+  let outcome = await runSite(context, process.env)
   // Callers expect the announcement once, and may have closed the pipe since.
   const out = { ...context.terminal.out, write: async () => undefined }
   while (outcome === 'restart') {
-    outcome = await runSite({ ...context, terminal: { ...context.terminal, out } })
+    outcome = await runSite({ ...context, terminal: { ...context.terminal, out } }, { ...env })
   }
   return outcome
 }
@@ -81,7 +83,10 @@ async function warnOfDirectoryOverride({ args, directory, terminal }: Context): 
   await terminal.err.write(`note: --dir ${directory} overrides GRIDNODE_DIR (${other})\n`)
 }
 
-async function runSite({ directory, json, terminal }: Context): Promise<number | 'restart'> {
+async function runSite(
+  { directory, json, terminal }: Context,
+  env: NodeJS.ProcessEnv,
+): Promise<number | 'restart'> {
   const ended = Promise.withResolvers<number | 'restart'>()
   const reload = { early: false, now: (): void => void (reload.early = true) }
   const stopping = new AbortController()
@@ -95,7 +100,7 @@ async function runSite({ directory, json, terminal }: Context): Promise<number |
   const undoHangup = terminal.onHangup(() => reload.now())
   try {
     const { openServiceManager } = await import('../../../node/service-manager.ts')
-    const manager = openServiceManager(process.env)
+    const manager = openServiceManager(env)
     const notify = async (...lines: readonly string[]): Promise<void> => {
       const problem = await manager.notify(...lines)
       if (problem !== undefined) await terminal.err.write(`cannot notify systemd: ${problem}\n`)
@@ -115,6 +120,9 @@ async function runSite({ directory, json, terminal }: Context): Promise<number |
       signal: stopping.signal,
       onStandby: (standby) => void (announced = announceStandby(standby)),
       onClockSetBack: () => void setTimeout(ended.resolve, restartDelayMs, 'restart').unref(),
+      onRestartNeeded: () => ended.resolve('restart'),
+      onProgress: (text) =>
+        void notify('EXTEND_TIMEOUT_USEC=600000000', 'WATCHDOG=1', `STATUS=${text}`),
       onFatal: () => ended.resolve(exitCodes.failed),
     })
       .catch((error: unknown) => {

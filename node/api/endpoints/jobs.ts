@@ -40,6 +40,7 @@ import { refused, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { get } from '../../loop/tables.ts'
 import { noteAgent } from '../../monitoring/agent-contacts.ts'
+import { lostChunkCause } from '../../staging/staging-error.ts'
 import { clock } from '../../system/clock.ts'
 import { batchJobsMax, batchText } from '../../views/jobs/batch-view.ts'
 import { estimateCompletion } from '../../views/jobs/completion-estimate.ts'
@@ -312,7 +313,7 @@ export const jobEndpoints = [
     ofJob(async ({ tables, chunks }, job, { path }) => {
       const found = await resultNamed(tables, chunks, job, path)
       if (!found) return refused('not_found', `job ${shownJob(job)} has no result ${path}`)
-      return ok(resultDownload(chunks, found))
+      return resultDownload(chunks, found).then(ok, stagingRefusal)
     }, 'contents'),
   ),
 
@@ -352,7 +353,11 @@ export const jobEndpoints = [
       const contents: Uint8Array[] = []
       for (const [index, small] of (await chunks.readSmall(hashes)).entries()) {
         const bytes = small ?? (await chunks.read(hashes[index]!))
-        if (!bytes) return refused('not_found', `${paths[index]} is corrupt in the spool`)
+        if (!bytes)
+          return refused(
+            'not_found',
+            `${paths[index]} is no longer in the spool: ${lostChunkCause}`,
+          )
         contents.push(bytes)
       }
       return ok(wholeFile(encodeBundle(contents)))

@@ -12,7 +12,7 @@ import { originalPath } from './saved-config.ts'
 type Tree = Record<string, unknown>
 type Path = readonly string[]
 /** The codes are those of node/downgrade/findings.ts. */
-type Difference = readonly [code: 'config' | 'config_limits' | 'settings', key: string]
+type Difference = readonly [code: 'config' | 'config_limits' | 'job_data' | 'settings', key: string]
 
 interface ReleasedConfig {
   readonly config: Config
@@ -37,6 +37,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['price.NAME.gpu_model', 'config_limits'],
   ['scheduler.apptainer', 'settings'],
   ['scheduler.routes', 'config_limits'],
+  ['staging.directory', 'job_data'],
   ['staging.share_max', 'settings'],
 ])
 

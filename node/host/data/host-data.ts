@@ -17,6 +17,7 @@ import type { DataCache, HttpClient } from '../../data/interface.ts'
 import { get } from '../../loop/tables.ts'
 import type { Driver } from '../../scheduler/driver.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { roundedDown } from '../../staging/space/default-limits.ts'
 import type { Counters } from '../../system/counters.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
@@ -73,6 +74,12 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
   const cache = await openDataCache({
     directory: join(jobsDirectory, 'cache'),
     bytesMax: () => config().cacheBytesMax,
+    userOf(owner) {
+      const tranche = get(tables, 'hostTranches', owner)
+      return (
+        tranche && `${tranche.home} ${get(tables, 'hostJobs', tranche.contract)?.document.user}`
+      )
+    },
     counters,
     logger,
   })
@@ -115,7 +122,12 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
     imageSupport: () => observer.images(),
     capacity: () =>
       observer.capacity({
-        bytesMax: cache.usage().bytesMax,
+        bytesMax:
+          config().cacheBytesMax ??
+          Math.max(
+            Math.floor(diskBytes / 4),
+            roundedDown(Math.min(diskBytes || Infinity, cache.usage().bytesMax)),
+          ),
         diskBytes,
         keptSinceEpochMs: Math.max(cache.keptSinceEpochMs(), chunks.keptSinceEpochMs()),
       }),

@@ -93,6 +93,7 @@ async function adopt(
     await acquireFile({ cache: data.cache, own, store }, file, {
       name: resultNameOf(own, file, uid),
       owner: tranche.id,
+      isLink: true,
       signal,
       async fill(target, stop) {
         await linkAsOwner({ path: `/proc/${process.pid}/fd/${handle.fd}`, uid }, target, stop)

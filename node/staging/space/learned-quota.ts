@@ -21,6 +21,7 @@ const mebibyte = 2 ** 20
 const [lifetimeMsMin, lifetimeMsMax] = [15 * 60_000, 8 * 3_600_000]
 /** Left for the account's other files. */
 const marginBytesMax = 32 * mebibyte
+const burstMs = 2_000
 const probeEveryMs = 20_000
 /** More than the incomplete writes that the estimate does not count. */
 const probeExtraBytes = 32 * mebibyte
@@ -46,7 +47,13 @@ export function openLearnedQuota(
         const isRepeated = now() < untilMs + lifetimeMsMax
         lifetimeMs = isRepeated ? Math.min(lifetimeMsMax, 2 * lifetimeMs) : lifetimeMsMin
       }
-      ;[failedAtBytes, untilMs, probedMs] = [usedBytes(), now() + lifetimeMs, now()]
+      // Concurrent writes fail together, and the first have already deleted their data.
+      const isSame = now() < untilMs - lifetimeMs + burstMs
+      ;[failedAtBytes, untilMs, probedMs] = [
+        Math.max(usedBytes(), isSame ? failedAtBytes : 0),
+        now() + lifetimeMs,
+        now(),
+      ]
     },
     async probe(directory) {
       if (bytesFree() > 4 * mebibyte || now() - probedMs < probeEveryMs) return

@@ -6,11 +6,12 @@ import type { ResultFile } from '../../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { chunksOf, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { get } from '../../loop/tables.ts'
 import { tarEnd, tarHead, tarPadding, type TarEntry } from '../../packing/tar.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { lostChunkCause, StagingError } from '../../staging/staging-error.ts'
 import { clock } from '../../system/clock.ts'
 import { resultList, resultNamed } from './job-results.ts'
 import { fileBytes } from './job-streams.ts'
@@ -88,7 +89,13 @@ export async function resultsZip(tables: Tables, store: ChunkStore, job: Job): P
   return { sizeBytes: zipSize(entries), bytes: from(0), resumable: { version, from } }
 }
 
-export function resultDownload(store: ChunkStore, file: ManifestFile): FileStream {
+export async function resultDownload(store: ChunkStore, file: ManifestFile): Promise<FileStream> {
+  // [SPACE-9] A response that has started cannot state why it ends.
+  if ((await store.missing(chunksOf({ files: [file], directories: [] }))).size > 0)
+    throw new StagingError(
+      'CHUNK_MISSING',
+      `${file.path} is no longer in the spool: ${lostChunkCause}`,
+    )
   // The server has sent a large piece before it requests the next one.
   const from = (offset: number): AsyncIterable<Uint8Array> => fileBytes(store, file, offset, true)
   const version = sha256Hex(file.chunks.join())

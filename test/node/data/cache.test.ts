@@ -20,7 +20,13 @@ const t = suite('data cache')
 async function open(ctx: Context, directory = join(ctx.tmp(), 'cache'), limit = { bytes: 300 }) {
   const logger = { warn: (_: string, fields: unknown) => assert.fail(JSON.stringify(fields)) }
   const counters = openCounters()
-  const cache = await openDataCache({ directory, bytesMax: () => limit.bytes, counters, logger })
+  const cache = await openDataCache({
+    directory,
+    bytesMax: () => limit.bytes,
+    userOf: (owner) => owner.split(' ')[0],
+    counters,
+    logger,
+  })
   ctx.after(() => cache.close())
   const get = (label: string, more: Partial<CacheRequest> = {}) =>
     cache.acquire({
@@ -307,7 +313,21 @@ t('a download is aborted when free disk space falls to the reserved minimum', as
   assert.equal(list('files'), [sha256Hex('b')])
 })
 
-t('[STAGE-13] a short-lived entry is deleted ten minutes after its last use', async (ctx) => {
+t("[SPACE-6] one user's tranches leave a part of the cache to others", async (ctx) => {
+  const first = await open(ctx)
+  await first.get('a', { owner: 'ada 1' })
+  await first.get('b', { owner: 'ada 2' })
+  await first.cache.close()
+  const { get, cache, has } = await open(ctx, first.directory)
+  await assert.rejects(get('c', { owner: 'ada 3' }), /fill their share/)
+  await get('a', { owner: 'ada 3' })
+  await get('d', { owner: 'bob 1' })
+  for (const owner of ['ada 2', 'bob 1']) await cache.release(owner, { discard: true })
+  await get('c', { owner: 'ada 3' })
+  assert.equal(has('abcd'), 'ac')
+})
+
+t('[STAGE-13] a short-lived file is deleted an hour after its last use', async (ctx) => {
   const first = await open(ctx)
   const [idle, used] = ['a', 'b'].map((label) => shortLivedName(sha256Hex(label))) as [
     string,
@@ -321,7 +341,7 @@ t('[STAGE-13] a short-lived entry is deleted ten minutes after its last use', as
   await first.cache.trim()
   assert.equal(first.list('files').length, 3)
   await first.cache.close()
-  const earlier = new Date(Date.now() - 660_000)
+  const earlier = new Date(Date.now() - 3_660_000)
   for (const { path } of entries) fs.utimesSync(path, earlier, earlier)
   const { cache, list } = await open(ctx, first.directory)
   await cache.trim()

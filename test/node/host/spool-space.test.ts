@@ -29,7 +29,12 @@ async function put(store: ChunkStore, fill: number, sizeBytes: number): Promise<
 function spaceOf(chunks: ChunkStore): { bytesFree(): Promise<number> } {
   const cache = { usage: () => ({ bytes: 0, bytesInUse: 0, bytesMax: 0 }) }
   const jobsSpace = { refusedBytes: () => Infinity }
-  const space = openSpoolSpace({ spoolBytesMax: bytesMax, chunks, cache, jobsSpace })
+  const space = openSpoolSpace({
+    spoolBytesMax: bytesMax,
+    chunks,
+    cache: { ...cache, disk: chunks.disk },
+    jobsSpace,
+  })
   return { bytesFree: async () => (await space.capacity(Infinity)).spoolBytesFree }
 }
 
@@ -64,7 +69,12 @@ t(
     const jobsSpace = openJobsSpace(ctx.tmp())
     const cache = { usage: () => ({ bytes: 50 * GiB, bytesInUse: 50 * GiB, bytesMax: 60 * GiB }) }
     const chunks = await openSpool(ctx)
-    const space = openSpoolSpace({ spoolBytesMax: bytesMax, chunks, cache, jobsSpace })
+    const space = openSpoolSpace({
+      spoolBytesMax: bytesMax,
+      chunks,
+      cache: { ...cache, disk: chunks.disk },
+      jobsSpace,
+    })
     const fits = async (bytes: number) => bytes < spaceFor(await space.capacity(GiB), bytes)
     const sizes = [2 * bytesMax, 20 * GiB, 50 * GiB, 52 * GiB]
     assert.equal(await Promise.all(sizes.map(fits)), [false, true, true, false])

@@ -103,6 +103,7 @@ async function serve(context: Context, attachment: Attachment): Promise<void> {
     logSink,
     peers,
     onClockSetBack,
+    onRestartNeeded: (why) => fatal.reject(new Error(`${why}; connect again`)),
     onFatal: fatal.reject,
   })
   const undoHangup = terminal.onHangup(() => node.reload())
