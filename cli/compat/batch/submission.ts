@@ -38,7 +38,7 @@ import { jobDocument } from '../../submit/job-request.ts'
 import { printNote } from '../../submit/notes.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript, inBytes } from '../../submit/script-text.ts'
-import { planJobShare, type JobShare } from '../../submit/share/job-share.ts'
+import type { JobShare } from '../../submit/share/job-share.ts'
 import { sendLayers, withShellSetup } from '../../submit/share/send-layers.ts'
 import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
 import { destinationOf } from '../../submit/share/share.ts'
@@ -49,7 +49,12 @@ import { beginEpochMs, findParents } from '../../submit/start-conditions.ts'
 import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
-import { mayBeChecked, requireKnownFiles, withCheck } from '../missed-files/request.ts'
+import {
+  mayBeChecked,
+  planWithMissedDatasets,
+  requireKnownFiles,
+  withCheck,
+} from '../missed-files/request.ts'
 import { readBatchInputs } from './batch-inputs.ts'
 import { defaultOptions } from './defaults.ts'
 import {
@@ -205,7 +210,7 @@ async function planOnce(
   const epochMs = terminal.nowEpochMs()
   const hasHome = (asOwner ?? deferred) !== undefined
   const isChecked = !data && !batch.hasNoDirectory && mayBeChecked(context, policy, inputs.options)
-  const unchecked = await planJobShare(context, {
+  const unchecked = await planWithMissedDatasets(context, batch, {
     script: batch.script,
     args: batch.args,
     directory,

@@ -21,8 +21,9 @@ import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
 import { acceptingCall } from '../../results/validation/common-directories.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
-import type { JobShare } from '../../submit/share/job-share.ts'
+import { planJobShare, type JobShare, type ShareRequest } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -63,9 +64,7 @@ export function withCheck(
   const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
   // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
   if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
-  // What a job has missed says nothing about one that gets more of the site's software.
-  const sent = planned.software?.layers.map(({ path }) => path) ?? []
-  const key = scriptKey({ ...job, script: [job.script, ...sent.toSorted()].join('\0') })
+  const key = keyOf(planned, job)
   const extensible = [
     ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
     ...draft.listed.filter(({ path, isReadOnly }) => !isReadOnly && draft.writable.has(path)),
@@ -109,6 +108,36 @@ export function withCheck(
       ...(needsRecord && { needsRecord }),
     },
   }
+}
+
+/** What a job has missed says nothing about one that gets more of the site's software or data sets. */
+function keyOf({ software, layers }: JobShare, job: Pick<Job, 'directory' | 'script'>): string {
+  const sent = software?.layers.map(({ path }) => path) ?? []
+  const datasets = layers.flatMap(({ dataset }) => dataset ?? [])
+  return scriptKey({
+    ...job,
+    script: [job.script, ...[...sent, ...datasets].toSorted()].join('\0'),
+  })
+}
+
+/** [ROOT-8] Plans a job with the data sets that earlier ones have read without naming them. */
+export async function planWithMissedDatasets(
+  context: Context,
+  job: Pick<Job, 'directory' | 'script'>,
+  request: ShareRequest,
+): Promise<JobShare> {
+  const planned = await planJobShare(context, request)
+  const { missedPaths = [] } = request
+  const { usableDatasets, covered } = planned.draft
+  const unused = usableDatasets.map(({ path }) => path).filter((path) => !covered.has(path))
+  const added = ((unused.length > 0 && knownMisses(context, keyOf(planned, job))) || [])
+    .map(({ named }) => named)
+    .filter((path) => !missedPaths.includes(path) && isUnder(resolveLinks(path).real, unused))
+  if (added.length === 0) return planned
+  return planWithMissedDatasets(context, job, {
+    ...request,
+    missedPaths: [...missedPaths, ...added],
+  })
 }
 
 /** Returns what [MISS-3] needs to know of a plan. */

@@ -72,6 +72,7 @@ export interface ShareRequest extends ScannedWork {
   /** The task does not see its directory at the path `directory`, so it cannot have roots. */
   readonly isMoved?: boolean
   readonly returnsOnMiss?: boolean
+  readonly missedPaths?: readonly string[]
   /** The site's policy, if the caller has it. */
   readonly policy?: SharePolicy
   /** [OWNER-1] Set if the tasks at the home see all of the user's files. */
@@ -157,6 +158,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     spoolBytesMax: policy.spoolBytesMax,
     hasArchiveHosts: policy.hasArchiveHosts,
     datasets: datasetsOf(policy),
+    missedPaths: request.missedPaths ?? [],
     isArray: options.array !== undefined,
     isConfined: !canHaveRoots || (needsNoRoots && extra.length === 0),
     isListedOnly: noShare,

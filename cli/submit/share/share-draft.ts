@@ -60,6 +60,8 @@ export interface PlanRequest {
   readonly hasArchiveHosts?: SharePolicy['hasArchiveHosts']
   /** [ROOT-8] With real paths, the longest first. */
   readonly datasets?: readonly Dataset[]
+  /** The paths in them that earlier jobs of the script have missed. */
+  readonly missedPaths?: readonly string[]
 }
 
 export type Dataset = NonNullable<SharePolicy['datasets']>[number] & {

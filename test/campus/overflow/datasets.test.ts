@@ -40,7 +40,7 @@ t(
     }
     const root = campus.site('slurm').user('root')
     await root.run('cd /srv/db; echo nr >blast/nr; mkdir ref; truncate -s 20M ref/genome')
-    await eventually(() => run('gridnode offers sge | grep blast'))
+    await eventually(() => run(`gridnode offers ${campus.site('sge').name} | grep blast`))
     const id = await submit(
       'cat /srv/db/blast/nt; ls /srv/db/ref; wc -c </srv/db/ref/genome',
       /^COMPLETED .*ran at/,

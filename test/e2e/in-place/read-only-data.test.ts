@@ -112,7 +112,7 @@ t('[ROOT-7] [STAGE-12] a run whose layer loses a file is repeated', async () => 
 })
 
 t("[ROOT-8] a job reads the host's data set at the path of the home", async (ctx) => {
-  const [here, own, other] = [remotePlace(), join(dirname(ownHome()), 'db/blast'), ctx.tmp()]
+  const [here, own, other] = [remotePlace(), join(ownHome(), 'db/blast'), ctx.tmp()]
   put(`${own}/nt`, 'home')
   put(`${own}/extra`, 'extra')
   put(`${other}/nt`, 'host')
@@ -123,19 +123,24 @@ t("[ROOT-8] a job reads the host's data set at the path of the home", async (ctx
     [`${key}.mirrored`]: 'true',
   })
   configure(1, { [`${key}.path`]: `"${other}"`, [`${key}.version`]: '"1"' })
-  await eventually(() => gridnode(here, 'offers', 'b').includes('blast'))
+  await eventually(() => gridnode(here, 'offers', 'b.example').includes('blast'))
   assert.equal(await outputOf(here, `cat ${own}/nt`), 'home')
 
   configure(1, { [`${key}.version`]: '"2"' })
   put(`${own}/nt`, 'home', 2 ** 40)
-  const quote = (): string => attempt(here, [program, 'quote', '--sites=remote', 'job.sh']).out
+  const quote = () => attempt(here, [program, 'quote', '--sites=remote', 'job.sh'])
   await eventually(() =>
-    quote().includes(`${own}: the job reads the data set blast 2 at b.example`),
+    quote().out.includes(`${own}: the job reads the data set blast 2 at b.example`),
   )
   const head = `head -c4 ${own}/nt`
   assert.equal(await outputOf(here, head), 'host')
   assert.equal(await outputOf(here, `#GRID --share ${dirname(own)},readonly\n${head}`), 'host')
   gridnode(here, 'submit', '--sites=remote', '--wait', '--', 'grep', 'host', `${own}/nt`)
+
+  const unnamed = `head -c4 ${computed(`${own}/nt`)}`
+  for (const state of ['failed', 'done'])
+    assert.equal((await copiedBack(sbatch(here, '-o', 'out', '--wrap', unnamed))).state, state)
+  assert.equal(read(here, 'out'), 'host')
 
   for (const miss of [`cat ${computed(`${own}/extra`)}`, `touch ${computed(`${own}/new`)}`]) {
     const [release, place] = [await occupy(ctx, 2), newPlace()]
@@ -147,8 +152,8 @@ t("[ROOT-8] a job reads the host's data set at the path of the home", async (ctx
   }
   assert.equal(readdirSync(other), ['nt'])
 
-  configure(1, { [`${key}.homes`]: '["b"]' })
-  assert.match(quote(), 'data set blast is restricted to other sites')
+  configure(1, { [`${key}.homes`]: '["b.example"]' })
+  assert.match(quote().err, 'data set blast is restricted to other sites')
 })
 
 t('no command reads a file that no site can take', async (ctx) => {
