@@ -1,6 +1,5 @@
 // Decides which software and which read-only entries of `--share` become layers.
 
-import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { isInside, isMountPoint, layersMax } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess, resolveLinks, statusOf } from '../local-paths.ts'
@@ -20,9 +19,17 @@ import {
   type Obstacle,
 } from './share-draft.ts'
 
+/** At a site with less space, such a layer is refused with a reason, instead of being sent in part. */
+const listedBytesMin = 32 * 2 ** 30
+
 /** A layer is sent once and shared by all tasks, so it may be larger than the files that are copied. */
 export function layerBytesMax({ bytesMax, namedBytesMax, spoolBytesMax }: Draft): number {
-  return Math.max(bytesMax, namedBytesMax ?? spoolBytesMax ?? 0)
+  return Math.max(listedBytesMin, bytesMax, namedBytesMax ?? spoolBytesMax ?? 0)
+}
+
+/** [SPACE-3] Returns the limit for a path that `--share` does not list. */
+export function bytesMaxAt({ bytesMax, named, namedBytesMax = 0 }: Draft, path: string): number {
+  return Math.max(bytesMax, named.has(path) ? namedBytesMax : 0)
 }
 
 export const shareAdvice = 'if you may send it to other sites, add --share PATH,readonly'
@@ -60,7 +67,7 @@ export function addSoftware(draft: Draft, used: readonly UsedPath[]): UsedPath[]
     } else {
       const omitted = omittedOf(one)
       const nested = resolved.map(({ real }) => real).filter((real) => isUnder(real, omitted))
-      const bytesMax = compressionDivisor * layerBytesMax(draft)
+      const bytesMax = layerBytesMax(draft)
       const linked = addLayer(draft, { path, label, isSoftware: true, omitted, nested, bytesMax })
       if (linked) further.push(...linked)
       else if (statusOf(path))
@@ -152,7 +159,7 @@ export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | unde
 }
 
 /** Advises only what can succeed. The size of a directory is unknown, so the advice states the limit. */
-export function tooLarge(draft: Draft, path: string, bytesMax = draft.bytesMax): Obstacle {
+export function tooLarge(draft: Draft, path: string, bytesMax = bytesMaxAt(draft, path)): Obstacle {
   const { spoolBytesMax = Infinity } = draft
   const status = statusOf(path)
   const mayFit = bytesMax < spoolBytesMax && !(status?.isFile() && status.size > spoolBytesMax)

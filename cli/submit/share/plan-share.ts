@@ -19,6 +19,7 @@ import {
   addLayer,
   addListedLayers,
   addSoftware,
+  bytesMaxAt,
   layerBytesMax,
   shareAdvice,
   tooLarge,
@@ -386,8 +387,7 @@ function addFileLayer({ draft, queue }: Planner, path: string): boolean {
 
 function addDataLayer({ draft, queue }: Pick<Planner, 'draft' | 'queue'>, path: string): boolean {
   const sent = draft.layers.reduce((sum, one) => sum + (one.isSoftware ? 0 : one.sizeBytes), 0)
-  const limit = Math.max(draft.bytesMax, (draft.named.has(path) && draft.namedBytesMax) || 0)
-  const bytesMax = isListed(draft, path) ? Infinity : limit - sent
+  const bytesMax = isListed(draft, path) ? Infinity : bytesMaxAt(draft, path) - sent
   const request = { path, label: '', isSoftware: false, omitted: [], nested: [], bytesMax }
   const linked = addLayer(draft, request)
   queue.push(...(linked ?? []))
