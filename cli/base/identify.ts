@@ -12,6 +12,9 @@ export type SignRequest = (target: string) => Promise<string | undefined>
 const personalRoutes =
   /^\/v1\/((jobs|native-jobs|view\/jobs|projects)\/|(jobs|native-jobs|batch|report|projects|guests|assignments)(\?|$))/
 
+/** [GATE-3] Stored files belong to a key, also for an administrator, whose jobs use node.sock. */
+const fileRoutes = /^\/v1\/(chunks|site-layers|quotes)(\/|$)/
+
 /** The daemon opens admin.sock only if node.sock is open to other accounts. */
 export function isSharedSite(directory: string): boolean {
   return existsSync(join(directory, 'admin.sock'))
@@ -21,6 +24,7 @@ export function identification(
   directory: string,
   { method, path }: { readonly method: string; readonly path: string },
 ): 'none' | 'admin' | 'signature' {
+  if (fileRoutes.test(path)) return isSharedSite(directory) ? 'signature' : 'none'
   // A submitted job carries its own signature.
   if (!personalRoutes.test(path) || `${method} ${path}` === 'POST /v1/jobs') return 'none'
   if (!isSharedSite(directory)) return 'none'

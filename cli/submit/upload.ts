@@ -21,7 +21,7 @@ const parallelUploads = 8
 
 /**
  * Uploads the inputs, then calls `post`. A site that restarts in between may have lost the latest
- * chunks, or its record of who uploaded them, so the missing ones are sent once more.
+ * chunks, so the missing ones are sent once more.
  */
 export async function uploadAndPost<Response>(
   snapshot: Pick<Snapshot, 'chunks'>,
@@ -83,8 +83,8 @@ function requireSpace({ totalBytes, bytesFree }: { totalBytes: number; bytesFree
     'spool_full',
     `the job needs an upload of ${formatBytes(totalBytes)}, but the site accepts only ` +
       `${formatBytes(bytesFree)} from you now. Free some of its spool with 'gridnode job purge', ` +
-      'or pass large inputs by URL. Uploads from another machine that no job uses yet may fill ' +
-      'only a tenth of staging.spool_max, and count for an hour.',
+      'or pass large inputs by URL. Uploads from another machine that no job uses yet count ' +
+      'toward your share for an hour.',
   )
 }
 

@@ -217,9 +217,10 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
     const denied =
       checkMayWrite(tables, request.key) ?? checkMayAssign(tables, job.value.id, request)
     if (denied) return denied
-    const uploader = incoming.isRemote ? request : undefined
+    const local = incoming.isAdmin ? undefined : { key: request.key }
+    const uploader = incoming.isRemote ? request : local
     const inputs = parseHash(request.change?.inputs ?? '')
-    const notUploaded = inputs && (await parts.uploads.checkInputs(uploader, inputs))
+    const notUploaded = inputs && (await parts.uploads.checkInputs(uploader, inputs, job.value.id))
     if (notUploaded) return notUploaded
     const result = await applyCommand(parts, job.value, request, operator.value)
     if (inputs && result.ok) await parts.uploads.noteUsed(uploader, inputs)

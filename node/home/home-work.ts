@@ -51,12 +51,14 @@ function checkpointOwner(job: string, task: number): string {
   return `checkpoint-${job}-${task}`
 }
 
+export type InputStore = Pick<ChunkStore, 'read' | 'missing' | 'retain'>
+
 /**
  * Returns the number of missing input chunks. If none is missing, retains the inputs for the job.
  * `addedBytes` is the size of those that nothing else retains.
  */
 export async function retainInputs(
-  store: ChunkStore,
+  store: InputStore,
   job: string,
   inputs: Hash,
 ): Promise<{ readonly missing: number; readonly addedBytes: number }> {
@@ -121,9 +123,13 @@ export async function fetchResult(
         tree: treeHash,
         owner: resultsOwner(job),
       }))
-    const stored =
-      document && asksForLookups(document) && (await loadTreeIfStored(parts.store, treeHash))
-    const hasLookups = stored && stored.manifest.files.some(({ path }) => path === lookupsPath)
+    const stored = document && (await loadTreeIfStored(parts.store, treeHash))
+    // [GATE-3] The owner's next job can use these files without an upload.
+    if (stored) await parts.store.holders.add(document.key, [...chunksOf(stored.manifest).keys()])
+    const hasLookups =
+      stored &&
+      asksForLookups(document) &&
+      stored.manifest.files.some(({ path }) => path === lookupsPath)
     const isLarge = (known?.report?.tree_bytes ?? 0) >= largeBytesMin
     const measured = isLarge ? parts.network.transfersWith(host).received : undefined
     parts.loop.push({

@@ -2,6 +2,7 @@
 // They are only hints for placement, so a tree that cannot be read has none; the code that uses the
 // tree reports the error.
 
+import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import {
   dataListBytesMax,
@@ -11,6 +12,8 @@ import {
 } from '../../protocol/rules/jobs/data/data-list.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
+import { siteLayersOf } from '../../protocol/rules/jobs/platform/home-software.ts'
+import { archivePath } from '../../protocol/rules/jobs/roots.ts'
 import {
   piecesOf,
   producedPieces,
@@ -23,18 +26,44 @@ import { ignoreStagingError } from '../staging/staging-error.ts'
 import { loadTreeIfStored, storedContent } from '../staging/stored-tree.ts'
 import { uploadsOf } from './inherited-sources.ts'
 
+/**
+ * Names the pieces of local files by their owner's key too, as the cache of a host does. Every id is
+ * hashed again, so that the pieces in a client's quote cannot name those of another user.
+ *
+ * @param shared the final ids of pieces that all users have in common
+ */
+export function ownedPieces(
+  pieces: readonly Piece[],
+  owner: string,
+  shared: readonly string[] = [],
+): Piece[] {
+  return pieces.map((piece) => {
+    const isShared = piece.from === 'urls' || shared.includes(idIn('shared', piece))
+    return { ...piece, id: idIn(isShared ? 'shared' : owner, piece) }
+  })
+}
+
+function idIn(scope: string, { id }: Piece): string {
+  return sha256Hex(`${scope} ${id}`).slice(0, id.length)
+}
+
 /** `inherited` are the sources of a merged tree. */
 export async function loadPieces(
   store: ChunkStore,
   tree: Hash,
-  { key: owner, nonce }: Pick<JobDocument, 'key' | 'nonce'>,
+  document: JobDocument,
   inherited: DataList['entries'] = [],
 ): Promise<JobPieces | undefined> {
   const manifest = (await loadTreeIfStored(store, tree))?.manifest
   if (!manifest) return undefined
   const own = await listOf(store, manifest)
   const dataList = { ...own, entries: [...(own?.entries ?? []), ...inherited] }
-  return piecesOf({ manifest, dataList, owner, nonce })
+  const { key: owner, nonce } = document
+  const ofSite = new Set(siteLayersOf(document).map(archivePath))
+  const files = manifest.files.filter(({ path }) => ofSite.has(path))
+  const shared = producedPieces({ files, owner }).map((piece) => idIn('shared', piece))
+  const pieces = piecesOf({ manifest, dataList, owner, nonce })
+  return pieces && { ...pieces, common: ownedPieces(pieces.common, owner, shared) }
 }
 
 /** Returns the large files among the results of a task, including the uploaded ones. */
@@ -52,7 +81,7 @@ export async function resultPieces(
     sources: sources ?? [],
     owner: document.key,
   })
-  return pieces.filter((piece) => piece.bytes >= largeBytesMin)
+  return ownedPieces(pieces, document.key).filter((piece) => piece.bytes >= largeBytesMin)
 }
 
 async function listOf(store: ChunkStore, { files }: Manifest): Promise<DataList | undefined> {

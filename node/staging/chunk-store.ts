@@ -24,6 +24,7 @@ import type { DiskReserve } from './disk-reserve.ts'
 import { spoolBytesMin } from './space/default-limits.ts'
 import { splitFile } from './split-file.ts'
 import type { SmallChunkWorker } from './spool/chunk-files.ts'
+import { openChunkHolders, type ChunkHolders } from './spool/chunk-holders.ts'
 import { isInDatabase, isInFile } from './spool/chunk-index.ts'
 import type { ReleaseOptions } from './spool/chunk-owners.ts'
 import { collectGarbage, type Removed } from './spool/collect-garbage.ts'
@@ -89,6 +90,7 @@ export interface ChunkStore {
   /** Chunk-sized buffers, shared by all staging that uses this store. */
   readonly buffers: BufferPool
   readonly disk: DiskReserve
+  readonly holders: ChunkHolders
   /** Commits the store's changes together with `writes`, which may depend on them. */
   commit(writes: readonly Write[]): Promise<void>
   /** Call it before the database is closed. */
@@ -114,6 +116,7 @@ export async function openChunkStore(options: ChunkStoreOptions): Promise<ChunkS
 class Spool implements ChunkStore {
   readonly buffers = openBufferPool({ count: buffersCount, bytes: limits.chunkBytes })
   readonly disk: DiskReserve
+  readonly holders: ChunkHolders
   readonly #registration: Disposable
   readonly #parts: OpenedParts
   readonly #bytesMax: number
@@ -135,6 +138,7 @@ class Spool implements ChunkStore {
     this.#stampMs = this.#graceMs / stampsPerGrace
     this.#keptSinceEpochMs = parts.keptSinceEpochMs
     this.disk = parts.reserve
+    this.holders = openChunkHolders(parts.records)
     this.#registration = this.disk.register({
       bytes: () => parts.index.totals().bytes,
       unusedBytes: () => parts.index.totals().bytes - this.retainedBytes(),
@@ -402,10 +406,10 @@ class Spool implements ChunkStore {
         })
       }
       await index.update([hash], () => {
-        const { references } = index.get(hash)
+        const { isDiscarded: _discarded, ...known } = index.get(hash)
         // An imported file of the wrong size is replaced by the record.
         if (!isFile && isInFile(index.get(hash))) rmSync(files.pathOf(hash), { force: true })
-        index.set(hash, { sizeBytes, isFile, references, usedEpochMs: now() })
+        index.set(hash, { ...known, sizeBytes, isFile, usedEpochMs: now() })
         if (!isFile) records.set('spoolContents', hash, Buffer.from(bytes).toString('base64'))
       })
     } catch (error) {

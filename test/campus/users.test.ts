@@ -138,8 +138,8 @@ t(
       after + (await admin.run('gridnode status -A; gridnode people; gridnode billing project lab'))
     assert.ok(!/bob|list\.sh/.test(shown), shown)
     const hashes = [sha256Hex('bob-output\n')]
-    const missing = async () =>
-      (await site.client.post<MissingChunks>('/v1/chunks/missing', { hashes })).missing
+    const lookup = `curl -sS --unix-socket /srv/gridnode/admin.sock -d '${JSON.stringify({ hashes })}' http://localhost/v1/chunks/missing`
+    const missing = async () => (JSON.parse(await root.run(lookup)) as MissingChunks).missing
     assert.equal(await missing(), [])
     // The spool keeps files for some minutes, so the daemon continues an hour later.
     await root.run(`echo 'const { now } = Date; Date.now = () => now() + 3_600_000' >/etc/later.mjs

@@ -6,6 +6,7 @@ import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
 import { endpoints } from '../../node/api/endpoints/table.ts'
+import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'
 import type { JobDetail, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { keyPairFromSeed, sha256Hex, sign, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -17,6 +18,7 @@ import { sessionText } from '../../protocol/rules/jobs/users/session-text.ts'
 import { sampleReport } from '../fixtures/copy-back-report.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openFederation } from './federation.ts'
+import { prepare, takeSnapshot } from './jobs.ts'
 import type { Site } from './site.ts'
 
 const t = suite('private jobs')
@@ -365,6 +367,33 @@ t(
     assert.match(errorOf('account', `@${home}`), 'gridnode account claim @a.example --ssh FILE')
   },
 )
+
+t("[GATE-3] only the owner can find or use a job's files, also after a restart", async (ctx) => {
+  await site.stop()
+  await site.start()
+  const post = (door: Door, url: string, body: object) =>
+    send(door, { method: 'POST', url, body: JSON.stringify(body) })
+  // An input, and the job's standard error.
+  const hashes = [sha256Hex(secret), sha256Hex(`${secret}\n`)]
+  const missingFor = async (door: Door) =>
+    (JSON.parse((await post(door, '/v1/chunks/missing', { hashes })).text) as MissingChunks).missing
+  assert.equal(await missingFor(signedBy('ada')), [])
+  for (const door of [anonymous, signedBy('eve', 'ada'), signedBy('ada', 'ada', 1)])
+    assert.equal(await missingFor(door), hashes)
+
+  const path = join(ctx.tmp(), 'f')
+  writeFileSync(path, secret)
+  const [inputs, user] = [[{ path, name: 'f' }], { name: 'eve', key: keyOf('eve') }]
+  for (const [hash, chunk] of (await takeSnapshot([{ ...inputs[0]!, from: '/' }])).chunks) {
+    if (chunk.kind === 'memory' && hash !== hashes[0])
+      await site.client.call('PUT /v1/chunks/:hash', { hash, body: chunk.content })
+  }
+  const { note } = await prepare({ script: '#!/bin/sh\n', inputs, user })
+  const submit = () => post(anonymous, '/v1/jobs', { job: note })
+  assert.match((await submit()).text, 'some input chunks are missing')
+  await send(anonymous, { method: 'PUT', url: `/v1/chunks/${hashes[0]}`, body: secret })
+  assert.match((await submit()).text, '"already":false')
+})
 
 t('console.others = "none" hides the job, and "all" shows its contents', async (ctx) => {
   site.configure(ctx, { 'console.others': '"none"' })

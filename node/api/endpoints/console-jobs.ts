@@ -59,6 +59,7 @@ import {
   dependentsOf,
   resubmissionDraft,
 } from '../submit/resubmission.ts'
+import { uploaderOf } from '../uploads.ts'
 import { endpoint, ofJob, strictReaderOf } from './endpoint.ts'
 import { templateFields } from './templates.ts'
 
@@ -125,11 +126,11 @@ export const consoleJobEndpoints = [
     json(treeShape, manifestBytesMax),
     async (node, { files, directories, again, draft }, caller) => {
       const { chunks, uploads } = node
-      const viewer = viewerOf(caller)
+      const [viewer, uploader] = [viewerOf(caller), uploaderOf(caller)]
       if (draft && caller.via !== 'browser')
         return refused('malformed', 'draft: only the web console may send a draft')
       const before =
-        again === undefined || (await uploads.checkInputs(viewer, again))
+        again === undefined || (await uploads.checkInputs(uploader, again))
           ? undefined
           : await loadTree(chunks, again).catch(() => undefined)
       if (again !== undefined && !before) {
@@ -150,11 +151,11 @@ export const consoleJobEndpoints = [
       if (!data.ok) return refused('conflict', data.refusal.text)
       if (!data.value) {
         const tree = inputTreeOf(manifest)
-        return tree.ok ? storeInputTree(uploads, viewer, tree.value) : tree
+        return tree.ok ? storeInputTree(uploads, uploader, tree.value) : tree
       }
       const tree = treeWithData(manifest, data.value)
       if (!tree.ok) return tree
-      const stored = await storeInputTree(uploads, viewer, tree.value)
+      const stored = await storeInputTree(uploads, uploader, tree.value)
       if (!stored.ok) return stored
       const { secrets } = data.value
       return ok({

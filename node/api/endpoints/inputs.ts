@@ -9,12 +9,12 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import { hash, list, record } from '../../../protocol/base/shape.ts'
 import { siteDefaultsFile } from '../../../protocol/scripts/site-defaults.ts'
-import { viewerOf } from '../../http/caller.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { bytes, json, noParams } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
 import { codeOf } from '../../system/failure.ts'
+import { uploaderOf } from '../uploads.ts'
 import { endpoint } from './endpoint.ts'
 
 export const inputEndpoints = [
@@ -41,10 +41,10 @@ export const inputEndpoints = [
     { socket: 'user', browser: 'user', remote: 'submit', stable: operations.findMissingChunks },
     json(record({ hashes: list(hash(), { max: limits.filesPerManifest }) }), limits.apiBodyBytes),
     async ({ uploads }, { hashes }, caller) => {
-      const viewer = viewerOf(caller)
-      const missing = await uploads.missing(viewer, hashes)
-      if (!viewer && missing.length === 0) return ok({ missing })
-      return ok({ missing, bytesFree: uploads.bytesFree(viewer) })
+      const uploader = uploaderOf(caller)
+      const missing = await uploads.missing(uploader, hashes)
+      if (caller.via === 'socket' && missing.length === 0) return ok({ missing })
+      return ok({ missing, bytesFree: uploads.bytesFree(uploader) })
     },
   ),
 
@@ -61,8 +61,8 @@ export const inputEndpoints = [
           'invalid bundle: expected small chunks, each prefixed with its length',
         )
       }
-      const viewer = viewerOf(caller)
-      return Promise.all(all.map((one) => uploads.put(viewer, sha256Hex(one), one))).then(
+      const uploader = uploaderOf(caller)
+      return Promise.all(all.map((one) => uploads.put(uploader, sha256Hex(one), one))).then(
         () => ok(undefined),
         stagingRefusal,
       )
@@ -76,7 +76,7 @@ export const inputEndpoints = [
     bytes(limits.chunkBytes),
     async ({ uploads }, params, caller) =>
       uploads
-        .put(viewerOf(caller), params.hash, params.bytes)
+        .put(uploaderOf(caller), params.hash, params.bytes)
         .then(() => ok(undefined), stagingRefusal),
   ),
 ]

@@ -5,7 +5,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { manifestBytesMax } from '../../../protocol/rules/jobs/manifest.ts'
-import { viewerOf, type AllowedCaller } from '../../http/caller.ts'
+import type { AllowedCaller } from '../../http/caller.ts'
 import type { Call, Endpoint } from '../../http/endpoint.ts'
 import { openApiDocument, withServers, type OpenApiDocument } from '../../http/openapi/document.ts'
 import { operations } from '../../http/openapi/operations.ts'
@@ -16,6 +16,7 @@ import { jobDetail } from '../../views/jobs/job-view.ts'
 import { bearerOf, signFor } from '../bearer.ts'
 import type { Services } from '../services.ts'
 import { inputTreeOf, storeInputTree } from '../submit/input-trees.ts'
+import { uploaderOf } from '../uploads.ts'
 import { endpoint, ofJob } from './endpoint.ts'
 import { listTasks, taskQuery } from './jobs.ts'
 
@@ -63,7 +64,7 @@ export const portalEndpoints = [
         files: files.map((file) => ({ ...file, executable: file.executable === true ? 1 : 0 })),
         directories,
       })
-      return tree.ok ? storeInputTree(uploads, viewerOf(caller), tree.value) : tree
+      return tree.ok ? storeInputTree(uploads, uploaderOf(caller), tree.value) : tree
     },
   ),
 

@@ -10,6 +10,7 @@ import {
   siteName,
   text,
 } from '../../../protocol/base/shape.ts'
+import type { Tables } from '../../../protocol/base/tables.ts'
 import {
   constraintFields,
   constraintsShape,
@@ -17,11 +18,14 @@ import {
 } from '../../../protocol/rules/jobs/constraints.ts'
 import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/job.ts'
 import { startMsMax } from '../../../protocol/rules/market/announce.ts'
-import { jobPiecesShape } from '../../../protocol/rules/market/locality/pieces.ts'
-import { checkSigner, viewerOf } from '../../http/caller.ts'
+import { jobPiecesShape, type JobPieces } from '../../../protocol/rules/market/locality/pieces.ts'
+import { ownedPieces } from '../../home/job-pieces.ts'
+import { checkSigner, viewerOf, type Caller } from '../../http/caller.ts'
 import { json, noParams } from '../../http/params.ts'
+import { viewOf } from '../../loop/tables.ts'
 import { sharePolicy } from '../share-policy.ts'
 import { addressNotes, preflight } from '../submit/preflight.ts'
+import { uploaderOf } from '../uploads.ts'
 import { endpoint } from './endpoint.ts'
 
 const quoteFields = {
@@ -106,10 +110,10 @@ export const quoteEndpoints = [
     'POST /v1/quotes',
     { socket: 'user', browser: 'user', remote: 'submit' },
     json(record(quoteFields), 2 * jobNoteBytesMax),
-    async ({ quotes, users }, { job, wishes: constraints = {}, times, pieces }, caller) =>
+    async ({ quotes, users, tables }, { job, wishes: constraints = {}, times, pieces }, caller) =>
       checkSigner(viewerOf(caller), job) ??
       (await users.checkMembership(job)) ??
-      quotes.request(job, constraints, times, pieces),
+      quotes.request(job, constraints, times, piecesFor(tables, caller, job.key, pieces)),
   ),
 
   /** [RENT-5] Searches for the starts at which sites can rent out the job's tasks as machines. */
@@ -117,13 +121,13 @@ export const quoteEndpoints = [
     'POST /v1/quotes/rental',
     { socket: 'user', browser: 'user', remote: 'submit' },
     json(rentalQuoteRequest, 2 * jobNoteBytesMax),
-    async ({ quotes, users }, body, caller) => {
+    async ({ quotes, users, tables }, body, caller) => {
       const { job, wishes: constraints = {}, times, pieces, machines = [] } = body
       return (
         checkSigner(viewerOf(caller), job) ??
         (await users.checkMembership(job)) ??
         quotes.requestRental(
-          { document: job, constraints, times, pieces },
+          { document: job, constraints, times, pieces: piecesFor(tables, caller, job.key, pieces) },
           {
             earliestEpochMs: body.begin_ms,
             latestEpochMs: body.start_by_ms,
@@ -143,3 +147,10 @@ export const quoteEndpoints = [
     async ({ quotes }, { hash }, caller) => quotes.cached(hash, viewerOf(caller)?.key),
   ),
 ]
+
+/** [PLACE-1] A quoted job is unsigned, so only the daemon's own account can choose the key. */
+function piecesFor(tables: Tables, caller: Caller, key: string, pieces?: JobPieces) {
+  if (!pieces) return undefined
+  const recorded = Array.from(viewOf(tables).entries('sitePieces'), ([name]) => name.split('/')[1]!)
+  return { ...pieces, common: ownedPieces(pieces.common, uploaderOf(caller)?.key ?? key, recorded) }
+}

@@ -8,6 +8,7 @@ import { layersMax } from '../../../protocol/rules/jobs/roots.ts'
 import { callerName, viewerOf } from '../../http/caller.ts'
 import { json } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
+import { uploaderOf } from '../uploads.ts'
 import { endpoint } from './endpoint.ts'
 
 const layerShape = record({
@@ -32,8 +33,8 @@ export const siteLayersEndpoint = endpoint(
       return refused('malformed', `expected a real path, got ${JSON.stringify(invalid.path)}`)
     const viewer = viewerOf(caller)
     const states = await siteSoftware.request(viewer?.user ?? callerName(caller), body)
-    uploads.grant(
-      viewer,
+    await uploads.grant(
+      uploaderOf(caller),
       states.flatMap(({ archive }) => archive?.chunks ?? []),
     )
     return ok(states)

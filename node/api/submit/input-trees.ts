@@ -10,10 +10,9 @@ import {
   type Manifest,
   type PackedTree,
 } from '../../../protocol/rules/jobs/manifest.ts'
-import type { Viewer } from '../../http/caller.ts'
 import { refused, type ApiRefusal, type Reply } from '../../http/refusal.ts'
 import { stagingRefusal } from '../../loop/refusals.ts'
-import type { Uploads } from '../uploads.ts'
+import type { Uploader, Uploads } from '../uploads.ts'
 
 export interface InputTree {
   /** '' for a job without inputs. */
@@ -33,11 +32,11 @@ export function inputTreeOf(found: Manifest): Outcome<InputTree, ApiRefusal> {
 
 export async function storeInputTree(
   uploads: Uploads,
-  viewer: Viewer | undefined,
+  uploader: Uploader,
   { treeHash, manifest, chunks }: InputTree,
 ): Reply<TreeResponse> {
   try {
-    for (const { hash, bytes } of chunks) await uploads.put(viewer, hash, bytes)
+    for (const { hash, bytes } of chunks) await uploads.put(uploader, hash, bytes)
   } catch (error) {
     return stagingRefusal(error)
   }

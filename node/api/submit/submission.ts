@@ -25,7 +25,7 @@ import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
-import { StagingError } from '../../staging/staging-error.ts'
+import { ignoreStagingError, StagingError } from '../../staging/staging-error.ts'
 import { defaultNotifications } from '../../users/default-notifications.ts'
 import type { GatewayInfo } from '../../users/gateway-info.ts'
 import type { Users } from '../../users/users.ts'
@@ -135,7 +135,7 @@ export async function submit(
 
 /** [SHARE-3] Returns why the job cannot retain its inputs, if it cannot. */
 async function retain(
-  { loop, chunks, uploads, viewer, siteSoftware }: SubmissionParts,
+  { loop, chunks, uploads, viewer, mustProve, siteSoftware }: SubmissionParts,
   {
     id,
     document,
@@ -143,8 +143,7 @@ async function retain(
   }: { readonly id: JobId; readonly document: JobDocument; readonly inputs: Hash },
   isNew = !get(loop.tables, 'jobs', id),
 ): Promise<ApiRefused | undefined> {
-  const notUploaded = await uploads.checkInputs(viewer, inputs)
-  if (notUploaded) return notUploaded
+  const uploader = viewer ?? (mustProve ? { key: document.key } : undefined)
   // [EXPORT-6]
   const siteBytes = siteBytesOf(document)
   if (siteBytes > 0 && siteBytes > (await siteSoftware.packedBytesOf(document))) {
@@ -155,7 +154,16 @@ async function retain(
   }
   const ownBytes = siteBytes > 0 ? ownInputBytes(document, document.inputs_bytes) : Infinity
   try {
-    const { missing, addedBytes } = await retainInputs(chunks, id, inputs)
+    // The usual case needs no separate pass over the chunks.
+    let retained = await retainInputs(uploads.storeFor(uploader), id, inputs).catch(
+      ignoreStagingError,
+    )
+    if (retained?.missing !== 0) {
+      const notUploaded = await uploads.checkInputs(uploader, inputs)
+      if (notUploaded) return notUploaded
+      retained = await retainInputs(chunks, id, inputs)
+    }
+    const { missing, addedBytes } = retained
     if (missing > 0) {
       return refused('conflict', `${missing} input chunks are missing; upload them first`)
     }

@@ -13,6 +13,8 @@ export interface ChunkRecord {
   readonly usedEpochMs: number
   /** Set if its last owner was purged, so that it does not serve as a cache. */
   readonly isDiscarded?: true
+  /** [GATE-3] Prefixes of the keys that may use the chunk; '' for unsigned requests. */
+  readonly holders?: readonly string[]
 }
 
 export interface OwnerRecord {

@@ -38,7 +38,7 @@ t.before(async (ctx) => {
   await once(server.listen(0, '127.0.0.1').unref(), 'listening')
   origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   store = (await startFileServer(ctx)).origin
-  const set = { 'data.from': JSON.stringify([origin, store]) }
+  const set = { 'data.from': JSON.stringify([origin, store]), 'api.socket_mode': '"0660"' }
   federation = await openFederation(ctx, { sites, set })
   folder = ctx.tmp()
 })
@@ -75,6 +75,9 @@ t(
     assert.match(quote, /TO MOVE +STARTS/)
     assert.match(quote, /\* \d +c\.example +0 +now /)
     assert.match(quote, / b\.example +17 MiB, 1s +by /)
+    const words = ['quote', '--all', ...common, '--in', 'reference', 'job.sh']
+    const foreign = await gridnodeAs(federation.site('a.example'), words, { user: 'eve', folder })
+    assert.match(foreign.out, / c\.example +17 MiB/)
 
     const second = await run('test -s renamed', '--in', 'reference=renamed')
     assert.equal(second.sites, ['c.example'])

@@ -78,8 +78,8 @@ t(
   },
 )
 
-t('[GATE-3] an upload above a tenth of the spool is rejected before it starts', async (ctx) => {
-  const here = directoryWith(ctx, randomBytes(2 ** 20 + 1))
+t('[GATE-3] an upload above a share of the spool is rejected before it starts', async (ctx) => {
+  const here = directoryWith(ctx, randomBytes(9 * 2 ** 20 + 1))
   const { code, err } = await attempt(here, [program, 'submit', '--in', 'in', '--', 'true'])
   assert.equal(code, 1)
   assert.match(err, 'the site accepts only')

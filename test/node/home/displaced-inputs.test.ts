@@ -36,7 +36,14 @@ t('[ARCHIVE-5] they survive garbage collection until the results are purged', as
   const inputs = await storeTree(store, await manifestOf(sent), inputsOwner(job))
   const changes = { complete: true, deleted: ['gone'] }
   const tree = await storeTree(store, { ...(await manifestOf(left)), changes }, resultsOwner(job))
-  const document = { inputs, environment: [], seen_at: '/home/ada/p', outputs: ['**'], tasks: '0' }
+  const document = {
+    key: 'a1',
+    inputs,
+    environment: [],
+    seen_at: '/home/ada/p',
+    outputs: ['**'],
+    tasks: '0',
+  }
   const task = { job, task: 0, tranche: '', state: 'done', report: { tree } }
   const tables: Tables = new Map<string, Map<string, unknown>>([
     ['jobs', new Map([[job, {}]])],
