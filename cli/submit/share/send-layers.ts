@@ -125,7 +125,8 @@ function splitOf({ layers, options, share, draft }: JobShare): SplitLayer[] {
   const { hasArchiveHosts, selection } = draft
   const whole = layers.map((rest) => ({ rest, files: [] }))
   if (hasArchiveHosts === undefined) return whole
-  const check = checkOf({ environment: options.environment ?? [], seen_at: share.root })
+  const environment = options.environment?.map(({ name, value = '' }) => ({ name, value })) ?? []
+  const check = checkOf({ environment, seen_at: share.root })
   const excludesThem =
     (check?.full && check.required && !options.sites?.length) ||
     options.place === 'home' ||

@@ -73,7 +73,7 @@ for (const [name, smallFiles] of [
     const compare = async (where: Place): Promise<void> => {
       const seen = await outputOf(where, `#GRID --share ${path},readonly\n${list}; [ ! -w small ]`)
       assert.equal(seen, run(here, ['bash', '-c', list]))
-      assert.equal(largeInodes().difference(before).size, 1)
+      assert.equal([...largeInodes()].filter((one) => !before.has(one)).length, 1)
     }
     await compare(here)
     put(`${path}/more/new`, 'new')
@@ -81,7 +81,7 @@ for (const [name, smallFiles] of [
     await compare({ ...here, env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off' } })
     run(here, ['cp', `${path}/sub/large`, 'own'])
     await outputOf(here, 'cksum own')
-    assert.equal(largeInodes().difference(before).size, 1)
+    assert.equal([...largeInodes()].filter((one) => !before.has(one)).length, 1)
   })
 }
 

@@ -1,6 +1,7 @@
 // Tests how the size limit is explained.
 
 import { assert, suite } from '../../../harness.ts'
+import { run } from '../../fixture-node.ts'
 import { shareBench } from './share-bench.ts'
 
 const t = suite('reason of an oversized job')
@@ -13,7 +14,9 @@ t('states the limit once for several files', async (ctx) => {
     '~/job.sh': `#!/bin/sh\ncat ${paths.join(' ')}\n`,
   })
   bench.rig.env['GRIDNODE_SHARE_BYTES'] = '1KiB'
-  const { out } = await bench.call('explain', bench.absolute('~/job.sh'))
+  const { cwd, env, node } = bench.rig
+  const argv = ['explain', '--dir', node.directory, bench.absolute('~/job.sh')]
+  const { out } = await run(ctx, argv, { cwd, env })
   assert.equal(out.match(/does not fit/g)?.length, 1, out)
   assert.match(out, 'also beyond that limit: ~/data/b, ~/data/c')
 })
