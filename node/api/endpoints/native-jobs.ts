@@ -17,7 +17,7 @@ import {
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { storeOutput } from '../../home/native/output-relay.ts'
-import { viewerOf, type Caller } from '../../http/caller.ts'
+import { outOfScope, viewerOf, type Caller } from '../../http/caller.ts'
 import { booleanParam, count, json, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
@@ -159,11 +159,17 @@ export const nativeJobEndpoints = [
 
   endpoint(
     'PUT /v1/jobs/:id/native',
-    access,
+    { ...access, remote: 'submit' },
     json(nativeUpdateShape, 16 * jobNoteBytesMax),
     ofJob(async (node, job, { id: _, read, outputs = [], ...update }, caller) => {
       if (!ownedBy(node, caller)(job.id)) {
         return refused('not_owner', `only ${job.user} may report on job ${job.id}`)
+      }
+      // [MISS-2] A token's jobs are not in the scheduler, but their runs need a verdict.
+      const token = viewerOf(caller)?.token
+      if (token && (read || outputs.length > 0 || Object.keys(update).join() !== 'checked')) {
+        const { reason, detail } = outOfScope(token)
+        return refused(reason, detail)
       }
       if (read) {
         node.outputRelay.respond(job.id, read.n, read.bytes)

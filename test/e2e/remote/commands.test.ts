@@ -106,13 +106,14 @@ t(
     const token = (await done(here, [program, 'token', 'add', 'flow', '--may', 'submit'])).trim()
     writeFileSync(join(here, 'token'), token, { mode: 0o600 })
     const more = { GRIDNODE_TOKEN_FILE: 'token', COPY: token }
-    await done(
-      here,
-      ['sbatch', '-M', 'a.example', '-J', 'own', '--wrap', '(env; cat *) >.seen'],
-      more,
-    )
-    await eventually(() => existsSync(join(here, '.seen')))
+    const sbatch = ['sbatch', '-W', '-M', 'a.example', '-J', 'own']
+    await done(here, [...sbatch, '--wrap', 'env >.seen'], more)
     assert.ok(!readFileSync(join(here, '.seen'), 'utf8').includes(token))
     assert.equal((await done(here, ['sacct', '-n', '-X', '-o', 'jobname'], more)).trim(), 'own')
+    // [MISS-2] The token also reports that a run is invalid.
+    const { code } = await attempt(here, [...sbatch, '-o', '.out', '--wrap', 'cat *'], more)
+    const output = readFileSync(join(here, '.out'), 'utf8')
+    assert.equal([code, output.includes(token)], [79, false])
+    assert.match(output, 'token was not sent')
   },
 )
