@@ -30,17 +30,24 @@ t.before(async (ctx) => {
   for (const id of ['north', 'south'] as const) await setUpOverflow(campus.site(id))
 })
 
+/** Version 0.4.0 has no recorder. */
+const unrecorded =
+  'gridnode: job ID: slurm.example did not record whether it needed a file that was not sent\n'
+
 for (const [name, home, host] of [
   ['a host of 0.5.0', 'north', 'south'],
   ['a host of 0.4.0', 'north', 'slurm'],
   ['a home of 0.5.0', 'south', 'north'],
 ] as const) {
   t(`[VAR-10] steps run with ${name}`, async () => {
-    await assertSteps({
-      home: campus.site(home),
-      host: campus.site(host),
-      way: 'overflow',
-      cwd: host,
-    })
+    await assertSteps(
+      {
+        home: campus.site(home),
+        host: campus.site(host),
+        way: 'overflow',
+        cwd: host,
+      },
+      host === 'slurm' ? unrecorded : '',
+    )
   })
 }

@@ -47,7 +47,7 @@ export async function runScript(
 }
 
 /** Runs steps on two nodes. */
-export async function assertSteps(trial: Trial): Promise<void> {
+export async function assertSteps(trial: Trial, notes = ''): Promise<void> {
   const { out, comment } = await runScript(
     trial,
     `#SBATCH -N 2 -J steps
@@ -57,5 +57,9 @@ srun sh -c 'echo "$(hostname) $SLURM_JOB_NAME $PWD"' | sort
 mpirun hostname | sort`,
   )
   const step = `steps /home/ada/${trial.cwd}`
-  assert.equal(out, `ID ID steps ${trial.host.name}\nn1 ${step}\nn2 ${step}\nn2\nn1\nn2\n`, comment)
+  assert.equal(
+    out,
+    `ID ID steps ${trial.host.name}\nn1 ${step}\nn2 ${step}\nn2\nn1\nn2\n${notes}`,
+    comment,
+  )
 }
