@@ -172,7 +172,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     openLoop(parts, { commit: measures.commit, writing }, (effect) => effects.notify(effect)),
     (one) => one.stop(),
   )
-  const { onServed, onProgress } = progressOf(loop, watchers)
+  const { onServed, openProgress } = progressOf(loop, watchers)
   const liveLog = await openLog(parts)
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
@@ -252,7 +252,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),
     },
-    home: { ...shared, onProgress },
+    home: { ...shared, openProgress },
     network,
     watchers,
     log: liveLog,

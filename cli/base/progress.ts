@@ -2,12 +2,15 @@
 // terminal, nothing is drawn and the caller prints plain lines instead.
 
 import { formatBytes } from '../../protocol/base/units.ts'
+import type { ClientPhase } from '../../protocol/rules/jobs/data/progress-report.ts'
 import { cut, printable } from './output.ts'
 import type { Terminal } from './terminal.ts'
 
 export interface LiveLine {
   /** Replaces the line. It is drawn at most every 50 ms, unless `now` is set. */
   show(text: string, now?: boolean): void
+  /** Shows the progress of a transfer, and passes it to the terminal's `onTransfer`. */
+  transfer(phase: ClientPhase, bytesDone: number, bytesTotal: number): void
   /** Prints a permanent line above the status line. */
   print(text: string): void
   clear(): void
@@ -24,10 +27,15 @@ export function liveLine(terminal: Terminal): LiveLine {
     drawnEpochMs = terminal.nowEpochMs()
     void sink.write(`\r\u001b[K${cut(printable(shown), sink.columns() - 1)}`)
   }
+  const show = (text: string, now = false): void => {
+    shown = text
+    if (now || Math.abs(terminal.nowEpochMs() - drawnEpochMs) >= drawEveryMs) draw()
+  }
   return {
-    show(text, now = false) {
-      shown = text
-      if (now || Math.abs(terminal.nowEpochMs() - drawnEpochMs) >= drawEveryMs) draw()
+    show,
+    transfer(phase, bytesDone, bytesTotal) {
+      terminal.onTransfer?.(phase, bytesDone, bytesTotal)
+      if (sink.tty) show(transferText(phase, bytesDone, bytesTotal))
     },
     print(text) {
       void sink.write(`${sink.tty && shown !== '' ? '\r\u001b[K' : ''}${text}\n`)
@@ -58,6 +66,7 @@ export function transferText(what: string, doneBytes: number, totalBytes: number
 /** Discards all progress output. */
 export const noLine: LiveLine = {
   show: () => undefined,
+  transfer: () => undefined,
   print: () => undefined,
   clear: () => undefined,
 }

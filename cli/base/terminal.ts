@@ -2,6 +2,7 @@
 // replace. Results go to `out`; progress and notes go to `err`.
 
 import { setTimeout as delay } from 'node:timers/promises'
+import type { ClientPhase } from '../../protocol/rules/jobs/data/progress-report.ts'
 
 export interface Sink {
   /** Resolves when the stream can accept more data. */
@@ -36,6 +37,8 @@ export interface Terminal {
   readonly err: Sink
   readonly env: Readonly<Record<string, string | undefined>>
   readonly cwd: string
+  /** Receives the progress of the work on a job that the daemon already has. */
+  readonly onTransfer?: (phase: ClientPhase, bytesDone: number, bytesTotal: number) => void
   nowEpochMs(): number
   /** Rejects with the signal's reason. */
   sleep(milliseconds: number, signal?: AbortSignal): Promise<void>

@@ -11,6 +11,8 @@ import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
 import { inBundles, isSmall } from '../jobs/fetch-small.ts'
+import { reportProgress } from '../jobs/report-progress.ts'
+import { totalBytes } from '../submit/inputs.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Destination } from '../submit/share/share.ts'
@@ -62,16 +64,22 @@ export function openDownloads(
   }
   const add = async (files: readonly ResultFile[]): Promise<void> => {
     const missing = files.filter(({ path }) => !parts.has(path))
+    using progress = reportProgress(source.context, job)
+    const total = totalBytes(missing)
+    let done = 0
+    const onBytes = (bytes: number): void => progress.update('copying', (done += bytes), total)
     for (const file of missing) if (file.sizeBytes === 0) writeFileSync(newPart(file), '')
     for (const bundle of inBundles(missing.filter((one) => one.sizeBytes > 0 && isSmall(one)))) {
       const contents = await readBundle(source, bundle)
       for (const [at, file] of bundle.entries()) {
-        if (contents[at]?.length === file.sizeBytes) writeFileSync(newPart(file), contents[at])
+        if (contents[at]?.length !== file.sizeBytes) continue
+        writeFileSync(newPart(file), contents[at])
+        onBytes(file.sizeBytes)
       }
     }
     for (const file of missing) {
       if (parts.has(file.path)) continue
-      await writeSparse(newPart(file), resultBytes(source, file))
+      await writeSparse(newPart(file), resultBytes(source, file, onBytes))
     }
   }
   return {
@@ -109,6 +117,7 @@ export async function writeSparse(
 export async function* resultBytes(
   { context, job, task, isKept }: Pick<TaskSource, 'context' | 'job' | 'task' | 'isKept'>,
   { path, sizeBytes }: ResultFile,
+  onBytes?: (bytes: number) => void,
 ): AsyncIterable<Uint8Array> {
   let size = 0
   const query = { task, path, ...(isKept && { run: 'kept' as const }) }
@@ -116,6 +125,7 @@ export async function* resultBytes(
     .client()
     .bytes('GET /v1/jobs/:id/tree/file', { id: job, query })) {
     size += piece.length
+    onBytes?.(piece.length)
     yield piece
   }
   if (size === sizeBytes) return

@@ -44,7 +44,7 @@ import {
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { InputOption } from '../../protocol/scripts/options/job-options.ts'
 import { failure, usageFailure } from '../base/failure.ts'
-import { transferText, type LiveLine } from '../base/progress.ts'
+import type { LiveLine } from '../base/progress.ts'
 import { hashChunks } from './hash-chunks.ts'
 import { readLink } from './links.ts'
 import { isLink, resolveLinks, withDirectoriesAbove } from './local-paths.ts'
@@ -150,7 +150,7 @@ export async function hashInputs(
   let [done, cachedBytes] = [0, 0]
   const onBytes = (bytes: number): void => {
     done += bytes
-    line.show(transferText('reading', Math.min(done, total), total))
+    line.transfer('reading', Math.min(done, total), total)
   }
   for (const file of found) {
     if (file.sizeBytes > bundledBytesMax) files.push(await hashFile(file, chunks, onBytes))

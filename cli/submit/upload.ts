@@ -11,7 +11,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import type { Client } from '../base/client.ts'
 import { failure, hasCode } from '../base/failure.ts'
-import { transferText, type LiveLine } from '../base/progress.ts'
+import type { LiveLine } from '../base/progress.ts'
 import { readFully } from './hash-chunks.ts'
 import { inputChangedError, type ChunkLocation, type Snapshot } from './inputs.ts'
 
@@ -56,7 +56,7 @@ export async function uploadSnapshot(
     concurrency: parallelUploads,
     pause: sleep,
     onStart: requireSpace,
-    onProgress: (sent, total) => line.show(transferText('sending', sent, total)),
+    onProgress: (sent, total) => line.transfer('sending', sent, total),
   })
   line.clear()
   return sentBytes

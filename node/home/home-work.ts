@@ -32,7 +32,7 @@ export interface HomeParts {
   readonly store: ChunkStore
   readonly inbox: Inbox
   readonly logger: Logger
-  onProgress(job: JobId, site: string, progress: TransferProgress): void
+  openProgress(result: CollectResult): Disposable & { update(progress: TransferProgress): void }
 }
 
 type CollectResult = Extract<Effect, { kind: 'collectResult' }>
@@ -89,6 +89,7 @@ export async function fetchResult(
   const isCheckpoint = endsWithCheckpoint(known?.report?.how)
   const owner = isCheckpoint ? checkpointOwner(job, task) : resultsOwner(job)
   try {
+    using progress = parts.openProgress(effect)
     if (isCheckpoint && known?.checkpoint)
       await retainOnly(parts.store, owner, known.checkpoint.tree)
     if (host === parts.site) {
@@ -96,7 +97,7 @@ export async function fetchResult(
     } else if (defer) {
       if (!(await parts.inbox.store(host, { treeHash, owner }))) return defer()
       const bytesTotal = known?.report?.tree_bytes ?? 0
-      parts.onProgress(job, host, { bytesDone: bytesTotal, bytesTotal, mismatches: 0 })
+      progress.update({ bytesDone: bytesTotal, bytesTotal, mismatches: 0 })
     } else {
       await fetchTree({
         source: {
@@ -109,7 +110,7 @@ export async function fetchResult(
         store: parts.store,
         owner,
         signal,
-        onProgress: (progress) => parts.onProgress(job, host, progress),
+        onProgress: progress.update,
       })
     }
     const bytes = (known?.report?.tree_bytes ?? 0) + (known?.report?.upload?.bytes ?? 0)

@@ -106,7 +106,7 @@ export function commentWith(current: string, phase: string): string {
   return `${own}${own === '' ? '' : '; '}gridnode: ${clip(printable(phase), phaseBytesMax)}`
 }
 
-const marks = ['returned', 'reattaching'] as const
+const marks = ['returned', 'reattaching', 'transfer'] as const
 
 /** The first word of a phase on which the service acts. */
 export type Mark = (typeof marks)[number]

@@ -20,7 +20,7 @@ export type Change =
   | 'back'
   | 'requeue'
   | `limit ${number}`
-  | `${'wait' | 'stay' | 'cause' | 'comment' | 'return' | 'retry'} ${string}`
+  | `${'wait' | 'stay' | 'cause' | 'comment' | 'progress' | 'return' | 'retry'} ${string}`
 
 export const changeBytesMax = 2_048
 /** Begins the reply for a job that the service has cancelled, because it can run nowhere. */

@@ -8,6 +8,7 @@
 
 import type { ReportScope } from '../accounting/report.ts'
 import type { CopyBackReport } from '../rules/jobs/data/copy-back-report.ts'
+import type { ProgressReport } from '../rules/jobs/data/progress-report.ts'
 import type {
   NativeRegistration,
   ProxySubmission,
@@ -339,6 +340,7 @@ export interface Routes {
     response: { revision: number; isFirst: boolean }
   }
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
+  'PUT /v1/jobs/:id/progress': { body: ProgressReport; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }

@@ -4,8 +4,9 @@
 import type { NumberedJob } from '../base/decimal-id.ts'
 import { plural } from '../base/units.ts'
 import { isCountsNote } from '../rules/jobs/legacy-reasons.ts'
-import { stagingText } from '../rules/market/locality/transfer-text.ts'
+import { amountText, stagingText } from '../rules/market/locality/transfer-text.ts'
 import type { JobDetail, JobStateName, JobSummary, TaskRow } from './jobs.ts'
+import type { ProgressRow } from './transfers.ts'
 
 export const shownStates = [
   'pending',
@@ -74,12 +75,28 @@ export function shownReason(job: JobSummary): string {
   // The note of another user's job is only a reason code.
   if (isOthers && wait?.obstacle) return 'no known site can run it'
   if (isOthers && wait?.reason === 'too_dear') return 'the bids exceed its price limit'
+  const [transfer] = job.progress ?? []
+  if (transfer && !rental && tasks.total === 1 && !job.staging?.throttled)
+    return progressText(transfer)
   if (isCountsNote(job)) return ''
   if (!rental && state === 'active' && tasks.total === 1 && tasks.waiting === 0) {
     if (job.staging) return stagingText(job.staging)
     if (tasks.running === 1) return ''
   }
   return wait?.obstacle?.detail ?? job.note
+}
+
+/** Describes a transfer, such as `sending files to b.example: 1.2 of 3.1 GiB, 40s left`. */
+export function progressText(row: ProgressRow): string {
+  const texts: Readonly<Record<string, string>> = {
+    reading: 'reading files',
+    packing: 'packing files',
+    sending: 'uploading files',
+    staging: `sending files to ${row.site}`,
+    returning: `copying results from ${row.site}`,
+    copying: 'writing results',
+  }
+  return `${texts[row.phase] ?? row.phase}: ${amountText(row)}`
 }
 
 /** Describes the progress of a rerun, such as `23 of 25 tasks done, 2 failed`. */

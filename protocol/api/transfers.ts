@@ -3,6 +3,7 @@
 import type { JobDetail, JobSummary } from './jobs.ts'
 
 export type StagingRow = NonNullable<JobSummary['staging']>
+export type ProgressRow = NonNullable<JobSummary['progress']>[number]
 export type TransferRow = NonNullable<JobDetail['transfers']>[number]
 
 /** The inputs that a job's hosts do not get from its home. */

@@ -2,7 +2,7 @@
 // Also provides queries for their results.
 
 import { createHash } from 'node:crypto'
-import type { LiveLine } from '../../cli/base/progress.ts'
+import { noLine } from '../../cli/base/progress.ts'
 import {
   findInputs,
   hashInputs,
@@ -53,8 +53,6 @@ export interface Work {
   /** Allows `alter` to replace the inputs. */
   readonly inherits?: boolean
 }
-
-const noLine: LiveLine = { show: () => undefined, print: () => undefined, clear: () => undefined }
 
 /** Reads and hashes the inputs, without uploading them. */
 export async function takeSnapshot(inputs: readonly PlacedInput[]): Promise<Snapshot> {

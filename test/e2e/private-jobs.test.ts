@@ -254,6 +254,7 @@ function callsOf(method: string, path: string, user: string): Call[] {
     '/v1/view/jobs/:id/order': notes,
     '/v1/view/jobs/:id/peek': notes.map((note) => JSON.stringify({ note, task: 0, path: '' })),
     '/v1/jobs/:id/copy-back': [report],
+    '/v1/jobs/:id/progress': ['{"phase":"copying","bytes_done":0,"bytes_total":0,"ms":0}'],
     '/v1/jobs/:id/results/files': ['{"paths":["stdout"]}'],
     // It would log out the browser whose other requests are under test.
     '/v1/session/end': [],

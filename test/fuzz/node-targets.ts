@@ -243,6 +243,7 @@ const bodies = (corpus: Corpus): string[] => [
   '{"below":5,"mirrors":["/a"],"retention_seconds":7}',
   '{"valid_seconds":600}',
   JSON.stringify(sampleReport),
+  '{"phase":"reading","bytes_done":1,"bytes_total":2,"ms":3000}',
   '{"leave":{"tasks":"1-2","defaulted":["memory"]},"rows":[{"tasks":"","state":"gone"}]}',
   '{}',
   '{"witnesses":["a","b"],"quorum":2,"authorities":[]}',

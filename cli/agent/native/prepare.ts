@@ -8,6 +8,7 @@ import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-jo
 import type { SiteClient } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
+import { reportProgress } from '../../jobs/report-progress.ts'
 import { quoteJob } from './quote.ts'
 import { storeSnapshot, uploadJob, type PlannedJob } from './snapshot.ts'
 
@@ -30,10 +31,12 @@ export function openPreparer(): (job: PlannedJob, preparation: Preparation) => P
   const [quotes, small, large] = [openLane(), openLane(), openLane()]
   const polls = new Map<string, Promise<unknown>>()
   return async (planned, { review, signal, ask }) => {
+    using progress = reportProgress(planned.context, planned.work.job)
+    const terminal = { ...planned.context.terminal, onTransfer: progress.update }
     let job = { ...planned, context: withSignal(planned.context, signal) }
     const inLane = (aside: Aside): PlannedJob => ({
       ...job,
-      context: withSignal(pollingAside(planned.context, { polls, aside }), signal),
+      context: withSignal(pollingAside({ ...planned.context, terminal }, { polls, aside }), signal),
     })
     const verdict = await quotes(signal, async (aside) => {
       job = { ...job, plan: await review(inLane(aside)) }

@@ -23,7 +23,8 @@ export async function followRun(agent: Agent, one: Tracked, proxy: Proxy, row: B
   const phase = phaseOf(row) + limitNote(one) + filesNote(agent, row)
   if (phase !== one.nextPhase) [one.nextPhase, one.since.phase] = [phase, undefined]
   const kind = one.seen!.fields.ArrayTaskID === '' ? 'job' : 'task'
-  if (waitedMs(agent, one, 'phase') >= phaseMsMin[kind]) await showPhase(agent, one, phase)
+  if (!row.progress && waitedMs(agent, one, 'phase') >= phaseMsMin[kind])
+    await showPhase(agent, one, phase)
 }
 
 function phaseOf({ taskRows: [task], staging, copyBack }: BatchRow): string {

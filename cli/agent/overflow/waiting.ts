@@ -6,6 +6,7 @@
 import type { ListedJob } from '../../../node/overflow/spool.ts'
 import { pendingMs } from '../../../protocol/agent/hand-over.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
+import type { ProgressRow } from '../../../protocol/api/transfers.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { CommandFailure, failure, hasCode, messageOf, staying } from '../../base/failure.ts'
 import { asDetail, nativeJobs, updateNative } from '../../jobs/native/owner-scheduler.ts'
@@ -15,6 +16,7 @@ import type { Duty, Round } from '../duty.ts'
 import { differenceOf, filesOf, forecast } from './forecast.ts'
 import { awaitingProxy, store, type Agent } from './forwarded.ts'
 import { planOfJob, registerJob, type Candidate } from './plan.ts'
+import { progressDuty } from './progress-comments.ts'
 import { reportStranded, sendCause } from './return-home.ts'
 import { grantedQueue, grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
 
@@ -23,6 +25,7 @@ interface Registered {
   readonly key: string
   /** The reason in the job's comment. */
   shown?: string
+  transfer?: ProgressRow | undefined
 }
 
 interface Waiting {
@@ -80,7 +83,8 @@ export function waitingDuties(agent: Agent): Duty[] {
       return retryMs
     },
   }
-  return [registration, verdicts]
+  const transfers = () => [...registered].map(([id, one]) => [id, one.transfer] as const)
+  return [registration, verdicts, progressDuty(agent, transfers)]
 }
 
 function hasLeft({ tracked }: Agent, id: number): boolean {
@@ -193,9 +197,11 @@ async function applyRow(waiting: Waiting, id: number, row: BatchRow | undefined)
   if (hasLeft(agent, id)) return
   if (!row?.proxy?.isAtHome) return void registered.delete(id)
   const { returnedBecause, waitsBecause = '' } = row.proxy
+  one.transfer = row.progress?.[0]
+  if (one.transfer) delete one.shown
   if (row.tasks.cancelled + row.tasks.failed === 0) {
     // Each new round clears the reason for a moment.
-    if (waitsBecause !== '' && waitsBecause !== one.shown)
+    if (!one.transfer && waitsBecause !== '' && waitsBecause !== one.shown)
       showWait(waiting, id, (one.shown = waitsBecause))
     return
   }

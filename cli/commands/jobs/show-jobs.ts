@@ -12,7 +12,13 @@ import {
   type JobDetail,
   type TaskRow,
 } from '../../../protocol/api/jobs.ts'
-import { jobLabel, rerunText, shownState, stateText } from '../../../protocol/api/shown-state.ts'
+import {
+  jobLabel,
+  progressText,
+  rerunText,
+  shownState,
+  stateText,
+} from '../../../protocol/api/shown-state.ts'
 import { recallText, schedulingFacts } from '../../../protocol/api/text/scheduling-text.ts'
 import { queuedSiteTexts, startText } from '../../../protocol/api/text/start-text.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
@@ -145,6 +151,7 @@ function detailText(
     fact(index === 0 ? 'queued at' : '', text)
   if (state === 'held' && !detail.isOthers)
     fact('start', `after '${context.suggest('release', label)}'`)
+  for (const row of detail.progress ?? []) fact('transfer', progressText(row))
   fact('tasks', tasksText(detail.tasks))
   if (detail.tasks.total > linesMax && detail.sites.length > 0)
     fact('hosts', detail.sites.join(', '))

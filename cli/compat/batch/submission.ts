@@ -25,7 +25,7 @@ import {
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
-import { liveLine, noLine } from '../../base/progress.ts'
+import { liveLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { reportObstacle } from '../../jobs/stay-causes.ts'
 import { earlyCopiesOf } from '../../results/early/follow-files.ts'
@@ -269,7 +269,7 @@ async function prepareOnce(
     },
   )
   const client = context.client()
-  await uploadSnapshot(snapshot, client, noLine)
+  await uploadSnapshot(snapshot, client, line)
   const user = openUser(terminal)
   const { checkpoint } = shared
   const options = overrideJobOptions(shared, {

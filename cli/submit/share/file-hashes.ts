@@ -21,6 +21,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { failure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
+import type { LiveLine } from '../../base/progress.ts'
 import { uniqueSuffix } from '../../base/shared-files.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { hashChunks } from '../hash-chunks.ts'
@@ -43,19 +44,37 @@ interface Hashed {
   readonly stats: BigIntStats
 }
 
+/** Returns the `onBytes` of `hashOf` for these files. It also ends the reading of a large file. */
+export function readingProgress(
+  files: Iterable<readonly [path: string, stats: BigIntStats]>,
+  cache: Hashes,
+  line: LiveLine,
+  signal: AbortSignal | undefined,
+): (bytes: number) => void {
+  let [done, total] = [0, 0]
+  for (const [path, stats] of files) if (!cache.get(path, stats)) total += Number(stats.size)
+  return (bytes) => {
+    signal?.throwIfAborted()
+    if (total >= cacheBytesMin) line.transfer('reading', Math.min(total, (done += bytes)), total)
+  }
+}
+
 export async function hashOf(
   path: string,
   stats: BigIntStats,
   cache: Hashes,
+  onBytes?: (bytes: number) => void,
 ): Promise<Hashed | undefined> {
   const known = cache.get(path, stats)
   if (known) return { hashes: known, stats }
   try {
-    const read = await readHashes(path)
+    const read = await readHashes(path, Infinity, onBytes)
     if (read) cache.set(path, read.stats, read.hashes)
     return read
   } catch (error) {
     if (isMissingFile(error)) return undefined
+    // The reason of an abort is no fault of the file.
+    if (!(error instanceof Error && 'syscall' in error)) throw error
     throw failure('no_input', `cannot read ${path}: ${(error as Error).message}`)
   }
 }
@@ -64,10 +83,14 @@ export async function hashOf(
  * Hashes a file up to its length at the time it is opened, because it may have been replaced since
  * it was listed. Returns undefined if it is truncated while being read.
  */
-export async function readHashes(path: string, bytesMax = Infinity): Promise<Hashed | undefined> {
+export async function readHashes(
+  path: string,
+  bytesMax = Infinity,
+  onBytes?: (bytes: number) => void,
+): Promise<Hashed | undefined> {
   await using handle = await open(path, 'r')
   const stats = await handle.stat({ bigint: true })
-  const hashes = await hashChunks(handle, Math.min(Number(stats.size), bytesMax))
+  const hashes = await hashChunks(handle, Math.min(Number(stats.size), bytesMax), onBytes)
   return hashes && { hashes, stats }
 }
 

@@ -14,10 +14,10 @@ import {
 } from '../../../protocol/rules/jobs/manifest.ts'
 import { layerFilesPath } from '../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../base/command.ts'
-import { transferText, type LiveLine } from '../../base/progress.ts'
+import type { LiveLine } from '../../base/progress.ts'
 import { inputChangedError, totalBytes, type ChunkLocation } from '../inputs.ts'
 import { uploadSnapshot } from '../upload.ts'
-import { hashOf, lockCacheFile, openHashes } from './file-hashes.ts'
+import { hashOf, lockCacheFile, openHashes, readingProgress } from './file-hashes.ts'
 import type { ListedLayer } from './list-layer.ts'
 import { treeFileOf } from './list-share.ts'
 
@@ -101,15 +101,21 @@ export async function uploadFiles(
     const cache = openHashes(cacheKey(rest), terminal)
     const chunks = new Map<Hash, ChunkLocation>()
     const sent: ManifestFile[] = []
-    const bytes = { done: 0, total: totalBytes(files) }
-    await inParallel(files, concurrency, async ({ path: name, sizeBytes }) => {
-      signal?.throwIfAborted()
-      line.show(transferText('reading', bytes.done, bytes.total))
+    const found = files.map(({ path: name }) => {
       const { path, stats } = located(rest, name)
-      const hashed = stats?.isFile() && (await hashOf(path, stats, cache))
+      if (!stats?.isFile()) throw inputChangedError(path)
+      return { name, path, stats }
+    })
+    const onBytes = readingProgress(
+      found.map(({ path, stats }) => [path, stats]),
+      cache,
+      line,
+      signal,
+    )
+    await inParallel(found, concurrency, async ({ name, path, stats }) => {
+      const hashed = await hashOf(path, stats, cache, onBytes)
       if (!hashed) throw inputChangedError(path)
       sent.push(treeFileOf({ name, path, ...hashed }, chunks))
-      bytes.done += sizeBytes
     })
     cache.save()
     await uploadSnapshot({ chunks }, context.client(), line)

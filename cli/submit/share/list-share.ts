@@ -22,10 +22,11 @@ import {
   isInside,
   treePathOf,
 } from '../../../protocol/rules/jobs/roots.ts'
+import { liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { ChunkLocation } from '../inputs.ts'
 import { withDirectoriesAbove } from '../local-paths.ts'
-import { hashOf, openHashes } from './file-hashes.ts'
+import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
 import { listingOrder } from './listing-order.ts'
 import { openPathRules } from './path-rules.ts'
 import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
@@ -72,12 +73,14 @@ export async function listShare(
   const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
   const files: ManifestFile[] = []
+  const line = liveLine(terminal)
+  const onBytes = readingProgress(listed, cache, line, signal)
   await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
     signal?.throwIfAborted()
     const name = nameOf(path)
-    const hashed = name !== undefined && (await hashOf(path, listedStats, cache))
+    const hashed = name !== undefined && (await hashOf(path, listedStats, cache, onBytes))
     if (hashed) files.push(treeFileOf({ name, path, ...hashed }, chunks))
-  })
+  }).finally(() => line.clear())
   cache.save()
   const generated = new Map(share.generated)
   const order =

@@ -127,6 +127,10 @@ async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promi
   ended.catch(() => undefined)
   // If tar fails, its exit code says why.
   tar.stdin.on('error', () => undefined).end(layer.names.map((name) => `${name}\0`).join(''))
+  let readBytes = 0
+  tar.stdout.on('data', ({ length }: Buffer) =>
+    context.terminal.onTransfer?.('packing', (readBytes += length), layer.sizeBytes),
+  )
   const archive = await uploadStream(context, compress(tar.stdout), (sizeBytes) =>
     line.show(`packing ${layer.label}  ${formatBytes(sizeBytes)}`),
   ).finally(() => {

@@ -20,6 +20,7 @@ import {
   recordOf,
   refused,
   requeue,
+  showComment,
   showWait,
   storeRecord,
 } from './moves.ts'
@@ -31,6 +32,7 @@ import { recordCause } from './stays.ts'
 const changesPerPassMax = 16
 /** [ADMIT-8] The most frequent changes need no query if the list of all jobs is this recent. */
 const listAgeMsMax = 8_000
+const progressMsMin = 500
 
 /** Makes one pass. */
 export async function changeJobs(service: Service): Promise<void> {
@@ -62,6 +64,7 @@ async function answer(service: Service, request: ChangeRequest): Promise<void> {
 async function apply(service: Service, { id, uid, change }: ChangeRequest): Promise<void> {
   const { settings, records, queue, listed, touched } = service
   const [, verb = '', text = ''] = /^(\w+)(?: (.*))?$/s.exec(change) ?? []
+  if (verb === 'progress') return showProgress(service, { id, uid }, text)
   const own = records.proxies.get(id) ?? listed.get(id)
   if (own?.uid !== uid) throw refused('you have no such forwarded job')
   if (verb === 'cause') return recordCause(service, own.arrayId ?? id, text)
@@ -99,6 +102,27 @@ async function apply(service: Service, { id, uid, change }: ChangeRequest): Prom
   } finally {
     if (verb !== 'comment') touched.set(id, clock.monotonicMs())
   }
+}
+
+/** [PROGRESS-3] An empty text removes the progress, also from a job that has started at its home. */
+async function showProgress(
+  service: Service,
+  { id, uid }: Pick<ChangeRequest, 'id' | 'uid'>,
+  text: string,
+): Promise<void> {
+  const { settings, records, listed, progressMs = -Infinity } = service
+  if (text !== '') {
+    const own = records.proxies.get(id) ?? listed.get(id)
+    if (own?.uid !== uid) throw refused('you have no such forwarded job')
+    if (clock.monotonicMs() < progressMs + progressMsMin)
+      throw refused('it is the turn of another job')
+    service.progressMs = clock.monotonicMs()
+  }
+  const job = await readJob(settings, id)
+  if (job?.uid !== uid) throw refused('the job has ended')
+  // The service acts on the other marks.
+  if (job.mark === 'transfer' || (job.mark === undefined && text !== ''))
+    await showComment(service, job, text && `transfer: ${text}`)
 }
 
 /** [ADMIT-3] */

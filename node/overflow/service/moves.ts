@@ -137,7 +137,11 @@ export async function showWait(service: Service, job: QueuedJob, why: string): P
   await showComment(service, job, why && `${hasHome ? 'not forwarded' : 'waiting'}: ${why}`)
 }
 
-async function showComment({ settings }: Service, job: QueuedJob, phase: string): Promise<void> {
+export async function showComment(
+  { settings }: Service,
+  job: QueuedJob,
+  phase: string,
+): Promise<void> {
   const comment = commentWith(job.comment, phase)
   if (comment !== job.comment) await updateJob(settings, job, `Comment=${comment}`)
 }

@@ -116,6 +116,8 @@ export interface Service extends ServiceParts {
   listed: Map<number, QueuedJob>
   isListing: boolean
   hasDaemon: boolean
+  /** When a comment last showed a transfer. */
+  progressMs?: number
   /** [STAY-5] Changes with the daemon's settings. */
   revision?: number
 }

@@ -52,6 +52,7 @@ import { failingPlaces, givenBack } from './failures/failing-places.ts'
 import { keptRuns } from './failures/kept-runs.ts'
 import { noteOf } from './job-note.ts'
 import { chargesOf, jobUsage } from './job-usage.ts'
+import { longTransfers } from './long-transfers.ts'
 import { nativeSummary } from './native/native-view.ts'
 import { otherPolicies } from './other-policies.ts'
 import { countTasks, overviewOf, type JobCounts } from './overview.ts'
@@ -126,6 +127,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
       : message
   const placing = waitsFor(tables, job)
   const staging = queued > 0 ? stagingOf(tables, job.id) : undefined
+  const progress = longTransfers(tables, job.id)
   const witnesses = queued > 0 ? witnessWait(tables, job) : undefined
   const wait =
     job.state.kind !== 'open'
@@ -160,6 +162,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
     ...(!delayed && noteRepeatsCounts(job, control) && { noteRepeatsCounts: true }),
     ...(wait && { wait }),
     ...(staging && { staging }),
+    ...(progress.length > 0 && { progress }),
     ...rentalOf(tables, job),
     ...(interruptible === 1 && { interruptible: true }),
     submittedEpochMs: job.submittedEpochMs,

@@ -6,14 +6,16 @@ import { openServedTiming } from '../../home/served-timing.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
+import { openTransferMeter } from '../../system/transfer-meter.ts'
 import { paced } from './job-streams.ts'
+import { noteTransfer } from './long-transfers.ts'
 
 export function progressOf(
   loop: Loop,
   watchers: Watchers,
 ): {
   onServed(contract: string, bytes: number): void
-  onProgress: HomeParts['onProgress']
+  openProgress: HomeParts['openProgress']
 } {
   const served = new Map<string, number>()
   const emit = paced((job, event) => watchers.publish(job, event))
@@ -33,8 +35,17 @@ export function progressOf(
       emit(job, { kind: 'transfer', direction: 'in', site, bytesDone, bytesTotal })
       if (bytesDone >= bytesTotal) served.delete(contract)
     },
-    onProgress(job, site, { bytesDone, bytesTotal }) {
-      emit(job, { kind: 'transfer', direction: 'out', site, bytesDone, bytesTotal })
+    openProgress({ job, task, host: site }) {
+      const meter = openTransferMeter<'returning'>((sample) =>
+        noteTransfer({ tables: loop.tables, watchers }, job, task, { ...sample, site }),
+      )
+      return {
+        ...meter,
+        update({ bytesDone, bytesTotal }) {
+          meter.update('returning', bytesDone, bytesTotal)
+          emit(job, { kind: 'transfer', direction: 'out', site, bytesDone, bytesTotal })
+        },
+      }
     },
   }
 }

@@ -37,6 +37,7 @@ import {
   string,
 } from './schema.ts'
 import { metricFields } from './task-metrics.ts'
+import { progressRow, transferRow } from './transfers.ts'
 import { contractRow, jobUsage } from './usage.ts'
 
 const numberFields = {
@@ -88,6 +89,7 @@ const summaryFields = {
       'Progress of the hosts that are fetching inputs, summed over the hosts.',
     ),
   ),
+  progress: optional(list(progressRow, 'The transfers that have lasted two seconds or more.')),
   rental: optional(rental),
   interruptible: flag('The job was submitted with `--interruptible`.'),
   submittedEpochMs: integer(),
@@ -189,18 +191,6 @@ export const tasksPage = named(
   object({
     rows: list(taskRow),
     next: optional(integer('`from` of the next page. Absent on the last page.')),
-  }),
-)
-
-const transferRow = named(
-  'Transfer',
-  object({
-    site: string(),
-    from: code(['home', 'urls'], 'Where the site fetches from. Image layers count as URLs.'),
-    bytesDone: integer(),
-    bytesTotal: integer(),
-    unpacking: flag('The site is unpacking an image or a layer.'),
-    throttled: flag("The site is waiting for a server's rate limit."),
   }),
 )
 

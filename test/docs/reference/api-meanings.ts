@@ -63,6 +63,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'PUT /v1/jobs/:id/stay': 'Records why a job stays at this site, and returns its cause.',
   'PUT /v1/native-jobs/stays': 'Replaces the list of the waiting jobs that overflow does not forward.',
   'PUT /v1/jobs/:id/native': 'Records that tasks leave the scheduler or return, or responds to a request.',
+  'PUT /v1/jobs/:id/progress': 'Reports how far the owner has read, uploaded or downloaded the files.',
   'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
   'GET /v1/batch/changes': 'Waits until one of `jobs`, or else a job of the user `agent`, has changed after the position `since`. Returns the new position and the changed jobs.',

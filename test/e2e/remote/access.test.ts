@@ -73,7 +73,8 @@ const listed = {
     POST /v1/view/tree, POST /v1/preflight, POST /v1/preflight/mail, POST /v1/quotes,
     GET /v1/quotes/:hash, POST /v1/jobs, POST /v1/jobs/:id/cancel, POST /v1/jobs/:id/hold,
     POST /v1/jobs/:id/release, GET /v1/jobs/:id/session, POST /v1/quotes/rental,
-    POST /v1/preflight/share, PUT /v1/jobs/:id/copy-back, PUT /v1/jobs/:id/native`,
+    POST /v1/preflight/share, PUT /v1/jobs/:id/copy-back, PUT /v1/jobs/:id/native,
+    PUT /v1/jobs/:id/progress`,
   allocations: 'GET /v1/allocations, PUT /v1/allocations, POST /v1/allocations/remove',
   local: `
     POST /v1/backup, POST /v1/repair, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
@@ -240,6 +241,8 @@ function callsOf(
         return [sampleReport]
       case '/v1/jobs/:id/native':
         return [{ checked: { task: 0 } }]
+      case '/v1/jobs/:id/progress':
+        return [{ phase: 'copying', bytes_done: 0, bytes_total: 0, ms: 0 }]
       case '/v1/chunks/missing':
         return [{ hashes: [inputs.tree, inputs.chunk] }]
       case '/v1/view/tree':

@@ -78,6 +78,7 @@ sweoA ---- -  GET /v1/guests
 ----A ---a -  GET /v1/view/users
 ----A ---a -  GET /v1/view/user
 -w--A ---- -  PUT /v1/jobs/:id/copy-back
+-w--A ---- -  PUT /v1/jobs/:id/progress
 -w--A ---- -  PUT /v1/jobs/:id/native
 -w--A ---- -  PUT /v1/jobs/:id/stay
 ----A ---- -  PUT /v1/native-jobs/stays

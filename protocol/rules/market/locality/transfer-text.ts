@@ -27,10 +27,24 @@ export function stagingText({
   readonly unpacking?: true
   readonly throttled?: true
 }): string {
-  const [done, total] = [formatBytes(bytesDone), formatBytes(bytesTotal)]
-  const [number, unit] = done.split(' ')
-  const fetching = `fetching ${total.endsWith(` ${unit}`) ? number : done} of ${total}`
+  const fetching = `fetching ${amountText({ bytesDone, bytesTotal })}`
   const parts = bytesDone < bytesTotal ? [fetching] : []
   if (throttled) parts.push("waiting for a server's rate limit")
   return [...parts, ...(unpacking ? ['unpacking software'] : [])].join(', ')
+}
+
+/** Formats progress such as `1.2 of 3.1 GiB, 40s left`. */
+export function amountText({
+  bytesDone,
+  bytesTotal,
+  secondsLeft,
+}: {
+  readonly bytesDone: number
+  readonly bytesTotal: number
+  readonly secondsLeft?: number
+}): string {
+  const [done, total] = [formatBytes(bytesDone), formatBytes(bytesTotal)]
+  const [number, unit] = done.split(' ')
+  const time = secondsLeft === undefined ? '' : `, ${formatDuration(secondsLeft)} left`
+  return `${total.endsWith(` ${unit}`) ? number : done} of ${total}${time}`
 }

@@ -55,7 +55,7 @@ t('only one of several concurrent submissions packs an archive', async (ctx) => 
     client: () => ({ call: async () => ({ missing: [] }) }),
   } as unknown as Context
   const show = (text: string): void => void (packings += Number(text.endsWith('B')))
-  const line = { show, print: () => undefined, clear: () => undefined }
+  const line = { show, transfer: () => undefined, print: () => undefined, clear: () => undefined }
   const packed = await Promise.all([1, 2, 3].map(() => uploadLayer(context, layer, line)))
   assert.equal([packings, packed[1], packed[2]], [1, packed[0], packed[0]])
 })

@@ -22,7 +22,7 @@ import type {
 } from '../../../../protocol/api/site-software.ts'
 import { assert, type Context } from '../../../harness.ts'
 
-export const line = { show() {}, print() {}, clear() {} }
+export const line = { show() {}, transfer() {}, print() {}, clear() {} }
 
 export function shell(cwd: string, script: string): string {
   return execFileSync('bash', ['-ec', script], { cwd, encoding: 'utf8' })

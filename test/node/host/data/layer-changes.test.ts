@@ -59,7 +59,7 @@ function openUser(ctx: Context, aheadMs: number) {
     terminal: { env: { HOME: ctx.tmp() }, sleep, nowEpochMs: () => Date.now() + aheadMs },
     client: () => ({ call }),
   } as unknown as Command
-  const line = { show() {}, print() {}, clear() {} }
+  const line = { show() {}, transfer() {}, print() {}, clear() {} }
   const request = { path, label: '', isSoftware: true, omitted: [], nested: [], bytesMax: Infinity }
   return {
     path,
