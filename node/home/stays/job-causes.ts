@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/machine/home/copies/eligibility.ts'
 import { nativeRaces } from '../../../protocol/machine/home/native/copies.ts'
 import { whyNoOtherSite } from '../../../protocol/machine/home/obstacle.ts'
+import { refusedHold } from '../../../protocol/machine/home/queue/refused-hold.ts'
 import { documentOf } from '../../../protocol/machine/home/records.ts'
 import type { ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
@@ -54,6 +55,7 @@ export function causeOf(
   if (!native) {
     const isBound = document.place === 'home' || document.sites.join() === turn.self.site
     if (isBound) return reported ?? { code: hasFailed ? 'failed_elsewhere' : 'restricted' }
+    if (refusedHold(turn.view, job)?.host === turn.self.site) return { code: 'submit_filter' }
     return (job.discardedTasks && reported) ?? hostCause(turn, document)
   }
   if (nativeRaces(job).some(({ copies }) => copies.length > 0)) return undefined

@@ -25,6 +25,7 @@ export function noteOf(
     readonly delayed: HomeTask | undefined
     /** The hosts of the queued tasks. */
     readonly hosts: readonly string[]
+    readonly unheld?: { readonly host: string; readonly reason: string } | undefined
     readonly waitsFor: string
     readonly witnesses?: string | undefined
     readonly parkedFor: string
@@ -63,7 +64,11 @@ export function noteOf(
   const parked = rangesSize(job.parked)
   if (parked > 0) parts.push(`${parked} deferred: ${now.parkedFor}`)
   if (now.missed && now.missed.tasks > 0) parts.push(`${now.missed.tasks} ${now.missed.words}`)
-  return [parts.join(', '), outstanding].filter((one) => one !== '').join('; ')
+  const { host, reason } = now.unheld ?? {}
+  const unheld = reason
+    ? `it cannot move to another site, because ${host} cannot hold it (${reason.split('\n', 1)[0]})`
+    : ''
+  return [parts.join(', '), unheld, outstanding].filter((one) => one !== '').join('; ')
 }
 
 /** Names the hosts of queued tasks, with the scheduler's reason if a host has reported one. */

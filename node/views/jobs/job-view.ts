@@ -30,6 +30,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { usedBy } from '../../../protocol/machine/home/archive/task-totals.ts'
 import { roundsRetained } from '../../../protocol/machine/home/auction.ts'
+import { refusedHold } from '../../../protocol/machine/home/queue/refused-hold.ts'
 import { budgetName, tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import type { TaskUsage } from '../../../protocol/machine/model/archive-records.ts'
 import type { JobControl, RequestRecord } from '../../../protocol/machine/model/control-records.ts'
@@ -154,6 +155,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
       held,
       suspended,
       hosts: queued > 0 ? queuingHosts(tables, job) : [],
+      unheld: queued > 0 ? refusedHold(viewOf(tables), job) : undefined,
       waitsFor: placing.text,
       parkedFor,
       staging,

@@ -95,7 +95,7 @@ export function sendControl(
   const { view } = turn
   const known = view.get('trancheOrders', tranche.id) ?? { last: 0, open: [] }
   const one: ControlCommand = { n: known.last + 1, verb, signal, tasks: formatRanges(tasks) }
-  view.put('trancheOrders', tranche.id, { last: one.n, open: [...known.open, one] })
+  view.put('trancheOrders', tranche.id, { ...known, last: one.n, open: [...known.open, one] })
   resendControl(turn, tranche.id)
   const { id, host } = tranche
   return { tranche: id, n: one.n, host, tasks: one.tasks, state: 'sent', words: '' }
@@ -148,6 +148,8 @@ export function onControlled(
     const why = reasons.get(n)
     if (why !== undefined) count(turn, 'orders_refused')
     if (why !== undefined && verb === 'requeue') unmarkRequeued(turn, tranche, control.open, n)
+    if (verb === 'hold' && (why ?? control.holdRefusal) !== undefined)
+      change(turn, 'trancheOrders', id, { holdRefusal: why ?? '' })
     const state = why === undefined ? 'done' : 'refused'
     noteDelivery(turn, tranche.job, { tranche: id, n, state, words: why ?? '' })
   }

@@ -80,6 +80,8 @@ export interface ControlCommand {
 export interface TrancheCommands {
   readonly last: number
   readonly open: readonly ControlCommand[]
+  /** [STAY-7] The host's reason, if it has refused the latest job hold. */
+  readonly holdRefusal?: string
 }
 
 /** At the host: the control commands of one tranche. */

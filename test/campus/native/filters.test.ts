@@ -11,7 +11,7 @@ const t = suite('campus: submit filters')
 const submitFilter = `function slurm_job_submit() return slurm.SUCCESS end
 function slurm_job_modify(change, job, partitions, uid)
   local isHold = change.begin_time == 0 and change.dependency == nil
-  local isRefused = job.name == "fixed" or (job.name == "holdable" and not isHold)
+  local isRefused = job.name ~= "holdable" or not isHold
   if uid == 0 or not isRefused then return slurm.SUCCESS end
   slurm.log_user("jobs cannot be modified")
   return slurm.ERROR
@@ -51,3 +51,23 @@ for (const name of ['fixed', 'holdable']) {
     assert.equal((await ada.attempt(`gridnode status ${jobs[0]}`)).err, '')
   })
 }
+
+t('[STAY-7] a job of `submit` that cannot be held shows why it stays', async () => {
+  const [home, host] = [campus.site('slurm'), campus.site('embedded').user('gridnode')]
+  const ada = nativeUser(campus, 'slurm', 'slurm')
+  await ada.enter('submit')
+  await fill(home)
+  await host.run('gridnode admin drain')
+  const job = await ada.plain('gridnode submit -q -t 2m -m 64MiB -- true')
+  await ada.until(job, ({ tasks }) => tasks.queued === 1)
+  await host.run('gridnode admin undrain')
+  const { note } = await ada.until(job, (one) => one.note.includes('cannot move'))
+  console.log(note)
+  assert.match(note, /slurm.example cannot hold it .*cannot be modified/)
+  assert.match(
+    await home.user('gridnode').run('gridnode admin stays'),
+    'let the submit filter accept',
+  )
+  await free(home)
+  await ada.until(job, ({ state }) => state === 'done')
+})
