@@ -31,6 +31,9 @@ export interface LayerStore {
   /** Also knows the archives that have been replaced since the daemon started. */
   sizeOf(archiveId: Hash): number | undefined
   write(): ArchiveWriter
+  /** [EXPORT-9] Records that the rules with this key allow all entries of the archive. */
+  approve(archive: SiteArchive, rulesKey: string): Promise<void>
+  isApproved(archiveId: Hash, rulesKey: string): boolean
 }
 
 export const storedLayersMax = 2_048
@@ -74,6 +77,7 @@ export async function openLayerStore(directory: string, chunks: ChunkStore): Pro
   }
   await trim()
   return {
+    ...(await openApprovals(join(directory, 'approved'))),
     known: (id) => stored.get(id)?.layer,
     sizeOf: (archiveId) => sizes.get(archiveId),
     async archiveOf(layer) {
@@ -106,6 +110,26 @@ export async function openLayerStore(directory: string, chunks: ChunkStore): Pro
           return trim()
         },
       }
+    },
+  }
+}
+
+async function openApprovals(path: string): Promise<Pick<LayerStore, 'approve' | 'isApproved'>> {
+  const approved = new BoundedMap<Hash, string>(2 * storedLayersMax)
+  for (const entry of (await readCached<[Hash, string][]>(path)) ?? []) approved.set(...entry)
+  let [saved, isDirty] = [Promise.resolve(), false]
+  const save = async (): Promise<void> => {
+    if (!isDirty) return
+    isDirty = false
+    await writeCached(path, [...approved])
+  }
+  return {
+    isApproved: (archiveId, rulesKey) => approved.get(archiveId) === rulesKey,
+    approve(archive, rulesKey) {
+      const id = archiveIdOf(archive)
+      isDirty ||= approved.get(id) !== rulesKey
+      approved.refresh(id, rulesKey)
+      return (saved = saved.then(save, save))
     },
   }
 }

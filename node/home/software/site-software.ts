@@ -25,7 +25,7 @@ import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { orTimeout } from '../../system/waiting.ts'
 import { entriesOf } from './describe-layer.ts'
-import { openExportCheck, type ExportRules } from './export-rules.ts'
+import type { ExportRules } from './export-rules.ts'
 import {
   idOf,
   openLayerStore,
@@ -161,7 +161,7 @@ export class SiteSoftware {
     const changes = requests.map((one) => (one.content === 'modulefiles' ? one.changedEpochMs : 0))
     const all = this.#rules(Math.max(0, ...changes)).then(
       async (rules) => {
-        const demand = { user, action, rules, rulesKey: sha256Hex(JSON.stringify(rules)) }
+        const demand = demandOf(user, action, rules)
         await Promise.all(
           requests.map(
             async (one, at) => void (states[at] = await this.#provide(one, demand, over.signal)),
@@ -200,12 +200,19 @@ export class SiteSoftware {
     const layers = siteLayersOf(document)
     if (layers.length === 0) return true
     const [rules, store] = [await this.#rules(), await this.#parts.store]
-    const check = openExportCheck(rules)
-    for (const { path } of layers) {
-      const refusal = check(path)?.refusal
-      const hasStandIns =
-        refusal === 'licensed' && store.known(idOf({ path, content: 'modulefiles' }))
-      if (path === systemLayerPath ? await this.#parts.system?.(rules) : !refusal || hasStandIns)
+    const demand = demandOf(document.user, 'find', rules)
+    for (const { path, archive } of layers) {
+      const isApproved = (): boolean => store.isApproved(archive, demand.rulesKey)
+      // A listing under the new rules approves the archive again if it has the same entries.
+      for (const content of ['installation', 'modulefiles', 'system'] as const) {
+        if (!isApproved() && store.known(idOf({ path, content })))
+          await this.#provide(
+            { path, content, changedEpochMs: 0 },
+            demand,
+            this.#parts.stopping.signal,
+          )
+      }
+      if (isApproved() && (path !== systemLayerPath || (await this.#parts.system?.(rules))))
         continue
       this.#parts.logger.warn('withheld the inputs of a job whose software is no longer exported', {
         user: document.user,
@@ -258,6 +265,7 @@ export class SiteSoftware {
       const { layer } = listed
       if ('refusal' in layer || demand.action === 'list') return { layer }
       const archive = await store.archiveOf(layer)
+      if (archive) await store.approve(archive, demand.rulesKey)
       if (archive || demand.action === 'find') return { layer, ...(archive && { archive }) }
       await this.#share('pack', request, demand, (work) => this.#pack(layer, demand.rules, work))
     } while (!over.aborted && !this.#parts.stopping.signal.aborted)
@@ -365,4 +373,8 @@ export class SiteSoftware {
     if (writer) await this.#parts.run('file', archivePath, writer.add)
     return { needed: [], linked: [], omitted: [], ...facts, path, content, kind: 'directory' }
   }
+}
+
+function demandOf(user: string, action: Demand['action'], rules: ExportRules): Demand {
+  return { user, action, rules, rulesKey: sha256Hex(JSON.stringify(rules)) }
 }

@@ -12,13 +12,15 @@ import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
 import { releaseOrphans } from '../../../../node/host/spool-space.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { contentIdOf } from '../../../../protocol/rules/jobs/data/cache-name.ts'
+import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { needsOf } from '../../../../protocol/rules/jobs/needs.ts'
 import {
   siteBytesOf,
+  siteLayersVariable,
   systemLayerPath,
   type LayeredJob,
 } from '../../../../protocol/rules/jobs/platform/home-software.ts'
-import { changesPaths } from '../../../../protocol/rules/jobs/roots.ts'
+import { archiveIdOf, changesPaths } from '../../../../protocol/rules/jobs/roots.ts'
 import { pricedTask } from '../../../../protocol/rules/market/prices.ts'
 import { assert, suite } from '../../../harness.ts'
 import { withRoots } from '../../../protocol/rules/jobs/roots-sample.ts'
@@ -228,3 +230,28 @@ t(
     assert.equal(await stage(good, 'ada', 'host'), undefined as never)
   },
 )
+
+t('[EXPORT-9] a queued job stays once a path inside its layer is excluded', async (ctx) => {
+  const apps = createTree(ctx, { 'tool/bin/tool': '', 'tool/data/set': '', 'other/a': '' })
+  const site = await openSite(ctx, apps)
+  const submit = async () => {
+    const layers = [
+      { path: `${apps}/tool`, archive: archiveIdOf(await site.pack(await site.list('tool'))) },
+    ]
+    const job = {
+      user: 'ada',
+      roots: { layers },
+      environment: [{ name: siteLayersVariable, value: '0' }],
+    }
+    return () => site.service().mayLeave(job as unknown as JobDocument)
+  }
+  const first = await submit()
+  site.settings.noExport.push(`${apps}/other`)
+  assert.ok(await first())
+  shell(apps, 'touch tool/new')
+  await site.restart()
+  const second = await submit()
+  assert.equal([await first(), await second()], [true, true])
+  site.settings.noExport.push(`${apps}/tool/data`)
+  assert.equal([await first(), await second(), await (await submit())()], [false, false, true])
+})
