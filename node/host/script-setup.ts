@@ -8,6 +8,7 @@ import { basename } from 'node:path'
 import { quotedWord } from '../../protocol/base/shell-word.ts'
 import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { unloadedDirectory } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { submitFiles, submitSetup } from './children/task-commands.ts'
 import { allowSubmissions, refuseSubmissions } from './foreign-scripts/own-job.ts'
 import { hasPreface } from './foreign-scripts/variables.ts'
@@ -80,6 +81,7 @@ function setupLines(environment: TaskEnvironment): string[] {
     ...(environment.hasRoots ? [whoamiSetup] : []),
     ...(environment.submitCommands ? [submitSetup(environment.submitCommands)] : []),
     ...(environment.variables.has('MODULESHOME') ? [zshLine, bashLine] : []),
+    ...moduleCheckLines(environment),
     ...moduleLines(environment),
     ...inPlaceLines(environment),
   ]
@@ -151,6 +153,22 @@ function moduleLines({ modules, ownPath }: TaskEnvironment): string[] {
   if (modules.length === 0) return []
   const words = [loading, 'gridnode-modules', ownPath.join(':'), modules.join(' ')]
   return [`set -- bash --norc -c ${words.map(quotedWord).join(' ')} "$@"`]
+}
+
+/** [SOFT-8] Most scripts continue after a failed load, and may then run another program. */
+const moduleCheck = `gn_steps=$1
+command -v module >/dev/null || . "$MODULESHOME/init/bash"
+while IFS='|' read -r gn_action gn_modules gn_word; do
+  module "$gn_action" \${gn_word:+"$gn_word"} </dev/null
+  for gn_module in $gn_modules; do
+    case :$LOADEDMODULES: in *":$gn_module:"*) ;; *) [ -e "${unloadedDirectory}/$gn_module" ]; exit ;; esac
+  done
+done <<<"$gn_steps"`
+
+function moduleCheckLines({ moduleSteps, recordsLookups }: TaskEnvironment): string[] {
+  if (moduleSteps === undefined || !recordsLookups) return []
+  const words = [moduleCheck, 'gridnode-modules', moduleSteps].map(quotedWord)
+  return [`bash --norc -c ${words.join(' ')} </dev/null >/dev/null 2>&1`]
 }
 
 /** zsh does not import functions, but every zsh reads `$ZDOTDIR/.zshenv`. */

@@ -16,6 +16,7 @@ import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { additionsVariable } from '../../protocol/rules/jobs/platform/home-facts.ts'
 import {
   homeLoginVariable,
+  moduleStepsVariable,
   systemLayerPath,
 } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, rootPaths, systemDirectories } from '../../protocol/rules/jobs/roots.ts'
@@ -58,6 +59,8 @@ export interface TaskEnvironment {
   readonly modules: readonly string[]
   /** [SOFT-7] The variables of the home's modules, if a login shell would run the host's profile. */
   readonly moduleState?: readonly string[]
+  /** [SOFT-8] The value of `moduleStepsVariable`. */
+  readonly moduleSteps?: string
   /** [OWNER-2] The original directory, if the script runs in place. */
   readonly directory?: string | undefined
   readonly submitCommands?: SubmitCommands | undefined
@@ -102,6 +105,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   const { named, inherited } = decodeVariables(job)
   const hasImage = job.data?.image !== undefined || host.hasDefaultImage === true
   const homeLogin = named.get(homeLoginVariable)
+  const moduleSteps = !host.isHome && !hasImage && named.get(moduleStepsVariable)
   const merged = hasImage
     ? inImage(job, inherited)
     : host.isHome
@@ -115,7 +119,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
           )
   const all = [
     ...[...merged.values].filter(([name]) => !allocationNames.test(name)),
-    ...[...named].filter(([name]) => name !== homeLoginVariable),
+    ...[...named].filter(([name]) => name !== homeLoginVariable && name !== moduleStepsVariable),
   ]
   const where = (keep: (name: string) => boolean) => new Map(all.filter(([name]) => keep(name)))
   // In a sandbox, the host's scratch file system is read-only.
@@ -147,6 +151,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
     ...(merged.moduleState && { moduleState: merged.moduleState }),
+    ...(moduleSteps && { moduleSteps }),
     ...(hasImage && { hasImage }),
     ...(job.roots && { hasRoots: true }),
   }

@@ -6,6 +6,7 @@ import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../protocol/rules/jobs/data/outside-writes.ts'
+import { unloadedDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { printable } from '../../base/output.ts'
 import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
@@ -125,6 +126,8 @@ export function missText(
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'illegal')
     return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`
+  if (isInside(path, unloadedDirectory))
+    return `could not load the module ${printable(path.slice(unloadedDirectory.length + 1))}`
   if (isInside(path, localeDirectory)) {
     const advice = advises ? "; to run without it, start the script with 'export LC_ALL=C'" : ''
     return `used the locale ${printable(basename(path))}, which the host lacks${advice}`

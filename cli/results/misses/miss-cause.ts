@@ -1,5 +1,6 @@
 // [STAY-1] Classifies what a run at another site has lacked, without naming a file of its owner.
 
+import { unloadedDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { prefixOf } from '../../submit/home-software/module-paths.ts'
@@ -8,7 +9,8 @@ import type { Miss, SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
 
 export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
-  if (!first || first.kind === 'traced') return { code: 'failed_elsewhere' }
+  if (!first || first.kind === 'traced' || isInside(first.path, unloadedDirectory))
+    return { code: 'failed_elsewhere' }
   const { kind, path } = first
   if (kind === 'read') return { code: 'changing_files' }
   if (kind === 'illegal') return { code: 'cpu' }

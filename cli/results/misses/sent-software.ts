@@ -9,7 +9,10 @@ import {
 } from '../../../node/packing/private-files.ts'
 import { containerPrograms } from '../../../protocol/rules/jobs/container-program.ts'
 import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { withheldDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
+import {
+  unloadedDirectory,
+  withheldDirectory,
+} from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { sends } from '../../submit/home-software/collect-layers.ts'
 import type { SoftwareSnapshot } from '../../submit/home-software/sent-software.ts'
@@ -38,6 +41,7 @@ export function softwareMiss({ kind, path }: Lookup, view: TaskView): Lookup | '
   const isUse = kind === 'opened' || kind === 'examined' || isListing
   if (software && isUse && isInChangedDirectory(path, software, view)) return { kind: 'read', path }
   if (!software || !(kind === 'missing' || kind === 'opened' || isListing)) return undefined
+  if (isInside(path, unloadedDirectory)) return { kind, path }
   if (path.startsWith(`${withheldDirectory}/`))
     return { kind, path: path.slice(withheldDirectory.length) }
   const status = nodeFiles.test(path) ? undefined : statusOf(path)

@@ -11,7 +11,7 @@ import { realPathOf, textOf } from '../software/file-lookup.ts'
 import { addedModules, codeOfModule } from './module-paths.ts'
 import type { ModuleStep } from './resolve-modules.ts'
 
-/** A task has the groups of a job account. */
+/** A task has the groups of a job account. Such a module may load with another effect, which SOFT-8 misses. */
 const groupTest =
   /\b(userInGroups?|module-info\s+user(groups|name))\b|(\bexec\s+|(capture|subprocess|popen)\W+)(\S*\/)?(id|groups)\b/
 

@@ -8,6 +8,7 @@ import {
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   homeLoginVariable,
+  moduleStepsVariable,
   systemLayerPath,
 } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
@@ -20,7 +21,7 @@ import type { Context } from '../../base/command.ts'
 import { messageOf } from '../../base/failure.ts'
 import { homeCpuFeatures } from '../home-setup/home-cpu.ts'
 import { personalized } from '../home-setup/module-login.ts'
-import type { ModuleJob } from '../home-setup/module-versions.ts'
+import { loads, type ModuleJob } from '../home-setup/module-versions.ts'
 import { isOwn, statusOf } from '../local-paths.ts'
 import { isUnder, type Obstacle } from '../share/share-draft.ts'
 import { realPathOf } from '../software/file-lookup.ts'
@@ -54,7 +55,7 @@ export interface SentSoftware extends Pick<Collected, 'layers' | 'links' | 'repo
   readonly collections: ResolvedModules['collections']
   /** The names of the variables that the login and the modules define. */
   readonly variables: readonly string[]
-  readonly login: { readonly name: string; readonly value: string }
+  readonly environment: readonly { readonly name: string; readonly value: string }[]
   readonly platform: NonNullable<JobOptions['platform']>
   readonly snapshot: SoftwareSnapshot
   /** The host must provide this runtime, even if a module does at the home. */
@@ -149,7 +150,10 @@ async function selectSoftware(
     },
     collections,
     variables: [...new Set(steps.flatMap(({ after }) => Object.keys(after.env)))],
-    login: { name: homeLoginVariable, value: JSON.stringify(loginVariables(job, resolved)) },
+    environment: [
+      { name: homeLoginVariable, value: JSON.stringify(loginVariables(job, resolved)) },
+      ...moduleSteps(resolved),
+    ],
     platform: hasSystem
       ? { software: 'system' }
       : { software: 'modules', distribution: true, programs: [...found.systemPrograms, program] },
@@ -166,6 +170,18 @@ async function selectSoftware(
       ].map(realPathOf),
     },
   }
+}
+
+/** [SOFT-8] A command without an effect is left out, because each takes time at the start of a task. */
+function moduleSteps({ steps }: ResolvedModules): SentSoftware['environment'] {
+  const lines = steps.flatMap((step) => {
+    const { origin, before, after } = step
+    const [first, last] = [before, after].map((one) => [...one.loaded, ...one.directories].join())
+    if (!origin || first === last) return []
+    const names = addedModules(step).map(({ name }) => name)
+    return `${loads.test(origin.action) ? 'load' : origin.action}|${names.join(' ')}|${origin.name}`
+  })
+  return lines.length > 0 ? [{ name: moduleStepsVariable, value: lines.join('\n') }] : []
 }
 
 /** [SOFT-5] A site builds its MPI for its own interconnect and launcher. */

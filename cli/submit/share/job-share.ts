@@ -7,7 +7,6 @@ import { userInfo } from 'node:os'
 import { resolve } from 'node:path'
 import { secretIn } from '../../../node/packing/secret-text.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
-import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import {
   isInside,
   isMountPoint,
@@ -28,6 +27,7 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
+import { userName } from '../../base/user-key.ts'
 import { homeNames, type HomeNames } from '../home-setup/home-names.ts'
 import { homeSetup, linesOf, type HomeSetup, type SetupRequest } from '../home-setup/home-setup.ts'
 import {
@@ -77,7 +77,6 @@ export interface ShareRequest extends ScannedWork {
   readonly policy?: SharePolicy
   /** [OWNER-1] Set if the tasks at the home see all of the user's files. */
   readonly asOwner?: AsOwner | undefined
-  readonly dialect?: Dialect | undefined
   /** Set if the job is in its home's scheduler, whatever its place. It runs that scheduler's commands. */
   readonly queuedBy?: Context | undefined
 }
@@ -116,7 +115,11 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const named = [...(request.declared ?? []), ...sharedFiles]
   const top = sends === 'directory' ? topOf(directory, listed) : directory
   const scanRules = openPathRules(top, terminal, named)
-  const { env, scanned, startup, texts } = scanWithStartup(request, terminal.env, scanRules)
+  const { env, scanned, startup, texts } = scanWithStartup(
+    { ...request, user: userName(terminal) },
+    terminal.env,
+    scanRules,
+  )
   const declared = [...named, ...workerKeys(scanned)]
   const rules = declared.length > named.length ? openPathRules(top, terminal, declared) : scanRules
   const scan = {
@@ -299,7 +302,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
   const added = [
     ...startup.variables,
     ...(provided?.variables ?? []),
-    ...(sent ? [sent.login] : []),
+    ...(sent?.environment ?? []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasHome && !hasImage ? zoneVariables(request, terminal.env) : []),
   ]

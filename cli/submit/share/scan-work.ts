@@ -2,6 +2,7 @@
 // itself: the scheduler's commands and the software of modules.
 
 import { basename, dirname } from 'node:path'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import { repositoryAt } from '../../../protocol/rules/jobs/platform/cvmfs.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -23,6 +24,9 @@ export interface ScannedWork {
   /** The real path at which the script starts. */
   readonly directory: string
   readonly options: JobOptions
+  /** The job's owner and dialect, which determine the variables that its scheduler sets. */
+  readonly user?: string
+  readonly dialect?: Dialect | undefined
   /** Whether an environment that is active in the submitting shell applies to the job. */
   readonly inheritsEnvironment: boolean
 }
@@ -35,6 +39,15 @@ const submissionDirectories = [
   'SGE_CWD_PATH',
   'LS_SUBCWD',
 ]
+
+/** The variables that have the job's owner and its name. LSF and Torque add an array's index to the name. */
+const identityNames: Readonly<Record<Dialect, readonly [user: string, name?: string]>> = {
+  slurm: ['SLURM_JOB_USER', 'SLURM_JOB_NAME'],
+  pbs: ['PBS_O_LOGNAME', 'PBS_JOBNAME'],
+  torque: ['PBS_O_LOGNAME'],
+  grid_engine: ['SGE_O_LOGNAME', 'JOB_NAME'],
+  lsf: ['LSB_SUB_USER'],
+}
 
 const isHostCommand = (name: string): boolean =>
   schedulerCommands.test(name) || /^(gridnode|apptainer|singularity|nvidia-smi)$/.test(name)
@@ -59,7 +72,7 @@ export function scanWithStartup(work: ScannedWork, own: Variables, rules: PathRu
 }
 
 function jobVariables(
-  { directory, options, inheritsEnvironment }: ScannedWork,
+  { directory, options, inheritsEnvironment, user, dialect }: ScannedWork,
   env: Variables,
 ): Variables {
   const named = [...(options.runVariables ?? []), ...(options.environment ?? [])]
@@ -67,8 +80,12 @@ function jobVariables(
     ? []
     : [env['VIRTUAL_ENV'], env['CONDA_DEFAULT_ENV'] !== 'base' && env['CONDA_PREFIX']]
   const path = env['PATH']?.split(':').filter((entry) => !active.includes(dirname(entry)))
+  const identity = (dialect ? identityNames[dialect] : []).map(
+    (name, at) => [name!, [user, options.name][at]] as const,
+  )
   return {
     ...env,
+    ...Object.fromEntries(identity.filter(([, value]) => value !== undefined)),
     // An image has its own programs.
     PATH: options.image === undefined ? path?.join(':') : '/usr/bin:/bin',
     ...Object.fromEntries(submissionDirectories.map((name) => [name, directory])),

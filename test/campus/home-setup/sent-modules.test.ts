@@ -28,6 +28,9 @@ async function installAtHome(site: CampusSite): Promise<void> {
   }
   add('gaussian/16', { top: '/apps/g16', more: `-- ${licensedText}` })
   add('edition/1', { more: 'if userInGroup("ada") then setenv("EDITION", "full") end' })
+  add('picky/1', {
+    more: 'if os.getenv("GRIDNODE_SITE") == "sge.example" then LmodError("no") end',
+  })
   add('viewer/1', { more: 'depends_on("gaussian")' })
   add('extra/1', { top: '/opt/extra/1' })
   for (const name of ['linked/1', 'plugin/1', 'mpi/4']) add(name)
@@ -180,6 +183,15 @@ t('[SOFT-6] a run that uses other software of the site is repeated at the home',
   const search = `grep -rlsF -e ${licensedText} -e 'echo /apps/hostname' /shared/gridnode /srv/gridnode`
   assert.equal((await campus.site('sge').user('root').attempt(search)).out, '')
 })
+
+t('[SOFT-8] a run is repeated at the home if a module does not load at the host', () =>
+  compare({
+    picky: {
+      files: job('module load picky; module -t list'),
+      reason: 'could not load the module picky/1',
+    },
+  }),
+)
 
 t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async () => {
   const [ada, admin] = ['ada', 'gridnode'].map((name) => campus.site('slurm').user(name))

@@ -15,6 +15,11 @@ export const siteLayersVariable = 'GRIDNODE_SITE_LAYERS'
 /** Has the variables of a login shell at the home, as a JSON list of pairs. They replace the host's. */
 export const homeLoginVariable = 'GRIDNODE_HOME_LOGIN'
 
+/** [SOFT-8] Has a line `ACTION|MODULES|ARGUMENT` for each module command, with what it loads at the home. */
+export const moduleStepsVariable = 'GRIDNODE_MODULE_STEPS'
+/** A task looks up the name of a module that does not load below this directory. */
+export const unloadedDirectory = '/.gridnode-unloaded'
+
 /** [EXPORT-6] The size of their archives. */
 export const siteBytesVariable = 'GRIDNODE_SITE_BYTES'
 

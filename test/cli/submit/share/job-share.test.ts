@@ -557,3 +557,18 @@ t(
     assert.equal(await requestOf({}), undefined)
   },
 )
+
+t('a path may contain the name of the job and of its owner', async (ctx) => {
+  const bench = await shareBench(ctx, {
+    '@/scratch/ada/fit.in': '',
+    '@/scratch/ada/other.in': '',
+    '@/scratch/bob/fit.in': '',
+  })
+  Object.assign(bench.rig.env, { GRIDNODE_USER: 'ada' })
+  const { files, place } = await bench.wrap(
+    'cat @/scratch/$SLURM_JOB_USER/$SLURM_JOB_NAME.in',
+    '-J',
+    'fit',
+  )
+  assert.equal([files, place], [['@/scratch/ada/fit.in'], undefined])
+})
