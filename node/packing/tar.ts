@@ -19,9 +19,15 @@ export interface TarEntry {
 export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
   const { path, sizeBytes, link } = entry
   const type = link ? (link.isHard ? '1' : '2') : entry.directory ? '5' : '0'
-  const own = { ...entry, name: path, seconds: Math.floor(epochMs / 1_000) }
+  const own = {
+    name: path,
+    target: link?.target ?? '',
+    mode: entry.executable || entry.directory ? 0o755 : 0o644,
+    sizeBytes,
+    modifiedSeconds: Math.floor(epochMs / 1_000),
+  }
   if (plainPath.test(path) && (!link || plainPath.test(link.target)) && sizeBytes <= plainSizeMax) {
-    return header({ ...own, type })
+    return tarBlock(own, type)
   }
   const records = Buffer.from(
     record('path', path) +
@@ -29,24 +35,26 @@ export function tarHead(entry: TarEntry, epochMs: number): Uint8Array {
       (link ? record('linkpath', link.target) : ''),
   )
   return Buffer.concat([
-    header({ ...own, name: 'pax', sizeBytes: records.length, type: 'x' }),
+    tarBlock({ ...own, name: 'pax', sizeBytes: records.length }, 'x'),
     records,
     tarPadding(records.length),
-    header({
-      ...own,
-      name: path.replaceAll(/[^\x20-\x7e]/g, '_').slice(-100),
+    tarBlock(
+      {
+        ...own,
+        name: path.replaceAll(/[^\x20-\x7e]/g, '_').slice(-100),
+        sizeBytes: Math.min(sizeBytes, plainSizeMax),
+      },
       type,
-      sizeBytes: Math.min(sizeBytes, plainSizeMax),
-    }),
+    ),
   ])
 }
 
 /** Returns the zeros that pad an entry to the next block boundary. */
-export function tarPadding(sizeBytes: number): Uint8Array {
-  return new Uint8Array((block - (sizeBytes % block)) % block)
+export function tarPadding(sizeBytes: number): Buffer {
+  return Buffer.alloc((block - (sizeBytes % block)) % block)
 }
 
-export const tarEnd = new Uint8Array(2 * block)
+export const tarEnd = Buffer.alloc(2 * block)
 
 /** Formats a pax record such as `28 path=größe.txt`. The length includes its own digits. */
 function record(name: string, value: string): string {
@@ -57,39 +65,31 @@ function record(name: string, value: string): string {
   return `${length}${rest}`
 }
 
-interface Header extends Omit<TarEntry, 'path'> {
+interface Header {
+  /** These have one character for each byte, and are cut to 100. */
   readonly name: string
-  readonly seconds: number
-  readonly type: string
+  readonly target: string
+  readonly mode: number
+  readonly sizeBytes: number
+  readonly modifiedSeconds: number
 }
 
-function header({
-  name,
-  sizeBytes,
-  executable,
-  directory,
-  link,
-  seconds,
-  type,
-}: Header): Uint8Array {
-  const bytes = Buffer.alloc(block)
-  const octal = (value: number, at: number, digits: number): void =>
-    void bytes.write(value.toString(8).padStart(digits, '0'), at, 'latin1')
-  bytes.write(name, 0, 100, 'latin1')
-  octal(executable || directory ? 0o755 : 0o644, 100, 7)
-  octal(0, 108, 7)
-  octal(0, 116, 7)
-  octal(sizeBytes, 124, 11)
-  octal(seconds, 136, 11)
-  bytes.write('        ', 148, 'latin1')
-  bytes.write(type, 156, 'latin1')
-  bytes.write(link?.target ?? '', 157, 100, 'latin1')
-  bytes.write('ustar\u000000', 257, 'latin1')
-  octal(
-    bytes.reduce((sum, byte) => sum + byte, 0),
-    148,
-    6,
-  )
-  bytes[154] = 0
-  return bytes
+/** Returns one ustar header. */
+export function tarBlock(
+  { name, target, mode, sizeBytes, modifiedSeconds }: Header,
+  type: string,
+): Buffer {
+  const header = Buffer.alloc(block)
+  const octal = (digits: number, ...values: readonly number[]): string =>
+    values.map((value) => `${value.toString(8).padStart(digits, '0')}\0`).join('')
+  header.write(name, 0, 100, 'latin1')
+  header.write(octal(7, mode, 0, 0) + octal(11, sizeBytes, modifiedSeconds), 100)
+  header.write(type + target, 156, 101, 'latin1')
+  header.write('ustar\u000000', 257)
+  header.write(`${octal(6, tarChecksum(header))} `, 148)
+  return header
+}
+
+export function tarChecksum(header: Buffer): number {
+  return header.reduce((sum, byte, at) => sum + (at >= 148 && at < 156 ? 32 : byte), 0)
 }

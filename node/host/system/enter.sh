@@ -13,13 +13,6 @@ gn_fail() {
   echo "gridnode: cannot use the system of the job's home: $1" >&2
   exit 125
 }
-gn_add() {
-  for gn_one; do
-    gn_n=$((gn_n + 1))
-    eval "gn_$gn_n=\$gn_one"
-    gn_call="$gn_call \"\$gn_$gn_n\""
-  done
-}
 gn_is_directory() { [ -d "$1" ] && [ ! -h "$1" ]; }
 
 # The home's name service modules cannot reach the host's directory, so accounts are copied.

@@ -5,18 +5,12 @@ import { basename, dirname } from 'node:path'
 import type { OmissionReason } from '../../../protocol/api/system-layer.ts'
 import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { defaultsFiles, standInFor } from '../../packing/modulefiles.ts'
+import { tarEnd, tarPadding } from '../../packing/tar.ts'
 import { Failure } from '../../system/failure.ts'
 import { isAllowed, isModulefile, omissionOf, type SystemRules } from './contents.ts'
 import { hasCredential } from './credentials.ts'
 import { driverPrograms } from './entry-program.ts'
-import {
-  archiveEnd,
-  headerOf,
-  paddingOf,
-  readEntries,
-  type ArchiveEntry,
-  type ReadArchive,
-} from './tar-entries.ts'
+import { headerOf, readEntries, type ArchiveEntry, type ReadArchive } from './tar-entries.ts'
 
 /** Is filled while the archive is written. */
 export interface Inventory {
@@ -72,12 +66,12 @@ export async function* filterArchive(
     yield start
     for (let at = start.length; at < sizeBytes; at += pieceBytes)
       yield await read(offset + at, Math.min(sizeBytes - at, pieceBytes))
-    yield paddingOf(sizeBytes)
+    yield tarPadding(sizeBytes)
   }
   if (!paths.has('/usr/bin/sh') && !paths.has('/bin/sh'))
     throw new Failure('archive', 'the layer would lack /bin/sh')
   yield* hostLinks(paths, reasons).map(headerOf)
-  yield archiveEnd
+  yield tarEnd
 }
 
 function pathOf(name: string): string {
@@ -86,7 +80,7 @@ function pathOf(name: string): string {
 
 function fileBlocks(name: string, content: Buffer): Buffer[] {
   const sizeBytes = content.length
-  return [headerOf({ ...plain, kind: 'file', name, sizeBytes }), content, paddingOf(sizeBytes)]
+  return [headerOf({ ...plain, kind: 'file', name, sizeBytes }), content, tarPadding(sizeBytes)]
 }
 
 /** [SYSTEM-6] These find the host's files even if a script resets its search paths. */

@@ -1,6 +1,7 @@
 // Reads and writes the entries of an archive in the format of GNU tar, as a stream. Names have one
 // character for each byte, so that those in any encoding are preserved.
 
+import { tarBlock, tarChecksum, tarPadding } from '../../packing/tar.ts'
 import { Failure } from '../../system/failure.ts'
 
 export interface ArchiveEntry {
@@ -20,8 +21,6 @@ const typeFlags = { file: '0', hard_link: '1', link: '2', directory: '5' } as co
 const kinds = new Map(Object.entries(typeFlags).map(([kind, flag]) => [flag as string, kind]))
 const [blockBytes, nameBytes, longNameBytesMax] = [512, 100, 4_097]
 
-export const archiveEnd = Buffer.alloc(2 * blockBytes)
-
 /** Yields each entry with the offset of its content. @throws Failure `archive` */
 export async function* readEntries(read: ReadArchive): AsyncIterable<[ArchiveEntry, number]> {
   const long = new Map<string, string>()
@@ -34,7 +33,7 @@ export async function* readEntries(read: ReadArchive): AsyncIterable<[ArchiveEnt
     const kind = kinds.get(flag) as ArchiveEntry['kind'] | undefined
     const isName = (flag === 'L' || flag === 'K') && sizeBytes <= longNameBytesMax
     const isValid = isName || (kind === 'file' ? sizeBytes >= 0 : kind && sizeBytes === 0)
-    if (!isValid || number(148, 8) !== checksumOf(header))
+    if (!isValid || number(148, 8) !== tarChecksum(header))
       throw new Failure('archive', `the archive has an invalid header at byte ${offset}`)
     offset += blockBytes
     if (kind) {
@@ -44,7 +43,7 @@ export async function* readEntries(read: ReadArchive): AsyncIterable<[ArchiveEnt
       long.clear()
       yield [{ name, kind, target, mode, modifiedSeconds, sizeBytes }, offset]
     } else long.set(flag, textOf(await read(offset, sizeBytes)))
-    offset += sizeBytes + paddingOf(sizeBytes).length
+    offset += sizeBytes + tarPadding(sizeBytes).length
   }
 }
 
@@ -53,31 +52,11 @@ export function headerOf(entry: ArchiveEntry): Buffer {
   const longNames = Object.entries({ L: entry.name, K: entry.target })
     .filter(([, name]) => name.length > nameBytes)
     .flatMap(([flag, name]) => [
-      block({ ...entry, sizeBytes: name.length + 1 }, flag),
+      tarBlock({ ...entry, sizeBytes: name.length + 1 }, flag),
       Buffer.from(`${name}\0`, 'latin1'),
-      paddingOf(name.length + 1),
+      tarPadding(name.length + 1),
     ])
-  return Buffer.concat([...longNames, block(entry, typeFlags[entry.kind])])
-}
-
-export function paddingOf(sizeBytes: number): Buffer {
-  return archiveEnd.subarray(0, (blockBytes - (sizeBytes % blockBytes)) % blockBytes)
-}
-
-function block({ name, target, mode, sizeBytes, modifiedSeconds }: ArchiveEntry, flag: string) {
-  const header = Buffer.alloc(blockBytes)
-  const octal = (digits: number, ...values: readonly number[]): string =>
-    values.map((value) => `${value.toString(8).padStart(digits, '0')}\0`).join('')
-  header.write(name, 0, nameBytes, 'latin1')
-  header.write(octal(7, mode, 0, 0) + octal(11, sizeBytes, modifiedSeconds), 100)
-  header.write(flag + target, 156, 1 + nameBytes, 'latin1')
-  header.write('ustar  ', 257)
-  header.write(`${octal(6, checksumOf(header))} `, 148)
-  return header
-}
-
-function checksumOf(header: Buffer): number {
-  return header.reduce((sum, byte, at) => sum + (at >= 148 && at < 156 ? 32 : byte), 0)
+  return Buffer.concat([...longNames, tarBlock(entry, typeFlags[entry.kind])])
 }
 
 function textOf(bytes: Buffer): string {

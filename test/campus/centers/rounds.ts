@@ -4,7 +4,7 @@
 // Invariant: except under plain Slurm, the home is full until every job has ended, has a reason to
 // stay, or has exceeded the deadline.
 
-import type { JobSummary } from '../../../protocol/api/jobs.ts'
+import type { JobDetail, JobSummary } from '../../../protocol/api/jobs.ts'
 import type { Ran } from '../../e2e/command.ts'
 import { eventually } from '../../harness.ts'
 import { checkoutMount } from '../software.ts'
@@ -37,6 +37,8 @@ export interface Run {
   readonly notes: readonly string[]
 }
 
+type KnownJob = JobSummary & Pick<JobDetail, 'keptRuns'>
+
 interface SlurmJob {
   readonly id: string
   /** The ID of the array, or else `id`. */
@@ -46,7 +48,7 @@ interface SlurmJob {
   readonly reason: string
   readonly nodes: string
   readonly comment: string
-  readonly known: JobSummary | undefined
+  readonly known: KnownJob | undefined
 }
 
 /** A wait ends when no further job has met its condition for this long. */
@@ -200,20 +202,26 @@ function reasonToStay({ comment, known }: SlurmJob): string | undefined {
 
 /** [NATIVE-14] If only the remaining tasks of an array stay, the results of the others are kept. */
 function wasDiscarded(job: SlurmJob): boolean {
-  const reason = reasonToStay(job)
-  return reason !== undefined && !reason.endsWith('since its first tasks left') && hasRunAtHost(job)
+  const { proxy, native, keptRuns } = job.known ?? {}
+  const isReturned = proxy !== undefined || keptRuns !== undefined || native?.away === ''
+  return reasonToStay(job) !== undefined && isReturned && hasRunAtHost(job)
 }
 
 /** A run of less than a second may be free. */
-function hasRunAtHost(job: SlurmJob): boolean {
-  return Number(job.known?.spent) > 0 || /\bat \S+, it /.test(reasonToStay(job) ?? '')
+function hasRunAtHost({ known }: SlurmJob): boolean {
+  return Number(known?.spent) > 0 || known?.keptRuns !== undefined
 }
 
 async function slurmJobs({ home }: Centers): Promise<SlurmJob[]> {
   const text = await home
     .user('root')
     .run('squeue -h -r -t all -u ada -S i -o "%A|%F|%Z|%T|%r|%N|%k"')
-  const summaries = await home.client.get<JobSummary[]>('/v1/jobs?state=all&limit=500')
+  const summaries: KnownJob[] = []
+  for (const one of await home.client.get<JobSummary[]>('/v1/jobs?state=all&limit=500')) {
+    const stays = one.native?.staysBecause ?? one.proxy?.returnedBecause
+    const mayHaveRun = stays && one.sites.some((site) => site !== home.name)
+    summaries.push(mayHaveRun ? await home.client.get<JobDetail>(`/v1/jobs/${one.job}`) : one)
+  }
   return text
     .split('\n')
     .slice(0, -1)

@@ -1,7 +1,8 @@
 // Fuzzes the filter for the archive that a compute node writes of its system.
 
 import { filterArchive } from '../../../node/host/system/filter-archive.ts'
-import { archiveEnd, headerOf, paddingOf } from '../../../node/host/system/tar-entries.ts'
+import { headerOf } from '../../../node/host/system/tar-entries.ts'
+import { tarEnd, tarPadding } from '../../../node/packing/tar.ts'
 import { Failure, ignoring } from '../../../node/system/failure.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
@@ -15,9 +16,9 @@ function archiveOf(lines: string): Buffer {
     const content = Buffer.from(kind === 'file' ? name : '')
     const sizeBytes = content.length
     const header = headerOf({ name, kind, sizeBytes, target: '', mode: 0o755, modifiedSeconds: 0 })
-    return [header, content, paddingOf(sizeBytes)]
+    return [header, content, tarPadding(sizeBytes)]
   })
-  return Buffer.concat([...blocks, archiveEnd])
+  return Buffer.concat([...blocks, tarEnd])
 }
 
 const seed = `usr/\nusr/bin/\nusr/bin/sh\nusr/own\nusr/../\netc/passwd\nusr/${'x'.repeat(120)}`

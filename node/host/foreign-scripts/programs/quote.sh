@@ -1,4 +1,5 @@
-# Defines the function that prints its argument as one quoted word.
+# Defines gn_quote, which prints its argument as one quoted word, and gn_add, which appends its
+# arguments to the command in gn_call, for eval.
 # shellcheck shell=sh
 
 gn_quote() {
@@ -6,4 +7,11 @@ gn_quote() {
     *\'*) printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")" ;;
     *) printf "'%s'" "$1" ;;
   esac
+}
+gn_add() {
+  for gn_one; do
+    gn_n=$((gn_n + 1))
+    eval "gn_$gn_n=\$gn_one"
+    gn_call="$gn_call \"\$gn_$gn_n\""
+  done
 }

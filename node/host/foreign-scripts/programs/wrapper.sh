@@ -18,13 +18,6 @@ gn_unrecorded() { [ -e "$gn_seen/.gridnode/lookups-bypassed" ]; }
 [ "$gn_seen" != "$gn_real" ] || [ "$gn_name" = srun ] || { gn_unrecorded; exec "$gn_program" "$@"; }
 set -f
 eval "$GRIDNODE_VIEW"
-gn_add() {
-  for gn_one; do
-    gn_n=$((gn_n + 1))
-    eval "gn_$gn_n=\$gn_one"
-    gn_call="$gn_call \"\$gn_$gn_n\""
-  done
-}
 gn_is() {
   # shellcheck disable=SC2254 # The list consists of patterns.
   for gn_pattern in $2; do case $1 in $gn_pattern) return 0 ;; esac; done
