@@ -79,6 +79,7 @@ export function sharePolicy(
     isOffered,
     replacesInputs: true,
     checksFiles: true,
+    validatesRuns: true,
     walltimeLimits: [...walltimeLimits],
     matchesSoftware: true,
     facts: site.probe.facts(),

@@ -140,6 +140,8 @@ export interface SharePolicy {
   readonly replacesInputs?: true
   /** [MISS-2] Absent in version 0.4.0. */
   readonly checksFiles?: true
+  /** Absent in version 0.5.0, which cannot select the hosts that keep a full record. */
+  readonly validatesRuns?: true
   /** [MISS-10] The time limits of the sites and of the home's queues, in seconds. */
   readonly walltimeLimits?: readonly number[]
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */

@@ -236,7 +236,6 @@ async function planOnce(
         ...batch,
         hasHome,
         epochMs,
-        walltimeLimits: policy?.walltimeLimits,
         isSentAway: deferred?.isSentAway ?? false,
         isTask: deferred?.isTask,
       })

@@ -34,7 +34,6 @@ interface Job {
   readonly hasHome: boolean
   /** Its owner has asked for other sites, so it also goes to those that do not record. */
   readonly isSentAway: boolean
-  readonly walltimeLimits?: SharePolicy['walltimeLimits'] | undefined
   /** It is one task of a forwarded array. */
   readonly isTask?: boolean | undefined
   /** The time before its files were listed. */
@@ -85,11 +84,16 @@ export function withCheck(
     draft.selection.withheld.some(
       (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
     )
-  const needsRecord = hasHome && !isSentAway && !options.sites?.length && !draft.hasDeclaredInputs
+  const needsRecord =
+    hasHome &&
+    !isSentAway &&
+    !options.sites?.length &&
+    !draft.hasDeclaredInputs &&
+    planned.policy.validatesRuns === true
   const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && hasHome)]
   const request = checkVariable({ home: true, waits, required, full: true })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
-  const addedSeconds = addedSecondsFor(context, key, options, job.walltimeLimits)
+  const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)
   const limit = addedSeconds > 0 && { walltimeSeconds: options.walltimeSeconds! + addedSeconds }
   return {
     planned: {

@@ -93,9 +93,15 @@ export async function requestRerun(
   { row, task }: Pick<BatchTask, 'row' | 'task'>,
   { text, isSent, ...others }: { text: string; isSent: boolean } & Pick<Checked, 'fails'>,
 ): Promise<boolean> {
-  const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }), ...others }
-  if (!(await updateNative(context, row.job, { checked }).then(() => true, unlessRefused)))
-    return false
+  const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }) }
+  const reported = updateNative(context, row.job, { checked: { ...checked, ...others } }).catch(
+    (error: unknown) => {
+      // A daemon of version 0.5.0 does not know `fails`.
+      if (!hasCode(error, 'malformed')) throw error
+      return updateNative(context, row.job, { checked })
+    },
+  )
+  if (!(await reported.then(() => true, unlessRefused))) return false
   const what = row.array ? `task ${task} of job ${shownId(row)}` : `job ${shownId(row)}`
   const how = isSent ? 'with other inputs' : 'here'
   const note = `gridnode: ${what} runs again ${how}; the first time, it ${printable(text)}\n`

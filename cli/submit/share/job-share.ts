@@ -83,6 +83,7 @@ export interface ShareRequest extends ScannedWork {
 
 export interface JobShare extends Arrangement {
   readonly draft: Draft
+  readonly policy: SharePolicy
   /** The job script, with the versions that its modules have at the home. */
   readonly script: string
   /** The job's options, with its place, its platform and the variables that lead to its roots. */
@@ -329,6 +330,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
     },
     ...(sent && { software: sent.snapshot }),
     draft,
+    policy,
     isHomeChosen,
     options: {
       ...options,
