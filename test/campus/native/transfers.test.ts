@@ -32,6 +32,9 @@ const shown = (job: string, fields: string) =>
 t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', async () => {
   const empty = await fillHome()
   await reconfigure('/^\\[network\\]/a bandwidth = "1MiB"')
+  const guests = async () =>
+    (await centers.host.user('root').run('squeue -h -t all -A guests -o %A')).split('\n')
+  const probes = await guests()
   await ada.enter('slow')
   ada.write('job.sh', script('echo "at $GRIDNODE_SITE" >ran; wc -c in.bin'))
   await ada.plain('head -c 300M /dev/urandom >in.bin')
@@ -48,7 +51,10 @@ t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', asy
   assert.equal([ada.read('ran'), await shown(job, 'AccrueTime')], ['at \n', age])
   await ada.until(job, ({ held }) => held === '0')
   // The host never had the inputs, so it submitted nothing.
-  assert.equal(await centers.host.user('root').run('squeue -h -t all -A guests'), '')
+  assert.equal(
+    (await guests()).filter((id) => !probes.includes(id)),
+    [],
+  )
   await reconfigure('/^bandwidth/d')
   await ada.plain('rm in.bin')
 })
@@ -95,14 +101,17 @@ t('[NATIVE-14] the pending tasks of an array do not run an outdated program', as
   ada.write('fit.sh', 'echo old\n')
   ada.write(
     'job.sh',
-    script('sh fit.sh; until [ -e go ] || [ -z "$GRIDNODE_SITE" ]; do sleep 1; done'),
+    script(
+      'sh fit.sh; until [ -e go$SLURM_ARRAY_TASK_ID ] || [ -z "$GRIDNODE_SITE" ]; do sleep 1; done',
+    ),
   )
   const job = await submit('-a 1-4 -c 24 -t 10 job.sh')
   await ada.until(job, ({ tasks }) => tasks.running === 2)
   ada.write('fit.sh', 'echo new\n')
   const { taskRows } = await ada.status(job)
   const started = taskRows.filter(({ state }) => state === 'running').map(({ task }) => task)
-  for (const task of started) await ada.run(`gridnode job exec '${job}[${task}]' -- touch go`)
+  for (const task of started)
+    await ada.run(`gridnode job exec '${job}[${task}]' -- touch go${task}`)
   const { native } = await ada.until(job, (one) => one.native!.staysBecause)
   assert.match(native!.staysBecause!, 'fit.sh has changed')
   await empty()
