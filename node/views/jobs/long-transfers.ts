@@ -18,6 +18,8 @@ type Source = 'owner' | number
 /** The reporter may have been killed. */
 const silenceMsMax = 30_000
 const secondsLeftMax = 365 * 86_400
+/** Small files arrive long before the first full chunk, and say nothing about the rate. */
+const estimateBytesMin = 2 ** 20
 
 const reported = new WeakMap<Tables, Map<JobId, Map<Source, Reported>>>()
 
@@ -36,7 +38,7 @@ export function noteTransfer(
     known.set(source, { ...transfer, untilMs: clock.monotonicMs() + silenceMsMax })
   jobs.delete(job)
   for (const [oldest, transfers] of jobs) {
-    if (transfers.values().some(isCurrent)) break
+    if ([...transfers.values()].some(isCurrent)) break
     jobs.delete(oldest)
   }
   if (known.size > 0) jobs.set(job, known)
@@ -82,6 +84,6 @@ function rowOf(transfers: readonly Transfer[]): ProgressRow {
     ...(site !== undefined && { site }),
     bytesDone,
     bytesTotal,
-    ...(secondsLeft < secondsLeftMax && { secondsLeft }),
+    ...(bytesDone >= estimateBytesMin && secondsLeft < secondsLeftMax && { secondsLeft }),
   }
 }

@@ -62,7 +62,6 @@ t('[STAY-7] a job of `submit` that cannot be held shows why it stays', async () 
   await ada.until(job, ({ tasks }) => tasks.queued === 1)
   await host.run('gridnode admin undrain')
   const { note } = await ada.until(job, (one) => one.note.includes('cannot move'))
-  console.log(note)
   assert.match(note, /slurm.example cannot hold it .*cannot be modified/)
   assert.match(
     await home.user('gridnode').run('gridnode admin stays'),

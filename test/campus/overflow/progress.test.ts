@@ -14,7 +14,7 @@ t.before(async (ctx) => {
   await configure('/^\\[network\\]/a bandwidth = "1MiB"')
 })
 
-const run = (command: string) => home.user('ada').run(command)
+const run = async (command: string) => (await home.user('ada').run(command)).trim()
 const configure = (edit: string) =>
   home.user('gridnode').run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode admin reload`)
 const comment = (id: string) => run(`squeue -h -t all -j ${id} -o %k`)
@@ -28,7 +28,6 @@ async function shows(id: string, phase: string): Promise<void> {
     assert.match(await comment(id), new RegExp(`^own; gridnode: transfer: ${text}$`))
     return true
   })
-  console.log(await comment(id), await run(`gridnode status ${id}; gridnode status`))
   assert.match(await run(`gridnode status ${id}`), new RegExp(`transfer +${text}`))
 }
 

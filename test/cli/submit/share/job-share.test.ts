@@ -570,5 +570,5 @@ t('a path may contain the name of the job and of its owner', async (ctx) => {
     '-J',
     'fit',
   )
-  assert.equal([files, place], [['@/scratch/ada/fit.in'], undefined])
+  assert.equal([files, place], [['@/scratch/ada/fit.in'], 'anywhere'])
 })
