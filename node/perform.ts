@@ -25,6 +25,7 @@ import { openGate } from './host/open-gate.ts'
 import type { Removals } from './host/removals.ts'
 import type { PeerFiles } from './host/rentals/peer-files.ts'
 import { readCalendar } from './host/rentals/read-calendar.ts'
+import { checkDiskAfter } from './host/staging-failure.ts'
 import { testRequest } from './host/test-request.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
 import { deniedHead, headMessage } from './ledger/head-message.ts'
@@ -252,7 +253,7 @@ export function perform(parts: PerformParts, effect: Effect): void {
       const { tranche, task } = effect
       const name = `collect ${tranche}/${task}`
       const collect = (signal: AbortSignal): Promise<void> =>
-        collectTask(host, tranche, task, signal)
+        checkDiskAfter(host, effect).then(() => collectTask(host, tranche, task, signal))
       const work = workOf(host, tranche)
       if (!work?.document.data?.out_to) return parts.collecting.run(name, collect)
       // Uploads count as another peer, so that they and the home's downloads do not block each other.

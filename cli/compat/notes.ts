@@ -26,7 +26,7 @@ export const compatNotes = [
     'Your agent, a process started by the submission, performs the rescan and the copy-back ' +
     '(disable it with GRIDNODE_BATCH_HELPER=off); squeue, sacct, qstat and bjobs also copy files ' +
     'back. Until then, the job is shown as running or completing. At most ' +
-    "the site's staging.share_max (4 GiB by default; override it with GRIDNODE_SHARE_BYTES) " +
+    "the site's staging.share_max (4 GiB or more; override it with GRIDNODE_SHARE_BYTES) " +
     'and 100,000 files are sent; data that a site already has is not sent ' +
     'again. File times, modes (without setuid, setgid and sticky bits) and symbolic links are ' +
     'preserved. Results appear in the order in which the task wrote them, after its directories ' +

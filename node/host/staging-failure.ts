@@ -1,8 +1,13 @@
-// Decides what a failed staging means for its tranche, and for the further bids of the site.
+// Decides what a failed staging means for its tranche, and lets the site learn from it about its disks.
 
+import type { TrancheId } from '../../protocol/base/ids.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
+import { taskKey } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { ownInputBytes } from '../../protocol/rules/jobs/platform/home-software.ts'
+import { largeBytesMin } from '../../protocol/rules/market/locality/staged.ts'
+import type { Loop } from '../loop/loop.ts'
+import { get } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import type { JobsSpace } from '../staging/jobs-space.ts'
 import { diskFullCause, lostChunkCause } from '../staging/staging-error.ts'
@@ -58,6 +63,23 @@ export async function stagingFailure(
     return { permanent: true, detail: `${lost}; a new submission uploads it again` }
   }
   return { permanent: permanent.has(code), detail }
+}
+
+/** [SPACE-5] Cached files may have left a failed task no quota, which only a write reveals. */
+export async function checkDiskAfter(
+  {
+    loop,
+    store,
+    data,
+    jobsSpace,
+    refreshCapacity,
+  }: Parts & { readonly loop: Pick<Loop, 'tables'> },
+  { tranche, task }: { readonly tranche: TrancheId; readonly task: number },
+): Promise<void> {
+  const ended = get(loop.tables, 'hostTasks', taskKey(tranche, task))
+  if (ended?.how !== 'exited' || ended.exit_code === 0) return
+  if (data.cache.usage().bytes + store.usage().bytes < largeBytesMin) return
+  if ((await jobsSpace.checkWriting()).fault !== undefined) refreshCapacity()
 }
 
 /** [SPACE-5] The account's other files need the quota. Otherwise what has arrived stays cached. */

@@ -78,7 +78,10 @@ export function openJobsSpace(
     const denial = await checkAccess?.(isWriteDue)
     if (denial !== undefined) return faulty(denial)
     if (isWriteDue) {
-      await writeProbe(probe, probeBytes)
+      await writeProbe(probe, probeBytes).catch(async (error: unknown) => {
+        await reserve?.learnFrom(error)
+        throw error
+      })
       isWriteDue = false
     }
     return { bytesFree: reserve.bytesAvailable() }

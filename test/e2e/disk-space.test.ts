@@ -74,6 +74,12 @@ t(
     await host.client.post('/v1/reload', {})
     await succeeds(home, job)
     await eventually(async () => !(await warns(host, 'quota')))
+
+    other.resize(60)
+    const script = '#!/bin/sh\nhead -c 30000000 /dev/zero >out\n'
+    await submit(home, { script, options: { place: 'remote' } })
+    await eventually(() => warns(host, 'a disk quota limits job data'))
+    await eventually(() => other.usedMib() < 30, { what: 'the cached input is evicted' })
   },
 )
 
