@@ -47,7 +47,7 @@ export async function stagingFailure(
   logger.warn('staging failed', { tranche: id, code, error: detail })
   const isFull = code === 'SPOOL_FULL' || diskFullCause(error) !== undefined
   const bytes = ownInputBytes(document, inputs?.bytes ?? document.inputs_bytes)
-  const isFirst = bytes < jobsSpace.refusedBytes()
+  const isFirst = isFull && bytes > 0 && bytes < jobsSpace.refusedBytes()
   if (isFull) {
     await jobsSpace
       .noteFull(error, bytes)
@@ -55,7 +55,7 @@ export async function stagingFailure(
       .catch((cause: unknown) => logger.warn('cannot free disk space', { error: messageOf(cause) }))
   }
   const { fault } = await jobsSpace.checkWriting()
-  if (fault !== undefined || isFull) parts.refreshCapacity()
+  if (fault !== undefined || isFirst) parts.refreshCapacity()
   if (fault !== undefined) return { permanent: true, detail: `full: ${fault}` }
   if (isFull) return { permanent: true, detail: isFirst ? `full: ${detail}` : detail }
   if (code === 'CHUNK_ABSENT' || (code === 'CHUNK_MISSING' && home === parts.site)) {

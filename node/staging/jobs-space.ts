@@ -105,7 +105,7 @@ export function openJobsSpace(
     quotaBytes: () => reserve?.quota.bytesMax(),
     async noteFull(error, inputsBytes) {
       const bytes = Math.min(refusedBytes(), inputsBytes)
-      refused = { bytes, untilMs: clock.monotonicMs() + refusedMs }
+      if (bytes > 0) refused = { bytes, untilMs: clock.monotonicMs() + refusedMs }
       await reserve?.learnFrom(error)
     },
     async checkWriting() {

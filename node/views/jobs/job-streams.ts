@@ -11,12 +11,13 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import { isOver } from '../../../protocol/machine/home/records.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
-import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { chunksOf, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { OutputRelay } from '../../home/native/output-relay.ts'
 import { hasReturned, resultFile } from '../../home/stored-results.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { lostChunkCause, StagingError } from '../../staging/staging-error.ts'
 import { clock } from '../../system/clock.ts'
 import { jobSummary } from './job-view.ts'
 import { taskRow } from './task-row.ts'
@@ -267,6 +268,15 @@ async function* fromResults(
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const file = await resultFile(store, task, stream)
   if (file) yield* fileBytes(store, file, offset)
+}
+
+/** [SPACE-9] A response that has started cannot state why it ends. @throws CHUNK_MISSING */
+export async function requireStored(store: ChunkStore, file: ManifestFile): Promise<void> {
+  if ((await store.missing(chunksOf({ files: [file], directories: [] }))).size > 0)
+    throw new StagingError(
+      'CHUNK_MISSING',
+      `${file.path} is no longer in the spool: ${lostChunkCause}`,
+    )
 }
 
 /**

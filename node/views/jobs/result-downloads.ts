@@ -6,15 +6,14 @@ import type { ResultFile } from '../../../protocol/api/jobs.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
-import { chunksOf, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { get } from '../../loop/tables.ts'
 import { tarEnd, tarHead, tarPadding, type TarEntry } from '../../packing/tar.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
-import { lostChunkCause, StagingError } from '../../staging/staging-error.ts'
 import { clock } from '../../system/clock.ts'
 import { resultList, resultNamed } from './job-results.ts'
-import { fileBytes } from './job-streams.ts'
+import { requireStored, fileBytes } from './job-streams.ts'
 import { zipBytes, zipSize } from './zip.ts'
 
 const skippedPiecesPerTurn = 1_000
@@ -90,12 +89,7 @@ export async function resultsZip(tables: Tables, store: ChunkStore, job: Job): P
 }
 
 export async function resultDownload(store: ChunkStore, file: ManifestFile): Promise<FileStream> {
-  // [SPACE-9] A response that has started cannot state why it ends.
-  if ((await store.missing(chunksOf({ files: [file], directories: [] }))).size > 0)
-    throw new StagingError(
-      'CHUNK_MISSING',
-      `${file.path} is no longer in the spool: ${lostChunkCause}`,
-    )
+  await requireStored(store, file)
   // The server has sent a large piece before it requests the next one.
   const from = (offset: number): AsyncIterable<Uint8Array> => fileBytes(store, file, offset, true)
   const version = sha256Hex(file.chunks.join())

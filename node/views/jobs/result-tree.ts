@@ -28,7 +28,7 @@ import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { emptyManifest, loadTree } from '../../staging/stored-tree.ts'
 import { byHomeClock } from './job-results.ts'
-import { fileBytes } from './job-streams.ts'
+import { requireStored, fileBytes } from './job-streams.ts'
 
 /** Identifies a file's content by hashing the hashes of its chunks. */
 function digestOf(file: ManifestFile): string {
@@ -154,6 +154,7 @@ export async function treeFile(
   const { files } = await declaredOutputs(parts, job, run.value.tree)
   const file = files.find((one) => one.path === path)
   if (!file) return refused('not_found', `task ${task} has no output file ${path}`)
+  await requireStored(parts.chunks, file)
   return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })
 }
 
