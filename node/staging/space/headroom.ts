@@ -14,17 +14,18 @@ export function keepHeadroom(
   reserve: DiskReserve,
   logger: Pick<Logger, 'warn'>,
 ): { check(): Promise<void>; stop(): Promise<void> } {
-  let lastBytes = 0
+  let last = { free: 0, available: 0 }
   let running: Promise<void> | undefined
   const evict = async (): Promise<void> => {
-    if (reserve.unusedBytes() === 0) return void (lastBytes = 0)
+    if (reserve.unusedBytes() === 0) return void (last = { free: 0, available: 0 })
     const free = await reserve.bytesFree()
     const available = reserve.bytesAvailable()
-    // Whatever has taken space since the last check probably continues.
-    const urgentBytes = reserve.reserveBytes + 2 * Math.max(0, lastBytes - available)
-    lastBytes = available
+    // Whatever has taken space since the last check probably continues. Pinning an entry takes none.
+    const takenBytes = Math.min(last.free - free, last.available - available)
+    const urgentBytes = reserve.reserveBytes + 2 * Math.max(0, takenBytes)
     if (free < available / 3) await reserve.evictFor(available / 3, recentMs)
     if (free < urgentBytes) await reserve.evictFor(urgentBytes)
+    last = { free: reserve.bytesAvailable() - reserve.unusedBytes(), available }
   }
   const check = (): Promise<void> =>
     (running ??= evict()
