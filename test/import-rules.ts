@@ -189,6 +189,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/files.ts',
     'node/system/clock.ts',
     'node/system/waiting.ts',
+    'node/system/transfer-meter.ts',
     'node/system/bounded-read.ts',
     'node/system/compile-library.ts',
     'node/host/lookups/recorder-binary.ts',
