@@ -1,5 +1,5 @@
 // Sends requests to the daemon of a data directory over its Unix socket. Commands are short-lived,
-// so each request uses its own connection. Only chunks and results, which may number in the
+// so each request uses its own connection. Only small chunks and results, which may number in the
 // thousands, reuse connections.
 //
 // Every request has an idle timeout. Streams may be idle indefinitely once they have started; they
@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import type { Agent } from 'node:http'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
+import { limits } from '../../protocol/base/limits.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import {
   ConnectionLost,
@@ -73,7 +74,8 @@ export function socketTransport(directory: string, { prove, name, sign }: Socket
     }
   }
   return (call, exchange) => {
-    if (!call.isPooled) return send({ call, exchange })
+    // [BULK-4] The daemon reads a full chunk in another thread if it has its own connection.
+    if (!call.isPooled || call.body?.length === limits.chunkBytes) return send({ call, exchange })
     keepAliveAgent ??= new (loadHttp().Agent)({ keepAlive: true, maxFreeSockets: 16 })
     // The daemon may have just closed the connection.
     return send({ call, exchange, agent: keepAliveAgent }).catch((error: unknown) => {

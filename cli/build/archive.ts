@@ -15,6 +15,7 @@ import {
 } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
+import { loadAddon } from '../../node/system/addon.ts'
 import { bundleProgram } from './bundle.ts'
 import { runTool } from './run-tool.ts'
 
@@ -52,6 +53,8 @@ export async function stageProgram(root: string, parent: string): Promise<string
   const top = join(parent, `gridnode-${version}-${platform}`)
   const recorder = await recorderBinary()
   if (!recorder.ok) throw new Error(recorder.refusal.detail)
+  const addon = loadAddon()
+  if (!addon.ok) throw new Error(addon.refusal.detail)
   await bundleProgram(root, top)
   const patterns = [...files.filter((one) => one !== 'lib'), 'LICENSE', 'README.md']
   for (const path of globSync(patterns, { cwd: root })) {

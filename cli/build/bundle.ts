@@ -3,7 +3,7 @@
 // step; a checkout runs the sources. The output has the layout of an installed package:
 //
 //   cli/gridnode, cli/demo/job/   copied unchanged
-//   lib/                          the program, the recorder, and the licenses of its libraries
+//   lib/                          the program, the recorder, the addon, and the libraries' licenses
 //   node/console/page/            static files of the web console
 //   cli/compat/drmaa/             source of a library that is compiled on the target
 //
@@ -15,6 +15,7 @@ import { basename, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
+import { addonName, loadAddon } from '../../node/system/addon.ts'
 import { readProgram } from '../../node/system/program-file.ts'
 import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
@@ -46,6 +47,8 @@ const companions = [
   'node/scheduler/processes/starter-process.ts',
   'node/home/software/packer-process.ts',
   'node/staging/small-files-worker.ts',
+  'node/http/body-worker.ts',
+  'node/net/transfer/striped-worker.ts',
   'cli/verify/signature-worker.ts',
 ]
 
@@ -97,6 +100,9 @@ export async function bundleProgram(
   const recorder = await recorderBinary()
   if (recorder.ok) writeFileSync(join(directory, 'lib', recorder.value.name), recorder.value.bytes)
   else process.stderr.write(`warning: ${recorder.refusal.detail}\n`)
+  const addon = loadAddon()
+  if (addon.ok) cpSync(addon.value.path, join(directory, 'lib', addonName))
+  else if (process.platform === 'linux') process.stderr.write(`warning: ${addon.refusal.detail}\n`)
   if (directory === root) return
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
 }

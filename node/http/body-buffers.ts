@@ -2,6 +2,7 @@
 // collection takes more CPU time than hashing and storing the chunks.
 
 import { limits } from '../../protocol/base/limits.ts'
+import { copyBytes, recycleSharedBuffer, takeSharedBuffer } from '../system/shared-buffers.ts'
 
 interface BodyBuffer extends Disposable {
   readonly buffer: Buffer
@@ -10,19 +11,17 @@ interface BodyBuffer extends Disposable {
 }
 
 const bytesMin = 1024 * 1024
-const lentMax = 8
+const lentMax = 16
 let lent = 0
-/** The references are weak, so that an idle daemon releases the memory. */
-const free: WeakRef<Buffer>[] = []
 
 /** Returns undefined if a body of this size gains nothing, or if all buffers are in use. */
 export function borrowBodyBuffer(sizeBytes: number): BodyBuffer | undefined {
   if (!(sizeBytes >= bytesMin && sizeBytes <= limits.chunkBytes) || lent === lentMax) return
   lent += 1
-  const buffer = free.pop()?.deref() ?? Buffer.allocUnsafeSlow(limits.chunkBytes)
+  const buffer = takeSharedBuffer()
   return {
     buffer,
-    recycle: () => void free.push(new WeakRef(buffer)),
+    recycle: () => recycleSharedBuffer(buffer),
     [Symbol.dispose]: () => void (lent -= 1),
   }
 }
@@ -32,7 +31,7 @@ export function borrowBodyBuffer(sizeBytes: number): BodyBuffer | undefined {
  * full garbage collection.
  */
 export function movePiece(piece: Buffer, into: Buffer, offset: number): void {
-  into.set(piece, offset)
+  copyBytes(piece, into, offset)
   const { buffer } = piece
   // A piece that is part of a larger buffer shares it with others.
   if (buffer instanceof ArrayBuffer && buffer.byteLength === piece.length) buffer.transfer(0)

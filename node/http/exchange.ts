@@ -18,6 +18,7 @@ import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'
 import { deflated } from '../system/precompressed.ts'
 import { movePiece } from './body-buffers.ts'
+import { canReadInThread, readInThread } from './body-thread.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
 import {
@@ -56,7 +57,7 @@ function errorText(refusal: ApiRefusal): string {
  * disconnects
  *
  * @param user undefined if only the total is limited
- * @param into a buffer of at least the stated length
+ * @param into shared memory of at least the stated length
  */
 export async function readBody(
   request: IncomingMessage,
@@ -76,6 +77,11 @@ export async function readBody(
     if (user !== undefined) addCount(budget.bytesByUser[kind], user, count)
   }
   try {
+    if (into && canReadInThread(request) && !checkBudget(budget, user, kind, stated)) {
+      take(stated)
+      if (await readInThread(request, into)) return ok(into)
+      take(-stated)
+    }
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
       const piece = chunk as Buffer
       const offset = bytes

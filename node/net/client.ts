@@ -16,8 +16,9 @@ import type { Links } from './links.ts'
 import type { Known, Members } from './members.ts'
 import type { Protocols } from './serve.ts'
 import { readBulk, type BulkPool } from './transfer/bulk.ts'
+import { openChannel } from './transfer/channel.ts'
 import { openStripedPool, type StripedPool } from './transfer/striped-pool.ts'
-import { openStripedSession, type StripedSession } from './transfer/striped-receive.ts'
+import { openStripedSession, type StripedSession } from './transfer/striped-thread.ts'
 import { singleStream, type Traffic, type TrafficSource } from './transfer/traffic.ts'
 
 export interface ClientParts {
@@ -75,10 +76,17 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'prepare
     let isBlocked = false
     const follow = useChannel
       ? (ticket: Uint8Array) =>
-          dialer.openChannel(peer, connection, ticket, signal).catch((error: unknown) => {
-            isBlocked = true
-            throw error
-          })
+          dialer
+            .openChannel(
+              peer,
+              connection,
+              (target, attempt) => openChannel(target, ticket, { bounds, ...attempt }),
+              signal,
+            )
+            .catch((error: unknown) => {
+              isBlocked = true
+              throw error
+            })
       : undefined
     async function* read(protocol: string | string[]): AsyncGenerator<Uint8Array, void, undefined> {
       const stream = await openStream(connection, protocol, signal)
@@ -152,10 +160,8 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'prepare
         const transport: TrafficSource['transport'] = () =>
           session ? { transport: 'striped', connections: session.connections() } : singleStream
         const metering = { peer: peer.id, direction: 'received', signal, transport } as const
-        for await (const part of traffic.meter(source, metering)) {
-          counters.add('fetchBytesReceived', part.byteLength)
-          yield part
-        }
+        const onBytes = (count: number): void => counters.add('fetchBytesReceived', count)
+        yield* traffic.meter(source, { ...metering, onBytes })
       } finally {
         held?.release()
       }
@@ -180,7 +186,7 @@ export function stripedPoolOf(parts: Omit<ClientParts, 'striped'>): StripedPool 
         bytesPerMs: rate && rate / 1_000,
         bandwidth: traffic.bandwidth,
         openStream: () => openStream(connection, protocols.striped, signal),
-        openChannel: (ticket, closed) => dialer.openChannel(peer, connection, ticket, closed),
+        openChannel: (connect, closed) => dialer.openChannel(peer, connection, connect, closed),
         channelsMax: isRelayed ? bounds.relayedChannelsPerSession : undefined,
       })
       session.closed.addEventListener('abort', release, { once: true })

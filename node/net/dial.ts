@@ -29,8 +29,7 @@ import {
   tunnelAddress,
   type StreamUpgrader,
 } from './routes/stream-connection.ts'
-import { endpointAt, openChannel } from './transfer/channel.ts'
-import type { Channel } from './transfer/socket-pipe.ts'
+import { endpointAt, type ChannelConnector, type OpenedChannel } from './transfer/channel.ts'
 
 /** The subset of the libp2p transport manager that is used here. */
 export interface Transports {
@@ -73,12 +72,12 @@ export interface Dialer {
    *
    * @throws Failure `down`, or `busy` at the limit of relayed channels
    */
-  openChannel(
+  openChannel<Opened extends OpenedChannel>(
     peer: Target,
     connection: Connection,
-    ticket: Uint8Array,
+    handshake: ChannelConnector<Opened>,
     signal: AbortSignal,
-  ): Promise<Channel>
+  ): Promise<Opened>
   readonly hasRoute: (peer: Target) => boolean
   /** Returns undefined for a connection that the peer opened without a relay. */
   routeOf(connection: Connection): Route | undefined
@@ -200,7 +199,7 @@ export function openDialer(
       return race(peer, signal, false).finally(release)
     },
     dialDirect: (peer, signal) => race(peer, signal, true),
-    async openChannel(peer, connection, ticket, signal) {
+    async openChannel(peer, connection, handshake, signal) {
       const isRelayed = routeOf(connection)?.kind === 'relay'
       const release = isRelayed ? reserveRelayedChannel(peer) : (): void => undefined
       // The ticket's key proves the peer, and only the first handshake can use it.
@@ -211,16 +210,15 @@ export function openDialer(
         async attempt(one, options) {
           const endpoint = one.kind === 'address' ? endpointAt(one.address) : undefined
           const target = endpoint ?? (await connect(peer, one, options.signal))
-          return openChannel(target, ticket, { bounds, ...options })
+          return handshake(target, options)
         },
-        discard: ({ socket }) => void socket.destroy(),
+        discard: (channel) => channel.close(),
       }).catch((error: unknown) => {
         release()
         throw error
       })
       channelRoutes.set(connection, route)
-      if (result.socket.closed) release()
-      else result.socket.once('close', release)
+      void result.closed.then(release)
       return result
     },
     hasRoute: (peer) =>

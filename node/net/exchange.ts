@@ -10,9 +10,17 @@ import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { orAborted } from '../system/waiting.ts'
 import { failure, isForPeer, remoteFailure } from './failure.ts'
-import { frameKind, frameOf, readBody, readHeader, readText, textOf } from './frames.ts'
+import {
+  frameKind,
+  frameOf,
+  readBody,
+  readHeader,
+  readText,
+  textOf,
+  type FrameSource,
+} from './frames.ts'
 import type { NetBounds } from './limits.ts'
-import { openPipe, type Pipe, type ReadingPipe } from './pipe.ts'
+import { openPipe, type Pipe } from './pipe.ts'
 
 /** Encodes an error frame, whose body is the code, a newline and the message. */
 export function errorFrameOf(error: unknown, bounds: NetBounds): Uint8Array {
@@ -24,7 +32,7 @@ export function errorFrameOf(error: unknown, bounds: NetBounds): Uint8Array {
   return frameOf(frameKind.error, bounded)
 }
 
-export async function readError(pipe: ReadingPipe, bytes: number): Promise<never> {
+export async function readError(pipe: FrameSource, bytes: number): Promise<never> {
   const [code = '', ...text] = textOf(await readBody(pipe, bytes)).split('\n')
   throw remoteFailure(code, text.join('\n'))
 }

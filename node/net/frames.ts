@@ -24,6 +24,8 @@ export const frameKind = {
   sent: 14,
 } as const
 
+export type FrameSource = Pick<ReadingPipe, 'readExactly'>
+
 interface FrameHeader {
   readonly kind: number
   readonly bytes: number
@@ -52,7 +54,7 @@ export function frameOf(kind: number, body: Uint8Array | string): Uint8Array {
 
 /** Reads the next frame header. Returns undefined if the stream ended between frames. */
 export async function readHeader(
-  pipe: ReadingPipe,
+  pipe: FrameSource,
   bytesMax: number,
 ): Promise<FrameHeader | undefined> {
   const header = await pipe.readExactly(frameHeaderBytes)
@@ -65,7 +67,7 @@ export async function readHeader(
   return { kind, bytes }
 }
 
-export async function readBody(pipe: ReadingPipe, bytes: number): Promise<Uint8Array> {
+export async function readBody(pipe: FrameSource, bytes: number): Promise<Uint8Array> {
   const body = await pipe.readExactly(bytes)
   if (!body) throw failure('broken', `the stream ended before a body of ${bytes} bytes`)
   return body
@@ -80,7 +82,7 @@ export function textOf(body: Uint8Array): string {
 }
 
 /** Reads the body of the next frame, which must be of the given kind. */
-export async function readText(pipe: ReadingPipe, kind: number, bytesMax: number): Promise<string> {
+export async function readText(pipe: FrameSource, kind: number, bytesMax: number): Promise<string> {
   const header = await readHeader(pipe, bytesMax)
   if (!header) throw failure('broken', 'the stream ended before the first frame')
   if (header.kind !== kind) {

@@ -119,6 +119,12 @@ export interface SessionStreams {
   onIncoming(handler: (from: SiteName, stream: Duplex) => void): void
 }
 
+/**
+ * Each part is valid until the next one is requested. A reader may pass shared memory to `next`, and
+ * the part may then be the start of that memory. After a failure, the reader must not reuse it.
+ */
+export type BulkParts = AsyncIterable<Uint8Array, void, Uint8Array | undefined>
+
 export interface Network {
   readonly sessions: SessionStreams
   readonly peerId: string
@@ -160,15 +166,9 @@ export interface Network {
   ): Promise<string>
   /**
    * Reads a bulk stream on a separate connection, or on faster channels if many bytes are
-   * expected. Throws unless the server's end frame is received. Each part is valid until the next
-   * one is requested.
+   * expected. Throws unless the server's end frame is received.
    */
-  fetch(
-    to: SiteName,
-    header: string,
-    signal: AbortSignal,
-    bytesExpected?: number,
-  ): AsyncIterable<Uint8Array>
+  fetch(to: SiteName, header: string, signal: AbortSignal, bytesExpected?: number): BulkParts
   /** Opens the connections for a later `fetch`, if it is large. */
   prepare(to: SiteName, bytesExpected: number): void
   transfersWith(site: SiteName): PeerTransfers

@@ -52,7 +52,7 @@ export function openPort(options: PortOptions): Port {
     } else if (gateway && !channels.expects(preamble.identity)) {
       gateway(stream, arrival.remoteAddress)
     } else {
-      channels.accept(stream)
+      channels.accept(stream, preamble.identity)
     }
   }
 

@@ -18,7 +18,7 @@ import { relayMessageBytesMax } from './routes/relay-messages.ts'
 import type { Relay } from './routes/relay.ts'
 import { serveBulk } from './transfer/bulk.ts'
 import type { ChannelListener } from './transfer/channel.ts'
-import { serveStriped } from './transfer/striped-send.ts'
+import { serveStriped } from './transfer/striped-thread.ts'
 import { singleStream, type Traffic, type TrafficSource } from './transfer/traffic.ts'
 
 export interface Protocols {

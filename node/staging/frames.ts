@@ -8,6 +8,7 @@ import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { hash, list, literal, record, shaped, text } from '../../protocol/base/shape.ts'
+import { copyBytes } from '../system/shared-buffers.ts'
 import { StagingError } from './staging-error.ts'
 
 interface ChunkRequest {
@@ -67,18 +68,21 @@ export interface FrameReader {
   end(): Promise<void>
 }
 
-/** `next` returns the next bytes of the stream, or undefined at its end. */
-export function openFrameReader(next: () => Promise<Uint8Array | undefined>): FrameReader {
+/** `next` returns the next bytes of the stream, or undefined at its end. They may be in `into`. */
+export function openFrameReader(
+  next: (into?: Uint8Array) => Promise<Uint8Array | undefined>,
+): FrameReader {
   let rest = new Uint8Array(0)
   const fill = async (bytes: Uint8Array): Promise<void> => {
     for (let done = 0; done < bytes.length;) {
       if (rest.length === 0) {
-        const more = await next()
+        const more = await next(bytes.subarray(done))
         if (!more) throw new StagingError('TRANSFER_INTERRUPTED', 'the stream ended inside a frame')
         rest = more as Uint8Array<ArrayBuffer>
       }
       const part = rest.subarray(0, bytes.length - done)
-      bytes.set(part, done)
+      const isInPlace = part.buffer === bytes.buffer && part.byteOffset === bytes.byteOffset + done
+      if (!isInPlace) copyBytes(part, bytes, done)
       rest = rest.subarray(part.length)
       done += part.length
     }

@@ -1,7 +1,7 @@
 // Sends chunks to another site, if the store has them and the scope permits it.
 
 import type { Hash } from '../../protocol/base/ids.ts'
-import { limits } from '../../protocol/base/limits.ts'
+import { recycleSharedBuffer, takeSharedBuffer } from '../system/shared-buffers.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { decodeRequest, encodeFrameHead } from './frames.ts'
 
@@ -40,7 +40,7 @@ export async function* serve(options: ServeOptions): AsyncGenerator<Uint8Array, 
   let turn = 0
   const readLarge = async (hash: Hash): Promise<Uint8Array | 'absent'> => {
     // The buffers alternate, because the other one may contain the chunk being sent.
-    const buffer = (buffers[(turn ^= 1)] ??= Buffer.allocUnsafeSlow(limits.chunkBytes))
+    const buffer = (buffers[(turn ^= 1)] ??= takeSharedBuffer())
     const length = await store.readInto(hash, buffer)
     return length === undefined ? 'absent' : buffer.subarray(0, length)
   }
@@ -71,4 +71,5 @@ export async function* serve(options: ServeOptions): AsyncGenerator<Uint8Array, 
       yield chunk
     }
   }
+  buffers.forEach(recycleSharedBuffer)
 }

@@ -11,14 +11,13 @@ import {
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
 import { inParallel } from '../system/parallel.ts'
+import { chunksHashedTogether } from '../web/chunk-hash.ts'
 import type { BufferPool } from './buffer-pool.ts'
 import { readAll } from './confined.ts'
 import { StagingError } from './staging-error.ts'
 
 /** Up to this size, allocating a buffer is cheaper than waiting for one from the pool. */
 export const smallChunkBytes = 64 * 1024
-/** One chunk is read or written while two are hashed. */
-const chunkConcurrency = 3
 const { O_NOCTTY, O_NOFOLLOW, O_NONBLOCK, O_RDONLY } = constants
 
 interface ChunkSink {
@@ -67,7 +66,7 @@ async function splitHandle(file: FileHandle, path: string, sink: ChunkSink): Pro
     await sink.put(hash, bytes)
     chunks[index] = hash
   }
-  await inParallel(chunks.keys(), chunkConcurrency, (index) =>
+  await inParallel(chunks.keys(), chunksHashedTogether, (index) =>
     sizeBytes <= smallChunkBytes
       ? add(index, Buffer.allocUnsafe(sizeBytes))
       : sink.buffers.lend((buffer) => add(index, buffer)),

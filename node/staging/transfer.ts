@@ -2,7 +2,7 @@
 // Each chunk is verified and stored as it arrives, so a fetch after an interruption requests only
 // the rest. A chunk that another fetch has requested is awaited instead of requested twice.
 //
-// A fetch has at most two requests in progress, and each buffers at most three large chunks. The
+// A fetch has at most two requests in progress, and each buffers at most eight large chunks. The
 // caller's signal aborts everything. The source has a timeout for a silent peer, and each request has
 // one that depends on its size.
 
@@ -20,6 +20,8 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
+import { recycleSharedBuffer, takeSharedBuffer } from '../system/shared-buffers.ts'
+import { chunksHashedTogether } from '../web/chunk-hash.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { chunksPerRequest, encodeRequest, openFrameReader, type FrameReader } from './frames.ts'
 import { StagingError } from './staging-error.ts'
@@ -68,7 +70,10 @@ const triesMax = 3
 /** A transfer slower than 32 KB/s eventually times out. The received chunks are retained. */
 const bytesPerMsMin = 32
 const slackMs = 60_000
-const buffersPerFetch = 3
+/** Beyond this many requests in the process, each has few buffers. They still fill the hasher together. */
+const wideRequestsMax = 3
+const narrowBuffers = 3
+let requestsInProgress = 0
 /** Chunks up to this size get their own buffers and are stored in batches. */
 const smallBytesMax = 64 * 1024
 const smallBatchSize = 64
@@ -168,9 +173,6 @@ function expectedOf(store: ChunkSink): Expected {
   return expected
 }
 
-/** The buffers of a sequence of requests. */
-type Slots = { buffer: Buffer; busy: Promise<void> }[]
-
 /** The state of one fetch. `left` maps the pending chunks to their lengths, if known. */
 interface FetchState {
   readonly options: ChunkTransfer
@@ -204,18 +206,18 @@ async function fetchChunks(
   await begin?.()
   const expected = expectedOf(store)
   const failures: unknown[] = []
-  const request = async (slots: Slots): Promise<void> => {
+  const request = async (): Promise<void> => {
     while (left.size > 0 && failures.length === 0) {
       signal.throwIfAborted()
       const batch = nextBatch(left, expected)
-      if (batch.length > 0) await claimBatch(state, batch, slots)
+      if (batch.length > 0) await claimBatch(state, batch)
       else await awaitOthers(state, expected)
     }
   }
   // The second request uses the line during the round trip between two others.
   const length = left.size > chunksPerRequest ? 2 : 1
   await Promise.all(
-    Array.from({ length }, () => request([]).catch((error: unknown) => void failures.push(error))),
+    Array.from({ length }, () => request().catch((error: unknown) => void failures.push(error))),
   )
   if (failures.length > 0) throw failures[0]
 }
@@ -291,13 +293,13 @@ async function unlessAborted<T>(
   }
 }
 
-async function claimBatch(state: FetchState, batch: readonly Hash[], slots: Slots): Promise<void> {
+async function claimBatch(state: FetchState, batch: readonly Hash[]): Promise<void> {
   const expected = expectedOf(state.options.store)
   for (const hash of batch) expected.set(hash, Promise.withResolvers())
   try {
     // Another fetch may have stored some of them since the last check.
     const missing = await skipArrived(state, batch)
-    if (missing.length > 0) await fetchBatch(state, missing, slots)
+    if (missing.length > 0) await fetchBatch(state, missing)
   } finally {
     for (const hash of batch) {
       expected.get(hash)?.resolve()
@@ -306,7 +308,7 @@ async function claimBatch(state: FetchState, batch: readonly Hash[], slots: Slot
   }
 }
 
-async function fetchBatch(state: FetchState, batch: readonly Hash[], slots: Slots): Promise<void> {
+async function fetchBatch(state: FetchState, batch: readonly Hash[]): Promise<void> {
   const { source, scope, signal } = state.options
   const stop = new AbortController()
   const bytes = batch.reduce((sum, hash) => sum + (state.left.get(hash) ?? limits.chunkBytes), 0)
@@ -320,17 +322,17 @@ async function fetchBatch(state: FetchState, batch: readonly Hash[], slots: Slot
       const iterator = source.fetch(header, both, bytes)[Symbol.asyncIterator]()
       let interrupt = (_: unknown): void => undefined
       aborted.catch((reason: unknown) => interrupt(reason))
-      const reader = openFrameReader(async () => {
+      const reader = openFrameReader(async (into) => {
         // `Promise.race` would keep every part referenced until the request ends.
         const next = await new Promise<IteratorResult<Uint8Array>>((resolve, reject) => {
           ends.throwIfAborted()
           interrupt = reject
-          iterator.next().then(resolve, reject)
+          iterator.next(into).then(resolve, reject)
         })
         return next.done ? undefined : next.value
       })
       try {
-        await receiveBatch(state, batch, { reader, slots })
+        await receiveBatch(state, batch, reader)
       } finally {
         stop.abort()
         // Not awaited, because a source that ignores its signal must not delay the caller.
@@ -349,24 +351,23 @@ function interrupted(cause: unknown): StagingError {
 }
 
 /**
- * Reads the frames in order while up to three large chunks, or many small ones, are being stored.
+ * Reads the frames in order while a few large chunks, or many small ones, are being stored.
  * Returns once all of them are stored.
  */
 async function receiveBatch(
   state: FetchState,
   batch: readonly Hash[],
-  { reader, slots }: { readonly reader: FrameReader; readonly slots: Slots },
+  reader: FrameReader,
 ): Promise<void> {
-  const { left } = state
   const failures: unknown[] = []
   const small: Promise<void>[] = []
   const store = (hash: Hash, bytes: Buffer): Promise<void> =>
     storeChunk(state, hash, bytes).catch((error: unknown) => void failures.push(error))
-  const lengths = batch.map((hash) => left.get(hash) ?? limits.chunkBytes)
-  const lengthMax = Math.max(...lengths)
+  const slots: { readonly buffer: Buffer; busy: Promise<void> }[] = []
+  const slotsMax = requestsInProgress++ < wideRequestsMax ? chunksHashedTogether : narrowBuffers
   let unavailable: StagingError | undefined
   try {
-    for (const [index, hash] of batch.entries()) {
+    for (const hash of batch) {
       const content = await reader.head(hash)
       if (typeof content === 'string') {
         unavailable ??= unavailableError(hash, content)
@@ -380,14 +381,13 @@ async function receiveBatch(
         if (failures.length > 0) break
         continue
       }
-      const slot = (slots[index % buffersPerFetch] ??= {
-        buffer: Buffer.alloc(0),
-        busy: Promise.resolve(),
-      })
+      const slot =
+        slots.length < slotsMax
+          ? { buffer: takeSharedBuffer(), busy: Promise.resolve() }
+          : slots.shift()!
+      slots.push(slot)
       await slot.busy
       if (failures.length > 0) break
-      const size = Math.max(content, lengthMax)
-      if (slot.buffer.length < size) slot.buffer = Buffer.allocUnsafeSlow(size)
       const bytes = slot.buffer.subarray(0, content)
       await reader.fill(bytes)
       slot.busy = store(hash, bytes)
@@ -395,7 +395,9 @@ async function receiveBatch(
     if (failures.length === 0) await reader.end()
   } finally {
     await Promise.all([...small, ...slots.map((slot) => slot.busy)])
+    requestsInProgress--
   }
+  for (const { buffer } of slots) recycleSharedBuffer(buffer)
   if (failures.length > 0) throw failures[0]
   if (unavailable) throw unavailable
 }

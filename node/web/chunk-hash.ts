@@ -1,42 +1,88 @@
-// Computes the SHA-256 of file chunks, in the calling thread or in the thread pool.
+// Computes the SHA-256 of file chunks. Large ones are hashed in the thread pool.
 //
-// The pool has to copy a chunk first. With the processor's SHA extensions, the copy costs about as
-// much as the hash. Without them, a chunk takes 10 to 25 ms, which would delay every request and
-// limit a transfer to one core. The first chunks are therefore timed.
+// A processor without SHA extensions hashes eight chunks in its vector registers in less time than
+// two separate ones. A chunk therefore waits briefly for as many as were recently in progress.
 
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
-import { clock } from '../system/clock.ts'
+import { limits } from '../../protocol/base/limits.ts'
+import type { Addon } from '../system/addon.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import { sha256InPool } from '../system/sha256.ts'
 
 /** `bytes` must not change until the promise settles. */
 type HashChunk = (bytes: Uint8Array) => Promise<Hash>
+type Hasher = Pick<Addon, 'lanes' | 'sha256'>
+type Waiting = PromiseWithResolvers<Hash> & { readonly bytes: Uint8Array }
 
+/** Hashing is cheapest for a caller that has this many chunks in progress. */
+export const chunksHashedTogether = 8
 const pooledBytesMin = 2 ** 20
-const fastBytesPerMs = 800_000
-/** A busy machine may delay some of the samples, so one fast sample decides. */
-const samplesMax = 4
+const digestBytes = 32
+const gapMsMax = 40
 /** Leaves half of the pool to commits and file operations. */
 const threads = 2
 /** Further chunks are hashed in the calling thread, which keeps it from receiving ever more. */
-const queuedMax = 12
+const pendingMax = 4 * chunksHashedTogether
 
-export function openChunkHasher(now = (): number => clock.monotonicMs()): HashChunk {
-  const lanes: Promise<unknown>[] = Array.from({ length: threads }, () => Promise.resolve())
-  let [samples, queued, isFast] = [0, 0, false]
-  return async (bytes) => {
-    if (isFast || bytes.length < pooledBytesMin || queued === queuedMax) return sha256Hex(bytes)
-    if (samples++ < samplesMax) {
-      const startMs = now()
-      const hash = sha256Hex(bytes)
-      isFast = now() - startMs < bytes.length / fastBytesPerMs
-      return hash
+const withoutAddon: Hasher = {
+  lanes: 1,
+  async sha256(bytes) {
+    // Web Crypto rejects shared memory.
+    const own = bytes.buffer instanceof ArrayBuffer ? bytes : Buffer.from(bytes)
+    return Buffer.from(await sha256InPool(own), 'hex')
+  },
+}
+
+export function openChunkHasher(hasher = withoutAddon): HashChunk {
+  let queue: Waiting[] = []
+  let [running, pending, expected] = [0, 0, 1]
+  let gap: Timer | undefined
+  const isFull = ({ bytes }: Waiting): boolean => bytes.length === limits.chunkBytes
+  function advance(): void {
+    gap?.stop()
+    while (running < threads && queue.length > 0) {
+      if (queue.length < expected && queue.every(isFull)) {
+        gap = clock.after(gapMsMax, () => {
+          expected = queue.length
+          advance()
+        })
+        return
+      }
+      const { length } = queue[0]!.bytes
+      const batch = queue.filter(({ bytes }) => bytes.length === length).slice(0, hasher.lanes)
+      queue = queue.filter((one) => !batch.includes(one))
+      void run(batch)
     }
-    const hash = lanes.shift()!.then(() => sha256InPool(bytes))
-    queued++
-    lanes.push(hash.catch(() => undefined).then(() => queued--))
-    return hash
+  }
+  async function run(batch: readonly Waiting[]): Promise<void> {
+    running++
+    try {
+      const digests = await hasher.sha256(...batch.map(({ bytes }) => bytes))
+      for (const [at, { resolve }] of batch.entries()) {
+        resolve(digests.toString('hex', at * digestBytes, (at + 1) * digestBytes) as Hash)
+      }
+    } catch (error) {
+      for (const { reject } of batch) reject(error)
+    }
+    running--
+    pending -= batch.length
+    advance()
+  }
+  return async (bytes) => {
+    if (pending === pendingMax) return sha256Hex(bytes)
+    const waiting = { ...Promise.withResolvers<Hash>(), bytes }
+    queue.push(waiting)
+    expected = Math.min(hasher.lanes, Math.max(expected, ++pending))
+    advance()
+    return waiting.promise
   }
 }
 
-export const hashChunk = openChunkHasher()
+let shared: Promise<HashChunk> | undefined
+
+export const hashChunk: HashChunk = async (bytes) => {
+  if (bytes.length < pooledBytesMin) return sha256Hex(bytes)
+  shared ??= import('../system/addon.ts').then(({ addon }) => openChunkHasher(addon()))
+  return (await shared)(bytes)
+}

@@ -15,7 +15,15 @@ import type { Counters } from '../../system/counters.ts'
 import { orAborted } from '../../system/waiting.ts'
 import { errorFrameOf, readError } from '../exchange.ts'
 import { failure, isForPeer } from '../failure.ts'
-import { frameKind, frameOf, headerOf, readBody, readHeader, readText } from '../frames.ts'
+import {
+  frameKind,
+  frameOf,
+  headerOf,
+  readBody,
+  readHeader,
+  readText,
+  type FrameSource,
+} from '../frames.ts'
 import type { NetBounds } from '../limits.ts'
 import type { Known } from '../members.ts'
 import { openPipe, type Pipe, type PipeEnd, type ReadingPipe, type WritingPipe } from '../pipe.ts'
@@ -111,7 +119,7 @@ async function finishBoth(pipe: PipeEnd, control: PipeEnd): Promise<void> {
 }
 
 /** Reads the body of an end frame. */
-export async function readCount(pipe: ReadingPipe, bytes: number): Promise<number> {
+export async function readCount(pipe: FrameSource, bytes: number): Promise<number> {
   if (bytes !== countBytes) throw failure('malformed', `invalid end frame of ${bytes} bytes`)
   const body = await readBody(pipe, bytes)
   return Number(new DataView(body.buffer, body.byteOffset).getBigUint64(0))

@@ -37,12 +37,25 @@ export interface ChannelOffer {
 }
 
 export interface ChannelListener {
-  offer(): ChannelOffer
+  offer(ticket?: Uint8Array): ChannelOffer
+  /** Issues a ticket whose connection is passed on before its handshake, to another listener. */
+  delegate(accept: (stream: Duplex) => void): Omit<ChannelOffer, 'opened'>
   /** Returns whether a ticket with this name is valid. */
   expects(name: string): boolean
   /** Performs the TLS handshake of an incoming connection. */
-  accept(stream: Duplex): void
+  accept(stream: Duplex, name?: string): void
 }
+
+export interface OpenedChannel {
+  readonly closed: Promise<unknown>
+  close(): void
+}
+
+/** Performs the handshake of a channel by one route. `signal` aborts only the opening. */
+export type ChannelConnector<Opened = OpenedChannel> = (
+  target: TcpEndpoint | Duplex,
+  attempt: { readonly signal: AbortSignal; readonly onContact: () => void },
+) => Promise<Opened>
 
 interface PendingChannel {
   readonly key: Uint8Array
@@ -51,10 +64,12 @@ interface PendingChannel {
 
 export function openChannelListener(bounds: NetBounds): ChannelListener {
   const pending = new Map<string, PendingChannel>()
+  const delegated = new Map<string, (stream: Duplex) => void>()
   const claimed = new WeakMap<TLSSocket, PendingChannel>()
   /** This server has no port of its own; port.ts passes it the TLS connections. */
   const secure = createServer({
     ...tls,
+    ca: [],
     handshakeTimeout: bounds.handshakeMs,
     pskCallback(socket, name) {
       const found = pending.get(name)
@@ -72,10 +87,20 @@ export function openChannelListener(bounds: NetBounds): ChannelListener {
   secure.on('tlsClientError', (_, socket) => socket.destroy())
 
   return {
-    expects: (name) => pending.has(name),
-    accept: (stream) => void secure.emit('connection', stream),
-    offer() {
+    expects: (name) => pending.has(name) || delegated.has(name),
+    accept(stream, name = '') {
+      const accept = delegated.get(name)
+      delegated.delete(name)
+      if (accept) accept(stream)
+      else secure.emit('connection', stream)
+    },
+    delegate(accept) {
       const ticket = entropy.randomBytes(ticketBytes)
+      const name = toHex(ticket.subarray(0, nameBytes))
+      delegated.set(name, accept)
+      return { ticket, end: () => void delegated.delete(name) }
+    },
+    offer(ticket = entropy.randomBytes(ticketBytes)) {
       const name = toHex(ticket.subarray(0, nameBytes))
       const opened = Promise.withResolvers<Socket>()
       pending.set(name, { key: ticket.subarray(nameBytes), open: opened.resolve })
@@ -84,7 +109,7 @@ export function openChannelListener(bounds: NetBounds): ChannelListener {
   }
 }
 
-interface TcpEndpoint {
+export interface TcpEndpoint {
   readonly host: string
   readonly port: number
 }
@@ -137,7 +162,7 @@ export function openChannel(
     /** Called once the raw connection is open. */
     readonly onContact?: () => void
   },
-): Promise<Channel> {
+): Promise<Channel & OpenedChannel> {
   const inbox = openInbox()
   const identity = toHex(ticket.subarray(0, nameBytes))
   const psk = Buffer.from(ticket.subarray(nameBytes))
@@ -171,7 +196,8 @@ export function openChannel(
     socket.once('secureConnect', () => {
       stop()
       socket.off('error', fail)
-      resolve({ socket, inbox })
+      const closed = new Promise((done) => socket.once('close', done))
+      resolve({ socket, inbox, closed, close: () => void socket.destroy() })
     })
   })
 }

@@ -7,7 +7,7 @@ import { orAborted } from '../../system/waiting.ts'
 import { failure } from '../failure.ts'
 import type { NetBounds } from '../limits.ts'
 import type { Known } from '../members.ts'
-import type { StripedSession } from './striped-receive.ts'
+import type { StripedSession } from './striped-thread.ts'
 
 interface HeldSession {
   readonly session: StripedSession

@@ -4,13 +4,12 @@
 // Invariants: a block without credit is an error, so the buffered blocks never exceed
 // `stripedBufferBytes`. Any error closes the session.
 
-import type { Stream } from '@libp2p/interface'
-import { clock } from '../../system/clock.ts'
+import { clock, type Timer } from '../../system/clock.ts'
 import { readError } from '../exchange.ts'
 import { failure } from '../failure.ts'
 import { frameKind, frameOf, readBody, readHeader } from '../frames.ts'
 import type { NetBounds } from '../limits.ts'
-import { openPipe, type Pipe, type ReadingPipe } from '../pipe.ts'
+import type { ReadingPipe } from '../pipe.ts'
 import { readCount } from './bulk.ts'
 import { ticketBytes } from './channel.ts'
 import { openReadingPipe, type Channel } from './socket-pipe.ts'
@@ -22,63 +21,24 @@ import {
   parseSent,
   stripesMax,
 } from './striped-frames.ts'
-import { openTransferWindow, queueMsMax, type TransferWindow } from './transfer-window.ts'
+import type { Control } from './thread-streams.ts'
+import { queueMsMax, type TransferWindow } from './transfer-window.ts'
 
-export interface StripedSession {
-  /** Fires when the session has ended. */
-  readonly closed: AbortSignal
-  connections(): number
-  /**
-   * Each part is valid until the next one is requested.
-   *
-   * @throws Failure unless an end frame with the correct count is received
-   */
-  read(header: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined>
-  close(): void
-}
-
-export interface SessionOptions {
+interface ReaderParts {
   readonly bounds: NetBounds
-  /** The rate of the last large transfer from this peer. */
-  readonly bytesPerMs: number | undefined
+  readonly control: Control
+  readonly tickets: readonly Uint8Array[]
+  readonly window: TransferWindow
   /** Returns the site's bandwidth limit in bytes per second. */
   readonly bandwidth: () => number | undefined
-  readonly openStream: () => Promise<Stream>
-  readonly openChannel: (ticket: Uint8Array, signal: AbortSignal) => Promise<Channel>
-  /** Default: as many as the server offers. */
-  readonly channelsMax?: number | undefined
-  /** Aborts the opening. */
-  readonly signal: AbortSignal
+  readonly openChannel: (ticket: Uint8Array) => Promise<Channel>
 }
 
 /** Credits double as probes of the round trip, so they are also sent when no data arrives. */
 const creditGapMs = 20
 const controlFrameBytesMax = 4_096
 
-/** Returns once the first channel is open. @throws Failure */
-export async function openStripedSession(options: SessionOptions): Promise<StripedSession> {
-  const { bounds, bytesPerMs, signal } = options
-  const sinceMs = clock.monotonicMs()
-  const control = openPipe(await options.openStream(), bounds)
-  const abort = (): void => control.abort(failure('aborted', 'no session', signal.reason))
-  signal.addEventListener('abort', abort, { once: true })
-  try {
-    signal.throwIfAborted()
-    const tickets = (await readTickets(control)).slice(0, options.channelsMax)
-    const path = { roundTripMs: clock.monotonicMs() - sinceMs, bytesPerMs }
-    const window = openTransferWindow(path, bounds.stripedBufferBytes)
-    const session = new StripedReader({ ...options, control, tickets, window })
-    await session.start()
-    return session
-  } catch (error) {
-    abort()
-    throw error
-  } finally {
-    signal.removeEventListener('abort', abort)
-  }
-}
-
-async function readTickets(control: Pipe): Promise<Uint8Array[]> {
+export async function readTickets(control: Control): Promise<Uint8Array[]> {
   const frame = await readHeader(control, controlFrameBytesMax)
   if (!frame) throw failure('broken', 'the stream ended before the first frame')
   if (frame.kind === frameKind.error) await readError(control, frame.bytes)
@@ -91,13 +51,7 @@ async function readTickets(control: Pipe): Promise<Uint8Array[]> {
   return Array.from({ length }, (_, at) => all.subarray(at * ticketBytes, (at + 1) * ticketBytes))
 }
 
-interface ReaderParts extends SessionOptions {
-  readonly control: Pipe
-  readonly tickets: readonly Uint8Array[]
-  readonly window: TransferWindow
-}
-
-class StripedReader implements StripedSession {
+export class StripedReader {
   readonly #parts: ReaderParts
   readonly #closing = new AbortController()
   readonly closed = this.#closing.signal
@@ -116,6 +70,7 @@ class StripedReader implements StripedSession {
   /** The byte count of the current response, once its end frame has arrived. */
   #count: number | undefined
   #isReading = false
+  #timers: readonly Timer[] = []
   #wake = (): void => undefined
 
   constructor(parts: ReaderParts) {
@@ -134,21 +89,17 @@ class StripedReader implements StripedSession {
   }
 
   close(): void {
-    // The server counts a stream that is aborted as broken.
-    void this.#parts.control.finish()
-    this.#end(failure('aborted', 'the session is closed'))
+    this.#fail(failure('aborted', 'the session is closed'))
   }
 
-  async *read(header: string, signal: AbortSignal): AsyncGenerator<Uint8Array, void, undefined> {
+  /** Each block is valid until the next one is requested. */
+  async *read(header: string): AsyncGenerator<Uint8Array, void, undefined> {
     const { control, window } = this.#parts
-    const stop = (): void => this.#fail(failure('aborted', 'the reader aborted', signal.reason))
-    signal.addEventListener('abort', stop, { once: true })
-    const timers = [clock.every(creditGapMs, () => this.#grant()), this.#watch()]
+    this.#timers = [clock.every(creditGapMs, () => this.#grant()), this.#watch()]
     let total = 0
     this.#count = undefined
     this.#isReading = true
     try {
-      if (signal.aborted) stop()
       window.resume(clock.monotonicMs())
       this.#grant()
       await control.write(frameOf(frameKind.text, header))
@@ -172,22 +123,17 @@ class StripedReader implements StripedSession {
         this.#grantIfDue()
       }
     } catch (error) {
-      throw this.closed.aborted ? this.closed.reason : error
+      this.#fail(error)
+      throw this.closed.reason
     } finally {
       this.#isReading = false
-      for (const timer of timers) timer.stop()
-      signal.removeEventListener('abort', stop)
-      if (total !== this.#count) stop()
+      for (const timer of this.#timers) timer.stop()
     }
   }
 
   #fail(reason: unknown): void {
     if (this.closed.aborted) return
-    this.#end(reason)
-    this.#parts.control.abort(failure('aborted', 'the striped transfer failed', reason))
-  }
-
-  #end(reason: unknown): void {
+    for (const timer of this.#timers) timer.stop()
     this.#closing.abort(reason)
     for (const pipe of this.#pipes) pipe.abort(failure('aborted', 'the session has ended'))
     this.#wake()
@@ -212,9 +158,7 @@ class StripedReader implements StripedSession {
     const { bounds, openChannel, tickets, window } = this.#parts
     return tickets.slice(this.#received.length, window.connections()).map(async (ticket) => {
       const index = this.#received.push(0) - 1
-      // One signal per channel, because a signal warns about more than ten listeners.
-      const channel = await openChannel(ticket, AbortSignal.any([this.closed]))
-      const pipe = openReadingPipe(channel, bounds)
+      const pipe = openReadingPipe(await openChannel(ticket), bounds)
       if (this.closed.aborted) return pipe.abort(failure('aborted', 'the session has ended'))
       this.#pipes.push(pipe)
       this.#readBlocks(pipe, index).catch((error: unknown) => this.#fail(error))

@@ -4,36 +4,24 @@
 // Invariants: the sender buffers one block per channel, and one more. It serves one request of a
 // session at a time. The channels close with the stream, and the stream closes with any channel.
 
-import type { Stream } from '@libp2p/interface'
 import { clock } from '../../system/clock.ts'
-import { orAborted } from '../../system/waiting.ts'
+import { copyBytes } from '../../system/shared-buffers.ts'
 import { errorFrameOf } from '../exchange.ts'
-import { failure, isForPeer } from '../failure.ts'
-import {
-  frameHeaderBytes,
-  frameKind,
-  frameOf,
-  headerOf,
-  readBody,
-  readHeader,
-  textOf,
-} from '../frames.ts'
-import { openPipe, type Pipe, type WritingPipe } from '../pipe.ts'
-import { endFrame, type ServeOptions } from './bulk.ts'
+import { failure } from '../failure.ts'
+import { frameHeaderBytes, frameKind, headerOf, readBody, readHeader, textOf } from '../frames.ts'
+import type { NetBounds } from '../limits.ts'
+import type { WritingPipe } from '../pipe.ts'
+import { endFrame } from './bulk.ts'
 import type { ChannelOffer } from './channel.ts'
 import { openWritingPipe } from './socket-pipe.ts'
-import {
-  blockBytes,
-  numberBytes,
-  parseCredit,
-  sentFrame,
-  stripesMax,
-  type Credit,
-} from './striped-frames.ts'
+import { blockBytes, numberBytes, parseCredit, sentFrame, type Credit } from './striped-frames.ts'
+import type { Control } from './thread-streams.ts'
 
-interface StripedServeOptions extends Omit<ServeOptions, 'open'> {
-  /** `connections` returns the number of open channels. */
-  open(header: string, signal: AbortSignal, connections: () => number): AsyncIterable<Uint8Array>
+interface SenderOptions {
+  readonly bounds: NetBounds
+  readonly count: (counter: string) => void
+  /** `connections` returns the number of open channels. The source fails when the session ends. */
+  readonly open: (header: string, connections: () => number) => AsyncIterable<Uint8Array>
 }
 
 interface Stripe {
@@ -47,35 +35,9 @@ const dataOffset = frameHeaderBytes + numberBytes
 /** A channel may have this many unacknowledged blocks, plus one for each acknowledged block. */
 const firstBlocks = 2
 
-/**
- * Serves one session. Without `options.channels`, it responds with `busy`.
- *
- * @throws if the reader violates the protocol or disconnects
- */
-export async function serveStriped(stream: Stream, options: StripedServeOptions): Promise<void> {
-  const { bounds, channels } = options
-  const control = openPipe(stream, bounds)
-  const offers = Array.from({ length: stripesMax }, () => channels?.offer() ?? []).flat()
-  if (offers.length === 0) {
-    await control.write(errorFrameOf(failure('busy', 'too many striped transfers'), bounds))
-    return control.finish()
-  }
-  const sender = new StripedSender(control, options)
-  try {
-    await sender.run(offers)
-    await control.finish()
-  } catch (error) {
-    control.abort(failure('aborted', 'the striped transfer failed', error))
-    throw error
-  } finally {
-    for (const offer of offers) offer.end()
-    sender.close()
-  }
-}
-
-class StripedSender {
-  readonly #control: Pipe
-  readonly #options: StripedServeOptions
+export class StripedSender {
+  readonly #control: Control
+  readonly #options: SenderOptions
   readonly #closing = new AbortController()
   readonly #stripes: Stripe[] = []
   readonly #free: Buffer[] = []
@@ -84,7 +46,7 @@ class StripedSender {
   #isResponding = false
   #wake = (): void => undefined
 
-  constructor(control: Pipe, options: StripedServeOptions) {
+  constructor(control: Control, options: SenderOptions) {
     this.#control = control
     this.#options = options
   }
@@ -95,8 +57,6 @@ class StripedSender {
     for (const [index, { opened }] of offers.entries()) {
       void opened.then((socket) => this.#add(index, openWritingPipe(socket, bounds)))
     }
-    const tickets = Buffer.concat(offers.map(({ ticket }) => ticket))
-    await control.write(frameOf(frameKind.channel, tickets))
     for (;;) {
       const silence = clock.after(bounds.fetchReadMs, () =>
         control.abort(failure('timeout', 'the reader of a striped transfer is silent')),
@@ -128,7 +88,7 @@ class StripedSender {
     pipe.closed.addEventListener('abort', () => {
       if (stripe.sent > 0 && this.#isResponding) this.#fail(pipe.closed.reason)
     })
-    this.#options.counters.add('stripesServed')
+    this.#options.count('stripesServed')
     this.#stripes.push(stripe)
     this.#wake()
   }
@@ -146,50 +106,40 @@ class StripedSender {
   }
 
   async #respond(header: string): Promise<void> {
-    const { bounds, counters, open, onInternalError } = this.#options
+    const { bounds, count, open } = this.#options
     const { signal } = this.#closing
-    counters.add('fetchesReceived')
+    count('fetchesReceived')
     this.#isResponding = true
     try {
-      const total = await this.#sendAll(open(header, signal, () => this.#stripes.length))
+      const total = await this.#sendAll(open(header, () => this.#stripes.length))
       this.#isResponding = false
-      counters.add('fetchesServed')
+      count('fetchesServed')
       await this.#control.write(endFrame(total))
     } catch (error) {
       if (signal.aborted || this.#control.closed.aborted) return
-      counters.add('fetchesFailed')
-      if (!isForPeer(error)) onInternalError(error)
+      count('fetchesFailed')
       await this.#control.write(errorFrameOf(error, bounds))
     }
   }
 
   async #sendAll(source: AsyncIterable<Uint8Array>): Promise<number> {
-    const iterator = source[Symbol.asyncIterator]()
     let block: Buffer | undefined
     let [filled, total] = [0, 0]
-    try {
-      for (;;) {
-        const next = await orAborted(iterator.next(), this.#closing.signal)
-        if (next.done) break
-        for (let rest = next.value; rest.byteLength > 0;) {
-          block ??= this.#free.pop() ?? Buffer.allocUnsafeSlow(dataOffset + blockBytes)
-          const part = rest.subarray(0, blockBytes - filled)
-          block.set(part, dataOffset + filled)
-          filled += part.byteLength
-          rest = rest.subarray(part.byteLength)
-          if (filled < blockBytes) break
-          await this.#send(block, filled)
-          ;[block, filled] = [undefined, 0]
-        }
-        total += next.value.byteLength
-        this.#options.counters.add('fetchBytesServed', next.value.byteLength)
+    for await (const piece of source) {
+      for (let rest = piece; rest.byteLength > 0;) {
+        block ??= this.#free.pop() ?? Buffer.allocUnsafeSlow(dataOffset + blockBytes)
+        const part = rest.subarray(0, blockBytes - filled)
+        copyBytes(part, block, dataOffset + filled)
+        filled += part.byteLength
+        rest = rest.subarray(part.byteLength)
+        if (filled < blockBytes) break
+        await this.#send(block, filled)
+        ;[block, filled] = [undefined, 0]
       }
-      if (block) await this.#send(block, filled)
-      return total
-    } finally {
-      // Not awaited: the source may be in the middle of a read, and stops through its signal.
-      iterator.return?.().catch(() => undefined)
+      total += piece.byteLength
     }
+    if (block) await this.#send(block, filled)
+    return total
   }
 
   async #send(block: Buffer, bytes: number): Promise<void> {

@@ -4,7 +4,7 @@
 import { limits } from '../../../protocol/base/limits.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
-import type { MeasuredTransfer, PeerTransfers } from '../interface.ts'
+import type { BulkParts, MeasuredTransfer, PeerTransfers } from '../interface.ts'
 import type { NetBounds } from '../limits.ts'
 
 export interface TrafficSource {
@@ -12,13 +12,14 @@ export interface TrafficSource {
   readonly direction: keyof PeerTransfers
   readonly signal: AbortSignal
   readonly transport: () => Omit<MeasuredTransfer, 'bytesPerSecond'>
+  readonly onBytes?: (count: number) => void
 }
 
 export interface Traffic {
   /** Returns the limit for each direction in bytes per second. */
   readonly bandwidth: () => number | undefined
   /** Passes the parts on within the limit, and records the rate of a large transfer. */
-  meter(parts: AsyncIterable<Uint8Array>, source: TrafficSource): AsyncIterable<Uint8Array>
+  meter(parts: BulkParts, source: TrafficSource): BulkParts
   /** Waits until these bytes may pass. */
   pace(bytes: number, source: Pick<TrafficSource, 'direction' | 'signal'>): Promise<void>
   /** Counts bytes that cannot wait, such as an attachment. Later transfers wait instead. */
@@ -30,7 +31,8 @@ export interface Traffic {
 
 export const singleStream = { transport: 'single', connections: 1 } as const
 
-const sliceBytes = 128 * 1024
+const sliceBytesMin = 128 * 1024
+const slicesPerSecond = 200
 /** Unused bandwidth is saved for this long, which compensates for late timers. */
 const burstMs = 50
 
@@ -66,17 +68,26 @@ export function openTraffic(bounds: NetBounds, bandwidth: Traffic['bandwidth']):
     async *meter(parts, source) {
       const sinceMs = clock.monotonicMs()
       let total = 0
-      for await (const part of parts) {
-        total += part.byteLength
-        if (bandwidth() === undefined) {
-          yield part
-          continue
+      const iterator = parts[Symbol.asyncIterator]()
+      try {
+        for (let into: Uint8Array | undefined; ;) {
+          const sliceBytes = Math.max(
+            sliceBytesMin,
+            Math.floor((bandwidth() ?? Infinity) / slicesPerSecond),
+          )
+          const { done, value: part } = await iterator.next(into?.subarray(0, sliceBytes))
+          if (done) break
+          total += part.byteLength
+          source.onBytes?.(part.byteLength)
+          for (let at = 0; at < part.byteLength; at += sliceBytes) {
+            const slice = part.subarray(at, at + sliceBytes)
+            if (sliceBytes < Infinity && !source.signal.aborted)
+              await pace(slice.byteLength, source)
+            into = yield slice
+          }
         }
-        for (let at = 0; at < part.byteLength; at += sliceBytes) {
-          const slice = part.subarray(at, at + sliceBytes)
-          if (!source.signal.aborted) await pace(slice.byteLength, source)
-          yield slice
-        }
+      } finally {
+        await iterator.return?.()
       }
       if (total < bounds.channelBytesMin) return
       record(source, Math.round((total * 1_000) / Math.max(1, clock.monotonicMs() - sinceMs)))

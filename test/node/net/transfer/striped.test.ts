@@ -2,13 +2,17 @@
 // and the window on a simulated line. bulk.test.ts covers what they share with single streams.
 
 import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createConnection, type Socket } from 'node:net'
+import { Duplex } from 'node:stream'
 import { frameKind, frameOf } from '../../../../node/net/frames.ts'
 import type { NetworkOptions } from '../../../../node/net/interface.ts'
 import { protocolsOf } from '../../../../node/net/serve.ts'
-import { endpointAt, openChannel } from '../../../../node/net/transfer/channel.ts'
+import { endpointAt, type OpenedChannel } from '../../../../node/net/transfer/channel.ts'
 import { stripesMax } from '../../../../node/net/transfer/striped-frames.ts'
-import { openStripedSession } from '../../../../node/net/transfer/striped-receive.ts'
+import { openStripedSession } from '../../../../node/net/transfer/striped-thread.ts'
 import { openTransferWindow, queueMsMax } from '../../../../node/net/transfer/transfer-window.ts'
+import { takeSharedBuffer } from '../../../../node/system/shared-buffers.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { startRaw, streamOver } from '../raw.ts'
 import {
@@ -56,29 +60,36 @@ t(
       { site: siteName('raw.example'), networkKey: networkKeyOf('raw'), addresses: [] },
     ])
     const connection = await raw.dial(b.member())
-    const channels: Awaited<ReturnType<typeof openChannel>>[] = []
+    const channels: OpenedChannel[] = []
+    const forwarded: Socket[] = []
+    let dials = 0
     const session = await openStripedSession({
       bounds: patientBounds,
       signal: never,
       bytesPerMs: 1e12,
       bandwidth: () => undefined,
       openStream: () => connection.newStream(striped),
-      async openChannel(ticket, signal) {
-        const options = { bounds: patientBounds, signal }
-        const channel = await openChannel(endpointAt(connection.remoteAddr)!, ticket, options)
-        channels.push(channel)
-        return channel
+      async openChannel(connect, signal) {
+        // A channel is opened by the thread, moved to it as a socket, or forwarded to it.
+        const endpoint = endpointAt(connection.remoteAddr)!
+        const way = dials++ % 3
+        const socket = way > 0 && createConnection(endpoint)
+        if (socket) await once(socket, 'connect')
+        if (socket && way === 2) forwarded.push(socket)
+        const target =
+          socket && (way === 1 ? socket : Duplex.from({ readable: socket, writable: socket }))
+        channels.push(await connect(target || endpoint, { signal, onContact: () => {} }))
       },
     })
     await eventually(() => b.network.counters()['stripesServed'] === stripesMax)
     for (const header of ['12', '0', '3']) {
       assert.equal(await hashOf(session.read(header, never)), await hashOf(pieces(header)))
     }
-    assert.ok(channels.filter(({ socket }) => socket.bytesRead > 100_000).length > 1)
-    const reading = session.read('1000', never)
+    assert.ok(forwarded.filter((socket) => socket.bytesRead > 100_000).length > 1)
+    const reading = session.read('1000', never)[Symbol.asyncIterator]()
     await reading.next()
-    channels[5]!.socket.destroy()
-    assert.equal(await codeOfRejection(hashOf(reading)), 'broken')
+    channels[5]!.close()
+    assert.equal(await codeOfRejection(hashOf({ [Symbol.asyncIterator]: () => reading })), 'broken')
 
     for (const frame of [frameOf(frameKind.credit, 'odd'), frameOf(frameKind.block, 'data')]) {
       const { pipe } = await raw.open(b.member(), striped)
@@ -105,6 +116,26 @@ t(
     await parts.next()
     b.network.setMembers([])
     assert.equal(await codeOfRejection(hashOf({ [Symbol.asyncIterator]: () => parts })), 'broken')
+  },
+)
+
+t(
+  '[BULK-4] the transfer thread writes into the shared memory that a reader passes',
+  async (ctx) => {
+    const { a, b } = await pair(ctx, {})
+    const into = takeSharedBuffer()
+    const parts = a.network.fetch(b.name, '9', never, Infinity)[Symbol.asyncIterator]()
+    let inPlace = 0
+    const next = async () => {
+      const part = await parts.next(into)
+      if (part.value?.buffer === into.buffer) inPlace += part.value.length
+      return part
+    }
+    assert.equal(
+      await hashOf({ [Symbol.asyncIterator]: () => ({ next }) }),
+      await hashOf(pieces('9')),
+    )
+    assert.ok(inPlace > 8 * mebibyte)
   },
 )
 
