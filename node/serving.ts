@@ -99,8 +99,7 @@ export function openServing(parts: ServingParts): Serving {
     const own = await files(tranche.home, document)
     return {
       readSmall: (hashes) => store.readSmall(hashes),
-      readInto: async (hash, buffer) =>
-        (await store.readInto(hash, buffer)) ?? own.readInto(hash, buffer, true),
+      readInto: async (...args) => (await store.readInto(...args)) ?? own.readInto(...args),
     }
   }
   return {

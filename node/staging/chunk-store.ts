@@ -50,8 +50,8 @@ export interface ChunkStore {
   read(hash: Hash): Promise<Buffer | undefined>
   /** Reads many small chunks. For an undefined result, the caller must fall back to `read`. */
   readSmall(hashes: readonly Hash[]): Promise<readonly (Uint8Array | undefined)[]>
-  /** Like `read`, but fills `buffer` (limits.chunkBytes long) and returns the length. */
-  readInto(hash: Hash, buffer: Buffer): Promise<number | undefined>
+  /** Like `read`, but fills `buffer` (limits.chunkBytes long) and returns the length [BULK-5]. */
+  readInto(hash: Hash, buffer: Buffer, isForPeer?: boolean): Promise<number | undefined>
   /** Returns the bytes of a retained chunk, or the path of a file that the caller must verify. */
   sourceOf(hash: Hash, sizeBytes: number): Promise<Uint8Array | string>
   /** Collects garbage if this size does not fit. @throws SPOOL_FULL if it still does not */
@@ -172,8 +172,8 @@ class Spool implements ChunkStore {
     )
   }
 
-  async readInto(hash: Hash, buffer: Buffer): Promise<number | undefined> {
-    return (await this.#read(hash, (sizeBytes) => buffer.subarray(0, sizeBytes)))?.length
+  async readInto(hash: Hash, buffer: Buffer, isForPeer?: boolean): Promise<number | undefined> {
+    return (await this.#read(hash, (sizeBytes) => buffer.subarray(0, sizeBytes), isForPeer))?.length
   }
 
   async sourceOf(hash: Hash, sizeBytes: number): Promise<Uint8Array | string> {
@@ -328,12 +328,12 @@ class Spool implements ChunkStore {
     return 0
   }
 
-  async #read(hash: Hash, allocate: (sizeBytes: number) => Buffer): Promise<Buffer | undefined> {
+  async #read(hash: Hash, allocate: (sizeBytes: number) => Buffer, isForPeer?: boolean) {
     await this.#writing.get(hash)?.catch(() => undefined)
     const chunk = await this.#recordOf(hash)
     if (!chunk || chunk.sizeBytes === 0) return undefined
     if (chunk.isFile) {
-      const found = await this.#parts.files.read(hash, allocate)
+      const found = await this.#parts.files.read(hash, allocate, isForPeer)
       if (found.kind === 'valid') return found.bytes
       await this.#removeFile(hash, found.kind === 'corrupt' ? found.ino : undefined)
       return undefined

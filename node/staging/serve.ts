@@ -1,6 +1,7 @@
 // Sends chunks to another site, if the store has them and the scope permits it.
 
 import type { Hash } from '../../protocol/base/ids.ts'
+import { BoundedMap } from '../system/bounded-map.ts'
 import { recycleSharedBuffer, takeSharedBuffer } from '../system/shared-buffers.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { decodeRequest, encodeFrameHead } from './frames.ts'
@@ -18,11 +19,13 @@ export interface ServeOptions {
 const joinedBytesMax = 64 * 1024
 /** Number of small chunks read in one batch. */
 const readBatchSize = 32
+/** [BULK-5] The large chunks that were requested lately, each with its scope. */
+const requested = new BoundedMap<string, true>(20_000)
 
 /**
  * Streams the response to a request, reading one chunk ahead. All large chunks share two buffers,
  * so a piece is valid only until the next one is requested. Throws REQUEST_REFUSED before the first
- * byte. A corrupt chunk is reported as absent.
+ * byte. A corrupt chunk is reported as absent, at the latest when it is requested again.
  */
 export async function* serve(options: ServeOptions): AsyncGenerator<Uint8Array, void, undefined> {
   const { store, signal } = options
@@ -41,7 +44,11 @@ export async function* serve(options: ServeOptions): AsyncGenerator<Uint8Array, 
   const readLarge = async (hash: Hash): Promise<Uint8Array | 'absent'> => {
     // The buffers alternate, because the other one may contain the chunk being sent.
     const buffer = (buffers[(turn ^= 1)] ??= takeSharedBuffer())
-    const length = await store.readInto(hash, buffer)
+    // Unlike a concatenation, the joined string does not keep the entire request in memory.
+    const key = [hash, scope].join()
+    const isFirst = !requested.has(key)
+    requested.refresh(key, true)
+    const length = await store.readInto(hash, buffer, isFirst)
     return length === undefined ? 'absent' : buffer.subarray(0, length)
   }
   const startRead = (hash: Hash | undefined): Promise<Uint8Array | 'absent' | 'refused'> => {

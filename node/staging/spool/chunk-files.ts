@@ -43,7 +43,12 @@ type FileContents =
 export interface ChunkFiles {
   readonly directory: string
   pathOf(hash: Hash): string
-  read(hash: Hash, allocate: (sizeBytes: number) => Buffer): Promise<FileContents>
+  /** @param isForPeer [BULK-5] a chunk of the full size is not verified, because its receiver does that */
+  read(
+    hash: Hash,
+    allocate: (sizeBytes: number) => Buffer,
+    isForPeer?: boolean,
+  ): Promise<FileContents>
   /**
    * Returns the hash of `bytes`. They are compared with the `likely` chunk first if that was verified
    * recently, because it is then in the page cache, and reading it is faster than hashing.
@@ -92,14 +97,15 @@ export async function openChunkFiles(
       // A chunk that cannot be read says nothing about the caller's file.
       return (await isStoredAs(bytes, likely).catch(() => false)) ? likely : hashChunk(bytes)
     },
-    async read(hash, allocate) {
+    async read(hash, allocate, isForPeer) {
       await using file = await open(pathOf(hash), readFlags).catch(ignoreAbsent)
       if (!file) return { kind: 'absent' }
       const found = await file.stat()
       const { size, ino } = found
       const bytes = size > 0 && size <= limits.chunkBytes ? allocate(size) : undefined
       if (!bytes || (await readAll(file, bytes, 0)) !== size) return { kind: 'corrupt', ino }
-      if (checked.has(hash, found)) return { kind: 'valid', bytes }
+      if ((isForPeer && size === limits.chunkBytes) || checked.has(hash, found))
+        return { kind: 'valid', bytes }
       if ((await hashChunk(bytes)) !== hash) return { kind: 'corrupt', ino }
       if (size > smallChunkBytes) checked.add(hash, found)
       return { kind: 'valid', bytes }

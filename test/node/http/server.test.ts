@@ -6,6 +6,7 @@ import { Agent, request as open, type ClientRequest, type IncomingMessage } from
 import { connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { socketGate } from '../../../node/http/authentication.ts'
+import { canReadInThread } from '../../../node/http/body-thread.ts'
 import { startServer, type ApiBounds, type ApiServer } from '../../../node/http/server.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -427,5 +428,32 @@ t(
     assert.ok(result.status === 204 || result.error.startsWith('stopping'), result.text)
     await stopping
     await assert.rejects(ask('GET', '/v1/info'), /ENOENT/)
+  },
+)
+
+t(
+  '[BULK-4] a chunk that another thread reads is verified, and its client may stall or leave',
+  async (ctx) => {
+    const { ask, begin, server, log } = await run(ctx, { stopMs: 1 })
+    const chunk = Buffer.alloc(limits.chunkBytes, 'content')
+    const target = `/v1/chunks/${sha256Hex(chunk)}`
+    const headers = { connection: 'close', 'content-length': chunk.length }
+    await eventually(() => canReadInThread({ method: 'PUT', headers, socket: {} } as never))
+    const half = async (): Promise<ClientRequest> => {
+      const sent = begin('PUT', target, headers).on('error', () => {})
+      await new Promise((resolve) => sent.write(chunk.subarray(0, chunk.length / 2), resolve))
+      return sent
+    }
+    const [leaving, stalled] = [await half(), await half()]
+    assert.equal((await ask('PUT', target, chunk, headers)).status, 204)
+    assert.match(
+      (await ask('PUT', target, Buffer.alloc(chunk.length), headers)).error,
+      /another hash/,
+    )
+    leaving.destroy()
+    await eventually(() => server.counters()['api_aborted'] === 1)
+    await server.stop()
+    await eventually(() => stalled.destroyed && server.counters()['api_aborted'] === 2)
+    assert.equal([server.counters()['api_refused_malformed'], log], [1, []])
   },
 )

@@ -327,3 +327,17 @@ t('requests that are not canonical, empty, too long or repeat a chunk are refuse
     assert.equal(codeOf(error), 'REQUEST_REFUSED')
   }
 })
+
+t(
+  '[BULK-5] a sender verifies a large chunk at the second request, and removes a corrupt one',
+  async (ctx) => {
+    const [home, host] = [await openSite(ctx), await openSite(ctx)]
+    const content = Buffer.alloc(limits.chunkBytes, 'sent unverified')
+    const [tree, hash] = [await snapshotOf(ctx, home, { content }), sha256Hex(content)]
+    writeFileSync(chunkFile(home, hash), content.fill(0, 0, 1))
+    const wire = wireTo(home.store)
+    await assert.rejects(fetchTree(into(host, tree, wire)), /does not have chunk/)
+    assert.equal(wire.asked.filter((one) => one === hash).length, 2)
+    assert.equal([await home.store.has(hash), await host.store.has(hash)], [false, false])
+  },
+)
