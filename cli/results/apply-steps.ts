@@ -11,6 +11,7 @@ import {
   renameSync,
   rmdirSync,
   rmSync,
+  statSync,
   symlinkSync,
   unlinkSync,
   utimesSync,
@@ -25,6 +26,7 @@ import {
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { ownUmask, resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
+import { noteResult } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
 import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
@@ -179,7 +181,11 @@ function publisherOf(
   const time = utimeOf(file.modifiedEpochUs ?? nowEpochUs)
   utimesSync(part, time, time)
   setMode(part, mode)
-  return () => replaceWith(part)
+  return () => {
+    const written = file.chunks && statSync(part, { bigint: true })
+    replaceWith(part)
+    if (written) noteResult(merge.context.terminal, location, written, file.chunks)
+  }
 }
 
 /** A link also receives what a local program still writes to the file. */

@@ -48,6 +48,7 @@ import type { LiveLine } from '../base/progress.ts'
 import { hashChunks } from './hash-chunks.ts'
 import { readLink } from './links.ts'
 import { isLink, resolveLinks, withDirectoriesAbove } from './local-paths.ts'
+import type { Hashes } from './share/file-hashes.ts'
 
 /** An input, and the directory to which its path is relative. */
 export interface PlacedInput extends InputOption {
@@ -144,6 +145,7 @@ export async function hashInputs(
   found: readonly FoundFile[],
   chunks: Map<Hash, ChunkLocation>,
   line: LiveLine,
+  cache?: Hashes,
 ): Promise<ManifestFile[]> {
   const total = totalBytes(found)
   const files: ManifestFile[] = []
@@ -153,7 +155,7 @@ export async function hashInputs(
     line.transfer('reading', Math.min(done, total), total)
   }
   for (const file of found) {
-    if (file.sizeBytes > bundledBytesMax) files.push(await hashFile(file, chunks, onBytes))
+    if (file.sizeBytes > bundledBytesMax) files.push(await hashFile(file, chunks, onBytes, cache))
     else {
       const isCached = cachedBytes + file.sizeBytes <= cachedBytesMax
       if (isCached) cachedBytes += file.sizeBytes
@@ -372,10 +374,17 @@ async function hashFile(
   { source, ...file }: FoundFile,
   locations: Map<Hash, ChunkLocation>,
   onBytes: (bytes: number) => void,
+  cache: Hashes | undefined,
 ): Promise<ManifestFile> {
   await using handle = await open(source, 'r')
-  const chunks = await hashChunks(handle, file.sizeBytes, onBytes)
+  const stats = await handle.stat({ bigint: true })
+  // Of a growing file, only the listed part is sent.
+  const isWhole = Number(stats.size) === file.sizeBytes
+  const known = isWhole ? cache?.get(source, stats) : undefined
+  const chunks = known ?? (await hashChunks(handle, file.sizeBytes, onBytes))
   if (!chunks) throw inputChangedError(source)
+  if (known) onBytes(file.sizeBytes)
+  else if (isWhole) cache?.set(source, stats, chunks)
   for (const [index, hash] of chunks.entries()) {
     const [start, bytes] = [index * limits.chunkBytes, chunkLength(file.sizeBytes, index)]
     if (!locations.has(hash)) locations.set(hash, { kind: 'file', path: source, start, bytes })

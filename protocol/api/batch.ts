@@ -1,5 +1,6 @@
 // Response types of the local API for the batch commands.
 
+import type { Hash } from '../base/ids.ts'
 import type { Lookup } from '../rules/jobs/data/lookups.ts'
 import type { Uploads } from '../rules/jobs/data/upload-text.ts'
 import type { DirectoryMode, ManifestLink } from '../rules/jobs/file-attributes.ts'
@@ -87,6 +88,8 @@ export interface ResultTree {
     readonly executable: boolean
     /** Identifies the content: SHA-256 of the comma-separated text of its chunk hashes. */
     readonly digest: string
+    /** Those hashes, if there are several. Absent up to version 0.5.0. */
+    readonly chunks?: readonly Hash[]
     /** Modification time. Absent if the host did not send it. */
     readonly modifiedEpochUs?: number
     /** Status change time by the host's clock, and permission bits. Absent likewise. */

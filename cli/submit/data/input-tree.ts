@@ -22,6 +22,7 @@ import {
 import { resolveLinks } from '../local-paths.ts'
 import { printNote } from '../notes.ts'
 import { gitIgnored, gitIgnoredText } from '../secrets/git-ignored.ts'
+import { openHashes } from '../share/file-hashes.ts'
 import { openPathRules } from '../share/path-rules.ts'
 import { credentialsNamedMax } from '../share/private-paths.ts'
 import { checkSpoolLimit } from '../spool-limit.ts'
@@ -49,7 +50,9 @@ export async function readInputTree(
   await checkSpoolLimit(context, sizeBytes)
   await beforeReading?.(sizeBytes)
   const chunks = new Map<Hash, ChunkLocation>()
-  const manifest = { ...found, files: await hashInputs(found.files, chunks, line) }
+  const cache = openHashes(`inputs ${local[0]?.from}`, context.terminal)
+  const manifest = { ...found, files: await hashInputs(found.files, chunks, line, cache) }
+  cache.save()
   return data ? packWithData(data, { manifest, chunks }, line) : packSnapshot(manifest, chunks)
 }
 

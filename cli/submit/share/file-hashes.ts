@@ -1,7 +1,7 @@
 // Hashes files chunk by chunk, and caches the hashes of unchanged files.
 //
 // Invariant: a hash is cached only if the file was not modified recently, so that no later change
-// is missed.
+// is missed. A result is the exception, because its modification time is older than any later change.
 
 import {
   mkdirSync,
@@ -32,6 +32,7 @@ const lockWaitMs = 3_600_000
 const cacheBytesMin = 16 * 2 ** 20
 export const cacheFilesMin = 200
 const cachedRootsMax = 1_024
+const largeFileKey = 'large file '
 
 /** Returns whether the error means that the file does not exist or was removed. */
 export function isMissingFile(error: unknown): boolean {
@@ -111,7 +112,7 @@ export async function digestNow(path: string): Promise<string | undefined> {
   }
 }
 
-interface Hashes {
+export interface Hashes {
   get(path: string, stats: BigIntStats): readonly Hash[] | undefined
   set(path: string, stats: BigIntStats, hashes: readonly Hash[]): void
   save(): void
@@ -129,7 +130,7 @@ export function openHashes(root: string, terminal: Pick<Terminal, 'env' | 'nowEp
   return {
     get(path, stats) {
       const key = keyOf(path, stats)
-      const hashes = cached.get(key)
+      const hashes = cached.get(key) ?? largeFileHashes(terminal, path, stats)
       if (hashes) fresh.set(key, hashes)
       return hashes
     },
@@ -138,6 +139,7 @@ export function openHashes(root: string, terminal: Pick<Terminal, 'env' | 'nowEp
       fresh.set(keyOf(path, stats), hashes)
       bytes += Number(stats.size)
       changed = true
+      noteLargeFile(terminal, path, stats, hashes)
     },
     save() {
       if (!changed || (bytes < cacheBytesMin && fresh.size < cacheFilesMin)) return
@@ -146,9 +148,45 @@ export function openHashes(root: string, terminal: Pick<Terminal, 'env' | 'nowEp
   }
 }
 
+/** A large file also has its own entry, which the jobs of all directories find. */
+function largeFileHashes(terminal: Pick<Terminal, 'env'>, path: string, stats: BigIntStats) {
+  if (stats.size < cacheBytesMin) return undefined
+  return readCacheFile<Record<string, Hash[]>>(terminal, largeFileKey + path)?.[fileVersion(stats)]
+}
+
+function noteLargeFile(
+  terminal: Pick<Terminal, 'env'>,
+  path: string,
+  stats: BigIntStats,
+  hashes: readonly Hash[],
+): void {
+  if (stats.size < cacheBytesMin) return
+  writeCacheFile(terminal, largeFileKey + path, { [fileVersion(stats)]: hashes })
+}
+
+/**
+ * Caches the hashes of a result that has just been renamed to `path`, so that the next job need not
+ * read it.
+ *
+ * @param written its status under its private name
+ */
+export function noteResult(
+  terminal: Pick<Terminal, 'env'>,
+  path: string,
+  written: BigIntStats,
+  hashes: readonly Hash[],
+): void {
+  const stats = statSync(path, { bigint: true, throwIfNoEntry: false })
+  if (!stats || written.mtimeNs >= written.ctimeNs) return
+  const isSame = (['ino', 'size', 'mtimeNs'] as const).every((key) => stats[key] === written[key])
+  if (isSame) noteLargeFile(terminal, path, stats, hashes)
+}
+
 function cachePath({ env }: Pick<Terminal, 'env'>, key: string): string {
+  // Many large files must not evict the entries of directories.
+  const kind = key.startsWith(largeFileKey) ? 'file-hashes' : 'hashes'
   const caches = env['XDG_CACHE_HOME'] || join(env['HOME'] || homedir(), '.cache')
-  return join(caches, 'gridnode', 'hashes', `${sha256Hex(key).slice(0, 32)}.json`)
+  return join(caches, 'gridnode', kind, `${sha256Hex(key).slice(0, 32)}.json`)
 }
 
 /** Waits while another command computes the entry. Without the lock, both compute it. */

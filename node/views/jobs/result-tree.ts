@@ -80,12 +80,13 @@ export async function resultTree(parts: TreeParts, job: JobId, query: RunQuery):
         uploads: { url: data.out_to.url, ...withUpload(undefined, task.task, task.report.upload) },
       }),
     files: timed.map((file) => {
-      const { chunks: _, executable, ...attributes } = file
+      const { chunks, executable, ...attributes } = file
       const [redirection, givenLines] = [redirections(file.path), lines.get(file.path)]
       return {
         ...attributes,
         executable: executable === 1,
         digest: digestOf(file),
+        ...(chunks.length > 1 && { chunks }),
         ...(redirection && { redirection }),
         ...(givenLines && { givenLines }),
       }
