@@ -13,6 +13,7 @@ import type { GossipTopic, GossipVerdict, Network } from './net/interface.ts'
 import { startNetwork } from './net/network.ts'
 import { membersOf } from './self.ts'
 import type { Serving } from './serving.ts'
+import { loadAddon } from './system/addon.ts'
 import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 import type { ClockWatch } from './time/clock-watch.ts'
@@ -43,6 +44,8 @@ export async function openNetwork(
   }: { loop: Loop; serving: Serving; watchers: Watchers; inbox: Inbox },
 ): Promise<Network> {
   const { config, keys, self, logger, options, time } = parts
+  const addon = loadAddon()
+  if (!addon.ok) logger.info('the native addon is not available', addon.refusal)
   const network = await startNetwork({
     site: self.site,
     networkSecret: keys.network.secretKey,

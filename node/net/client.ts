@@ -185,7 +185,14 @@ export function stripedPoolOf(parts: Omit<ClientParts, 'striped'>): StripedPool 
         signal,
         bytesPerMs: rate && rate / 1_000,
         bandwidth: traffic.bandwidth,
-        openStream: () => openStream(connection, protocols.striped, signal),
+        // A relay allows few channels, which are needed for the data.
+        openStream: () =>
+          openStream(
+            connection,
+            isRelayed ? protocols.striped : [protocols.credited, protocols.striped],
+            signal,
+          ),
+        hasCreditChannel: ({ protocol }) => protocol === protocols.credited,
         openChannel: (connect, closed) => dialer.openChannel(peer, connection, connect, closed),
         channelsMax: isRelayed ? bounds.relayedChannelsPerSession : undefined,
       })

@@ -29,6 +29,8 @@ export interface Protocols {
   readonly channel: string
   /** Sessions of striped transfers. */
   readonly striped: string
+  /** Like `striped`, but with a channel for the credits. */
+  readonly credited: string
   readonly relay: string
   readonly join: string
 }
@@ -40,6 +42,7 @@ export function protocolsOf(federation: string): Protocols {
     fetch: `/gridnode/${federation}/fetch/1`,
     channel: `/gridnode/${federation}/fetch/2`,
     striped: `/gridnode/${federation}/fetch/3`,
+    credited: `/gridnode/${federation}/fetch/4`,
     relay: `/gridnode/${federation}/relay/1`,
     join: joinProtocol(federation),
   }
@@ -159,7 +162,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
   await serveFetches(protocols.channel, parts.channels)
   let sessions = 0
   await libp2p.handle(
-    protocols.striped,
+    [protocols.credited, protocols.striped],
     forMembers((stream, from) => {
       const isBusy = sessions >= bounds.stripedSessionsServedMax
       if (isBusy) counters.add('stripedSessionsRefused')
@@ -167,6 +170,7 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       const served = serveStriped(stream, {
         bounds,
         counters,
+        hasCreditChannel: stream.protocol === protocols.credited,
         channels: isBusy ? undefined : parts.channels,
         open: (header, signal, connections) =>
           metered(from, header, {

@@ -18,7 +18,7 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../protocol/rules/jobs/manifest.ts'
-import { clock } from '../system/clock.ts'
+import { clock, type Timer } from '../system/clock.ts'
 import { codeOf, messageOf } from '../system/failure.ts'
 import { recycleSharedBuffer, takeSharedBuffer } from '../system/shared-buffers.ts'
 import { chunksHashedTogether } from '../web/chunk-hash.ts'
@@ -74,6 +74,7 @@ const slackMs = 60_000
 const wideRequestsMax = 3
 const narrowBuffers = 3
 let requestsInProgress = 0
+const heldMsMax = 1_000
 /** Chunks up to this size get their own buffers and are stored in batches. */
 const smallBytesMax = 64 * 1024
 const smallBatchSize = 64
@@ -365,6 +366,7 @@ async function receiveBatch(
     storeChunk(state, hash, bytes).catch((error: unknown) => void failures.push(error))
   const slots: { readonly buffer: Buffer; busy: Promise<void> }[] = []
   const slotsMax = requestsInProgress++ < wideRequestsMax ? chunksHashedTogether : narrowBuffers
+  const group = openGroup(slotsMax)
   let unavailable: StagingError | undefined
   try {
     for (const hash of batch) {
@@ -390,16 +392,34 @@ async function receiveBatch(
       if (failures.length > 0) break
       const bytes = slot.buffer.subarray(0, content)
       await reader.fill(bytes)
-      slot.busy = store(hash, bytes)
+      slot.busy = group.join().then(() => store(hash, bytes))
     }
+    group.release()
     if (failures.length === 0) await reader.end()
   } finally {
+    group.release()
     await Promise.all([...small, ...slots.map((slot) => slot.busy)])
     requestsInProgress--
   }
   for (const { buffer } of slots) recycleSharedBuffer(buffer)
   if (failures.length > 0) throw failures[0]
   if (unavailable) throw unavailable
+}
+
+/** Holds chunks until `size` have arrived, because they are hashed faster together. */
+function openGroup(size: number): { join(): Promise<void>; release(): void } {
+  const held: (() => void)[] = []
+  let timer: Timer | undefined
+  const release = (): void => {
+    timer?.stop()
+    for (const resume of held.splice(0)) resume()
+  }
+  const join = (): Promise<void> =>
+    new Promise((resolve) => {
+      if (held.push(resolve) === 1) timer = clock.after(heldMsMax, release)
+      if (held.length === size) release()
+    })
+  return { join, release }
 }
 
 async function storeChunk(state: FetchState, hash: Hash, bytes: Buffer): Promise<void> {

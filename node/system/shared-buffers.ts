@@ -11,21 +11,26 @@ const keptMs = 10_000
 const free: Buffer[] = []
 /** V8 does not count shared memory when it decides to collect. Untouched pages cost no memory. */
 const ballast = new WeakMap<Buffer, Buffer>()
-let expiry: AbortSignal | undefined
+let [allocated, isWatched, wasUsed] = [0, false, false]
 
 /** The buffer may contain the data of an earlier caller. */
 export function takeSharedBuffer(): Buffer {
   if (free.length > 0) return free.pop()!
   const buffer = Buffer.from(new SharedArrayBuffer(limits.chunkBytes))
-  ballast.set(buffer, Buffer.allocUnsafeSlow(buffer.length))
+  if (++allocated > freeMax) ballast.set(buffer, Buffer.allocUnsafeSlow(buffer.length))
   return buffer
 }
 
 export function recycleSharedBuffer(buffer: Buffer): void {
   if (free.length < freeMax) free.push(buffer)
-  if (expiry?.aborted === false) return
-  expiry = clock.deadline(keptMs)
-  expiry.addEventListener('abort', () => (free.length = 0), { once: true })
+  wasUsed = true
+  if (!isWatched) releaseWhenIdle()
+}
+
+function releaseWhenIdle(): void {
+  ;[isWatched, wasUsed] = [wasUsed, false]
+  if (isWatched) clock.deadline(keptMs).addEventListener('abort', releaseWhenIdle, { once: true })
+  else free.length = 0
 }
 
 export function isShared(bytes: Uint8Array): boolean {

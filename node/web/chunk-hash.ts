@@ -74,7 +74,8 @@ export function openChunkHasher(hasher = withoutAddon): HashChunk {
     const waiting = { ...Promise.withResolvers<Hash>(), bytes }
     queue.push(waiting)
     expected = Math.min(hasher.lanes, Math.max(expected, ++pending))
-    advance()
+    // Chunks that arrive in one turn of the event loop form one batch.
+    process.nextTick(advance)
     return waiting.promise
   }
 }

@@ -211,6 +211,7 @@ export const counterGroups: readonly CounterGroup[] = [
       channelsServed: 'large files sent over a dedicated connection',
       channelsFailed: 'dedicated connections that could not be opened',
       stripesServed: 'connections accepted for striped transfers',
+      creditChannelsServed: 'connections accepted for the credits of striped transfers',
       stripedSessionsFailed: 'striped transfers that fell back to a single stream',
       stripedSessionsRefused: 'striped transfers that were refused at the limit on sessions',
       fetchKeepAlives: 'keepalives while a file was not ready yet',

@@ -8,6 +8,7 @@ import { frameKind, frameOf } from '../frames.ts'
 export const blockBytes = 128 * 1024
 export const stripesMax = 16
 export const numberBytes = 4
+export const controlFrameBytesMax = 4_096
 
 /** The reader's permission to send, which also acknowledges blocks and measures the round trip. */
 export interface Credit {

@@ -7,14 +7,15 @@
 import { clock, type Timer } from '../../system/clock.ts'
 import { readError } from '../exchange.ts'
 import { failure } from '../failure.ts'
-import { frameKind, frameOf, readBody, readHeader } from '../frames.ts'
+import { frameKind, frameOf, readBody, readHeader, type FrameSource } from '../frames.ts'
 import type { NetBounds } from '../limits.ts'
-import type { ReadingPipe } from '../pipe.ts'
+import type { ReadingPipe, WritingPipe } from '../pipe.ts'
 import { readCount } from './bulk.ts'
 import { ticketBytes } from './channel.ts'
-import { openReadingPipe, type Channel } from './socket-pipe.ts'
+import { openReadingPipe, openWritingPipe, type Channel } from './socket-pipe.ts'
 import {
   blockBytes,
+  controlFrameBytesMax,
   creditFrame,
   numberBytes,
   parseBlockNumber,
@@ -28,6 +29,7 @@ interface ReaderParts {
   readonly bounds: NetBounds
   readonly control: Control
   readonly tickets: readonly Uint8Array[]
+  readonly creditTicket: Uint8Array | undefined
   readonly window: TransferWindow
   /** Returns the site's bandwidth limit in bytes per second. */
   readonly bandwidth: () => number | undefined
@@ -36,14 +38,16 @@ interface ReaderParts {
 
 /** Credits double as probes of the round trip, so they are also sent when no data arrives. */
 const creditGapMs = 20
-const controlFrameBytesMax = 4_096
+/** The stream also gets a credit this often, because the server takes its silence for a failure. */
+const streamGapMs = 1_000
 
-export async function readTickets(control: Control): Promise<Uint8Array[]> {
+/** @param extra the number of tickets that are not for data */
+export async function readTickets(control: Control, extra: number): Promise<Uint8Array[]> {
   const frame = await readHeader(control, controlFrameBytesMax)
   if (!frame) throw failure('broken', 'the stream ended before the first frame')
   if (frame.kind === frameKind.error) await readError(control, frame.bytes)
   const length = frame.bytes / ticketBytes
-  const isCount = Number.isInteger(length) && length >= 1 && length <= stripesMax
+  const isCount = Number.isInteger(length) && length > extra && length <= stripesMax + extra
   if (frame.kind !== frameKind.channel || !isCount) {
     throw failure('malformed', `expected tickets, got ${frame.bytes} bytes of kind ${frame.kind}`)
   }
@@ -70,6 +74,8 @@ export class StripedReader {
   /** The byte count of the current response, once its end frame has arrived. */
   #count: number | undefined
   #isReading = false
+  #credits: WritingPipe | undefined
+  #streamUsedMs = -Infinity
   #timers: readonly Timer[] = []
   #wake = (): void => undefined
 
@@ -78,7 +84,8 @@ export class StripedReader {
   }
 
   async start(): Promise<void> {
-    this.#readControl().catch((error: unknown) => this.#fail(error))
+    this.#readControl(this.#parts.control).catch((error: unknown) => this.#fail(error))
+    this.#useCreditChannel().catch((error: unknown) => this.#fail(error))
     await Promise.any(this.#openChannels()).catch((error: AggregateError) => {
       throw error.errors[0]
     })
@@ -135,7 +142,8 @@ export class StripedReader {
     if (this.closed.aborted) return
     for (const timer of this.#timers) timer.stop()
     this.#closing.abort(reason)
-    for (const pipe of this.#pipes) pipe.abort(failure('aborted', 'the session has ended'))
+    for (const pipe of [...this.#pipes, this.#credits])
+      pipe?.abort(failure('aborted', 'the session has ended'))
     this.#wake()
   }
 
@@ -165,6 +173,16 @@ export class StripedReader {
     })
   }
 
+  /** [BULK-6] Without this channel, credits use the stream. */
+  async #useCreditChannel(): Promise<void> {
+    const { bounds, creditTicket, openChannel } = this.#parts
+    const channel = creditTicket && (await openChannel(creditTicket).catch(() => undefined))
+    if (!channel) return
+    if (this.closed.aborted) return void channel.socket.destroy()
+    this.#credits = openWritingPipe(channel.socket.setNoDelay(), bounds)
+    await this.#readControl(openReadingPipe(channel, bounds))
+  }
+
   #allowedBlocks(): number {
     const { bandwidth, bounds, window } = this.#parts
     // Blocks that wait for a lost packet are buffered, and do not count as in flight. With a
@@ -183,16 +201,21 @@ export class StripedReader {
   }
 
   #grant(): void {
-    const { control } = this.#parts
-    if (!control.isWritable()) return
+    const [{ control }, nowMs] = [this.#parts, clock.monotonicMs()]
+    const pipe = this.#credits ?? control
+    if (!pipe.isWritable()) return
     this.#blockLimit = Math.max(this.#blockLimit, this.#allowedBlocks())
-    const stamp = clock.monotonicMs() >>> 0
+    const stamp = nowMs >>> 0
     const frame = creditFrame({ stamp, blockLimit: this.#blockLimit, received: this.#received })
+    pipe.write(frame).catch((error: unknown) => this.#fail(error))
+    if (pipe === control || nowMs - this.#streamUsedMs < streamGapMs || !control.isWritable())
+      return
+    this.#streamUsedMs = nowMs
     control.write(frame).catch((error: unknown) => this.#fail(error))
   }
 
-  async #readControl(): Promise<void> {
-    const { control, window } = this.#parts
+  async #readControl(control: FrameSource): Promise<void> {
+    const { window } = this.#parts
     for (;;) {
       const frame = await readHeader(control, controlFrameBytesMax)
       if (!frame) throw failure('broken', 'the server closed the striped transfer')
@@ -206,6 +229,8 @@ export class StripedReader {
         throw failure('malformed', `unexpected frame of kind ${frame.kind} in a striped transfer`)
       }
       const { stamp, blocks } = parseSent(await readBody(control, frame.bytes))
+      // Responses on the stream must not hide a credit channel that has stalled.
+      if (this.#credits && control === this.#parts.control) continue
       this.#sent = blocks
       this.#responses += 1
       if (!this.#isReading) continue

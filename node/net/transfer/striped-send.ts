@@ -4,6 +4,7 @@
 // Invariants: the sender buffers one block per channel, and one more. It serves one request of a
 // session at a time. The channels close with the stream, and the stream closes with any channel.
 
+import type { Socket } from 'node:net'
 import { clock } from '../../system/clock.ts'
 import { copyBytes } from '../../system/shared-buffers.ts'
 import { errorFrameOf } from '../exchange.ts'
@@ -13,8 +14,16 @@ import type { NetBounds } from '../limits.ts'
 import type { WritingPipe } from '../pipe.ts'
 import { endFrame } from './bulk.ts'
 import type { ChannelOffer } from './channel.ts'
-import { openWritingPipe } from './socket-pipe.ts'
-import { blockBytes, numberBytes, parseCredit, sentFrame, type Credit } from './striped-frames.ts'
+import { openInbox } from './receive-buffer.ts'
+import { openReadingPipe, openWritingPipe } from './socket-pipe.ts'
+import {
+  blockBytes,
+  controlFrameBytesMax,
+  numberBytes,
+  parseCredit,
+  sentFrame,
+  type Credit,
+} from './striped-frames.ts'
 import type { Control } from './thread-streams.ts'
 
 interface SenderOptions {
@@ -71,6 +80,23 @@ export class StripedSender {
     }
   }
 
+  /** [BULK-6] Reads the credit channel. The reader ends the session if it closes. */
+  async serveCredits(socket: Socket): Promise<void> {
+    const [{ bounds, count }, inbox] = [this.#options, openInbox()]
+    socket.setNoDelay().on('data', (bytes: Buffer) => void (inbox.push(bytes) || socket.pause()))
+    const [from, to] = [openReadingPipe({ socket, inbox }, bounds), openWritingPipe(socket, bounds)]
+    count('creditChannelsServed')
+    try {
+      for (;;) {
+        const frame = await readHeader(from, controlFrameBytesMax)
+        if (frame?.kind !== frameKind.credit) return void socket.destroy()
+        await to.write(this.#acceptCredit(await readBody(from, frame.bytes)))
+      }
+    } catch (error) {
+      socket.destroy(error as Error)
+    }
+  }
+
   close(): void {
     this.#closing.abort(failure('broken', 'the striped transfer has ended'))
     for (const { pipe } of this.#stripes) pipe.abort(failure('aborted', 'the session has ended'))
@@ -93,12 +119,16 @@ export class StripedSender {
     this.#wake()
   }
 
+  /** Returns the response. A credit on the stream may arrive after a newer one on the channel. */
+  #acceptCredit(body: Uint8Array): Uint8Array {
+    const credit = parseCredit(body)
+    if (credit.blockLimit >= this.#credit.blockLimit) this.#credit = credit
+    this.#wake()
+    return sentFrame({ stamp: credit.stamp, blocks: this.#sent })
+  }
+
   async #handle(kind: number, body: Uint8Array): Promise<void> {
-    if (kind === frameKind.credit) {
-      this.#credit = parseCredit(body)
-      this.#wake()
-      return this.#control.write(sentFrame({ stamp: this.#credit.stamp, blocks: this.#sent }))
-    }
+    if (kind === frameKind.credit) return this.#control.write(this.#acceptCredit(body))
     if (kind !== frameKind.text || this.#isResponding) {
       throw failure('malformed', `unexpected frame of kind ${kind} in a striped transfer`)
     }

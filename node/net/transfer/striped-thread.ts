@@ -39,6 +39,7 @@ interface SessionOptions {
   /** Returns the site's bandwidth limit in bytes per second. */
   readonly bandwidth: () => number | undefined
   readonly openStream: () => Promise<Stream>
+  readonly hasCreditChannel: (stream: Stream) => boolean
   readonly openChannel: (connect: ChannelConnector, signal: AbortSignal) => Promise<unknown>
   /** Default: as many as the server offers. */
   readonly channelsMax?: number | undefined
@@ -47,6 +48,7 @@ interface SessionOptions {
 }
 
 interface StripedServeOptions extends Omit<ServeOptions, 'open'> {
+  readonly hasCreditChannel: boolean
   /** `connections` returns the number of open channels. */
   open(header: string, signal: AbortSignal, connections: () => number): AsyncIterable<Uint8Array>
 }
@@ -60,7 +62,7 @@ let lastId = 0
  * @throws if the reader violates the protocol or disconnects
  */
 export async function serveStriped(stream: Stream, options: StripedServeOptions): Promise<void> {
-  const { bounds, channels } = options
+  const { bounds, channels, hasCreditChannel } = options
   const control = openPipe(stream, bounds)
   if (!channels) {
     await control.write(errorFrameOf(failure('busy', 'too many striped transfers'), bounds))
@@ -70,13 +72,15 @@ export async function serveStriped(stream: Stream, options: StripedServeOptions)
   // A failure of the thread is reported by `send`.
   const accept = (raw: Duplex): void =>
     void thread.call('accept', id, moveStream(raw)).catch(() => undefined)
-  const offers = Array.from({ length: stripesMax }, () => channels.delegate(accept))
+  const offers = Array.from({ length: stripesMax + Number(hasCreditChannel) }, () =>
+    channels.delegate(accept),
+  )
   const tickets = offers.map(({ ticket }) => new Uint8Array(ticket))
   openCalls(port1, sourceCalls(control, options, closing.signal))
   try {
     await Promise.all([
       control.write(frameOf(frameKind.channel, Buffer.concat(tickets))),
-      thread.call('send', port2, { id, bounds, tickets }),
+      thread.call('send', port2, { id, bounds, ...splitTickets(tickets, hasCreditChannel) }),
     ])
     await control.finish()
   } catch (error) {
@@ -132,7 +136,8 @@ function sourceCalls(
 export async function openStripedSession(options: SessionOptions): Promise<StripedSession> {
   const { bounds, bytesPerMs } = options
   const sinceMs = clock.monotonicMs()
-  const control = openPipe(await options.openStream(), bounds)
+  const stream = await options.openStream()
+  const [control, hasCreditChannel] = [openPipe(stream, bounds), options.hasCreditChannel(stream)]
   const [id, closing, { port1, port2 }] = [++lastId, new AbortController(), new MessageChannel()]
   const closed = closing.signal
   closed.addEventListener('abort', () => port1.close())
@@ -150,12 +155,10 @@ export async function openStripedSession(options: SessionOptions): Promise<Strip
   } satisfies RouteCalls)
   const [ended, spare] = [once(closed, 'abort'), new Uint8Array(new SharedArrayBuffer(blockBytes))]
   try {
-    const tickets = (await orAborted(readTickets(control), options.signal)).slice(
-      0,
-      options.channelsMax,
-    )
+    const offered = await orAborted(readTickets(control, Number(hasCreditChannel)), options.signal)
+    const tickets = splitTickets(offered, hasCreditChannel, options.channelsMax)
     const path = { roundTripMs: clock.monotonicMs() - sinceMs, bytesPerMs }
-    thread.call('receive', port2, { id, bounds, tickets }, path, spare).catch(fail)
+    thread.call('receive', port2, { id, bounds, ...tickets }, path, spare).catch(fail)
     await orAborted(call('start'), options.signal)
   } catch (error) {
     throw fail(options.signal.aborted ? failure('broken', 'no session in time', error) : error)
@@ -192,6 +195,11 @@ export async function openStripedSession(options: SessionOptions): Promise<Strip
       }
     },
   }
+}
+
+function splitTickets(all: readonly Uint8Array[], hasCreditChannel: boolean, max?: number) {
+  const tickets = all.slice(Number(hasCreditChannel)).slice(0, max)
+  return { tickets, creditTicket: hasCreditChannel ? all[0] : undefined }
 }
 
 function connectorOf(id: number, ticket: Uint8Array, ended: Promise<unknown>): ChannelConnector {

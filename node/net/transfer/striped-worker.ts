@@ -27,6 +27,7 @@ interface Session {
   readonly id: number
   readonly bounds: NetBounds
   readonly tickets: readonly Uint8Array[]
+  readonly creditTicket: Uint8Array | undefined
 }
 
 /** What the main thread does for a sender. */
@@ -59,7 +60,7 @@ const readers = new Map<number, { bounds: NetBounds; channels: Map<string, Chann
 
 const functions = {
   /** Returns when the reader ends the session. */
-  async send(port: MessagePort, { id, bounds, tickets }: Session): Promise<void> {
+  async send(port: MessagePort, { id, bounds, tickets, creditTicket }: Session): Promise<void> {
     const call = openCalls<SourceCalls>(port, {})
     const [listener, streams] = [openChannelListener(bounds), [] as Duplex[]]
     senders.set(id, (stream) => {
@@ -74,6 +75,8 @@ const functions = {
         for (let pieces; (pieces = await call('next', connections())).length > 0;) yield* pieces
       },
     })
+    if (creditTicket)
+      void listener.offer(creditTicket).opened.then((socket) => sender.serveCredits(socket))
     try {
       await sender.run(tickets.map((ticket) => listener.offer(ticket)))
     } finally {

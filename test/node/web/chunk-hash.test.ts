@@ -43,7 +43,7 @@ t('concurrent chunks are hashed together, and a single one does not wait forever
   const chunks = [...chunksOf(9, limits.chunkBytes), ...chunksOf(1, 100)]
   assert.equal(await Promise.all(chunks.map(hash)), hashesOf(chunks))
   assert.equal(await hash(chunks[0]!), sha256Hex(chunks[0]!))
-  assert.equal(batches, [1, 8, 1, 1])
+  assert.equal(batches, [8, 1, 1, 1])
 })
 
 t(

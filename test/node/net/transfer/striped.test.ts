@@ -69,6 +69,7 @@ t(
       bytesPerMs: 1e12,
       bandwidth: () => undefined,
       openStream: () => connection.newStream(striped),
+      hasCreditChannel: () => false,
       async openChannel(connect, signal) {
         // A channel is opened by the thread, moved to it as a socket, or forwarded to it.
         const endpoint = endpointAt(connection.remoteAddr)!
@@ -138,6 +139,14 @@ t(
     assert.ok(inPlace > 8 * mebibyte)
   },
 )
+
+t('[BULK-6] a session has one channel for its credits', async (ctx) => {
+  const { a, b, fetch } = await pair(ctx, {})
+  a.network.prepare(b.name, Infinity)
+  await eventually(() => b.network.counters()['creditChannelsServed'] === 1)
+  for (const header of ['9', '1']) assert.equal(await fetch(header), await hashOf(pieces(header)))
+  assert.equal(b.network.counters()['creditChannelsServed'], 1)
+})
 
 t(
   '[BULK-3] concurrent transfers, striped or not, share the bandwidth limit of the sender or receiver',
