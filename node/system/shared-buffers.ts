@@ -39,5 +39,7 @@ export function isShared(bytes: Uint8Array): boolean {
 
 /** Like `target.set`, which is several times slower if either memory is shared. */
 export function copyBytes(source: Uint8Array, target: Uint8Array, offset: number): void {
-  if (source.length > 0) Buffer.prototype.fill.call(target, source, offset, offset + source.length)
+  if (source.length === 0) return
+  const view = Buffer.from(target.buffer, target.byteOffset, target.length)
+  view.fill(source, offset, offset + source.length)
 }

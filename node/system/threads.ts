@@ -87,7 +87,15 @@ export function openThread<Remote>(program: URL): Thread<Remote> {
     return thread
   }
   return {
-    isReady: () => (running ??= start()).isReady,
+    isReady() {
+      try {
+        return (running ??= start()).isReady
+      } catch (error) {
+        // The account has reached its limit on threads.
+        if (codeOf(error) === 'ERR_WORKER_INIT_FAILED') return false
+        throw error
+      }
+    },
     async call(name, ...args) {
       const thread = (running ??= start())
       thread.wasUsed = true

@@ -99,7 +99,7 @@ function sourceCalls(
   signal: AbortSignal,
 ): SourceCalls {
   const { counters } = options
-  let source: AsyncIterator<Uint8Array> | undefined
+  let source: AsyncIterator<Uint8Array, void> | undefined
   let connections = 0
   // Not awaited: the source may be in the middle of a read, and stops through its signal.
   signal.addEventListener('abort', () => void source?.return?.().catch(() => undefined))
@@ -161,7 +161,7 @@ export async function openStripedSession(options: SessionOptions): Promise<Strip
     thread.call('receive', port2, { id, bounds, ...tickets }, path, spare).catch(fail)
     await orAborted(call('start'), options.signal)
   } catch (error) {
-    throw fail(options.signal.aborted ? failure('broken', 'no session in time', error) : error)
+    throw fail(options.signal.aborted ? failure('timeout', 'no session in time', error) : error)
   }
   let connections = 1
   return {

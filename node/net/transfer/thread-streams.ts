@@ -58,9 +58,9 @@ function duplexOf(port: MessagePort): Duplex {
   const stream: Duplex = new Duplex({
     highWaterMark: 256 * 1024,
     read: () => wake(),
-    writev(chunks, done) {
+    writev(chunks, onWritten) {
       const pieces = chunks.map(({ chunk }) => new Uint8Array(chunk as Buffer))
-      call('push', pieces).then(() => done(), done)
+      call('push', pieces).then(() => onWritten(), onWritten)
     },
     // A session has no use for a half-closed channel.
     final: () => port.close(),
