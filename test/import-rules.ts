@@ -186,6 +186,8 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/real-program.ts',
     'node/system/program-file.ts',
     'node/system/decoding.ts',
+    'node/system/addon.ts',
+    'node/staging/buffer-pool.ts',
     'node/system/files.ts',
     'node/system/clock.ts',
     'node/system/waiting.ts',
