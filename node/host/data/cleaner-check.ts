@@ -86,7 +86,6 @@ export async function lackedLargeInputs(
     await stateOf(staged),
   ]
   if (state === 'removed') throw cleaned('input files of the task')
-  // A task can feign a conflict, but its user then gets no further chance to.
   const hasConflict =
     staged[0]!.isCopiedOnWrite && (await parts.workspace.marker(directory, [linkConflictName]))
   if (state === 'changed' || hasConflict) {

@@ -28,6 +28,7 @@ import type { Workspace } from '../../staging/workspace.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { sha256InPool } from '../../system/sha256.ts'
+import { openLinkConflicts } from '../files/link-conflicts.ts'
 import { filesDirectory } from '../files/staged-files.ts'
 import type { DirectoryPlan, SharedInputs } from '../job-directories.ts'
 import { probeOverlays, type OverlaySupport } from './overlay-check.ts'
@@ -42,7 +43,7 @@ export interface InputSharing {
   ): Promise<SharedInputs | undefined>
   /** [FILE-3] Returns undefined if the large inputs are written like the others. */
   linking(workspace: Workspace, plan: DirectoryPlan): Promise<DirectoryPlan['linking']>
-  /** Has this user's tasks copy their large inputs from now on. */
+  /** Has the later tasks of such a job copy their large inputs. */
   avoidLinks(plan: Pick<DirectoryPlan, 'tranche' | 'document'>): void
   /** Returns what the driver must know about a staged tranche. */
   submitted(tranche: TrancheId): Promise<Pick<Submission, 'inputTree' | 'hasLargeInputs'>>
@@ -71,7 +72,7 @@ const [entryBytes, pathFactor] = [8_192, 8]
 export function openInputSharing(parts: SharingParts): InputSharing {
   const { jobsDirectory, cache, driver, logger } = parts
   const [seenTrees, renamingUsers] = [new Set<string>(), new Set<string>()]
-  const conflictingUsers = new Set<string>()
+  const conflicts = openLinkConflicts()
   let support: Promise<OverlaySupport> | undefined
   const directoryOf = (id: TrancheId): string => join(jobsDirectory, treeDirectoryName(id))
   const remove = (id: TrancheId): Promise<void> => removeTree(directoryOf(id))
@@ -104,10 +105,11 @@ export function openInputSharing(parts: SharingParts): InputSharing {
       }
     },
     avoidOverlays: (plan) => remember(renamingUsers, userOf(plan)),
-    avoidLinks: (plan) => remember(conflictingUsers, userOf(plan)),
+    avoidLinks: (plan) => conflicts.add(userOf(plan), plan.document.name),
     async linking(workspace, plan) {
       if (!plan.large?.size) return undefined
-      if (isRecordedAndRepeatable(plan) && !conflictingUsers.has(userOf(plan))) return 'on_write'
+      if (isRecordedAndRepeatable(plan) && !conflicts.has(userOf(plan), plan.document.name))
+        return 'on_write'
       const spool = dirname(dirname(workspace.directory(plan.tranche.id, 0)))
       const manifest = sharedPartOf(plan.tranche.id, plan.manifest)
       return (await allowsOverlay(plan, manifest, spool)) ? undefined : 'at_start'

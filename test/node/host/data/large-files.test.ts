@@ -3,6 +3,7 @@
 
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { openFileIndex } from '../../../../node/host/files/file-index.ts'
+import { openLinkConflicts } from '../../../../node/host/files/link-conflicts.ts'
 import { loadTree } from '../../../../node/staging/stored-tree.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { lookupsVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -156,4 +157,20 @@ t('[FILE-6] a run is discarded if a shared file was changed or removed', async (
   const task = await stage(big)
   shell(task.directory, `rm -f data/big ${cache}/files/*`)
   assert.match(JSON.stringify(await task.collect()), /taskCollectFailed.*scratch cleaner/)
+})
+
+t('[FILE-6] a conflict concerns one job name for a week, and eight concern the user', () => {
+  let nowMs = 0
+  const conflicts = openLinkConflicts(() => nowMs)
+  const copying = () => [
+    conflicts.has('ada', 'a'),
+    conflicts.has('ada', 'z'),
+    conflicts.has('bob', 'a'),
+  ]
+  for (const name of 'aaaaaaaaab') conflicts.add('ada', name)
+  assert.equal(copying(), [true, false, false])
+  for (const name of 'cdefgh') conflicts.add('ada', name)
+  assert.equal(copying(), [true, true, false])
+  nowMs = 7 * 86_400_000
+  assert.equal(copying(), [false, false, false])
 })
