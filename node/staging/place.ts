@@ -3,7 +3,7 @@
 
 import { link, open, rm, symlink, unlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { modeOf, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   chunkLength,
   reservedName,
@@ -45,10 +45,6 @@ interface PlaceOptions {
 
 const fileConcurrency = 4
 const chunkConcurrency = 2
-
-export function modeOf(file: Pick<ManifestFile, 'executable' | 'mode'>): number {
-  return file.mode ?? (file.executable === 1 ? 0o755 : 0o644)
-}
 
 /** Some file systems have no hard links, and all limit their number. */
 export function linkFailed(error: unknown): never {

@@ -16,6 +16,7 @@ import {
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
+import { modeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   reservedName,
   sizeOf,
@@ -46,7 +47,7 @@ import {
 } from './confined.ts'
 import { openDiskReserve } from './disk-reserve.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
-import { modeOf, placeTree, type CachedInputs } from './place.ts'
+import { placeTree, type CachedInputs } from './place.ts'
 import { removeTree } from './removal.ts'
 import {
   placeSentinel,

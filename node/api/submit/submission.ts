@@ -154,7 +154,7 @@ async function retain(
   }
   const ownBytes = siteBytes > 0 ? ownInputBytes(document, document.inputs_bytes) : Infinity
   try {
-    // The usual case needs no separate pass over the chunks.
+    // The usual case does not look up the chunks twice.
     let retained = await retainInputs(uploads.storeFor(uploader), id, inputs).catch(
       ignoreStagingError,
     )

@@ -9,11 +9,12 @@
 import { chmod, chown, mkdir, rename, rmdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
+import { modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { removeTree } from '../../data/cache-tree.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
-import { modeOf, type CachedInputs } from '../../staging/place.ts'
+import type { CachedInputs } from '../../staging/place.ts'
 import {
   filesName,
   indexName,

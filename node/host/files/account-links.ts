@@ -1,5 +1,5 @@
 // [FILE-3] Passes hard links between the daemon and a job account. With `fs.protected_hardlinks`, only a
-// file's owner can link it, but whoever can write to two directories can move the link between them.
+// file's owner can link it, but any account that can write to two directories can move the link between them.
 //
 // Invariant: the exchange takes place below a directory that only the daemon can enter. The account
 // reaches it as the working directory of one command, so it learns no path into the cache.

@@ -5,7 +5,7 @@
 // before any of its bytes are used.
 
 import type { Stats } from 'node:fs'
-import { appendFile, mkdir, open, readFile, rm, writeFile } from 'node:fs/promises'
+import { appendFile, mkdir, open, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { decode, encode } from '../../../protocol/base/encoding.ts'
@@ -26,8 +26,12 @@ import { hashChunk } from '../../web/chunk-hash.ts'
 export interface UserFiles {
   /** Returns the name of a cache entry of this user. Each `variant` has its own inode. */
   nameOf(file: ManifestFile, variant: string): string
-  /** Records that the entry has this content while it has this status. */
-  add(name: string, file: ManifestFile, stats: Stats): Promise<void>
+  /**
+   * Records that the entry has this content while it has this status. A result is found only
+   * through the index, so its line must be durable.
+   * @throws ENOSPC and EDQUOT, for a result
+   */
+  add(name: string, file: ManifestFile, stats: Stats, isResult?: boolean): Promise<void>
   isUnchanged(name: string, stats: Stats): boolean
   /** As in the chunk store. A chunk that its receiver verifies is hashed only if its file has changed. */
   readInto(hash: Hash, buffer: Buffer, isForPeer?: boolean): Promise<number | undefined>
@@ -104,15 +108,16 @@ async function readUserFiles(
     count = 0
     for (const line of kept) insert(line)
     countMax = 2 * count + 10_000
-    if (kept.length === 0) await rm(path, { force: true })
-    else await writeFile(path, kept.map(textOf).join(''), { mode: 0o600 }).catch(ignoreFull)
+    if (kept.length === 0) return rm(path, { force: true })
+    await writeFile(`${path}.new`, kept.map(textOf).join(''), { mode: 0o600, flush: true })
+    await rename(`${path}.new`, path)
   }
   for (const text of (await readFile(path, 'utf8').catch(ignoreAbsent))?.split('\n') ?? []) {
     const decoded = decode(text, { bytesMax: manifestBytesMax })
     const line = decoded.ok ? shape.shaped(lineShape, decoded.value) : decoded
     if (line.ok) lines.set(line.value.name, line.value)
   }
-  await compact()
+  await compact().catch(ignoreFull)
   let written: Promise<unknown> = Promise.resolve()
   const isUnchanged = (name: string, { size, mtimeMs }: Stats): boolean =>
     lines.get(name)?.size === size && Math.abs(lines.get(name)!.time - mtimeMs) < 1
@@ -120,16 +125,18 @@ async function readUserFiles(
     isUnchanged,
     nameOf: ({ executable, sizeBytes, chunks }, variant) =>
       sha256Hex(JSON.stringify([scope, variant, executable, sizeBytes, chunks])),
-    add(name, file, { mtimeMs }) {
+    add(name, file, { mtimeMs }, isResult = false) {
       const chunks = file.chunks.map((hash) => hash.slice(0, keyDigits)).join('')
       const line = { name: name as Hash, size: file.sizeBytes, time: Math.round(mtimeMs), chunks }
       insert(line)
       const saved = written.then(async () => {
         await mkdir(directory, 0o700).catch(ignoring('EEXIST'))
-        await (count > countMax ? compact() : appendFile(path, textOf(line), { mode: 0o600 }))
+        await (count > countMax
+          ? compact()
+          : appendFile(path, textOf(line), { mode: 0o600, flush: isResult }))
       })
       written = saved.catch(() => undefined)
-      return saved.catch(ignoreFull)
+      return isResult ? saved : saved.catch(ignoreFull)
     },
     async readInto(hash, buffer, isForPeer) {
       for (const [line, index] of places.get(hash.slice(0, keyDigits))?.toReversed() ?? []) {
@@ -146,5 +153,5 @@ async function readUserFiles(
   }
 }
 
-/** A line that is not stored costs only a verification after the next restart. */
+/** An input that is not listed costs only a verification after the next restart. */
 const ignoreFull = ignoring('ENOSPC', 'EDQUOT')

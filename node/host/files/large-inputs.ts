@@ -33,7 +33,7 @@ export function isUsersFile(path: string): boolean {
   return isRootPath(path) || (!path.startsWith(reservedName) && !streamNames.includes(path))
 }
 
-/** Omits the files for which the cache has no room. @throws the errors of `obtainFiles` */
+/** Omits the files for which the cache has no free space. @throws the errors of `obtainFiles` */
 export async function obtainLargeInputs(
   staging: Staging,
   tree: InputTree,

@@ -3,11 +3,10 @@
 
 import type { BigIntStats } from 'node:fs'
 import { lstat, open, type FileHandle } from 'node:fs/promises'
-import { resultModeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { modeOf, resultModeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { readAll } from '../../staging/confined.ts'
 import { fileChanged } from '../../staging/external-files.ts'
-import { modeOf } from '../../staging/place.ts'
 import { splitFile } from '../../staging/split-file.ts'
 import type { LargeResults } from '../../staging/tree-builder.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
@@ -104,7 +103,7 @@ async function adopt(
     })
     return file
   } catch (error) {
-    if (!['cache_full', 'no_links'].includes(codeOf(error))) throw error
+    if (!['cache_full', 'no_links', 'ENOSPC', 'EDQUOT'].includes(codeOf(error))) throw error
     logger.info('a large result is copied to the spool', {
       tranche: tranche.id,
       why: messageOf(error),

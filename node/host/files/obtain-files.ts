@@ -20,7 +20,7 @@ import type { UserFiles } from './file-index.ts'
 interface ObtainOptions {
   /** The entries belong to the daemon and have the files' times. Otherwise each has its own inode. */
   readonly hasExactTimes?: boolean
-  /** Omits the files for which the cache has no room. */
+  /** Omits the files for which the cache has no free space. */
   readonly mayOmit?: boolean
   /** The tree that contains the files. The default is the submitted one. */
   readonly tree?: InputTree
@@ -114,7 +114,7 @@ export async function acquireFile(
     },
   })
   const stats = (entry.isHit && verified) || (await stat(entry.path))
-  if (!own.isUnchanged(name, stats)) await own.add(name, file, stats)
+  if (!own.isUnchanged(name, stats)) await own.add(name, file, stats, request.isLink)
   return entry
 }
 

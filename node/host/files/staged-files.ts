@@ -4,12 +4,9 @@
 import type { BigIntStats } from 'node:fs'
 import { mkdir, open, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import {
-  reservedName,
-  type Manifest,
-  type ManifestFile,
-} from '../../../protocol/rules/jobs/manifest.ts'
-import { modeOf, type CachedInputs } from '../../staging/place.ts'
+import { modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { type Manifest, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import type { CachedInputs } from '../../staging/place.ts'
 import { writeLastingFile } from '../../staging/shared/tree-record.ts'
 import { ignoreAbsent } from '../../system/failure.ts'
 import { inParallel } from '../../system/parallel.ts'
@@ -37,6 +34,11 @@ interface Placement {
   readonly linking?: string | undefined
 }
 
+/**
+ * The modes of the files in `.gridnode` are changed without the recorder. `git clone` links the objects
+ * of a repository, and fails if their inode numbers change meanwhile.
+ */
+const neverLinked = /^\.gridnode\/|(^|\/)objects\/(pack|info|[0-9a-f]{2})\//
 const recordName = 'record.json'
 
 export function filesDirectory(jobsDirectory: string, tranche: string): string {
@@ -56,9 +58,8 @@ export async function readStagedFiles(directory: string): Promise<readonly Stage
 export function cachedInputsOf({ large, linking }: Placement): CachedInputs {
   return {
     pathOf: ({ chunks }) => large?.get(chunks)?.path,
-    // The modes of the files in `.gridnode` are changed without the recorder.
     isLinked: ({ chunks, path }) =>
-      linking !== undefined && large?.has(chunks) === true && !path.startsWith(`${reservedName}/`),
+      linking !== undefined && large?.has(chunks) === true && !neverLinked.test(path),
   }
 }
 

@@ -6,13 +6,12 @@
 // exactly if the upper directory has no entry there, and only directories above it.
 
 import { opendir, type FileHandle } from 'node:fs/promises'
-import { epochUsOf, resultModeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { modeOf, epochUsOf, resultModeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { hasSameContent } from '../../../protocol/rules/jobs/results.ts'
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import { ignoring } from '../../system/failure.ts'
 import { openDirectory, pathOf } from '../confined.ts'
-import { modeOf } from '../place.ts'
 import type { TreeIndex } from './tree-record.ts'
 
 export interface Untouched {

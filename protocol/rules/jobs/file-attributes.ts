@@ -232,6 +232,11 @@ export function resultModeOf(statMode: number): Pick<FileAttributes, 'mode' | 'i
   return { mode: fileModeOf(statMode), ...((statMode & 0o400) === 0 && { isReadDenied: true }) }
 }
 
+/** Returns the mode with which a file of a tree is created. */
+export function modeOf(file: { readonly executable: number; readonly mode?: number }): number {
+  return file.mode ?? (file.executable === 1 ? 0o755 : 0o644)
+}
+
 /** Like `fileModeOf`. The owner keeps full access, so that results can be written and removed. */
 export function directoryModeOf(mode: number): number {
   return (mode & 0o777) | 0o700

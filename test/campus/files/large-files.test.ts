@@ -56,3 +56,19 @@ for (const [at, from] of [
     for (const next of [2, 3]) assert.equal(await submit(cwd, `${show}; echo >out.${next}`), first)
   })
 }
+
+t('[FILE-3] Slurm replaces the large output of a rank, and git clones large objects', async () => {
+  const [ada, cwd] = [campus.site('embedded').user('ada'), 'untraced']
+  const script = 'srun -o rank.%t echo new; git clone -q repo c; ls c; rm -rf c'
+  ada.write(`${cwd}/job.sh`, `#!/bin/sh -e\n#SBATCH -t 5 -o out\n${script}\n`)
+  await ada.run(
+    `seq 9999999 | head -c 17M >rank.0; git init -q repo; cd repo; seq 999999 >f; git add f
+git -c user.name=a -c user.email=a@a.example commit -qm f`,
+    { cwd },
+  )
+  const options = { cwd, compat: 'slurm', host: campus.site('slurm') } as const
+  assert.equal(
+    await ada.run('sbatch -W job.sh >&2; cat out; head -n 2 rank.0', options),
+    'f\nnew\n',
+  )
+})

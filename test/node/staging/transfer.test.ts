@@ -1,6 +1,6 @@
 // Tests transfers of trees between two stores: complete, resumed, shared, corrupted and refused.
 
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { decodeRequest, encodeFrameHead, encodeRequest } from '../../../node/staging/frames.ts'
 import { serve } from '../../../node/staging/serve.ts'

@@ -40,6 +40,18 @@ gn_outside() {
   done'
   case $1/ in "$gn_seen"/*) gn_path=$gn_real${1#"$gn_seen"} ;; esac
 }
+# [FILE-3] slurmstepd opens a task's own output file without the recorder, so a link with such a name
+# must already be a copy. The list avoids a directory listing, which would be recorded.
+gn_copy_links() (
+  case $1 in *%*) [ -s "$gn_seen/.gridnode/record-linked" ] || exit 0 ;; *) exit 0 ;; esac
+  gn_pattern=$(printf '%s\n' "${1##*/}" | sed -E 's/%[0-9]*.|[][\\]/*/g')
+  tr '\0' '\n' <"$gn_seen/.gridnode/record-linked" | while read -r _ _ _ _ gn_file; do
+    # shellcheck disable=SC2254 # It is a pattern.
+    case ${gn_file##*/} in $gn_pattern) ;; *) continue ;; esac
+    case $gn_file in "$gn_roots"/*) gn_file=${gn_file#"$gn_roots"} ;; *) gn_file=$gn_seen/$gn_file ;; esac
+    [ ! -w "$gn_file" ] || true <>"$gn_file"
+  done
+)
 gn_option() {
   gn_path=$3
   if gn_is "$1" "$gn_chdir"; then
@@ -50,6 +62,7 @@ gn_option() {
     [ "$gn_name" != srun ] || [ -z "$gn_own_job" ] || gn_expand "$3"
     # The recorder ignores what a program of the host does not find [SYSTEM-7].
     case ${gn_system:+$1} in -i | --inp*) [ -e "$gn_path" ] ;; esac
+    case $1 in -i | --inp*) ;; *) gn_copy_links "$gn_path" ;; esac
     gn_outside "$gn_path"
   elif [ "${gn_system:+$1}" = --export ]; then gn_path=$(printf '%s\n' "$3" | sed -E "$gn_held")
   elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
