@@ -3,7 +3,7 @@
 
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { withTimesUpTo } from '../../../protocol/rules/jobs/file-attributes.ts'
-import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
+import { sizeOf, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import type { Workspace } from '../../staging/workspace.ts'
 import { clock } from '../../system/clock.ts'
@@ -43,6 +43,11 @@ export async function createWithLinks(parts: Parts, given: DirectoryPlan, signal
   const create = async (linking: DirectoryPlan['linking']): Promise<void> => {
     // An earlier attempt may have chosen another way.
     await Promise.all([workspace.removeTasks(tranche.id, tasks), data.inputs.remove(tranche.id)])
+    // [SPACE-4] A task that lacks the space for its copies could not report the cause.
+    if (linking === 'at_start') {
+      const own = (inputsOf?.(tasks[0]!).manifest ?? manifest).files.filter((one) => files.has(one))
+      using _ = await data.cache.disk.claim(sizeOf({ files: own, directories: [] }))
+    }
     await writeStagedFiles(
       filesDirectory(data.jobsDirectory, tranche.id),
       staged.map((one) => ({ ...one, isCopiedOnWrite: linking === 'on_write' })),
