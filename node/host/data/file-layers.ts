@@ -34,7 +34,7 @@ export async function linkLayer(
   { layer, unpacked, files }: LayerParts,
 ): Promise<string> {
   const { directory, signal } = staging
-  const cached = await obtainFiles(staging, files, { hasExactTimes: true })
+  const cached = await obtainFiles(staging, files, { hasExactTimes: true, isMounted: true })
   const from = dirname(unpacked)
   const name = `${layer.archive}.${(await countEntries(from)) + files.length}`
   const to = directory.pathOf({ task: 'layers', path: name })

@@ -18,8 +18,10 @@ import type { Staging } from '../data/staging.ts'
 import type { UserFiles } from './file-index.ts'
 
 interface ObtainOptions {
-  /** The entries belong to the daemon and have the files' times. Otherwise each has its own inode. */
+  /** The entries belong to the daemon and have the files' times. */
   readonly hasExactTimes?: boolean
+  /** Tasks see them through a read-only mount. */
+  readonly isMounted?: boolean
   /** Omits the files for which the cache has no free space. */
   readonly mayOmit?: boolean
   /** The tree that contains the files. The default is the submitted one. */
@@ -28,12 +30,14 @@ interface ObtainOptions {
 
 /** Each has a descriptor while it waits. Together they fill a request to a distant home. */
 const concurrency = 128
+/** [FILE-3] The tree path of each entry of a tranche. `cp` refuses two paths with one inode. */
+const takenNames = new WeakMap<Staging['tranche'], Map<string, string>>()
 
 /** @throws DataError `cache_full` and `unavailable`, StagingError */
 export async function obtainFiles(
   staging: Staging,
   files: readonly ManifestFile[],
-  { hasExactTimes, mayOmit, tree = staging.trees.submitted }: ObtainOptions = {},
+  { hasExactTimes, isMounted, mayOmit, tree = staging.trees.submitted }: ObtainOptions = {},
 ): Promise<Map<ManifestFile, string>> {
   const { data, tranche, document, store, account, transfers } = staging
   const paths = new Map<ManifestFile, string>()
@@ -45,20 +49,29 @@ export async function obtainFiles(
   const readInto: ChunkStore['readInto'] = async (hash, buffer) =>
     (await own.readInto(hash, buffer)) ?? store.readInto(hash, buffer)
   const assemble = openAssembler({ buffers: store.buffers, readInto }, tree?.peer)
-  const nameOf = async (file: ManifestFile, repetition: number): Promise<string> => {
+  // A copy inherits the mode, so the owner's write permission is removed only if a task could use it.
+  const isWritable = isMounted || (account !== undefined && account.uid !== process.getuid?.())
+  const variantOf = (repetition: number): string => `${repetition}${isWritable ? 'w' : ''}`
+  const candidateOf = async (file: ManifestFile, repetition: number): Promise<string> => {
+    const usual = own.nameOf(file, variantOf(repetition))
     if (!hasExactTimes) {
       const result = resultNameOf(own, file, account?.uid)
-      return repetition === 0 && data.cache.pathOf(result)
-        ? result
-        : own.nameOf(file, `${repetition}`)
+      return repetition === 0 && data.cache.pathOf(result) ? result : usual
     }
-    const [usual, dated] = [own.nameOf(file, '0'), own.nameOf(file, `@${file.modifiedEpochUs}`)]
+    const dated = own.nameOf(file, `${variantOf(repetition)}@${file.modifiedEpochUs}`)
     const path = data.cache.pathOf(usual)
     const found = path && (await stat(path).catch(ignoreAbsent))
     return data.cache.pathOf(dated) || (found && !hasTimeOf(file, found)) ? dated : usual
   }
+  const taken = takenNames.get(tranche) ?? takenNames.set(tranche, new Map()).get(tranche)!
+  const nameOf = async (file: ManifestFile, repetition: number): Promise<string> => {
+    const name = await candidateOf(file, repetition)
+    if (!taken.has(name)) taken.set(name, file.path)
+    return taken.get(name) === file.path ? name : nameOf(file, repetition + 1)
+  }
   const expected = new Map(files.map((file) => [file, transfers.expect('home', file.sizeBytes)]))
-  const obtain = async (file: ManifestFile, name: string): Promise<void> => {
+  const obtain = async (file: ManifestFile, repetition: number): Promise<void> => {
+    const name = await nameOf(file, repetition)
     const entry = await acquireFile({ cache: data.cache, own, store }, file, {
       name,
       owner: tranche.id,
@@ -73,18 +86,21 @@ export async function obtainFiles(
     })
     expected.get(file)!.finish(entry.isHit)
     paths.set(file, entry.path)
+    if (isWritable && name !== resultNameOf(own, file, account?.uid)) {
+      const { mode } = await stat(entry.path)
+      if (!(mode & 0o200)) await chmod(entry.path, mode | 0o200)
+    }
     // Another tranche may have filled the entry meanwhile, with its own time.
-    const again = hasExactTimes ? await nameOf(file, 0) : name
-    if (again !== name) await obtain(file, again)
+    if (hasExactTimes && (await nameOf(file, repetition)) !== name) await obtain(file, repetition)
   }
-  const absent = files.filter((file) => !data.cache.pathOf(own.nameOf(file, '0')))
+  const absent = files.filter((file) => !data.cache.pathOf(own.nameOf(file, variantOf(0))))
   tree?.peer?.source.prepare?.(sizeOf({ files: absent, directories: [] }))
   // Equal files are obtained in sequence, so that only the first is fetched.
   const groups = [...Map.groupBy(files, (file) => own.nameOf(file, '')).values()]
   await inParallel(groups, concurrency, async (equal) => {
     for (const [repetition, file] of equal.entries()) {
       if (signal.aborted) return
-      await obtain(file, await nameOf(file, repetition)).catch((error: unknown) => {
+      await obtain(file, repetition).catch((error: unknown) => {
         if (mayOmit && codeOf(error) === 'cache_full') expected.get(file)!.finish(true)
         else failed.abort(error)
       })

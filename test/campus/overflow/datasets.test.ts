@@ -46,6 +46,14 @@ t(
       /^COMPLETED .*ran at/,
     )
     assert.equal(await run(`xargs <slurm-${id}.out`), 'sge genome 20971520\n')
+    const outputOf = async (script: string) =>
+      run(`cat slurm-${await submit(script, /^COMPLETED .*ran at/)}.out`)
+    const inode = await outputOf('stat -c %i /srv/db/ref/genome')
+    await run('cp -p /srv/db/ref/genome .')
+    assert.equal(await outputOf('stat -c %i genome'), inode)
+    const copies =
+      'cp /srv/db/ref/genome . && cp /srv/db/ref/genome new && echo >>new && wc -c <new'
+    assert.equal(await outputOf(copies), '20971521\n')
     await submit('cat /srv/db/blast/nr; true', /^COMPLETED main .*blast\/nr/)
   },
 )

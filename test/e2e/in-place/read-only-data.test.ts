@@ -79,9 +79,6 @@ for (const [name, smallFiles] of [
     put(`${path}/more/new`, 'new')
     rmSync(`${path}/more/0`)
     await compare({ ...here, env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off' } })
-    run(here, ['cp', `${path}/sub/large`, 'own'])
-    await outputOf(here, 'cksum own')
-    assert.equal([...largeInodes()].filter((one) => !before.has(one)).length, 1)
   })
 }
 
