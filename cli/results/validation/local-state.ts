@@ -125,9 +125,10 @@ async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): 
   if (!local || !before) return local ? isNew(merge, local) : before !== undefined
   const [file, { status }] = [fileOf(before), local]
   const hasSize = status.isFile() && status.size === file?.sizeBytes
+  // The time that was sent is truncated to microseconds, and this one is rounded.
+  const hasTime = Math.abs(epochUsOf(status.mtimeMs) - (file?.modifiedEpochUs ?? Infinity)) <= 1
   // Reading every input again would cost as much as the run's own reads.
-  if (own === 'nothing' && hasSize && epochUsOf(status.mtimeMs) === file.modifiedEpochUs)
-    return false
+  if (own === 'nothing' && hasSize && hasTime) return false
   if (await isAsSent(local, before)) return false
   if (after && (await hasGivenLines({ path, before, after }, local))) return false
   const result = fileOf(after)

@@ -176,6 +176,7 @@ function writtenRows(
     [title, '', ''],
     ['  written at the host by the first job, per byte', '1.1', perByte(first)],
     ['  written by a later job that only reads it', '0.01', perByte(later)],
+    ['  read and written at the home for that job', '', readAndWritten(later.home)],
     [
       '  read and written at the home after a file is added',
       'that file',
