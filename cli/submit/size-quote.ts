@@ -1,4 +1,4 @@
-// Requests a quote from the sizes of a job's files, so that none is read for a job that no site can take.
+// Requests a quote from the sizes of a job's files, so that none is read for a job that will run in place.
 
 import type { QuoteResponse } from '../../protocol/api/quotes.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
@@ -12,6 +12,7 @@ import { openUser } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
 import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
+import { printNote } from './notes.ts'
 import { requestQuote } from './plan-selection.ts'
 import { preflight } from './preflight.ts'
 import { openHashes } from './share/file-hashes.ts'
@@ -97,11 +98,8 @@ export async function requireSiteWithSpace(
   if (small.length === 0 || !sites.every(({ reason = '' }) => lasting.includes(reason))) return
   const text = `no ${inPlaceAt ? 'other ' : ''}site can take the job with its ${formatBytes(sizeBytes)} of inputs${siteDetails(small)}`
   if (inPlaceAt) throw staying('too_large', text, 'share_too_large')
-  // The earlier jobs of a sweep may fill a host with the same files.
-  const query = { user: document.user, state: 'open', limit: 1 } as const
-  if ((await context.client().call('GET /v1/jobs', { query })).length > 0) return
-  const advice = 'reduce them, or submit the job with --hold and release it to wait for space'
-  throw staying('too_large', `${text}; ${advice}`, 'share_too_large')
+  // Released versions queue such a job, and space may become free.
+  await printNote(context.terminal, `gridnode: warning: ${text}; it will wait for space`)
 }
 
 /** Returns the responses of the first sites in parentheses, or '' if there is none. */

@@ -465,6 +465,7 @@ export async function removeTranche(parts: HostParts, id: TrancheId): Promise<vo
 
 async function removeInputs(parts: HostParts, id: TrancheId): Promise<void> {
   const work = workOf(parts, id)
-  if (work && !hasInputs(work)) return
+  // [FILE-5] Even a tranche without inputs may have results in the cache.
+  if (work && !hasInputs(work)) return parts.data.cache.release(id)
   await Promise.all([parts.store.release(stageOwner(id)), parts.data.release(id)])
 }

@@ -80,6 +80,13 @@ async function place(site: Site): Promise<string> {
     if (recorded || !isInside(jobs, directory)) await save([], { path: staging.jobs })
     return staging.jobsDirectory
   }
+  if (!recorded && site.tables.get('hostTranches')?.size && !existsSync(full(staging.jobs))) {
+    throw new Problem(
+      'config',
+      `the site has tasks, but they are not in ${full(staging.jobs)}; start it once with its former ` +
+        'staging.jobs before you remove that key',
+    )
+  }
   for (const one of known.chunks) await requireMounted(site, one, ownerFileName)
   if (sources.some(({ path }) => isInside(chunks, full(path)) || isInside(full(path), chunks)))
     throw new Error('one chunks/ directory would contain the other')

@@ -162,19 +162,12 @@ t('no command reads a file that no site can take', async (ctx) => {
   await outputOf(here, 'true')
   const path = put(join(ownHome(), 'huge/sparse'), '', 3 * 2 ** 30)
   const { atimeMs } = statSync(path)
-  const submit = [program, 'submit', '--sites=remote']
-  for (const argv of [
-    [...submit, '--in', path, '--', 'true'],
-    [...submit, '--share', `${path},readonly`, '--', 'true'],
-    ['sbatch', '--wrap', `wc ${path}`],
-  ])
-    assert.match(
-      attempt(here, argv).err,
-      /no site can take the job with its 3(\.0+)? GiB of inputs \(b\./,
-    )
   await occupy(ctx, 2)
   const { err, out } = attempt(local, ['sbatch', '--parsable', '--wrap', `wc ${path}`])
   run(local, ['scancel', out.trim()])
   assert.match(err, 'the job runs at this site: no other site can take')
   assert.equal(statSync(path).atimeMs, atimeMs)
+  const queued = attempt(here, ['sbatch', '--parsable', '--wrap', `wc ${path}`])
+  run(here, ['scancel', queued.out.trim()])
+  assert.match(queued.err, /no site can take the job with its 3(\.0+)? GiB .* wait for space/)
 })

@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { openFileIndex } from '../../../../node/host/files/file-index.ts'
 import { openLinkConflicts } from '../../../../node/host/files/link-conflicts.ts'
+import { removeTranche } from '../../../../node/host/host-work.ts'
 import { loadTree } from '../../../../node/staging/stored-tree.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { lookupsVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -173,4 +174,14 @@ t('[FILE-6] a conflict concerns one job name for a week, and eight concern the u
   assert.equal(copying(), [true, true, false])
   nowMs = 7 * 86_400_000
   assert.equal(copying(), [false, false, false])
+})
+
+t('[FILE-5] the result of a job without inputs can be evicted after its tranche', async (ctx) => {
+  const { host, stage } = await open(ctx)
+  const { directory, results, parts, id } = await stage('true', { inputs: '' })
+  shell(directory, big)
+  await results()
+  assert.equal(host.cache.usage().bytesInUse, 20 * MiB)
+  await removeTranche({ ...parts, driver: { forget() {} } as never }, id)
+  assert.equal(host.cache.usage().bytesInUse, 0)
 })
