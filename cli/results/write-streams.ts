@@ -43,6 +43,8 @@ export interface OutputFile extends Append {
   readonly appends: boolean
   /** The job empties the file once, and all of its tasks append to it. */
   readonly isShared: boolean
+  /** [FORWARD-5] Slurm does not know of a second run at a host, so it does not empty the file for it. */
+  readonly marksRestart: boolean
 }
 
 /** The start of a stream that has been written to its file. */
@@ -84,7 +86,16 @@ export function outputFilesOf({ record, row, task }: BatchTask): OutputFile[] {
     .map(([path, streams, appends = false]) => {
       const target = resolve(record.directory, path)
       const [key, isShared] = [JSON.stringify([streams, target]), !appends && shared.includes(path)]
-      return { record, task, key, target, streams, appends: appends || isShared, isShared }
+      return {
+        record,
+        task,
+        key,
+        target,
+        streams,
+        appends: appends || isShared,
+        isShared,
+        marksRestart: appends && row.proxy !== undefined,
+      }
     })
 }
 
@@ -115,6 +126,8 @@ export async function writePieces(
   const { known, pieces, isRestart } = update
   const isCurrent = (receipt: string | undefined): boolean => receipt === JSON.stringify(known)
   const write = async (handle: FileHandle): Promise<string> => {
+    if (isRestart && file.marksRestart && writtenBytes(known ?? {}) > 0)
+      await handle.writeFile(discardedLine())
     for (const { bytes } of pieces) {
       confirmLocks()
       await handle.writeFile(bytes)
@@ -159,8 +172,7 @@ export async function writeNotice(records: Records, one: BatchTask, text: string
 
 /** Marks the end of a discarded run in the files to which the next run appends. */
 export async function markDiscardedRun(records: Records, one: BatchTask): Promise<void> {
-  const of = one.row.array ? ` of task ${one.task}` : ''
-  const line = `\ngridnode: the output${of} above is from a run at another site that was discarded\n`
+  const line = discardedLine(one.row.array ? ` of task ${one.task}` : '')
   const hasOutput = (receipt = '{}'): boolean => writtenBytes(JSON.parse(receipt) as Progress) > 0
   for (const file of outputFilesOf(one)) {
     if (!file.appends || !hasOutput(readReceipt(records, file))) continue
@@ -168,6 +180,10 @@ export async function markDiscardedRun(records: Records, one: BatchTask): Promis
       hasOutput(receipt) ? (handle) => handle.writeFile(line).then(() => '{}') : undefined,
     )
   }
+}
+
+function discardedLine(of = ''): string {
+  return `\ngridnode: the output${of} above is from a run at another site that was discarded\n`
 }
 
 /** Completes the output files of a finished task. */
@@ -243,7 +259,11 @@ async function finishAppended(records: Records, file: OutputFile, read: ReadStre
     return async (handle) => {
       for (const stream of file.streams) {
         const isContinued = await writeRest(handle, read(stream), progress[stream])
-        if (!isContinued) await writeRest(handle, read(stream), undefined)
+        if (isContinued) continue
+        if (file.marksRestart) await handle.writeFile(discardedLine())
+        for (const one of file.marksRestart ? file.streams : [stream])
+          await writeRest(handle, read(one), undefined)
+        if (file.marksRestart) break
       }
       return finalReceipt
     }

@@ -4,9 +4,17 @@
 import { spawnSync } from 'node:child_process'
 import { appendFileSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Context } from '../../../../cli/base/command.ts'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { appendOutput } from '../../../../cli/results/append-output.ts'
 import { openRecords, type JobRecord } from '../../../../cli/results/records.ts'
+import {
+  outputFilesOf,
+  progressOf,
+  writePieces,
+  writeStreams,
+} from '../../../../cli/results/write-streams.ts'
+import type { BatchRow, ResultTree } from '../../../../protocol/api/batch.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import { explainRows } from '../../../../protocol/scripts/explain-rows.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -192,3 +200,34 @@ t(
     }
   },
 )
+
+t('[FORWARD-5] a line separates the runs of a forwarded job', async (ctx) => {
+  const home = ctx.tmp()
+  const terminal = { env: { HOME: home }, nowEpochMs: Date.now } as unknown as Terminal
+  const streams = { out: 'log', error: 'log', append: { out: true } }
+  const record = {
+    job: 'a',
+    dialect: 'slurm',
+    root: home,
+    directory: home,
+    streams,
+    brought: [],
+  } as unknown as JobRecord
+  const row = { job: 'a', taskRows: [], proxy: { id: '1' } } as unknown as BatchRow
+  const [records, one] = [openRecords(terminal), { record, row, task: 0 }]
+  records.put(record)
+  const file = outputFilesOf(one)[0]!
+  for (const tranche of ['first', 'second']) {
+    const after = { tranche, bytes: tranche.length, crc: 0 }
+    const pieces = [{ stream: 'stdout' as const, bytes: Buffer.from(tranche), after }]
+    await writePieces(records, file, { known: progressOf(records, file), pieces, isRestart: true })
+  }
+  const context = { terminal, client: () => ({ bytes: () => [Buffer.from('last')] }) }
+  const tree = { files: [{ path: 'stdout', sizeBytes: 4 }] } as unknown as ResultTree
+  await writeStreams(context as unknown as Context, one, tree)
+  assert.equal(readFileSync(file.target, 'utf8').split(/\ngridnode: .* discarded\n/), [
+    'first',
+    'second',
+    'last',
+  ])
+})
