@@ -8,7 +8,9 @@ import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
+import { lookupsVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import { moduleStepsVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { redirectionsVariable } from '../../../protocol/rules/jobs/redirections.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
@@ -18,6 +20,9 @@ import {
 } from '../../../protocol/scripts/options/layout-variables.ts'
 import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import { get, viewOf } from '../../loop/tables.ts'
+
+/** The command line adds these, and they mean nothing without its directory. */
+const clientVariables = [redirectionsVariable, lookupsVariable, moduleStepsVariable]
 
 /** The script that `gridnode submit -- COMMAND` submits. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
@@ -96,7 +101,7 @@ export function resubmissionDraft(
   const { named, inherited } = decodeVariables(job)
   // The new job derives these variables from its own request, which may differ.
   const isDerived = (name: string): boolean =>
-    isLayoutVariable(name) || (name === redirectionsVariable && !copied.includes('environment'))
+    isLayoutVariable(name) || (clientVariables.includes(name) && !copied.includes('environment'))
   const environment = [...named].flatMap(([name, value]) =>
     isDerived(name) ? [] : { name, value },
   )
