@@ -15,13 +15,11 @@ export function openTransferMeter<Phase>(
   report: (sample: StagedTransfer & { readonly phase: Phase }) => void,
 ): TransferMeter<Phase> {
   let latest: { phase: Phase; bytes_done: number; bytes_total: number } | undefined
-  let [startMs, startBytes, isReported, isClosed] = [0, 0, false, false]
+  let [startMs, isReported, isClosed] = [0, false, false]
   let timer: Timer | undefined
   const sample = (): void => {
     const { bytes_done: done, bytes_total: total } = latest!
-    // The bytes that were present at the start must not count toward the rate.
-    const scale = done > startBytes ? done / (done - startBytes) : 2 ** 30
-    const ms = Math.min(2 ** 50, Math.ceil((clock.monotonicMs() - startMs) * scale))
+    const ms = Math.ceil(clock.monotonicMs() - startMs)
     if (isReported || done < total) report({ ...latest!, ms })
     isReported = done < total
     timer = isReported ? clock.after(progressGapMs, sample) : undefined
@@ -35,7 +33,7 @@ export function openTransferMeter<Phase>(
         latest.bytes_total !== bytesTotal ||
         bytesDone < latest.bytes_done
       )
-        [startMs, startBytes] = [clock.monotonicMs(), bytesDone]
+        startMs = clock.monotonicMs()
       latest = { phase, bytes_done: bytesDone, bytes_total: bytesTotal }
       timer ??= clock.after(progressGapMs, sample)
     },

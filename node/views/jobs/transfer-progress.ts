@@ -39,10 +39,13 @@ export function progressOf(
       const meter = openTransferMeter<'returning'>((sample) =>
         noteTransfer({ tables: loop.tables, watchers }, job, task, { ...sample, site }),
       )
+      // The tree also has the unchanged inputs, which the first update counts as done.
+      let present: number | undefined
       return {
         ...meter,
         update({ bytesDone, bytesTotal }) {
-          meter.update('returning', bytesDone, bytesTotal)
+          present = Math.min(present ?? bytesDone, bytesDone)
+          meter.update('returning', bytesDone - present, bytesTotal - present)
           emit(job, { kind: 'transfer', direction: 'out', site, bytesDone, bytesTotal })
         },
       }
