@@ -9,7 +9,6 @@ import { once } from 'node:events'
 import type { Agent } from 'node:http'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
-import { limits } from '../../protocol/base/limits.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import {
   ConnectionLost,
@@ -23,6 +22,9 @@ import { CommandFailure, failure, isUnreachable, unreachable } from './failure.t
 import { identification, type SignRequest } from './identify.ts'
 import { hasConfig } from './site-selection.ts'
 import { packagedDirectory } from './site-selection.ts'
+
+/** The size of a full chunk. Loading the protocol's limits would delay every command. */
+const ownConnectionBytes = 4 * 2 ** 20
 
 interface SocketUser {
   /** Proves the user's login if the site requires it. */
@@ -75,7 +77,8 @@ export function socketTransport(directory: string, { prove, name, sign }: Socket
   }
   return (call, exchange) => {
     // [BULK-4] The daemon reads a full chunk in another thread if it has its own connection.
-    if (!call.isPooled || call.body?.length === limits.chunkBytes) return send({ call, exchange })
+    if (!call.isPooled || (call.body?.length ?? 0) >= ownConnectionBytes)
+      return send({ call, exchange })
     keepAliveAgent ??= new (loadHttp().Agent)({ keepAlive: true, maxFreeSockets: 16 })
     // The daemon may have just closed the connection.
     return send({ call, exchange, agent: keepAliveAgent }).catch((error: unknown) => {

@@ -3,7 +3,6 @@
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import type { QueryOf } from '../../protocol/api/route-request.ts'
 import { jobLabel, shownStates } from '../../protocol/api/shown-state.ts'
-import { isPattern, matchesNamePattern } from '../../protocol/base/name-pattern.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
@@ -86,7 +85,10 @@ async function runStatus(context: Context): Promise<number> {
     project: args.value('project'),
   }
   const { name } = filter
-  const named = name !== undefined && isPattern(name) ? { name: undefined, like: name } : {}
+  const patterns =
+    name === undefined ? undefined : await import('../../protocol/base/name-pattern.ts')
+  const named =
+    name !== undefined && patterns?.isPattern(name) ? { name: undefined, like: name } : {}
   const isFiltered = Object.values(filter).some((value) => value !== undefined)
   const isPart =
     isFiltered ||
@@ -119,7 +121,7 @@ async function runStatus(context: Context): Promise<number> {
         .filter(
           (job) =>
             filters!.passes(job, { ...filter, name: undefined }) &&
-            (name === undefined || matchesNamePattern(name, job.name)),
+            (name === undefined || patterns?.matchesNamePattern(name, job.name)),
         )
         .slice(0, limit)
     : await (filters?.selectedJobs(context, { ...query, limit }) ??

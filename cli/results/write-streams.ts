@@ -7,7 +7,16 @@
 // the tasks of a Slurm array share it.
 
 import { statSync } from 'node:fs'
-import { appendFile, mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
+import {
+  appendFile,
+  mkdir,
+  open,
+  rename,
+  rm,
+  truncate,
+  truncate,
+  type FileHandle,
+} from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
@@ -126,8 +135,7 @@ export async function writePieces(
   const { known, pieces, isRestart } = update
   const isCurrent = (receipt: string | undefined): boolean => receipt === JSON.stringify(known)
   const write = async (handle: FileHandle): Promise<string> => {
-    if (isRestart && file.marksRestart && writtenBytes(known ?? {}) > 0)
-      await handle.writeFile(discardedLine())
+    if (isRestart && file.marksRestart) await endDiscardedRun(file, known ?? {}, handle)
     for (const { bytes } of pieces) {
       confirmLocks()
       await handle.writeFile(bytes)
@@ -180,6 +188,15 @@ export async function markDiscardedRun(records: Records, one: BatchTask): Promis
       hasOutput(receipt) ? (handle) => handle.writeFile(line).then(() => '{}') : undefined,
     )
   }
+}
+
+/** Removes the output of a discarded run if the file has nothing else, and otherwise marks its end. */
+async function endDiscardedRun(file: OutputFile, known: Progress, next: FileHandle): Promise<void> {
+  if (writtenBytes(known) === 0) return
+  const status = statusOf(file.target)
+  if (!file.isShared && status?.isFile() && Number(status.size) === writtenBytes(known))
+    await truncate(file.target)
+  else await next.writeFile(discardedLine())
 }
 
 function discardedLine(of = ''): string {
@@ -257,13 +274,14 @@ async function finishAppended(records: Records, file: OutputFile, read: ReadStre
     const progress = JSON.parse(receipt) as Progress
     if (progress.isFinal) return undefined
     return async (handle) => {
+      let isRestart = false
+      for (const stream of file.marksRestart ? file.streams : [])
+        isRestart ||=
+          !!progress[stream]?.bytes && !(await writeRest(undefined, read(stream), progress[stream]))
+      if (isRestart) await endDiscardedRun(file, progress, handle)
       for (const stream of file.streams) {
-        const isContinued = await writeRest(handle, read(stream), progress[stream])
-        if (isContinued) continue
-        if (file.marksRestart) await handle.writeFile(discardedLine())
-        for (const one of file.marksRestart ? file.streams : [stream])
-          await writeRest(handle, read(one), undefined)
-        if (file.marksRestart) break
+        if (isRestart || !(await writeRest(handle, read(stream), progress[stream])))
+          await writeRest(handle, read(stream), undefined)
       }
       return finalReceipt
     }
@@ -323,7 +341,7 @@ export function writtenBytes({ stdout, stderr }: Progress): number {
 
 /** Writes what follows `written`. Writes nothing and returns false if the stream starts otherwise. */
 async function writeRest(
-  handle: FileHandle,
+  handle: FileHandle | undefined,
   pieces: ReturnType<ReadStream>,
   written: Written | undefined,
 ): Promise<boolean> {
@@ -334,6 +352,7 @@ async function writeRest(
     left -= skipped
     if (left > 0) continue
     if (crc !== (written?.crc ?? 0)) return false
+    if (!handle) return true
     confirmLocks()
     await handle.writeFile(piece.subarray(skipped))
   }

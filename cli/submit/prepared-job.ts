@@ -24,7 +24,7 @@ import { freshNonce, openUser, userName, type User } from '../base/user-key.ts'
 import { asOwnerAt } from './as-owner.ts'
 import { constraintsOf } from './constraints.ts'
 import { summaryText } from './data/data-text.ts'
-import { readInputTree } from './data/input-tree.ts'
+import { findInputTree } from './data/input-tree.ts'
 import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
 import { warnOfCopies } from './input-warnings.ts'
 import type { Snapshot } from './inputs.ts'
@@ -92,17 +92,18 @@ export async function prepareJob(
   const inputs = await resolveWorkInputs(context, work, layers)
   const { data } = inputs
   const dry = args.flag('dry-run')
+  const found = await findInputTree(context, inputs)
   const policy = await sharePolicy(context, inputs.options)
   // The links of a job with data lead into the cache, which only a sandbox or view protects.
   const asOwner =
     command.mayRunAsOwner && !data ? asOwnerAt(context, policy, inputs.options) : undefined
   const planned = await planSubmitShare(context, work, { ...inputs, policy, asOwner })
-  const given = await readInputTree(context, inputs, line, async (otherBytes) => {
-    // A new quote would replace the one from which --take selects. Rentals have their own.
-    if (dry || args.value('take') !== undefined || command.name === 'rent') return
-    const job = { ...work, planned, otherBytes, dialect: directives.dialect }
+  // A new quote would replace the one from which --take selects. Rentals have their own.
+  if (!dry && args.value('take') === undefined && command.name !== 'rent') {
+    const job = { ...work, planned, otherBytes: found.sizeBytes, dialect: directives.dialect }
     await requireSiteWithSpace(context, { ...job, seenAt: planned.roots && planned.share.root })
-  })
+  }
+  const given = await found.read(line)
   const {
     snapshot,
     manifest,

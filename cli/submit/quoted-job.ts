@@ -8,7 +8,7 @@ import type { Context } from '../base/command.ts'
 import { liveLine } from '../base/progress.ts'
 import { openUser } from '../base/user-key.ts'
 import { constraintsOf } from './constraints.ts'
-import { measureInputTree, readInputTree } from './data/input-tree.ts'
+import { findInputTree, measureInputTree } from './data/input-tree.ts'
 import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
 import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
@@ -76,7 +76,7 @@ export async function quotedJob(
   })
   const isIdentified = unknownPieces(draft) !== undefined && sizeBytes <= hashedBytesMax
   const line = liveLine(terminal)
-  const given = isIdentified ? await readInputTree(context, inputs, line) : undefined
+  const given = isIdentified ? await (await findInputTree(context, inputs)).read(line) : undefined
   const tree = given && (await withShare(context, planned, given)).snapshot
   inputs.data?.localImage?.close()
   const pieces = tree && piecesOf({ ...tree, dataList: inputs.data?.list, owner: draft.key })

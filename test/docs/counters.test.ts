@@ -23,7 +23,7 @@ t('exactly the counters that the code uses are documented', () => {
     }
   }
   for (const source of ['node/net', 'node/data', 'node/attachments'].flatMap((one) => filesBelow(one, '.ts')).map(read)) {
-    for (const [, name = ''] of source.matchAll(/counters\??\.add\('([A-Za-z_]+)'/g)) counted.push(name)
+    for (const [, name = ''] of source.matchAll(/(?:counters\??\.add|\bcount)\('([A-Za-z_]+)'/g)) counted.push(name)
   }
   same(counterGroups.flatMap(({ counters }) => Object.keys(counters)), counted, 'counters')
 })

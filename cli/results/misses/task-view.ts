@@ -84,7 +84,9 @@ function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): read
   const other = resolve(entries.find(({ kind }) => kind === 'home')?.path ?? '/')
   const own = [record.root, ...(record.directories ?? []), ...(record.covered ?? [])]
   if (other === '/' || other === rules.home) return entries
-  return entries.map(({ kind, path }) => {
+  // The host's own setup tests whether its account has a home directory.
+  const ofTask = entries.filter(({ kind, path }) => kind !== 'missing' || path !== other)
+  return ofTask.map(({ kind, path }) => {
     // A sandbox may use /tmp as the home directory too.
     const isInHome = other === '/tmp' ? path.startsWith('/tmp/.') : isInside(path, other)
     const isMoved = isInHome && !isUnder(path, own)

@@ -34,26 +34,25 @@ export interface InputTree extends Snapshot {
 }
 
 /** Reads and hashes all local inputs, without uploading them. */
-export async function readInputTree(
+export async function findInputTree(
   context: Context,
   { local, data, options }: JobInputs,
-  line: LiveLine,
-  beforeReading?: (sizeBytes: number) => Promise<void>,
-): Promise<InputTree> {
+): Promise<{ readonly sizeBytes: number; read(line: LiveLine): Promise<InputTree> }> {
   if (local.length === 0 && !data) {
-    await beforeReading?.(0)
-    const manifest = { files: [], directories: [] }
-    return { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks: new Map() }
+    const empty = { treeHash: '', sizeBytes: 0, manifest: { files: [], directories: [] } } as const
+    return { sizeBytes: 0, read: async () => ({ ...empty, files: 0, chunks: new Map() }) }
   }
   const found = await findPublicInputs(context, { local, options })
   const sizeBytes = totalBytes(found.files) + (data?.localImage?.sizeBytes ?? 0)
   await checkSpoolLimit(context, sizeBytes)
-  await beforeReading?.(sizeBytes)
-  const chunks = new Map<Hash, ChunkLocation>()
-  const cache = openHashes(`inputs ${local[0]?.from}`, context.terminal)
-  const manifest = { ...found, files: await hashInputs(found.files, chunks, line, cache) }
-  cache.save()
-  return data ? packWithData(data, { manifest, chunks }, line) : packSnapshot(manifest, chunks)
+  const read = async (line: LiveLine): Promise<InputTree> => {
+    const chunks = new Map<Hash, ChunkLocation>()
+    const cache = openHashes(`inputs ${local[0]?.from}`, context.terminal)
+    const manifest = { ...found, files: await hashInputs(found.files, chunks, line, cache) }
+    cache.save()
+    return data ? packWithData(data, { manifest, chunks }, line) : packSnapshot(manifest, chunks)
+  }
+  return { sizeBytes, read }
 }
 
 /** Omits the credentials in directories, and reports what the user may not expect. */

@@ -38,7 +38,7 @@ interface Placement {
  * The modes of the files in `.gridnode` are changed without the recorder. `git clone` links the objects
  * of a repository, and fails if their inode numbers change meanwhile.
  */
-const neverLinked = /^\.gridnode\/|(^|\/)objects\/(pack|info|[0-9a-f]{2})\//
+const neverLinked = /^\.gridnode\/|(^|(?<!lfs)\/)objects\/(pack|info|[0-9a-f]{2})\//
 const recordName = 'record.json'
 
 export function filesDirectory(jobsDirectory: string, tranche: string): string {

@@ -34,7 +34,13 @@ export function snapshot(directory: string): string {
 /** `base` has the user's directory `work`, its version `sent`, and a directory for each task. */
 export function openMergeRig(base: string) {
   const work = join(base, 'work')
-  const terminal = { env: { HOME: join(base, 'home') }, cwd: work, nowEpochMs: Date.now, sleep }
+  const terminal = {
+    env: { HOME: join(base, 'home') },
+    cwd: work,
+    nowEpochMs: Date.now,
+    sleep,
+    err: {},
+  }
   const client = {
     callForBytes: async () => new Uint8Array(),
     bytes: (_: string, { query }: { query: { task: number; path: string; version?: string } }) =>

@@ -52,7 +52,7 @@ t('[ARCHIVE-5] they survive garbage collection until the results are purged', as
   ])
   const events: { displacedBytes?: number }[] = []
   const loop = { tables, push: (event: object) => events.push(event) }
-  const parts = { site: 'a', store, loop } as unknown as HomeParts
+  const parts = { site: 'a', store, loop, openProgress() {} } as unknown as HomeParts
   const earlierVersions = async () => {
     now += 10_000
     await store.gc()
