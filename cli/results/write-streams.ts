@@ -7,16 +7,7 @@
 // the tasks of a Slurm array share it.
 
 import { statSync } from 'node:fs'
-import {
-  appendFile,
-  mkdir,
-  open,
-  rename,
-  rm,
-  truncate,
-  truncate,
-  type FileHandle,
-} from 'node:fs/promises'
+import { appendFile, mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'

@@ -121,7 +121,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['illegal ~/job/in', '~/job/in'],
     ['missing ~/.Rprofile', '~/.Rprofile'],
     ['listed ~/job/exp', '~/job/exp/last.h5'],
-    ['home /var/guest/., missing /var/guest/.toolrc', '~/.toolrc'],
+    ['home /var/guest/., missing /var/guest, missing /var/guest/.toolrc', '~/.toolrc'],
     ['home /tmp/., missing /tmp/.toolrc, missing /tmp/data', '~/.toolrc'],
   ] as const) {
     assert.equal(misses(lines), [path, path, path], lines)

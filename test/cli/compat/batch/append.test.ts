@@ -201,33 +201,43 @@ t(
   },
 )
 
-t('[FORWARD-5] a line separates the runs of a forwarded job', async (ctx) => {
-  const home = ctx.tmp()
-  const terminal = { env: { HOME: home }, nowEpochMs: Date.now } as unknown as Terminal
-  const streams = { out: 'log', error: 'log', append: { out: true } }
-  const record = {
-    job: 'a',
-    dialect: 'slurm',
-    root: home,
-    directory: home,
-    streams,
-    brought: [],
-  } as unknown as JobRecord
-  const row = { job: 'a', taskRows: [], proxy: { id: '1' } } as unknown as BatchRow
-  const [records, one] = [openRecords(terminal), { record, row, task: 0 }]
-  records.put(record)
-  const file = outputFilesOf(one)[0]!
-  for (const tranche of ['first', 'second']) {
-    const after = { tranche, bytes: tranche.length, crc: 0 }
-    const pieces = [{ stream: 'stdout' as const, bytes: Buffer.from(tranche), after }]
-    await writePieces(records, file, { known: progressOf(records, file), pieces, isRestart: true })
-  }
-  const context = { terminal, client: () => ({ bytes: () => [Buffer.from('last')] }) }
-  const tree = { files: [{ path: 'stdout', sizeBytes: 4 }] } as unknown as ResultTree
-  await writeStreams(context as unknown as Context, one, tree)
-  assert.equal(readFileSync(file.target, 'utf8').split(/\ngridnode: .* discarded\n/), [
-    'first',
-    'second',
-    'last',
-  ])
-})
+for (const [other, expected] of [
+  ['', ['last']],
+  ['other', ['otherfirst', 'second', 'last']],
+] as const)
+  t(
+    `[FORWARD-5] the output of a lost run is ${other ? 'marked beside other lines' : 'removed'}`,
+    async (ctx) => {
+      const home = ctx.tmp()
+      const terminal = { env: { HOME: home }, nowEpochMs: Date.now } as unknown as Terminal
+      const streams = { out: 'log', error: 'log', append: { out: true } }
+      const record = {
+        job: 'a',
+        dialect: 'slurm',
+        root: home,
+        directory: home,
+        streams,
+        brought: [],
+      } as unknown as JobRecord
+      const row = { job: 'a', taskRows: [], proxy: { id: '1' } } as unknown as BatchRow
+      const [records, one] = [openRecords(terminal), { record, row, task: 0 }]
+      records.put(record)
+      const file = outputFilesOf(one)[0]!
+      writeFileSync(file.target, other)
+      for (const tranche of ['first', 'second']) {
+        const after = { tranche, bytes: tranche.length, crc: 0 }
+        const pieces = [{ stream: 'stdout' as const, bytes: Buffer.from(tranche), after }]
+        await writePieces(records, file, {
+          known: progressOf(records, file),
+          pieces,
+          isRestart: true,
+        })
+      }
+      const context = { terminal, client: () => ({ bytes: () => [Buffer.from('last')] }) }
+      const tree = { files: [{ path: 'stdout', sizeBytes: 4 }] } as unknown as ResultTree
+      await writeStreams(context as unknown as Context, one, tree)
+      assert.equal(readFileSync(file.target, 'utf8').split(/\ngridnode: .* discarded\n/), [
+        ...expected,
+      ])
+    },
+  )
