@@ -8,7 +8,13 @@ import { rangesSize, rangesValues } from '../protocol/base/ranges.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { encodeMessage } from '../protocol/machine/model/messages.ts'
 import { hostLossText } from '../protocol/rules/market/lost-work.ts'
-import { fetchResult, releaseInputs, resultsOwner, type HomeParts } from './home/home-work.ts'
+import {
+  fetchResult,
+  newResultBytes,
+  releaseInputs,
+  resultsOwner,
+  type HomeParts,
+} from './home/home-work.ts'
 import { mergeInputs } from './home/inherit-inputs.ts'
 import type { Bidder } from './host/bidder.ts'
 import { collectTask } from './host/collect-task.ts'
@@ -305,8 +311,8 @@ export function perform(parts: PerformParts, effect: Effect): void {
 async function collectResult(...args: Parameters<typeof fetchResult>): Promise<void> {
   const [{ site, loop, store }, { job, task, tranche, host }] = args
   if (host === site) return fetchResult(...args)
-  const detail = await withinShare(loop.tables, store.usage(), { job, task }, () =>
-    fetchResult(...args),
-  )
+  const bytes = await newResultBytes(...args)
+  const spool = { ...store.usage(), bytes: store.retainedBytes() }
+  const detail = await withinShare(loop.tables, spool, { job, bytes }, () => fetchResult(...args))
   if (detail) loop.push({ kind: 'resultFailed', job, task, tranche, here: true, detail })
 }

@@ -19,7 +19,12 @@ import type { Network } from '../net/interface.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { StagingError } from '../staging/staging-error.ts'
 import { loadPackedTree, loadTreeIfStored, retainTree } from '../staging/stored-tree.ts'
-import { fetchTree, type TransferProgress } from '../staging/transfer.ts'
+import {
+  fetchManifest,
+  fetchTree,
+  type ChunkSource,
+  type TransferProgress,
+} from '../staging/transfer.ts'
 import { messageOf } from '../system/failure.ts'
 import type { Logger } from '../system/logger.ts'
 import { retainDisplaced } from './displaced-inputs.ts'
@@ -70,6 +75,38 @@ export async function retainInputs(
   return { missing: 0, addedBytes }
 }
 
+function resultSource({ network }: HomeParts, { host, tranche, task }: CollectResult) {
+  const source: ChunkSource = {
+    prepare: (bytes) => network.prepare(host, bytes),
+    fetch: (header, stop, bytes) => network.fetch(host, header, stop, bytes),
+  }
+  return { source, scope: `out/${tranche}/${task}` }
+}
+
+/** [SHARE-2] Returns what a result adds to the spool. Its reported size includes the unchanged inputs. */
+export async function newResultBytes(
+  ...[parts, effect, signal, defer]: Parameters<typeof fetchResult>
+): Promise<number> {
+  const { store, loop } = parts
+  const task = get(loop.tables, 'homeTasks', taskKey(effect.job, effect.task))
+  const [reported, treeHash] = [task?.report?.tree_bytes ?? 0, parseHash(effect.tree)]
+  if (!treeHash || reported < largeBytesMin) return reported
+  // Only attached chunks are stored, which are few.
+  if (defer) return 0
+  try {
+    const { manifest } = await fetchManifest({
+      ...resultSource(parts, effect),
+      treeHash,
+      store,
+      signal,
+    })
+    return (await store.missing(chunksOf(manifest))).values().reduce((a, b) => a + b, 0)
+  } catch {
+    // The transfer meets the same error, and reports it.
+    return reported
+  }
+}
+
 /**
  * Fetches the results or the checkpoint of a task and reports the outcome as an event.
  *
@@ -100,12 +137,8 @@ export async function fetchResult(
       progress.update({ bytesDone: bytesTotal, bytesTotal, mismatches: 0 })
     } else {
       await fetchTree({
-        source: {
-          prepare: (bytes) => parts.network.prepare(host, bytes),
-          fetch: (header, stop, bytes) => parts.network.fetch(host, header, stop, bytes),
-        },
+        ...resultSource(parts, effect),
         bytesExpected: known?.report?.tree_bytes ?? 0,
-        scope: `out/${tranche}/${task}`,
         treeHash,
         store: parts.store,
         owner,

@@ -3,7 +3,6 @@
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
-import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { shareOf } from '../../../protocol/rules/jobs/users/share.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStoreUsage } from '../../staging/chunk-store.ts'
@@ -72,10 +71,9 @@ const arriving = new WeakMap<Tables, Map<string, number>>()
 export async function withinShare(
   tables: Tables,
   spool: ChunkStoreUsage,
-  { job, task }: Pick<HomeTask, 'job' | 'task'>,
+  { job, bytes }: Pick<HomeTask, 'job'> & { readonly bytes: number },
   transfer: () => Promise<void>,
 ): Promise<string | undefined> {
-  const bytes = get(tables, 'homeTasks', taskKey(job, task))?.report?.tree_bytes ?? 0
   const user = get(tables, 'jobs', job)?.user ?? ''
   const users = arriving.get(tables) ?? arriving.set(tables, new Map()).get(tables)!
   const own = users.get(user) ?? 0

@@ -8,7 +8,8 @@ import { openCampus, type Campus } from '../campus.ts'
 const t = suite('campus: large files')
 let campus: Campus
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, sge: { accounts: 'root' }, embedded: {} } })
+  const slurm = { set: { 'staging.spool_max': '"110MiB"' } }
+  campus = await openCampus(ctx, { sites: { slurm, sge: { accounts: 'root' }, embedded: {} } })
 })
 
 const inputs = `mkdir -p data/deep; for n in 1 2 3 4 5 6; do seq $n 9999999 | head -c 3M >data/$n; done
@@ -71,4 +72,13 @@ git -c user.name=a -c user.email=a@a.example commit -qm f`,
     await ada.run('sbatch -W job.sh >&2; cat out; head -n 2 rank.0', options),
     'f\nnew\n',
   )
+})
+
+t("[SHARE-2] unchanged inputs do not fill their owner's share of results", async () => {
+  const [ada, cwd] = [campus.site('slurm').user('ada'), 'share']
+  ada.write(`${cwd}/job.sh`, '#!/bin/sh\n#SBATCH -t 5\nwc -c <data >size.$1\n')
+  await ada.run('seq 9999999 | head -c 60M >data', { cwd })
+  const options = { cwd, compat: 'slurm', host: campus.site('embedded') } as const
+  const sizes = await ada.run('for n in 1 2; do sbatch -W job.sh $n >&2; done; cat size.*', options)
+  assert.equal(sizes, '62914560\n'.repeat(2))
 })

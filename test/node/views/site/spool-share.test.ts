@@ -25,7 +25,7 @@ function site(stored: Readonly<Record<string, number>>, bytes: number) {
   return {
     share: (user: string) => resultShareOf(tables, spool, user),
     why: (user: string, transfer = async (): Promise<void> => {}) =>
-      withinShare(tables, spool, { job: user as JobId, task: 0 }, transfer),
+      withinShare(tables, spool, { job: user as JobId, bytes: 10 }, transfer),
   }
 }
 
