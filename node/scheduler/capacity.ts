@@ -32,6 +32,8 @@ export interface QueueCapacity {
   readonly walltimeSecondsMax: number
   readonly memoryBytesPerNodeMax: number
   readonly coresPerNodeMax: number
+  /** Omitted if it is unknown, or if one node has all GPUs of the queue. */
+  readonly gpusPerNodeMax?: number
   /** The largest nodes, if no single node has both the most cores and the most memory. */
   readonly nodes?: readonly NodeCapacity[]
   /** The scheduler's policy for one job. The sizes above do not exceed it. */

@@ -25,7 +25,8 @@ export function sizeOf(resources: Resources): TaskSize {
 export function routeOptions(capacity: Capacity): RouteOption[] {
   const { routes, queues } = capacity
   const isLimited = queues.some(
-    ({ limits = [], running, unit, part }) => limits.length > 0 || running || unit || part,
+    ({ limits = [], running, unit, part, gpusPerNodeMax }) =>
+      limits.length > 0 || running || unit || part || gpusPerNodeMax,
   )
   return (routes ?? (isLimited ? [capacity] : [])).flatMap((own) =>
     own.queues.map((queue) => optionOf(queue, own)),
@@ -60,6 +61,7 @@ export function optionOf(queue: QueueCapacity, capacity: Capacity): RouteOption 
       atMost('cores', queue.coresTotal),
       atMost('nodes', nodesTotal),
       atMost('gpus', gpusTotal),
+      ...(queue.gpusPerNodeMax ? [atMost('nodeGpus', queue.gpusPerNodeMax)] : []),
     ],
     ...(nodes.length > 1 && {
       nodes: nodes.map(({ cores, memoryBytes }) => ({ cores, memoryMib: inMib(memoryBytes) })),

@@ -234,6 +234,7 @@ function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
   const maxOf = (pick: (row: NodeRow) => number): number => Math.max(0, ...rows.map(pick))
   const sum = (pick: (row: NodeRow) => number): number =>
     rows.reduce((total, row) => total + pick(row), 0)
+  const gpusPerNodeMax = maxOf((row) => row.gpus)
   return {
     name,
     coresTotal: sum((row) => row.cores),
@@ -241,6 +242,7 @@ function queueOf(name: string, rows: readonly NodeRow[]): QueueCapacity {
     walltimeSecondsMax: maxOf((row) => row.walltimeSecondsMax),
     memoryBytesPerNodeMax: maxOf((row) => row.memoryBytes),
     coresPerNodeMax: maxOf((row) => row.coresPerTaskMax),
+    ...(gpusPerNodeMax < sum((row) => row.gpus) && { gpusPerNodeMax }),
     ...(rows.some((row) => row.lacksMemory) && { lacksMemory: true }),
     nodes: largestNodes(
       rows.map(({ coresPerTaskMax: cores, memoryBytes }) => ({ cores, memoryBytes })),

@@ -9,6 +9,7 @@ import { indexRows } from '../../../../node/scheduler/batch/rows.ts'
 import { batchShell, failureOf } from '../../../../node/scheduler/batch/shell.ts'
 import { largestTasks } from '../../../../node/scheduler/largest.ts'
 import type { RunResult } from '../../../../node/scheduler/processes/exec.ts'
+import { routeOptions } from '../../../../node/scheduler/routes.ts'
 import {
   parseAccounting,
   querySlurmAccounting,
@@ -28,6 +29,7 @@ import {
 } from '../../../../node/scheduler/slurm/output.ts'
 import { testOnly } from '../../../../node/scheduler/slurm/test-only.ts'
 import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
+import { selectRoute, taskSizeOf } from '../../../../protocol/rules/market/routes.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('parsing of Slurm command output')
@@ -259,6 +261,16 @@ t('counts used GPUs that have no type, and parses numeric model names', () => {
   assert.equal(seen('gpu:4(S:0)', 'gpu:(null):2(IDX:0-1)'), [4, 2, []])
   assert.equal(seen('gpu:4(S:0,1)', 'gpu:(null):3(IDX:0,2-3),mps:0'), [4, 1, []])
   assert.equal(seen('gpu:3090:2', 'gpu:3090:0(IDX:N/A)'), [2, 2, ['3090']])
+})
+
+t('[SELECT-1] refuses more GPUs per node than any node has', () => {
+  const rows = ['n1', 'n2'].map((name) => `${name}|main*|idle|0/8/0/8|4096|0|1:00:00|gpu:4|(null)|`)
+  const options = routeOptions({ ...parseNodes(rows.join('\n'))!, tasksQueued: 0, tasksRunning: 0 })
+  const select = (nodes: number) =>
+    selectRoute(options, taskSizeOf([{ nodes, cores: 1, memoryMib: 1, gpus: 8 / nodes }], 60))
+  const detail = 'a task requests 8 GPUs per node, but queue main allows at most 4 GPUs'
+  assert.equal(select(1), { ok: false, refusal: { reason: 'gpus', detail } })
+  assert.ok(select(2).ok)
 })
 
 t("maps GPU models to Slurm's names for them", () => {
