@@ -5,7 +5,7 @@ import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { exists, isExecutable, realPathOf, textOf } from './file-lookup.ts'
 import { isCondaPrefix } from './installation-above.ts'
-import { addInstallation, isCondaBase } from './installations.ts'
+import { addInstallation, installationOf, isCondaBase } from './installations.ts'
 import {
   addObstacle,
   addPath,
@@ -30,6 +30,7 @@ export const condaTools = /^(conda|mamba|micromamba)$/
 
 const valuedOptions = /^(-n|--name|-p|--prefix|-r|--root-prefix|--cwd|-e|--env|--rc-file)$/
 const changesPackages = /^(install|update|upgrade|remove|uninstall)$/
+const initialization = /\/etc\/profile\.d\/conda\.sh|\/bin\/conda['" ]+shell\./
 const usualBases = ['miniforge3', 'miniconda3', 'anaconda3', 'mambaforge']
 
 /** Follows a command. `run` receives the command that `conda run` starts in its environment. */
@@ -102,6 +103,25 @@ export function selectBase(search: CondaSearch, base: string): void {
   search.shell.base = base
   search.shell.functions.add('conda')
   addBase(search, base)
+}
+
+/** Follows `source` of an installed script, which the scan does not read, if it initializes conda. */
+export function followSetupScript(search: CondaSearch, path: string): void {
+  if (systemDirectories.test(path) || search.scan.scripts.some(({ file }) => file === path)) return
+  const text = textOf(path).replaceAll(/(^|[ \t])#.*/gm, '')
+  const end = text.search(initialization)
+  if (end < 0) return
+  const named = text
+    .slice(0, end)
+    .split(/[\s"'(=]/)
+    .at(-1)!
+  // A script that computes the path usually belongs to that base.
+  const base = named.startsWith('/') ? resolve(named) : installationOf(search, path)
+  if (base === undefined || !isCondaBase(base)) return
+  selectBase(search, base)
+  for (const [, name] of text.matchAll(/^[ \t]*conda activate\b[ \t"']*([^\s"';]*)/gm)) {
+    activate(search, { tool: 'conda', name: name!.replace(/\$.*/, '*') || 'base' })
+  }
 }
 
 /** Adds the program of conda, mamba or micromamba, and the lines that define its shell function. */

@@ -13,6 +13,7 @@ import {
   condaTools,
   environmentPath,
   followConda,
+  followSetupScript,
   selectBase,
   type CondaSearch,
 } from './conda.ts'
@@ -222,7 +223,7 @@ function followSource(search: CondaSearch, [file = '', ...args]: readonly string
       activate(search, { tool: 'conda', name })
       shell.functions.add('conda')
     } else activateVenv(search, prefix)
-  }
+  } else followSetupScript(search, path)
 }
 
 /** Returns the command substitution or variable with which the current line starts a path. */

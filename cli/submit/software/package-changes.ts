@@ -34,11 +34,16 @@ export function followPackageChanges(search: Search, words: readonly string[]): 
     search.created.add(resolve(search.shell.directory, path))
   } else if (/^pip[\d.]*$/.test(tool) && /^((un)?install|sync)$/.test(fromOperand(rest)[0] ?? '')) {
     followPip(search, program, rest)
-  } else if (isPython && args[0] === 'setup.py' && /^(install|develop)$/.test(args[1] ?? '')) {
+  } else if (isPython && runsInstaller(args)) {
     followPip(search, program, args)
   } else if ((name === 'R' || name === 'Rscript') && installsRPackages(search, args)) {
     reportChange(search, pathOfKind(search, rLibraryKind) ?? prefixOf(search, program))
   }
+}
+
+function runsInstaller(args: readonly string[]): boolean {
+  const [script = '', ...commands] = fromOperand(args, /^-[WX]$/)
+  return basename(script) === 'setup.py' && commands.some((one) => /^(install|develop)$/.test(one))
 }
 
 function followPip(search: Search, program: string, args: readonly string[]): void {

@@ -181,6 +181,7 @@ test('a job cannot run remotely if it activates an unknown environment or instal
     'conda activate a; pip install x',
     'conda activate a; python -m pip -q install x',
     'conda activate a; conda install -y x',
+    'conda activate a; python -u src/setup.py build install',
     'conda env update -n a',
     'conda run -n a pip install x',
   ]) {
@@ -197,5 +198,21 @@ test('a job cannot run remotely if it activates an unknown environment or instal
   ]) {
     const found = bench.find(script, inBase)
     assert.equal([found.roots, found.obstacles], [['~/conda'], []], script)
+  }
+})
+
+test("finds the conda that a site's script initializes", (ctx) => {
+  const scripts = {
+    '/site/setup.sh': '. "/site/conda/etc/profile.d/conda.sh"\nconda activate',
+    '/site/conda/setup.sh': 'eval "$($DIR/bin/conda shell.bash hook)"',
+  }
+  const bench = softwareBench(ctx, {
+    ...condaBase('/site/conda'),
+    ...condaEnvironment('~/.conda/envs/a'),
+    ...scripts,
+  })
+  for (const path of Object.keys(scripts)) {
+    const { roots, obstacles } = bench.find(`source ${path}\nconda activate a`)
+    assert.equal([roots, obstacles], [['/site/conda', '~/.conda/envs/a'], []], path)
   }
 })
