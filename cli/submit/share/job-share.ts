@@ -47,6 +47,7 @@ import { openPathRules } from './path-rules.ts'
 import { datasetsOf } from './plan-datasets.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
+import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
 import { keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor } from './share-options.ts'
@@ -260,6 +261,8 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
   if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
   addCoordination(draft, options)
+  if (!options.maySubmit) addWorkflowSubmissions(draft)
+  if (request.dialect === undefined) addUnreadDirectives(draft, request.script)
   draft.obstacles.push(...setup.obstacles)
   if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
   requireHome(draft, { ...request, licensedPaths }, job.mayStay && policy.homeAccess !== 'none')

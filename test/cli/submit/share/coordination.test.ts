@@ -69,3 +69,35 @@ t('a directory that is too large stays in place, unless the inputs are declared'
     ['home', 'home', 'anywhere', 'anywhere'],
   )
 })
+
+t('a workflow manager stays only if it submits to the scheduler', async (ctx) => {
+  const files = {
+    '~/job/site.config': "executor {\n  name = 'sge'\n}",
+    '~/job/nextflow.config':
+      "// executor = 'lsf'\nprofiles {\n  a { x = 1 }\n  b {\n    process.executor = 'slurm'\n  }\n}",
+    '~/.config/snakemake/site/config.yaml': 'cluster: sbatch',
+  }
+  const { wrap } = await shareBench(ctx, files, { inPlace: true })
+  for (const [script, stays] of [
+    ['nextflow run a.nf -c site.config', true],
+    ['nextflow run a.nf -profile a,b', true],
+    ['nextflow run a.nf -profile a', false],
+    ['snakemake --executor slurm', true],
+    ['snakemake --profile site', true],
+    ['snakemake --executor slurm-jobstep --cluster-config x', false],
+  ] as const) {
+    const { place, err } = await wrap(script)
+    assert.equal([place === 'home', err.includes('submits jobs')], [stays, stays], script + err)
+  }
+})
+
+t('a script for an unsupported scheduler stays until it has #GRID lines', async (ctx) => {
+  const start = '#!/bin/sh\n#COBALT -n 4\n'
+  const { submit } = await shareBench(ctx, {
+    '~/job/a.sh': `${start}true\n`,
+    '~/job/b.sh': `${start}#GRID --cores 1\ntrue\n`,
+  })
+  const { place, err } = await submit('submit', 'a.sh')
+  assert.match(err, /line 2: .*unsupported scheduler/)
+  assert.equal([place, (await submit('submit', 'b.sh')).place], ['home', 'anywhere'])
+})
