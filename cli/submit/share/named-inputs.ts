@@ -20,9 +20,22 @@ export function markNamedInputs(
     if (certainty !== 'named' && draft.scan.declaresInputs) continue
     const isNeeded =
       !statusOf(path)?.isDirectory() ||
-      (certainty === 'named' && !uses.has('write') && path !== draft.top && !isUnspecific(path))
+      (!uses.has('write') && path !== draft.top && !isUnspecific(path))
     if (isNeeded) draft.named.add(path)
   }
+}
+
+/** Marks the files that belong to a named file or prefix. Returns whether any of them is new. */
+export function markSiblings(
+  { named }: Draft,
+  { path }: UsedPath,
+  siblings: readonly UsedPath[],
+): boolean {
+  const count = named.size
+  if (siblings.length > 0 && named.has(path) && !statusOf(path)?.isDirectory()) {
+    for (const sibling of siblings) named.add(sibling.path)
+  }
+  return named.size > count
 }
 
 /** Returns the limits under which the share's files are selected again. */

@@ -19,19 +19,22 @@ import {
   type Obstacle,
 } from './share-draft.ts'
 
+type LayerRefusal = 'too_many' | 'too_large' | 'restricted'
+
 /** At a site with less space, such a layer is refused with a reason, instead of being sent in part. */
 const listedBytesMin = 32 * 2 ** 30
 
 /** A layer is sent once and shared by all tasks, so it may be larger than the files that are copied. */
-export function layerBytesMax({ bytesMax, namedBytesMax, spoolBytesMax }: Draft): number {
+function layerBytesMax({ bytesMax, namedBytesMax, spoolBytesMax }: Draft): number {
   return Math.max(listedBytesMin, bytesMax, namedBytesMax ?? spoolBytesMax ?? 0)
 }
 
 /** [SPACE-3] Returns the limit for a path that `--share` does not list. */
-export function bytesMaxAt({ bytesMax, named, namedBytesMax = 0 }: Draft, path: string): number {
+function bytesMaxAt({ bytesMax, named, namedBytesMax = 0 }: Draft, path: string): number {
   return Math.max(bytesMax, named.has(path) ? namedBytesMax : 0)
 }
 
+const tooMany = `exceeds the ${layersMax} read-only paths that a job can send`
 export const shareAdvice = 'if you may send it to other sites, add --share PATH,readonly'
 
 /** Returns the further paths that the job needs: what links in layers lead to, and what is copied instead. */
@@ -69,7 +72,7 @@ export function addSoftware(draft: Draft, used: readonly UsedPath[]): UsedPath[]
       const nested = resolved.map(({ real }) => real).filter((real) => isUnder(real, omitted))
       const bytesMax = layerBytesMax(draft)
       const linked = addLayer(draft, { path, label, isSoftware: true, omitted, nested, bytesMax })
-      if (linked) further.push(...linked)
+      if (Array.isArray(linked)) further.push(...linked)
       else if (statusOf(path))
         withhold(draft, path, 'too_large', { ...tooLarge(draft, path, bytesMax), origin })
     }
@@ -90,9 +93,11 @@ function problemOf(
   const isUsers = isOwn(statusOf(path)) || mayAccess(path, 'write')
   const mayLeave = isUsers || isPortable || isListed(draft, path) || isUnder(path, exportedSoftware)
   if (!isUsers && (!mayLeave || isUnder(path, noExport))) {
+    // A colleague's account cannot be distinguished from one that installs the site's software.
+    const mayBeColleagues = !mayLeave && isEnvironment(path) && statusOf(path)?.uid !== 0
     return {
       kind: 'site_software',
-      text: 'is software of this site',
+      text: mayBeColleagues ? `is ${noun} of another user` : 'is software of this site',
       cause: { code: 'software_not_exported', subject: path },
     }
   }
@@ -105,7 +110,8 @@ function problemOf(
       : { kind: 'site_software', text: `is ${noun} that is not sent` }
   }
   if (!isWritten && draft.layers.length < layersMax) return undefined
-  return isEnvironment(path) ? { kind: 'other', text: `is ${noun} that the job changes` } : 'copy'
+  const text = isWritten ? `is ${noun} that the job changes` : tooMany
+  return isEnvironment(path) ? { kind: 'other', text } : 'copy'
 }
 
 /** Of a read-only entry that is too large for a layer, only what the job names is sent. */
@@ -128,13 +134,45 @@ export function addListedLayers(draft: Draft): UsedPath[] {
       const bytesMax = layerBytesMax(draft)
       const request = { path, label: '', isSoftware: false, omitted: [], nested: [], bytesMax }
       const linked = addLayer(draft, request)
-      if (!linked) draft.selection.withheld.push(path)
-      return linked ?? []
+      if (Array.isArray(linked)) return linked
+      draft.selection.withheld.push(path)
+      return []
     })
 }
 
-/** Returns what the layer's links lead to, or undefined if the path cannot be a layer. */
-export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | undefined {
+/** [SPACE-3] Adds a layer within the limit that applies to it, and queues what its links lead to. */
+export function addDataLayer(
+  draft: Draft,
+  path: string,
+  queue: UsedPath[],
+): 'added' | LayerRefusal {
+  const isNamed = (one: string): boolean => draft.named.has(one) || isListed(draft, one)
+  const sent = draft.layers
+    .filter((one) => !one.isSoftware && (isNamed(path) || !isNamed(one.path)))
+    .reduce((sum, one) => sum + one.sizeBytes, 0)
+  const bytesMax = isListed(draft, path) ? Infinity : bytesMaxAt(draft, path) - sent
+  const request = { path, label: '', isSoftware: false, omitted: [], nested: [], bytesMax }
+  const linked = addLayer(draft, request)
+  if (!Array.isArray(linked)) return linked
+  queue.push(...linked)
+  return 'added'
+}
+
+/** Explains why another user's path is not sent. Without a refusal, the path itself is restricted. */
+export function foreignObstacle(draft: Draft, path: string, refusal?: LayerRefusal): Obstacle {
+  if (refusal === 'too_large') return { ...tooLarge(draft, path), cause: { code: refusal } }
+  if (refusal === 'too_many') {
+    return {
+      text: `${path} ${tooMany}`,
+      advice: 'list a directory that contains several with --share PATH,readonly',
+    }
+  }
+  const text = `${path} belongs to another user and is not ${refusal ? 'entirely ' : ''}world-readable`
+  return { text, advice: shareAdvice }
+}
+
+/** Returns what the layer's links lead to, or why the path cannot be a layer. */
+function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | LayerRefusal {
   const datasets = draft.usableDatasets.filter(
     ({ path }) =>
       path.startsWith(`${request.path}/`) &&
@@ -142,10 +180,10 @@ export function addLayer(draft: Draft, request: LayerRequest): UsedPath[] | unde
       !draft.rules.isIgnored(path, true),
   )
   const nested = [...request.nested, ...datasets.map(({ path }) => path)]
-  const isPossible = draft.layers.length + datasets.length < layersMax && isMountPoint(request.path)
-  const layer = isPossible ? listLayer({ ...request, nested }, draft.rules) : undefined
-  if (!layer) return undefined
-  if (layer.isRestricted && !layer.isSoftware && !isListed(draft, layer.path)) return undefined
+  if (draft.layers.length + datasets.length >= layersMax) return 'too_many'
+  const layer = isMountPoint(request.path) && listLayer({ ...request, nested }, draft.rules)
+  if (!layer) return 'too_large'
+  if (layer.isRestricted && !layer.isSoftware && !isListed(draft, layer.path)) return 'restricted'
   for (const path of layer.exposed) {
     keepAtHome(draft, {
       text: `${path} may contain credentials, and is part of the ${layer.label}`,

@@ -7,20 +7,23 @@
 
 import { dirname } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
-import { formatBytes } from '../../../protocol/base/units.ts'
-import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import {
+  isInside,
+  isMountPoint,
+  layersMax,
+  systemDirectories,
+} from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin, PathUse } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isOwn, isWorldReadable, mayAccess, statusOf } from '../local-paths.ts'
 import { installationAbove } from '../software/installation-above.ts'
-import { markNamedInputs } from './named-inputs.ts'
+import { markNamedInputs, markSiblings } from './named-inputs.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from './path-uses.ts'
 import { addDatasetsAt, containsRoot, usableDatasets } from './plan-datasets.ts'
 import {
-  addLayer,
+  addDataLayer,
   addListedLayers,
   addSoftware,
-  bytesMaxAt,
-  layerBytesMax,
+  foreignObstacle,
   shareAdvice,
   tooLarge,
 } from './plan-layers.ts'
@@ -56,6 +59,8 @@ interface Planner {
 const pathsMax = 50_000
 /** Leaves layers for the large files that the job names later. */
 const smallLayersMax = 32
+/** Leaves layers for the directories of other users, which cannot be copied instead. */
+const fileLayersMax = layersMax - 16
 const sharedBytesMin = 2 ** 20
 /** These are local to each node of a cluster. */
 const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
@@ -289,7 +294,11 @@ function addWorkingDirectory(planner: Planner, path: string): void {
   const isHome = path === draft.rules.home && !statusOf(`${path}/.gridnodeignore`)
   if (isHome) return void addTo(planner, { path, extent: 'empty' })
   if (addTo(planner, { path, extent: 'whole' })) return
-  addReduced(planner, path)
+  // Siblings are costly to find, and matter only for a directory that is too large.
+  const marked = planner.queue.filter(
+    (used) => isInside(used.path, path) && markSiblings(draft, used, inputSiblings(planner, used)),
+  )
+  if (marked.length === 0 || !addTo(planner, { path, extent: 'whole' })) addReduced(planner, path)
 }
 
 /** The job may compute the names of the files that are left out. */
@@ -381,17 +390,8 @@ function isShared(draft: Draft, { path, uses, certainty, isChanged }: UsedPath):
 function addFileLayer({ draft, queue }: Planner, path: string): boolean {
   const isSmall = (statusOf(path)?.size ?? 0) < sharedBytesMin
   if (draft.isConfined || isUnder(path, draft.noExport)) return false
-  if (isSmall && draft.layers.length >= smallLayersMax) return false
-  return addDataLayer({ draft, queue }, path)
-}
-
-function addDataLayer({ draft, queue }: Pick<Planner, 'draft' | 'queue'>, path: string): boolean {
-  const sent = draft.layers.reduce((sum, one) => sum + (one.isSoftware ? 0 : one.sizeBytes), 0)
-  const bytesMax = isListed(draft, path) ? Infinity : bytesMaxAt(draft, path) - sent
-  const request = { path, label: '', isSoftware: false, omitted: [], nested: [], bytesMax }
-  const linked = addLayer(draft, request)
-  queue.push(...(linked ?? []))
-  return linked !== undefined
+  if (draft.layers.length >= (isSmall ? smallLayersMax : fileLayersMax)) return false
+  return addDataLayer(draft, path, queue) === 'added'
 }
 
 /** Adds a path that the user can only read. */
@@ -412,26 +412,19 @@ function addForeign(planner: Planner, used: UsedPath, directory: string): void {
   }
   const isRestricted = !mayLeave && !isWorldReadable(path)
   const isLocal = isRestricted || isUnder(path, draft.noExport)
-  const containsOther = containsRoot(draft, path)
+  const mayBeLayer = !isLocal && !containsRoot(draft, path)
   if (!isDirectory) queueSiblings(planner, used)
-  if (
-    !isLocal &&
-    !containsOther &&
-    (isDirectory ? addDataLayer(planner, path) : addFileLayer(planner, path))
-  )
-    return
+  if (mayBeLayer && !isDirectory && addFileLayer(planner, path)) return
+  const outcome = mayBeLayer && isDirectory ? addDataLayer(draft, path, planner.queue) : undefined
+  if (outcome === 'added') return
   if (!isNeeded && (isDirectory || isLocal)) {
     return void draft.selection.omitted.push({
       path,
       why: 'a link leads to it, but it is too large or restricted',
     })
   }
-  if (isRestricted || (isDirectory && !mayLeave && !isLocal && !containsOther)) {
-    const text = `${path} belongs to another user and is ${isRestricted ? 'not' : 'too large or not entirely'} world-readable`
-    const advice = isRestricted
-      ? shareAdvice
-      : `${shareAdvice}, for up to ${formatBytes(layerBytesMax(draft))}`
-    const obstacle = { text, advice, origin }
+  if (isRestricted || (outcome && !mayLeave)) {
+    const obstacle = { ...foreignObstacle(draft, path, outcome), origin }
     return copiesAtHome(draft, path, obstacle)
       ? undefined
       : withhold(draft, path, 'other', obstacle)
@@ -452,18 +445,22 @@ function exitsOnError({ scan }: Draft): boolean {
   return scan.commands.some(({ words }) => words[0] === 'set' && /^-\w*e/.test(words[1] ?? ''))
 }
 
-function queueSiblings({ draft, queue, siblingsOf }: Planner, used: UsedPath): void {
+function queueSiblings(planner: Planner, used: UsedPath): void {
+  const siblings = inputSiblings(planner, used)
+  markSiblings(planner.draft, used, siblings)
+  planner.queue.push(...siblings)
+}
+
+function inputSiblings({ draft, siblingsOf }: Planner, used: UsedPath): UsedPath[] {
   const { path, uses, certainty, origin } = used
   const isInput = uses.has('read') && !uses.has('write') && certainty !== 'linked'
-  if (!isInput || (draft.sends === 'named_files' && isInside(path, draft.top))) return
+  if (!isInput || (draft.sends === 'named_files' && isInside(path, draft.top))) return []
   const weaker = certainty === 'named' ? 'suggested' : certainty
   // The index of a linked file is beside the link, or beside its destination.
-  for (const one of new Set([
-    path,
-    ...used.links.filter(({ target }) => target === path).map((link) => link.path),
-  ])) {
-    queue.push(...siblingsOf(one).map((sibling) => usedPath(sibling, 'read', weaker, origin)))
-  }
+  const links = used.links.filter(({ target }) => target === path).map((link) => link.path)
+  return [...new Set([path, ...links])]
+    .flatMap((one) => siblingsOf(one))
+    .map((sibling) => usedPath(sibling, 'read', weaker, origin))
 }
 
 /** Adds a part, and queues what its links lead to. Returns false if it does not fit. */

@@ -9,6 +9,8 @@ import type { Literal } from './code-literals.ts'
 const bareWordsMax = 200
 const word = /"([^"]*)"|'([^']*)'|(?:\$?\{\w[\w.:]*\}|\$\(\w+\)|[^\s"',;=(){}[\]<>])+/g
 const setting = /^[\s"-]{0,80}([\w.-]{1,64})"? {0,40}(?::?=|:(?=\s|")) *(.*)/
+/** OmegaConf's reference to an environment variable, with an optional default. */
+const resolver = /\$\{(?:oc\.)?env:(\w+)(?:, ?([^{}]*))?\}/g
 
 /** @param variable returns the value of an environment variable */
 export function dataLiterals(text: string, variable: (name: string) => string): readonly Literal[] {
@@ -21,10 +23,14 @@ export function dataLiterals(text: string, variable: (name: string) => string): 
         (_, name: string) => settings.get(name) ?? variable(name),
       )
       .replace(/\{[\w.:]*\}|%\d*[sd]/g, unknown)
+  const asVariable = (_: string, name: string, fallback?: string): string =>
+    fallback && [unknown, ''].includes(variable(name))
+      ? fallback.replaceAll(/["']/g, '')
+      : `\${${name}}`
   let bareCount = 0
   for (const [line, whole] of text.split('\n').entries()) {
     if (/^\s*[#;!]/.test(whole)) continue
-    const content = whole.replace(/\s#.*/, '').trim()
+    const content = whole.replace(/\s#.*/, '').replace(resolver, asVariable).trim()
     const [, key = '', rest = content] = setting.exec(content) ?? []
     const cells = rest
       .split(/[\t,]/)

@@ -1,6 +1,15 @@
 // Tests that the space of the site limits the inputs that a job names, but not its other files.
 // tier: full
 
+import { truncateSync } from 'node:fs'
+import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { localFiles } from '../../../../cli/submit/local-files.ts'
+import { openPathRules } from '../../../../cli/submit/share/path-rules.ts'
+import { addDataLayer, foreignObstacle } from '../../../../cli/submit/share/plan-layers.ts'
+import { planShare } from '../../../../cli/submit/share/plan-share.ts'
+import { findSoftware } from '../../../../cli/submit/software/find-software.ts'
+import { layersMax } from '../../../../protocol/rules/jobs/roots.ts'
+import { scanJob } from '../../../../protocol/scripts/shell/scan-job.ts'
 import { assert, suite } from '../../../harness.ts'
 import { shareBench } from './share-bench.ts'
 
@@ -25,4 +34,77 @@ t('[SPACE-3] other large files stay at home, and explicit limits hold', async (c
   assert.match((await bench.call('sbatch', '--wrap', 'cat a other third')).err, 'does not fit')
   bench.rig.env['GRIDNODE_SHARE_BYTES'] = '100KiB'
   assert.match((await bench.call('sbatch', '--wrap', 'cat a')).err, 'does not fit')
+})
+
+t('[SPACE-3] code, configuration, variables and prefixes name inputs too', async (ctx) => {
+  const layout = {
+    '@/data/set/a': large,
+    '@/data/set/token': `hf_${'aB3dE5fG7hJ9kLmNp'.repeat(2)}`,
+    '@/data/genome.1.bt2': large,
+    '~/job/a.py': 'load("@/data/set")',
+    '~/job/a.yaml': 'root: ${oc.env:DATA}/set',
+    '~/job/b.yaml': 'root: ${oc.env:UNSET,@/data}/set',
+  }
+  const bench = await shareBench(ctx, layout, limits)
+  bench.rig.env['DATA'] = bench.absolute('@/data')
+  for (const [script, input] of [
+    ['python3 a.py', '@/data/set/a'],
+    ['cat a.yaml', '@/data/set/a'],
+    ['cat b.yaml', '@/data/set/a'],
+    ['export HF_HOME=@/data/set; tool', '@/data/set/a'],
+    ['tool -x @/data/genome', '@/data/genome.1.bt2'],
+  ] as const) {
+    const { files } = await bench.wrap(script)
+    assert.equal(
+      files.filter((path) => path.startsWith('@')),
+      [input],
+      script,
+    )
+  }
+})
+
+t("[SPACE-3] a large index does not keep the job's directory at home", async (ctx) => {
+  const policy = { ...limits, homeAccess: 'view', inPlace: true } as const
+  const bench = await shareBench(ctx, { '~/job/a.fa': '', '~/job/a.fa.bwt': large }, policy)
+  const { place, files } = await bench.wrap('cat a.fa')
+  assert.equal([place, files], ['anywhere', ['~/job/a.fa', '~/job/a.fa.bwt']])
+})
+
+t('[SPACE-3] named files leave bytes and layers for directories', async (ctx) => {
+  const files = Array.from({ length: layersMax }, (_, at) => `@/ref/f${at}`)
+  const layout = Object.fromEntries([...files, '@/small/a'].map((path) => [path, 'x']))
+  const { rig, absolute } = await shareBench(ctx, { ...layout, '@/large/a': large })
+  for (const path of files) truncateSync(absolute(path), 2 ** 20)
+  const { cwd, env } = rig
+  const job = { script: absolute('cat @/ref/*'), args: [], directory: cwd, env }
+  const scan = scanJob({ ...job, files: localFiles(() => false) })
+  const draft = planShare({
+    scan,
+    software: findSoftware(scan, { ...job, inheritsEnvironment: true }),
+    rules: openPathRules(cwd, { cwd, env, nowEpochMs: () => 0 } as Terminal, []),
+    top: cwd,
+    sends: 'named',
+    listed: [],
+    storage: new Set(),
+    bytesMax: limits.shareBytesMax,
+    namedBytesMax: 2 ** 30,
+    isArray: false,
+    isConfined: false,
+    isListedOnly: false,
+    skipped: [],
+    homeAccess: 'view',
+    mayRunInPlace: false,
+    hasDeclaredInputs: false,
+    runsAsUser: true,
+    noExport: [],
+    exportedSoftware: [],
+  })
+  assert.equal([draft.layers.length, draft.selection.files.size], [layersMax - 16, 16])
+  const add = (name: string): string => {
+    const outcome = addDataLayer(draft, absolute(name), [])
+    return outcome === 'added' ? outcome : foreignObstacle(draft, absolute(name), outcome).text
+  }
+  assert.match(add('@/large'), 'does not fit')
+  while (draft.layers.length < layersMax) assert.equal(add('@/small'), 'added')
+  assert.match(add('@/small'), 'exceeds the 128 read-only paths')
 })
