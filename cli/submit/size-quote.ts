@@ -86,7 +86,7 @@ export async function requireSiteWithSpace(
     if (!hashes.get(path, stats)) unreadBytes += Number(stats.size)
   // Space may become free until a later start.
   if (unreadBytes <= unquotedBytesMax || options.hold || options.begin) return
-  const { quote, document, sizeBytes } = await quoteSizes(context, job, layers)
+  const { quote, sizeBytes } = await quoteSizes(context, job, layers)
   if (!quote || quote.unnamed) return
   const sites = quote.sites.filter(({ site }) => site !== inPlaceAt)
   const small = sites.filter(({ reason = '' }) => sizeReasons.includes(reason))

@@ -100,7 +100,7 @@ export async function newResultBytes(
       store,
       signal,
     })
-    return (await store.missing(chunksOf(manifest))).values().reduce((a, b) => a + b, 0)
+    return [...(await store.missing(chunksOf(manifest))).values()].reduce((a, b) => a + b, 0)
   } catch {
     // The transfer meets the same error, and reports it.
     return reported

@@ -16,7 +16,7 @@ import { filesDirectory, writeStagedFiles } from './staged-files.ts'
 interface Parts {
   readonly workspace: Workspace
   readonly store: ChunkStore
-  readonly data: Pick<HostData, 'inputs' | 'jobsDirectory'>
+  readonly data: Pick<HostData, 'cache' | 'inputs' | 'jobsDirectory'>
   readonly logger: Pick<Logger, 'warn'>
 }
 

@@ -42,6 +42,8 @@ export function openMergeRig(base: string) {
     err: {},
   }
   const client = {
+    // A slow merge reports its progress.
+    call: async () => undefined,
     callForBytes: async () => new Uint8Array(),
     bytes: (_: string, { query }: { query: { task: number; path: string; version?: string } }) =>
       createReadStream(join(base, query.version ? 'sent' : `task${query.task}`, query.path)),
