@@ -14,7 +14,12 @@ t.before(async (ctx) => {
       { name: 'n2', cpus: 4 },
     ],
   }
-  campus = await openCampus(ctx, { sites: { sge: { set }, slurm: { slurm }, embedded: {} } })
+  // The default depends on the disk.
+  const limit = { 'staging.share_max': '"4GiB"' }
+  campus = await openCampus(ctx, {
+    set: limit,
+    sites: { sge: { set }, slurm: { slurm }, embedded: {} },
+  })
   await campus.site('sge').user('root').run(`set -e
     mkdir -p /proj/{ref,patients,lab} /sw/solver/{bin,lib}; ln -s /lustre/scratch /scr
     echo ACGT >/proj/ref/genome.fa; echo 4 >/proj/ref/genome.fa.fai; echo other >/proj/ref/other.fa
