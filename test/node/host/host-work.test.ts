@@ -51,7 +51,7 @@ t('a rescheduled task survives the cleanup of its first attempt', async (ctx) =>
     driver: { forget: () => Promise.resolve() },
     store,
     workspace,
-    data: { release: () => Promise.resolve() },
+    data: { release: () => Promise.resolve(), cache: { release: () => Promise.resolve() } },
     logger: { warn: (text: string) => happened.push(text) } as unknown as Logger,
   } as unknown as HostParts
   const signal = new AbortController().signal

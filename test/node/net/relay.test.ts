@@ -238,10 +238,15 @@ t(
     await closing(open(toB))
     open(toSelf)
     await eventually(() => seen.length === 3)
+    // The counter also covers the tickets with which the sites connect to each other.
+    const refused = count(hub, 'relayTicketsRefused')
     end()
     await Promise.all([...closes, closing(open(toB))])
     assert.equal(seen, ['b.example', 'b.example', 'hub.example'])
-    assert.equal([count(hub, 'relayRefusedFull'), count(hub, 'relayTicketsRefused')], [1, 1])
+    assert.equal(
+      [count(hub, 'relayRefusedFull'), count(hub, 'relayTicketsRefused')],
+      [1, refused + 1],
+    )
   },
 )
 
