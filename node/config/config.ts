@@ -50,6 +50,7 @@ import { buildQueues, queueIssues } from './queues.ts'
 import { gatewayIssues, type ApiConfig, type RoutesConfig } from './remote.ts'
 import { buildRentals, rentalIssues } from './rentals.ts'
 import { routeIssues } from './routing/routes.ts'
+import { environmentIssues } from './scheduler-environment.ts'
 import { buildScheduler, schedulerKeys, type SchedulerConfig } from './scheduler.ts'
 import { schemaFor, sections, type ConfigRead } from './schema.ts'
 import { buildSignOn, signOnIssues, type SignOnConfig } from './sign-on.ts'
@@ -332,6 +333,7 @@ function* contradictions(read: ConfigRead): Issues {
   yield* signOnIssues(read)
   yield* gatewayIssues(read)
   yield* personalIssues(read)
+  yield* environmentIssues(read.scheduler)
   yield* dataIssues(read)
   yield* queueIssues(read)
   yield* priceIssues(read)

@@ -101,11 +101,11 @@ function slurmFor(
   scheduler: SlurmConfig,
   site: Pick<SlurmDriverConfig, 'stateDirectory' | 'rentals' | 'jobUsers'>,
 ): Driver {
-  const { confPath, binDirectory, partition, extraArguments } = scheduler
+  const { environment, binDirectory, partition, extraArguments } = scheduler
   const { memoryEnforced, worklifeSeconds, bubblewrap, apptainer, routes } = scheduler
   return slurmDriver({
     ...site,
-    ...(confPath !== undefined && { confPath }),
+    environment,
     ...(binDirectory !== undefined && { binDirectory }),
     ...(partition !== undefined && { partition }),
     extraArguments,

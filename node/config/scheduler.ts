@@ -23,6 +23,7 @@ import { key, optionalKey, requiredKey, type Machine } from './fields.ts'
 import * as kubernetes from './kubernetes.ts'
 import { pollingKeys } from './polling.ts'
 import { routesKey } from './routing/routes.ts'
+import { environmentKey, schedulerVariables } from './scheduler-environment.ts'
 
 /** Runs jobs on this machine. */
 export interface EmbeddedConfig {
@@ -43,8 +44,7 @@ export interface EmbeddedConfig {
 /** Runs jobs through Slurm's commands. */
 export interface SlurmConfig {
   readonly kind: 'slurm'
-  /** Value of `SLURM_CONF`. If undefined, the commands use their default. */
-  readonly confPath: string | undefined
+  readonly environment: Readonly<Record<string, string>>
   /** Directory of sbatch and the other commands. If undefined, PATH is searched. */
   readonly binDirectory: string | undefined
   /** If undefined, the cluster's default partition is used. */
@@ -160,6 +160,7 @@ const batch = {
     example: '"/usr/bin"',
   }),
   arguments: key(argumentsDescription, fields.words('options such as ["-A", "grid"]'), []),
+  environment: environmentKey,
   routes: routesKey,
   memory_enforced: key(
     'Whether the scheduler kills jobs that exceed their requested memory.',
@@ -285,6 +286,7 @@ const kubernetesSchema = v.object({
   ...shared,
   ...pollingKeys,
   bin: batch.bin,
+  environment: environmentKey,
   program: batch.program,
   conf,
   walltime_max: walltimeMax,
@@ -344,7 +346,9 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
   ): { readonly [K in Key]?: Value } =>
     (value === undefined ? {} : { [key]: value }) as { readonly [K in Key]?: Value }
   const apptainer = read.bubblewrap || read.apptainer === 'none' ? undefined : read.apptainer
+  const environment = schedulerVariables(read)
   const common = {
+    environment,
     ...given('binDirectory', read.bin),
     ...given('queue', read.queue),
     memoryEnforced: read.memory_enforced ?? false,
@@ -380,7 +384,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
     case 'slurm':
       return {
         kind,
-        confPath: read.conf,
+        environment,
         binDirectory: read.bin,
         partition: read.partition,
         extraArguments,
@@ -398,10 +402,6 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         driver: {
           ...common,
           extraArguments,
-          ...given('root', read.root),
-          ...given('cell', read.cell),
-          ...given('qmasterPort', read.qmaster_port),
-          ...given('execdPort', read.execd_port),
           ...given('parallelEnvironment', read.parallel_environment),
           ...given('memoryComplex', read.memory_complex),
           ...given('gpuComplex', read.gpu_complex),
@@ -418,7 +418,6 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
           ...common,
           ...counted,
           extraArguments,
-          ...given('server', read.server),
           operator: read.operator ?? false,
         },
       }
@@ -430,7 +429,6 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
           ...common,
           ...counted,
           extraArguments,
-          ...given('confDirectory', read.conf),
           memoryPerSlot: read.memory_per_slot ?? false,
         },
       }
@@ -441,7 +439,7 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         driver: {
           ...kubernetes.buildKubernetes(read),
           ...given('binDirectory', read.bin),
-          ...given('confPath', read.conf),
+          environment,
           walltimeSecondsMax: read.walltime_max!,
         },
       }
@@ -452,7 +450,6 @@ export function buildScheduler(read: SchedulerRead): SchedulerConfig {
         driver: {
           ...common,
           ...counted,
-          ...given('confPath', read.conf),
           extraLines: extraArguments,
         },
       }

@@ -50,7 +50,7 @@ export async function detectCluster(request: ClusterRequest): Promise<DetectedCl
   const kubectl = kubectlOf(
     {
       binDirectory,
-      ...(confPath !== undefined && { confPath }),
+      ...(confPath !== undefined && { environment: { KUBECONFIG: confPath } }),
       ...(context !== undefined && { context }),
       ...(namespace !== undefined && { namespace }),
     },

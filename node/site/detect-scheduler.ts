@@ -6,14 +6,16 @@
 
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { unreachable } from '../../protocol/base/assert.ts'
+import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { schedulerVariables, shortKeysOf } from '../config/scheduler-environment.ts'
 import type { BatchShell, SchedulerDialect } from '../scheduler/batch/dialect.ts'
-import { batchShell } from '../scheduler/batch/shell.ts'
+import { batchShell, type ShellConfig } from '../scheduler/batch/shell.ts'
 import type { Capacity } from '../scheduler/capacity.ts'
 import type { DriverKind } from '../scheduler/driver.ts'
 import { gridEngineDialect } from '../scheduler/grid-engine/driver.ts'
 import { htcondorDialect } from '../scheduler/htcondor/driver.ts'
 import { lsfDialect } from '../scheduler/lsf/driver.ts'
+import { profileVariable } from '../scheduler/lsf/profile.ts'
 import { pbsDialect } from '../scheduler/pbs/driver.ts'
 import { torqueDialect } from '../scheduler/pbs/torque.ts'
 import { run } from '../scheduler/processes/exec.ts'
@@ -58,8 +60,9 @@ interface Probe {
   readonly argv: readonly string[]
   /** Matches the output; the first group is the version. */
   readonly pattern: RegExp
-  /** The commands' environment variables, by config key. A service may not have them. */
-  readonly variables: Readonly<Record<string, string>>
+  readonly dialect: (config: { readonly stateDirectory: string }) => SchedulerDialect
+  /** Variables that locate the scheduler, besides those of its short keys. A service lacks them. */
+  readonly variables?: RegExp
   /** Whether the scheduler's config section states that there are GPUs. */
   readonly hasGpusKey: boolean
 }
@@ -69,51 +72,51 @@ const probes: Readonly<Record<BatchKind, Probe>> = {
   slurm: {
     argv: ['sinfo', '--version'],
     pattern: /^slurm(?:-wlm)? (\d[\w.-]*)/m,
-    variables: { conf: 'SLURM_CONF' },
+    dialect: slurmDialect,
     hasGpusKey: false,
   },
   pbs: {
     argv: ['qstat', '--version'],
     pattern: /pbs_version = (\S+)/,
-    variables: { server: 'PBS_SERVER' },
+    dialect: pbsDialect,
+    variables: /^PBS_CONF_FILE$/,
     hasGpusKey: true,
   },
   torque: {
     argv: ['qstat', '--version'],
     pattern: /^Version: (\d[\w.-]*)/m,
-    variables: { server: 'PBS_DEFAULT' },
+    dialect: torqueDialect,
     hasGpusKey: true,
   },
   'grid-engine': {
     argv: ['qstat', '-help'],
     pattern: /^(?:\w*GE|GCS|OCS) (\d\S*)/m,
-    variables: {
-      root: 'SGE_ROOT',
-      cell: 'SGE_CELL',
-      qmaster_port: 'SGE_QMASTER_PORT',
-      execd_port: 'SGE_EXECD_PORT',
-    },
+    dialect: gridEngineDialect,
     hasGpusKey: false,
   },
   lsf: {
     argv: ['lsid'],
-    pattern: /(?:LSF|OpenLava)[^\n]*?(\d+\.[\d.]+)/i,
-    variables: { conf: 'LSF_ENVDIR' },
+    pattern: /(?:LSF|OpenLava|volclava)[^\n]*?(\d+\.[\d.]+)/i,
+    dialect: lsfDialect,
+    variables: profileVariable,
     hasGpusKey: true,
   },
   htcondor: {
     argv: ['condor_version'],
     pattern: /\$CondorVersion: (\d[\w.]*)/,
-    variables: { conf: 'CONDOR_CONFIG' },
+    dialect: htcondorDialect,
     hasGpusKey: true,
   },
 }
 
-/** The config keys that replace the PATH and the variables by which a scheduler was found. */
-export const locationKeys: readonly string[] = [
-  'bin',
-  ...Object.values(probes).flatMap(({ variables }) => Object.keys(variables)),
-].map((key) => `scheduler.${key}`)
+/** These are recorded only if the scheduler does not respond without them. */
+const furtherVariables = /^(LD_LIBRARY_PATH|SLURM_CONF_SERVER|PBS_(EXEC|HOME)|SGE_ARCH)$/
+
+/** Whether a config key replaces the PATH or a variable by which the scheduler was found. */
+export function isLocationKey(kind: SchedulerKind, key: string): boolean {
+  const names = ['bin', 'environment', ...shortKeysOf(kind).map(([name]) => name)]
+  return names.some((name) => `${key}.`.startsWith(`scheduler.${name}.`))
+}
 
 const timeoutMs = 30_000
 
@@ -146,7 +149,7 @@ async function detectOne(
   environment: Environment,
   draftsRoutes: boolean,
 ): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
-  const { argv, pattern, variables, hasGpusKey } = probes[kind]
+  const { argv, pattern, variables } = probes[kind]
   const path = environment['PATH'] ?? ''
   const programs = path
     .split(':')
@@ -169,73 +172,58 @@ async function detectOne(
   const directory = dirname(program)
   const isStandardPath =
     program === programs[0] && ['/bin', '/usr/bin', '/usr/local/bin'].includes(directory)
-  const locations = {
-    ...(isStandardPath ? {} : { bin: directory }),
-    ...locationsOf(variables, environment),
+  const query = async (isRecorded: (name: string) => boolean): Promise<FoundScheduler> => {
+    const location = locationOf(kind, environment, isRecorded)
+    const config = { binDirectory: directory, environment: location.variables }
+    const state = await queryScheduler(kind, config, draftsRoutes)
+    const bin = isStandardPath ? {} : { bin: JSON.stringify(directory) }
+    return { kind, program, version, ...state, keys: { ...bin, ...location.keys, ...state.keys } }
   }
-  const dialect = dialectOf(kind, locations)
-  const keys = Object.fromEntries(
-    Object.entries(locations).map(([key, value]) => [
-      key,
-      key.endsWith('port') ? value : JSON.stringify(value),
-    ]),
-  )
-  const base = { kind, title: dialect.title, program, version }
+  const isLocating = (name: string): boolean => variables?.test(name) ?? false
+  const first = await query(isLocating)
+  if (first.capacity || !Object.keys(environment).some((name) => furtherVariables.test(name)))
+    return first
+  const second = await query((name) => isLocating(name) || furtherVariables.test(name))
+  return second.capacity ? second : first
+}
+
+/** Returns the keys that reproduce a shell's variables, and the variables that these keys set. */
+function locationOf(
+  kind: BatchKind,
+  shell: Environment,
+  isRecorded: (name: string) => boolean,
+): Record<'keys' | 'variables', Readonly<Record<string, string>>> {
+  const keys: Record<string, string> = {}
+  const short: Record<string, string> = {}
+  const environment: [string, string][] = []
+  for (const [name, value] of Object.entries(shell)) {
+    if (!value || `${name}=${value}` === 'PBS_CONF_FILE=/etc/pbs.conf') continue
+    const key = shortKeysOf(kind).find(([, names]) => names[0] === name)?.[0]
+    if (key) short[key] = value
+    else if (isRecorded(name)) environment.push([name, value])
+    else continue
+    keys[key ?? `environment.${name}`] = key?.endsWith('port') ? value : JSON.stringify(value)
+  }
+  return { keys, variables: schedulerVariables({ ...short, kind, environment }) }
+}
+
+async function queryScheduler(
+  kind: BatchKind,
+  config: ShellConfig,
+  draftsRoutes: boolean,
+): Promise<Pick<FoundScheduler, 'title' | 'capacity' | 'why' | 'keys'>> {
+  const dialect = probes[kind].dialect({ ...config, stateDirectory: '/' })
+  const { title } = dialect
   try {
     const signal = new AbortController().signal
-    const shell = batchShell(
-      { binDirectory: directory, commandTimeoutMs: timeoutMs },
-      dialect.environment,
-    )
+    const shell = batchShell({ ...config, commandTimeoutMs: timeoutMs }, dialect.environment)
     const capacity = await dialect.capacity(shell, signal)
     const more = kind === 'grid-engine' ? await gridEngineKeys(shell, signal) : {}
-    const gpus = hasGpusKey && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
+    const gpus = probes[kind].hasGpusKey && (capacity.gpusTotal ?? 0) > 0 ? { gpus: 'true' } : {}
     const routes = kind === 'slurm' && draftsRoutes ? await slurmKeys(shell, signal) : {}
-    return { ...base, capacity, why: '', keys: { ...keys, ...more, ...gpus, ...routes } }
+    return { title, capacity, why: '', keys: { ...more, ...gpus, ...routes } }
   } catch (error) {
-    const why = messageOf(error).split('\n')[0] ?? ''
-    return { ...base, capacity: undefined, why, keys }
-  }
-}
-
-function locationsOf(
-  variables: Probe['variables'],
-  environment: Environment,
-): Record<string, string> {
-  const found: Record<string, string> = {}
-  for (const [key, name] of Object.entries(variables)) {
-    const value = environment[name]
-    if (value !== undefined && value !== '') found[key] = value
-  }
-  return found
-}
-
-function dialectOf(kind: BatchKind, locations: Readonly<Record<string, string>>): SchedulerDialect {
-  const stateDirectory = '/'
-  const { conf, server, root, cell } = locations
-  switch (kind) {
-    case 'slurm':
-      return slurmDialect({ stateDirectory, ...(conf && { confPath: conf }) })
-    case 'pbs':
-      return pbsDialect({ stateDirectory, ...(server && { server }) })
-    case 'torque':
-      return torqueDialect({ stateDirectory, ...(server && { server }) })
-    case 'lsf':
-      return lsfDialect({ stateDirectory, ...(conf && { confDirectory: conf }) })
-    case 'htcondor':
-      return htcondorDialect({ stateDirectory, ...(conf && { confPath: conf }) })
-    case 'grid-engine': {
-      const { qmaster_port: qmasterPort, execd_port: execdPort } = locations
-      return gridEngineDialect({
-        stateDirectory,
-        ...(root && { root }),
-        ...(cell && { cell }),
-        ...(qmasterPort === undefined ? {} : { qmasterPort: Number(qmasterPort) }),
-        ...(execdPort === undefined ? {} : { execdPort: Number(execdPort) }),
-      })
-    }
-    default:
-      return unreachable(kind)
+    return { title, capacity: undefined, why: messageOf(error).split('\n')[0] ?? '', keys: {} }
   }
 }
 

@@ -7,6 +7,7 @@ import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler
 import { addressesMax } from '../../protocol/rules/ledger/membership.ts'
 import type { Config } from '../config/config.ts'
 import type { Machine } from '../config/fields.ts'
+import { shortKeysOf } from '../config/scheduler-environment.ts'
 import { advertisedAddresses } from '../net/addresses.ts'
 import { messageOf } from '../system/failure.ts'
 import type { FoundScheduler, UnidentifiedCommand } from './detect-scheduler.ts'
@@ -67,16 +68,16 @@ export async function advice(config: Config, machine: Machine): Promise<string[]
 async function probeSlurm(config: Config): Promise<{ ok: boolean; words: string }> {
   const { scheduler } = config
   const { run } = await import('../scheduler/processes/exec.ts')
-  const [bin, conf] =
+  const [bin, environment] =
     scheduler.kind === 'slurm'
-      ? [scheduler.binDirectory, scheduler.confPath]
+      ? [scheduler.binDirectory, scheduler.environment]
       : [undefined, undefined]
   const program = bin === undefined ? 'sinfo' : join(bin, 'sinfo')
   const inherited = process.env as Record<string, string>
   try {
     const result = await run([program, '-h', '-o', '%P %D nodes'], {
       timeoutMs: 5_000,
-      env: conf === undefined ? inherited : { ...inherited, SLURM_CONF: conf },
+      env: { ...inherited, ...environment },
       outputBytesMax: 64 * 1024,
     })
     const [first = ''] = (result.code === 0 ? result.stdout : result.stderr).trim().split('\n')
@@ -112,7 +113,7 @@ export async function survey(
   const draftsRoutes =
     requested !== 'embedded' &&
     !Object.keys(given).some((key) =>
-      /^scheduler\.(routes|partition|arguments|conf|bin)$/.test(key),
+      /^scheduler\.(routes|partition|arguments|conf|bin|environment(\..+)?)$/.test(key),
     )
   const { found: all, mute: unidentified } = await detectSchedulers(process.env, only, draftsRoutes)
   const selected =
@@ -124,6 +125,10 @@ export async function survey(
   const scheduler = requested ?? selected?.kind ?? 'embedded'
   const set: Record<string, string> = {}
   for (const [key, value] of Object.entries(selected?.keys ?? {})) set[`scheduler.${key}`] = value
+  for (const [key, names] of shortKeysOf(scheduler)) {
+    if (names.some((name) => `scheduler.environment.${name}` in given))
+      delete set[`scheduler.${key}`]
+  }
   const notes = all.map((one) => describeScheduler(one, one === selected))
   notes.push(...(cluster?.notes ?? []))
   if ('scheduler.routes' in set) {

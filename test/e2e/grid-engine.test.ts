@@ -40,7 +40,13 @@ t.before(async (ctx) => {
   cluster = await startGridEngine(ctx.tmp())
   ctx.after(() => cluster.stop())
   folder = ctx.tmp()
-  const { root, cell, qmasterPort, execdPort, parallelEnvironment } = cluster.config
+  const {
+    SGE_ROOT: root,
+    SGE_CELL: cell,
+    SGE_QMASTER_PORT: qmasterPort,
+    SGE_EXECD_PORT: execdPort,
+  } = cluster.env
+  const { parallelEnvironment } = cluster.config
   federation = await openFederation(ctx, {
     sites: [
       { name: 'a.example', cores: 1 },

@@ -59,7 +59,8 @@ t.before(async (ctx) => {
   writeFileSync(join(dataset, 'yeast'), 'ACGT\n', { mode: 0o644 })
   const toml = (keys: Record<string, unknown>): Record<string, string> =>
     Object.fromEntries(Object.entries(keys).map(([key, value]) => [key, JSON.stringify(value)]))
-  const { root, cell, qmasterPort, execdPort } = gridEngine.config
+  const { SGE_ROOT: root, SGE_CELL: cell, SGE_QMASTER_PORT, SGE_EXECD_PORT } = gridEngine.env
+  const [qmasterPort, execdPort] = [Number(SGE_QMASTER_PORT), Number(SGE_EXECD_PORT)]
   federation = await openFederation(ctx, {
     sites: [
       { name: slurmSite, scheduler: 'slurm', set: toml({ 'scheduler.conf': slurm.confPath }) },

@@ -35,6 +35,7 @@ export function openBench(root: string, real: string, programs: readonly string[
   mkdirSync(binDirectory)
   const log = join(root, 'asked')
   appendFileSync(log, '')
+  chmodSync(log, 0o666)
   let made = 0
   const replace = (program: string, lines: string): void => {
     const script = `#!/bin/sh\nreal=${real}/${program}\necho ${program} >>'${log}'\n${lines}\n`

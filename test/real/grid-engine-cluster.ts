@@ -40,10 +40,7 @@ export interface GridEngineCluster {
   readonly programs: string
   readonly root: string
   /** The driver configuration for this cluster, apart from its directories. */
-  readonly config: Pick<
-    GridEngineConfig,
-    'root' | 'cell' | 'qmasterPort' | 'execdPort' | 'parallelEnvironment'
-  >
+  readonly config: Pick<GridEngineConfig, 'environment' | 'parallelEnvironment'>
   readonly env: Readonly<Record<string, string>>
   readonly coresTotal: number
   /** Runs a Grid Engine command against this cluster, and returns its standard output. */
@@ -158,10 +155,9 @@ export async function startGridEngine(
       stop,
       coresTotal: slots,
       config: {
-        root,
-        cell: 'default',
-        qmasterPort,
-        execdPort,
+        environment: Object.fromEntries(
+          Object.entries(env).filter(([name]) => name.startsWith('SGE_')),
+        ),
         parallelEnvironment: 'smp',
       },
       stopMaster: async () => await endMaster(),

@@ -16,75 +16,16 @@ import { run } from '../../node/scheduler/processes/exec.ts'
 import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
 import { openMeasurements } from '../../node/system/measurements.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
-import type { DriverRig } from '../suites/driver-rig.ts'
 import { driverSuite } from '../suites/driver.ts'
-import { openBench, readOutput, type Bench } from './batch-rig.ts'
-import {
-  gridEngineMissing,
-  startGridEngine,
-  type GridEngineCluster,
-  type GridEngineOptions,
-} from './grid-engine-cluster.ts'
+import { readOutput } from './batch-rig.ts'
+import type { GridEngineCluster } from './grid-engine-cluster.ts'
+import { openCluster, prepare, type Rig } from './grid-engine-rig.ts'
 import { pointedAt } from './pointed.ts'
 
 const never = new AbortController().signal
-const commands = ['qsub', 'qstat', 'qacct', 'qdel', 'qhold', 'qrls', 'qmod']
-
-interface Rig extends DriverRig {
-  readonly cluster: GridEngineCluster
-  readonly bench: Bench
-  readonly config: GridEngineConfig
-}
-
 let shared: GridEngineCluster | undefined
 
-async function openCluster(
-  ctx: Context,
-  options: GridEngineOptions = {},
-): Promise<GridEngineCluster> {
-  const missing = gridEngineMissing()
-  if (missing.length > 0) {
-    const packages = 'gridengine-master gridengine-exec gridengine-client'
-    ctx.skip(`needs ${missing.join(', ')}: apt install ${packages}`)
-  }
-  if (process.getuid?.() !== 0) ctx.skip('Grid Engine starts jobs only as root')
-  const cluster = await startGridEngine(ctx.tmp(), options)
-  ctx.after(() => cluster.stop())
-  return cluster
-}
-
-async function prepare(ctx: Context, cluster = shared): Promise<Rig> {
-  assert.ok(cluster)
-  const bench = openBench(ctx.tmp(), cluster.programs, commands)
-  const config: GridEngineConfig = {
-    ...cluster.config,
-    stateDirectory: join(bench.root, 'state'),
-    graceSeconds: 300,
-    worklifeSeconds: 60,
-    binDirectory: bench.binDirectory,
-  }
-  return {
-    cluster,
-    bench,
-    config,
-    coresTotal: cluster.coresTotal,
-    coresTooMany: 64,
-    async open() {
-      const driver = gridEngineDriver(config)
-      await driver.start()
-      return driver
-    },
-    taskDirectory: () => bench.taskDirectory(),
-    output: readOutput,
-    queriesAsked: () => bench.asked('qstat'),
-    outage: {
-      begin: () => cluster.stopMaster(),
-      end: () => cluster.startMaster(),
-    },
-  }
-}
-
-const common = driverSuite('driver: grid engine', (ctx) => prepare(ctx), { outages: true })
+const common = driverSuite('driver: grid engine', (ctx) => prepare(ctx, shared), { outages: true })
 common.before(async (ctx) => {
   shared = await openCluster(ctx)
 })
@@ -311,8 +252,8 @@ t('detects the local Grid Engine and generates a working config', async (ctx) =>
     bin: JSON.stringify(cluster.programs),
     root: JSON.stringify(cluster.root),
     cell: '"default"',
-    qmaster_port: String(cluster.config.qmasterPort),
-    execd_port: String(cluster.config.execdPort),
+    qmaster_port: cluster.env['SGE_QMASTER_PORT'],
+    execd_port: cluster.env['SGE_EXECD_PORT'],
     parallel_environment: '"smp"',
     gpu_complex: '"gpu"',
   })

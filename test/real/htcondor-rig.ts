@@ -73,7 +73,7 @@ export function prepare(
   const config: HtcondorConfig = {
     stateDirectory: join(bench.root, 'state'),
     binDirectory: bench.binDirectory,
-    confPath: cluster.confPath,
+    environment: { CONDOR_CONFIG: cluster.confPath },
     graceSeconds: 300,
     worklifeSeconds: 60,
     ...changes,

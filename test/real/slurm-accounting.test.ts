@@ -58,7 +58,7 @@ function siteOf(ctx: Context): Site {
       const driver = slurmDriver({
         stateDirectory: join(bench.root, 'state'),
         binDirectory: bench.binDirectory,
-        confPath: cluster.confPath,
+        environment: { SLURM_CONF: cluster.confPath },
         graceSeconds: 1,
         commandTimeoutMs: 20_000,
       })

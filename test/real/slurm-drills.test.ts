@@ -28,7 +28,7 @@ function drillOn(
   const config: SlurmConfig = {
     stateDirectory: join(bench.root, 'state'),
     binDirectory: bench.binDirectory,
-    confPath: cluster.confPath,
+    environment: { SLURM_CONF: cluster.confPath },
     graceSeconds: 1,
     worklifeSeconds: 60,
     ...changes,

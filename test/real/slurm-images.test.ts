@@ -17,7 +17,11 @@ t.after.each(() => cluster?.clear())
 
 async function openDriver(ctx: Context) {
   const { confPath } = cluster!
-  const config = { stateDirectory: ctx.tmp(), binDirectory: slurmBin, confPath }
+  const config = {
+    stateDirectory: ctx.tmp(),
+    binDirectory: slurmBin,
+    environment: { SLURM_CONF: confPath },
+  }
   const driver = slurmDriver({ ...config, graceSeconds: 300, bubblewrap: true })
   await driver.start()
   ctx.after(() => driver.stop())

@@ -43,7 +43,7 @@ export async function prepare(ctx: Context, cluster: SlurmCluster | undefined): 
   const config: SlurmConfig = {
     stateDirectory: join(root, 'state'),
     binDirectory,
-    confPath: cluster.confPath,
+    environment: { SLURM_CONF: cluster.confPath },
     graceSeconds: 300,
     worklifeSeconds: 60,
   }

@@ -288,7 +288,7 @@ t('a task that its site suspends still gets its full walltime', async (ctx) => {
 t('a submission to a full queue is refused with the reason full', async (ctx) => {
   const rig = await rigOf(ctx, { commandTimeoutMs: 8_000 })
   const full = await openCluster(ctx, { configuration: ['MaxJobCount=2'] })
-  const driver = slurmDriver({ ...rig.config, confPath: full.confPath })
+  const driver = slurmDriver({ ...rig.config, environment: { SLURM_CONF: full.confPath } })
   await driver.start()
   ctx.after(() => driver.stop())
   const submission = submissionOf(rig, '00000000000018aa', 'sleep 8000')

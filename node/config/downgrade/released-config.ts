@@ -36,6 +36,7 @@ export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['platform.stack', 'settings'],
   ['price.NAME.gpu_model', 'config_limits'],
   ['scheduler.apptainer', 'settings'],
+  ['scheduler.environment', 'config_limits'],
   ['scheduler.routes', 'config_limits'],
   ['staging.directory', 'job_data'],
   ['staging.share_max', 'settings'],

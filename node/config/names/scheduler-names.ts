@@ -61,14 +61,11 @@ export async function listAccounts(
 }
 
 async function fromSlurm(
-  { binDirectory, confPath }: SlurmConfig,
+  { binDirectory, environment }: SlurmConfig,
   argv: readonly string[],
   signal: AbortSignal,
 ): Promise<string[]> {
-  const shell = batchShell(
-    binDirectory === undefined ? {} : { binDirectory },
-    confPath === undefined ? {} : { SLURM_CONF: confPath },
-  )
+  const shell = batchShell(binDirectory === undefined ? {} : { binDirectory }, environment)
   return namesIn(await shell.output(argv, signal), /\S+/g)
 }
 

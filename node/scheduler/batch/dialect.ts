@@ -293,7 +293,7 @@ export interface SchedulerDialect {
    * jobs may inherit it.
    */
   readonly environment: Readonly<Record<string, string>>
-  readonly submitEnvironment: Readonly<Record<string, string>>
+  readonly submitEnvironment?: Readonly<Record<string, string>>
   /**
    * Defines how the job script determines its task and job. The script contains the user's quoted
    * command, which may span several lines. The submit command must ensure that none of these lines

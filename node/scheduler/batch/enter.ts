@@ -4,7 +4,7 @@
 
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { ControlRefusal, Submission, TaskEntry } from '../driver.ts'
-import { accountArguments } from '../processes/switch-account.ts'
+import { withVariables } from '../processes/switch-account.ts'
 import { renamedVariables } from '../processes/task-variables.ts'
 import type { BatchShell, SchedulerDialect } from './dialect.ts'
 import { execArguments } from './exec-channel.ts'
@@ -58,10 +58,11 @@ export async function enterBatchTask(
   const own = submission.image
     ? { variables: start.variables, prefix: [] }
     : renamedVariables(start.variables)
+  const switched = withVariables(account, shell.environment)
   return ok({
-    prefix: [...accountArguments(submission.account), shell.path(program), ...args, ...own.prefix],
+    prefix: [...switched.prefix, shell.path(program), ...args, ...own.prefix],
     innerPrefix,
-    environment: { ...shell.environment, ...own.variables },
+    environment: { ...switched.variables, ...own.variables },
     ...(dialect.unbufferedVariable && { unbufferedVariable: dialect.unbufferedVariable }),
     cwd: '/',
   })

@@ -4,12 +4,14 @@ import { join } from 'node:path'
 import { SchedulerFailure, type SchedulerFailureCode } from '../driver.ts'
 import { run as runByItself, type RunResult } from '../processes/exec.ts'
 import { ownEnvironment } from '../processes/inherited-environment.ts'
-import { accountArguments } from '../processes/switch-account.ts'
+import { withVariables } from '../processes/switch-account.ts'
 import type { BatchShell } from './dialect.ts'
 
 export interface ShellConfig {
   /** Directory that contains the commands. Default: search PATH. */
   readonly binDirectory?: string
+  /** Variables of every command. Those of the dialect take precedence. */
+  readonly environment?: Readonly<Record<string, string>>
   /** Default: 30,000. */
   readonly commandTimeoutMs?: number
 }
@@ -19,16 +21,16 @@ const commandTimeoutMsDefault = 30_000
 const outputBytesMax = 64 * 1024 * 1024
 
 /**
- * Creates a shell whose commands receive only the inherited variables and those of the dialect. A
- * variable such as SBATCH_ACCOUNT in the daemon's environment would otherwise affect every
- * submission.
+ * Creates a shell whose commands receive only the inherited and configured variables and those of
+ * the dialect. A variable such as SBATCH_ACCOUNT in the daemon's environment would otherwise affect
+ * every submission.
  */
 export function batchShell(
   config: ShellConfig,
   environment: Readonly<Record<string, string>>,
   run: typeof runByItself = runByItself,
 ): BatchShell {
-  const inherited = ownEnvironment()
+  const inherited = { ...ownEnvironment(), ...config.environment }
   const shell: BatchShell = {
     environment: { ...inherited, ...environment },
     path(program) {
@@ -44,10 +46,15 @@ export function batchShell(
         ? { HOME: account.home, USER: account.name, LOGNAME: account.name, SHELL: '/bin/sh' }
         : {}
       const argv = [shell.path(program), ...args]
-      return await run([...accountArguments(account), ...argv], {
+      const { prefix, variables } = withVariables(account, {
+        ...inherited,
+        ...accountVariables,
+        ...(command.environment ?? environment),
+      })
+      return await run([...prefix, ...argv], {
         timeoutMs: config.commandTimeoutMs ?? commandTimeoutMsDefault,
         signal,
-        env: { ...inherited, ...accountVariables, ...(command.environment ?? environment) },
+        env: variables,
         input: command.input ?? '',
         cwd: '/',
         outputBytesMax,

@@ -37,11 +37,6 @@ import {
 import { gridEngineReservations } from './reservations.ts'
 
 export interface GridEngineConfig extends BatchConfig {
-  /** SGE_ROOT and SGE_CELL. If omitted, the commands use their own defaults. */
-  readonly root?: string
-  readonly cell?: string
-  readonly qmasterPort?: number
-  readonly execdPort?: number
   /** Comma-separated default queues. If omitted, Grid Engine selects the queue. */
   readonly queue?: string
   /**
@@ -100,12 +95,6 @@ export function gridEngineDriver(config: GridEngineConfig): BatchDriver {
 }
 
 export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
-  const submitEnvironment = {
-    ...(config.root === undefined ? {} : { SGE_ROOT: config.root }),
-    ...(config.cell === undefined ? {} : { SGE_CELL: config.cell }),
-    ...(config.qmasterPort === undefined ? {} : { SGE_QMASTER_PORT: String(config.qmasterPort) }),
-    ...(config.execdPort === undefined ? {} : { SGE_EXECD_PORT: String(config.execdPort) }),
-  }
   // Grid Engine has no grace period at its time limit, so that limit must expire after the
   // script's.
   const afterSeconds = (config.graceSeconds ?? graceSecondsDefault) + marginSeconds
@@ -114,8 +103,7 @@ export function gridEngineDialect(config: GridEngineConfig): SchedulerDialect {
     title: 'Grid Engine',
     queue: config.queue,
     abilities: abilitiesOf(config),
-    environment: { ...submitEnvironment, LC_ALL: 'C', TZ: 'UTC0' },
-    submitEnvironment,
+    environment: { LC_ALL: 'C', TZ: 'UTC0' },
     script: gridEngineScript,
     defersJobs: true,
     reservations: gridEngineReservations(config, (one) => reservedResources(one, config), failure),

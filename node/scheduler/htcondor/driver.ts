@@ -45,8 +45,6 @@ import {
 } from './submit-lines.ts'
 
 export interface HtcondorConfig extends BatchConfig {
-  /** CONDOR_CONFIG. If omitted, HTCondor uses its own default. */
-  readonly confPath?: string
   /** Queue name under which the pool is presented. Default: `condor`. */
   readonly queue?: string
   /** Lines added to every submit description, for example `accounting_group = grid`. */
@@ -80,14 +78,12 @@ const retainSeconds = 60
 
 export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
   const queue = config.queue ?? 'condor'
-  const environment = environmentOf(config)
   return {
     kind: 'htcondor',
     title: 'HTCondor',
     queue,
     abilities: abilitiesOf(config),
-    environment: { ...environment, LC_ALL: 'C' },
-    submitEnvironment: environment,
+    environment: { LC_ALL: 'C' },
     script: {
       identity: ['position=$1', 'job=$2'],
       printNode: `sed -n 's/^Machine = "\\(.*\\)"$/\\1/p' "$_CONDOR_MACHINE_AD" 2>/dev/null`,
@@ -202,10 +198,6 @@ export function htcondorDialect(config: HtcondorConfig): SchedulerDialect {
   }
 }
 
-function environmentOf({ confPath }: HtcondorConfig): Record<string, string> {
-  return confPath === undefined ? {} : { CONDOR_CONFIG: confPath }
-}
-
 function abilitiesOf(config: HtcondorConfig): Abilities {
   return {
     hold: true,
@@ -279,7 +271,7 @@ function inheritedNames({ account }: Submission, config: HtcondorConfig): string
     ...new Set([
       ...Object.keys(ownEnvironment()),
       ...accountVariables,
-      ...Object.keys(environmentOf(config)),
+      ...Object.keys(config.environment ?? {}),
     ]),
   ]
 }

@@ -28,8 +28,6 @@ import { podScript } from './pod-script.ts'
 import { checkMounts, removePodFiles, retireLinks, writePodFiles } from './volume.ts'
 
 export interface KubernetesConfig extends BatchConfig, ManifestConfig {
-  /** KUBECONFIG. If omitted, kubectl uses its default, or the service account of its pod. */
-  readonly confPath?: string
   /** Default: the current context. */
   readonly context?: string
   /** Default: that of the context. */
@@ -186,7 +184,7 @@ function containersOf(config: KubernetesConfig): ContainerDialect {
   }
 }
 
-function environmentOf({ confPath, stateDirectory }: KubernetesConfig): Record<string, string> {
+function environmentOf({ environment, stateDirectory }: KubernetesConfig): Record<string, string> {
   // In a pod, kubectl finds the API server through these variables.
   const inPod = ['KUBERNETES_SERVICE_HOST', 'KUBERNETES_SERVICE_PORT'].flatMap((name) => {
     const value = process.env[name]
@@ -198,7 +196,7 @@ function environmentOf({ confPath, stateDirectory }: KubernetesConfig): Record<s
     // The home directory of a service may be read-only.
     KUBECACHEDIR: join(stateDirectory, 'cache'),
     LC_ALL: 'C',
-    ...(confPath === undefined ? Object.fromEntries(inPod) : { KUBECONFIG: confPath }),
+    ...(environment?.['KUBECONFIG'] === undefined && Object.fromEntries(inPod)),
   }
 }
 

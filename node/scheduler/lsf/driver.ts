@@ -55,10 +55,9 @@ import {
   queueCapacity,
   refusalOf,
 } from './output.ts'
+import { inheritedProfile } from './profile.ts'
 
 export interface LsfConfig extends BatchConfig {
-  /** Directory of lsf.conf (LSF_ENVDIR). If omitted, LSF uses its own default. */
-  readonly confDirectory?: string
   /** Comma-separated default queues. If omitted, LSF's default queues are used. */
   readonly queue?: string
   /** Appended unchanged to every bsub command, for example `-P`, `grid`. */
@@ -84,9 +83,7 @@ export function lsfDriver(config: LsfConfig): BatchDriver {
 }
 
 export function lsfDialect(config: LsfConfig): SchedulerDialect {
-  const { confDirectory } = config
-  const submitEnvironment: Record<string, string> =
-    confDirectory === undefined ? {} : { LSF_ENVDIR: confDirectory }
+  const submitEnvironment = inheritedProfile(config.environment)
   return {
     kind: 'lsf',
     title: 'LSF',

@@ -57,8 +57,6 @@ import {
 import { pbsNodes } from './vnodes.ts'
 
 export interface PbsConfig extends BatchConfig {
-  /** Server name. Default: the server in `pbs.conf`. */
-  readonly server?: string
   /** Default queue. If omitted, the server's default queue is used. */
   readonly queue?: string
   /** Appended unchanged to every qsub command, for example `-A`, `grid`. */
@@ -157,7 +155,6 @@ export function pbsCommon(
 ): Pick<
   SchedulerDialect,
   | 'environment'
-  | 'submitEnvironment'
   | 'queue'
   | 'defersJobs'
   | 'readSubmitted'
@@ -169,13 +166,10 @@ export function pbsCommon(
   | 'readControlled'
   | 'refuse'
 > {
-  const submitEnvironment: Record<string, string> =
-    config.server === undefined ? {} : { PBS_SERVER: config.server, PBS_DEFAULT: config.server }
   return {
     queue: config.queue,
     defersJobs: true,
-    environment: { ...submitEnvironment, LC_ALL: 'C', TZ: 'UTC' },
-    submitEnvironment,
+    environment: { LC_ALL: 'C', TZ: 'UTC' },
     readSubmitted(result) {
       if (result.code !== 0) {
         const refusal = pbsRefusal(result.stderr)

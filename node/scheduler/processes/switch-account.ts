@@ -7,6 +7,7 @@
 import { existsSync } from 'node:fs'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { LocalAccount } from '../driver.ts'
+import { renamedVariables } from './task-variables.ts'
 
 /** Locates a program that runs with privileges in a sandbox, where a job's root may cover part of PATH. */
 function systemProgram(name: string): string {
@@ -53,6 +54,25 @@ export function accountArguments(account: LocalAccount | undefined): string[] {
         '--no-new-privs',
         '--',
       ]
+}
+
+/** Variables that sudo and the dynamic loader are known to pass on. */
+const passedOn =
+  /^(PATH|HOME|USER|LOGNAME|SHELL|LANG|TZ|(LC|SLURM|PBS|SGE|LSF|LSB|EGO|CONDOR)_\w+)$/
+
+/** Like `accountArguments`, and restores variables that sudo removes, such as LD_LIBRARY_PATH. */
+export function withVariables(
+  account: LocalAccount | undefined,
+  variables: Readonly<Record<string, string>>,
+): { prefix: string[]; variables: Readonly<Record<string, string>> } {
+  const prefix = accountArguments(account)
+  const removed = Object.entries(variables).filter(([name]) => !passedOn.test(name))
+  if (!account || !usesSudo() || removed.length === 0) return { prefix, variables }
+  const renamed = renamedVariables(Object.fromEntries(removed), 'GRIDNODE_SUDO_')
+  return {
+    prefix: [...prefix, ...renamed.prefix],
+    variables: { ...variables, ...renamed.variables },
+  }
 }
 
 export function sudoArguments(uid: number, home = '/'): string[] {

@@ -21,23 +21,26 @@ const prefix = 'GRIDNODE_CARRIED_'
 /** The kernel limits a single argument, which then holds all names, to 128 KiB. */
 const expandedMax = 2_000
 
-const script = `
+const scriptFor = (carrier: string): string => `
 n=$1
 shift
 while [ "$n" -gt 0 ]; do
   n=$((n - 1))
-  eval "set -- \\"\\\${${prefix}$n}\\" \\"\\$@\\"; unset ${prefix}$n"
+  eval "set -- \\"\\\${${carrier}$n}\\" \\"\\$@\\"; unset ${carrier}$n"
 done
 exec env "$@"`
 
 /** @param environment variables whose names consist of letters, digits and underscores */
-export function renamedVariables(environment: Readonly<Record<string, string>>): RenamedVariables {
+export function renamedVariables(
+  environment: Readonly<Record<string, string>>,
+  carrier = prefix,
+): RenamedVariables {
   const own = Object.entries(environment)
   return {
     variables: Object.fromEntries(
-      own.map(([name, value], n) => [`${prefix}${n}`, `${name}=${value}`]),
+      own.map(([name, value], n) => [`${carrier}${n}`, `${name}=${value}`]),
     ),
-    prefix: ['sh', '-c', script, 'gridnode-variables', String(own.length)],
+    prefix: ['sh', '-c', scriptFor(carrier), 'gridnode-variables', String(own.length)],
   }
 }
 

@@ -44,8 +44,6 @@ import { hasSubmitFilter, mpiDefaultOf, openSettings, type SettingsReader } from
 import { testOnly } from './test-only.ts'
 
 export interface SlurmConfig extends BatchConfig {
-  /** Path of slurm.conf. If omitted, Slurm uses its own default. */
-  readonly confPath?: string
   /** Comma-separated partitions for tasks. Default: Slurm's default partition. */
   readonly partition?: string
   /** Appended unchanged to every sbatch command, for example `--account=grid`. */
@@ -96,8 +94,6 @@ export function slurmDialect(
   config: SlurmConfig,
   { route, settings = openSettings(config.jobUsers), seen = {} }: DialectParts = {},
 ): SchedulerDialect {
-  const { confPath } = config
-  const submitEnvironment = confPath === undefined ? {} : { SLURM_CONF: confPath }
   const extraArguments = routeArguments(config.extraArguments ?? [], route)
   const partition = partitionIn(extraArguments) ?? config.partition
   const selection = {
@@ -114,12 +110,10 @@ export function slurmDialect(
     queue: partition,
     abilities: abilitiesOf(config),
     environment: {
-      ...submitEnvironment,
       LC_ALL: 'C',
       SLURM_TIME_FORMAT: '%s',
       SLURM_BITSTR_LEN: '0',
     },
-    submitEnvironment,
     script: slurmScript,
     defersJobs: true,
     reservations: slurmReservations(partition),

@@ -191,8 +191,8 @@ async function detectionNotes({ config, file, text }: LoadedConfig): Promise<str
   const lines = chosenText({ set: omitted })
     .split('\n')
     .filter((line) => line !== '')
-  const { locationKeys } = await import('../detect-scheduler.ts')
-  if (locationKeys.some((key) => key in omitted)) {
+  const { isLocationKey } = await import('../detect-scheduler.ts')
+  if (Object.keys(omitted).some((key) => isLocationKey(scheduler, key))) {
     const heading =
       "the scheduler was found through this shell's environment, which a service does not " +
       `have; add these keys to ${file}:`

@@ -7,7 +7,7 @@
 // keeps its wait status and times until `forgetEnded`, or until its history period expires.
 
 import { spawn } from 'node:child_process'
-import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
+import { chownSync, closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { constants, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { readSessions } from '../../../node/scheduler/processes/process-table.ts'
@@ -153,6 +153,8 @@ export class FakeMachine {
     this.nextId = id >= this.idMax ? 1 : id + 1
     const script = join(this.directory, 'scripts', `${id}.sh`)
     writeFileSync(script, scriptText, { mode: 0o700 })
+    const ids = idsOf(request.owner)
+    if (ids) chownSync(script, ids.uid, ids.gid)
     const tasks: FakeTask[] = []
     const job: FakeJob = { ...request, id, submittedMs: Date.now(), tasks, script }
     for (const index of request.indexes) tasks.push(newTask(job, index))
@@ -318,6 +320,7 @@ export class FakeMachine {
       cwd: job.directory,
       env: job.environment(task),
       detached: true,
+      ...idsOf(job.owner),
       stdio: ['ignore', output, errors],
     })
     closeSync(output)
@@ -404,6 +407,14 @@ export function neverRan(task: FakeTask): boolean {
 
 export function currentUser(): string {
   return userInfo().username
+}
+
+/** Jobs run as their owner if the machine can switch to that account. */
+function idsOf(owner: string): { uid: number; gid: number } | undefined {
+  if (process.getuid?.() !== 0 || owner === 'root') return undefined
+  const lines = readFileSync('/etc/passwd', 'utf8').split('\n')
+  const fields = lines.find((line) => line.startsWith(`${owner}:`))?.split(':')
+  return fields && { uid: Number(fields[2]), gid: Number(fields[3]) }
 }
 
 function newTask(job: FakeJob, index: number): FakeTask {

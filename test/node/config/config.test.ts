@@ -171,7 +171,7 @@ spool_max = "512MiB"
 `)
   assert.equal(config.scheduler, {
     kind: 'slurm',
-    confPath: '/etc/slurm/slurm.conf',
+    environment: { SLURM_CONF: '/etc/slurm/slurm.conf' },
     binDirectory: undefined,
     partition: 'batch',
     routes: [],

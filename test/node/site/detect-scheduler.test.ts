@@ -51,6 +51,33 @@ t('finds the scheduler behind the wrappers, and names its directory', async (ctx
   assert.equal(found[0]?.keys['bin'], JSON.stringify(real.PATH))
 })
 
+t("records the variables of LSF's profile, also for volclava", async (ctx) => {
+  const machine = machineWith(ctx, { lsid: 'echo volclava project 2.2, Jan  1 2027' })
+  const profile = { LSF_ENVDIR: '/l/conf', LSF_SERVERDIR: '/l/etc', LSB_DEFAULTQUEUE: 'q' }
+  const [one] = (await detectSchedulers({ ...machine, ...profile })).found
+  const keys = { conf: '"/l/conf"', 'environment.LSF_SERVERDIR': '"/l/etc"' }
+  assert.equal(
+    [one?.kind, one?.version, one?.keys],
+    ['lsf', '2.2', { bin: `"${machine.PATH}"`, ...keys }],
+  )
+})
+
+t('records LD_LIBRARY_PATH only if the commands need it', async (ctx) => {
+  for (const [check, recorded] of [
+    ['[ "$LD_LIBRARY_PATH" ] || exit 127', '"/l"'],
+    ['', undefined],
+  ]) {
+    const sinfo = `${check}\ncase $1 in --version) echo slurm 22.05.8; exit ;; esac
+echo 'n1|main*|idle|0/8/0/8|16384|0|1-00:00:00|(null)|gpu:0|'`
+    const machine = machineWith(ctx, { sinfo, squeue: 'true', scontrol: 'true' })
+    const [one] = (await detectSchedulers({ ...machine, LD_LIBRARY_PATH: '/l' })).found
+    assert.equal(
+      [one?.capacity?.coresTotal, one?.keys['environment.LD_LIBRARY_PATH']],
+      [8, recorded],
+    )
+  }
+})
+
 t('detects Slurm, its resources, and the paths of its commands and configuration', async (ctx) => {
   const environment = machineWith(ctx, {
     sinfo: `case $1 in --version) echo slurm-wlm 22.05.8; exit ;; esac

@@ -20,7 +20,13 @@ import { images } from './images.ts'
 const [binDirectory = '', confPath = '', adminPath = '', namespace = '', volumePath = '', root] =
   process.argv.slice(2)
 if (root === undefined || existsSync(root)) throw new Error('see the first lines of this file')
-const config = { binDirectory, confPath, namespace, volume: 'gridnode', volumePath }
+const config = {
+  binDirectory,
+  environment: { KUBECONFIG: confPath },
+  namespace,
+  volume: 'gridnode',
+  volumePath,
+}
 const dialect = kubernetesDialect({ ...config, stateDirectory: root, image: images.debian })
 const shell = batchShell(config, dialect.environment)
 const { signal } = new AbortController()

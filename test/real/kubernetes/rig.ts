@@ -29,7 +29,7 @@ export function prepare(
   const config: KubernetesConfig = {
     stateDirectory: join(bench.root, 'state'),
     binDirectory: bench.binDirectory,
-    confPath: cluster.kubeconfig,
+    environment: { KUBECONFIG: cluster.kubeconfig },
     context: 'gridnode',
     namespace,
     image: images.debian,

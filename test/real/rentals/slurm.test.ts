@@ -47,7 +47,7 @@ async function startSlurm(
     programs: ['sbatch', 'squeue', 'scancel', 'sinfo', 'scontrol'],
     submitProgram: 'sbatch',
     grantCommand: /sacctmgr modify user \S+ set AdminLevel=Operator/,
-    driver: (config) => slurmDriver({ ...config, confPath: cluster.confPath }),
+    driver: (config) => slurmDriver({ ...config, environment: { SLURM_CONF: cluster.confPath } }),
     beginEpochMs: async () => Number(await command(['squeue', '-h', '-O', 'EligibleTime'])) * 1_000,
     async reserveByHand(name) {
       const time = ['StartTime=now+30days', 'Duration=10']

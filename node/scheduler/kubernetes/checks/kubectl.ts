@@ -4,7 +4,10 @@ import { batchShell } from '../../batch/shell.ts'
 import type { RunResult } from '../../processes/exec.ts'
 import { kubernetesDialect, type KubernetesConfig } from '../driver.ts'
 
-type KubectlSettings = Pick<KubernetesConfig, 'binDirectory' | 'confPath' | 'context' | 'namespace'>
+type KubectlSettings = Pick<
+  KubernetesConfig,
+  'binDirectory' | 'environment' | 'context' | 'namespace'
+>
 
 /** @throws SchedulerFailure `missing`, `timeout`, `aborted` */
 export type Kubectl = (...args: readonly string[]) => Promise<RunResult>
@@ -13,10 +16,10 @@ export function kubectlOf(
   settings: KubectlSettings,
   { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
 ): Kubectl {
-  const { binDirectory, context, namespace } = settings
+  const { context, namespace } = settings
   const unused = { stateDirectory: '/', volume: '', volumePath: '/' }
   const shell = batchShell(
-    { ...(binDirectory !== undefined && { binDirectory }), commandTimeoutMs: timeoutMs },
+    { ...settings, commandTimeoutMs: timeoutMs },
     kubernetesDialect({ ...unused, ...settings }).environment,
   )
   const options = [

@@ -1,0 +1,32 @@
+// Runs the common driver suite under a job account, with the fake commands of the schedulers that
+// CI cannot install.
+// tier: full
+// time limit: 1800 s
+
+import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
+import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'
+import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
+import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
+import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
+import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
+import { torque } from '../../../fakes/pbs-commands/torque.ts'
+import { accountSuite } from '../../../suites/accounts/account-suite.ts'
+import { withGuideAccounts } from '../../../suites/accounts/guide-accounts.ts'
+
+withGuideAccounts()
+
+const machine = { nodes: [{ name: 'n1', cores: 4, memoryBytes: 4 * 2 ** 30 }] }
+const fakes = {
+  pbs: {
+    dialect: (one) => openPbs(one, { history: true }),
+    schedulerDialect: pbsDialect,
+    query: 'qstat',
+    holdsOnlyWhole: true,
+  },
+  torque: { dialect: (one) => torque(one, {}), schedulerDialect: torqueDialect, query: 'qstat' },
+  lsf: { dialect: lsf, schedulerDialect: lsfDialect, query: 'bjobs' },
+} as const
+
+for (const [kind, fake] of Object.entries(fakes)) {
+  accountSuite(`fake ${kind}`, kind, (ctx) => fakeRig(ctx, { ...fake, machine }), { outages: true })
+}
