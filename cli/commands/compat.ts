@@ -40,7 +40,7 @@ export const compat: Command = {
       short: 'f',
       value: 'NAME',
       shownAs: 'flavor',
-      help: 'slurm, posix, torque, grid_engine, lsf, or all: slurm, posix, lsf (default slurm)',
+      help: 'slurm, pbs (or posix), torque, grid_engine, lsf, or all: slurm, pbs, lsf (default slurm)',
     },
     drmaa: {
       kind: 'flag',
@@ -81,7 +81,7 @@ async function runCompat(context: Context): Promise<number> {
   if (named === undefined || others.length > 0) {
     throw usageFailure("expected one directory, such as 'gridnode compat ~/grid-bin'")
   }
-  const flavorName = args.value('flavour') ?? 'slurm'
+  const flavorName = (args.value('flavour') ?? 'slurm').replace(/^pbs$/, 'posix')
   const flavors = flavorName === 'all' ? all : flavorNames.filter((one) => one === flavorName)
   if (flavors.length === 0) {
     throw usageFailure(`--flavor: expected ${flavorNames.join(', ')} or all, got '${flavorName}'`)

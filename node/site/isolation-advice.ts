@@ -136,8 +136,10 @@ async function accountAdvice(config: Config, directory: string): Promise<Isolati
   const daemon = userInfo().username
   const sudoers = usesSudo() ? sudoersText(daemon, names) : undefined
   const commands = [
+    // PBS starts a job only if its home directory exists.
+    'mkdir -p -m 755 /var/empty',
     `for name in ${names.join(' ')}; do`,
-    '  id "$name" || useradd --user-group --no-create-home --home-dir /nonexistent "$name"',
+    '  id "$name" || useradd --user-group --no-create-home --home-dir /var/empty "$name"',
     ...(sudoers === undefined ? [] : [`  usermod -aG "$(id -gn "$name")" '${daemon}'`]),
     'done',
     ...(sudoers === undefined

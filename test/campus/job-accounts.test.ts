@@ -255,7 +255,7 @@ t(
     const site = campus.site('slurm')
     const root = site.user('root')
     await root.run(`install -d -o gridjob3 /home/gridjob3
-    sed -i '/^gridjob3:/s|/nonexistent|/home/gridjob3|' /etc/passwd`)
+    sed -i '/^gridjob3:/s|/var/empty|/home/gridjob3|' /etc/passwd`)
     await reconfigure('slurm', 's/^pool = .*/pool = ["gridjob3"]/')
     assert.equal((await runJob(site.user('ada'), 'slurm', 'id -un'))[1], 'gridjob3\n')
     await root.run("ls /tmp/of-gridjob3 && pgrep -u gridjob3 -fx 'sleep 600'")

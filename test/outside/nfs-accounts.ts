@@ -58,7 +58,7 @@ t.before(async (ctx) => {
   await machine.run(`chmod 755 /admin
     /admin/checkout/node_modules/.bin/node /admin/checkout/test/manual/start-slurm.ts
     useradd --system --user-group --create-home gridnode
-    for name in ${accounts.join(' ')}; do useradd -U -M -d /nonexistent $name; done
+    for name in ${accounts.join(' ')}; do useradd -U -M -d /var/empty $name; done
     usermod -aG ${accounts.join()} gridnode
     echo '${sudoersText('gridnode', accounts)}' >/etc/sudoers.d/gridnode
     install -d -o gridnode -g gridnode -m 700 /srv/gridnode

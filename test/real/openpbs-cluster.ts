@@ -6,7 +6,14 @@
 // directories keep the defaults of PBS.
 
 import { spawnSync } from 'node:child_process'
-import { appendFileSync, chmodSync, closeSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  chmodSync,
+  closeSync,
+  openSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { eventually } from '../harness.ts'

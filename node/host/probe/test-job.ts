@@ -1,12 +1,14 @@
 // Stages, submits and reads one test job, by the same steps as a guest's task. The job belongs to no
 // contract, so it is not charged, and the state machine ignores it.
 
-import { mkdir } from 'node:fs/promises'
+import { mkdir, stat } from 'node:fs/promises'
+import { homedir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import type { ProbeCheck, ProbeJob } from '../../../protocol/api/health.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { printable } from '../../../protocol/base/printable.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { EndedTask, LocalAccount, Submission, TaskStatus } from '../../scheduler/driver.ts'
 import { temporaryName } from '../../scheduler/processes/sandbox.ts'
 import { usesSudo } from '../../scheduler/processes/switch-account.ts'
@@ -176,12 +178,7 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
         "see the scheduler's log, and repeat the probe",
       )
     }
-    fail(
-      'directory',
-      `the job wrote nothing to ${site.jobsDirectory}: ${cause}`,
-      'set staging.jobs to a directory that every node mounts writable at the same path, and ' +
-        'check that the job account exists there',
-    )
+    fail(...(await whyNoOutput(driver.kind, site, submission?.account, cause)))
   }
 
   return {
@@ -214,6 +211,30 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
       }
     },
   }
+}
+
+async function whyNoOutput(
+  kind: string,
+  { jobsDirectory }: Promises,
+  account: LocalAccount | undefined,
+  cause: string,
+): Promise<[check: ProbeCheck['check'], text: string, todo: string]> {
+  const { title, needsHome } = traitsOf(kind)
+  const { name, home } = account ?? { name: userInfo().username, home: homedir() }
+  if (needsHome && (await stat(home).then(() => undefined, codeOf)) === 'ENOENT') {
+    return [
+      'account',
+      `${title} starts jobs in the home directory of ${name}, ${home}, which does not exist: ${cause}`,
+      `run 'mkdir -p /var/empty; usermod -d /var/empty ${name}' on every node, for each job account`,
+    ]
+  }
+  return [
+    'directory',
+    `the job wrote nothing to ${jobsDirectory}: ${cause}`,
+    'set staging.jobs to a directory that every node mounts writable at the same path, and ' +
+      'check that the job account exists there' +
+      (needsHome ? ` and can enter its home directory, ${home}` : ''),
+  ]
 }
 
 async function stage(

@@ -13,6 +13,7 @@ import { copyInputs, lacksInputs } from '../processes/input-check.ts'
 import { nodeCleanup } from '../processes/leftovers.ts'
 import { acceptExecRequest, waitForWakeup } from './exec-channel.ts'
 import { gateWait } from './gate/script.ts'
+import { scriptHeader } from './inherited-state.ts'
 import { cgroupMeasurement } from './metrics/job-cgroup.ts'
 import { sampleFunction } from './metrics/sampler.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
@@ -36,12 +37,6 @@ import { taskStart } from './view.ts'
 //   .again   written by the driver on requeue: the task may run one more time
 //   .twice   the scheduler restarted the job on its own and abandoned the first run
 //   .signal  written by the driver: signal names for the task, one per line
-
-/**
- * Slurm 25.05 starts scripts with SIGCHLD blocked, which causes dash to wait indefinitely for
- * background processes. dash unblocks the signal only after it has run a foreground program.
- */
-const unblockSigchld = '/bin/sh -c :'
 
 /** Exit code of a job whose task was started by another job. */
 export const claimedElsewhereCode = 121
@@ -141,9 +136,7 @@ export function batchScript(
   const hasKeeper = isExtended || !isPolled
   const timed = isExtended ? '0' : '$walltime'
   const start = checkedStart(submission, taskStart(submission, 0).prefix)
-  return `#!/bin/sh
-# gridnode tranche ${tag}
-${unblockSigchld}
+  return `${scriptHeader(tag, account)}
 ${cleanup}${dialect.identity.join('\n')}
 ${taskLookup(submission)}
 hint() { { true >${quotedWord(hintPath)}; } 2>/dev/null || :; }

@@ -226,7 +226,7 @@ gn_link() {
 gn_create() {
   [ -d "$gn_files$1" ] || { gn_note "$1" && mkdir -p "$gn_files$1"; }
 }
-[ -z "$gn_home" ] || [ -d "$HOME" ] ||
+[ -z "$gn_home" ] || [ -O "$HOME" ] || [ -w "$HOME" ] ||
   { export HOME=${substituteHome}; gn_created="$gn_created $HOME"; }
 [ -f ${outsideList} ] ||
   { mkdir -p "$gn_files" && printf '~%s\\0' "$HOME" >>${outsideList}; } || exit 125

@@ -144,11 +144,15 @@ function measures(
         parseDate(textAt(attributes, 'mtime'))
       : 0,
     exitCode: status === undefined ? undefined : exitOf(Number(status)).exitCode,
-    reason: textAt(attributes, 'comment') ?? '',
+    reason: /^-[12]$/.test(status ?? '') ? notStarted : (textAt(attributes, 'comment') ?? ''),
     ...(cpuSeconds > 0 ? { cpuMs: cpuSeconds * 1_000 } : {}),
     ...(memoryBytes > 0 ? { memoryBytesPeak: memoryBytes } : {}),
   }
 }
+
+/** The server's comment says only that the job has failed. */
+const notStarted =
+  "PBS could not start the job; check the account's home directory and the log of pbs_mom"
 
 function arrayPhase(state: string, attributes: Attributes): BatchPhase | 'none' | undefined {
   switch (state) {

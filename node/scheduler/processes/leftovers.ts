@@ -60,7 +60,7 @@ export function nodeCleanup({ uid }: LocalAccount, assignedEpochMs: number): str
   const youngSeconds = 5
   return `(
 PATH=/usr/bin:/bin uid=${uid} marker=/tmp/.gridnode-${uid}-${assignedEpochMs}
-[ "$(id -u)" = $uid ] || exit
+cd / && [ "$(id -u)" = $uid ] || exit
 mkdir -m 700 $marker || [ -h $marker ] || [ ! -O $marker ] || exit
 now=$(date +%s)
 age=$((now - ${Math.floor(assignedEpochMs / 1_000)}))

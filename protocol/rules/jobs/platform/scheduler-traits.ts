@@ -51,6 +51,8 @@ interface SchedulerTraits {
   readonly hasSchedulerCommands: boolean
   /** Its commands include qconf, which tells its qsub from that of another scheduler. */
   readonly hasQconf?: true
+  /** It starts a job only if the account's home directory exists on the node. */
+  readonly needsHome?: true
   /** Proxy nodes can forward jobs from its own queue. */
   readonly hasOverflow?: boolean
   /** The scheduler also runs jobs that the daemon has not submitted. */
@@ -97,8 +99,8 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
     hasQconf: true,
     rentals: 'reserved',
   },
-  pbs: { ...batch, title: 'PBS', hasQueues: true, rentals: 'queue' },
-  torque: { ...batch, title: 'Torque', hasQueues: true, rentals: 'queue' },
+  pbs: { ...batch, title: 'PBS', needsHome: true, hasQueues: true, rentals: 'queue' },
+  torque: { ...batch, title: 'Torque', needsHome: true, hasQueues: true, rentals: 'queue' },
   lsf: { ...batch, title: 'LSF', hasQueues: true, rentals: 'queue' },
   htcondor: { ...batch, title: 'HTCondor', hasQueues: false, rentals: 'none' },
   kubernetes: {

@@ -18,6 +18,14 @@
     label: "{{ item[0] }}"
   when: item[2:4] | unique != [gridnode_job_accounts[item[0]] | string]
 
+# PBS starts a job only if its home directory exists.
+- name: Create the home directory of the job accounts
+  ansible.builtin.file:
+    path: /var/empty
+    state: directory
+    mode: a+x
+  when: gridnode_job_accounts | length > 0
+
 # Existing accounts, such as those in LDAP, are not modified.
 - name: Create the missing accounts
   vars:
@@ -35,6 +43,6 @@
         name: "{{ item }}"
         uid: "{{ gridnode_job_accounts[item] }}"
         group: "{{ item }}"
-        home: /nonexistent
+        home: /var/empty
         create_home: false
       loop: "{{ gridnode_missing }}"
