@@ -6,6 +6,7 @@ import {
   isPlainName,
   isPossibleVariable,
   isSchedulerVariable,
+  pbsServerVariable,
   slurmPathsVariable,
   type SlurmPaths,
 } from '../../../protocol/rules/jobs/job-variables.ts'
@@ -39,6 +40,8 @@ export interface BatchVariables {
 interface Submitter {
   readonly directory: string
   readonly env: Environment
+  /** The PBS server of a native job. */
+  readonly server?: string | undefined
   /** Set if the submitter is another process. */
   readonly process?: { readonly umask: number; readonly limits: readonly ResourceLimit[] }
 }
@@ -53,7 +56,7 @@ const whereVariables: Readonly<Record<Dialect, string>> = {
 
 export function variableOptions(
   batch: BatchVariables,
-  { directory, env, process }: Submitter,
+  { directory, env, server, process }: Submitter,
 ): JobOptions {
   const named = resolved(batch.options.environment ?? [], env)
   const propagate = named.findLast(({ name }) => name === propagateVariable)?.value
@@ -70,6 +73,7 @@ export function variableOptions(
       { name: whereVariables[batch.dialect], value: directory },
       ...named.filter(({ name }) => name !== propagateVariable),
       { name: processVariable, value: settings },
+      ...(server === undefined ? [] : [{ name: pbsServerVariable, value: server }]),
       ...(batch.dialect === 'slurm'
         ? [{ name: slurmPathsVariable, value: JSON.stringify(paths) }]
         : []),

@@ -105,7 +105,10 @@ export interface NativeRecords {
   readonly awaiting: Table<AwaitedParents>
   /** By job id. The entries outlive their jobs, up to a limit. */
   readonly outputs: Table<OutputNames>
-  /** `scheduler`: the kind of scheduler that took the last job, for when the daemon is down. */
+  /**
+   * `scheduler`: the kind of scheduler that took the last job, for when the daemon is down.
+   * `server`: the PBS server in that job's ID.
+   */
   readonly site: Table<string>
 }
 

@@ -45,7 +45,7 @@ export interface SubmitCommand extends Syntax {
   /** The value of `scheduler.kind` at which the command is native. */
   readonly scheduler: NativeKind
   readonly name: string
-  /** Matches the line that names the new job. One of its groups is the ID. */
+  /** Matches the line that names the new job. The first group that matches is the ID. */
   readonly submitted: RegExp
   /** Options that suppress this line. */
   readonly quiet?: readonly string[]
@@ -63,7 +63,7 @@ export interface SubmitCommand extends Syntax {
 
 const pbsQsub = {
   name: 'qsub',
-  submitted: /^(\d+)(?:\[\])?(?:\.\S+)?\n/m,
+  submitted: /^(\d+)(?:\[\])?(?:\.(?<server>[\w.-]+)\S*)?\n/m,
   quiet: ['-z'],
   needsParentsHere: true,
 } as const
@@ -228,6 +228,8 @@ export function whyDiffersElsewhere(
 export interface RealSubmission {
   /** Resolves with undefined if the command ends without naming a job. */
   readonly id: Promise<number | undefined>
+  /** The PBS server that the ID names, once that is known. */
+  server(): string | undefined
   readonly exitCode: Promise<number>
   /** Ends a command that waits for its job, and discards its further output. */
   abandon(): void
@@ -273,7 +275,8 @@ export function runSubmitCommand(
   const exitCode = runWithOutput(...asCaller({ cwd: terminal.cwd, env }, path, args), options)
   const ended = (): void => id.resolve(undefined)
   exitCode.then(ended, ended)
-  return { id: id.promise, exitCode, abandon: () => stop.abort() }
+  const server = () => command.submitted.exec(start)?.groups?.['server']
+  return { id: id.promise, server, exitCode, abandon: () => stop.abort() }
 }
 
 /** Returns the arguments of `runRealCommand` for a command that passes its environment to a job. */

@@ -50,6 +50,7 @@ import {
   type TravelPlan,
 } from './native-records.ts'
 import { awaitEnd, withParents } from './parents-and-end.ts'
+import { streamsAtServer } from './pbs-output-names.ts'
 import { register } from './registration.ts'
 import {
   runSubmitCommand,
@@ -209,9 +210,10 @@ async function submitRead(
       isQuiet: quiet.length > 0 || repeated !== undefined,
     })
     const id = await real.id
+    const server = real.server()
     const job =
       id !== undefined && isTracked
-        ? await track(context, { dialect, id, document, reading, options, home, repeated })
+        ? await track(context, { dialect, id, server, document, reading, options, home, repeated })
         : undefined
     if (id === undefined && isTracked && directives.switches.quiet && (await real.exitCode) === 0) {
       await context.terminal.err.write('gridnode: cannot follow a job whose ID is not printed\n')
@@ -271,6 +273,7 @@ interface Accepted {
   readonly repeated?: Repeated | undefined
   readonly dialect: Dialect
   readonly id: number
+  readonly server?: string | undefined
   readonly document: JobDocument | undefined
   readonly reading: NativeReading
   readonly options: JobOptions
@@ -281,13 +284,15 @@ interface Accepted {
 /** Returns the job's id at the daemon, or undefined if the daemon does not know the job. */
 async function track(context: Context, accepted: Accepted): Promise<string | undefined> {
   const { terminal } = context
-  const { id, document, reading, options, translation } = accepted
+  const { id, server, document, reading, options, translation } = accepted
   try {
     if (!document) throw new Error(`an array can have at most ${limits.tasksPerJob} tasks`)
     const { note, sid } = signJob(document, openUser(terminal).signer)
     const job = jobIdOf(sid)
     const stays = whyStays(context, accepted) ?? (await whyNoAgent(context))
     storeSchedulerLocation(context)
+    const { site } = openNativeRecords(context)
+    if (server !== undefined && server !== site.get('server')) site.put('server', server)
     const record: NativeRecord = {
       registration: {
         job: note,
@@ -298,7 +303,7 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
         ...(stays !== undefined && { stays: asDetail(stays.text) }),
       },
       ...(stays && { cause: { code: stays.code } }),
-      ...(stays === undefined && { plan: planOf(context, reading, options) }),
+      ...(stays === undefined && { plan: planOf(context, accepted) }),
       ...(translation?.scriptPath && { scriptPath: translation.scriptPath }),
     }
     if (translation?.awaited) openNativeRecords(context).awaiting.put(job, translation.awaited)
@@ -370,7 +375,8 @@ function outputNamesOf(context: Context, accepted: Accepted, document: JobDocume
   const { id: number, dialect, reading, options } = accepted
   const { name, user, array } = document
   const directory = startsInHome(context, accepted) ? homedir() : reading.directory
-  const streams = streamsOf(dialect, options, { name, directory })
+  const plain = streamsOf(dialect, options, { name, directory })
+  const streams = streamsAtServer({ dialect, options, streams: plain }, accepted.server)
   const { firstTaskNumber } = accepted.translation ?? {}
   const numbers = {
     number,
@@ -379,14 +385,15 @@ function outputNamesOf(context: Context, accepted: Accepted, document: JobDocume
   return { dialect, name, directory, streams, ...numbers, user, array: array === 1 }
 }
 
-function planOf({ terminal }: Context, reading: NativeReading, options: JobOptions): TravelPlan {
-  const { job: batch } = reading.portable as BatchScript
+function planOf({ terminal }: Context, { reading, options, server }: Accepted): TravelPlan {
+  const { job } = reading.portable as BatchScript
+  const batch = { ...job, streams: streamsAtServer(job, server) }
   const { env, cwd } = terminal
   return {
     batch,
     env: { ...env },
     cwd,
-    variables: variableOptions(batch, { directory: realpathSync(batch.directory), env }),
+    variables: variableOptions(batch, { directory: realpathSync(batch.directory), env, server }),
     umask: ownUmask(),
     beginEpochMs: beginEpochMs(options.begin, terminal.nowEpochMs()) ?? 0,
   }

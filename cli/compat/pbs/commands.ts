@@ -9,6 +9,7 @@ import { eachTask, elapsedSeconds, findLines } from '../batch/rows.ts'
 import { submitBatch } from '../batch/submission.ts'
 import { cell, escaped, hoursText } from '../batch/value-text.ts'
 import { waitForJob } from '../batch/wait.ts'
+import { openNativeRecords } from '../native/native-records.ts'
 import { submitNative } from '../native/submit-native.ts'
 import {
   holdTypes,
@@ -85,12 +86,18 @@ export const qstatOptions: Readonly<Record<PbsFlavor, readonly string[]>> = {
   ],
 }
 
+async function viewOf(context: Context, flavor: PbsFlavor): Promise<PbsView> {
+  const { site: server } = await context.client().call('GET /v1/info')
+  const nativeServer = openNativeRecords(context).site.get('server')
+  return { flavor, server, nativeServer, nowEpochMs: context.terminal.nowEpochMs() }
+}
+
 export function qstatOf(flavor: PbsFlavor) {
   return async (context: Context, args: readonly string[]): Promise<number> => {
     const parsed = getopt(args, { command: 'qstat', options: qstatOptions[flavor] })
     const { out, err } = context.terminal
-    const { site: server } = await context.client().call('GET /v1/info')
-    const view: PbsView = { flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
+    const view = await viewOf(context, flavor)
+    const { server } = view
     if (parsed.has('server')) return showServer(context, server, parsed.has('full'))
     if (parsed.has('limits')) return showLimits(context, server)
     const ids = parsed.operands.filter((word) => readId(word) !== undefined)
@@ -380,8 +387,7 @@ export function qselectOf(flavor: PbsFlavor) {
     const parsed = getopt(args, { command: 'qselect', options: qselectOptions })
     const unsupported = qselectUnsupported.find((name) => parsed.has(name))
     if (unsupported) throw badUsage('qselect', `selecting jobs by ${unsupported} is not supported`)
-    const { site: server } = await context.client().call('GET /v1/info')
-    const view: PbsView = { flavor, server, nowEpochMs: context.terminal.nowEpochMs() }
+    const view = await viewOf(context, flavor)
     const states = parsed.value('states')
     const withFinished = parsed.has('history') || /[CF]/.test(states ?? '')
     const { lines } = await findLines(context, { state: withFinished ? 'all' : 'open' })

@@ -18,6 +18,8 @@ export interface PbsJob {
 export interface PbsView {
   readonly flavor: PbsFlavor
   readonly server: string
+  /** The home's own server, whose jobs keep their IDs at other sites. */
+  readonly nativeServer?: string | undefined
   readonly nowEpochMs: number
 }
 
@@ -99,8 +101,8 @@ function pbsExit({ lines }: PbsJob): number {
   )
 }
 
-export function pbsId(job: PbsJob, { server }: PbsView): string {
-  return `${job.number}.${server}`
+export function pbsId(job: PbsJob, { server, nativeServer }: PbsView): string {
+  return `${job.number}.${(job.line.row.native && nativeServer) ?? server}`
 }
 
 export const pbsQueue = 'gridnode'

@@ -10,6 +10,7 @@ import {
   type JobVariables,
   mpiTypeVariable,
   pbsIdVariable,
+  pbsServerVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
@@ -347,6 +348,8 @@ function pbs(facts: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
   const [chunk] = document.chunks ?? []
   const cores = String(chunk?.cores ?? document.cores)
   const queue = singleQuoted(document.queue ?? 'gridnode')
+  const server = variablesIn(document).named.get(pbsServerVariable)
+  const whole = (number: string): string => singleQuoted(server ? `${number}.${server}` : number)
   const own: Assigned[] =
     flavor === 'torque'
       ? [
@@ -361,7 +364,7 @@ function pbs(facts: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
           ...(isArray
             ? [
                 ['PBS_ARRAY_INDEX', String(task)] as const,
-                ['PBS_ARRAY_ID', singleQuoted(`${id}[]`)] as const,
+                ['PBS_ARRAY_ID', whole(`${id}[]`)] as const,
                 ['PBS_ARRAYID', String(task)] as const,
               ]
             : []),
@@ -369,7 +372,7 @@ function pbs(facts: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
           ['OMP_NUM_THREADS', cores],
         ]
   return [
-    ['PBS_JOBID', singleQuoted(isArray ? `${id}[${task}]` : id)],
+    ['PBS_JOBID', whole(isArray ? `${id}[${task}]` : id)],
     ['PBS_JOBNAME', singleQuoted(document.name)],
     ['PBS_ENVIRONMENT', 'PBS_BATCH'],
     ['PBS_QUEUE', queue],

@@ -20,6 +20,9 @@ type Entries = JobDocument['environment']
 /** The `PBS_JOBID` that Slurm's pbs plugin has given to a forwarded job. */
 export const pbsIdVariable = 'GRIDNODE_PBS_JOBID'
 
+/** [VAR-1] The server in the ID of a job from PBS. Hosts up to version 0.5.0 merely set it. */
+export const pbsServerVariable = 'GRIDNODE_PBS_SERVER'
+
 /** [VAR-11] Selects the MPI plugin of srun. */
 export const mpiTypeVariable = 'SLURM_MPI_TYPE'
 

@@ -61,6 +61,7 @@ export async function openPbsHome(
       },
       submit: async (script: string, options = '') =>
         /\d+/.exec(await run(['sh', '-c', `echo '${script}' | qsub ${options}`], login))![0],
+      shell: (line: string) => run(['sh', '-c', line], login),
       /** Runs a command as cron would. */
       gridnode: (...words: string[]) => run([own, ...words], { GRIDNODE_DIR: site.directory }),
     }

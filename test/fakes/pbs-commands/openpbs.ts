@@ -2,7 +2,7 @@
 // qsub, qstat, qselect, qdel, qhold, qrls, qsig, qrerun and pbsnodes, with their state letters,
 // JSON and messages. An exit code is the low byte of the server's error number.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   currentUser,
@@ -14,7 +14,17 @@ import {
 } from '../batch-commands/machine.ts'
 import { getopt, has, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
-import { dependOf, each, fileOf, holdsOf, isOver, jobName, parentOf, lookUp } from './pbs-jobs.ts'
+import {
+  dependOf,
+  each,
+  fileOf,
+  holdsOf,
+  isOver,
+  jobName,
+  momCommand,
+  parentOf,
+  lookUp,
+} from './pbs-jobs.ts'
 import {
   byteCount,
   jobEnvironment,
@@ -121,7 +131,7 @@ function qsub(machine: FakeMachine, call: Call): Answer {
       limit: indexes.limit,
       held: has(options, 'h'),
       parent: parentOf(machine, options),
-      command: (task) => [valueOf(options, 'S') ?? '/bin/sh', task.job.script],
+      command: (task) => momCommand(options, task),
       environment: (task) => ({
         ...jobEnvironment(call, has(options, 'V')),
         PBS_JOBID: taskName(task),
@@ -402,6 +412,7 @@ function substateOf(task: FakeTask): number {
 }
 
 function exitStatusOf(task: FakeTask): number {
+  if (!existsSync(task.job.directory)) return -2
   if (task.ending === 'walltime') return -29
   if (task.ending === 'memory') return -27
   return task.signal === 0 ? task.exitCode : 256 + task.signal

@@ -14,6 +14,19 @@ export function fileOf(path: string | undefined): string {
   return path === undefined ? '/dev/null' : path.slice(path.indexOf(':') + 1)
 }
 
+/** The default umask of OpenPBS is 077, whatever that of the submitter. */
+export function momCommand(options: Options, { job }: FakeTask): string[] {
+  const umask = /umask=([0-7]+)/.exec(valueOf(options, 'W') ?? '')?.[1] ?? '077'
+  return [
+    '/bin/sh',
+    '-c',
+    `umask ${umask}; exec "$@"`,
+    'sh',
+    valueOf(options, 'S') ?? '/bin/sh',
+    job.script,
+  ]
+}
+
 export function jobName(job: FakeJob): string {
   return job.array ? `${job.id}[].${serverName}` : `${job.id}.${serverName}`
 }
