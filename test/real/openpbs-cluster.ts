@@ -44,7 +44,7 @@ export async function startOpenPbs(
     throw new Error('OpenPBS starts only in a machine of the campus')
   const [prefix, host, home] = [openPbsPrefix(), hostname(), join(directory, 'pbs')]
   const [node] = host.split('.')
-  const env = { PATH: `/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:${prefix}/bin` }
+  const env = { PATH: `/usr/local/sbin:/usr/local/bin:${prefix}/bin:/usr/sbin:/usr/bin:/sbin:/bin` }
   // A daemon would keep a pipe open.
   const shell = (script: string): string => {
     const log = join(directory, 'command.log')
@@ -84,5 +84,7 @@ export async function startOpenPbs(
     ...(memoryMib ? [`set node ${node} resources_available.mem = ${memoryMib}mb`] : []),
   ]
   shell(directives.map((one) => `qmgr -c '${one}'`).join('\n'))
+  // The first job has the ID 0, which is not a job number of gridnode.
+  shell(`qdel $(su postgres -c '${prefix}/bin/qsub -f -h -- /bin/true')`)
   return { env }
 }

@@ -335,7 +335,10 @@ export function promotion(ids: readonly string[], localArgv: readonly string[]):
     : [{ argv: ['qalter', '-p', '0', ...ids] }]
 }
 
-/** `held` has the operands of qhold and qrls, and `running` those of the other commands. */
+/**
+ * `held` has the operands of qhold and qrls, and `running` those of the other commands, which need
+ * the operator privileges that a job account lacks.
+ */
 export function controlCommands(
   action: ControlAction,
   { held, running }: Record<'held' | 'running', string[]>,
@@ -346,11 +349,11 @@ export function controlCommands(
     case 'release':
       return [{ argv: ['qrls', '-h', 'u', ...held] }]
     case 'suspend':
-      return [{ argv: ['qsig', '-s', 'suspend', ...running] }]
+      return [{ argv: ['qsig', '-s', 'suspend', ...running], asDaemon: true }]
     case 'resume':
-      return [{ argv: ['qsig', '-s', 'resume', ...running] }]
+      return [{ argv: ['qsig', '-s', 'resume', ...running], asDaemon: true }]
     case 'requeue':
-      return [{ argv: ['qrerun', ...running] }]
+      return [{ argv: ['qrerun', ...running], asDaemon: true }]
     case 'signal':
       return []
   }

@@ -5,7 +5,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
-  currentUser,
   isActive,
   neverRan,
   type FakeJob,
@@ -19,6 +18,7 @@ import {
   each,
   fileOf,
   holdsOf,
+  isOperator,
   isOver,
   jobName,
   momCommand,
@@ -534,7 +534,7 @@ function qsig(machine: FakeMachine, { operator }: OpenPbsOptions, call: Call): A
   return each(machine, call, 's:', (tasks, _id, options) => {
     const name = valueOf(options, 's') ?? 'SIGTERM'
     const stops = name === 'suspend' || name === 'resume'
-    if (stops && !operator && currentUser() === call.user) return 15007
+    if (stops && !isOperator(operator, call)) return 15007
     const active = tasks.filter(isActive)
     if (active.length === 0) return 15016
     for (const task of active) {
@@ -548,7 +548,7 @@ function qsig(machine: FakeMachine, { operator }: OpenPbsOptions, call: Call): A
 
 function qrerun(machine: FakeMachine, { operator }: OpenPbsOptions, call: Call): Answer {
   return each(machine, call, 'W:', (tasks) => {
-    if (!operator) return 15007
+    if (!isOperator(operator, call)) return 15007
     const active = tasks.filter(isActive)
     if (active.length === 0) return 15016
     if (active.some(({ job }) => job.attributes['rerunable'] === 'False')) return 15038

@@ -27,6 +27,11 @@ export function momCommand(options: Options, { job }: FakeTask): string[] {
   ]
 }
 
+/** Even its own jobs cannot be suspended or rerun by a job account. */
+export function isOperator(isGranted: boolean, { user }: Call): boolean {
+  return isGranted && !user.startsWith('gridjob')
+}
+
 export function jobName(job: FakeJob): string {
   return job.array ? `${job.id}[].${serverName}` : `${job.id}.${serverName}`
 }
