@@ -10,6 +10,12 @@ import { openRawClient, type RawClient } from '../raw-client.ts'
 import { slurmPrefix } from '../real/debian/slurm-installation.ts'
 import type { GridEngineOptions } from '../real/grid-engine-cluster.ts'
 import type { SlurmClusterOptions } from '../real/slurm-cluster.ts'
+import {
+  installedPrefix,
+  installedSchedulers,
+  prepareInstalled,
+  type InstalledName,
+} from './installed-schedulers.ts'
 import { bootMachine, type Account, type MachinePlan, type RunOptions } from './machine.ts'
 import { checkoutMount, installModules, limitToRhel8, type ModuleSystem } from './software.ts'
 import type { SchedulerPlan } from './start-scheduler.ts'
@@ -45,6 +51,8 @@ export interface SiteOptions extends Pick<MachinePlan, 'system'> {
   /** Another Slurm than that of the tests: `/usr`, or a directory of `install-slurm`. */
   readonly slurmPrefix?: string
   readonly gridEngine?: GridEngineOptions
+  /** Replaces the site's scheduler. */
+  readonly installed?: { readonly name: InstalledName; readonly cpus: number }
   /** Runs before the scheduler starts, so that compute nodes see its mounts. */
   readonly prepareSystem?: (site: CampusSite) => unknown
   /** Runs after the scheduler has started and before `gridnode init`. */
@@ -69,6 +77,7 @@ export interface CampusSite {
   readonly id: SiteId
   /** The name in the federation, such as `slurm.example`. */
   readonly name: string
+  readonly scheduler: SchedulerKind
   /** Where the daemons of its Slurm are installed. */
   readonly slurmPrefix: string
   /** `ada`, `bob`, the service account `gridnode`, or `root`. */
@@ -170,10 +179,15 @@ export interface SitePlan extends SiteOptions, Pick<MachinePlan, 'network' | 'mo
 
 /** Returns the site after `gridnode init`, before its daemon starts. */
 export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSite> {
-  const { id, network, loginNode, users = ['ada', 'bob'] } = plan
-  const layout = layouts[id]
-  const prefix = plan.slurmPrefix ?? slurmPrefix ?? '/usr'
-  const hasPrefix = layout.scheduler === 'slurm' && prefix !== '/usr'
+  const { id, network, loginNode, installed, users = ['ada', 'bob'] } = plan
+  const layout: Layout = {
+    ...layouts[id],
+    ...(installed && { scheduler: installedSchedulers[installed.name].kind }),
+  }
+  const prefix = installed
+    ? installedPrefix(installed.name)
+    : (plan.slurmPrefix ?? slurmPrefix ?? '/usr')
+  const hasPrefix = (installed !== undefined || layout.scheduler === 'slurm') && prefix !== '/usr'
   const mounts = { ...plan.mounts, ...(hasPrefix && { [prefix]: prefix }) }
   const mode = plan.accounts ?? (layout.scheduler === 'embedded' ? undefined : 'sudo')
   const accounts = ['gridnode', ...users].map((name, index) => ({
@@ -203,6 +217,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   const site: CampusSite = {
     id,
     name: `${id}.example`,
+    scheduler: layout.scheduler,
     slurmPrefix: prefix,
     user: (name) => userOf(name === 'gridnode' ? service : machine.account(name), layout),
     onLoginNode(name) {
@@ -222,7 +237,7 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   }
   if (plan.rhel8 ?? layout.rhel8) await limitToRhel8(root)
   await plan.prepareSystem?.(site)
-  await startScheduler(site, plan)
+  await startScheduler(site, plan, prefix)
   await installModules(root, plan.modules ?? layout.modules, layout.software)
   if (mode === 'root') await root.run(`chown root ${dataDirectory} ${jobsDirectory}`)
   // The init of 0.2.0 replaces the data directory with a private one.
@@ -292,24 +307,30 @@ async function installSystem(
 
 async function startScheduler(
   site: CampusSite,
-  { id, slurm, gridEngine }: SitePlan,
+  { slurm, gridEngine, installed }: SitePlan,
+  prefix: string,
 ): Promise<void> {
-  if (layouts[id].scheduler === 'embedded') return
+  if (site.scheduler === 'embedded') return
+  if (installed) await prepareInstalled(site.user('root'), installed.name)
+  const variable = installed
+    ? installedSchedulers[installed.name].variable
+    : 'GRIDNODE_TEST_SLURM_PREFIX'
   const nodes = [
     { name: 'n1', cpus: 4 },
     { name: 'n2', cpus: 4 },
   ]
-  const plan: SchedulerPlan =
-    layouts[id].scheduler === 'slurm'
+  const plan: SchedulerPlan = installed
+    ? { kind: installed.name, cpus: installed.cpus }
+    : site.scheduler === 'slurm'
       ? { kind: 'slurm', options: { nodes, ...slurm } }
       : { kind: 'grid-engine', options: { slots: 8, ...gridEngine } }
   // Without the login profile: the daemons must not pass it on to jobs.
   await site
     .user('root')
     .run(
-      `cd ${checkoutMount} && env -i PATH="$PATH" GRIDNODE_TEST_SLURM_PREFIX="$PREFIX" ` +
+      `cd ${checkoutMount} && env -i PATH="$PATH" ${variable}="$PREFIX" ` +
         'node_modules/.bin/node test/campus/start-scheduler.ts "$PLAN"',
-      { env: { PLAN: JSON.stringify(plan), PREFIX: site.slurmPrefix } },
+      { env: { PLAN: JSON.stringify(plan), PREFIX: prefix } },
     )
 }
 

@@ -4,9 +4,13 @@
 import { appendFileSync, cpSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { slurmBin, slurmPrefix } from '../real/debian/slurm-installation.ts'
 import { startGridEngine, type GridEngineOptions } from '../real/grid-engine-cluster.ts'
+import { startOpenPbs } from '../real/openpbs-cluster.ts'
 import { startSlurmCluster, type SlurmClusterOptions } from '../real/slurm-cluster.ts'
+import { startVolclava } from '../real/volclava-cluster.ts'
+import { installedPrefix, type InstalledName } from './installed-schedulers.ts'
 
 export type SchedulerPlan =
+  | { readonly kind: InstalledName; readonly cpus: number }
   | { readonly kind: 'slurm'; readonly options: SlurmClusterOptions }
   | { readonly kind: 'grid-engine'; readonly options: GridEngineOptions }
 
@@ -36,17 +40,25 @@ async function startSlurm(options: SlurmClusterOptions): Promise<void> {
   symlinkSync(directory, '/etc/slurm')
 }
 
+function writeProfile(name: string, variables: readonly (readonly [string, string])[]): void {
+  const lines = variables.map(([key, value]) => `export ${key}=${value}\n`)
+  writeFileSync(`/etc/profile.d/${name}.sh`, lines.join(''))
+}
+
 const plan = JSON.parse(process.argv[2]!) as SchedulerPlan
 process.umask(0o022)
 mkdirSync(directory)
 if (plan.kind === 'slurm') await startSlurm(plan.options)
-else {
+else if (plan.kind === 'grid-engine') {
   const { env } = await startGridEngine(directory, plan.options)
-  writeFileSync(
-    '/etc/profile.d/sge.sh',
-    Object.entries(env)
-      .filter(([name]) => name.startsWith('SGE_'))
-      .map(([name, value]) => `export ${name}=${value}\n`)
-      .join(''),
+  writeProfile(
+    'sge',
+    Object.entries(env).filter(([name]) => name.startsWith('SGE_')),
   )
+} else {
+  const { kind, cpus } = plan
+  const { env } = await (kind === 'openpbs'
+    ? startOpenPbs(directory, { cpus, memoryMib: cpus * 2_048 })
+    : startVolclava(directory, { slots: cpus }))
+  writeProfile(kind, Object.entries({ ...env, PATH: `$PATH:${installedPrefix(kind)}/bin` }))
 }

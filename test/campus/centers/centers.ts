@@ -1,4 +1,4 @@
-// Opens a campus of two unlike Slurm centers, with overflow at the one where ada works, and keeps
+// Opens a campus of two unlike centers, with overflow if ada works at one with Slurm, and keeps
 // native jobs waiting at both. README.md lists their differences.
 
 import { execFileSync } from 'node:child_process'
@@ -7,8 +7,10 @@ import { eventually, type Context } from '../../harness.ts'
 import { slurmPrefix } from '../../real/debian/slurm-installation.ts'
 import { slurmMissing, type SlurmClusterOptions } from '../../real/slurm-cluster.ts'
 import { openCampus, type Campus, type CampusSite, type SiteOptions } from '../campus.ts'
+import type { InstalledName } from '../installed-schedulers.ts'
 import { setUpOverflow, slurmDirectory, type OverflowSite } from '../overflow/overflow-site.ts'
 import { layouts } from '../site.ts'
+import { centerCores, fill, queueBlockedJobs, queueWideJob } from './schedulers/queues.ts'
 import {
   installCenterModules,
   installOwnPrograms,
@@ -51,6 +53,8 @@ export interface CentersPlan {
   readonly set?: Readonly<Record<string, string>>
   /** Further lines of the home's slurm.conf. */
   readonly homeConfiguration?: readonly string[]
+  /** The scheduler that north runs instead of Slurm, on one node. */
+  readonly northScheduler?: InstalledName | undefined
   /** The Slurm of north, as a directory of `install-slurm`. Default: its Debian's, or that of the tests. */
   readonly northSlurm?: string | undefined
   /** The Slurm of south, as a directory of `install-slurm`. Default: its system's. */
@@ -62,7 +66,8 @@ export interface Centers {
   readonly variant: Variant
   readonly home: CampusSite
   readonly host: CampusSite
-  readonly overflow: OverflowSite
+  /** Only a home with Slurm has it. */
+  readonly overflow: OverflowSite | undefined
   /** Occupies the home's remaining cores, and returns the function that frees them. */
   fillHome(freeCoresPerNode?: number): Promise<() => Promise<void>>
   /** The same at a busy host. Slurm expects these cores to be free first. */
@@ -71,8 +76,7 @@ export interface Centers {
   refusals(): number
 }
 
-/** All jobs fit at once, so that no outcome depends on which of them gets a core first. */
-const nodes = ['n1', 'n2'].map((name) => ({ name, cpus: 32, memoryMib: 65_536 }))
+const nodes = ['n1', 'n2'].map((name) => ({ name, cpus: centerCores / 2, memoryMib: 65_536 }))
 const refusalLog = '/var/log/refusals'
 
 export function homeOf(variant: Variant): CenterId {
@@ -110,7 +114,10 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
       ),
     }
   }
-  const north = northWith(users)
+  const north: SiteOptions = {
+    ...northWith(users),
+    ...(plan.northScheduler && { installed: { name: plan.northScheduler, cpus: centerCores } }),
+  }
   const campus = await openCampus(ctx, {
     sites: {
       north: center(
@@ -125,7 +132,7 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
     inPlace: true,
   })
   const [home, host] = [campus.site(homeId), campus.site(hostId)]
-  await associateJobAccounts(campus.site('north'))
+  if (!plan.northScheduler) await associateJobAccounts(campus.site('north'))
   await installOwnPrograms(home, own)
   if (systems !== 'machine') {
     await Promise.all([home, host].map((site) => site.user('gridnode').run('gridnode admin probe')))
@@ -133,7 +140,7 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
   if (systems === 'published') await home.user('gridnode').run('gridnode admin publish-system')
   await Promise.all([home, host].map(queueBlockedJobs))
   await Promise.all((plan.hasBusyHost ? [home, host] : [home]).map(queueWideJob))
-  const overflow = await setUpOverflow(home)
+  const overflow = home.scheduler === 'slurm' ? await setUpOverflow(home) : undefined
   // No job leaves unless the self-test has passed.
   if (variant === 'refusing') await refuseGuests(host)
   return {
@@ -143,9 +150,9 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
     host,
     overflow,
     fillHome: (freeCoresPerNode = 0) =>
-      fill(home, `--ntasks-per-node ${28 - freeCoresPerNode} -t 5:00:00`),
+      fill(home, { freeCores: freeCoresPerNode * nodes.length, minutes: 300 }),
     fillHost: (freeCoresPerNode = 0) =>
-      fill(host, `--ntasks-per-node ${28 - freeCoresPerNode} -t 2:00:00`),
+      fill(host, { freeCores: freeCoresPerNode * nodes.length, minutes: 120 }),
     refusals: () => (variant === 'refusing' ? host.user('root').read(refusalLog).length : 0),
   }
 }
@@ -194,6 +201,7 @@ if [ "$SLURM_STEP_ID" = -5 ]; then echo "unset SLURM_STEP_ID"; fi
       mount -t tmpfs -o size=2g,mode=700,uid=ada,gid=ada home /home/ada`)
   },
   prepare: (site) =>
+    site.scheduler === 'slurm' &&
     site.user('root').run(`set -e
       sacctmgr -i add account chem,guests
       sacctmgr -i add user ${users.join()} account=chem
@@ -307,35 +315,4 @@ esac
 exec /usr/libexec/sbatch "$@"
 `,
   )
-}
-
-function submitNative(name: string, options: string): string {
-  return `sbatch --parsable -J ${name} -A chem -o /dev/null ${options} --wrap 'exec sleep 1d'`
-}
-
-async function startNative(site: CampusSite, name: string, options: string): Promise<void> {
-  const bob = site.user('bob')
-  // The controller learns of a new association with a delay.
-  const id = await eventually(() => bob.run(submitNative(name, options)))
-  await eventually(() => bob.run(`squeue -h -t R -j ${id}`), { what: `${name} runs at ${site.id}` })
-}
-
-async function fill(site: CampusSite, options: string): Promise<() => Promise<void>> {
-  await startNative(site, 'filler', `-N 2 ${options}`)
-  return async () => void (await site.user('bob').run('scancel -n filler'))
-}
-
-/** A longer dependent job would delay the start that Slurm predicts, and so the host's bids [BID-16]. */
-async function queueBlockedJobs(site: CampusSite): Promise<void> {
-  const bob = site.user('bob')
-  const held = await eventually(() => bob.run(submitNative('held', '-t 60 -H')))
-  await bob.run(submitNative('dependent', `-t 1 -d afterok:${held.trim()}`))
-}
-
-/** The wide job needs all cores, so until it starts, the free ones are a hole for backfill. */
-async function queueWideJob(site: CampusSite): Promise<void> {
-  const bob = site.user('bob')
-  await startNative(site, 'long', '-N 2 --ntasks-per-node 4 -t 20:00:00')
-  const wide = await bob.run(submitNative('wide', '-N 2 --ntasks-per-node 32 -t 60'))
-  await bob.run(submitNative('after-wide', `-t 60 -d afterok:${wide.trim()}`))
 }

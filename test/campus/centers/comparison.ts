@@ -1,4 +1,4 @@
-// Compares the directory that a job has left with that of its run under plain Slurm.
+// Compares the directory that a job has left with that of its run under the plain scheduler.
 
 import { createHash } from 'node:crypto'
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
@@ -8,8 +8,11 @@ import type { OrdinaryJob } from './jobs.ts'
 /** Contents by relative path. A directory's path ends with a slash. */
 export type Files = ReadonlyMap<string, string>
 
-/** Matches the job ID in the name of an output file of Slurm. */
-const idInName = /(?<=-)\d+(?=(_\d+)?\.out$)/
+/** Matches the job ID in the name of an output file: `a-12_3.out`, or `a.o12.3` in PBS. */
+const idInName = /(?<=-)\d+(?=(_\d+)?\.(out|err)$)|(?<=\.[oe])\d+(?=(\.\d+)?$)/
+/** LSF surrounds the output with a report that has the job's hosts, times and usage. */
+const lsfReport =
+  /^Sender: [^]*?\nThe output \(if any\) follows:\n\n|\n\nPS:\n\nRead file <.*> for stderr output of this job\.\n+$/g
 
 /**
  * Removes what must differ between two runs: the path of the directory in a text file, and the job
@@ -29,7 +32,7 @@ export function readFiles(
       const bytes = readFileSync(file)
       const content = bytes.includes(0)
         ? `(binary ${createHash('sha256').update(bytes).digest('hex').slice(0, 16)})`
-        : bytes.toString().replaceAll(directory, '$PWD')
+        : bytes.toString().replaceAll(directory, '$PWD').replaceAll(lsfReport, '')
       files.set(name, statSync(file).mode & 0o100 ? `(executable) ${content}` : content)
     }
   }
@@ -37,7 +40,7 @@ export function readFiles(
 }
 
 export function isOutputFile(name: string): boolean {
-  return /-JOB\d+(_\d+)?\.out$/.test(name)
+  return /JOB\d/.test(name)
 }
 
 /** Returns the paths whose content differs under the job's rules. */

@@ -21,6 +21,8 @@ export interface OrdinaryJob {
   readonly submit?: string
   /** A file and its content under plain Slurm, which shows that the job works. */
   readonly result: readonly [path: string, content: RegExp]
+  /** The content of that file at a center with one node. */
+  readonly resultOnOneNode?: RegExp
   /** Files that differ between two plain runs, such as by times. They only have to exist. */
   readonly volatile?: readonly string[]
   /** Files that several jobs append to. Their lines may be in any order. */
@@ -47,7 +49,12 @@ const testInR = ['result.json', /"significant":\[false\]/] as const
 
 export const ordinaryJobs = {
   steps: { result: ['task1.txt', /^task 1 of 2\n$/] },
-  mpi: { own: ['mpich'], prepare: buildSum, result: ['sum.txt', /^4 ranks on 2 nodes: 500500\n$/] },
+  mpi: {
+    own: ['mpich'],
+    prepare: buildSum,
+    result: ['sum.txt', /^4 ranks on 2 nodes: 500500\n$/],
+    resultOnOneNode: /^4 ranks on 1 nodes: 500500\n$/,
+  },
   'mpi-default': {
     differsAtSouth: true,
     folders: ['mpi', 'mpi-default'],

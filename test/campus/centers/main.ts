@@ -5,21 +5,24 @@ import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { apptainerPrefix } from '../../real/data/apptainer.ts'
 import { allReleased, programOf } from '../../released/versions.ts'
+import { installedNames } from '../installed-schedulers.ts'
 import { withContext, writeCommands } from '../manual-use.ts'
 import { systemChoices, variants } from './centers.ts'
 import { allJobs } from './jobs.ts'
 import { formatTable, openTrial, runnable, type Verdicts } from './outcomes.ts'
-import { ways, type Way } from './rounds.ts'
+import { ways, waysOf, type Way } from './rounds.ts'
 
 const usage = `usage: npm run centers -- [OPTION...] [JOB...]
 
-  --way WAY           ${ways.join(' or ')} (default: both)
+  --way WAY           ${ways.join(' or ')} (default: all that the home has)
   --variant VARIANT   ${variants.join(', ')} (default: normal)
   --systems SYSTEMS   ${systemChoices.join(', ')} (default: published)
   --apptainer         the host has Apptainer instead of bubblewrap
   --version VERSION   runs a commit, or N for release 0.N.0, instead of the checkout
+  --north SCHEDULER   north runs ${installedNames.join(' or ')} instead of Slurm
   --north-slurm DIR   runs this Slurm of test/real/install-slurm at north
   --south-slurm DIR   the same at south
+  --quick             runs the jobs under the plain scheduler once instead of twice
   --verbose           prints the diagnosis of every run, not only of wrong ones
   --keep DIR          keeps the centers open, with commands such as DIR/ada@north
 
@@ -29,11 +32,13 @@ jobs: ${allJobs.join(' ')}
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    way: { type: 'string', multiple: true, default: [...ways] },
+    way: { type: 'string', multiple: true },
     variant: { type: 'string', default: 'normal' },
     systems: { type: 'string', default: 'published' },
     apptainer: { type: 'boolean' },
     version: { type: 'string' },
+    north: { type: 'string' },
+    quick: { type: 'boolean' },
     'north-slurm': { type: 'string' },
     'south-slurm': { type: 'string' },
     verbose: { type: 'boolean' },
@@ -51,7 +56,10 @@ function oneOf<Name extends string>(names: readonly Name[], given: string): Name
 
 const print = (text: string): boolean => process.stdout.write(text)
 const variant = oneOf(variants, values.variant)
-const selectedWays = values.way.map((way) => oneOf(ways, way))
+const northScheduler = values.north === undefined ? undefined : oneOf(installedNames, values.north)
+const possibleWays = waysOf({ variant, northScheduler })
+const selectedWays = values.way?.map((way) => oneOf(possibleWays, way)) ?? possibleWays
+if (northScheduler) oneOf(['normal', 'exchanged'], variant)
 const jobs = runnable(
   variant,
   positionals.length > 0 ? positionals.map((name) => oneOf(allJobs, name)) : allJobs,
@@ -73,6 +81,8 @@ else {
       jobs,
       systems: oneOf(systemChoices, values.systems),
       apptainer: values.apptainer ? apptainerPrefix(ctx) : undefined,
+      isQuick: values.quick,
+      northScheduler,
       northSlurm: values['north-slurm'],
       southSlurm: values['south-slurm'],
     })

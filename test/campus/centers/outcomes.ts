@@ -1,4 +1,4 @@
-// Runs ordinary jobs under plain Slurm and in the other ways, and judges each run against the plain
+// Runs ordinary jobs under the plain scheduler and in the other ways, and judges each run against the plain
 // one. README.md defines the outcomes.
 
 import { assert, type Context } from '../../harness.ts'
@@ -27,16 +27,18 @@ export interface Trial {
 
 export interface TrialPlan extends Omit<CentersPlan, 'own' | 'hasBusyHost'> {
   readonly jobs: readonly JobName[]
+  /** Omits the second plain run. */
+  readonly isQuick?: boolean | undefined
 }
 
 const shownCharactersMax = 600
 
-/** Omits the jobs that cannot run under plain Slurm at the variant's home. */
+/** Omits the jobs that cannot run under the plain scheduler at the variant's home. */
 export function runnable(variant: Variant, jobs: readonly JobName[]): JobName[] {
   return jobs.filter((name) => homeOf(variant) === 'north' || !jobNamed(name).needsNorth)
 }
 
-/** Opens the centers, and runs the jobs twice under plain Slurm. Throws if those runs disagree. */
+/** Opens the centers, and runs the jobs twice under the plain scheduler. Throws if those runs disagree. */
 export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
   const { variant, jobs } = plan
   const centers = await openCenters(ctx, {
@@ -46,17 +48,21 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
     hasBusyHost: variant !== 'refusing',
   })
   const plain = await runRound(centers, 'plain', jobs)
-  const again = await runRound(centers, 'again', jobs)
+  const again = plan.isQuick ? plain : await runRound(centers, 'again', jobs)
   const faults = jobs.flatMap((name) => {
     const [reference, run] = [plain.get(name)!, again.get(name)!]
-    const [path, content] = jobNamed(name).result
+    const {
+      result: [path, usual],
+      resultOnOneNode = usual,
+    } = jobNamed(name)
+    const content = centers.home.scheduler === 'slurm' ? usual : resultOnOneNode
     const result = reference.files.get(path)
     const isOtherResult = homeOf(variant) === 'south' && jobNamed(name).differsAtSouth
     const works = result !== undefined && (isOtherResult || content.test(result))
     const fault = works ? faultOf(name, run, reference) : `${path} has ${JSON.stringify(result)}`
     return fault === undefined ? [] : [`${name}: ${fault}\n${diagnose(name, run, reference)}`]
   })
-  assert.ok(faults.length === 0, `under plain Slurm:\n${faults.join('\n')}`)
+  assert.ok(faults.length === 0, `under the plain scheduler:\n${faults.join('\n')}`)
   return {
     centers,
     async run(way) {

@@ -1,27 +1,30 @@
 // Submits ordinary jobs together in one way, waits until they have ended, and collects what each
 // has left: its files, its exit codes, and where it ran.
 //
-// Invariant: except under plain Slurm, the home is full until every job has ended, has a reason to
+// Invariant: except under the plain scheduler, the home is full until every job has ended, has a reason to
 // stay, or has exceeded the deadline.
 
+import { readdirSync } from 'node:fs'
 import type { JobDetail, JobSummary } from '../../../protocol/api/jobs.ts'
 import type { Ran } from '../../e2e/command.ts'
 import { eventually } from '../../harness.ts'
 import { checkoutMount } from '../software.ts'
-import type { Centers } from './centers.ts'
+import { homeOf, type Centers, type CentersPlan } from './centers.ts'
 import { readFiles, type Files } from './comparison.ts'
 import { jobNamed, type JobName } from './jobs.ts'
+import { schedulerOf } from './schedulers/queues.ts'
+import type { ListedJob } from './schedulers/scheduler.ts'
 import { withModuleNames, type CenterId } from './software.ts'
 
 export const ways = ['overflow', 'batch'] as const
 export type Way = (typeof ways)[number]
-/** `again` is a second run under plain Slurm. It is also the name of the jobs' parent directory. */
+/** `again` is a second run under the plain scheduler. It is also the name of the jobs' parent directory. */
 export type Round = Way | 'plain' | 'again'
 
 export interface Run {
   readonly directory: string
   readonly files: Files
-  /** The name, state and exit code of each Slurm job, as the user's `scontrol` prints them. */
+  /** The name, state and exit code of each job, as the user's `scontrol`, `qstat` or `bjobs` prints them. */
   readonly ends: readonly string[]
   /** Why the run is incomplete: a failed submission, or jobs that have not ended. */
   readonly failure: string | undefined
@@ -33,27 +36,24 @@ export interface Run {
   readonly wasDiscarded: boolean
   /** The reasons to stay, from Slurm's comment or `gridnode status`. */
   readonly reasons: readonly string[]
-  /** Lines for a diagnosis: the submission's messages, and what Slurm and the daemon report. */
+  /** Lines for a diagnosis: the submission's messages, and what the scheduler and the daemon report. */
   readonly notes: readonly string[]
 }
 
 type KnownJob = JobSummary & Pick<JobDetail, 'keptRuns'>
 
-interface SlurmJob {
-  readonly id: string
-  /** The ID of the array, or else `id`. */
-  readonly arrayId: string
-  readonly directory: string
-  readonly state: string
-  readonly reason: string
-  readonly nodes: string
-  readonly comment: string
+interface HomeJob extends ListedJob {
   readonly known: KnownJob | undefined
 }
 
 /** A wait ends when no further job has met its condition for this long. */
 const stallSeconds = Number(process.env['GRIDNODE_TEST_STALL_SECONDS'] ?? 180)
 const messagesMax = 8
+
+/** Only a home with Slurm has overflow. */
+export function waysOf(plan: Pick<CentersPlan, 'variant' | 'northScheduler'>): readonly Way[] {
+  return plan.northScheduler && homeOf(plan.variant) === 'north' ? ['batch'] : ways
+}
 
 export async function runRound(
   centers: Centers,
@@ -73,11 +73,17 @@ async function runTogether(
   names: readonly JobName[],
 ): Promise<Map<JobName, Run>> {
   const ada = centers.home.user('ada')
+  const scheduler = schedulerOf(centers.home)
   const isPlain = round === 'plain' || round === 'again'
-  const compat = round === 'batch' ? { compat: 'slurm' as const } : {}
+  const compat = round === 'batch' ? { compat: scheduler.flavour } : {}
   const directoryOf = (name: JobName): string => `${ada.home}/${round}/${name}`
-  const list = async (): Promise<SlurmJob[]> =>
-    (await slurmJobs(centers)).filter((job) => names.map(directoryOf).includes(job.directory))
+  // PBS discards the history of an array's subjobs when the array is deleted.
+  const startedAtHome = new Set<string>()
+  const list = async (): Promise<HomeJob[]> => {
+    const all = await homeJobs(centers)
+    for (const job of all) if (job.hasStarted) startedAtHome.add(job.directory)
+    return all.filter((job) => names.map(directoryOf).includes(job.directory))
+  }
 
   await Promise.all(names.map((name) => prepare(centers, name, directoryOf(name))))
   const free = isPlain ? undefined : await centers.fillHome(jobNamed(names[0]!).isSplit ? 1 : 0)
@@ -85,7 +91,7 @@ async function runTogether(
   const submissions: Ran[] = []
   for (const name of names) {
     const { submit = 'sbatch job.sh' } = jobNamed(name)
-    const script = `set -e; ${preamble}\n${withModuleNames(centers.home.id as CenterId, submit)}`
+    const script = `set -e; ${preamble}\n${inHomeForm(centers, submit)}`
     submissions.push(await ada.attempt(script, { cwd: directoryOf(name), ...compat }))
   }
   if (free) {
@@ -101,12 +107,12 @@ async function runTogether(
       (a, b) => Number(a) - Number(b),
     )
     const shown = await ada.attempt(
-      ids.map((id) => `scontrol -o show job ${id}`).join('\n'),
+      [...new Set(own.map((job) => scheduler.show(job)))].join('\n'),
       compat,
     )
     const hanging = own.find(isActive)
     if (jobNamed(name).continuesAtHome && !hanging) {
-      await ada.run('sbatch --wait -p main -o home.log job.sh; echo $? >home.code', {
+      await ada.run(`${scheduler.runAndWait}; echo $? >home.code`, {
         cwd: directory,
       })
     }
@@ -115,12 +121,12 @@ async function runTogether(
       {
         directory,
         files: readFiles(ada.path(directory), { directory, ids }),
-        ends: parseEnds(shown.out),
+        ends: scheduler.parseEnds(shown.out).toSorted(),
         failure:
           code === 0
-            ? hanging && `job ${hanging.id} is still ${hanging.state} (${hanging.reason})`
+            ? hanging && `job ${hanging.id} is still ${hanging.state}`
             : `the submission ended with ${code}`,
-        ranAtHome: own.some(({ nodes }) => /^n[[\d]/.test(nodes)),
+        ranAtHome: startedAtHome.has(directory),
         ranAtHost: own.some(hasRunAtHost),
         wasDiscarded: own.some(wasDiscarded),
         reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? []))],
@@ -132,25 +138,30 @@ async function runTogether(
     ]
   }
   const runs = new Map(await Promise.all(names.map(collect)))
-  const left = jobs.filter(isActive).map(({ id }) => id)
-  if (left.length > 0) await centers.home.user('root').run(`scancel -Q ${left.join(' ')}`)
+  // Cancelling one job may end another.
+  for (const { id } of jobs.filter(isActive))
+    await centers.home.user('root').attempt(`${scheduler.cancel} '${id}'`)
   return runs
 }
 
+function inHomeForm({ home }: Centers, text: string): string {
+  return schedulerOf(home).form(withModuleNames(home.id as CenterId, text))
+}
+
 /** The inputs are as old as a user's often are, which makes them a target for scratch cleaners. */
-async function prepare({ home }: Centers, name: JobName, directory: string): Promise<void> {
+async function prepare(centers: Centers, name: JobName, directory: string): Promise<void> {
+  const { home } = centers
   const { folders = [name], prepare: commands = '' } = jobNamed(name)
   const sources = folders.map((one) => `${checkoutMount}/test/fixtures/ordinary-jobs/${one}/.`)
   const ada = home.user('ada')
-  const withOwnNames = (script: string): string => withModuleNames(home.id as CenterId, script)
   await home.user('root').run(`set -e
     install -d -o ada -g ada $(dirname ${directory}) ${directory}
     for source in ${sources.join(' ')}; do cp -r $source ${directory}; done
     chmod -R go+rX ${directory}; chown -R ada: ${directory}`)
-  const script = `${directory}/job.sh`
-  if (ada.exists(script)) ada.write(script, withOwnNames(ada.read(script)))
+  for (const file of readdirSync(ada.path(directory)).filter((one) => /\.(sh|py)$/.test(one)))
+    ada.write(`${directory}/${file}`, inHomeForm(centers, ada.read(`${directory}/${file}`)))
   await ada.run(
-    `set -e; ${withOwnNames(commands)}\nfind -type f -exec touch -d '90 days ago' {} +`,
+    `set -e; ${inHomeForm(centers, commands)}\nfind -type f -exec touch -d '90 days ago' {} +`,
     {
       cwd: directory,
     },
@@ -159,9 +170,9 @@ async function prepare({ home }: Centers, name: JobName, directory: string): Pro
 
 /** Returns the last listing, also if some jobs do not meet the condition. */
 async function untilAll(
-  list: () => Promise<SlurmJob[]>,
-  isMet: (job: SlurmJob, all: readonly SlurmJob[]) => boolean,
-): Promise<SlurmJob[]> {
+  list: () => Promise<HomeJob[]>,
+  isMet: (job: HomeJob, all: readonly HomeJob[]) => boolean,
+): Promise<HomeJob[]> {
   const met = new Set<string>()
   let progressMs = performance.now()
   return await eventually(
@@ -178,77 +189,57 @@ async function untilAll(
   )
 }
 
-/** A job of the batch commands that has left stays in Slurm until its results are in place. */
-function isActive({ state }: SlurmJob): boolean {
-  return ['PENDING', 'CONFIGURING', 'RUNNING', 'COMPLETING', 'REQUEUED'].includes(state)
+/** A job of the batch commands that has left stays in the scheduler until its results are in place. */
+function isActive({ phase }: HomeJob): boolean {
+  return phase !== 'ended'
 }
 
 /** Returns whether the job has ended, or can do nothing more while the home is full. */
-function isSettled(job: SlurmJob, all: readonly SlurmJob[]): boolean {
-  if (job.state !== 'PENDING') return !isActive(job)
+function isSettled(job: HomeJob, all: readonly HomeJob[]): boolean {
+  if (job.phase === 'running' || job.phase === 'ended') return !isActive(job)
   if (reasonToStay(job) !== undefined) return true
   // Slurm shows the reason for a moment after the parent has ended elsewhere.
   const waitsForParent = all.some(
     (other) => other.directory === job.directory && isActive(other) && reasonToStay(other),
   )
-  return job.reason === 'Dependency' && waitsForParent
+  return job.phase === 'dependent' && waitsForParent
 }
 
 /** The daemon has a reason for every forwarded job that starts at home, so only its comment counts. */
-function reasonToStay({ comment, known }: SlurmJob): string | undefined {
+function reasonToStay({ comment, known }: HomeJob): string | undefined {
   const shown = /gridnode: returned: (.*)/.exec(comment)?.[1]
   return shown ?? (known?.proxy ? undefined : known?.native?.staysBecause)
 }
 
 /** [NATIVE-14] If only the remaining tasks of an array stay, the results of the others are kept. */
-function wasDiscarded(job: SlurmJob): boolean {
+function wasDiscarded(job: HomeJob): boolean {
   const { proxy, native, keptRuns } = job.known ?? {}
   const isReturned = proxy !== undefined || keptRuns !== undefined || native?.away === ''
   return reasonToStay(job) !== undefined && isReturned && hasRunAtHost(job)
 }
 
 /** A run of less than a second may be free. */
-function hasRunAtHost({ known }: SlurmJob): boolean {
+function hasRunAtHost({ known }: HomeJob): boolean {
   return Number(known?.spent) > 0 || known?.keptRuns !== undefined
 }
 
-async function slurmJobs({ home }: Centers): Promise<SlurmJob[]> {
-  const text = await home
-    .user('root')
-    .run('squeue -h -r -t all -u ada -S i -o "%A|%F|%Z|%T|%r|%N|%k"')
+async function homeJobs({ home }: Centers): Promise<HomeJob[]> {
+  const listed = await schedulerOf(home).list(home)
   const summaries: KnownJob[] = []
   for (const one of await home.client.get<JobSummary[]>('/v1/jobs?state=all&limit=500')) {
     const stays = one.native?.staysBecause ?? one.proxy?.returnedBecause
     const mayHaveRun = stays && one.sites.some((site) => site !== home.name)
     summaries.push(mayHaveRun ? await home.client.get<JobDetail>(`/v1/jobs/${one.job}`) : one)
   }
-  return text
-    .split('\n')
-    .slice(0, -1)
-    .map((line) => {
-      const [id = '', arrayId = '', directory = '', state = '', reason = '', nodes = '', ...rest] =
-        line.split('|')
-      const known = summaries.find(
-        ({ proxy, native }) => proxy?.id === id || native?.id === arrayId,
-      )
-      return { id, arrayId, directory, state, reason, nodes, comment: rest.join('|'), known }
-    })
+  return listed.map((job) => ({
+    ...job,
+    known: summaries.find(
+      ({ proxy, native }) => proxy?.id === job.id || native?.id === job.arrayId,
+    ),
+  }))
 }
 
-function parseEnds(text: string): string[] {
-  return text
-    .split('\n')
-    .filter((line) => line.startsWith('JobId='))
-    .map((line) => {
-      const field = (key: string): string | undefined =>
-        new RegExp(` ${key}=(\\S+)`).exec(line)?.[1]
-      const task = field('ArrayTaskId')
-      return `${field('JobName')}${task ? `[${task}]` : ''} ${field('JobState')} ${field('ExitCode')}`
-    })
-    .toSorted()
-}
-
-function describe({ id, state, reason, nodes, comment, known }: SlurmJob): string {
+function describe({ id, state, comment, known }: HomeJob): string {
   const daemon = known ? `; gridnode: ${known.state}: ${known.note}` : ''
-  return `job ${id}: ${state} (${reason}) on '${nodes}', comment '${comment}'${daemon}`
+  return `job ${id}: ${state}, comment '${comment}'${daemon}`
 }

@@ -50,7 +50,8 @@ t.before(async (ctx) => {
 t(
   `${count} jobs run once and are paid once while every process involved is killed`,
   async (ctx) => {
-    const { campus, home, host, overflow } = centers
+    const { campus, home, host } = centers
+    const overflow = centers.overflow!
     const freeMain = await centers.fillHome()
     ctx.after(freeMain)
     const rounds = planRounds()
