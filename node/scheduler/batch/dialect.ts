@@ -344,6 +344,12 @@ export interface SchedulerDialect {
   query(params: QueryParams): BatchCommand
   /** Parses the rows of jobs that have a gridnode tag, and ignores all others. */
   readRows(result: RunResult): readonly BatchRow[]
+  /** Takes the place of `readRows` if some outcomes need a further command. */
+  completeRows?(
+    shell: BatchShell,
+    result: RunResult,
+    signal: AbortSignal,
+  ): Promise<readonly BatchRow[]>
   /**
    * Returns the IDs of the jobs with this tag, oldest first, for schedulers whose `query` requires
    * IDs. If this method is absent, the engine uses `query` with `onlyTag`.

@@ -166,7 +166,11 @@ export async function queryRows(
   }
   const only = onlyTag === undefined ? {} : { onlyTag }
   const command = dialect.query({ users: usersOf(scheduler, session), jobs, ...only })
-  const rows = [...dialect.readRows(await shell.run(command, signal))]
+  const read = async (query: typeof command): Promise<readonly BatchRow[]> => {
+    const result = await shell.run(query, signal)
+    return (await dialect.completeRows?.(shell, result, signal)) ?? dialect.readRows(result)
+  }
+  const rows = [...(await read(command))]
   // A scheduler may show jobs only to their owner and root, as Slurm does with PrivateData.
   const seen = new Set(rows.map(({ tag }) => tag))
   const unseen = !usesSudo()
@@ -177,7 +181,7 @@ export async function queryRows(
   for (const own of Map.groupBy(unseen, ({ account }) => account?.name).values()) {
     const { account } = own[0]!
     if (!account) continue
-    const more = dialect.readRows(await shell.run({ ...command, account }, signal))
+    const more = await read({ ...command, account })
     rows.push(...more.filter((row) => own.some(({ tag }) => tag === row.tag)))
   }
   const selected = onlyTag === undefined ? rows : rows.filter((row) => row.tag === onlyTag)

@@ -1,6 +1,5 @@
-// Implements the IBM Spectrum LSF dialect: one bsub per tranche, one bjobs for all tasks, and
-// bkill, bstop, bresume, brequeue, bacct, bhosts, bqueues and lshosts. Based on the LSF 10.1
-// command reference. Requires `bjobs -json`, that is, Fix Pack 2 or later.
+// Implements the dialect of IBM Spectrum LSF, volclava and OpenLava: one bsub per tranche, one bjobs
+// for all tasks, and bkill, bstop, bresume, brequeue, bhist, bhosts, bqueues and lshosts.
 //
 // LSF run limits are in minutes, and array indexes start at 1. The job script is passed by path,
 // because bsub would parse every line that starts with #BSUB in a script on standard input.
@@ -9,10 +8,11 @@ import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
-import { jobIdLines } from '../batch/account-jobs.ts'
+import { clock } from '../../system/clock.ts'
 import { withAccount } from '../batch/charge-account.ts'
 import type {
   BatchCommand,
+  BatchRow,
   BatchShell,
   JobRequest,
   JobScript,
@@ -21,33 +21,32 @@ import type {
 } from '../batch/dialect.ts'
 import type { BatchConfig, BatchDriver } from '../batch/driver.ts'
 import { formatIndexes } from '../batch/indexes.ts'
-import { commentOf, jobNameOf } from '../batch/job-script.ts'
+import { commentOf, jobNameOf, tagOfName } from '../batch/job-script.ts'
 import { checkNodeLimits, defaultQueue, queueOf } from '../batch/limits.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { lsfTime } from '../batch/rentals/timing.ts'
 import { routedDriver } from '../batch/routed-dialect.ts'
-import { failed, unreadable } from '../batch/shell.ts'
-import { commonNode } from '../capacity.ts'
+import { unreadable } from '../batch/shell.ts'
+import { commonNode, type Capacity } from '../capacity.ts'
 import {
   chunksOf,
   SchedulerFailure,
   type Abilities,
   type ControlAction,
   type ControlRefusal,
+  type SubmitRefusal,
 } from '../driver.ts'
 import type { RunResult } from '../processes/exec.ts'
+import { memoryLimit, readConventions, reservedMemory, type Conventions } from './conventions.ts'
+import { rowOf, type LsfJob } from './job-blocks.ts'
+import { failure, pastJobs, readJobIds, readJobs, withTerminations } from './job-queries.ts'
 import {
-  hostFields,
-  hostGpuFields,
   hostGroupsOf,
   hostsOf,
-  isOver,
+  isSettled,
   isUnreachable,
-  jobFields,
-  parseAccounting,
   parseHostGroups,
   parseHosts,
-  parseJobs,
   parseMemory,
   parseQueues,
   parseShared,
@@ -64,13 +63,15 @@ export interface LsfConfig extends BatchConfig {
   readonly extraArguments?: readonly string[]
   /** Whether LSF kills jobs that exceed their memory limit. Default: false. */
   readonly memoryEnforced?: boolean
-  /** Whether memory is reserved per slot (RESOURCE_RESERVE_PER_TASK) instead of per host. */
+  /** Memory is reserved per slot, even if bparams does not show RESOURCE_RESERVE_PER_TASK. */
   readonly memoryPerSlot?: boolean
   /** Whether the hosts have GPUs that LSF manages (`-gpu`). */
   readonly gpus?: boolean
   /** Licenses, named after their shared resources. */
   readonly licences?: readonly string[]
 }
+
+const ibmDefaults: Conventions = { product: 'ibm', unitBytes: undefined, isPerTask: undefined }
 
 export function lsfDriver(config: LsfConfig): BatchDriver {
   return routedDriver(config, { queue: config.queue, queues: 'list' }, (queue, route) =>
@@ -84,6 +85,8 @@ export function lsfDriver(config: LsfConfig): BatchDriver {
 
 export function lsfDialect(config: LsfConfig): SchedulerDialect {
   const submitEnvironment = inheritedProfile(config.environment)
+  // The engine reads the capacity before its first submission.
+  let site = ibmDefaults
   return {
     kind: 'lsf',
     title: 'LSF',
@@ -107,117 +110,139 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
     scriptFile: true,
     defersJobs: true,
     submit: (submission, script) => ({
-      argv: ['bsub', ...submitArguments(submission, script, config)],
+      argv: ['bsub', ...submitArguments(submission, script, config, site)],
     }),
     readSubmitted,
-    refuse: (submission, capacity) => checkNodeLimits(submission, capacity, config.queue),
+    refuse: (submission, capacity) =>
+      checkProduct(submission, site) ?? checkNodeLimits(submission, capacity, config.queue),
     accountJobs: {
-      list: (user) => ['bjobs', '-u', user, '-noheader', '-o', 'jobid'],
-      read(result) {
-        if (result.code === 0 || /no (unfinished )?job found/i.test(result.stderr)) {
-          return jobIdLines(result.stdout)
-        }
-        throw failure('bjobs', result)
-      },
+      list: (user) => ['bjobs', '-UF', '-u', user],
+      read: readJobIds,
       cancelProgram: 'bkill',
     },
-    query: ({ users, onlyTag }) => ({
+    query: ({ users, jobs, onlyTag }) => ({
       argv: [
         'bjobs',
+        '-UF',
         '-a',
         '-u',
         users.length === 1 ? (users[0] ?? 'all') : 'all',
-        '-J',
-        onlyTag === undefined ? 'gn-*' : jobNameOf(onlyTag),
-        '-o',
-        jobFields,
-        '-json',
+        ...(onlyTag === undefined && jobs.length > 0
+          ? jobs.map(({ jobId }) => jobId)
+          : ['-J', jobNameOf(onlyTag ?? '*')]),
       ],
     }),
-    readRows(result) {
-      if (result.code !== 0) {
-        if (/no (matching |unfinished )?job found|is not found/i.test(result.stderr)) return []
-        throw failure('bjobs', result)
-      }
-      const rows = parseJobs(result.stdout)
-      if (!rows) throw unreadable('bjobs', result.stdout)
-      return rows
-    },
+    readRows: (result) => rowsOf(readJobs(result), site),
+    completeRows: async (shell, result, signal) =>
+      rowsOf(await withTerminations(shell, readJobs(result), signal), site),
     async queryAccounting(shell, missing, signal) {
-      const ids = missing.flatMap((job) => operands({ ...job, resources: placeholderResources }))
-      const argv = ['bacct', '-l', '-UF', '-u', 'all', ...ids]
-      const result = await shell.run({ argv }, signal)
-      return result.code === 0 ? parseAccounting(result.stdout) : []
+      const ids = missing.map(({ jobId }) => jobId)
+      return rowsOf(await pastJobs(shell, ids, signal), site)
     },
     cancel: (target) => [{ argv: ['bkill', ...operands(target)] }],
     readCancelled(result) {
-      if (result.code === 0 || isOver(result.stderr)) return
+      if (result.code === 0 || isSettled(result.stderr)) return
       throw failure('bkill', result)
     },
     control: controlCommands,
     holdSuspends: true,
     readControlled,
     async capacity(shell, signal) {
-      const fields = config.gpus === true ? `${hostFields} ${hostGpuFields}` : hostFields
-      // Without -X, a condensed host group is reported as a single host.
-      const hostText = await shell.output(['bhosts', '-X', '-o', fields, '-json'], signal)
-      const hosts = parseHosts(hostText)
-      if (!hosts) throw unreadable('bhosts', hostText)
-      const queueText = await shell.output(['bqueues', '-l'], signal)
-      const queues = parseQueues(queueText)
-      if (!queues) throw unreadable('bqueues', queueText)
-      const memory = parseMemory(await shell.output(['lshosts', '-w'], signal))
-      const names = config.licences ?? []
-      const shared =
-        names.length === 0 ? new Map<string, number>() : await sharedResources(shell, signal)
-      const missing = names.filter((name) => !shared.has(name))
-      const byDefault = queues.filter(({ isDefault }) => isDefault).map(({ name }) => name)
-      const selected =
-        config.queue ?? defaultQueue(byDefault.join(',') || undefined, config.extraArguments)
-      const own = queues.filter(({ name }) => selected?.split(',').includes(name) ?? true)
-      const groupNames = [...new Set(own.flatMap(hostGroupsOf))]
-      const groups = await hostGroups(shell, groupNames, signal)
-      const usable = [...new Set(own.flatMap((queue) => hostsOf(queue, hosts, groups)))]
-      const sum = (of: (host: (typeof usable)[number]) => number): number =>
-        usable.reduce((total, host) => total + of(host), 0)
-      const reasons = queueReasons('LSF', selected, queues)
-      const unknown = groupNames.filter((name) => !groups.has(name))
-      if (unknown.length > 0) {
-        reasons.push(`bmgroup does not list ${unknown.join(', ')}, so all hosts are offered`)
+      site = await readConventions(shell, shell.environment, signal)
+      if (site.product === 'volclava' && site.unitBytes === undefined) {
+        const message =
+          'cannot read the unit of memory in lsf.conf; set LSF_ENVDIR in scheduler.environment'
+        throw new SchedulerFailure('malformed', message)
       }
-      if (missing.length > 0) {
-        reasons.push(
-          `LSF has no shared resource ${missing.join(', ')}; these licenses are counted as 0`,
-        )
-      }
-      return {
-        ...(reasons.length > 0 && { reasons }),
-        coresTotal: sum(({ cores }) => cores),
-        coresFree: sum(({ cores, coresBusy }) => Math.max(0, cores - coresBusy)),
-        memoryBytesTotal: sum(({ name }) => memory.get(name) ?? 0),
-        // Only lsload reports memory usage, and only as a snapshot, so estimate it from the
-        // fraction of idle slots.
-        memoryBytesFree: sum(({ name, cores, coresBusy }) =>
-          Math.floor(
-            ((memory.get(name) ?? 0) * Math.max(0, cores - coresBusy)) / Math.max(1, cores),
-          ),
-        ),
-        nodesTotal: usable.length,
-        ...(config.gpus === true && {
-          gpusTotal: sum(({ gpus }) => gpus),
-          gpusFree: sum(({ gpus, gpusBusy }) => Math.max(0, gpus - gpusBusy)),
-        }),
-        ...commonNode(
-          usable.map(({ name, cores }) => ({ cores, memoryBytes: memory.get(name) ?? 0 })),
-        ),
-        licences: names.map((name) => ({ name, count: shared.get(name) ?? 0 })),
-        tasksQueued: queues.reduce((total, queue) => total + queue.slotsWaiting, 0),
-        tasksRunning: queues.reduce((total, queue) => total + queue.slotsRunning, 0),
-        queues: own
-          .filter((queue) => queue.usable)
-          .map((queue) => queueCapacity(queue, hostsOf(queue, hosts, groups), memory)),
-      }
+      return await readCapacity(shell, config, site, signal)
     },
+  }
+}
+
+/** LSF notices an exit only at its next check, so the times come from the records of the tasks. */
+function rowsOf(jobs: readonly LsfJob[], { product }: Conventions): BatchRow[] {
+  return jobs.flatMap((job) => {
+    const tag = tagOfName(job.name)
+    if (tag === undefined) return []
+    const row = { ...rowOf(job, tag, clock.now()), startEpochMs: 0, endEpochMs: 0 }
+    // [LSF-5] Without an exit code, the task's record decides.
+    return product !== 'ibm' && job.state === 'DONE' ? { ...row, exitCode: undefined } : row
+  })
+}
+
+function checkProduct(
+  { resources }: JobRequest,
+  { product }: Conventions,
+): SubmitRefusal | undefined {
+  const chunks = chunksOf(resources)
+  if (product === 'ibm' || (chunks.length === 1 && !chunks[0]!.gpusPerNode)) return undefined
+  return { reason: 'refused', words: `${product} cannot allocate GPUs or nodes of different sizes` }
+}
+
+async function readCapacity(
+  shell: BatchShell,
+  config: LsfConfig,
+  { product }: Conventions,
+  signal: AbortSignal,
+): Promise<Capacity> {
+  const isIbm = product === 'ibm'
+  // An LSF that lacks a field fails the command.
+  const format =
+    isIbm && config.gpus ? ['-o', 'host_name status max njobs ngpus ngpus_alloc'] : ['-w']
+  // Without -X, a condensed host group is reported as a single host.
+  const hostText = await shell.output(['bhosts', ...(isIbm ? ['-X'] : []), ...format], signal)
+  const hosts = parseHosts(hostText)
+  if (!hosts) throw unreadable('bhosts', hostText)
+  const queueText = await shell.output(['bqueues', '-l'], signal)
+  const queues = parseQueues(queueText)
+  if (!queues) throw unreadable('bqueues', queueText)
+  const memory = parseMemory(await shell.output(['lshosts', '-w'], signal))
+  const names = config.licences ?? []
+  const shared =
+    names.length === 0 ? new Map<string, number>() : await sharedResources(shell, signal)
+  const missing = names.filter((name) => !shared.has(name))
+  const byDefault = queues.filter(({ isDefault }) => isDefault).map(({ name }) => name)
+  const selected =
+    config.queue ?? defaultQueue(byDefault.join(',') || undefined, config.extraArguments)
+  const own = queues.filter(({ name }) => selected?.split(',').includes(name) ?? true)
+  const groupNames = [...new Set(own.flatMap(hostGroupsOf))]
+  const groups = await hostGroups(shell, groupNames, product, signal)
+  const usable = [...new Set(own.flatMap((queue) => hostsOf(queue, hosts, groups)))]
+  const sum = (of: (host: (typeof usable)[number]) => number): number =>
+    usable.reduce((total, host) => total + of(host), 0)
+  const reasons = queueReasons('LSF', selected, queues)
+  const unknown = groupNames.filter((name) => !groups.has(name))
+  if (unknown.length > 0) {
+    reasons.push(`bmgroup does not list ${unknown.join(', ')}, so all hosts are offered`)
+  }
+  if (config.gpus && !isIbm) reasons.push(`${product} does not allocate GPUs, so none are offered`)
+  if (missing.length > 0) {
+    reasons.push(
+      `LSF has no shared resource ${missing.join(', ')}; these licenses are counted as 0`,
+    )
+  }
+  return {
+    ...(reasons.length > 0 && { reasons }),
+    coresTotal: sum(({ cores }) => cores),
+    coresFree: sum(({ cores, coresBusy }) => Math.max(0, cores - coresBusy)),
+    memoryBytesTotal: sum(({ name }) => memory.get(name) ?? 0),
+    // Only lsload reports memory usage, and only as a snapshot, so estimate it from the
+    // fraction of idle slots.
+    memoryBytesFree: sum(({ name, cores, coresBusy }) =>
+      Math.floor(((memory.get(name) ?? 0) * Math.max(0, cores - coresBusy)) / Math.max(1, cores)),
+    ),
+    nodesTotal: usable.length,
+    ...(config.gpus === true && {
+      gpusTotal: sum(({ gpus }) => gpus),
+      gpusFree: sum(({ gpus, gpusBusy }) => Math.max(0, gpus - gpusBusy)),
+    }),
+    ...commonNode(usable.map(({ name, cores }) => ({ cores, memoryBytes: memory.get(name) ?? 0 }))),
+    licences: names.map((name) => ({ name, count: shared.get(name) ?? 0 })),
+    tasksQueued: queues.reduce((total, queue) => total + queue.slotsWaiting, 0),
+    tasksRunning: queues.reduce((total, queue) => total + queue.slotsRunning, 0),
+    queues: own
+      .filter((queue) => queue.usable)
+      .map((queue) => queueCapacity(queue, hostsOf(queue, hosts, groups), memory)),
   }
 }
 
@@ -238,13 +263,13 @@ async function sharedResources(
 async function hostGroups(
   shell: BatchShell,
   wanted: readonly string[],
+  product: Conventions['product'],
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   if (wanted.length === 0) return new Map()
-  return parseHostGroups(await shell.output(['bmgroup', '-r', '-w'], signal).catch(() => ''))
+  const argv = ['bmgroup', '-r', ...(product === 'openlava' ? [] : ['-w'])]
+  return parseHostGroups(await shell.output(argv, signal).catch(() => ''))
 }
-
-const placeholderResources = { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 }
 
 function abilitiesOf(config: LsfConfig): Abilities {
   return {
@@ -268,7 +293,9 @@ export function submitArguments(
   submission: JobRequest,
   script: JobScript,
   config: LsfConfig,
+  site = ibmDefaults,
 ): string[] {
+  const isIbm = site.product === 'ibm'
   const { tag, tasks, resources, beginsEpochMs } = submission
   const queue = queueOf(submission, config.queue)
   const name = jobNameOf(tag)
@@ -281,28 +308,31 @@ export function submitArguments(
     '/dev/null',
     '-i',
     '/dev/null',
-    '-cwd',
-    '/',
-    // An automatic rerun would execute a task twice under one contract.
-    '-rn',
-    ...resourceArguments(submission, config),
+    // These override defaults of the site. After a rerun, the job script would report a lost task.
+    ...(isIbm ? ['-cwd', '/', '-rn'] : []),
+    ...resourceArguments(submission, config, site),
     '-W',
     String(Math.ceil(resources.walltimeSeconds / 60)),
     // bsub expects multiple queues to be separated by spaces.
     ...(queue === undefined ? [] : ['-q', queue.replaceAll(',', ' ')]),
-    ...(beginsEpochMs === undefined ? [] : ['-b', lsfTime(beginsEpochMs)]),
+    ...(beginsEpochMs === undefined
+      ? []
+      : ['-b', lsfTime(beginsEpochMs).slice(isIbm ? 0 : 'YYYY:'.length)]),
     ...withAccount(config.extraArguments, '-P', submission),
-    // LSF joins the arguments and passes them to a shell.
-    '/bin/sh',
-    quotedWord(script.path),
+    // A single argument reaches the shell unchanged. Further ones may be quoted again.
+    `/bin/sh ${quotedWord(script.path)}`,
   ]
 }
 
-function resourceArguments({ resources, route }: JobRequest, config: LsfConfig): string[] {
+function resourceArguments(
+  { resources, route }: JobRequest,
+  config: LsfConfig,
+  site: Conventions,
+): string[] {
   const chunks = chunksOf(resources)
   const slots = chunks.reduce((sum, chunk) => sum + chunk.nodes * chunk.coresPerNode, 0)
   const memoryOf = (bytes: number, cores: number): number =>
-    Math.ceil(bytes / mebibyte / (config.memoryPerSlot ? cores : 1))
+    Math.ceil(bytes / mebibyte / (config.memoryPerSlot || site.isPerTask ? cores : 1))
   const terms = [
     ...selectorValues(resources.nodeSelectors, 'select'),
     ...(route?.constraint === undefined ? [] : [route.constraint]),
@@ -313,10 +343,14 @@ function resourceArguments({ resources, route }: JobRequest, config: LsfConfig):
   const hosts = config.extraArguments?.includes('-m')
     ? []
     : selectorValues(resources.nodeSelectors, 'hosts')
-  const parts = chunks.map(({ nodes, coresPerNode, memoryBytesPerNode }) => {
+  const parts = chunks.map(({ nodes, coresPerNode, memoryBytesPerNode }, at) => {
     const span = nodes === 1 ? 'span[hosts=1]' : `span[ptile=${coresPerNode}]`
     const memory = memoryOf(memoryBytesPerNode, coresPerNode)
-    const text = `${select}${memory > 0 ? `rusage[mem=${memory}MB] ` : ''}${span}`
+    const usage = [
+      ...(memory > 0 ? [`mem=${reservedMemory(memory, site)}`] : []),
+      ...((at === 0 && resources.licences) || []).map(({ name, count }) => `${name}=${count}`),
+    ].join(':')
+    const text = `${select}${usage && `rusage[${usage}] `}${span}`
     return chunks.length === 1 ? text : `${nodes * coresPerNode}*{${text}}`
   })
   const memoryBytesMax = Math.max(...chunks.map(({ memoryBytesPerNode }) => memoryBytesPerNode))
@@ -327,9 +361,8 @@ function resourceArguments({ resources, route }: JobRequest, config: LsfConfig):
     '-R',
     parts.join('+'),
     ...(hosts.length > 0 ? ['-m', hosts.join(' ')] : []),
-    ...(memoryBytesMax > 0 ? ['-M', `${Math.ceil(memoryBytesMax / mebibyte)}MB`] : []),
+    ...(memoryBytesMax > 0 ? ['-M', memoryLimit(Math.ceil(memoryBytesMax / mebibyte), site)] : []),
     ...(gpus > 0 ? ['-gpu', `num=${gpus}`] : []),
-    ...(resources.licences ?? []).flatMap(({ name, count }) => ['-R', `rusage[${name}=${count}]`]),
   ]
 }
 
@@ -341,13 +374,6 @@ function readSubmitted(result: RunResult): ReturnType<SchedulerDialect['readSubm
   if (result.code !== 0) throw failure('bsub', result)
   const message = `no job ID in the output of bsub: ${result.stdout.trim().slice(0, 200)}`
   throw new SchedulerFailure('malformed', message)
-}
-
-export function failure(program: string, result: RunResult): SchedulerFailure {
-  const message = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
-  return isUnreachable(result.stderr)
-    ? new SchedulerFailure('unreachable', message)
-    : failed(program, result)
 }
 
 /** Formats the job operands: `12`, or `12[1-2,5]` with LSF's one-based indexes. */
@@ -377,7 +403,7 @@ function controlCommands(action: ControlAction, target: Target): BatchCommand[] 
 }
 
 function readControlled(_action: ControlAction, result: RunResult): ControlRefusal | undefined {
-  if (result.code === 0 || isOver(result.stderr)) return undefined
+  if (result.code === 0 || isSettled(result.stderr)) return undefined
   const words = result.stderr.trim().replaceAll('\n', '; ')
   if (/permission|not allowed/i.test(words)) return { reason: 'refused', words }
   if (/has not started|has already started|not in|suspended/i.test(words)) {

@@ -1,47 +1,20 @@
 // [NATIVE-15] Interprets LSF's record of a job's request. Its memory has no unit unless the user gave
 // one: LSF_UNIT_FOR_LIMITS and RESOURCE_RESERVE_PER_TASK decide what it means.
 
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
 import { lsfMib, readLsfTime, readPbsTime } from '../../../protocol/scripts/options/quantities.ts'
-import { secondsOf, type NativeShell, type TaskRequest } from './native-dialect.ts'
-
-export const requestFields = 'jobid stat runtimelimit memlimit combined_resreq min_req_proc'
-
-interface Conventions {
-  /** Undefined if lsf.conf cannot be read. */
-  readonly unitBytes: number | undefined
-  /** Undefined if bparams does not show it. */
-  readonly isPerTask: boolean | undefined
-}
-
-export async function lsfConventions(
-  shell: NativeShell,
-  env: Readonly<Record<string, string | undefined>>,
-  signal: AbortSignal,
-): Promise<Conventions> {
-  const path = join(env['LSF_ENVDIR'] || '/etc', 'lsf.conf')
-  const text = await readFile(path, { encoding: 'latin1', signal }).catch(() => undefined)
-  const units = text && [...text.matchAll(/^[ \t]*LSF_UNIT_FOR_LIMITS[ \t]*=[ \t"']*(\w)/gm)]
-  const power = 'KMGT'.indexOf((units && units.at(-1)?.[1]?.toUpperCase()) || 'M') + 1
-  const parameters = await shell.output(['bparams', '-a'], signal)
-  // Before version 9.1.3, the parameter ended in _SLOT.
-  const values = [...parameters.matchAll(/\bRESOURCE_RESERVE_PER_(?:TASK|SLOT) *= *(\w?)/g)]
-  return {
-    unitBytes: text === undefined || power === 0 ? undefined : 1_024 ** power,
-    isPerTask: values.length === 0 ? undefined : values.some(([, one]) => /y/i.test(one!)),
-  }
-}
+import { recordedUnitBytes, type Conventions } from '../lsf/conventions.ts'
+import type { LsfJob } from '../lsf/job-blocks.ts'
+import { secondsOf, type TaskRequest } from './native-dialect.ts'
 
 export function lsfRequestOf(
-  record: Readonly<Record<string, string | undefined>>,
-  { unitBytes, isPerTask }: Conventions,
+  { state, slots: cores, limits, requirement }: LsfJob,
+  site: Conventions,
+  hasOwnLimit: boolean,
 ): TaskRequest {
-  const field = (name: string): string => record[name]?.trim().replace(/^-$/, '') ?? ''
-  const cores = Number.parseInt(field('MIN_REQ_PROC')) || 1
+  const [unitBytes, isPerTask] = [recordedUnitBytes(site), site.isPerTask]
   const request = {
-    isPending: /^(PEND|PSUSP)$/.test(field('STAT')),
-    walltimeSeconds: runLimitOf(field('RUNTIMELIMIT')),
+    isPending: /^(PEND|PSUSP)$/.test(state),
+    walltimeSeconds: runLimitOf(limits.get('RUNLIMIT') ?? ''),
     cores,
   }
   const unknown = (whyMemoryUnknown: string): TaskRequest => ({
@@ -49,9 +22,10 @@ export function lsfRequestOf(
     memoryMib: {},
     whyMemoryUnknown,
   })
-  const [limit, requirement] = [limitOf(field('MEMLIMIT'), unitBytes), field('COMBINED_RESREQ')]
-  if (limit === undefined) return unknown(`bjobs shows the limit ${field('MEMLIMIT')}`)
-  if (requirement === '') return unknown('bjobs does not show its resource requirement')
+  const shown = (hasOwnLimit && limits.get('MEMLIMIT')) || ''
+  const limit = limitOf(shown, unitBytes)
+  if (limit === undefined) return unknown(`bjobs shows the limit ${shown}`)
+  if (requirement === undefined) return unknown('bjobs does not show its resource requirement')
   const sections = (name: string): string =>
     requirement.match(new RegExp(`${name}\\[[^\\]]*\\]`, 'g'))?.join('') ?? ''
   const reserved = [...sections('rusage').matchAll(/\bmem *= *([^:,/|\]]+)(?:\/(\w+))?/g)]
@@ -73,9 +47,9 @@ export function lsfRequestOf(
   return { ...request, memoryMib }
 }
 
-/** Parses minutes such as `10.0/host`, or `00:10:00` with LSB_HMS_TIME_FORMAT. */
+/** Parses minutes such as `10.0 min of host`, or `00:10:00` with LSB_HMS_TIME_FORMAT. */
 function runLimitOf(text: string): number | undefined {
-  const [value = ''] = text.split('/')
+  const [value = ''] = text.split(' ')
   if (value.includes(':')) return secondsOf(readPbsTime(value, false))
   return secondsOf(readLsfTime(String(Math.ceil(Number.parseFloat(value)))))
 }

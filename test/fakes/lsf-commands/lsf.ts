@@ -1,17 +1,15 @@
-// Fakes the subset of the IBM Spectrum LSF 10.1 commands that a driver uses: bsub, bjobs, bkill,
-// bstop, bresume, brequeue, bacct, bhosts, bparams, bqueues and lshosts, with LSF's terms, times in minutes,
-// JSON and messages. Array indexes start at 1; a job that is not an array has index 0.
+// Fakes the commands that a driver uses of IBM Spectrum LSF 10.1, from its manual, and of volclava 2.2,
+// as observed. Array indexes start at 1; a job that is not an array has index 0.
 
 import {
-  awaitsParent,
   isActive,
-  neverRan,
   type FakeJob,
   type FakeMachine,
   type FakeTask,
 } from '../batch-commands/machine.ts'
 import { dashed, has, valueOf, type Options } from '../batch-commands/options.ts'
 import type { Answer, Call, Dialect } from '../batch-commands/service.ts'
+import { jobBlock } from './job-blocks.ts'
 
 const mebibyte = 1024 * 1024
 
@@ -56,25 +54,52 @@ const submitWords = {
   '-I': 'flag',
 } as const
 
-/** The settings of lsf.conf and lsb.params that decide what a memory request means. */
+/** The product, and the settings of lsf.conf and lsb.params that decide what a memory request means. */
 export interface LsfSettings {
+  readonly isVolclava?: boolean
   readonly unit?: 'MB' | 'GB'
   readonly reservesPerTask?: boolean
 }
 
 export function lsf(machine: FakeMachine, settings: LsfSettings = {}): Dialect {
+  const isIbm = !settings.isVolclava
+  // A requeued task is listed as EXIT once, and is pending from the next bjobs on.
+  const requeued = new Map<FakeTask, 'new' | 'listed'>()
+  machine.mayStart = (task) => !requeued.has(task)
+  const requeue: Act = (_, task) => {
+    if (!isActive(task)) return undefined
+    requeued.set(task, 'new')
+    machine.requeue(task)
+    return 'requeued'
+  }
+  const show =
+    (isHistory: boolean): Show =>
+    (task) => {
+      const isRequeuing = task.state === 'queued' && requeued.has(task)
+      if (isRequeuing) requeued.set(task, 'listed')
+      return jobBlock(task, { isIbm, isHistory, isRequeuing })
+    }
+  const version = isIbm ? 'IBM Spectrum LSF Standard 10.1.0.14' : 'volclava project 2.2'
   const answers: Readonly<Record<string, (call: Call) => Answer>> = {
     bsub: (call) => bsub(machine, call, settings),
-    bparams: () => ({
-      stdout: `\tRESOURCE_RESERVE_PER_TASK = ${settings.reservesPerTask ? 'Y' : 'N'}\n`,
-    }),
-    bjobs: (call) => bjobs(machine, call),
+    lsid: () => ({ stdout: `${version}\n\nMy cluster name is test\nMy master name is n1\n` }),
+    bparams: (call) =>
+      !isIbm && call.words.includes('-a')
+        ? usage(call)
+        : {
+            stdout: `\tRESOURCE_RESERVE_PER_TASK = ${settings.reservesPerTask ? 'Y' : 'N'}\n`,
+          },
+    bjobs(call) {
+      for (const [task, stage] of requeued) if (stage === 'listed') requeued.delete(task)
+      machine.schedule()
+      return bjobs(machine, call, show(false))
+    },
     bkill: (call) => each(machine, call, { '-s': 'value', '-r': 'flag', '-u': 'value' }, kill),
     bstop: (call) => each(machine, call, { '-u': 'value' }, stop),
     bresume: (call) => each(machine, call, { '-u': 'value' }, resume),
     brequeue: (call) => each(machine, call, { '-r': 'flag', '-e': 'flag', '-u': 'value' }, requeue),
-    bacct: (call) => bacct(machine, call),
-    bhosts: (call) => bhosts(machine, call),
+    bhist: (call) => bhist(machine, call, show(true)),
+    bhosts: (call) => bhosts(machine, call, isIbm),
     bqueues: () => ({
       stdout: machine.queues.map((queue) => showQueue(machine, queue)).join('\n'),
     }),
@@ -88,15 +113,28 @@ export function lsf(machine: FakeMachine, settings: LsfSettings = {}): Dialect {
     down: (program) => ({
       stdout: '',
       code: 255,
-      stderr:
-        program === 'lshosts'
-          ? 'ls_gethostinfo: LIM is down; try later\n'
-          : 'LSF is down. Please wait ...\nbatch system daemon not responding ... still trying\n' +
-            `${program === 'bsub' ? '' : `${program}: `}` +
-            'Failed in an LSF library call: A socket operation has failed: Connection refused' +
-            `${program === 'bsub' ? '. Job not submitted.' : ''}\n`,
+      stderr: program.startsWith('ls')
+        ? 'ls_gethostinfo: LIM is down; try later\n'
+        : 'LSF is down. Please wait ...\nbatch system daemon not responding ... still trying\n' +
+          `${program === 'bsub' ? '' : `${program}: `}` +
+          'Failed in an LSF library call: A socket operation has failed: Connection refused' +
+          `${program === 'bsub' ? '. Job not submitted.' : ''}\n`,
     }),
   }
+}
+
+function usage({ program }: Call): Answer {
+  return { stderr: `${program}: invalid option\nUsage: ${program} [-h]\n`, code: 255 }
+}
+
+function volclavaRefusal(options: Options): string | undefined {
+  const requirements = options.given.filter(({ name }) => name === '-R')
+  if (has(options, '-cwd')) return 'wd: Bad CPULIMIT specification'
+  if (has(options, '-rn') || has(options, '-gpu')) return 'bsub: illegal option'
+  if (/\D/.test(valueOf(options, '-M') ?? '')) return 'MEMLIMT value should be a positive integer'
+  if (requirements.length > 1) return 'Invalid syntax; the -R option was used more than once'
+  if (/mem=\d+[A-Z]|\{/.test(valueOf(options, '-R') ?? '')) return 'Bad resource requirement syntax'
+  return /^\d{4}:/.test(valueOf(options, '-b') ?? '') ? 'Bad time specification' : undefined
 }
 
 function refused(words: string): Answer {
@@ -113,7 +151,11 @@ function splitCommand(words: readonly string[]): [readonly string[], readonly st
   return [words.slice(0, at), words.slice(at)]
 }
 
-function bsub(machine: FakeMachine, call: Call, { unit }: LsfSettings): Answer {
+function bsub(
+  machine: FakeMachine,
+  call: Call,
+  { isVolclava, unit = isVolclava ? 'MB' : undefined }: LsfSettings,
+): Answer {
   const [own, command] = splitCommand(call.words)
   const options = dashed(submitWords, own)
   if (options.fault !== undefined) {
@@ -122,7 +164,7 @@ function bsub(machine: FakeMachine, call: Call, { unit }: LsfSettings): Answer {
   const queueName = valueOf(options, '-q') ?? machine.queues[0]?.name ?? ''
   const queue = machine.queues.find((one) => one.name === queueName)
   if (!queue) return refused(`${queueName}: No such queue`)
-  const wish = readWish(options)
+  const wish = (isVolclava && volclavaRefusal(options)) || readWish(options)
   if (typeof wish === 'string') return refused(wish)
   const walltime = valueOf(options, '-W')
   const minutes = walltime === undefined ? undefined : readMinutes(walltime)
@@ -268,6 +310,11 @@ function each(
       code = 255
       continue
     }
+    if (act === kill && named.tasks.every((task) => isActive(task) && task.ending === 'deleted')) {
+      stderr += `Job <${operand}>: Operation is in progress\n`
+      code = 255
+      continue
+    }
     const done = named.tasks.map((task) => act(machine, task, options)).find((said) => said)
     if (done === undefined) {
       const over = named.tasks.every((task) => task.state === 'ended')
@@ -307,37 +354,13 @@ const resume: Act = (machine, task) => {
   return 'resumed'
 }
 
-const requeue: Act = (machine, task) => {
-  if (!isActive(task)) return undefined
-  machine.requeue(task)
-  return 'requeued'
-}
+type Show = (task: FakeTask) => string
 
-const queryWords = {
-  '-a': 'flag',
-  '-u': 'value',
-  '-J': 'value',
-  '-o': 'value',
-  '-json': 'flag',
-  '-noheader': 'flag',
-  '-w': 'flag',
-  '-l': 'flag',
-  '-p': 'flag',
-  '-r': 'flag',
-  '-d': 'flag',
-  '-q': 'value',
-  '-m': 'value',
-  '-X': 'flag',
-  '-UF': 'flag',
-  '-hms': 'flag',
-} as const
+const separator = `${'-'.repeat(78)}\n`
 
-function bjobs(machine: FakeMachine, call: Call): Answer {
-  const options = dashed(queryWords, call.words)
-  const format = valueOf(options, '-o')
-  if (options.fault !== undefined || !has(options, '-json') || format === undefined) {
-    return { stderr: `Illegal option -- ${options.fault}\nUsage: bjobs [-h]\n`, code: 255 }
-  }
+function bjobs(machine: FakeMachine, call: Call, show: Show): Answer {
+  const options = dashed({ '-a': 'flag', '-u': 'value', '-J': 'value', '-UF': 'flag' }, call.words)
+  if (options.fault !== undefined || !has(options, '-UF')) return usage(call)
   const user = valueOf(options, '-u') ?? call.user
   const name = valueOf(options, '-J')
   const tasks = machine
@@ -349,26 +372,11 @@ function bjobs(machine: FakeMachine, call: Call): Answer {
         (options.operands.length === 0 || options.operands.includes(String(task.job.id))) &&
         (name === undefined || matches(task.job.name, name)),
     )
-  const records = tasks.map((task) => {
-    const shown = showTask(task)
-    const lines = format.split(/\s+/).map((field) => {
-      const value = shown[field.toUpperCase()]
-      // The real command also escapes slashes.
-      const text = JSON.stringify(value ?? '').replaceAll('/', '\\/')
-      return value === undefined ? undefined : `      "${field.toUpperCase()}":${text}`
-    })
-    return lines.includes(undefined) ? undefined : `    {\n${lines.join(',\n')}\n    }`
-  })
-  if (records.includes(undefined)) {
-    return { stderr: 'bjobs: invalid field name in -o option\n', code: 255 }
-  }
   const unknown = options.operands.filter((id) => !machine.jobs.has(Number(id)))
-  records.push(...unknown.map((id) => `    {"JOBID":"${id}","ERROR":"Job <${id}> is not found"}`))
-  const rows = records.length === 0 ? '' : `${records.join(',\n')}\n`
-  return {
-    stdout: `{\n  "COMMAND":"bjobs",\n  "JOBS":${records.length},\n  "RECORDS":[\n${rows}  ]\n}\n`,
-    code: unknown.length > 0 ? 255 : 0,
-  }
+  const stderr =
+    unknown.map((id) => `Job <${id}> is not found\n`).join('') ||
+    (tasks.length === 0 ? 'No job found\n' : '')
+  return { stdout: tasks.map(show).join(separator), stderr, code: stderr === '' ? 0 : 255 }
 }
 
 /** A name may end with an asterisk. */
@@ -376,148 +384,35 @@ function matches(name: string, pattern: string): boolean {
   return pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern
 }
 
-function stateOf(task: FakeTask): string {
-  switch (task.state) {
-    case 'queued':
-      return task.held ? 'PSUSP' : 'PEND'
-    case 'running':
-      return 'RUN'
-    case 'suspended':
-      return 'USUSP'
-    default:
-      return task.ending === undefined && task.exitCode === 0 && task.signal === 0 ? 'DONE' : 'EXIT'
-  }
-}
-
-function reasonOf(task: FakeTask): string {
-  switch (task.ending) {
-    case 'walltime':
-      return 'TERM_RUNLIMIT: job killed after reaching LSF run time limit'
-    case 'memory':
-      return 'TERM_MEMLIMIT: job killed after reaching LSF memory usage limit'
-    case 'deleted':
-      return task.remark || 'TERM_OWNER: job killed by owner'
-    case 'lost':
-      return 'TERM_ZOMBI: job exited while LSF is not available'
-    default:
-      return ''
-  }
-}
-
-/** Formats `Nov 20 18:01` in UTC, as the driver requests. */
-function dateText(epochMs: number): string {
-  const [, day = '', month = '', , time = ''] = new Date(epochMs).toUTCString().split(/,? /)
-  return `${month} ${String(Number(day)).padStart(2)} ${time.slice(0, 5)}`
-}
-
-function showTask(task: FakeTask): Record<string, string> {
-  const { job } = task
-  const ended = task.state === 'ended'
-  const ran = !neverRan(task) && task.state !== 'queued'
-  const code = task.signal === 0 ? task.exitCode : 128 + task.signal
-  const until = ended ? task.endedMs : Date.now()
-  const seconds = ran ? Math.floor((until - task.startedMs) / 1000) : 0
-  const pending = awaitsParent(job) ? 'Job dependency condition not satisfied;' : 'Job slots;'
-  return {
-    JOBID: String(job.id),
-    JOBINDEX: String(task.index),
-    STAT: stateOf(task),
-    USER: job.owner,
-    JOB_NAME: job.array ? `${job.name}[${task.index}]` : job.name,
-    QUEUE: job.queue,
-    EXIT_CODE: ended && ran && code !== 0 ? String(code) : '',
-    EXIT_REASON: ended ? reasonOf(task) : '',
-    START_TIME: ran ? dateText(task.startedMs) : '',
-    FINISH_TIME: ended ? dateText(task.endedMs) : '',
-    RUN_TIME: `${seconds} second(s)`,
-    CPU_USED: ran ? '0.2 second(s)' : '',
-    MAX_MEM: ran ? '3 Mbytes' : '',
-    PEND_REASON: task.state === 'queued' ? pending : '',
-    RUNTIMELIMIT: job.walltimeSeconds === undefined ? '' : (job.walltimeSeconds / 60).toFixed(1),
-    MEMLIMIT: job.attributes['limit'] ?? '',
-    COMBINED_RESREQ: `select[type == local] order[r15s:pg] ${job.attributes['requirement'] ?? ''}`,
-    MIN_REQ_PROC: String(job.coresPerNode),
-    DEPENDENCY: job.parent ? `done(${job.parent.id})` : '',
-  }
-}
-
-function bacct(machine: FakeMachine, call: Call): Answer {
-  const options = dashed({ '-l': 'flag', '-UF': 'flag', '-u': 'value' }, call.words)
-  if (options.fault !== undefined) return { stderr: 'Usage: bacct [-h]\n', code: 255 }
+function bhist(machine: FakeMachine, call: Call, show: Show): Answer {
+  const options = dashed({ '-l': 'flag', '-n': 'value' }, call.words)
+  if (options.fault !== undefined) return usage(call)
   const known = new Map(machine.accounted.map((job) => [job.id, job]))
-  const named = options.operands.flatMap(
+  const tasks = options.operands.flatMap(
     (operand) => lookUp(machine, operand)?.tasks ?? among(known, operand)?.tasks ?? [],
   )
-  const over = named.filter((task) => task.state === 'ended')
-  if (over.length === 0) return { stderr: 'No matching job found\n', code: 255 }
-  const shown = over.map((task) => {
-    const { job } = task
-    const id = job.array ? `${job.id}[${task.index}]` : String(job.id)
-    const name = job.array ? `${job.name}[${task.index}]` : job.name
-    const reason = reasonOf(task)
-    const how = stateOf(task) === 'DONE' ? 'done' : 'exit'
-    return [
-      '-'.repeat(78),
-      '',
-      `Job <${id}>, Job Name <${name}>, User <${job.owner}>, Project <default>, ` +
-        `Status <${stateOf(task)}>, Queue <${job.queue}>, Command </bin/sh>, ` +
-        'Share group charged </user>',
-      `${longDate(job.submittedMs)}: Submitted from host <n1>, CWD </>;`,
-      ...(neverRan(task) ? [] : [`${longDate(task.startedMs)}: Dispatched to <n1>;`]),
-      `${longDate(task.endedMs)}: Completed <${how}>${reason === '' ? '' : `; ${reason}`}.`,
-      '',
-      'Accounting information about this job:',
-      '     CPU_T     WAIT     TURNAROUND   STATUS     HOG_FACTOR    MEM    SWAP',
-      `      0.20        1              4     ${how}         0.0500     3M      0M`,
-      '',
-    ].join('\n')
-  })
-  return {
-    stdout:
-      '\nAccounting information about jobs that are:\n  - submitted by users all\n' +
-      shown.join(''),
-  }
+  if (tasks.length === 0) return { stderr: 'No matching job found\n', code: 255 }
+  const text = tasks.map(show).join(separator)
+  return { stdout: text.replaceAll(/^.{79}(?=.)/gm, `$&\n${' '.repeat(21)}`) }
 }
 
-/** `Fri Nov 20 18:01:33`. */
-function longDate(epochMs: number): string {
-  const [weekday = '', day = '', month = '', , time = ''] = new Date(epochMs)
-    .toUTCString()
-    .split(/,? /)
-  return `${weekday} ${month} ${String(Number(day)).padStart(2)} ${time}`
-}
-
-function bhosts(machine: FakeMachine, call: Call): Answer {
-  const options = dashed({ '-o': 'value', '-json': 'flag', '-w': 'flag', '-X': 'flag' }, call.words)
-  if (options.fault !== undefined || !has(options, '-json')) {
-    return { stderr: 'Usage: bhosts [-h]\n', code: 255 }
-  }
+function bhosts(machine: FakeMachine, call: Call, isIbm: boolean): Answer {
+  const options = dashed(
+    { '-w': 'flag', ...(isIbm && { '-o': 'value', '-X': 'flag' }) },
+    call.words,
+  )
+  if (options.fault !== undefined) return usage(call)
   const group = {
     name: 'group',
     cores: machine.nodes.reduce((sum, node) => sum + node.cores, 0),
     memoryBytes: 0,
   }
   // All hosts are in one condensed group.
-  const records = (has(options, '-X') ? machine.nodes : [group]).map((node) => {
+  const rows = (has(options, '-X') || !isIbm ? machine.nodes : [group]).map((node) => {
     const busy = machine.coresBusy(node)
-    const shown: Record<string, string> = {
-      HOST_NAME: node.name,
-      STATUS: busy >= node.cores ? 'closed_Full' : 'ok',
-      MAX: String(node.cores),
-      NJOBS: String(busy),
-      RUN: String(busy),
-      SSUSP: '0',
-      USUSP: '0',
-      RSV: '0',
-    }
-    const fields = (valueOf(options, '-o') ?? '').split(/\s+/).map((field) => field.toUpperCase())
-    return `    {\n${fields.map((name) => `      "${name}":"${shown[name]}"`).join(',\n')}\n    }`
+    return `${node.name} ${busy >= node.cores ? 'closed_Full' : 'ok'} - ${node.cores} ${busy} ${busy} 0 0 0\n`
   })
-  return {
-    stdout:
-      `{\n  "COMMAND":"bhosts",\n  "HOSTS":${records.length},\n  "RECORDS":[\n` +
-      `${records.join(',\n')}\n  ]\n}\n`,
-  }
+  return { stdout: `HOST_NAME STATUS JL/U MAX NJOBS RUN SSUSP USUSP RSV\n${rows.join('')}` }
 }
 
 function showQueue(machine: FakeMachine, queue: FakeMachine['queues'][number]): string {

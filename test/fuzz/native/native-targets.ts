@@ -6,9 +6,9 @@ import { sbatchArguments } from '../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
 import { commentWith, parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
-import { parseRecords } from '../../../node/scheduler/lsf/output.ts'
+import { parseJobs } from '../../../node/scheduler/lsf/job-blocks.ts'
 import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'
-import { lsfAccounted, lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
+import { lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
 import type { ListedRow } from '../../../node/scheduler/native/native-dialect.ts'
 import { dependentIn, pbsListed } from '../../../node/scheduler/native/pbs.ts'
 import { proxyStates } from '../../../node/scheduler/native/slurm-proxies.ts'
@@ -91,14 +91,11 @@ export const nativeTargets: readonly Target[] = [
   listing(
     'LSF',
     () => [
-      fixture('lsf/bjobs-10.1.json').replaceAll(
-        '"CPU_USED"',
-        '"START_TIME":"Nov 20 18:01","RUN_TIME":"75 second(s)","CPU_USED"',
-      ),
-      fixture('lsf/bacct-10.1.txt'),
-      'Job <1[1111111111111111111111]>: Completed <exit>; ',
+      fixture('lsf/bjobs-10.1.txt'),
+      fixture('lsf/bhist-10.1.txt'),
+      ...fixture('lsf/volclava-2.2.txt').split(/^-{78}$/m),
     ],
-    (input) => [...lsfListed(parseRecords(input) ?? [], now), ...lsfAccounted(input, now)],
+    (input) => lsfListed(parseJobs(input, now), now),
   ),
   listing(
     'HTCondor',

@@ -1,20 +1,16 @@
 // Tests the parsers of LSF's output (test/fixtures/lsf), and the arguments of its commands.
 
-import type { BatchRow, BatchShell } from '../../../../node/scheduler/batch/dialect.ts'
+import type { BatchCommand, BatchRow } from '../../../../node/scheduler/batch/dialect.ts'
 import { batchShell } from '../../../../node/scheduler/batch/shell.ts'
 import type { Submission } from '../../../../node/scheduler/driver.ts'
 import { lsfDialect, submitArguments } from '../../../../node/scheduler/lsf/driver.ts'
+import { parseJobs, rowOf } from '../../../../node/scheduler/lsf/job-blocks.ts'
 import {
-  endOf,
   hostsOf,
-  parseAccounting,
   parseBytes,
   parseHosts,
-  parseJobs,
   parseMemory,
   parseQueues,
-  parseRecords,
-  parseSeconds,
   parseSubmitted,
   queueCapacity,
   refusalOf,
@@ -24,6 +20,13 @@ import { assert, suite } from '../../../harness.ts'
 
 const t = suite('LSF output')
 const tagOf = (digits: string): string => digits.padStart(16, '0')
+
+const now = Date.parse('2027-01-01T00:00Z')
+const rowsOf = (text: string): BatchRow[] => parseJobs(text, now).map((job) => rowOf(job, '', now))
+
+function endOf(reason: string): string | undefined {
+  return rowsOf(`Job <1>, User <a>\nFri Nov 20 18:00:04: Completed <exit>; ${reason}.\n`)[0]?.phase
+}
 
 function short(rows: readonly BatchRow[] | undefined): unknown[] {
   return (rows ?? []).map(({ jobId, positions, phase, exitCode }) => [
@@ -35,7 +38,7 @@ function short(rows: readonly BatchRow[] | undefined): unknown[] {
 }
 
 t('parses jobs and array elements', () => {
-  const rows = parseJobs(fixture('lsf', 'bjobs-10.1.json'))
+  const rows = rowsOf(fixture('lsf', 'bjobs-10.1.txt'))
   assert.equal(short(rows), [
     ['50', 'all', 'running', undefined],
     ['51', '0', 'exited', 0],
@@ -54,21 +57,6 @@ t('parses jobs and array elements', () => {
   assert.match(rows?.[3]?.reason ?? '', /Job slots/)
 })
 
-t('parses JSON after a "Please wait" message, and rejects other text', () => {
-  const words = 'LSF is processing your request. Please wait ...\n'
-  assert.equal(parseRecords(`${words}{"COMMAND":"bjobs","JOBS":0,"RECORDS":[]}`), [])
-  for (const text of ['', 'No job found', '{"COMMAND":"bjobs"}', '{"RECORDS":[3]}']) {
-    assert.equal(parseRecords(text), undefined, text)
-  }
-  const odd = { JOBID: '1', JOB_NAME: `gn-${tagOf('1')}`, STAT: 'DREAMING' }
-  assert.equal(parseJobs(JSON.stringify({ RECORDS: [odd] })), undefined)
-  // Some versions name the element in JOBID itself.
-  const element = { JOBID: '9[4]', JOB_NAME: `gn-${tagOf('1')}[4]`, STAT: 'RUN' }
-  assert.equal(short(parseJobs(JSON.stringify({ RECORDS: [element] }))), [
-    ['9', '3', 'running', undefined],
-  ])
-})
-
 t('maps termination reasons to task outcomes', () => {
   const ends = [
     'TERM_RUNLIMIT: x',
@@ -83,7 +71,7 @@ t('maps termination reasons to task outcomes', () => {
     'TERM_RC: x',
     'TERM_ADMIN: x',
     'TERM_FORCE_OWNER: x',
-  ].map((reason) => endOf(reason, '1'))
+  ].map(endOf)
   assert.equal(ends, [
     'walltime',
     'memory',
@@ -98,20 +86,19 @@ t('maps termination reasons to task outcomes', () => {
     'lost',
     'cancelled',
   ])
-  assert.equal([endOf('', '7'), endOf('', '')], ['exited', 'cancelled'])
 })
 
-t('parses job outcomes from the accounting', () => {
-  assert.equal(short(parseAccounting(fixture('lsf', 'bacct-10.1.txt'))), [
+t('parses job outcomes from the history', () => {
+  assert.equal(short(rowsOf(fixture('lsf', 'bhist-10.1.txt'))), [
     ['60', 'all', 'exited', 0],
     ['61', '1', 'cancelled', undefined],
-    ['62', 'all', 'walltime', undefined],
+    ['62', 'all', 'walltime', 140],
   ])
-  assert.equal(parseAccounting('No matching job found'), [])
+  assert.equal(rowsOf('No matching job found'), [])
 })
 
 t('sums the cores and memory of usable hosts, and parses queue limits', () => {
-  const hosts = parseHosts(fixture('lsf', 'bhosts-10.1.json'))
+  const hosts = parseHosts(fixture('lsf', 'bhosts-10.1.txt'))
   assert.equal(
     hosts?.map(({ usable, cores, coresBusy }) => [usable, cores, coresBusy]),
     [
@@ -121,11 +108,7 @@ t('sums the cores and memory of usable hosts, and parses queue limits', () => {
       [false, 0, 0],
     ],
   )
-  const records = [
-    { NGPUS: '4', NGPUS_ALLOC: '1' },
-    { NGPUS: '-', NGPUS_ALLOC: '-' },
-  ]
-  const withGpus = parseHosts(JSON.stringify({ COMMAND: 'bhosts', HOSTS: 2, RECORDS: records }))
+  const withGpus = parseHosts('HOST_NAME NGPUS NGPUS_ALLOC\na 4 1\nb - -\n')
   assert.equal(
     withGpus?.map(({ gpus, gpusBusy }) => [gpus, gpusBusy]),
     [
@@ -166,16 +149,17 @@ t('sums the cores and memory of usable hosts, and parses queue limits', () => {
 /** The capacity of one queue on the hosts n1 to n4, which have 8 to 32 cores and 256 GiB. */
 async function capacityWith(lines: string, bmgroup?: string) {
   const names = ['n1', 'n2', 'n3', 'n4']
-  const RECORDS = names.map((HOST_NAME, at) => ({ HOST_NAME, STATUS: 'ok', MAX: 8 * (at + 1) }))
   const outputs: Readonly<Record<string, string | undefined>> = {
-    bhosts: JSON.stringify({ RECORDS }),
+    bhosts: ['HOST_NAME STATUS MAX', ...names.map((name, at) => `${name} ok ${8 * (at + 1)}`)].join(
+      '\n',
+    ),
     lshosts: ['HOST_NAME maxmem', ...names.map((name) => `${name} 256G`)].join('\n'),
     bqueues: `QUEUE: q\nPRIO NICE STATUS\n 30 0 Open:Active\n\n${lines}\n`,
     bmgroup,
   }
   const output = async ([program = '']: readonly string[]): Promise<string> =>
     outputs[program] ?? (await Promise.reject(new Error(`${program} is missing`)))
-  const shell = { output } as unknown as BatchShell
+  const shell = { ...batchShell({}, {}, async () => ({ code: 0, stdout: '', stderr: '' })), output }
   const dialect = lsfDialect({ stateDirectory: '/', queue: 'q' })
   return await dialect.capacity(shell, new AbortController().signal)
 }
@@ -208,6 +192,7 @@ t('a queue offers no more than its maximum limits, and its defaults limit nothin
     [`${defaults}MAXIMUM LIMITS:\n CORELIMIT MEMLIMIT\n      0 M     250 G\n`, [32, 250, never]],
     [' MEMLIMIT SWAPLIMIT\n 2097152 K  8 G\n\n TASKLIMIT\n 1 2 12\n', [12, 2, never]],
     [' CPULIMIT RUNLIMIT\n 20.0 min of x86_64  30.0 min of x86_64\n', [32, 256, 1_800]],
+    [' RUNLIMIT  PROCLIMIT\n 60.0 min  1 2 6\n', [6, 256, 3_600]],
     [' PROCLIMIT\n 4\n', [4, 256, never]],
   ] as const) {
     const [queue] = (await capacityWith(`${limits}\nUSERS: all\nHOSTS:  all`)).queues
@@ -217,7 +202,7 @@ t('a queue offers no more than its maximum limits, and its defaults limit nothin
   }
 })
 
-t('parses job ids, times and sizes', () => {
+t('parses job ids and sizes', () => {
   assert.equal(
     [
       'Job <12> is submitted to default queue <normal>.',
@@ -226,7 +211,6 @@ t('parses job ids, times and sizes', () => {
     ].map(parseSubmitted),
     ['12', '7', undefined],
   )
-  assert.equal(['0.1 second(s)', '00:01:30', '', '-'].map(parseSeconds), [100, 90_000, 0, 0])
   assert.equal(['3 Mbytes', '64G', '2048M', '5 Kbytes', '-'].map(parseBytes), [
     3 * 2 ** 20,
     64 * 2 ** 30,
@@ -273,7 +257,7 @@ t('requests the walltime in minutes, slots on one host, and memory with a unit',
     [at('-W'), at('-n'), at('-R'), at('-M'), at('-J')],
     ['2', '2', 'rusage[mem=2MB] span[hosts=1]', '2MB', `gn-${tagOf('ab')}`],
   )
-  assert.equal(words.slice(-2), ['/bin/sh', "'/data/it'\\''s 0/x.sh'"])
+  assert.equal(words.at(-1), "/bin/sh '/data/it'\\''s 0/x.sh'")
   const tasks = [3, 4, 9].map((taskIndex) => ({ taskIndex, directory: `/data/${taskIndex}` }))
   const array = submitArguments(submission({ tasks, queue: 'short' }), script, config)
   assert.ok(array.includes(`gn-${tagOf('ab')}[1-3]`) && array.includes('short'))
@@ -286,7 +270,7 @@ t("a job's charge account replaces the configured bsub -P project", () => {
     ...config,
     extraArguments: ['-P', 'grid', '-x'],
   })
-  assert.equal(words.slice(-5, -2), ['-x', '-P', 'physics'])
+  assert.equal(words.slice(-4, -1), ['-x', '-P', 'physics'])
   assert.ok(!words.includes('grid'))
 })
 
@@ -302,20 +286,24 @@ t('builds bsub options for heterogeneous nodes, GPUs and licenses', () => {
     licences: [{ name: 'matlab', count: 2 }],
   }
   const words = submitArguments(submission({ resources }), script, config).join(' ')
-  assert.match(words, /-n 16 -R 8\*\{rusage\[mem=1024MB\] span\[ptile=4\]\}\+8\*\{rusage/)
-  assert.match(words, /-gpu num=2 -R rusage\[matlab=2\] -W 1/)
+  assert.match(words, /-n 16 -R 8\*\{rusage\[mem=1024MB:matlab=2\] span\[ptile=4\]\}\+8\*\{rusage/)
+  assert.match(words, /-gpu num=2 -W 1/)
 })
 
 t('offers the capacity of the default queues, and reports a license that LSF lacks', async () => {
   const said: Readonly<Record<string, string>> = {
-    bhosts: 'bhosts-10.1.json',
+    bhosts: 'bhosts-10.1.txt',
     bqueues: 'bqueues-10.1.txt',
     lshosts: 'lshosts-10.1.txt',
   }
   const shell = (code: number, stdout: string) => ({
     ...batchShell({}, {}),
     output: async ([program = '']: readonly string[]) => fixture('lsf', said[program] ?? ''),
-    run: async () => ({ code, stdout, stderr: '' }),
+    run: async ({ argv }: BatchCommand) => ({
+      code: argv[0] === 'bhosts' ? code : 0,
+      stdout,
+      stderr: '',
+    }),
   })
   const offered = async (code: number, stdout: string, queue = {}): Promise<unknown[]> => {
     const dialect = lsfDialect({ ...config, ...queue, licences: ['matlab', 'nosuch'] })

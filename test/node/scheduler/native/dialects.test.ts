@@ -6,7 +6,8 @@ import {
   ownArguments,
   resourceArguments,
 } from '../../../../cli/compat/native/translated-arguments.ts'
-import { lsfAccounted, lsfListed, mayName } from '../../../../node/scheduler/native/lsf.ts'
+import { parseJobs } from '../../../../node/scheduler/lsf/job-blocks.ts'
+import { lsfListed, mayName } from '../../../../node/scheduler/native/lsf.ts'
 import type { NativeShell } from '../../../../node/scheduler/native/native-dialect.ts'
 import { pbsNative } from '../../../../node/scheduler/native/pbs.ts'
 import { torqueNative } from '../../../../node/scheduler/native/torque.ts'
@@ -53,19 +54,20 @@ t('[NATIVE-2] the subjobs that Torque has not created are pending', async () => 
 
 t('[NATIVE-2] LSF jobs have their run time, also across the new year', () => {
   const now = Date.parse('2027-01-01T00:10Z')
-  const record = { JOBID: '7', USER: 'ann', STAT: 'EXIT', EXIT_REASON: 'TERM_OTHER' }
-  const times = { START_TIME: 'Dec 31 23:59', RUN_TIME: '75 second(s)' }
-  const { row } = lsfListed([{ ...record, ...times }], now)[0]!
+  const block =
+    'Job <7>, User <ann>\nThu Dec 31 23:59:00: Started on <a>;\nFri Jan  1 00:00:15: Exited\n'
+  const { row } = lsfListed(parseJobs(block, now), now)[0]!
   const start = Date.parse('2026-12-31T23:59Z')
   // A failure without an exit code must not count as success.
   assert.equal([row.state, row.started_ms, row.ended_ms], ['lost', start, start + 75_000])
   const text = readFileSync(
-    join(import.meta.dirname, '../../../fixtures/lsf/bacct-10.1.txt'),
+    join(import.meta.dirname, '../../../fixtures/lsf/bhist-10.1.txt'),
     'utf8',
   )
   assert.equal(
-    lsfAccounted(text, now).map(({ id, user, row: { state, started_ms: from, ended_ms: to } }) =>
-      [id, user, state, from ? to! - from : 0].join(),
+    lsfListed(parseJobs(text, now).toReversed(), now).map(
+      ({ id, user, row: { state, started_ms: from, ended_ms: to } }) =>
+        [id, user, state, from ? to! - from : 0].join(),
     ),
     ['62,ann,walltime,63000', '61,ann,cancelled,0', '60,ann,exited,4000'],
   )

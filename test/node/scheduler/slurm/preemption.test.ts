@@ -1,6 +1,6 @@
 // Tests the check of Slurm's preemption settings, and the detection of preempted jobs.
 
-import { parseAccounting } from '../../../../node/scheduler/lsf/output.ts'
+import { parseJobs as parseLsfJobs, rowOf } from '../../../../node/scheduler/lsf/job-blocks.ts'
 import { parseJobs } from '../../../../node/scheduler/slurm/output.ts'
 import { preemptionFault } from '../../../../node/scheduler/slurm/preemption.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -40,7 +40,13 @@ t('[SPARE-5] marks the jobs that Slurm or LSF has preempted', () => {
     [undefined, true, true],
   )
   const byLsf = (reason: string): boolean | undefined =>
-    parseAccounting(`Job <7>, Job Name <${name}>\nx: Completed <exit>; ${reason}: x.\n`)[0]!
-      .preempted
+    rowOf(
+      parseLsfJobs(
+        `Job <7>, User <a>\nFri Nov 20 18:00:04: Completed <exit>; ${reason}: x.\n`,
+        0,
+      )[0]!,
+      '',
+      0,
+    ).preempted
   assert.equal([byLsf('TERM_PREEMPT'), byLsf('TERM_LOAD')], [true, undefined])
 })

@@ -1,0 +1,104 @@
+// Reads jobs with bjobs and bhist, for the driver and for users' own jobs.
+
+import { clock } from '../../system/clock.ts'
+import type { BatchShell } from '../batch/dialect.ts'
+import { failed, unreadable } from '../batch/shell.ts'
+import { SchedulerFailure } from '../driver.ts'
+import type { RunResult } from '../processes/exec.ts'
+import { operandOf, parseJobs, requeueMsMax, type LsfJob } from './job-blocks.ts'
+import { isUnreachable } from './output.ts'
+
+type Shell = Pick<BatchShell, 'run'>
+
+/** bhist searches only the current event log by default. */
+const eventLogsMax = 10
+const terminationsMax = 100_000
+/** bhist reads entire event logs, so each exit is looked up once. */
+const terminations = new WeakMap<Shell, Map<string, string>>()
+
+export function failure(program: string, result: RunResult): SchedulerFailure {
+  const message = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
+  return isUnreachable(result.stderr)
+    ? new SchedulerFailure('unreachable', message)
+    : failed(program, result)
+}
+
+/** @param selection options and operands of bjobs */
+export async function listJobs(
+  shell: Shell,
+  selection: readonly string[],
+  signal: AbortSignal,
+): Promise<LsfJob[]> {
+  return readJobs(await shell.run({ argv: ['bjobs', '-UF', ...selection] }, signal))
+}
+
+/** Reads the result of `bjobs -UF`, in which one unknown ID sets the exit code. */
+export function readJobs(result: RunResult): LsfJob[] {
+  const jobs = parseJobs(result.stdout, clock.now())
+  const lastLine = (result.stderr.trim() || result.stdout.trim()).split('\n').at(-1)!
+  if (!/no (matching |unfinished )?job found|is not found/i.test(lastLine)) {
+    if (result.code !== 0) throw failure('bjobs', result)
+    if (jobs.length === 0) throw unreadable('bjobs', result.stdout)
+  }
+  // [LSF-4] A job's name or command can imitate the block of another job.
+  return [...Map.groupBy(jobs, operandOf).values()].flatMap((same) =>
+    same.length === 1 ? same : (same.find(({ state }) => !/^(DONE|EXIT)$/.test(state)) ?? []),
+  )
+}
+
+/** [LSF-4] Includes a job whose name has made its own block unreadable. */
+export function readJobIds(result: RunResult): string[] {
+  const ids = result.stdout.match(/(?<=^Job <)[1-9]\d*/gm)
+  return result.code === 0 && ids ? ids : readJobs(result).map(({ id }) => id)
+}
+
+/** Returns the oldest job first, and nothing if the event log is unreadable on this host. */
+export async function pastJobs(
+  shell: Shell,
+  ids: readonly string[],
+  signal: AbortSignal,
+): Promise<LsfJob[]> {
+  const argv = ['bhist', '-l', '-n', String(eventLogsMax), ...new Set(ids)]
+  const result = await shell.run({ argv }, signal)
+  if (result.code !== 0 && isUnreachable(result.stderr)) throw failure('bhist', result)
+  return parseJobs(result.stdout, clock.now())
+}
+
+/** [LSF-2] Adds the termination reasons that bjobs omits. One of them is a requeue. */
+export async function withTerminations(
+  shell: Shell,
+  jobs: readonly LsfJob[],
+  signal: AbortSignal,
+): Promise<LsfJob[]> {
+  const known = terminations.get(shell) ?? new Map<string, string>()
+  terminations.set(shell, known.size < terminationsMax ? known : new Map<string, string>())
+  const open = jobs.filter((job) => lacksReason(job) && !known.has(keyOf(job)))
+  const ids = open.map(({ id }) => id)
+  const past = ids.length === 0 ? [] : await pastJobs(shell, ids, signal).catch(withoutHistory)
+  const histories = new Map(past.map((job) => [operandOf(job), job]))
+  for (const job of open) {
+    const history = histories.get(operandOf(job))
+    const isOwnExit = !history && (job.exitCode ?? 0) <= 128
+    if (history?.state === 'EXIT') known.set(keyOf(job), history.termination ?? '')
+    else if (isOwnExit || clock.now() > job.endEpochMs + requeueMsMax) known.set(keyOf(job), '')
+  }
+  return jobs.map((job) => {
+    if (!lacksReason(job)) return job
+    const termination = known.get(keyOf(job))
+    return termination === undefined ? { ...job, state: 'RUN' } : { ...job, termination }
+  })
+}
+
+/** A site without a usable bhist must not block the queries of all jobs. */
+function withoutHistory(cause: unknown): LsfJob[] {
+  if (cause instanceof SchedulerFailure && cause.code !== 'aborted') return []
+  throw cause
+}
+
+function lacksReason({ state, termination, startEpochMs }: LsfJob): boolean {
+  return state === 'EXIT' && termination === undefined && startEpochMs > 0
+}
+
+function keyOf(job: LsfJob): string {
+  return `${operandOf(job)} ${job.endEpochMs}`
+}
