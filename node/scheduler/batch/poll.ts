@@ -54,11 +54,7 @@ export async function poll(
       if ([...rowsByPosition.values()].some(({ phase }) => phase === 'stuck'))
         stuck.set(tranche, rowsByPosition)
     }
-    // The job of a rental is meant to wait for its begin time.
-    const repairable = rows.filter(
-      ({ tag }) => session.tranches.get(tag)?.submission.startsEpochMs === undefined,
-    )
-    for (const command of dialect.repair?.(repairable) ?? []) await shell.run(command, signal)
+    await repairJobs(scheduler, session, rows, signal)
     if (stuck.size > 0) await cancelStuck(scheduler, session, stuck, signal)
     await updateMissing(scheduler, session, signal)
   }
@@ -72,6 +68,23 @@ export async function poll(
     }
   }
   return observations
+}
+
+/** Only its owner may modify a job. The next poll repeats a repair that has failed. */
+async function repairJobs(
+  { dialect, shell }: Scheduler,
+  { tranches }: Session,
+  rows: readonly BatchRow[],
+  signal: AbortSignal,
+): Promise<void> {
+  if (!dialect.repair) return
+  const submissionOf = ({ tag }: BatchRow) => tranches.get(tag)?.submission
+  // The job of a rental is meant to wait for its begin time.
+  const repairable = rows.filter((row) => submissionOf(row)?.startsEpochMs === undefined)
+  for (const own of Map.groupBy(repairable, (row) => submissionOf(row)?.account?.name).values()) {
+    const account = submissionOf(own[0]!)?.account
+    for (const command of dialect.repair(own)) await shell.run({ ...command, account }, signal)
+  }
 }
 
 async function queryNotingOutages(

@@ -45,7 +45,9 @@ export function accountSuite(
     const submission = make(rig, 'id -un; echo "$PERL5LIB"; env | grep -c ^GRIDNODE_SUDO')
     assert.accepted(await driver.submit(submission, never))
     await allEnded(rig, driver, submission)
-    assert.equal(rig.output(submission, 0).stdout, `gridjob1\n${variables.PERL5LIB}\n0\n`)
+    // Grid Engine removes the same variables from the environment of a job.
+    const inherited = kind === 'grid-engine' ? '' : variables.PERL5LIB
+    assert.equal(rig.output(submission, 0).stdout, `gridjob1\n${inherited}\n0\n`)
   })
   return t
 }
