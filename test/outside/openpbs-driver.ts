@@ -22,6 +22,7 @@ let terminal: Terminal
 t.before(async (ctx) => {
   if (!process.env['GRIDNODE_TEST_OPENPBS_PREFIX']) ctx.skip('needs GRIDNODE_TEST_OPENPBS_PREFIX')
   const prefix = openPbsPrefix()
+  const checkout = readableTree(ctx, join(import.meta.dirname, '../..'))
   const machine = await bootMachine(ctx, {
     hostname: 'head',
     network: ['unshare', '--net'],
@@ -29,7 +30,8 @@ t.before(async (ctx) => {
     mounts: {
       [prefix]: prefix,
       '/opt/gridnode': await installProgram(ctx),
-      '/opt/checkout': readableTree(ctx, join(import.meta.dirname, '../..')),
+      '/opt/gridnode/node_modules': join(checkout, 'node_modules'),
+      '/opt/checkout': checkout,
     },
   })
   root = machine.account('root')
@@ -69,7 +71,7 @@ t('admin probe passes, and names a home directory that does not exist', async (c
 t('the driver suite passes under a job account', async () => {
   await root.run("qmgr -c 'set server operators += gridnode@head'")
   const [program = '', ...args] = root.prefix
-  const command = `${node} /opt/checkout/test/real/accounts/openpbs-suite.ts 2>&1`
+  const command = `cd /opt/checkout && ${node} test/harness.ts test/real/accounts/openpbs-suite.ts 2>&1`
   const child = spawn(program, [...args, 'bash', '-lc', command], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })

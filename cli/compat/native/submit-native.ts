@@ -50,7 +50,7 @@ import {
   type TravelPlan,
 } from './native-records.ts'
 import { awaitEnd, withParents } from './parents-and-end.ts'
-import { streamsAtServer } from './pbs-output-names.ts'
+import { pbsStreams } from './pbs-output-names.ts'
 import { register } from './registration.ts'
 import {
   runSubmitCommand,
@@ -375,8 +375,8 @@ function outputNamesOf(context: Context, accepted: Accepted, document: JobDocume
   const { id: number, dialect, reading, options } = accepted
   const { name, user, array } = document
   const directory = startsInHome(context, accepted) ? homedir() : reading.directory
-  const plain = streamsOf(dialect, options, { name, directory })
-  const streams = streamsAtServer({ dialect, options, streams: plain }, accepted.server)
+  const streams =
+    pbsStreams(accepted, { name, directory }) ?? streamsOf(dialect, options, { name, directory })
   const { firstTaskNumber } = accepted.translation ?? {}
   const numbers = {
     number,
@@ -385,9 +385,13 @@ function outputNamesOf(context: Context, accepted: Accepted, document: JobDocume
   return { dialect, name, directory, streams, ...numbers, user, array: array === 1 }
 }
 
-function planOf({ terminal }: Context, { reading, options, server }: Accepted): TravelPlan {
+function planOf({ terminal }: Context, accepted: Accepted): TravelPlan {
+  const { reading, options, server } = accepted
   const { job } = reading.portable as BatchScript
-  const batch = { ...job, streams: streamsAtServer(job, server) }
+  const batch = {
+    ...job,
+    streams: pbsStreams(accepted, { ...job, name: job.fallbackName }) ?? job.streams,
+  }
   const { env, cwd } = terminal
   return {
     batch,

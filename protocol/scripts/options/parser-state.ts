@@ -89,6 +89,8 @@ export interface SubmitSwitches {
   readonly comment?: string
   /** The advance reservation, which only the home's own scheduler applies. */
   readonly reservation?: string
+  /** `qsub -j eo`: both streams go to the error file. */
+  readonly joinsIntoError?: boolean
   readonly quiet?: boolean
   readonly testOnly?: boolean
   readonly wait?: boolean

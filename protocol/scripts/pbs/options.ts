@@ -120,6 +120,7 @@ function pathOf(text: string): string {
 }
 
 function takeJoin(reading: Reading, option: ParsedOption): void {
+  if (option.value === 'eo') reading.switches.joinsIntoError = true
   if (option.value === 'n') applyOption(reading, option, { joinStreams: false })
   else if (/^(oe|eo)$/.test(option.value)) applyOption(reading, option, { joinStreams: true })
   else expected(reading, option, 'oe, eo or n')

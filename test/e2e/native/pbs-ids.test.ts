@@ -20,5 +20,9 @@ t(
     assert.match(await shell(`qstat -x ${id}`), `\n${id} `)
     assert.match(await shell(`qstat -xf ${id}`), `Job Id: ${id}\n`)
     assert.match(await shell(`qstat -xf -F json ${id}`), `"${id}": {`)
+
+    await shell(`echo '${script}' | qsub -j eo -e 'both.$PBS_JOBID'`)
+    await eventually(() => machine.jobs.get(2)!.tasks[0]!.ending === 'deleted')
+    assert.equal(await shell("cat 'both.$PBS_JOBID'"), '2.pbs-server\nother.example\n')
   },
 )

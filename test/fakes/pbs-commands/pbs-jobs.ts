@@ -27,7 +27,7 @@ export function momCommand(options: Options, { job }: FakeTask): string[] {
   ]
 }
 
-/** Even its own jobs cannot be suspended or rerun by a job account. */
+/** A job account cannot suspend or rerun even its own jobs. */
 export function isOperator(isGranted: boolean, { user }: Call): boolean {
   return isGranted && !user.startsWith('gridjob')
 }

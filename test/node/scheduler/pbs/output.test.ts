@@ -51,6 +51,12 @@ function short(rows: readonly BatchRow[] | undefined): unknown[] {
   ])
 }
 
+t('a job that PBS could not start is lost, and its reason names the home directory', () => {
+  const rows = pbsRows(parsePbsJson(fixture('openpbs', 'qstat-no-home-23.06.json'), 'Jobs')!)!
+  assert.equal(short(rows), [['0', 'all', 'lost', undefined]])
+  assert.match(rows[0]!.reason, 'home directory')
+})
+
 t('parses the jobs, arrays and subjobs of OpenPBS, and ignores foreign jobs', () => {
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-23.06.json'), 'Jobs')
   const rows = jobs && pbsRows(jobs)
