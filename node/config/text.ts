@@ -198,7 +198,7 @@ const defaultsHead = `# The defaults that 'gridnode init' chose for this site. D
 `
 
 /** The forms of a dotted key. The names of sites, users and projects may contain dots. */
-const inSubsection = /^(network|credit|billing|queues)\.([a-z_]+)\.([\w.*-]+)$/
+const inSubsection = /^(network|credit|billing|queues|scheduler)\.([a-z_]+)\.([\w.*-]+)$/
 const inNamedSection = /^(dataset|price|queue|user|person|project)\.([\w.-]+)\.(\w+)$/
 const inSection = /^([a-z_]+)\.([\w.-]+)$/
 

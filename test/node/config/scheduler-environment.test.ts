@@ -1,6 +1,7 @@
 // Tests the environment of the scheduler's commands.
 
 import { localMachine, parseSources } from '../../../node/config/config.ts'
+import { chosenText } from '../../../node/config/text.ts'
 import { batchShell } from '../../../node/scheduler/batch/shell.ts'
 import { inheritedProfile } from '../../../node/scheduler/lsf/profile.ts'
 import { assert, suite } from '../../harness.ts'
@@ -30,6 +31,11 @@ t('every kind has the table, and its short keys', () => {
     const { environment } = driverOf(kind, `${lines}\nenvironment.MORE = "x"`)
     assert.equal(environment, { ...variables, MORE: 'x' })
   }
+})
+
+t('init writes a variable into the table', () => {
+  const text = chosenText({ set: { 'scheduler.environment.LSF_BINDIR': '"/b"' } })
+  assert.equal(text, '\n[scheduler.environment]\nLSF_BINDIR = "/b"\n')
 })
 
 t('rejects an entry that contradicts its short key, or replaces the account', () => {
