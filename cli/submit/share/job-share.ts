@@ -261,7 +261,7 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
   if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
   addCoordination(draft, options)
-  if (!options.maySubmit) addWorkflowSubmissions(draft)
+  if (!options.maySubmit) addWorkflowSubmissions(draft, env)
   if (request.dialect === undefined) addUnreadDirectives(draft, request.script)
   draft.obstacles.push(...setup.obstacles)
   if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)

@@ -2,6 +2,7 @@
 // submits jobs, or its directives are in a syntax that gridnode does not read.
 
 import { basename, dirname, resolve } from 'node:path'
+import type { ScanRequest } from '../../../protocol/scripts/shell/scan-result.ts'
 import { textOf } from '../software/file-lookup.ts'
 import { optionValue } from '../software/search.ts'
 import { keepAtHome, type Draft } from './share-draft.ts'
@@ -10,25 +11,29 @@ interface Call {
   readonly words: readonly string[]
   readonly directory: string
   readonly home: string
+  readonly env: ScanRequest['env']
 }
 
 const settingsBytesMax = 64 * 1024
+const settingsFilesMax = 64
 const callsMax = 64
 const schedulers = '(slurm|sge|uge|pbs|pbspro|lsf|(ht)?condor|drmaa|cluster(-generic|-sync)?)'
 /** Matches an option or a setting. A step has the executor `slurm-jobstep`, which submits nothing. */
 const executor = new RegExp(
   `\\bexecutor(\\.name|\\s*\\{[^{}]*\\bname)?[\\s=:'"]+${schedulers}(?![\\w-])`,
 )
-const snakemakeCluster = new RegExp(` --${schedulers}[ =]|^${schedulers}:(?! *[Ff]alse)`, 'm')
+const snakemakeCluster = new RegExp(` (--|-e )${schedulers}[ =]|^${schedulers}:(?! *[Ff]alse)`, 'm')
 const unreadDirective = /^#(COBALT|OAR|PJM|MSUB|FLUX:?| ?flux:) +-|^# ?@ *queue\b/
 
-export function addWorkflowSubmissions(draft: Draft): void {
+export function addWorkflowSubmissions(draft: Draft, inherited: Call['env']): void {
+  const env = { ...inherited }
+  for (const { name, value } of draft.scan.assignments) env[name] = value
   const origin = draft.scan.commands
     .filter(({ words }) => /(^|\/)(nextflow|snakemake)$/.test(words[0] ?? ''))
     .slice(0, callsMax)
     .find(({ words, directory = draft.top }) => {
       const submits = words[0]!.endsWith('nextflow') ? nextflowSubmits : snakemakeSubmits
-      return submits({ words, directory, home: draft.rules.home })
+      return submits({ words, directory, env, home: draft.rules.home })
     })
   if (!origin) return
   keepAtHome(draft, {
@@ -50,33 +55,47 @@ export function addUnreadDirectives(draft: Draft, script: string): void {
   })
 }
 
-function snakemakeSubmits({ words, directory, home }: Call): boolean {
-  const profile = optionValue(words, '--profile', '--workflow-profile') ?? 'profiles/default'
+function snakemakeSubmits({ words, directory, home, env }: Call): boolean {
+  const profiles = [
+    optionValue(words, '--profile') ?? env['SNAKEMAKE_PROFILE'] ?? [],
+    optionValue(words, '--workflow-profile') ?? 'profiles/default',
+  ].flat()
   const texts = [directory, `${home}/.config/snakemake`, '/etc/xdg/snakemake'].flatMap((parent) =>
-    ['config.yaml', 'config.v8+.yaml'].map((name) => settingsIn(resolve(parent, profile, name))),
+    profiles.flatMap((profile) =>
+      ['config.yaml', 'config.v8+.yaml'].map((name) => settingsIn(resolve(parent, profile, name))),
+    ),
   )
   return [`${words.join(' ')} `, ...texts].some(
     (text) => executor.test(text) || snakemakeCluster.test(text),
   )
 }
 
-function nextflowSubmits({ words, directory, home }: Call): boolean {
+function nextflowSubmits({ words, directory, home, env }: Call): boolean {
   const selected = (optionValue(words, '-profile') ?? 'standard').split(',')
   const files = words.flatMap((word, at) => {
     if (word.endsWith('.nf')) return [word, `${dirname(word)}/nextflow.config`]
     if (words[at - 1] === 'run') return `${word}/nextflow.config`
     return /^-(c|C|config)$/.test(words[at - 1] ?? '') ? word.split(',') : []
   })
-  const texts = [...files, 'nextflow.config', `${home}/.nextflow/config`].map((file) =>
+  const paths = new Set(
+    [...files, 'nextflow.config', `${home}/.nextflow/config`].map((file) =>
+      resolve(directory, file),
+    ),
+  )
+  for (const path of paths) {
     // A profile ends at the brace that is indented like its name.
-    settingsIn(resolve(directory, file)).replace(/^profiles\s*\{[^]*?^\}/m, (profiles) =>
+    const text = settingsIn(path).replace(/^profiles\s*\{[^]*?^\}/m, (profiles) =>
       profiles.replaceAll(
         /^([ \t]+)(\w+) *\{(?:.*\} *$|[^]*?^\1\})/gm,
         (profile, _, name: string) => (selected.includes(name) ? profile : ''),
       ),
-    ),
-  )
-  return [words.join(' '), ...texts].some((text) => executor.test(text))
+    )
+    if (executor.test(text)) return true
+    for (const [, included] of text.matchAll(/\bincludeConfig[ (]+["']([^"']+)/g)) {
+      if (paths.size < settingsFilesMax) paths.add(resolve(dirname(path), included!))
+    }
+  }
+  return executor.test(`${words.join(' ')} executor=${env['NXF_EXECUTOR'] ?? ''}`)
 }
 
 function settingsIn(path: string): string {

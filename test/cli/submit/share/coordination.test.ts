@@ -72,6 +72,7 @@ t('a directory that is too large stays in place, unless the inputs are declared'
 
 t('a workflow manager stays only if it submits to the scheduler', async (ctx) => {
   const files = {
+    '~/job/conf/outer.config': "includeConfig 'outer.config'\nincludeConfig '../site.config'",
     '~/job/site.config': "executor {\n  name = 'sge'\n}",
     '~/job/nextflow.config':
       "// executor = 'lsf'\nprofiles {\n  a { x = 1 }\n  b {\n    process.executor = 'slurm'\n  }\n}",
@@ -82,6 +83,11 @@ t('a workflow manager stays only if it submits to the scheduler', async (ctx) =>
     ['nextflow run a.nf -c site.config', true],
     ['nextflow run a.nf -profile a,b', true],
     ['nextflow run a.nf -profile a', false],
+    ['nextflow run a.nf -c conf/outer.config', true],
+    ['export NXF_EXECUTOR=slurm; nextflow run a.nf', true],
+    ['export SNAKEMAKE_PROFILE=site; snakemake', true],
+    ['snakemake --workflow-profile none --profile site', true],
+    ['snakemake -e slurm', true],
     ['snakemake --executor slurm', true],
     ['snakemake --profile site', true],
     ['snakemake --executor slurm-jobstep --cluster-config x', false],
