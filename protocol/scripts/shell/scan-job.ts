@@ -4,6 +4,7 @@
 import { newLookup } from './file-lookup.ts'
 import { scanProgramText } from './follow-scripts.ts'
 import { interpret } from './interpret.ts'
+import { reportCachedDownloads } from './literals/cached-downloads.ts'
 import { reportArgument } from './report-paths.ts'
 import type { Scan, ScanRequest } from './scan-result.ts'
 import { newFindings, newWriteLog, type Scanner, type Shell } from './shell-state.ts'
@@ -48,6 +49,7 @@ export function scanJob(request: ScanRequest): Scan {
     const isTraced = named.some((path) => `${path}/`.includes(`/${arg}/`.replace(/\/+/g, '/')))
     if (!isTraced) reportArgument(start(), arg, { use: 'read', isGuess: true })
   }
+  if (request.files) reportCachedDownloads(shell)
   const { incomplete, isTruncated } = scanner.lookup
   return {
     paths: [...scanner.paths.values()],

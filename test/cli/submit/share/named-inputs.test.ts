@@ -108,3 +108,29 @@ t('[SPACE-3] named files leave bytes and layers for directories', async (ctx) =>
   while (draft.layers.length < layersMax) assert.equal(add('@/small'), 'added')
   assert.match(add('@/small'), 'exceeds the 128 read-only paths')
 })
+
+t('a job gets the cached models and data sets that it names', async (ctx) => {
+  const [model, plain, set, weights, moved] = [
+    '~/.cache/huggingface/hub/models--org--Big-1.5/blobs/a',
+    '~/.cache/huggingface/hub/models--gpt2/blobs/a',
+    '~/.cache/huggingface/datasets/org___my_set/a.arrow',
+    '~/.cache/torch/hub/checkpoints/resnet50-0676ba61.pth',
+    '@/hf/hub/models--org--Big-1.5/blobs/a',
+  ]
+  const layout = {
+    ...Object.fromEntries([model, plain, set, weights, moved].map((path) => [path, large])),
+    '~/.cache/huggingface/token': 'x',
+    '~/job/a.py': 'import transformers\nload("gpt2")',
+    '~/job/b.py': 'import torchvision\ntorchvision.models.resnet50()',
+  }
+  const bench = await shareBench(ctx, layout, limits)
+  delete bench.rig.env['XDG_CACHE_HOME']
+  const sent = async (script: string) =>
+    (await bench.wrap(script)).files.filter((path) => !path.startsWith('~/job/'))
+  assert.equal(await sent('n=1.5; tool --model=org/Big-$n --data org/MySet,vi'), [set, model])
+  assert.equal(await sent('python3 a.py'), [plain])
+  assert.equal(await sent('python3 b.py'), [weights])
+  assert.equal(await sent('tool gpt2 resnet50 org/Big-1'), [])
+  bench.rig.env['HF_HOME'] = bench.absolute('@/hf')
+  assert.equal(await sent('tool org/Big-1.5'), [moved])
+})
