@@ -14,7 +14,7 @@ import { layersMax } from '../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, staying } from '../../base/failure.ts'
 import { liveLine, type LiveLine } from '../../base/progress.ts'
-import type { ListedLayer } from '../share/list-layer.ts'
+import { unlistedLayer, type ListedLayer } from '../share/list-layer.ts'
 
 const labels = { installation: 'site software', modulefiles: 'modulefiles', system: 'system' }
 
@@ -67,6 +67,7 @@ export async function settledPolicy(
 export function listedLayerOf(site: SiteLayer): ListedLayer {
   const { path, kind, key, sizeBytes, diskBytes } = site
   return {
+    ...unlistedLayer,
     path,
     kind,
     key,
@@ -74,14 +75,6 @@ export function listedLayerOf(site: SiteLayer): ListedLayer {
     diskBytes,
     label: labels[site.content],
     isSoftware: true,
-    names: [],
-    entries: [],
-    changedEpochMs: 0,
-    binaries: [],
-    linked: [],
-    withheld: [],
-    exposed: [],
-    isRestricted: false,
     site,
   }
 }
