@@ -44,7 +44,7 @@ export const platformSchema = v.object({
     { otherwise: 'none', example: '"campus-2027"' },
   ),
   node_names: optionalKey(
-    'What the node features, GPU types and partitions of this site mean at other sites: CPU ' +
+    'What the node features, GPU types, partitions, nodes and "tmp" (for --tmp) of this site mean at other sites: CPU ' +
       'features or a generation such as "haswell", a GPU such as "gpu:v100-32gb" or "gpu:11gb", several of these, ' +
       '"any" if any node will do, or "home" if the job must stay.',
     v.pipe(

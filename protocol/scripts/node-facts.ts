@@ -29,7 +29,7 @@ export interface Translation {
 /** `name` is absent for host names, and for an expression that is not understood. */
 interface Untranslated {
   readonly name?: string | undefined
-  /** It gets the GPUs of its nodes without a request. */
+  /** It may use the GPUs of its nodes without a request. */
   readonly impliesGpus?: true
 }
 
@@ -50,7 +50,7 @@ const hardwareKey =
 export function selectedKinds(facts: HomeFacts, request: NodeRequest): readonly NodeKind[] {
   const { gpuModel, cpuFeatures = [] } = request
   const queue = queueOf(facts, request)
-  const alternatives = alternativesOf(request) ?? [[]]
+  const alternatives = alternativesOf(facts, request) ?? [[]]
   // A configured name may be that of a generic resource.
   const isResource = (name: string): boolean =>
     !!configuredMeaning(facts, name) && !facts.kinds.some(({ features }) => features.includes(name))
@@ -84,7 +84,7 @@ export function translate(
   facts: HomeFacts,
   request: NodeRequest,
 ): Outcome<Translation, Untranslated> {
-  const alternatives = alternativesOf(request)
+  const alternatives = alternativesOf(facts, request)
   if (!alternatives) return refuse({})
   const all = alternatives.map((names) => translateAll(facts, request, names))
   const known = all.flatMap((one) => (one.ok ? one.value : []))
@@ -114,12 +114,10 @@ function translateAll(
     gpus: found.length === present.length ? found : [],
   }
   const hasGpus = kinds.length > 0 && kinds.every(({ gpus }) => gpus.length > 0)
-  if (
-    request.isExclusive &&
-    hasGpus &&
-    !usesGpus(request) &&
-    !configuredMeaning(facts, queue ?? '')
-  )
+  // A cluster that does not confine devices gives a job the GPUs of its node without a request.
+  const isGpuQueue = queue !== undefined && kinds.length < facts.kinds.length
+  const mayUseGpus = hasGpus && (request.isExclusive || isGpuQueue)
+  if (mayUseGpus && !usesGpus(request) && !configuredMeaning(facts, queue ?? ''))
     return refuse({ name: queue, impliesGpus: true })
   const cpu: string[] = []
   let [stated, named, implied]: (readonly Gpu[] | undefined)[] = []
@@ -127,6 +125,7 @@ function translateAll(
     const meaning = configuredMeaning(facts, name)
     const [features, gpu] = [generationNamed(name) ?? cpuFeatureNamed(name), gpuNamed(name)]
     if (meaning?.stays) return refuse({ name })
+    if (meaning?.gpu && !usesGpus(request)) return refuse({ name, impliesGpus: true })
     if (meaning) {
       cpu.push(...(meaning.cpu ?? []))
       if (meaning.gpu) stated = [meaning.gpu]
@@ -174,12 +173,18 @@ function usesGpus({ gpus = 0, chunks = [] }: NodeRequest): boolean {
 }
 
 /** No other site has the nodes that a job excludes. */
-function alternativesOf({ nodeSelection = [] }: NodeRequest): Alternatives | undefined {
+function alternativesOf(
+  facts: HomeFacts,
+  { nodeSelection = [] }: NodeRequest,
+): Alternatives | undefined {
   const terms = nodeSelection
     .filter(({ kind }) => kind !== 'exclude')
     .map(({ kind, value }) => {
       if (kind === 'constraint') return value
       if (kind === 'gres') return value.split(':', 1)[0]
+      if (kind === 'tmp') return kind
+      // A node may have local data that no check can see, so only the administrator can translate it.
+      if (configuredMeaning(facts, value)) return value
       const namesHosts =
         ['nodelist', 'hosts', 'node'].includes(kind) ||
         /\b(h|hname|host|hostname|vnode)\s*=/i.test(value)

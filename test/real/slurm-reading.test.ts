@@ -254,7 +254,6 @@ const ours: readonly (readonly [lines: string, what: RegExp])[] = [
   ['#SBATCH --time=0', /expected a finite time limit/],
 
   ['#SBATCH --gres=gpu:v100:1,gpu:a100:1', /multiple GPU types/],
-  ['#SBATCH --tmp=1G', /--tmp/],
 ]
 
 /** All options that specify the number of tasks, alone and combined. */

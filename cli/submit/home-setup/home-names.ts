@@ -48,7 +48,7 @@ export function homeNames(
   }
   if (!found.ok) {
     const { name, impliesGpus } = found.refusal
-    const why = impliesGpus && '--exclusive gives it their GPUs, which it does not request'
+    const why = impliesGpus && 'may use their GPUs, which it does not request'
     return isSentAway ? undefined : stays(options, name, why)
   }
   const { cpu: homeCpu, gpus } = found.value
@@ -105,9 +105,14 @@ function requestsFor(gpus: readonly Gpu[], { gpus: { own, others } }: HomeFacts)
 function stays(
   { nodeSelection = [] }: JobOptions,
   subject: string | undefined,
-  why = subject && `${subject} has no equivalent at other sites`,
+  why = subject &&
+    (subject === 'tmp'
+      ? 'the local disks of other sites are unknown'
+      : `${subject} has no equivalent at other sites`),
 ): HomeNames {
-  const named = nodeSelection.filter(({ value }) => value.includes(subject ?? ''))
+  const named = nodeSelection.filter(
+    ({ kind, value }) => kind === subject || value.includes(subject ?? ''),
+  )
   const options = [...new Set(named.map(({ option }) => option))].join(' with ')
   const obstacle: Obstacle = {
     text: `${options || 'it'} selects nodes of this cluster${why ? `, and ${why}` : ''}`,

@@ -56,6 +56,7 @@ export function submitArguments(submission: JobRequest, options: SubmitOptions):
       ...(partition === undefined ? [] : [`--partition=${partition}`]),
       ...(submission.guest ? ['--nice=1000'] : []),
       ...selectorValues(resources.nodeSelectors, 'nodelist').map((one) => `--nodelist=${one}`),
+      ...selectorValues(resources.nodeSelectors, 'tmp').map((one) => `--tmp=${one}`),
       ...constraintArguments(resources, options.extraArguments),
       ...(allowed === target || allowed === '' ? [] : [`--partition=${allowed}`]),
       ...exclusionArguments(resources, options.extraArguments, reachesProxies ? proxies.nodes : []),

@@ -31,7 +31,7 @@ export const stayTexts: Readonly<Record<StayCode, readonly [reason: string, fix:
   ],
   node_name: [
     'names nodes, a node feature or a GPU type',
-    "define a feature or GPU type in platform.node_names; only the job's owner can remove a node list",
+    'define the feature, GPU type, partition or node in platform.node_names',
   ],
   no_export: ['uses data that must not leave', 'remove the directory from data.no_export'],
   too_large: ['files are too large', 'raise staging.share_max and staging.spool_max'],
@@ -80,7 +80,10 @@ export const stayTexts: Readonly<Record<StayCode, readonly [reason: string, fix:
   allowance: ['the allowance or allocation is too small', 'raise that of the user or the project'],
   budget: ["the job's budget is too small", owner],
   cpu: ['no other site has the CPU', `another site must offer it; otherwise ${owner}`],
-  gpu: ['no other site has the GPUs', `another site must offer them; otherwise ${owner}`],
+  gpu: [
+    'no other site has the GPUs',
+    'if other models will do, map the type to a size such as "gpu:12gb" in platform.node_names',
+  ],
   size: ['too large for the other sites', largerSite],
   time_limit: ['the time limit exceeds those of the other sites', largerSite],
   cvmfs: [

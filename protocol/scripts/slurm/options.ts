@@ -35,10 +35,7 @@ type SbatchTreatment =
   | { readonly kind: 'ignored'; readonly why: string }
   /** A cluster-specific option. */
   | { readonly kind: 'local' }
-  /** It is an error, unless one of the gridnode options in `unless` is set. */
-  | { readonly kind: 'refused'; readonly why: string; readonly unless?: Unless }
-
-type Unless = readonly (keyof JobOptions)[]
+  | { readonly kind: 'refused'; readonly why: string }
 
 /** The value is required (`=`), not allowed (` `), or optional and attached with `=` (`?`). */
 type Takes = '=' | ' ' | '?'
@@ -209,7 +206,7 @@ const unsupportedOptions: Readonly<Record<string, string>> = {
   'container-writable': "the image is read-only; write to the job's directory or to /tmp",
 }
 
-const localOptions = /^(cluster-constraint|constraint|exclude|nodefile|nodelist)$/
+const localOptions = /^(cluster-constraint|constraint|exclude|nodefile|nodelist|tmp)$/
 
 const layoutOptions = new Set([
   'cores-per-socket',
@@ -329,12 +326,6 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
   }
   const ignored = entry(ignoredOptions, name)
   if (ignored !== undefined) return ok({ kind: 'ignored', why: ignored })
-  if (name === 'tmp') {
-    const why =
-      'the disk space of hosts is unknown; use --require true to accept any host, or select ' +
-      'sites with --sites'
-    return ok({ kind: 'refused', why, unless: ['requirements', 'sites'] })
-  }
   return ok({ kind: 'refused', why: entry(unsupportedOptions, name) ?? notSupported })
 }
 

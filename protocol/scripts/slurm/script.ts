@@ -10,7 +10,6 @@ import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import { joinChunks, layoutError } from '../options/node-layout.ts'
 import {
   addError,
-  addOverridableError,
   applyOption,
   describeLine,
   exclusiveNode,
@@ -224,7 +223,10 @@ function shortOption(
 /** A selection applies to the whole job, so only the first component can have one. */
 function takeLocal(reading: Reading, item: ParsedOption, isFirst: boolean): void {
   const { name: kind, value } = item
-  if (isFirst && (kind === 'constraint' || kind === 'nodelist' || kind === 'exclude')) {
+  if (
+    isFirst &&
+    (kind === 'constraint' || kind === 'nodelist' || kind === 'tmp' || kind === 'exclude')
+  ) {
     selectNodes(reading, item, { kind, value })
   } else if (kind === 'exclude') ignore(reading, item, exclusionIgnored)
   else rejectLocal(reading, item)
@@ -255,12 +257,9 @@ function handleOption(reading: Reading, item: ParsedOption, isFirst: boolean): b
       } else ignore(reading, item, treatment.why)
       if (item.name === 'reservation') reading.switches.reservation = item.value
       return false
-    case 'refused': {
-      const { why, unless } = treatment
-      if (unless) addOverridableError(reading, item, { reason: 'unsupported', detail: why, unless })
-      else unsupported(reading, item, why)
+    case 'refused':
+      unsupported(reading, item, treatment.why)
       return false
-    }
     case 'local': {
       const cpu = item.name === 'constraint' ? readCpuFeatures(item.value) : undefined
       if (cpu?.features.length) applyOption(reading, item, { cpuFeatures: cpu.features })

@@ -296,7 +296,7 @@ slurm('[SCRIPT-3] all unsupported options are reported together, each with its l
   assert.equal(
     faults(
       script(
-        '#SBATCH --tmp=1G',
+        '#SBATCH --nodefile=a',
         '#SBATCH --gpus=2-3',
         '#SBATCH -x a',
         '#SBATCH --exclusive',
@@ -304,7 +304,7 @@ slurm('[SCRIPT-3] all unsupported options are reported together, each with its l
       ),
     ).map((text) => text.split(': ').slice(0, 2).join(': ')),
     [
-      'line 2: #SBATCH --tmp',
+      'line 2: #SBATCH --nodefile',
       'line 3: #SBATCH --gpus',
       'line 5: #SBATCH --exclusive',
       'line 6: #SBATCH --frobnicate',

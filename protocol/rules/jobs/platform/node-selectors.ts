@@ -27,6 +27,8 @@ const kinds = {
   constraint: { schedulers: ['slurm'], accepts: expression(/^[\w([][\w.:=+*&|,()[\]-]*$/) },
   nodelist: { schedulers: ['slurm'], accepts: expression(hostList) },
   exclude: { schedulers: ['slurm'], accepts: expression(hostList) },
+  /** The size of the local disk, which Slurm does not reserve. */
+  tmp: { schedulers: ['slurm'], accepts: expression(/^\d+([KMGT]B?)?$/i) },
   /** A generic resource such as `nvme:500`. `mps` and `shard` are parts of a GPU. */
   gres: {
     schedulers: ['slurm'],

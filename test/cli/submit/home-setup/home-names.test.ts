@@ -106,7 +106,9 @@ t('[FACT-5] a name becomes CPU features or a GPU, or keeps the job', (ctx) => {
     '-C "v100-32gb|rtx2080ti" -G 1': 'any:v100:32 any:2080ti:11',
     '-x a1': '',
     '-p gpu -c 2 --exclusive': 'stays gpu',
-    '-p volta': '',
+    '-p volta': 'stays volta',
+    '-p main': '',
+    '--tmp=48g': 'stays tmp',
     '-p volta -G 1': 'any:nvidia:32 any:unknown:0',
     '--gres=gpu:tesla:1': 'v100_32g:v100:32',
     '--gres=gpu:a100:1 -C milan': 'sha_ni a100:a100:40',
@@ -138,6 +140,20 @@ t('[FACT-5] the administrator adds and corrects translations', (ctx) => {
     ].map((one) => needs(one)),
     ['avx2', 'avx512vl', 'avx512_vnni', 'a100:a100:80', '', 'stays gpu'],
   )
+})
+
+t('[FACT-5] only the administrator translates a node, a disk, or a GPU to other models', (ctx) => {
+  const names = { a1: 'haswell', g1: 'gpu:v100', tmp: 'any', rtx_2080_ti: 'gpu:11gb', odd: 'any' }
+  const { needs } = site(ctx.tmp(), names)
+  const expected = {
+    '-w a1': 'avx2',
+    '-w a1,a2': 'stays',
+    '-w g1': 'stays g1',
+    '--tmp=48g': '',
+    '-G rtx_2080_ti:1': 'any:nvidia:11',
+    '-p odd': '',
+  }
+  assert.equal(Object.fromEntries(Object.keys(expected).map((one) => [one, needs(one)])), expected)
 })
 
 t('[FACT-5] at other schedulers, a name has its usual meaning', (ctx) => {
