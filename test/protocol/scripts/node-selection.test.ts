@@ -14,6 +14,7 @@ t(
     for (const [directive, expected] of [
       ['#SBATCH --constraint="V4|V5|V6|V9"', 'constraint V4|V5|V6|V9'],
       ['#SBATCH -w n[1-2] -x n3,n4', 'nodelist n[1-2]; exclude n3,n4'],
+      ['#SBATCH --tmp=48g', 'tmp 48g'],
       ['#PBS -l select=1:ncpus=2:model=bro', 'chunk model=bro'],
       ['#PBS -l nodes=n01:ppn=2:bigmem', 'node n01; property bigmem'],
       ['#PBS -l arch=linux', 'resource arch=linux'],
