@@ -43,6 +43,9 @@ export const failoverHeadings = ['Failover', 'Upgrade without downtime'] as cons
 /** This needs a cluster, so test/outside/kubernetes-manual.ts follows it. */
 export const kubernetesHeading = 'Kubernetes'
 
+/** This needs volclava, so test/outside/volclava-probe.ts follows it. */
+export const lsfHeading = 'LSF'
+
 /** This needs two federations, so test/e2e/remote/gateway-sites.test.ts follows it. */
 const gatewayHeading = 'Another federation'
 
@@ -54,6 +57,7 @@ export function untypedSteps(): string[] {
   const elsewhere: readonly string[] = [
     ...failoverHeadings,
     kubernetesHeading,
+    lsfHeading,
     gatewayHeading,
     downgradeHeading,
   ]

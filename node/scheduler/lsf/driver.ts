@@ -132,12 +132,12 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
           : ['-J', jobNameOf(onlyTag ?? '*')]),
       ],
     }),
-    readRows: (result) => rowsOf(readJobs(result), site),
+    readRows: (result) => rowsOf(readJobs(result), config, site),
     completeRows: async (shell, result, signal) =>
-      rowsOf(await withTerminations(shell, readJobs(result), signal), site),
+      rowsOf(await withTerminations(shell, readJobs(result), signal), config, site),
     async queryAccounting(shell, missing, signal) {
       const ids = missing.map(({ jobId }) => jobId)
-      return rowsOf(await pastJobs(shell, ids, signal), site)
+      return rowsOf(await pastJobs(shell, ids, signal), config, site)
     },
     cancel: (target) => [{ argv: ['bkill', ...operands(target)] }],
     readCancelled(result) {
@@ -160,11 +160,15 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
 }
 
 /** LSF notices an exit only at its next check, so the times come from the records of the tasks. */
-function rowsOf(jobs: readonly LsfJob[], { product }: Conventions): BatchRow[] {
+function rowsOf(
+  jobs: readonly LsfJob[],
+  { memoryEnforced = false }: LsfConfig,
+  { product }: Conventions,
+): BatchRow[] {
   return jobs.flatMap((job) => {
     const tag = tagOfName(job.name)
     if (tag === undefined) return []
-    const row = { ...rowOf(job, tag, clock.now()), startEpochMs: 0, endEpochMs: 0 }
+    const row = { ...rowOf(job, tag, clock.now(), memoryEnforced), startEpochMs: 0, endEpochMs: 0 }
     // [LSF-5] Without an exit code, the task's record decides.
     return product !== 'ibm' && job.state === 'DONE' ? { ...row, exitCode: undefined } : row
   })
@@ -361,7 +365,9 @@ function resourceArguments(
     '-R',
     parts.join('+'),
     ...(hosts.length > 0 ? ['-m', hosts.join(' ')] : []),
-    ...(memoryBytesMax > 0 ? ['-M', memoryLimit(Math.ceil(memoryBytesMax / mebibyte), site)] : []),
+    ...(memoryBytesMax > 0
+      ? ['-M', memoryLimit(Math.ceil(memoryBytesMax / mebibyte), config, site)]
+      : []),
     ...(gpus > 0 ? ['-gpu', `num=${gpus}`] : []),
   ]
 }

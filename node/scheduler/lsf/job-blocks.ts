@@ -54,7 +54,7 @@ function parseBlock(block: string, nowEpochMs: number): LsfJob | undefined {
   }))
   const submission = events.find(({ text }) => text.startsWith('Submitted'))?.text ?? ''
   // Only the last run of a requeued job counts.
-  const run = events.slice(events.findLastIndex(({ text }) => text.startsWith('Pending')) + 1)
+  const run = events.slice(events.findLastIndex(({ text }) => /^pending:/i.test(text)) + 1)
   const last = (pattern: RegExp) => run.findLast(({ text }) => pattern.test(text))
   const start = last(/^(started|dispatched|the batch job command is started) /i)
   const ended = last(/^(Done successfully|Exited)/) ?? last(/^Completed </)
@@ -111,9 +111,15 @@ export function operandOf({ id, index }: Pick<LsfJob, 'id' | 'index'>): string {
   return index === 0 ? id : `${id}[${index}]`
 }
 
-export function rowOf(job: LsfJob, tag: string, nowEpochMs: number): BatchRow {
+export function rowOf(
+  job: LsfJob,
+  tag: string,
+  nowEpochMs: number,
+  mayEnforceMemory = true,
+): BatchRow {
   const { startEpochMs, endEpochMs, exitCode, cpuMs, memoryBytesPeak } = job
-  const termination = job.state === 'EXIT' ? job.termination || exceededLimit(job) : ''
+  const termination =
+    job.state === 'EXIT' ? job.termination || exceededLimit(job, mayEnforceMemory) : ''
   return {
     tag,
     jobId: job.id,
@@ -144,12 +150,12 @@ const phases = new Map<string, BatchPhase>([
 ])
 
 /** [LSF-3] LSF enforces limits with SIGINT, SIGKILL, SIGUSR2 and SIGTERM. */
-function exceededLimit(job: LsfJob): string {
+function exceededLimit(job: LsfJob, mayEnforceMemory: boolean): string {
   if (job.startEpochMs === 0 || ![130, 137, 140, 143].includes(job.exitCode ?? 0)) return ''
   const limitMs = Number.parseFloat(job.limits.get('RUNLIMIT') ?? '') * 60_000
   if (job.endEpochMs - job.startEpochMs >= limitMs) return 'TERM_RUNLIMIT: killed at its run limit'
   const isAbove = job.memoryBytesPeak >= (parseBytes(job.limits.get('MEMLIMIT') ?? '') || Infinity)
-  return isAbove ? 'TERM_MEMLIMIT: killed above its memory limit' : ''
+  return isAbove && mayEnforceMemory ? 'TERM_MEMLIMIT: killed above its memory limit' : ''
 }
 
 /** A job that LSF or its administrator terminated for the site's reasons is lost, and placed again. */

@@ -37,7 +37,9 @@ export function readJobs(result: RunResult): LsfJob[] {
   const jobs = parseJobs(result.stdout, clock.now())
   const lastLine = (result.stderr.trim() || result.stdout.trim()).split('\n').at(-1)!
   if (!/no (matching |unfinished )?job found|is not found/i.test(lastLine)) {
-    if (result.code !== 0) throw failure('bjobs', result)
+    // LSB_BJOBS_CONSISTENT_EXIT_CODE reserves 0 for a listing with an unfinished job.
+    const isQuiet = result.code === 255 && result.stderr === ''
+    if (result.code !== 0 && !isQuiet) throw failure('bjobs', { ...result, stdout: '' })
     if (jobs.length === 0) throw unreadable('bjobs', result.stdout)
   }
   // [LSF-4] A job's name or command can imitate the block of another job.
@@ -58,7 +60,7 @@ export async function pastJobs(
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<LsfJob[]> {
-  const argv = ['bhist', '-l', '-n', String(eventLogsMax), ...new Set(ids)]
+  const argv = ['bhist', '-l', '-a', '-u', 'all', '-n', String(eventLogsMax), ...new Set(ids)]
   const result = await shell.run({ argv }, signal)
   if (result.code !== 0 && isUnreachable(result.stderr)) throw failure('bhist', result)
   return parseJobs(result.stdout, clock.now())

@@ -385,7 +385,7 @@ function matches(name: string, pattern: string): boolean {
 }
 
 function bhist(machine: FakeMachine, call: Call, show: Show): Answer {
-  const options = dashed({ '-l': 'flag', '-n': 'value' }, call.words)
+  const options = dashed({ '-l': 'flag', '-a': 'flag', '-u': 'value', '-n': 'value' }, call.words)
   if (options.fault !== undefined) return usage(call)
   const known = new Map(machine.accounted.map((job) => [job.id, job]))
   const tasks = options.operands.flatMap(
