@@ -53,9 +53,9 @@ t.before(async (ctx) => {
 
 t('admin probe passes, and names a home directory that does not exist', async (ctx) => {
   await terminal.follow('Create the site')
-  await terminal.run('root', `sed -i 's/"slurm"/"pbs"/' ${config}`)
+  await terminal.run('root', `sed -i 's|"slurm"|"pbs"\\nbin = "${openPbsPrefix()}/bin"|' ${config}`)
   await terminal.run('root', `gridnode init --config ${config} --found trial`)
-  await terminal.run('gridnode', 'gridnode start --wait')
+  await terminal.run('gridnode', 'gridnode start --wait >daemon.log 2>&1')
   ctx.after(() => terminal.run('gridnode', 'gridnode stop'))
   assert.match(await terminal.run('gridnode', 'gridnode admin probe --json'), /"state": ?"passed"/)
 

@@ -380,6 +380,13 @@ function showTask(task: FakeTask): Record<string, unknown> {
       },
     })
   }
+  if (task.state === 'queued' && !neverRan(task))
+    return {
+      ...shown,
+      run_count: task.starts,
+      Exit_status: -11,
+      obittime: dateText(task.changedMs),
+    }
   if (task.state !== 'ended') return shown
   const how = task.ending === 'deleted' ? 'terminated' : task.ending ? 'failed' : 'finished'
   return {

@@ -18,7 +18,7 @@ withGuideAccounts()
 const machine = { nodes: [{ name: 'n1', cores: 4, memoryBytes: 4 * 2 ** 30 }] }
 const fakes = {
   pbs: {
-    dialect: (one) => openPbs(one, { history: true }),
+    dialect: (one) => openPbs(one, { history: true, operator: true }),
     schedulerDialect: pbsDialect,
     query: 'qstat',
     holdsOnlyWhole: true,
@@ -28,5 +28,13 @@ const fakes = {
 } as const
 
 for (const [kind, fake] of Object.entries(fakes)) {
-  accountSuite(`fake ${kind}`, kind, (ctx) => fakeRig(ctx, { ...fake, machine }), { outages: true })
+  accountSuite(
+    `fake ${kind}`,
+    kind,
+    async (ctx) => {
+      const rig = await fakeRig(ctx, { ...fake, machine })
+      return { ...rig, config: { ...rig.config, operator: kind === 'pbs' } }
+    },
+    { outages: true },
+  )
 }

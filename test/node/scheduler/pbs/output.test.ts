@@ -57,6 +57,11 @@ t('a job that PBS could not start is lost, and its reason names the home directo
   assert.match(rows[0]!.reason, 'home directory')
 })
 
+t('a requeued job is pending, although it has an exit status and an end time', () => {
+  const [row] = pbsRows(parsePbsJson(fixture('openpbs', 'qstat-requeued-23.06.json'), 'Jobs')!)!
+  assert.equal([row?.phase, row?.exitCode, row?.endEpochMs], ['queued', undefined, 0])
+})
+
 t('parses the jobs, arrays and subjobs of OpenPBS, and ignores foreign jobs', () => {
   const jobs = parsePbsJson(fixture('openpbs', 'qstat-23.06.json'), 'Jobs')
   const rows = jobs && pbsRows(jobs)
