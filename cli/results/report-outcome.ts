@@ -19,7 +19,7 @@ import { appendOutput } from './append-output.ts'
 import type { TaskOutcome } from './merge-state.ts'
 import type { JobRecord, Records, Totals } from './records.ts'
 import { streamFiles, type NamedRow } from './stream-files.ts'
-import { outputFilesOf, progressOf, type BatchTask } from './write-streams.ts'
+import { outputFilesOf, progressOf, unwritableCodes, type BatchTask } from './write-streams.ts'
 
 interface NotedTask {
   readonly record: JobRecord
@@ -37,8 +37,6 @@ const noTotals: Totals = {
 }
 const linesMax = 20
 const reportMsMax = 10_000
-/** With these errors, a later attempt would not reach the error file either. */
-const unwritableCodes = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOENT', 'ENOTDIR'])
 
 /**
  * Returns false if the report should be repeated. A refusal is final: an older daemon does not have

@@ -25,7 +25,7 @@ import { statusOf } from './result-paths.ts'
 import { failureFor, runsAgain, storedVerdict } from './validation/abort-run.ts'
 import { openReview, type Review } from './validation/review-run.ts'
 import type { Verdict } from './validation/verdict.ts'
-import { outputFilesOf, writeStreams, type BatchTask } from './write-streams.ts'
+import { outputFilesOf, whyUnwritable, writeStreams, type BatchTask } from './write-streams.ts'
 
 /** Returns the outcome of a task that changes no local file. */
 export function unchanged(notes: readonly string[], unapplied = 0): TaskOutcome {
@@ -65,6 +65,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
       `with 'gridnode fetch ${jobLabel(row)}'`
     return withShortfall(unchanged([note], tree.files.length))
   }
+  const unwritten = unwrittenNotes(one)
   if (!one.isUncommitted) await writeStreams(context, one, tree)
   const results = returnedResults(record, changes)
   const sent = tree.given ?? one.sent
@@ -73,6 +74,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const review = record.returnsOnlyRoots ? undefined : openReview(context, one, tree)
   const shortfalls = [
     ...unreturnedNotes(tree, { job: row.job, task }),
+    ...unwritten,
     ...(review?.strays ?? []),
     ...(record.notes ?? []),
   ]
@@ -125,6 +127,15 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const outcome = { ...merged, notes: [...notes, ...merged.notes] }
   const shortfall = shortfalls[0] ?? merged.shortfall
   return shortfall === undefined ? outcome : withShortfall(outcome, shortfall)
+}
+
+/** A retry would fail too, and would keep the job's placeholder and its dependents waiting. */
+function unwrittenNotes(one: BatchTask): string[] {
+  const advice = `'gridnode logs ${jobLabel(one.row)}' shows it`
+  return outputFilesOf(one).flatMap((file) => {
+    const code = whyUnwritable(file)
+    return code ? `its output cannot be written to ${file.target} (${code}); ${advice}` : []
+  })
 }
 
 /** Returns what a merge applies of a tree. @throws `bad_path` */

@@ -6,10 +6,11 @@
 // continued. A file that is not appended to finally has exactly the output of the last run, unless
 // the tasks of a Slurm array share it.
 
-import { statSync } from 'node:fs'
+import { accessSync, constants, createReadStream, statSync } from 'node:fs'
 import { appendFile, mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
+import { codeOf } from '../../node/system/failure.ts'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import type { Context } from '../base/command.ts'
@@ -55,7 +56,11 @@ export interface Written {
   readonly crc: number
 }
 
-export type Progress = { readonly [Name in StreamName]?: Written } & { readonly isFinal?: true }
+export type Progress = { readonly [Name in StreamName]?: Written } & {
+  readonly isFinal?: true
+  /** Of the pieces of both streams, in the order in which they were written. */
+  readonly crc?: number
+}
 
 /** New output of a running task. `after` describes the stream including these bytes. */
 export interface Piece {
@@ -132,7 +137,12 @@ export async function writePieces(
       await handle.writeFile(bytes)
     }
     const after = Object.fromEntries(pieces.map((piece) => [piece.stream, piece.after]))
-    return JSON.stringify({ ...(!isRestart && known), ...after })
+    const before = isRestart ? undefined : known
+    const crc = pieces.reduce(
+      (sum, { bytes }) => (bytes.length > 0 ? crc32(bytes, sum) : sum),
+      before?.crc ?? 0,
+    )
+    return JSON.stringify({ ...before, ...after, crc })
   }
   await whileLocked(records, file.record, async () => {
     const record = records.get(file.record.job)
@@ -184,17 +194,47 @@ export async function markDiscardedRun(records: Records, one: BatchTask): Promis
 /** Removes the output of a discarded run if the file has nothing else, and otherwise marks its end. */
 async function endDiscardedRun(file: OutputFile, known: Progress, next: FileHandle): Promise<void> {
   if (writtenBytes(known) === 0) return
-  const status = statusOf(file.target)
-  if (!file.isShared && status?.isFile() && Number(status.size) === writtenBytes(known))
-    await truncate(file.target)
+  if (!file.isShared && (await hasOnly(file.target, known))) await truncate(file.target)
   else await next.writeFile(discardedLine())
+}
+
+async function hasOnly(path: string, known: Progress): Promise<boolean> {
+  const status = statusOf(path)
+  if (!status?.isFile() || Number(status.size) !== writtenBytes(known)) return false
+  let crc = 0
+  try {
+    for await (const piece of createReadStream(path)) crc = crc32(piece as Buffer, crc)
+  } catch (error) {
+    if (codeOf(error) === 'EACCES') return false
+    throw error
+  }
+  return crc === known.crc
 }
 
 function discardedLine(of = ''): string {
   return `\ngridnode: the output${of} above is from a run at another site that was discarded\n`
 }
 
-/** Completes the output files of a finished task. */
+/** With these errors, a later attempt would not reach the file either. */
+export const unwritableCodes = new Set(
+  'EACCES EPERM EROFS ENOENT ENOTDIR EISDIR ELOOP ENAMETOOLONG'.split(' '),
+)
+
+/** Returns the code of a lasting error that writing the file would cause. */
+export function whyUnwritable({ target }: OutputFile): string | undefined {
+  for (let path = target; ; path = dirname(path)) {
+    try {
+      if (statSync(path).isDirectory() && path === target) return 'EISDIR'
+      return void accessSync(path, constants.W_OK)
+    } catch (error) {
+      const code = codeOf(error)
+      if (!unwritableCodes.has(code)) throw error
+      if (code !== 'ENOENT') return code
+    }
+  }
+}
+
+/** Completes the output files of a finished task. The caller reports those that are unwritable. */
 export async function writeStreams(
   context: Context,
   one: BatchTask,
@@ -206,6 +246,7 @@ export async function writeStreams(
     await removeReceipts(records, one.record)
     for (const file of outputFilesOf(one)) {
       revalidate([file.target])
+      if (whyUnwritable(file) !== undefined) continue
       if (file.appends) await finishAppended(records, file, read)
       else await finishReplaced(records, file, read)
     }

@@ -369,21 +369,25 @@ export function streamsOf(
   { name, directory }: { readonly name: string; readonly directory: string },
 ): JobRecord['streams'] {
   const conventions = conventionsByDialect[dialect]
-  const defaults = conventions.defaultStreams(name, (options.array ?? options.each) !== undefined)
-  const placed = (path: string | undefined, fallback: string): string => {
+  const isArray = (options.array ?? options.each) !== undefined
+  const defaults = conventions.defaultStreams(name, isArray)
+  const placed = (path: string | undefined, fallback: string, suffix: string): string => {
     if (path === undefined || path === '') return fallback
     const at = resolve(directory, path.replace(/^[A-Za-z0-9.-]*:(?=\/)/, ''))
     const isDirectory = statSync(at, { throwIfNoEntry: false })?.isDirectory() ?? false
+    // LSF has no default file, and creates a directory whose name ends with a slash.
+    if (fallback === '' && (isDirectory || path.endsWith('/')))
+      return join(path, `%J${isArray ? '.%I' : ''}.${suffix}`)
     return isDirectory ? join(at, basename(fallback)) : path
   }
-  const out = placed(options.stdoutPath, defaults.out)
+  const out = placed(options.stdoutPath, defaults.out, 'out')
   const joined = options.joinStreams ?? false
   const together =
     options.stderrPath === undefined &&
     (joined ||
       defaults.error === defaults.out ||
       (options.stdoutPath !== undefined && defaults.error === ''))
-  const error = together ? out : placed(options.stderrPath, defaults.error)
+  const error = together ? out : placed(options.stderrPath, defaults.error, 'err')
   const { appendStdout = conventions.appends, appendStderr = conventions.appends } = options
   const append = { out: appendStdout, error: appendStderr }
   return { out, error, join: together || joined, ...((append.out || append.error) && { append }) }

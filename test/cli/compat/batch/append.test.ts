@@ -204,9 +204,10 @@ t(
 for (const [other, expected] of [
   ['', ['last']],
   ['other', ['otherfirst', 'second', 'last']],
+  ['edited', ['edited', 'last']],
 ] as const)
   t(
-    `[FORWARD-5] the output of a lost run is ${other ? 'marked beside other lines' : 'removed'}`,
+    `[FORWARD-5] the output of a lost run is ${other ? `marked beside ${other} lines` : 'removed'}`,
     async (ctx) => {
       const home = ctx.tmp()
       const terminal = { env: { HOME: home }, nowEpochMs: Date.now } as unknown as Terminal
@@ -223,7 +224,7 @@ for (const [other, expected] of [
       const [records, one] = [openRecords(terminal), { record, row, task: 0 }]
       records.put(record)
       const file = outputFilesOf(one)[0]!
-      writeFileSync(file.target, other)
+      if (other === 'other') writeFileSync(file.target, other)
       for (const tranche of ['first', 'second']) {
         const after = { tranche, bytes: tranche.length, crc: 0 }
         const pieces = [{ stream: 'stdout' as const, bytes: Buffer.from(tranche), after }]
@@ -233,6 +234,8 @@ for (const [other, expected] of [
           isRestart: true,
         })
       }
+      // This has the size of the second run's output.
+      if (other === 'edited') writeFileSync(file.target, other)
       const context = { terminal, client: () => ({ bytes: () => [Buffer.from('last')] }) }
       const tree = { files: [{ path: 'stdout', sizeBytes: 4 }] } as unknown as ResultTree
       await writeStreams(context as unknown as Context, one, tree)
