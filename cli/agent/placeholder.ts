@@ -13,6 +13,8 @@ export interface Placeholder {
   claim(tasks: Ranges): Promise<Ranges>
   /** Lets the scheduler run the tasks. Those that are not claimed stay as they are. */
   release(tasks: Ranges): Promise<void>
+  /** [NATIVE-16] Replaces `release` for a paused array. The results of `away` are in place. */
+  resume?(away: Ranges, outcome: { readonly unsuccessful: Ranges }): Promise<void>
   /** Sets how many tasks of an array the scheduler runs at a time. */
   throttle(tasks: number): Promise<void>
   /** Gives the scheduler the outcome of the entire job, whose results are in place. */

@@ -19,6 +19,8 @@ export interface Claim {
   readonly tasks: Ranges
   /** The array's own limit on concurrent tasks, and the one that the scheduler has, or 0 if unknown. */
   readonly throttle?: { readonly own: number; readonly set: number } | undefined
+  /** [NATIVE-16] Since then, the entire array may be paused. */
+  readonly pausedEpochMs?: number | undefined
   /** Until then, a command without a response may still take effect. */
   readonly doubtEpochMs?: number | undefined
 }
@@ -53,6 +55,8 @@ export interface Plan {
   readonly beginEpochMs: number
   /** The array's limit on concurrent tasks. */
   readonly throttle: number | undefined
+  /** [NATIVE-16] The scheduler can keep back only all pending tasks of the array together. */
+  readonly needsPause?: boolean
   /** [MISS-4] No run has shown yet whether the script finds its files elsewhere. */
   readonly isUntried: boolean
   /** The job has been changed in the scheduler. */
@@ -97,7 +101,7 @@ export type Outcome =
   | { readonly kind: 'done'; readonly tasks?: Ranges }
   /** Of `compare`: this file has changed. */
   | { readonly kind: 'stale'; readonly path: string; readonly isRepeated?: boolean }
-  /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. */
+  /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. Of `release`: not yet. */
   | { readonly kind: 'waits'; readonly reason?: string | undefined }
   /** Of `prepare` and `compare`: the daemon is still listing the site's software. */
   | { readonly kind: 'pending' }

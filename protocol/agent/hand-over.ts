@@ -53,6 +53,12 @@ const trialPollMs = 500
 const trialTasksMin = 8
 /** A host that does not record never confirms the first task. */
 const trialMsMax = 30_000
+/** [NATIVE-16] No task leaves later in a pause, so that the home gets its turn again. */
+const pauseMsMax = 5 * minuteMs
+const runsAtHome = {
+  kind: 'waits',
+  reason: 'it has tasks running here, and the scheduler can hold only the entire array',
+} as const
 
 export function stateOf({ claim }: HandOver, seen: Observation): HandOverState {
   const { work } = seen
@@ -106,10 +112,12 @@ function proceed(
       return afterComparison(record, action, outcome, seen, now)
     case 'observe':
       if (tasks.length === 0) return giveUp(record, outcome, now, withdrawal(action.tasks))
-      return command(record, withTasks(record.claim, tasks), { kind: 'claim', tasks }, now)
+      return command(record, claimFor(record, tasks, seen, now), { kind: 'claim', tasks }, now)
     case 'claim': {
       const answered = withResponse(record, outcome)
-      if (tasks.length === 0) return giveUp(answered, outcome, now)
+      // During a pause, no release follows that would withdraw the copies.
+      const unheld = isPauseNeeded(record.claim, seen.work) ? withdrawal(action.tasks) : undefined
+      if (tasks.length === 0) return giveUp(answered, outcome, now, unheld)
       const leave = { kind: 'leave', tasks, fence: seen.work?.fence } as const
       return { record: { ...answered, fenced: undefined, failedAsks: 0 }, action: leave }
     }
@@ -191,7 +199,8 @@ function seekCopies(before: HandOver, seen: Observation, now: number): Step {
     return { record, action: { kind: 'compare', snapshot, isReview: true } }
   }
   if (!isDue) return { ...idle, record }
-  const tasksMax = tasksThatMayLeave(seen, now)
+  if (plan.needsPause && work.running > 0) return giveUp(record, runsAtHome, now)
+  const tasksMax = tasksThatMayLeave(record, seen, now)
   if (tasksMax <= 0) return { record, dueEpochMs: now + (plan.isUntried ? trialPollMs : pollMs) }
   return snapshot === undefined
     ? { record, action: { kind: 'prepare', tasksMax } }
@@ -231,7 +240,8 @@ function claimOrRepair(record: HandOver, seen: Observation, now: number): Step |
   const unplaced = unplacedTasks(claim, work)
   if (isRepairDue(record, now) && unplaced.length > 0) {
     const tasks = commonRanges(unplaced, fenced ?? emptyRanges)
-    if (tasks.length === 0) return report(record, withdrawal(unplaced))
+    const needed = claim!.pausedEpochMs === undefined ? 1 : rangesSize(unplaced)
+    if (rangesSize(tasks) < needed) return report(record, withdrawal(unplaced))
     return command({ ...record, fenced: undefined }, claim!, { kind: 'release', tasks }, now)
   }
   const claiming = compared === undefined ? undefined : beginClaim(record, seen, now)
@@ -250,7 +260,7 @@ function beginClaim(before: HandOver, seen: Observation, now: number): Step | un
   const isSound = isRepairDue(record, now) && now >= (claim?.doubtEpochMs ?? 0)
   const { taken: tasks } = takeRanges(
     atGate,
-    isSound ? Math.max(0, tasksThatMayLeave(seen, now)) : 0,
+    isSound ? Math.max(0, tasksThatMayLeave(record, seen, now)) : 0,
   )
   if (tasks.length === 0) return report(record, withdrawal(atGate))
   const throttle = wantedThrottle(withTasks(claim, emptyRanges), seen, rangesSize(tasks))
@@ -271,7 +281,7 @@ function afterReport(record: HandOver, update: NativeUpdate, isDone: boolean, no
 /** [NATIVE-5] A late hold may follow the release, so the tasks stay claimed while that is possible. */
 function afterRelease(record: HandOver, tasks: Ranges, isDone: boolean, now: number): Step {
   if (!isDone) return { record: postponeRepair(record, now) }
-  const { doubtEpochMs = 0, ...claim } = record.claim!
+  const { doubtEpochMs = 0, pausedEpochMs: _, ...claim } = record.claim!
   if (now < doubtEpochMs) return { record: { ...record, repairEpochMs: now + doubtPollMs } }
   const left = unlessEmpty({ ...claim, tasks: subtractRanges(claim.tasks, tasks) })
   return { record: { ...record, claim: left, failedRepairs: 0 } }
@@ -332,7 +342,19 @@ function needsRepair({ claim }: HandOver, seen: Observation): boolean {
 
 /** Returns the tasks that may be held although the daemon does not have them, or has returned them. */
 function unplacedTasks(claim: Claim | undefined, work: NativeWork | undefined): Ranges {
+  if (isPauseNeeded(claim, work)) return emptyRanges
   return subtractRanges(claim?.tasks ?? emptyRanges, tasksIn(work?.away))
+}
+
+/** [NATIVE-16] The end of a pause deletes the tasks that have left, so none could return afterward. */
+function isPauseNeeded(claim: Claim | undefined, work: NativeWork | undefined): boolean {
+  return claim?.pausedEpochMs !== undefined && !!work?.unfinishedAway
+}
+
+function claimFor({ claim }: HandOver, tasks: Ranges, seen: Observation, now: number): Claim {
+  if (!seen.plan?.needsPause) return withTasks(claim, tasks)
+  const all = addRanges(tasks, tasksIn(seen.work?.here))
+  return { ...withTasks(claim, all), pausedEpochMs: claim?.pausedEpochMs ?? now }
 }
 
 /** The scheduler does not count the tasks that run elsewhere. Returns undefined if its limit is right. */
@@ -348,9 +370,10 @@ function wantedThrottle(
 }
 
 /** The scheduler keeps one task of the array's limit. */
-function tasksThatMayLeave({ work, plan }: Observation, now: number): number {
+function tasksThatMayLeave({ claim }: HandOver, { work, plan }: Observation, now: number): number {
   if (!work || !plan) return 0
   const { unfinishedAway, running, isSent } = work
+  if (plan.needsPause && (running > 0 || now > (claim?.pausedEpochMs ?? now) + pauseMsMax)) return 0
   const underLimit = (plan.throttle ?? limits.tasksPerJob) - unfinishedAway - Math.max(1, running)
   // [MISS-4] All tasks of an untried script would otherwise be charged for the same miss.
   if (!plan.isUntried || rangesSize(tasksIn(work.ready)) < trialTasksMin) return underLimit

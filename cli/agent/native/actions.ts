@@ -2,7 +2,14 @@
 
 import type { Action, Observation, Outcome } from '../../../protocol/agent/hand-over-types.ts'
 import type { NativeJobs, NativeWork } from '../../../protocol/api/native/native-jobs.ts'
-import { formatRanges, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
+import {
+  commonRanges,
+  formatRanges,
+  rangesHave,
+  rangesOf,
+  rangesValues,
+  type Ranges,
+} from '../../../protocol/base/ranges.ts'
 import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure, isUnreachable, messageOf } from '../../base/failure.ts'
@@ -12,7 +19,10 @@ import { storeOutputs } from '../../compat/native/outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from '../../compat/native/parents-and-end.ts'
 import { register } from '../../compat/native/registration.ts'
 import { removeScript } from '../../compat/native/stored-script.ts'
+import { translatingCommands } from '../../compat/native/submit-commands.ts'
 import { updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { taskRanges } from '../../jobs/task-rows.ts'
+import { isCopiedBack } from '../../results/copy-back.ts'
 import { knownMisses, scriptKey } from '../../results/misses/memory.ts'
 import { openOutdated, type Outdated } from '../../results/misses/outdated-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
@@ -82,6 +92,9 @@ export function observe(
       stored && {
         beginEpochMs: stored.beginEpochMs,
         throttle: throttleOf(stored),
+        needsPause:
+          indexOf(listed).work.get(job)?.array === true &&
+          translatingCommands.some((one) => one.scheduler === listed.scheduler && one.pausesArrays),
         isChanged,
         get isUntried() {
           const isChecked = stored.env['GRIDNODE_BATCH_CHECK'] !== 'off'
@@ -232,16 +245,40 @@ async function release(acting: Acting, tasks: Ranges): Promise<Outcome> {
   const { context, job } = acting
   const records = openRecords(context.terminal)
   const record = records.get(job)
+  const isPaused = acting.records.held.get(job)?.pausedEpochMs !== undefined
   try {
+    // Most tasks of a paused array have never left.
+    const left = isPaused
+      ? rangesOf(Object.keys(openOutdated(context).get(job) ?? {}).map(Number))
+      : tasks
     const [row] = record ? await rowsOf(context, [job]) : []
-    for (const task of row ? rangesValues(tasks) : []) {
+    for (const task of row ? rangesValues(commonRanges(tasks, left)) : []) {
       await markDiscardedRun(records, { record: record!, row: row!, task })
     }
   } catch (error) {
     const what = `the output of job ${nameOf(acting).id} has lines of a discarded run`
     records.addNotes(expiredJobs, `gridnode: ${what}: ${printable(messageOf(error))}\n`)
   }
+  if (isPaused) return resume(acting)
   await (await acting.placeholder(acting)).release(tasks)
+  return done
+}
+
+/** [NATIVE-16] The scheduler may then end the array by itself, so the results must be in place. */
+async function resume(acting: Acting): Promise<Outcome> {
+  const { context, job } = acting
+  const [row] = await rowsOf(context, [job])
+  const away = taskRanges(row?.native?.away ?? '')
+  const record = openRecords(context.terminal).get(job)
+  if (
+    !row ||
+    row.taskRows.some(({ task }) => rangesHave(away, task) && !isCopiedBack(record, task))
+  )
+    return { kind: 'waits' }
+  const unsuccessful = commonRanges(away, unsuccessfulTasks(context, row))
+  const placeholder = await acting.placeholder(acting)
+  const unlock = await acting.lock(placeholderLock)
+  await placeholder.resume!(away, { unsuccessful }).finally(unlock)
   return done
 }
 

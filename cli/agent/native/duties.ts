@@ -23,6 +23,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import type { Duty, Round } from '../duty.ts'
 import { nameOf, type Acting, type Custody } from './actions.ts'
+import { lateDependentsDuty } from './dependents.ts'
 import { handOverDuty, idleMs } from './hand-overs.ts'
 import { heldJob } from './held-job.ts'
 import { requireMovable } from './movable.ts'
@@ -94,7 +95,11 @@ export function nativeDuties(context: Context): Duty[] {
       return 0
     },
   }
-  return [{ ...scheduler, jobs: () => (lastRead = scheduler.jobs()) }, output]
+  return [
+    { ...scheduler, jobs: () => (lastRead = scheduler.jobs()) },
+    output,
+    lateDependentsDuty(context, custody),
+  ]
 }
 
 function heldCustody(context: Context): Custody {

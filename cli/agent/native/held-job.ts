@@ -4,6 +4,7 @@ import {
   addRanges,
   commonRanges,
   emptyRanges,
+  formatRanges,
   subtractRanges,
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
@@ -14,8 +15,8 @@ import { userName } from '../../base/user-key.ts'
 import type { HeldTasks } from '../../compat/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { expiredJobs, openRecords } from '../../results/records.ts'
 import type { Placeholder } from '../placeholder.ts'
+import { notify, resolveDependents } from './dependents.ts'
 
 export type JobName = Pick<HeldTasks, 'id' | 'array' | 'taskIndices'>
 
@@ -48,6 +49,12 @@ export function heldJob(
   return {
     observe: async (tasks) => (await statesOf(tasks))('ready', 'new'),
     async claim(tasks) {
+      if (array && dialect.pauses) {
+        const refusal = await dialect.pauses.begin(shell, id, signal)
+        if (refusal !== undefined)
+          throw staying('submit_filter', `the array cannot be paused: ${refusal}`)
+        return (await statesOf(tasks))('ready')
+      }
       const error = await control('hold', tasks)
       const inState = await statesOf(tasks)
       const held = inState('held')
@@ -77,6 +84,19 @@ export function heldJob(
       if (error === undefined || (await statesOf(claimed))('held', 'blocked').length === 0) return
       throw new Error(`job ${id} is held, and cannot be released: ${error}`)
     },
+    async resume(away, { unsuccessful }) {
+      if (unsuccessful.length > 0) {
+        await resolveDependents(context, scheduler, [
+          { id, user, taskIndices, unsuccessful, isPartial: true },
+        ])
+        notify(
+          context,
+          `tasks ${formatRanges(unsuccessful)} of job ${id} have not succeeded at other sites; the scheduler ignores that for afternotok, and for a later afterok of its own command`,
+        )
+      }
+      const error = await dialect.pauses!.end(shell, targetOf(away), signal)
+      if (error !== undefined) throw new Error(`job ${id} is paused, and cannot continue: ${error}`)
+    },
     throttle: (tasks) =>
       dialect.throttle!(shell, id, tasks, signal).catch((error: unknown) => {
         // Only the failure of a command that got no response has a code.
@@ -84,13 +104,21 @@ export function heldJob(
       }),
     async finish(tasks, { unsuccessful }) {
       const finished = { ...targetOf(tasks), user, unsuccessful }
-      const dependent = await dialect.dependentOf?.(shell, finished, signal)
-      if (dependent === undefined) return dialect.settle(shell, finished, signal)
-      // [NATIVE-10] Cancelling the placeholder could delete that job, or start it wrongly.
-      const text =
-        `gridnode: job ${id} has ended at another site, but job ${dependent} still waits for ` +
-        `it; submit that job again, and cancel both with the scheduler's own command\n`
-      openRecords(context.terminal).addNotes(expiredJobs, text)
+      await resolveDependents(context, scheduler, [finished])
+      const dependent = await dialect.unsafeDependent?.(shell, finished, signal)
+      if (dependent) {
+        const advice = dialect.resolveDependents
+          ? 'check that job'
+          : "submit that job again, and cancel both with the scheduler's own command"
+        notify(
+          context,
+          `job ${id} has ended at another site, but job ${dependent.id} depends on it, and ${dependent.why}; ${advice}`,
+        )
+        // [NATIVE-10] Cancelling the placeholder could delete that job, or start it wrongly.
+        if (!dialect.resolveDependents) return
+      }
+      await dialect.settle(shell, finished, signal)
+      await resolveDependents(context, scheduler, [])
     },
   }
 }

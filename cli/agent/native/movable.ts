@@ -22,11 +22,9 @@ export async function requireMovable(job: PlannedJob, scheduler: OwnerScheduler)
   if (throttleOf(plan) !== undefined && !dialect.throttle) {
     throw staying('job_option', 'the array limits its concurrent tasks')
   }
-  if (work.array && dialect.whyArraysStay) throw staying('job_option', dialect.whyArraysStay)
-  const dependent = await dialect.dependentOf?.(shell, work, signal)
-  if (dependent === undefined) return
-  const why = 'and the scheduler would not learn the outcome from another site'
-  throw staying('coordination', `job ${dependent} depends on it, ${why}`)
+  const dependent = await dialect.unsafeDependent?.(shell, work, signal)
+  if (dependent)
+    throw staying('coordination', `job ${dependent.id} depends on it, and ${dependent.why}`)
 }
 
 /** gridnode's commands mark a job that they change. The scheduler's own do not. */

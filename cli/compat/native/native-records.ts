@@ -5,6 +5,7 @@
 
 import type { Claim } from '../../../protocol/agent/hand-over-types.ts'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
+import type { Ranges } from '../../../protocol/base/ranges.ts'
 import type {
   DefaultedLimits,
   NativeRegistration,
@@ -83,6 +84,15 @@ export interface HeldTasks extends Claim {
   readonly taskIndices?: string | undefined
 }
 
+/** [NATIVE-10] A job whose outcome the scheduler does not have. */
+export interface SettledParent {
+  readonly id: number
+  readonly user: string
+  readonly taskIndices?: string | undefined
+  readonly unsuccessful: Ranges
+  readonly epochMs: number
+}
+
 /** What the names of a job's output files depend on. */
 export interface OutputNames extends Pick<JobRecord, 'dialect' | 'name' | 'streams' | 'directory'> {
   readonly number: number
@@ -103,6 +113,10 @@ export interface NativeRecords {
   readonly held: Table<HeldTasks>
   /** By job id: the jobs that are ineligible until their parents have ended. */
   readonly awaiting: Table<AwaitedParents>
+  /** By the scheduler's ID. */
+  readonly settled: Table<SettledParent>
+  /** `notices`: the latest ones about dependent jobs, so that none is repeated. */
+  readonly notified: Table<readonly string[]>
   /** By job id. The entries outlive their jobs, up to a limit. */
   readonly outputs: Table<OutputNames>
   /**
@@ -125,6 +139,8 @@ export function openNativeRecords(
     settings: openTable(context, 'native-settings'),
     held: openTable(context, `${kind}-held`),
     awaiting: openTable(context, 'native-awaiting'),
+    settled: openTable(context, 'native-settled'),
+    notified: openTable(context, 'native-notified'),
     outputs: openTable(context, 'native-outputs', outputsMax),
     site: openTable(context, 'native-sites'),
   }

@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { formatRanges, rangesSize, type Ranges } from '../../../protocol/base/ranges.ts'
+import { dayMs } from '../../../protocol/base/units.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { NativeKind } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { ArrayOption } from '../../../protocol/scripts/options/job-options.ts'
@@ -55,6 +56,8 @@ export interface SubmitCommand extends Syntax {
   readonly variables?: { readonly quiet: string; readonly toStderr: string }
   /** [NATIVE-10] The scheduler cannot learn the outcome of a job that has left. */
   readonly needsParentsHere?: true
+  /** [NATIVE-16] The scheduler cannot hold single tasks. */
+  readonly pausesArrays?: true
   /** The command reads a description, which names the file of the script. */
   readonly needsStoredScript?: true
   /** [NATIVE-11] The user's agent applies the dependencies of a translated job. */
@@ -145,6 +148,7 @@ esac`,
   },
   pbs: {
     scheduler: 'pbs',
+    pausesArrays: true,
     ...pbsQsub,
     identity: 'gn_id=${PBS_JOBID%%[!0-9]*} gn_task=$PBS_ARRAY_INDEX',
     resources: { '-l': 1, '-q': 1, '-A': 1 },
@@ -174,8 +178,10 @@ esac`,
     resources: { '-n': 1, '-R': 1, '-M': 1, '-gpu': 1, '-W': 1, '-q': 1, '-P': 1 },
     hasIndices: isFromOne,
     own({ name, array, hold, rerun, beginEpochMs }) {
-      const time = beginEpochMs === undefined ? undefined : localTime(beginEpochMs, 60_000)
-      const begin = time ? ['-b', time.slice(0, 5).join(':')] : []
+      // volclava rejects a year, and takes a minute that has begun for that of a later day.
+      const aheadMs = (beginEpochMs ?? 0) - Date.now()
+      const time = beginEpochMs && localTime(beginEpochMs + Math.max(0, 30_000 - aheadMs), 60_000)
+      const begin = time ? ['-b', time.slice(aheadMs < 360 * dayMs ? 1 : 0, 5).join(':')] : []
       const title = array ? `${name}[${formatRanges(array.tasks)}]${limitOf(array)}` : name
       return ['-J', title, ...discarded, ...begin, hold && '-H', rerun === false && '-rn']
     },
@@ -208,7 +214,7 @@ export const translatingCommands: readonly SubmitCommand[] = Object.values(nativ
 
 /** Returns how the scheduler's command may treat a job differently from gridnode's, if it may. */
 export function whyDiffersElsewhere(
-  { job: { dialect, options }, directives }: BatchScript,
+  { job: { dialect, options, streams }, directives }: BatchScript,
   script: string,
   cwd: string,
 ): string | undefined {
@@ -217,6 +223,14 @@ export function whyDiffersElsewhere(
   if (dialect === 'lsf' && directives.operands.length > 0 && /^[ \t]*#[ \t]*BSUB/m.test(script)) {
     return "its #BSUB lines are in a command; submit it with 'bsub < FILE'"
   }
+  // volclava packs the ID and the index into one number.
+  const given = [options.stdoutPath, options.stderrPath, '']
+  if (
+    dialect === 'lsf' &&
+    options.array &&
+    ![streams.out, streams.error].every((one) => given.includes(one))
+  )
+    return "LSF names its tasks' output files; give a pattern such as -o logs/%J.%I.out"
   const isPbs = dialect === 'pbs' || dialect === 'torque'
   const choosesDirectory =
     options.workDirectory !== undefined || /\b(cd|pushd|chdir)\b/.test(script)

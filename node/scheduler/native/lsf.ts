@@ -54,12 +54,6 @@ export const lsfNative: NativeDialect = {
       return all.map((job) => lsfRequestOf(job, conventions, /(^|\s)-M/.test(text)))
     },
   },
-  async dependentOf(shell, { id, user }, signal) {
-    const all = await listJobs(shell, ['-u', user], signal)
-    const name = all.find((job) => job.id === String(id))?.name ?? ''
-    const found = all.find((job) => job.id !== String(id) && mayName(job.dependency, { id, name }))
-    return found?.id
-  },
   settle: cancelPlaceholders,
 }
 

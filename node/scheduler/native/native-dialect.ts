@@ -47,6 +47,23 @@ export interface SettledJob extends NativeTarget, NativeName {
   readonly unsuccessful: Ranges
 }
 
+export type Parent = Omit<SettledJob, 'tasks'>
+
+export interface Resolved {
+  /** For the owner: the dependents that do not simply continue. */
+  readonly notices: readonly string[]
+  /** The IDs of the parents on which a new job could still wait. */
+  readonly listed: readonly number[]
+}
+
+/** The methods return the scheduler's error. */
+export interface ArrayPauses {
+  /** Unless this fails, no task that is pending afterward can start. */
+  begin(shell: NativeShell, id: number, signal: AbortSignal): Promise<string | undefined>
+  /** Deletes the tasks that have run elsewhere, and lets the others start. */
+  end(shell: NativeShell, away: NativeTarget, signal: AbortSignal): Promise<string | undefined>
+}
+
 /** [NATIVE-15] What the scheduler's record requests for some of a job's tasks. */
 export interface TaskRequest {
   /** Also if they are held. */
@@ -116,17 +133,20 @@ export interface NativeDialect {
   hidesJobs?(shell: NativeShell, signal: AbortSignal): Promise<boolean>
   /** Absent if a user cannot find out. */
   jobStart?(shell: NativeShell, signal: AbortSignal): Promise<JobStart>
-  /** Why the tasks of an array cannot have placeholders. */
-  readonly whyArraysStay?: string
-  /**
-   * [NATIVE-10] Returns the ID of an unfinished job that depends on this one. Present if `settle`
-   * cannot resolve dependencies.
-   */
-  dependentOf?(
+  /** [NATIVE-16] Replaces the holds of an array's tasks. */
+  readonly pauses?: ArrayPauses
+  /** [NATIVE-10] Applies the outcomes of one user's jobs to their dependents. It can be repeated. */
+  resolveDependents?(
+    shell: NativeShell,
+    parents: readonly Parent[],
+    signal: AbortSignal,
+  ): Promise<Resolved>
+  /** [NATIVE-10] Returns a dependent job to which the outcome could not be applied. */
+  unsafeDependent?(
     shell: NativeShell,
     job: NativeName,
     signal: AbortSignal,
-  ): Promise<string | undefined>
+  ): Promise<{ readonly id: string; readonly why: string } | undefined>
   /** [NATIVE-7] Releases the user's jobs that wait only for the start of a job that has left. */
   noteStarts?(
     shell: NativeShell,

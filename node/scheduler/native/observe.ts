@@ -21,6 +21,7 @@ import { run } from '../processes/exec.ts'
 import { refusalOf as slurmRefusal } from '../slurm/output.ts'
 import { gridEngineNative } from './grid-engine.ts'
 import { htcondorNative } from './htcondor.ts'
+import { lsfDependents } from './lsf-dependents.ts'
 import { lsfNative } from './lsf.ts'
 import type {
   ListedJob,
@@ -29,6 +30,8 @@ import type {
   NativeName,
   NativeShell,
 } from './native-dialect.ts'
+import { pbsDependents } from './pbs-dependents.ts'
+import { pbsPlaceholders } from './pbs-placeholders.ts'
 import { pbsNative } from './pbs.ts'
 import { withPositions } from './positions.ts'
 import { slurmRequests } from './slurm-request.ts'
@@ -46,9 +49,9 @@ interface NativeScheduler {
 const schedulers: Readonly<Record<NativeKind, NativeScheduler>> = {
   slurm: { dialect: { ...slurmNative, requests: slurmRequests }, refusalOf: slurmRefusal },
   'grid-engine': { dialect: gridEngineNative, refusalOf: gridEngineRefusal },
-  pbs: { dialect: pbsNative, refusalOf: pbsRefusal },
+  pbs: { dialect: { ...pbsNative, ...pbsPlaceholders, ...pbsDependents }, refusalOf: pbsRefusal },
   torque: { dialect: torqueNative, refusalOf: pbsRefusal },
-  lsf: { dialect: lsfNative, refusalOf: lsfRefusal },
+  lsf: { dialect: { ...lsfNative, ...lsfDependents }, refusalOf: lsfRefusal },
   htcondor: { dialect: htcondorNative, refusalOf: htcondorRefusal },
 }
 

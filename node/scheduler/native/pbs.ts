@@ -52,11 +52,10 @@ export const pbsNative: NativeDialect = {
     }
     return first
   },
-  whyArraysStay: 'PBS cannot hold single tasks of an array',
   async settings(shell, job, signal) {
     const names = ['walltime', 'select', 'ncpus', 'mem']
     return (await status(shell, [], [job], signal))
-      .filter(({ attributes }) => textAt(attributes, 'job_state') === 'Q')
+      .filter(({ attributes }) => /^[QBW]$/.test(textAt(attributes, 'job_state') ?? ''))
       .map(({ attributes }) =>
         names.map((name) => resourceAt(attributes, 'Resource_List', name)).join('|'),
       )
@@ -69,10 +68,6 @@ export const pbsNative: NativeDialect = {
           resourceAt(attributes, 'Resource_List', name),
         ),
       ),
-  },
-  async dependentOf(shell, job, signal) {
-    const [own] = await status(shell, [], [job], signal)
-    return dependentIn((own && textAt(own.attributes, 'depend')) ?? '')
   },
   settle: cancelPlaceholders,
 }
@@ -101,9 +96,11 @@ export function pbsRequest(
   }
 }
 
-const remainingName = 'array_indices_remaining'
+export const remainingName = 'array_indices_remaining'
+/** The start time of a placeholder, or of a paused array, is in this year. */
+export const deferredYear = '2068'
 
-async function status(
+export async function status(
   shell: NativeShell,
   options: readonly string[],
   jobs: readonly Pick<NativeName, 'id'>[],
@@ -154,6 +151,9 @@ export function pbsRow(row: BatchRow, attribute: (name: string) => string): List
   if (row.phase === 'exited' && row.exitCode === undefined) {
     return listedRow({ ...row, phase: 'cancelled' }, 0)
   }
+  // [NATIVE-16] The tasks of a paused array may still leave.
+  if (row.phase === 'queued' && row.positions && attribute('Execution_Time').endsWith(deferredYear))
+    return listedRow({ ...row, reason: 'paused here while tasks run at other sites' }, 0, 'ready')
   if (attribute('job_state') === 'W') return listedRow(row, 0, 'blocked')
   return listedRow(row, 0, row.reason === '' ? 'new' : 'ready')
 }

@@ -14,7 +14,7 @@ import type { ListedRow, NativeDialect, NativeName, NativeTarget } from './nativ
 
 /** Returns a dialect whose callers use only indices. */
 export function withPositions(dialect: NativeDialect): NativeDialect {
-  const { defer } = dialect
+  const { defer, pauses, resolveDependents } = dialect
   return {
     ...dialect,
     list: async (shell, jobs, signal) =>
@@ -23,6 +23,23 @@ export function withPositions(dialect: NativeDialect): NativeDialect {
       withIndices(jobs, await dialect.history(shell, jobs, signal)),
     control: (shell, command, signal) => dialect.control(shell, inScheduler(command), signal),
     settle: (shell, job, signal) => dialect.settle(shell, inScheduler(job), signal),
+    ...(pauses && {
+      pauses: {
+        ...pauses,
+        end: (shell, away, signal) => pauses.end(shell, inScheduler(away), signal),
+      },
+    }),
+    ...(resolveDependents && {
+      resolveDependents: (shell, parents, signal) =>
+        resolveDependents(
+          shell,
+          parents.map((one) => ({
+            ...one,
+            unsuccessful: inScheduler({ ...one, tasks: one.unsuccessful }).tasks,
+          })),
+          signal,
+        ),
+    }),
     ...(defer && { defer: (shell, target, ...rest) => defer(shell, inScheduler(target), ...rest) }),
   }
 }

@@ -65,17 +65,18 @@ export const torqueNative: NativeDialect = {
           ),
         ),
   },
-  async dependentOf(shell, job, signal) {
+  async unsafeDependent(shell, job, signal) {
+    const why = 'the scheduler would not learn the outcome from another site'
     // A dependency on an array is listed only in the job that waits.
     const parent = new RegExp(`:${job.id}(?!\\d)`)
     for (const one of await status(shell, selectionOf([job]), signal)) {
       const depend = valueAt(one, 'depend') ?? ''
       if (valueAt(one, 'job_state') === 'C') continue
       if (numberOf(one) !== job.id && parent.test(depend.replaceAll(/before[^,]*/g, ''))) {
-        return String(numberOf(one))
+        return { id: String(numberOf(one)), why }
       }
       const dependent = numberOf(one) === job.id ? dependentIn(depend) : undefined
-      if (dependent !== undefined) return dependent
+      if (dependent !== undefined) return { id: dependent, why }
     }
     return undefined
   },

@@ -177,6 +177,7 @@ for (const own of schedulers) {
     assert.equal(read(`slurm-${id}_9.out`), `9 ${firstTaskNumber! + 3}\n`)
   })
 
+  if (scheduler !== 'torque') continue
   t(`[NATIVE-10] ${scheduler}: only a job without dependents leaves`, async () => {
     const { machine, submit, until } = user
     machine.mayStart = () => false

@@ -34,6 +34,8 @@ export interface FakeTask {
   readonly index: number
   state: 'queued' | 'running' | 'suspended' | 'ended'
   held: boolean
+  /** It cannot start even if it is released. */
+  isDeferred?: boolean
   ending: Ending | undefined
   /** The scheduler's message about who terminated or held the task. */
   remark: string
@@ -61,10 +63,10 @@ export interface FakeRequest {
   readonly indexes: readonly number[]
   readonly array: boolean
   /** How many tasks may run at once. */
-  readonly limit: number | undefined
+  limit: number | undefined
   readonly held: boolean
   /** A job that must succeed first. */
-  readonly parent?: FakeJob | undefined
+  parent?: FakeJob | undefined
   /** The task's argv. The first element is the program. */
   readonly command: readonly string[] | ((task: FakeTask) => readonly string[])
   readonly environment: (task: FakeTask) => Readonly<Record<string, string>>
@@ -169,7 +171,8 @@ export class FakeMachine {
     for (const job of this.jobs.values()) {
       if (awaitsParent(job)) continue
       for (const task of job.tasks) {
-        if (task.state !== 'queued' || task.held || !this.mayStart(task)) continue
+        if (task.state !== 'queued' || task.held || task.isDeferred || !this.mayStart(task))
+          continue
         const running = job.tasks.filter(isActive).length
         if (job.limit !== undefined && running >= job.limit) break
         const node = this.nodes.find(

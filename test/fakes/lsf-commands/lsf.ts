@@ -95,6 +95,7 @@ export function lsf(machine: FakeMachine, settings: LsfSettings = {}): Dialect {
       return bjobs(machine, call, show(false))
     },
     bkill: (call) => each(machine, call, { '-s': 'value', '-r': 'flag', '-u': 'value' }, kill),
+    bmod: (call) => each(machine, call, { '-w': 'value', '-wn': 'flag', '-J': 'value' }, modify),
     bstop: (call) => each(machine, call, { '-u': 'value' }, stop),
     bresume: (call) => each(machine, call, { '-u': 'value' }, resume),
     brequeue: (call) => each(machine, call, { '-r': 'flag', '-e': 'flag', '-u': 'value' }, requeue),
@@ -291,6 +292,16 @@ function among(jobs: ReadonlyMap<number, FakeJob>, operand: string): Named | und
 
 /** Returns undefined if the action is impossible because the task has ended. */
 type Act = (machine: FakeMachine, task: FakeTask, options: Options) => string | undefined
+
+/** Supports the limit of an array, a dependency on the job's own end, and the removal of any. */
+const modify: Act = (machine, task, options) => {
+  if (task.state !== 'queued') return undefined
+  if (has(options, '-J')) task.job.limit = Number(valueOf(options, '-J')!.slice(1))
+  else task.isDeferred = valueOf(options, '-w') === `ended(${task.job.id})`
+  if (has(options, '-wn')) task.job.parent = undefined
+  machine.schedule()
+  return 'changed'
+}
 
 function each(
   machine: FakeMachine,

@@ -23,6 +23,7 @@ import {
   jobName,
   momCommand,
   parentOf,
+  qalter,
   lookUp,
 } from './pbs-jobs.ts'
 import {
@@ -53,6 +54,8 @@ export function openPbs(machine: FakeMachine, options: OpenPbsOptions): Dialect 
     qstat: (call) => qstat(machine, options, call),
     qselect: (call) => qselect(machine, options, call),
     qdel: (call) => qdel(machine, call),
+    qalter: (call) => qalter(machine, call),
+    qmgr: () => ({ stdout: 'Sched default\n    state = idle\n' }),
     qhold: (call) => holding(machine, call),
     qrls: (call) => holding(machine, call),
     qsig: (call) => qsig(machine, options, call),
@@ -299,6 +302,7 @@ function common(job: FakeJob): Record<string, unknown> {
     server: serverName,
     ctime: dateText(job.submittedMs),
     Hold_Types: 'n',
+    ...(job.tasks[0]!.isDeferred && { Execution_Time: 'Sun Jul  1 00:00:00 2068' }),
     Priority: 0,
     qtime: dateText(job.submittedMs),
     Rerunable: job.attributes['rerunable'] ?? 'True',
@@ -318,12 +322,13 @@ function showArray(job: FakeJob): Record<string, unknown> {
   const count = (state: FakeTask['state']): number =>
     job.tasks.filter((task) => task.state === state).length
   const waiting = job.tasks.filter((task) => task.state === 'queued').map(({ index }) => index)
+  const { isDeferred } = job.tasks[0]!
   const begun = waiting.length < job.tasks.length
   const held = job.tasks.some((task) => task.held)
   const failed = job.tasks.some((task) => task.exitCode !== 0 || task.signal !== 0)
   return {
     ...common(job),
-    job_state: isOver(job) ? 'F' : held ? 'H' : begun ? 'B' : 'Q',
+    job_state: isOver(job) ? 'F' : held ? 'H' : isDeferred ? 'W' : begun ? 'B' : 'Q',
     Hold_Types: held ? 'u' : 'n',
     substate: isOver(job) ? 92 : 70,
     array: 'True',

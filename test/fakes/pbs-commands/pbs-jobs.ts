@@ -2,6 +2,7 @@
 
 import {
   awaitsParent,
+  neverRan,
   type FakeJob,
   type FakeMachine,
   type FakeTask,
@@ -48,9 +49,12 @@ export function lookUp(machine: FakeMachine, id: string): readonly FakeTask[] | 
   return found.length === 0 ? undefined : found
 }
 
-/** Supports only `-W depend=afterok:ID`. */
+/** Supports only `-W depend=afterok:ID`. A deleted job in the history satisfies it. */
 export function parentOf(machine: FakeMachine, options: Options): FakeJob | undefined {
-  return machine.jobs.get(Number(/^depend=afterok:(\d+)/.exec(valueOf(options, 'W') ?? '')?.[1]))
+  const job = machine.jobs.get(
+    Number(/^depend=afterok:(\d+)/.exec(valueOf(options, 'W') ?? '')?.[1]),
+  )
+  return job && isOver(job) && job.tasks.every(neverRan) ? undefined : job
 }
 
 /** Returns the attribute `depend`, which both jobs of a dependency have. */
@@ -97,4 +101,18 @@ export function each(
     code = fault.code
   }
   return { stderr, code }
+}
+
+/** Supports `-a`, and the job's own dependency. */
+export function qalter(machine: FakeMachine, call: Call): Answer {
+  return each(machine, call, 'a:W:', (tasks, id, options) => {
+    if (/\[\d/.test(id)) return 15004
+    const [time, parent] = [valueOf(options, 'a'), parentOf(machine, options)]
+    if (time)
+      for (const task of tasks)
+        task.isDeferred = Number(time.slice(0, 4)) > new Date().getFullYear()
+    else tasks[0]!.job.parent = parent
+    machine.schedule()
+    return undefined
+  })
 }

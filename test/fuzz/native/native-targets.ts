@@ -8,8 +8,10 @@ import { commentWith, parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { parseJobs } from '../../../node/scheduler/lsf/job-blocks.ts'
 import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'
+import { lsfTerms } from '../../../node/scheduler/native/lsf-conditions.ts'
 import { lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
 import type { ListedRow } from '../../../node/scheduler/native/native-dialect.ts'
+import { pbsConditions } from '../../../node/scheduler/native/pbs-dependents.ts'
 import { dependentIn, pbsListed } from '../../../node/scheduler/native/pbs.ts'
 import { proxyStates } from '../../../node/scheduler/native/slurm-proxies.ts'
 import { parseHistory, parseLog, parseQueue } from '../../../node/scheduler/native/slurm.ts'
@@ -178,10 +180,13 @@ export const nativeTargets: readonly Target[] = [
       'afternotok:12_3?afterany:13+5?12',
       'aftercorr:12:14',
       'beforeok:13.s@s',
+      '(ended("a*") && 12[1-3]) && numdone(12,*)',
       'done(12[*]) && !exit("a*",>1)',
     ],
     check(input) {
       dependentIn(input)
+      pbsConditions(input, '13.s')
+      requireThat(!lsfTerms(input)?.some(({ job }) => job === ''), 'each term names a job')
       mayName(input, { id: 12, name: 'a' })
       const parent = { id: 12, unsuccessful: [[3, 3]] } as const
       const resolved = afterParent(input, parent)

@@ -106,3 +106,28 @@ t('[STAY-6] a job whose software is being listed keeps its copies, and is soon t
     }
   }
 })
+
+t('[NATIVE-16] a paused array is released only when no task is unfinished elsewhere', () => {
+  const array = (copies: object, work: object): Observation => ({
+    ...seen(copies, work),
+    plan: { ...plan, needsPause: true },
+  })
+  const [gate, rest] = [
+    { atGate: '0', isQueued: true },
+    { here: '1-3', ready: '1-3', away: '0' },
+  ]
+  const all = { here: '0-3', ready: '0-3' }
+  const left = array({}, { ...rest, unfinishedAway: 1 })
+  const { kinds, record } = follow({}, array(gate, all), { leave: [done, left] })
+  assert.equal([kinds, record.claim?.tasks], ['compare lock observe claim leave unlock', [[0, 3]]])
+  const resumed = follow(record, array({}, rest))
+  assert.equal([resumed.kinds, resumed.record.claim], ['lock report release unlock', { tasks }])
+
+  const declined = 'compare lock report unlock'
+  const late = array({ ...gate, atGate: '1' }, { ...rest, unfinishedAway: 1 })
+  assert.equal(follow(record, late, { report: [done, left] }, 2e6).kinds, declined)
+  assert.equal(
+    follow({}, array(gate, { ...all, running: 1 }), { report: [done, array({}, all)] }).kinds,
+    declined,
+  )
+})

@@ -7,7 +7,7 @@ import type { Action, Claim, HandOver, Outcome } from '../../../protocol/agent/h
 import { handOver } from '../../../protocol/agent/hand-over.ts'
 import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
-import { formatRanges, type Ranges } from '../../../protocol/base/ranges.ts'
+import { formatRanges, subtractRanges, type Ranges } from '../../../protocol/base/ranges.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { uncheckedIn } from '../../../protocol/machine/home/failures/file-check.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
@@ -113,11 +113,12 @@ export function startAgent(
     return turn && nativeJobsOf(turn, state.user, () => true, overflow !== undefined)
   }
   const step = (job: string, { record }: Tracked, listed: Listing, outcome?: Outcome) => {
-    const { throttle } = state.jobs.get(job)!
+    const { throttle, placeholder } = state.jobs.get(job)!
+    const needsPause = placeholder.resume !== undefined
     const seen = {
       isOpen: listed.open.includes(job),
       work: listed.work.find((one) => one.job === job),
-      plan: { beginEpochMs: 0, throttle, isUntried: false, isChanged: false },
+      plan: { beginEpochMs: 0, throttle, needsPause, isUntried: false, isChanged: false },
       isDelivered: true,
       outcome,
     }
@@ -262,8 +263,12 @@ export function startAgent(
         })
       case 'claim':
         return command(() => placeholder.claim(action.tasks), placeholder.claimMs?.())
+      case 'release': {
+        const { resume } = placeholder
+        const away = subtractRanges(state.claims.get(job)!.tasks, action.tasks)
+        return command(() => (resume ? resume(away) : placeholder.release(action.tasks)))
+      }
       case 'observe':
-      case 'release':
       case 'finish':
         return command(() => placeholder[action.kind](action.tasks))
       case 'throttle':

@@ -65,6 +65,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
   const verdicts = seededRandom(seed, 'verdicts')
   const natives = openNativeUsers(federation, {
     seed,
+    pausesArrays: seed % 3 === 0,
     loginNodes: random.between(1, 2),
     requestMs: () => (isFaulty() && random.bernoulli(100) ? random.int(90_000) : 5),
     uploadMs: () => random.int(random.bernoulli(100) ? 3 * minuteMs : 2_000),
@@ -293,7 +294,7 @@ function check(
         () => `task ${task} of ${name} ran at ${sites.join(' and ')}`,
       )
       requireThat(
-        state !== 'held' && state !== 'proxy',
+        state !== 'held' && state !== 'paused' && state !== 'proxy',
         'NATIVE-5',
         () =>
           `task ${task} of ${name} is still held: ${stateText(machine, id!, owner.overflow ? 0 : task)}`,

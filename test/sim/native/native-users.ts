@@ -33,6 +33,7 @@ interface Options extends Partial<
   readonly seed: number
   /** Each has an agent. */
   readonly loginNodes?: number
+  readonly pausesArrays?: boolean
 }
 
 export type NativeUsers = ReturnType<typeof openNativeUsers>
@@ -42,7 +43,7 @@ const withoutInputs = { place: 'home', inputs: '', inputs_bytes: 0 } as const
 
 export function openNativeUsers(federation: Federation, options: Options) {
   const { time, machines } = federation
-  const { seed, loginNodes = 1, ...more } = options
+  const { seed, loginNodes = 1, pausesArrays, ...more } = options
   const random = seededRandom(seed, 'native users')
   const startedAtHome: Started[] = []
   const users = new Map<string, NativeUser>()
@@ -133,7 +134,10 @@ export function openNativeUsers(federation: Federation, options: Options) {
     const current = new Set<string>()
     const own = homes[trace.site]!.submit(job.id, trace, throttle)
     const stored: StoredJob = {
-      placeholder: homes[trace.site]!.placeholderOf(own),
+      placeholder: {
+        ...homes[trace.site]!.placeholderOf(own),
+        ...(pausesArrays && trace.tasks && homes[trace.site]!.pausesOf(own)),
+      },
       throttle,
       current,
       snapshot: () => snapshotOf(trace, job.document.name, current),

@@ -15,6 +15,8 @@ export interface Placeholder {
   /** The time from a claim's effect until the agent sees it. */
   claimMs?(): number
   release(tasks: Ranges): void
+  /** [NATIVE-16] Replaces `release` if a claim pauses the entire array. */
+  resume?(away: Ranges): void
   throttle(tasks: number): void
   finish(tasks: Ranges): void
   /** The daemon has received a report of the agent. */
@@ -23,7 +25,7 @@ export interface Placeholder {
 }
 
 export interface OwnTask {
-  state: 'ready' | 'blocked' | 'held' | 'proxy' | 'running' | 'exited' | 'cancelled'
+  state: 'ready' | 'blocked' | 'held' | 'paused' | 'proxy' | 'running' | 'exited' | 'cancelled'
   dequeue?: (() => void) | undefined
   startedMs?: number
 }
@@ -75,7 +77,7 @@ export function openOwnJobs(
   const rowsOf = ({ tasks }: OwnJob): NativeRow[] =>
     tasks.map(({ state, startedMs }, task) => ({
       tasks: formatRanges([[task, task]]),
-      state: state === 'proxy' ? 'running' : state,
+      state: state === 'proxy' ? 'running' : state === 'paused' ? 'ready' : state,
       ...(startedMs !== undefined && { started_ms: startedMs }),
       ...(state === 'exited' && { exit_code: 0 }),
     }))
@@ -143,6 +145,23 @@ export function openOwnJobs(
       reported: () => report(job),
       close: () => void open.delete(job),
     }),
+    /** As in PBS, the commands apply to all pending tasks, except for a deletion. */
+    pausesOf(job: OwnJob): Partial<Placeholder> {
+      const all: Ranges = [[0, job.tasks.length - 1]]
+      return {
+        observe: (tasks) => inState(job, tasks, 'ready', 'paused'),
+        claim(tasks) {
+          change(job, inState(job, all, 'ready', 'blocked'), 'paused')
+          return inState(job, tasks, 'paused')
+        },
+        resume(away) {
+          change(job, inState(job, away, 'paused'), 'cancelled')
+          change(job, inState(job, all, 'paused'), 'blocked')
+        },
+        throttle: () => undefined,
+        finish: () => change(job, inState(job, all, 'paused'), 'cancelled'),
+      }
+    },
     startProxy: (job: OwnJob, tasks: Ranges) => change(job, inState(job, tasks, 'ready'), 'proxy'),
     /** `blocked` requeues the tasks. */
     endProxy: (job: OwnJob, tasks: Ranges, state: 'blocked' | 'exited') =>

@@ -88,7 +88,7 @@ t("[NATIVE-11] only resource requests are taken from the daemon's arguments", ()
 })
 
 t('[NATIVE-11] a begin time is rounded up, in the local time zone', () => {
-  const request = { name: 'a', beginEpochMs: new Date(2027, 0, 2, 3, 4, 5, 600).getTime() }
-  assert.match(ownArguments('pbs', request)!.join(' '), / -a 202701020304\.06$/)
-  assert.match(ownArguments('lsf', request)!.join(' '), / -b 2027:01:02:03:05$/)
+  const request = { name: 'a', beginEpochMs: new Date(2057, 0, 2, 3, 4, 5, 600).getTime() }
+  assert.match(ownArguments('pbs', request)!.join(' '), / -a 205701020304\.06$/)
+  assert.match(ownArguments('lsf', request)!.join(' '), / -b 2057:01:02:03:05$/)
 })
