@@ -15,6 +15,7 @@ export interface LsfJob {
   readonly user: string
   /** As in bjobs. From bhist, an unfinished job is `RUN` or `PEND`. */
   readonly state: string
+  readonly submitEpochMs: number
   readonly startEpochMs: number
   readonly endEpochMs: number
   readonly exitCode: number | undefined
@@ -72,6 +73,7 @@ function parseBlock(block: string, nowEpochMs: number): LsfJob | undefined {
     name: name.replace(/\[.*/s, ''),
     user,
     state: shown ?? (end ? (isDone ? 'DONE' : 'EXIT') : start ? 'RUN' : 'PEND'),
+    submitEpochMs: events[0]?.epochMs ?? 0,
     startEpochMs: start?.epochMs ?? 0,
     endEpochMs: end?.epochMs ?? 0,
     exitCode: isDone ? 0 : code ? Number(code) : signal ? 128 + Number(signal) : undefined,

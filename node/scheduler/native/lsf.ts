@@ -16,6 +16,8 @@ import {
 
 /** Another site could not start the job either. */
 const blockedReason = /dependency|specified start time|job array has reached/i
+/** [NATIVE-10] volclava ignores a new job's dependency until its next check, by default for a minute. */
+const uncheckedMsMax = 120_000
 
 export const lsfNative: NativeDialect = {
   environment: { LC_ALL: 'C', TZ: 'UTC', LSB_NTRIES: '1' },
@@ -63,6 +65,8 @@ export function lsfListed(jobs: readonly LsfJob[], nowEpochMs: number): ListedRo
     if (row.phase === 'exited' && row.exitCode === undefined) {
       return listedRow({ ...row, phase: 'lost', reason: 'failed; LSF reports no exit code' }, 1)
     }
+    if (job.dependency !== '' && nowEpochMs < job.submitEpochMs + uncheckedMsMax)
+      return listedRow(row, 1, 'blocked')
     const isNew = row.reason === '' || row.reason.startsWith('New job')
     return listedRow(row, 1, blockedReason.test(row.reason) ? 'blocked' : isNew ? 'new' : 'ready')
   })

@@ -134,7 +134,7 @@ export function departureSuite(
     const array = scheduler === 'pbs' ? own.array('1-4%3') : "-J 'a[1-4]%3'"
     const id = await user.submit(`echo ${index} >>part.${index}`, `${array} ${own.hold}`)
     await user.submitPlain('cat part.* >parts', own.after(id + own.whole))
-    await user.plain(`${own.release} ${id}${own.whole}`)
+    await user.plain(`${own.release} '${id}${own.whole || '[1-4]'}'`)
     assert.equal((await user.ended(id)).sites, ['other.example'])
     await user.drain()
     assert.equal(user.read('parts'), '1\n2\n3\n4\n')
@@ -173,7 +173,7 @@ export function departureSuite(
         await user.run(`cat logs/${id}.${scheduler === 'pbs' ? '*.OU' : 'out'}`),
         'text\n',
       )
-      const blocked = await user.submit('true', `-o taken ${own.hold}`)
+      const blocked = await user.submit('echo lost', `-o taken ${own.hold}`)
       await user.run('mkdir taken')
       await user.plain(`${own.release} ${blocked}`)
       const { native } = await user.until(blocked, (detail) => detail.native?.staysBecause)

@@ -92,3 +92,17 @@ t('[NATIVE-11] a begin time is rounded up, in the local time zone', () => {
   assert.match(ownArguments('pbs', request)!.join(' '), / -a 205701020304\.06$/)
   assert.match(ownArguments('lsf', request)!.join(' '), / -b 2057:01:02:03:05$/)
 })
+
+t('[NATIVE-10] a new LSF job with a dependency is not taken for ready', () => {
+  const now = Date.parse('2027-01-02T14:00:30Z')
+  const jobs = parseJobs(
+    'Job <7>, User <ann>, Status <PEND>\n' +
+      'Sat Jan  2 14:00:00: Submitted from host <h>, Dependency Condition <done(2)>;\n' +
+      ' PENDING REASONS:\n Job slot limit reached: 1 host;\n',
+    now,
+  )
+  assert.equal(
+    [now, now + 120_000].map((at) => lsfListed(jobs, at)[0]!.row.state),
+    ['blocked', 'ready'],
+  )
+})
