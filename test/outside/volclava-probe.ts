@@ -52,7 +52,7 @@ t('admin probe passes, although the daemon lacks the profile and the unit is GB'
   for (const heading of ['Job accounts', 'Create the site', lsfHeading])
     await terminal.follow(heading)
   await terminal.run('root', 'gridnode init --config /etc/gridnode/gridnode.toml --found trial')
-  await terminal.run('gridnode', 'gridnode start --wait')
+  await terminal.run('gridnode', 'gridnode start --wait >daemon.log 2>&1')
   ctx.after(() => terminal.run('gridnode', 'gridnode stop'))
   assert.match(await terminal.run('gridnode', 'gridnode admin probe --json'), /"state": ?"passed"/)
 })

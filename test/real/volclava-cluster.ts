@@ -105,6 +105,8 @@ function configuration(
       'LSB_SBD_PORT=6325',
       'LSF_AUTH=eauth',
       'LSB_MAILPROG=/bin/true',
+      // As in the installed lsf.conf. Without it, sbatchd waits for pim at each event of a job.
+      'LSF_PIM_SLEEPTIME_UPDATE=y',
       ...conf,
     ],
     'lsf.shared': [
