@@ -365,9 +365,7 @@ function resourceArguments(
     '-R',
     parts.join('+'),
     ...(hosts.length > 0 ? ['-m', hosts.join(' ')] : []),
-    ...(memoryBytesMax > 0
-      ? ['-M', memoryLimit(Math.ceil(memoryBytesMax / mebibyte), config, site)]
-      : []),
+    ...(memoryBytesMax > 0 ? ['-M', memoryLimit(Math.ceil(memoryBytesMax / mebibyte), site)] : []),
     ...(gpus > 0 ? ['-gpu', `num=${gpus}`] : []),
   ]
 }
