@@ -226,9 +226,10 @@ export function isUnreachable(message: string): boolean {
  */
 export function refusalOf(stderr: string): SubmitRefusal | undefined {
   const words = stderr.trim().replaceAll('\n', '; ')
-  const isRejection = /not submitted|illegal option|invalid syntax|bad (argument|syntax)/i.test(
-    words,
-  )
+  const isRejection =
+    /not submitted|illegal option|option cannot have|invalid syntax|bad (argument|syntax)/i.test(
+      words,
+    )
   if (!isRejection || isUnreachable(words)) return undefined
   if (/no such queue/i.test(words)) return { reason: 'queueUnknown', words }
   if (/too many processors|hard limit|cannot exceed/i.test(words)) {

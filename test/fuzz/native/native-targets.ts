@@ -6,7 +6,7 @@ import { sbatchArguments } from '../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
 import { commentWith, parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { SchedulerFailure } from '../../../node/scheduler/driver.ts'
-import { parseJobs } from '../../../node/scheduler/lsf/job-blocks.ts'
+import { parseJobs as parseLsfJobs } from '../../../node/scheduler/lsf/job-blocks.ts'
 import { htcondorListed } from '../../../node/scheduler/native/htcondor.ts'
 import { lsfTerms } from '../../../node/scheduler/native/lsf-conditions.ts'
 import { lsfListed, mayName } from '../../../node/scheduler/native/lsf.ts'
@@ -97,7 +97,7 @@ export const nativeTargets: readonly Target[] = [
       fixture('lsf/bhist-10.1.txt'),
       ...fixture('lsf/volclava-2.2.txt').split(/^-{78}$/m),
     ],
-    (input) => lsfListed(parseJobs(input, now), now),
+    (input) => lsfListed(parseLsfJobs(input, now), now),
   ),
   listing(
     'HTCondor',

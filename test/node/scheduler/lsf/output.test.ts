@@ -221,6 +221,8 @@ t('parses job ids and sizes', () => {
 })
 
 t('distinguishes a rejection by bsub from an unreachable LSF daemon', () => {
+  // volclava's response to -rn.
+  assert.equal(refusalOf('bsub: option cannot have an argument -- r')?.reason, 'refused')
   const reasons = [...messages('lsf', 'errors-10.1.txt')]
     .filter(([command]) => command.startsWith('bsub'))
     .map(([, words]) => refusalOf(words)?.reason)
