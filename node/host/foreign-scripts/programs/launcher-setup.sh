@@ -54,11 +54,12 @@ named() {
     *) printf %s "$gn_path" ;;
   esac
 }
-if [ -n "$GN_STEP" ]; then
-  unset GN_STEP
+# A variable would also reach the `srun --version` that the mpiexec of Open MPI 5 runs.
+if [ "$1" = gridnode-rank ]; then
+  shift
   one "${OMPI_COMM_WORLD_RANK:-${PMI_RANK:-${PMIX_RANK:-0}}}" "$@"
 fi
 gn=${0%/bin/*}
 # Records this process, so that signals can be sent to all steps.
-echo $$ >>"$gn/steps"
+[ "$1" = --version ] || echo $$ >>"$gn/steps"
 GN_TASKS= GN_PROGRAMS= GN_GPUS= GN_SHARE= GN_IN= GN_OUT= GN_ERR= gn_mode= mpi= nodes=

@@ -32,12 +32,12 @@ export GN_INDEX GN_TASKS GN_PROGRAMS GN_GPUS GN_SHARE GN_IN GN_OUT GN_ERR
 [ "$GN_TASKS" -gt 1 ] || one 0 "$@"
 if [ "$mpi" != none ] && command -v mpiexec >/dev/null 2>&1; then
   # Several steps may run concurrently, each with the process count that it requests.
-  export GN_STEP=yes OMPI_MCA_rmaps_base_oversubscribe=true \
+  export OMPI_MCA_rmaps_base_oversubscribe=true \
     OMPI_MCA_hwloc_base_binding_policy=none PRTE_MCA_hwloc_default_binding_policy=none \
     PRTE_MCA_rmaps_default_mapping_policy=:oversubscribe
   [ "$(id -u)" -gt 0 ] || export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1
   eval "$gn_restore"
-  exec mpiexec -n "$GN_TASKS" "$0" "$@"
+  exec mpiexec -n "$GN_TASKS" "$0" gridnode-rank "$@"
 fi
 tasks=
 # shellcheck disable=SC2064 # Each trap needs the signal of its iteration.
