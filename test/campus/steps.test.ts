@@ -51,6 +51,7 @@ test -s job.sh-$SLURM_ARRAY_JOB_ID"_07-$SLURM_JOB_ID-ada-0%"
 greet() { echo "$SLURM_JOB_ID $SLURM_ARRAY_TASK_ID"; }; export -f greet
 [ "$(srun -N1 -n1 bash -c greet)" = "$SLURM_JOB_ID 7" ]
 srun -N1 -n1 srun --overlap -N1 -n1 cat input >nested
+[ "$(TMPDIR=$PWD/sub srun -N1 -n1 printenv TMPDIR)" = "$PWD/sub" ]
 srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
 `,
     })

@@ -3,6 +3,7 @@
 // task's view and with its own job id. The program enters the view and restores the job's id
 // [VAR-5].
 
+import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { viewProgram } from '../../scheduler/batch/view.ts'
 import { readProgram } from '../../system/program-file.ts'
@@ -13,7 +14,8 @@ export const execFunction = readProgram('./programs/exec-command.sh', import.met
 export const patternFunction = readProgram('./programs/file-pattern.sh', import.meta.url)
 
 /** Its header sets the other parameters of step.sh. */
-export const stepProgram = `gn_view_program=${quotedWord(viewProgram)}
+export const stepProgram = `gn_roots=${rootsDirectory}
+gn_view_program=${quotedWord(viewProgram)}
 ${execFunction}
 ${readProgram('./programs/step.sh', import.meta.url)}
 `

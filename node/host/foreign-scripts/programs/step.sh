@@ -1,6 +1,6 @@
 # The body of `.gridnode/step` (step.ts). It follows exec-command.sh.
 #
-# Parameters: `gn_shell`, `gn_seen`, `gn_real`, `gn_view_program` and the function `gn_identity`.
+# Parameters: `gn_shell`, `gn_seen`, `gn_real`, `gn_roots`, `gn_view_program` and the function `gn_identity`.
 # shellcheck shell=sh
 
 if [ "$1" = --entered ]; then
@@ -9,6 +9,10 @@ if [ "$1" = --entered ]; then
   unset GRIDNODE_STEP_LOCK GRIDNODE_STEP_FIRST GRIDNODE_USERNS_FD
 elif [ "$gn_seen" != "$gn_real" ]; then
   cd "$gn_real" || exit 126
+  case $TMPDIR/ in
+    "$gn_real/$gn_roots"/*) TMPDIR=${TMPDIR#"$gn_real/$gn_roots"} ;;
+    "$gn_real"/*) TMPDIR=$gn_seen${TMPDIR#"$gn_real"} ;;
+  esac
   gn_path=$PATH PATH=$GRIDNODE_HOST_PATH
   # The processes of a step on one node share a user namespace. Otherwise the kernel does not let
   # them read each other's memory, which MPI libraries do. The first process creates the namespace.

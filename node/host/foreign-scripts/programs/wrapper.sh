@@ -130,4 +130,6 @@ while [ $# -gt 0 ]; do
   esac
   [ $# -eq 0 ] || shift
 done
+# slurmstepd replaces a TMPDIR that it cannot create outside the view. step.sh restores the path.
+[ "${TMPDIR:+$gn_name}" != srun ] || { gn_outside "$TMPDIR"; TMPDIR=$gn_path; }
 eval "exec \"\$gn_program\" $gn_call"

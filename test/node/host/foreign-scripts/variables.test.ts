@@ -301,6 +301,14 @@ const pbsTask = (ctx: Context, lines: string, more: Partial<JobDocument> = {}): 
 
 const sorted = (text: string): string[] => text.trim().split('\n').toSorted()
 
+t('[VAR-2] without Slurm, the mpiexec that srun starts can query its version', (ctx) => {
+  const bin = ctx.tmp()
+  const mpiexec = '#!/bin/sh\nsrun --version; shift 2; PMI_RANK=1 exec "$@"\n'
+  writeFileSync(join(bin, 'mpiexec'), mpiexec, { mode: 0o700 })
+  const { out, err } = slurmTask(ctx, 'srun printenv SLURM_PROCID', {}, bin)
+  assert.equal([out, err], ['slurm 22.05.0-gridnode\n1\n', ''])
+})
+
 t('[VAR-2] without Slurm, srun expands the symbols of file names', (ctx) => {
   const { code, directory } = slurmTask(
     ctx,
