@@ -38,7 +38,7 @@ function restoreSignals(title: string): string {
   const mask = Object.values(signalNumbers).reduce((sum, number) => sum + 2 ** (number - 1), 0)
   const attempts = restoringArguments(Object.keys(signalNumbers)).map(
     (argv) => `restart() { $gn_how ${argv.map(quotedWord).join(' ')} "$@"; }
-  gn_how=; restart true 2>/dev/null && gn_how=exec && restart /bin/sh "$0" "$@"`,
+  gn_how=; restart true 2>/dev/null && gn_how='exec' && restart /bin/sh "$0" "$@"`,
   )
   return `must_restart() {
   read -r line </proc/$$/stat && set -- \${line##*) } && [ $((\${31} & ${mask})) -ne 0 ] &&

@@ -37,6 +37,8 @@ t(
     const nobody = ['setpriv', '--reuid=65534', '--regid=65534', '--clear-groups', '--']
     const users = process.getuid?.() === 0 ? [[], nobody] : [[]]
     for (const user of users) {
+      // A task directory belongs to one account.
+      spawnSync('rm', ['-rf', join(work!, '.gridnode')])
       const paths = [there!, join(folder, 'not', 'there'), join(closed!, 'in'), '/not-here/at/all']
       for (const path of paths) {
         const script = `pwd && cat ${folder}/beside && echo made >here && cat ${path}/here && exit 7`
