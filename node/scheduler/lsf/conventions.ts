@@ -19,12 +19,9 @@ export async function readConventions(
   env: Readonly<Record<string, string | undefined>>,
   signal: AbortSignal,
 ): Promise<Conventions> {
-  const output = async (...argv: readonly string[]): Promise<string> => {
-    const result = await shell.run({ argv }, signal)
-    if (result.code !== 0) throw failure(argv[0]!, result)
-    return result.stdout
-  }
-  const version = await output('lsid')
+  const identity = await shell.run({ argv: ['lsid'] }, signal)
+  if (identity.code !== 0) throw failure('lsid', identity)
+  const version = identity.stdout
   if (/^openlava/im.test(version)) {
     return { product: 'openlava', unitBytes: mebibyte, isPerTask: undefined }
   }
@@ -35,7 +32,8 @@ export async function readConventions(
   const power = 'KMGTPE'.indexOf((units && units.at(-1)?.[1]?.toUpperCase()) || 'M') + 1
   // volclava reads KB, like any unit that it does not know, as MB.
   const used = product === 'volclava' ? Math.max(2, power) : power
-  const parameters = await output('bparams', product === 'ibm' ? '-a' : '-l')
+  const argv = ['bparams', product === 'ibm' ? '-a' : '-l']
+  const { stdout: parameters } = await shell.run({ argv }, signal)
   // Before version 9.1.3, the parameter ended in _SLOT.
   const values = [...parameters.matchAll(/\bRESOURCE_RESERVE_PER_(?:TASK|SLOT) *= *(\w?)/g)]
   return {

@@ -39,7 +39,14 @@ import {
 import type { RunResult } from '../processes/exec.ts'
 import { memoryLimit, readConventions, reservedMemory, type Conventions } from './conventions.ts'
 import { rowOf, type LsfJob } from './job-blocks.ts'
-import { failure, pastJobs, readJobIds, readJobs, withTerminations } from './job-queries.ts'
+import {
+  confirmedJobs,
+  failure,
+  pastJobs,
+  readJobIds,
+  readJobs,
+  withTerminations,
+} from './job-queries.ts'
 import {
   hostGroupsOf,
   hostsOf,
@@ -127,14 +134,19 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
         '-a',
         '-u',
         users.length === 1 ? (users[0] ?? 'all') : 'all',
-        ...(onlyTag === undefined && jobs.length > 0
-          ? jobs.map(({ jobId }) => jobId)
-          : ['-J', jobNameOf(onlyTag ?? '*')]),
+        // mbatchd filters by name. With several IDs alone, it would send all jobs of the cluster.
+        '-J',
+        jobNameOf(onlyTag ?? '*'),
+        ...(onlyTag === undefined ? jobs.map(({ jobId }) => jobId) : []),
       ],
     }),
     readRows: (result) => rowsOf(readJobs(result), config, site),
     completeRows: async (shell, result, signal) =>
-      rowsOf(await withTerminations(shell, readJobs(result), signal), config, site),
+      rowsOf(
+        await withTerminations(shell, await confirmedJobs(shell, result, signal), signal),
+        config,
+        site,
+      ),
     async queryAccounting(shell, missing, signal) {
       const ids = missing.map(({ jobId }) => jobId)
       return rowsOf(await pastJobs(shell, ids, signal), config, site)
@@ -163,14 +175,15 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
 function rowsOf(
   jobs: readonly LsfJob[],
   { memoryEnforced = false }: LsfConfig,
-  { product }: Conventions,
+  site: Conventions,
 ): BatchRow[] {
+  const isKnownIbm = site !== ibmDefaults && site.product === 'ibm'
   return jobs.flatMap((job) => {
     const tag = tagOfName(job.name)
     if (tag === undefined) return []
     const row = { ...rowOf(job, tag, clock.now(), memoryEnforced), startEpochMs: 0, endEpochMs: 0 }
     // [LSF-5] Without an exit code, the task's record decides.
-    return product !== 'ibm' && job.state === 'DONE' ? { ...row, exitCode: undefined } : row
+    return !isKnownIbm && job.state === 'DONE' ? { ...row, exitCode: undefined } : row
   })
 }
 

@@ -12,6 +12,7 @@ type Shell = Pick<BatchShell, 'run'>
 
 /** bhist searches only the current event log by default. */
 const eventLogsMax = 10
+const repeatedIdsMax = 500
 const terminationsMax = 100_000
 /** bhist reads entire event logs, so each exit is looked up once. */
 const terminations = new WeakMap<Shell, Map<string, string>>()
@@ -29,7 +30,34 @@ export async function listJobs(
   selection: readonly string[],
   signal: AbortSignal,
 ): Promise<LsfJob[]> {
-  return readJobs(await shell.run({ argv: ['bjobs', '-UF', ...selection] }, signal))
+  const result = await shell.run({ argv: ['bjobs', '-UF', ...selection] }, signal)
+  return await confirmedJobs(shell, result, signal)
+}
+
+export async function confirmedJobs(
+  shell: Shell,
+  result: RunResult,
+  signal: AbortSignal,
+): Promise<LsfJob[]> {
+  return await withoutImitations(readJobs(result), async (id) =>
+    readJobs(await shell.run({ argv: ['bjobs', '-UF', '-a', '-u', 'all', id] }, signal)),
+  )
+}
+
+/** [LSF-4] A job's text can imitate the block of another job, which is then queried alone. */
+async function withoutImitations(
+  jobs: readonly LsfJob[],
+  query: (id: string) => Promise<LsfJob[]>,
+): Promise<LsfJob[]> {
+  const repeated = new Set(
+    [...Map.groupBy(jobs, operandOf).values()].flatMap((same) => same[1]?.id ?? []),
+  )
+  if (repeated.size > repeatedIdsMax) {
+    throw new SchedulerFailure('malformed', `LSF lists ${repeated.size} jobs more than once`)
+  }
+  let found = jobs.filter(({ id }) => !repeated.has(id))
+  for (const id of repeated) found = found.concat((await query(id)).filter((job) => job.id === id))
+  return found
 }
 
 /** Reads the result of `bjobs -UF`, in which one unknown ID sets the exit code. */
@@ -42,10 +70,7 @@ export function readJobs(result: RunResult): LsfJob[] {
     if (result.code !== 0 && !isQuiet) throw failure('bjobs', { ...result, stdout: '' })
     if (jobs.length === 0) throw unreadable('bjobs', result.stdout)
   }
-  // [LSF-4] A job's name or command can imitate the block of another job.
-  return [...Map.groupBy(jobs, operandOf).values()].flatMap((same) =>
-    same.length === 1 ? same : (same.find(({ state }) => !/^(DONE|EXIT)$/.test(state)) ?? []),
-  )
+  return jobs
 }
 
 /** [LSF-4] Includes a job whose name has made its own block unreadable. */
@@ -60,10 +85,13 @@ export async function pastJobs(
   ids: readonly string[],
   signal: AbortSignal,
 ): Promise<LsfJob[]> {
-  const argv = ['bhist', '-l', '-a', '-u', 'all', '-n', String(eventLogsMax), ...new Set(ids)]
-  const result = await shell.run({ argv }, signal)
-  if (result.code !== 0 && isUnreachable(result.stderr)) throw failure('bhist', result)
-  return parseJobs(result.stdout, clock.now())
+  const query = async (...some: readonly string[]): Promise<LsfJob[]> => {
+    const argv = ['bhist', '-l', '-a', '-u', 'all', '-n', String(eventLogsMax), ...some]
+    const result = await shell.run({ argv }, signal)
+    if (result.code !== 0 && isUnreachable(result.stderr)) throw failure('bhist', result)
+    return parseJobs(result.stdout, clock.now())
+  }
+  return await withoutImitations(await query(...new Set(ids)), query)
 }
 
 /** [LSF-2] Adds the termination reasons that bjobs omits. One of them is a requeue. */

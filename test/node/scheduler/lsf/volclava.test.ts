@@ -11,7 +11,7 @@ import {
   requeueMsMax,
   rowOf,
 } from '../../../../node/scheduler/lsf/job-blocks.ts'
-import { readJobs, withTerminations } from '../../../../node/scheduler/lsf/job-queries.ts'
+import { listJobs, readJobs, withTerminations } from '../../../../node/scheduler/lsf/job-queries.ts'
 import { lsfRequestOf } from '../../../../node/scheduler/native/lsf-request.ts'
 import { messages } from '../../../fixtures/said.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
@@ -117,12 +117,15 @@ t('[LSF-2] the EXIT of a requeued job is not its end', async () => {
   )
 })
 
-t('[LSF-4] a second block does not end a job, and unknown output is a failure', () => {
+t('[LSF-4] a second block does not end a job, and unknown output is a failure', async () => {
   const stdout = `Job <2>, User <ann>, Status <DONE>\nJob <3>, User <ann>, Status <DONE>\n${listing.stdout}`
-  const jobs = readJobs({ ...listing, stdout }).filter(({ id }) => id === '2' || id === '3')
+  const shell = batchShell({}, {}, async (argv) =>
+    argv.length > 2 ? listing : { ...listing, stdout },
+  )
+  const jobs = (await listJobs(shell, [], never)).filter(({ id }) => id === '2' || id === '3')
   assert.equal(
     jobs.map(({ state }) => state),
-    ['RUN'],
+    ['RUN', 'EXIT'],
   )
   assert.equal(readJobs(resultOf('bjobs -a -UF -J gn-*')), [])
   assert.throws(() => readJobs({ ...listing, stdout: 'JOBID USER\n' }), /cannot parse/)
