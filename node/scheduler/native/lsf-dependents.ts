@@ -1,7 +1,7 @@
 // [NATIVE-4] [NATIVE-10] Modifies the owner's LSF jobs: placeholders, and the jobs that depend on them.
 
-import { formatRanges, rangesOf } from '../../../protocol/base/ranges.ts'
-import type { LsfJob } from '../lsf/job-blocks.ts'
+import { formatRanges, rangesHave, rangesOf } from '../../../protocol/base/ranges.ts'
+import { operandOf, type LsfJob } from '../lsf/job-blocks.ts'
 import { failure, listJobs } from '../lsf/job-queries.ts'
 import { isUnreachable } from '../lsf/output.ts'
 import {
@@ -145,9 +145,23 @@ async function apply(
     text === undefined || text === dependency
       ? undefined
       : await errorOf(shell, ['bmod', ...(text ? ['-w', text] : ['-wn']), name], signal)
+  // A job whose conditions are met cannot start too early, so it needs no hold. The next round retries.
+  if (text === '' && error !== undefined) {
+    const waits = (await listJobs(shell, [id], signal)).some(isPending)
+    return waits ? `may never start: ${cause} (${error})` : undefined
+  }
   if (text === undefined || error !== undefined) {
     const unheld =
       first.state === 'PEND' ? await errorOf(shell, ['bstop', name], signal) : undefined
+    const now = (await listJobs(shell, [id], signal)).filter((one) =>
+      rangesHave(tasks ?? [[0, 0]], one.index),
+    )
+    // It may have started since it was listed, and bstop has then suspended it.
+    for (const started of first.state === 'PEND' ? now.filter((one) => !isPending(one)) : []) {
+      const refusal = await errorOf(shell, ['bresume', operandOf(started)], signal)
+      if (refusal) return `may be suspended; run bresume '${name}' (${refusal})`
+    }
+    if (!now.some(isPending)) return undefined
     const state = unheld ? `may start wrongly or never (${unheld})` : 'is held'
     return `${state}: ${cause}${error ? ` (${error})` : ''}; correct that with bmod -w, and run bresume`
   }
