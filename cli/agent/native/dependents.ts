@@ -11,8 +11,7 @@ import { expiredJobs, openRecords } from '../../results/records.ts'
 import type { Duty } from '../duty.ts'
 import type { Custody } from './actions.ts'
 
-/** With `isPartial`, tasks remain at the home, and only the failures are final. */
-type Parent = Omit<SettledParent, 'epochMs'> & { readonly isPartial?: boolean }
+type Parent = Omit<SettledParent, 'epochMs'>
 
 const watchMsMax = 7 * dayMs
 const [pauseMsMin, pauseMsMax] = [5_000, 60_000]
@@ -48,7 +47,7 @@ export async function resolveDependents(
   const { notices, listed } = await dialect.resolveDependents(shell, [...earlier, ...added], signal)
   notify(context, ...notices)
   for (const { id } of earlier) if (!listed.includes(id)) settled.remove(String(id))
-  for (const one of added) if (!one.isPartial) settled.put(String(one.id), { ...one, epochMs })
+  for (const one of added) settled.put(String(one.id), { ...one, epochMs })
 }
 
 export function lateDependentsDuty(context: Context, custody: Custody): Duty {

@@ -86,12 +86,10 @@ export function heldJob(
     },
     async resume(away, { unsuccessful }) {
       if (unsuccessful.length > 0) {
-        await resolveDependents(context, scheduler, [
-          { id, user, taskIndices, unsuccessful, isPartial: true },
-        ])
+        await resolveDependents(context, scheduler, [{ id, user, taskIndices, unsuccessful }])
         notify(
           context,
-          `tasks ${formatRanges(unsuccessful)} of job ${id} have not succeeded at other sites; the scheduler ignores that for afternotok, and for a later afterok of its own command`,
+          `tasks ${formatRanges(unsuccessful)} of job ${id} have not succeeded at other sites; the scheduler ignores that for afternotok`,
         )
       }
       const error = await dialect.pauses!.end(shell, targetOf(away), signal)

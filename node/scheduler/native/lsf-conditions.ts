@@ -14,13 +14,19 @@ export interface Term {
   readonly indices: string
 }
 
-export type Element = Pick<LsfJob, 'id' | 'index' | 'name' | 'user' | 'state' | 'pendingReason'>
+export type Element = Pick<
+  LsfJob,
+  'id' | 'index' | 'name' | 'user' | 'state' | 'pendingReason' | 'submitEpochMs'
+>
 
 export interface Known {
   /** The elements of each job that LSF lists, in the order of their indices. */
   readonly jobs: ReadonlyMap<string, readonly Element[]>
   /** The unsuccessful tasks of each job that has left and ended. */
   readonly outcomes: ReadonlyMap<string, Ranges>
+  /** The jobs that only bhist has, and shows as finished. */
+  readonly purged: ReadonlySet<string>
+  readonly nowEpochMs: number
   /** JOB_DEP_LAST_SUB: a name without a wildcard selects only the latest job. */
   readonly isLastOnly: boolean
 }
@@ -31,6 +37,8 @@ export type Verdict =
   | { readonly kind: 'never'; readonly term: string; readonly replacement?: string }
   | { readonly kind: 'unknown' }
 
+/** Longer than the pause between two of the agent's checks. */
+const recentMsMax = 120_000
 const termPattern =
   /^[( ]*(?:(done|exit|ended|started|post_done) ?\( ?)?(?:"([^"]+)"|'([^']+)'|([\w.*/:+@-]+(?:\[[^\]]*\])?))[) ]*$/
 
@@ -63,6 +71,11 @@ export function idsOf({ job, isName }: Term, dependent: Element, known: Known): 
   return known.isLastOnly && !job.includes('*') ? ids.slice(-1) : ids
 }
 
+/** The names in a new job's dependency still select what they did at its submission. */
+export function isRecent({ submitEpochMs }: Element, { nowEpochMs }: Known): boolean {
+  return nowEpochMs < submitEpochMs + recentMsMax
+}
+
 export function isInvalid({ pendingReason }: Element): boolean {
   return /invalid or never satisfied/i.test(pendingReason)
 }
@@ -72,9 +85,12 @@ export function verdictOn(terms: readonly Term[], dependent: Element, known: Kno
   const remaining: string[] = []
   for (const term of terms) {
     const ids = idsOf(term, dependent, known)
-    // LSF has purged the job. A condition that it did not meet shows in the pending reason.
-    if (ids.length === 0 && !/dependency condition not satisfied/i.test(dependent.pendingReason))
-      return { kind: 'unknown' }
+    // A condition that a purged job did not meet shows only in the pending reason.
+    const isOpen = /dependency condition not satisfied/i.test(dependent.pendingReason)
+    const isCertain = term.isName
+      ? ids.length > 0 && (isOpen || isRecent(dependent, known))
+      : ids.length > 0 || (isOpen && known.purged.has(term.job))
+    if (!isCertain) return { kind: 'unknown' }
     for (const id of ids) {
       const text = `${term.kind}(${id}${term.indices && `[${term.indices}]`})`
       const unsuccessful = known.outcomes.get(id)

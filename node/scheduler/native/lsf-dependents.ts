@@ -1,12 +1,14 @@
 // [NATIVE-4] [NATIVE-10] Modifies the owner's LSF jobs: placeholders, and the jobs that depend on them.
 
 import { formatRanges, rangesHave, rangesOf } from '../../../protocol/base/ranges.ts'
+import { clock } from '../../system/clock.ts'
 import { operandOf, type LsfJob } from '../lsf/job-blocks.ts'
-import { failure, listJobs } from '../lsf/job-queries.ts'
+import { failure, listJobs, pastJobs } from '../lsf/job-queries.ts'
 import { isUnreachable } from '../lsf/output.ts'
 import {
   idsOf,
   isInvalid,
+  isRecent,
   lsfTerms,
   verdictOn,
   type Known,
@@ -37,9 +39,12 @@ export const lsfDependents = {
         job.id !== String(id) &&
         isPending(job) &&
         mayName(job.dependency, { id, name }) &&
-        !lsfTerms(job.dependency)?.every(({ kind }) => kind !== 'started'),
+        !lsfTerms(job.dependency)?.every(
+          ({ kind, isName }, _, terms) => kind !== 'started' && (!isName || terms.length === 1),
+        ),
     )
-    const why = 'a run at another site can satisfy only done, exit and ended, joined by &&'
+    const why =
+      'a run at another site can satisfy only done, exit and ended, of one name or of IDs joined by &&'
     return found && { id: found.id, why }
   },
   async resolveDependents(shell, parents, signal) {
@@ -86,7 +91,13 @@ async function knownOf(
   const current = parents.filter(
     ({ id }) => own.has(String(id)) && jobs.get(String(id))!.some(isUnrun),
   )
+  const unlisted = [...missing].filter((id) => !jobs.has(id))
+  const past = unlisted.length > 0 ? await pastJobs(shell, unlisted, signal) : []
+  const purged = new Set(past.map(({ id }) => id))
+  for (const { id, state } of past) if (state !== 'DONE' && state !== 'EXIT') purged.delete(id)
   return {
+    purged,
+    nowEpochMs: clock.now(),
     jobs,
     outcomes: new Map(current.map(({ id, unsuccessful }) => [String(id), unsuccessful])),
     isLastOnly: /\bJOB_DEP_LAST_SUB *= *[1Yy]/.test(parameters),
@@ -113,6 +124,8 @@ function verdictsOn(same: readonly LsfJob[], known: Known): [Verdict, readonly L
     ),
   )
   if (!isAffected) return []
+  if (isInvalid(first) && !isRecent(first, known) && terms.some(({ isName }) => isName))
+    return [[{ kind: 'never', term: first.dependency }, same]]
   const groups = terms.some(({ indices }) => indices === '*')
     ? [...Map.groupBy(same, (one) => JSON.stringify(verdictOn(terms, one, known))).values()]
     : [same]

@@ -65,8 +65,10 @@ export function lsfListed(jobs: readonly LsfJob[], nowEpochMs: number): ListedRo
     if (row.phase === 'exited' && row.exitCode === undefined) {
       return listedRow({ ...row, phase: 'lost', reason: 'failed; LSF reports no exit code' }, 1)
     }
-    if (job.dependency !== '' && nowEpochMs < job.submitEpochMs + uncheckedMsMax)
-      return listedRow(row, 1, 'blocked')
+    // After a change of the job, the reason is only that it awaits scheduling.
+    const isUnchecked =
+      nowEpochMs < job.submitEpochMs + uncheckedMsMax || /^$|schedul|requeue/i.test(row.reason)
+    if (job.dependency !== '' && isUnchecked) return listedRow(row, 1, 'blocked')
     const isNew = row.reason === '' || row.reason.startsWith('New job')
     return listedRow(row, 1, blockedReason.test(row.reason) ? 'blocked' : isNew ? 'new' : 'ready')
   })
@@ -77,7 +79,9 @@ export function mayName(
   expression: string,
   { id, name }: { readonly id: number; readonly name: string },
 ): boolean {
-  const operands = expression.replaceAll(/\[[^\]]{0,64}\]/g, '').split(/[\s()"',&|!]+/)
+  const operands = expression
+    .replaceAll(/\[[^\]]{0,64}\]|,[\s\d<>=!*]{1,64}(?=\))/g, '')
+    .split(/[\s()"',&|!]+/)
   return operands.some((word) => {
     if (word === '') return false
     if (word.includes('*')) return word.split('*').every((part) => name.includes(part))

@@ -77,7 +77,10 @@ t('[NATIVE-10] an LSF dependency selects a job by ID, name or pattern', () => {
   const selects = (text: string) => mayName(text, { id: 7, name: 'align all' })
   const own = ['7', 'done(1)&&exit(7[2],>1)', 'done("align all")', "ended('al*')", 'numdone(7,*)']
   assert.equal(own.filter(selects), own)
-  assert.equal(['', 'done(17)', 'done(1[7])', 'done("sort*")'].filter(selects), [])
+  assert.equal(
+    ['', 'numdone(5,*)', 'exit(5, 7)', 'done(17)', 'done(1[7])', 'done("sort*")'].filter(selects),
+    [],
+  )
 })
 
 t("[NATIVE-11] only resource requests are taken from the daemon's arguments", () => {

@@ -6,6 +6,7 @@ import { assert, suite } from '../../../harness.ts'
 const t = suite('LSF dependencies')
 const pending = {
   user: 'ann',
+  submitEpochMs: 0,
   state: 'PEND',
   pendingReason: 'Job dependency condition not satisfied',
 }
@@ -24,6 +25,8 @@ const known = {
     ['2', []],
     ['3', [[2, 2] as const]],
   ]),
+  purged: new Set(['7']),
+  nowEpochMs: 1e6,
   isLastOnly: false,
 }
 const [first, second] = jobs.get('8')!
@@ -40,6 +43,8 @@ function result(text: string, dependent = first!, more = {}): string {
 t('[NATIVE-10] the conditions that are met are removed, and names become IDs', () => {
   for (const [text, expected] of [
     ['2', ''],
+    ['done(2) && done(6)', 'unknown'],
+    ['done(2) && done(renamed)', 'unknown'],
     ['(done(2) && ended(3))&&exit(1)', 'exit(1)'],
     ['done("map")', 'done(1)'],
     ["ended('*a*') && done(3[1])", 'ended(1)'],
@@ -49,6 +54,7 @@ t('[NATIVE-10] the conditions that are met are removed, and names become IDs', (
     ['done(2) && exit(2)', 'done(2) && exit(2)'],
   ] as const)
     assert.equal([text, result(text)], [text, expected])
+  assert.equal(result('done(m*)', { ...first!, pendingReason: '' }), 'unknown')
   assert.equal(result('map', first, { isLastOnly: true }), '')
   assert.equal([result('done(fit[*])'), result('done(fit[*])', second)], ['', 'never'])
   assert.equal(result('done(2) && done(7)', { ...first!, pendingReason: '' }), 'unknown')
