@@ -42,6 +42,7 @@ import { rowOf, type LsfJob } from './job-blocks.ts'
 import {
   confirmedJobs,
   failure,
+  lacksHistory,
   pastJobs,
   readJobIds,
   readJobs,
@@ -81,16 +82,21 @@ export interface LsfConfig extends BatchConfig {
 const ibmDefaults: Conventions = { product: 'ibm', unitBytes: undefined, isPerTask: undefined }
 
 export function lsfDriver(config: LsfConfig): BatchDriver {
+  const history = { isMissing: false }
   return routedDriver(config, { queue: config.queue, queues: 'list' }, (queue, route) =>
-    lsfDialect({
-      ...config,
-      ...(queue !== undefined && { queue }),
-      extraArguments: [...(config.extraArguments ?? []), ...(route?.arguments ?? [])],
-    }),
+    lsfDialect(
+      {
+        ...config,
+        ...(queue !== undefined && { queue }),
+        extraArguments: [...(config.extraArguments ?? []), ...(route?.arguments ?? [])],
+      },
+      history,
+    ),
   )
 }
 
-export function lsfDialect(config: LsfConfig): SchedulerDialect {
+/** @param history shared by the dialects of all routes, of which only one polls */
+export function lsfDialect(config: LsfConfig, history = { isMissing: false }): SchedulerDialect {
   const submitEnvironment = inheritedProfile(config.environment)
   // The engine reads the capacity before its first submission.
   let site = ibmDefaults
@@ -141,12 +147,11 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
       ],
     }),
     readRows: (result) => rowsOf(readJobs(result), config, site),
-    completeRows: async (shell, result, signal) =>
-      rowsOf(
-        await withTerminations(shell, await confirmedJobs(shell, result, signal), signal),
-        config,
-        site,
-      ),
+    async completeRows(shell, result, signal) {
+      const jobs = await withTerminations(shell, await confirmedJobs(shell, result, signal), signal)
+      history.isMissing = lacksHistory(shell)
+      return rowsOf(jobs, config, site)
+    },
     async queryAccounting(shell, missing, signal) {
       const ids = missing.map(({ jobId }) => jobId)
       return rowsOf(await pastJobs(shell, ids, signal), config, site)
@@ -166,7 +171,10 @@ export function lsfDialect(config: LsfConfig): SchedulerDialect {
           'cannot read the unit of memory in lsf.conf; set LSF_ENVDIR in scheduler.environment'
         throw new SchedulerFailure('malformed', message)
       }
-      return await readCapacity(shell, config, site, signal)
+      const seen = await readCapacity(shell, config, site, signal)
+      const reason =
+        'bhist shows no jobs, so killed tasks count as failed; make lsb.events readable here'
+      return history.isMissing ? { ...seen, reasons: [...(seen.reasons ?? []), reason] } : seen
     },
   }
 }

@@ -16,6 +16,12 @@ const repeatedIdsMax = 500
 const terminationsMax = 100_000
 /** bhist reads entire event logs, so each exit is looked up once. */
 const terminations = new WeakMap<Shell, Map<string, string>>()
+const withoutEvents = new WeakSet<Shell>()
+
+/** Returns whether the last bhist showed none of the exited jobs that bjobs listed. */
+export function lacksHistory(shell: Shell): boolean {
+  return withoutEvents.has(shell)
+}
 
 export function failure(program: string, result: RunResult): SchedulerFailure {
   const message = `${program} failed: ${result.stderr.trim() || `exit code ${result.code}`}`
@@ -105,6 +111,8 @@ export async function withTerminations(
   const open = jobs.filter((job) => lacksReason(job) && !known.has(keyOf(job)))
   const ids = open.map(({ id }) => id)
   const past = ids.length === 0 ? [] : await pastJobs(shell, ids, signal).catch(withoutHistory)
+  if (past.length > 0) withoutEvents.delete(shell)
+  else if (ids.length > 0) withoutEvents.add(shell)
   const histories = new Map(past.map((job) => [operandOf(job), job]))
   for (const job of open) {
     const history = histories.get(operandOf(job))

@@ -38,7 +38,7 @@ async function open(ctx: Context, conf: string, edit = (text: string) => text) {
   })
   const dialect = lsfDialect({ stateDirectory: '/' })
   assert.equal((await dialect.capacity(shell, never)).coresTotal, 4)
-  return { dialect, site: await readConventions(shell, shell.environment, never) }
+  return { dialect, shell, site: await readConventions(shell, shell.environment, never) }
 }
 
 t(
@@ -137,4 +137,14 @@ t('[LSF-5] DONE is no proof of success, and a queued signal is no error', async 
   const killed = dialect.readRows(listing).find(({ jobId }) => jobId === '9')
   assert.equal([killed?.phase, killed?.exitCode], ['exited', undefined])
   assert.equal(dialect.readControlled({ kind: 'hold' }, resultOf('bstop 6')), undefined)
+})
+
+t('[LSF-3] reports an unusable bhist', async (ctx) => {
+  const { dialect, shell } = await open(ctx, '')
+  await dialect.completeRows!(
+    { ...shell, run: async () => resultOf('bhist -l 99') },
+    listing,
+    never,
+  )
+  assert.match(String((await dialect.capacity(shell, never)).reasons), /bhist shows no jobs/)
 })
