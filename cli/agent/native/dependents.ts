@@ -39,6 +39,7 @@ export async function resolveDependents(
   const epochMs = context.terminal.nowEpochMs()
   const earlier = settled.keys().flatMap((key) => {
     const one = settled.get(key)
+    if (added.some(({ id }) => id === one?.id)) return []
     if (one && epochMs - one.epochMs < watchMsMax) return one
     settled.remove(key)
     return []
@@ -46,8 +47,8 @@ export async function resolveDependents(
   if (earlier.length + added.length === 0) return
   const { notices, listed } = await dialect.resolveDependents(shell, [...earlier, ...added], signal)
   notify(context, ...notices)
-  for (const { id } of earlier) if (!listed.includes(id)) settled.remove(String(id))
   for (const one of added) settled.put(String(one.id), { ...one, epochMs })
+  for (const { id } of [...earlier, ...added]) if (!listed.includes(id)) settled.remove(String(id))
 }
 
 export function lateDependentsDuty(context: Context, custody: Custody): Duty {

@@ -116,7 +116,7 @@ export function heldJob(
         if (!dialect.resolveDependents) return
       }
       await dialect.settle(shell, finished, signal)
-      await resolveDependents(context, scheduler, [])
+      await resolveDependents(context, scheduler, [{ ...finished, isRemoved: true }])
     },
   }
 }

@@ -90,6 +90,7 @@ export interface SettledParent {
   readonly user: string
   readonly taskIndices?: string | undefined
   readonly unsuccessful: Ranges
+  readonly isRemoved?: boolean
   readonly epochMs: number
 }
 

@@ -1,7 +1,9 @@
 // [NATIVE-4] [NATIVE-10] Modifies the owner's LSF jobs: placeholders, and the jobs that depend on them.
 
 import { formatRanges, rangesHave, rangesOf } from '../../../protocol/base/ranges.ts'
+import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
 import { clock } from '../../system/clock.ts'
+import { SchedulerFailure } from '../driver.ts'
 import { operandOf, type LsfJob } from '../lsf/job-blocks.ts'
 import { failure, listJobs, pastJobs } from '../lsf/job-queries.ts'
 import { isUnreachable } from '../lsf/output.ts'
@@ -17,15 +19,15 @@ import {
 import { mayName } from './lsf.ts'
 import type { NativeDialect, NativeShell, NativeTarget, Parent } from './native-dialect.ts'
 
+const deferralMs = 180 * dayMs
+const stoppedMax = 10_000
+const stopped = new Set<string>()
+const commandMs = 10_000
+/** The pending jobs of all users. Listing them takes at most a hundredth of the time. */
+let clusterWide: { dueMs: number; readonly jobs: Promise<readonly LsfJob[]> } | undefined
+
 export const lsfDependents = {
-  // The job waits for its own end, because volclava's `bmod -bn` cannot remove a begin time.
-  async defer(shell, target, isDeferred, signal) {
-    const name = nameOf(target)
-    if (isDeferred && !(await errorOf(shell, ['bmod', '-w', `ended(${target.id})`, name], signal)))
-      return undefined
-    // If only that condition is refused, the hold must do.
-    return errorOf(shell, ['bmod', '-wn', name], signal)
-  },
+  defer,
   async throttle(shell, id, tasks, signal) {
     const error = await errorOf(shell, ['bmod', '-J', `%${tasks}`, String(id)], signal)
     const isMoot = error && !(await listJobs(shell, [String(id)], signal)).some(isPending)
@@ -45,15 +47,37 @@ export const lsfDependents = {
     )
     const why =
       'a run at another site can satisfy only done, exit and ended, of one name or of IDs joined by &&'
-    return found && { id: found.id, why }
+    if (found) return { id: found.id, why }
+    const foreign = (await allDependents(shell, signal)).find(
+      (job) =>
+        job.user !== user &&
+        job.dependency.includes(String(id)) &&
+        mayName(job.dependency, { id, name: '' }),
+    )
+    return foreign && { id: foreign.id, why: 'it belongs to another user' }
   },
   async resolveDependents(shell, parents, signal) {
     const all = await listJobs(shell, ['-a', '-u', parents[0]!.user], signal)
-    const known = await knownOf(shell, { all, parents }, signal)
+    const notices: string[] = []
+    const removed = new Set(parents.flatMap(({ id, isRemoved }) => (isRemoved ? String(id) : [])))
+    const requeued = Map.groupBy(
+      all.filter(({ id, state }) => removed.has(id) && state === 'PEND'),
+      ({ id }) => Number(id),
+    )
+    for (const [id, elements] of requeued) {
+      const error = await defer(shell, { id, tasks: tasksOf(elements) }, false, signal)
+      notices.push(
+        `job ${id} was requeued, so its run at another site no longer counts for dependent jobs${error ? `; its begin time remains: ${error}` : ''}`,
+      )
+    }
+    const known = await knownOf(
+      shell,
+      { all, parents: parents.filter(({ id }) => !requeued.has(id)) },
+      signal,
+    )
     const dependents = all.filter(
       ({ id, dependency }) => dependency !== '' && !known.outcomes.has(id),
     )
-    const notices: string[] = []
     for (const same of Map.groupBy(
       dependents,
       (job) => `${job.id} ${job.state} ${job.dependency}`,
@@ -66,6 +90,39 @@ export const lsfDependents = {
     return { notices, listed: [...known.outcomes.keys()].map(Number) }
   },
 } satisfies Partial<NativeDialect>
+
+/** volclava's `bmod -bn` sets the year 2106, so a job that returns gets the next minute instead. */
+async function defer(
+  shell: NativeShell,
+  target: NativeTarget,
+  isDeferred: boolean,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const epochMs =
+    Math.ceil((clock.now() + (isDeferred ? deferralMs : commandMs)) / minuteMs) * minuteMs
+  const time = new Date(epochMs).toISOString().slice(5, 16).replaceAll(/\D/g, ':')
+  // The job's dependency has been met, and bmod would resolve it again.
+  const options = ['-b', time, ...(isDeferred ? ['-wn'] : [])]
+  const error = await errorOf(shell, ['bmod', ...options, nameOf(target)], signal)
+  // A minute that has begun means a later day. The caller repeats the command after an error.
+  if (clock.now() >= epochMs) throw new Error('bmod was too slow to set a begin time')
+  return error
+}
+
+function allDependents(shell: NativeShell, signal: AbortSignal): Promise<readonly LsfJob[]> {
+  const startMs = clock.monotonicMs()
+  if (clusterWide && startMs < clusterWide.dueMs) return clusterWide.jobs
+  const jobs = listJobs(shell, ['-p', '-u', 'all'], signal)
+    .then((all) => all.filter(({ dependency }) => dependency !== ''))
+    .catch((error: unknown) => {
+      // A cluster that is too large to list is treated like one that hides other users' jobs.
+      if (error instanceof SchedulerFailure) return []
+      throw error
+    })
+    .finally(() => (clusterWide!.dueMs = startMs + 100 * (clock.monotonicMs() - startMs)))
+  clusterWide = { dueMs: Infinity, jobs }
+  return jobs
+}
 
 async function knownOf(
   shell: NativeShell,
@@ -140,13 +197,13 @@ async function apply(
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const first = elements[0]!
-  const { id, index, dependency, startEpochMs } = first
+  const { id, dependency, startEpochMs } = first
   const cause = `LSF takes a job that has run at another site for a failed one in '${dependency}'`
   if (!isPending(first)) {
     const isDoubtful = verdict.kind === 'never' || !lsfTerms(dependency)
     return startEpochMs > 0 && isDoubtful ? `may have started wrongly: ${cause}` : undefined
   }
-  const tasks = index === 0 ? undefined : rangesOf(elements.map((one) => one.index))
+  const tasks = tasksOf(elements)
   const name = nameOf({ id: Number(id), tasks })
   const text =
     verdict.kind === 'waits'
@@ -164,6 +221,9 @@ async function apply(
     return waits ? `may never start: ${cause} (${error})` : undefined
   }
   if (text === undefined || error !== undefined) {
+    // A job that the owner has resumed is not held again.
+    const key = `${name} ${dependency}`
+    if (stopped.has(key)) return undefined
     const unheld =
       first.state === 'PEND' ? await errorOf(shell, ['bstop', name], signal) : undefined
     const now = (await listJobs(shell, [id], signal)).filter((one) =>
@@ -175,11 +235,16 @@ async function apply(
       if (refusal) return `may be suspended; run bresume '${name}' (${refusal})`
     }
     if (!now.some(isPending)) return undefined
+    if (stopped.size < stoppedMax) stopped.add(key)
     const state = unheld ? `may start wrongly or never (${unheld})` : 'is held'
     return `${state}: ${cause}${error ? ` (${error})` : ''}; correct that with bmod -w, and run bresume`
   }
   if (verdict.kind !== 'never') return undefined
   return `can never start, because ${verdict.term} is false; remove it with bkill '${name}'`
+}
+
+function tasksOf(elements: readonly LsfJob[]): NativeTarget['tasks'] {
+  return elements[0]!.index === 0 ? undefined : rangesOf(elements.map(({ index }) => index))
 }
 
 function isPending({ state }: LsfJob): boolean {

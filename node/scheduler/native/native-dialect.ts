@@ -47,7 +47,10 @@ export interface SettledJob extends NativeTarget, NativeName {
   readonly unsuccessful: Ranges
 }
 
-export type Parent = Omit<SettledJob, 'tasks'>
+export interface Parent extends Omit<SettledJob, 'tasks'> {
+  /** Its placeholders have been removed. */
+  readonly isRemoved?: boolean
+}
 
 export interface Resolved {
   /** For the owner: the dependents that do not simply continue. */

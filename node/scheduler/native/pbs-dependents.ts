@@ -56,7 +56,12 @@ export const pbsDependents = {
   async resolveDependents(shell, all, signal) {
     const parents = new Map(all.map((one) => [one.id, one]))
     const listed = (await queued(shell, [...parents.keys()], signal)).map(({ id }) => id)
-    const held = await shell.output(['qselect', '-u', all[0]!.user, '-s', 'H'], signal)
+    const records = await status(shell, ['-x'], all, signal)
+    const isUnlinked =
+      records.length === parents.size && !records.some(({ attributes }) => attributes.has('depend'))
+    const held = isUnlinked
+      ? ''
+      : await shell.output(['qselect', '-u', all[0]!.user, '-s', 'H'], signal)
     const jobs = await queued(shell, (held.match(/^\d+/gm) ?? []).map(Number), signal)
     const notices: string[] = []
     for (const job of jobs) {

@@ -178,6 +178,7 @@ export function departureSuite(
       await user.plain(`${own.release} ${blocked}`)
       const { native } = await user.until(blocked, (detail) => detail.native?.staysBecause)
       assert.match(native!.staysBecause!, 'EISDIR')
+      await user.run('rmdir taken')
       await user.drain()
     },
   )

@@ -95,7 +95,7 @@ export function lsf(machine: FakeMachine, settings: LsfSettings = {}): Dialect {
       return bjobs(machine, call, show(false))
     },
     bkill: (call) => each(machine, call, { '-s': 'value', '-r': 'flag', '-u': 'value' }, kill),
-    bmod: (call) => each(machine, call, { '-w': 'value', '-wn': 'flag', '-J': 'value' }, modify),
+    bmod: (call) => each(machine, call, { '-b': 'value', '-wn': 'flag', '-J': 'value' }, modify),
     bstop: (call) => each(machine, call, { '-u': 'value' }, stop),
     bresume: (call) => each(machine, call, { '-u': 'value' }, resume),
     brequeue: (call) => each(machine, call, { '-r': 'flag', '-e': 'flag', '-u': 'value' }, requeue),
@@ -293,11 +293,14 @@ function among(jobs: ReadonlyMap<number, FakeJob>, operand: string): Named | und
 /** Returns undefined if the action is impossible because the task has ended. */
 type Act = (machine: FakeMachine, task: FakeTask, options: Options) => string | undefined
 
-/** Supports the limit of an array, a dependency on the job's own end, and the removal of any. */
+/** Supports the limit of an array, a begin time to the month, and the removal of a dependency. */
 const modify: Act = (machine, task, options) => {
   if (task.state !== 'queued') return undefined
   if (has(options, '-J')) task.job.limit = Number(valueOf(options, '-J')!.slice(1))
-  else task.isDeferred = valueOf(options, '-w') === `ended(${task.job.id})`
+  if (has(options, '-b')) {
+    const months = Number.parseInt(valueOf(options, '-b')!) - 1 - new Date().getUTCMonth()
+    task.isDeferred = (months + 12) % 12 > 1
+  }
   if (has(options, '-wn')) task.job.parent = undefined
   machine.schedule()
   return 'changed'
@@ -370,12 +373,16 @@ type Show = (task: FakeTask) => string
 const separator = `${'-'.repeat(78)}\n`
 
 function bjobs(machine: FakeMachine, call: Call, show: Show): Answer {
-  const options = dashed({ '-a': 'flag', '-u': 'value', '-J': 'value', '-UF': 'flag' }, call.words)
+  const options = dashed(
+    { '-a': 'flag', '-p': 'flag', '-u': 'value', '-J': 'value', '-UF': 'flag' },
+    call.words,
+  )
   if (options.fault !== undefined || !has(options, '-UF')) return usage(call)
   const user = valueOf(options, '-u') ?? call.user
   const name = valueOf(options, '-J')
   const tasks = machine
     .tasks()
+    .filter((task) => !has(options, '-p') || task.state === 'queued')
     .filter(
       (task) =>
         (has(options, '-a') || task.state !== 'ended') &&
