@@ -112,8 +112,9 @@ function execLines({ special, hasImage }: TaskEnvironment): string[] {
 }
 
 function variableLines(environment: TaskEnvironment): string[] {
-  const { defaults, fallbacks, scratch, mayLackHome } = environment
+  const { defaults, fallbacks, scratch, mayLackHome, removed = [] } = environment
   return [
+    ...(removed.length > 0 ? [`unset ${removed.join(' ')}`] : []),
     ...(mayLackHome && !environment.hasImage
       ? ['[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; mkdir -p "$HOME"; }']
       : []),

@@ -59,6 +59,8 @@ export interface TaskEnvironment {
   readonly modules: readonly string[]
   /** [SOFT-7] The variables of the home's modules, if a login shell would run the host's profile. */
   readonly moduleState?: readonly string[]
+  /** [SOFT-7] Variables of the host's software. PBS runs the host's profile before every job. */
+  readonly removed?: readonly string[]
   /** [SOFT-8] The value of `moduleStepsVariable`. */
   readonly moduleSteps?: string
   /** [OWNER-2] The original directory, if the script runs in place. */
@@ -151,6 +153,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
     ...(merged.moduleState && { moduleState: merged.moduleState }),
+    ...(merged.removed && { removed: merged.removed.filter((name) => !named.has(name)) }),
     ...(moduleSteps && { moduleSteps }),
     ...(hasImage && { hasImage }),
     ...(job.roots && { hasRoots: true }),
@@ -159,7 +162,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
 
 interface Merged extends Pick<
   TaskEnvironment,
-  'fallbacks' | 'ownPath' | 'modules' | 'moduleState'
+  'fallbacks' | 'ownPath' | 'modules' | 'moduleState' | 'removed'
 > {
   readonly values: ReadonlyMap<string, string>
 }
@@ -215,13 +218,16 @@ function withHomeSoftware(job: Job, home: Merged, { login }: TaskHost): Merged {
   ])
   // Lmod's caches are not sent.
   if (values.has('LMOD_CMD')) values.set('LMOD_IGNORE_CACHE', '1')
+  const removed = [...login.keys()]
+    .filter((name) => moduleNames.test(name) || installationNames.test(name))
+    .filter((name) => isPlainName(name) && !values.has(name))
   const path = values.get('PATH') ?? '/usr/local/bin:/usr/bin:/bin'
-  if (isInLayer(job, systemLayerPath)) return { ...home, values: values.set('PATH', path) }
+  if (isInLayer(job, systemLayerPath)) return { ...home, removed, values: values.set('PATH', path) }
   values.set('PATH', [...new Set([path, login.get('PATH') ?? path].join(':').split(':'))].join(':'))
   const moduleState = [...values.keys()].filter(
     (name) => isPlainName(name) && (moduleNames.test(name) || searchPathNames.test(name)),
   )
-  return { ...home, values, moduleState }
+  return { ...home, removed, values, moduleState }
 }
 
 function hasCondaOf(job: Job, variables: ReadonlyMap<string, string>): boolean {

@@ -10,6 +10,7 @@ import { taskEnvironmentOf, type TaskEnvironment } from '../../../node/host/task
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { homeLoginVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('environment of a task')
@@ -50,6 +51,22 @@ const merged = (isHome: boolean, script = '') =>
     },
     { login, isHome, isSandboxed: false },
   )
+
+t("[SOFT-7] a task with its home's software drops the module system of the host's profile", () => {
+  const env = { BASH_ENV: '/host/init', MODULEPATH: '/home/modules' }
+  const own = mapOf({ [homeLoginVariable]: '[["MODULEPATH","/home/modules"]]' })
+  const environment = taskEnvironmentOf(
+    {
+      environment: encodeVariables({ named: own, inherited: new Map() }),
+      dialect: 'slurm',
+      script: '',
+    },
+    { login: mapOf(env), isHome: false, isSandboxed: false },
+  )
+  const setup = scriptFiles('#!/bin/sh\nexec "$@"\n', environment).get('script')!
+  const args = ['-c', setup, 'sh', 'printenv', ...Object.keys(env)]
+  assert.equal(spawnSync('/bin/sh', args, { env, encoding: 'utf8' }).stdout, '/home/modules\n')
+})
 
 t(
   "[VAR-7] at another site, the host's login environment overrides the submitter's variables",
