@@ -74,7 +74,14 @@ export async function resolveModules(
   const loaded = isInherited
     ? (env['LOADEDMODULES']?.split(':').filter(Boolean) ?? [])
     : login.loaded
-  const unlisted = unlistedLoad({ ...job, scan }, calls) ?? startupLoad(job)
+  // Code may repeat a command of the script, whose module is sent anyway.
+  const lines = job.lines.map((one) => ({
+    ...one,
+    text: one.text.replaceAll(/(["'])module +load +([^\s"']+)\1/g, (text, _, module: string) =>
+      calls.some(({ action, name }) => action === 'load' && name === module) ? '' : text,
+    ),
+  }))
+  const unlisted = unlistedLoad({ ...job, scan, lines }, calls) ?? startupLoad(job)
   const commands = (unlisted ? [] : calls).map(
     ({ action, name }) => [loads.test(action) ? 'load' : action, name] as const,
   )

@@ -1,5 +1,6 @@
 // [SOFT-1] Decides whether a job takes its home's software along, matches modules by name, or stays.
 
+import { binaryNeeds, readElf } from '../../../node/packing/elf.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import type { SiteLayer } from '../../../protocol/api/site-software.ts'
 import {
@@ -69,6 +70,8 @@ export interface SoftwarePlan {
   readonly stack?: string
 }
 
+const mpiLauncher = /^mpi(run|exec)/
+
 /** @throws CommandFailure `software_pending`, unless the caller `waits` */
 export async function planSoftware(
   context: Context,
@@ -132,7 +135,7 @@ async function selectSoftware(
   const system = hasSystem ? [wanted(systemLayerPath, { content: 'system', isRequired: true })] : []
   const collected = await collectLayers(context, [...system, ...ofModules, ...named], site)
   const { layers, obstacles, ofHost } = collected
-  const obstacle = obstacles[0] ?? siteMpi(job, layers, found)
+  const obstacle = obstacles[0] ?? siteMpi(job, layers, found) ?? foreignProgram(layers, found)
   if (obstacle) return obstacle
   const isSent = (path: string): boolean => layers.some((one) => sends(one, realPathOf(path)))
   const { MODULESHOME, MODULES_CMD, BASH_ENV, LMOD_CMD } = login.env
@@ -186,18 +189,33 @@ function moduleSteps({ steps }: ResolvedModules): SentSoftware['environment'] {
 
 /** [SOFT-5] A site builds its MPI for its own interconnect and launcher. */
 function siteMpi(
-  { options }: Job,
+  { options, scan }: Job,
   layers: readonly SiteLayer[],
   found: FoundSoftware,
 ): Obstacle | undefined {
   const nodes = sizeOf(options).chunks?.reduce((sum, one) => sum + one.nodes, 0) ?? 1
   const layer = layers.find(({ hasMpi, content }) => hasMpi && content === 'installation')
-  const usesSystem = found.systemPrograms.some((name) => /^mpi(run|exec)/.test(name))
+  // A script of the system, which the scan does not read, may add the launcher to PATH.
+  const isProvided = (name: string): boolean =>
+    requiredRepositories(scan).length > 0 ||
+    found.installations.some(({ path }) => statusOf(`${path}/bin/${name}`)) ||
+    scan.paths.some(({ path }) => path.endsWith(`/${name}`) && !systemDirectories.test(path))
+  const usesSystem =
+    found.systemPrograms.some((name) => mpiLauncher.test(name)) ||
+    scan.wrappers.some(({ words: [name = ''] }) => mpiLauncher.test(name) && !isProvided(name))
   if (nodes === 1 || !(layer || usesSystem)) return undefined
   return {
     text: `it runs on several nodes with the MPI of this site${layer ? ` (${layer.path})` : ''}`,
     cause: { code: 'site_mpi', subject: layer?.path },
   }
+}
+
+/** A cluster may have nodes of several architectures, and publishes the system of only one. */
+function foreignProgram(layers: readonly SiteLayer[], found: FoundSoftware): Obstacle | undefined {
+  const system = layers.find(({ content }) => content === 'system')?.arch
+  const arch = system && binaryNeeds(found.programs.map(readElf)).arch
+  if (!arch || arch === system || (arch === 'i686' && system === 'x86_64')) return undefined
+  return { text: `its programs are for ${arch}, but the published system is for ${system}` }
 }
 
 /** A job that inherits the submitter's variables lacks only those that are named like a session's. */

@@ -10,6 +10,7 @@ import {
   obstacleLines,
   obstacleText,
   sharedPaths,
+  warningsOf,
 } from './share-text.ts'
 
 const rowsShown = 100
@@ -30,7 +31,7 @@ export function shareJson(planned: JobShare) {
     ],
     gitIgnored: gitIgnoredPaths(planned),
     runsAtHome: draft.obstacles.map((one) => obstacleText(draft, one)),
-    warnings: draft.warnings.map((one) => obstacleText(draft, one)),
+    warnings: warningsOf(planned).map((one) => obstacleText(draft, one)),
   }
 }
 

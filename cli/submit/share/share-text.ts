@@ -82,23 +82,27 @@ export function datasetPaths({ layers }: JobShare): OmittedPath[] {
 
 /** Returns the lines for standard error, without the program's name. */
 export function shareLines(planned: JobShare): string[] {
-  const { draft, options, isHomeChosen } = planned
-  const { obstacles, warnings, scan } = draft
+  const { draft, isHomeChosen } = planned
+  const { obstacles } = draft
   const [first] = isHomeChosen ? [] : obstacles
   const more =
     obstacles.length > 1 ? ` (and ${obstacles.length - 1} more; see 'gridnode quote')` : ''
-  const fromScripts = [
-    ...(options.maySubmit ? [] : submissionWarnings(scan)),
-    ...(options.place === 'home' ? [] : stepImageWarnings(scan)),
-  ].map(({ text, ...origin }): Obstacle => ({ text, origin }))
   return [
     ...summaryLine(planned),
     ...(first ? [] : limited(datasetPaths(planned).map(omissionText))),
     ...(first ? [`the job runs at this site: ${obstacleText(draft, first)}${more}`] : []),
     ...omissionLines(planned),
     ...gitIgnoredLine(planned),
-    ...limited([...warnings, ...fromScripts].map((one) => `warning: ${obstacleText(draft, one)}`)),
+    ...limited(warningsOf(planned).map((one) => `warning: ${obstacleText(draft, one)}`)),
   ]
+}
+
+export function warningsOf({ draft: { scan, warnings }, options }: JobShare): Obstacle[] {
+  const fromScripts = [
+    ...(options.maySubmit ? [] : submissionWarnings(scan)),
+    ...(options.place === 'home' ? [] : stepImageWarnings(scan)),
+  ].map(({ text, ...origin }): Obstacle => ({ text, origin }))
+  return [...warnings, ...fromScripts]
 }
 
 /** Describes the commands that work for a job in place, and that another site would reject. */

@@ -63,6 +63,9 @@ export function followConda(
     shell.active = before
   } else if (action === 'create') {
     const name = targetOf(search, args) ?? nameInFile(search, args)
+    // An environment in conda's own directories does not return from a host.
+    const replaced = name && !name.includes('/') && environmentPath(search, { tool, name })
+    if (replaced) addReadOnlyObstacle(search, replaced)
     if (name !== undefined) search.created.add(name)
     const cloned = optionValue(args, '--clone')
     if (cloned !== undefined) addObstacle(search, `cloning ${cloned} needs conda's package cache`)

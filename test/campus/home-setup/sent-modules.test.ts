@@ -184,6 +184,21 @@ t('[SOFT-6] a run that uses other software of the site is repeated at the home',
   assert.equal((await campus.site('sge').user('root').attempt(search)).out, '')
 })
 
+t('[SOFT-2] [SOFT-5] an unknown launcher or module keeps a job, but no repeated one', () => {
+  const files = (name: string) => ({
+    ...job('module load cc/12; perl a.pl'),
+    'a.pl': `print "module load ${name}";\n`,
+  })
+  return compare({
+    launcher: {
+      files: job('module load cc; [ $RANDOM != x ] || mpirun true', '#!/bin/bash\n#SBATCH -N 2'),
+      reason: 'the MPI of this site',
+    },
+    repeated: { files: files('cc/12') },
+    added: { files: files('gmx'), reason: 'are not known' },
+  })
+})
+
 t('[SOFT-8] a run is repeated at the home if a module does not load at the host', () =>
   compare({
     picky: {

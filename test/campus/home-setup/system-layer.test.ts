@@ -119,6 +119,15 @@ sort -u namespaces | wc -l`
   )
 }
 
+t('a quote shows programs of another architecture, and commands that a host rejects', async () => {
+  const ada = campus.site('north').user('ada')
+  ada.write('power/job.sh', '#!/bin/sh\n./a\nsbatch job.sh\n')
+  const out = await ada.run(`cd power; cp /bin/true a
+    printf '\\25' | dd of=a bs=1 seek=18 conv=notrunc; gridnode quote job.sh 2>&1 || true`)
+  assert.match(out, 'its programs are for ppc64le, but the published system')
+  assert.match(out, 'sbatch is not allowed')
+})
+
 t(
   '[SYSTEM-1] [SYSTEM-4] only an administrator withdraws it, and an update suspends it',
   async () => {

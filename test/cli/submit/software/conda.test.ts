@@ -183,6 +183,7 @@ test('a job cannot run remotely if it activates an unknown environment or instal
     'conda activate a; conda install -y x',
     'conda activate a; python -u src/setup.py build install',
     'conda env update -n a',
+    'conda create -y -n a python',
     'conda run -n a pip install x',
   ]) {
     assert.equal(obstacles(script), [
@@ -190,7 +191,7 @@ test('a job cannot run remotely if it activates an unknown environment or instal
     ])
   }
   for (const script of [
-    'conda create -y -n a python; conda activate a; pip install x; conda install y',
+    'conda create -y -n c python; conda activate c; pip install x; conda install y',
     'conda env create -f env.yml; conda activate new; python -m pip install x',
     'conda create -p ./env; conda activate ./env; pip install x',
     'conda create -n c; conda run -n c pip install x',
