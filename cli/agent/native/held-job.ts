@@ -103,7 +103,15 @@ export function heldJob(
     async finish(tasks, { unsuccessful }) {
       const finished = { ...targetOf(tasks), user, unsuccessful }
       await resolveDependents(context, scheduler, [finished])
-      const dependent = await dialect.unsafeDependent?.(shell, finished, signal)
+      const dependent = await dialect
+        .unsafeDependent?.(shell, finished, signal)
+        .catch((error: unknown): undefined => {
+          if (!dialect.resolveDependents) throw error
+          notify(
+            context,
+            `cannot check whether other users' jobs depend on job ${id}: ${messageOf(error)}`,
+          )
+        })
       if (dependent) {
         const advice = dialect.resolveDependents
           ? 'check that job'

@@ -70,7 +70,7 @@ async function withoutImitations(
 export function readJobs(result: RunResult): LsfJob[] {
   const jobs = parseJobs(result.stdout, clock.now())
   const lastLine = (result.stderr.trim() || result.stdout.trim()).split('\n').at(-1)!
-  if (!/no (matching |unfinished )?job found|is not found/i.test(lastLine)) {
+  if (!/no (matching |unfinished |pending )?job found|is not found/i.test(lastLine)) {
     // LSB_BJOBS_CONSISTENT_EXIT_CODE reserves 0 for a listing with an unfinished job.
     const isQuiet = result.code === 255 && result.stderr === ''
     if (result.code !== 0 && !isQuiet) throw failure('bjobs', { ...result, stdout: '' })

@@ -22,8 +22,9 @@ import type { NativeDialect, NativeShell, NativeTarget, Parent } from './native-
 const deferralMs = 180 * dayMs
 const stoppedMax = 10_000
 const stopped = new Set<string>()
+const listingAgeMsMax = 5 * minuteMs
 const commandMs = 10_000
-/** The pending jobs of all users. Listing them takes at most a hundredth of the time. */
+/** The pending jobs of all users. A slow listing, or its failure, is reused for longer. */
 let clusterWide: { dueMs: number; readonly jobs: Promise<readonly LsfJob[]> } | undefined
 
 export const lsfDependents = {
@@ -114,12 +115,10 @@ function allDependents(shell: NativeShell, signal: AbortSignal): Promise<readonl
   if (clusterWide && startMs < clusterWide.dueMs) return clusterWide.jobs
   const jobs = listJobs(shell, ['-p', '-u', 'all'], signal)
     .then((all) => all.filter(({ dependency }) => dependency !== ''))
-    .catch((error: unknown) => {
-      // A cluster that is too large to list is treated like one that hides other users' jobs.
-      if (error instanceof SchedulerFailure) return []
-      throw error
+    .finally(() => {
+      clusterWide!.dueMs =
+        startMs + Math.min(listingAgeMsMax, 100 * (clock.monotonicMs() - startMs))
     })
-    .finally(() => (clusterWide!.dueMs = startMs + 100 * (clock.monotonicMs() - startMs)))
   clusterWide = { dueMs: Infinity, jobs }
   return jobs
 }
@@ -131,7 +130,11 @@ async function knownOf(
 ): Promise<Known> {
   const own = new Set(all.map(({ id }) => id))
   const expressions = new Set(all.filter(isPending).map(({ dependency }) => dependency))
-  const terms = [...expressions].flatMap((one) => lsfTerms(one) ?? [])
+  const ids = new Set(parents.map(({ id }) => String(id)))
+  const terms = [...expressions]
+    .map((one) => lsfTerms(one) ?? [])
+    .filter((some) => some.some(({ job, isName }) => isName || ids.has(job)))
+    .flat()
   const missing = new Set(terms.flatMap(({ job, isName }) => (isName || own.has(job) ? [] : job)))
   const others =
     missing.size > 0 ? await listJobs(shell, ['-a', '-u', 'all', ...missing], signal) : []
@@ -149,7 +152,13 @@ async function knownOf(
     ({ id }) => own.has(String(id)) && jobs.get(String(id))!.some(isUnrun),
   )
   const unlisted = [...missing].filter((id) => !jobs.has(id))
-  const past = unlisted.length > 0 ? await pastJobs(shell, unlisted, signal) : []
+  // Without a job's history, its dependent is held and reported.
+  const withoutHistory = (error: unknown): LsfJob[] => {
+    if (error instanceof SchedulerFailure) return []
+    throw error
+  }
+  const past =
+    unlisted.length > 0 ? await pastJobs(shell, unlisted, signal).catch(withoutHistory) : []
   const purged = new Set(past.map(({ id }) => id))
   for (const { id, state } of past) if (state !== 'DONE' && state !== 'EXIT') purged.delete(id)
   return {
