@@ -59,6 +59,6 @@ else if (plan.kind === 'grid-engine') {
   const { kind, cpus } = plan
   const { env } = await (kind === 'openpbs'
     ? startOpenPbs(directory, { cpus, memoryMib: cpus * 2_048 })
-    : startVolclava(directory, { slots: cpus }))
+    : startVolclava(directory, { slots: cpus, conf: ['LSF_PIM_SLEEPTIME_UPDATE=y'] }))
   writeProfile(kind, Object.entries({ ...env, PATH: `$PATH:${installedPrefix(kind)}/bin` }))
 }

@@ -1,7 +1,8 @@
 // Records the outcome of each ordinary job, and the faults that make some of them wrong. A test fails
 // if an outcome changes, so a job cannot stop leaving unnoticed, and a fixed fault must be removed.
 
-import { variants, type Variant } from './centers.ts'
+import { installedNames } from '../installed-schedulers.ts'
+import { variants, type CentersPlan } from './centers.ts'
 import type { JobName } from './jobs.ts'
 import { ways, type Way } from './rounds.ts'
 
@@ -51,7 +52,61 @@ locale           elsewhere stayed    elsewhere elsewhere elsewhere elsewhere sta
 time-zone        elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 `
 
-export function expectedOf(variant: Variant, name: JobName, way: Way): string | undefined {
-  const row = table.split('\n').find((line) => line.startsWith(`${name} `))
-  return row?.split(/ +/)[1 + variants.indexOf(variant) * ways.length + ways.indexOf(way)]
+/** North runs another scheduler. With a question mark, any outcome but `wrong` passes. */
+const installedTable = `
+                 openpbs                       volclava
+                 normal    exchanged           normal    exchanged
+                 batch     overflow  batch     batch     overflow  batch
+steps            returned  ?         ?         ?         ?         ?
+mpi              ?         ?         ?         ?         ?         ?
+mpi-default      ?         ?         returned  ?         ?         returned
+array-merge      elsewhere ?         elsewhere ?         ?         elsewhere
+sweep-shell      elsewhere ?         ?         ?         ?         ?
+sweep-fopen      elsewhere ?         ?         ?         ?         ?
+sweep-python     ?         ?         ?         ?         ?         ?
+unsorted-glob    ?         ?         ?         ?         ?         ?
+last-summary     returned  ?         ?         ?         ?         ?
+work-list        returned  ?         ?         ?         ?         ?
+resubmit         stayed    ?         ?         ?         ?         ?
+driver           returned  ?         ?         ?         ?         ?
+failure          returned  ?         ?         ?         ?         ?
+script-directory elsewhere ?         ?         ?         ?         ?
+conda            elsewhere ?         ?         ?         ?         ?
+own-lammps       elsewhere ?         ?         ?         ?         ?
+own-r            stayed    ?         ?         ?         ?         ?
+gromacs          elsewhere ?         ?         ?         ?         ?
+gromacs-restart  elsewhere ?         ?         ?         ?         ?
+lammps           elsewhere ?         ?         ?         ?         ?
+lammps-restart   elsewhere ?         ?         ?         ?         ?
+espresso         elsewhere ?         ?         ?         ?         ?
+blast            stayed    ?         ?         ?         ?         ?
+bwa-samtools     elsewhere ?         ?         ?         ?         ?
+r                stayed    ?         ?         ?         ?         ?
+default-module   elsewhere ?         ?         ?         ?         ?
+collection       elsewhere ?         ?         ?         ?         ?
+preloaded        elsewhere ?         ?         ?         ?         ?
+login-shell      elsewhere ?         ?         ?         ?         ?
+conda-site       elsewhere ?         ?         ?         ?         ?
+conda-user       elsewhere ?         ?         ?         ?         ?
+licensed         stayed    ?         ?         ?         ?         ?
+licensed-needed  stayed    ?         ?         ?         ?         ?
+node-scratch     elsewhere -         -         ?         -         -
+bc               elsewhere -         -         ?         -         -
+system-library   elsewhere -         -         ?         -         -
+locale           elsewhere ?         ?         ?         ?         ?
+time-zone        elsewhere ?         ?         ?         ?         ?
+`
+
+export function expectedOf(
+  { variant, northScheduler }: Pick<CentersPlan, 'variant' | 'northScheduler'>,
+  name: JobName,
+  way: Way,
+): string | undefined {
+  const rows = (northScheduler ? installedTable : table).split('\n')
+  const cells = rows.find((line) => line.startsWith(`${name} `))?.split(/ +/)
+  const column = northScheduler
+    ? installedNames.indexOf(northScheduler) * (1 + ways.length) +
+      (variant === 'exchanged' ? 1 + ways.indexOf(way) : 0)
+    : variants.indexOf(variant) * ways.length + ways.indexOf(way)
+  return cells?.[1 + column]
 }

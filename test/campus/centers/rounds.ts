@@ -79,21 +79,29 @@ async function runTogether(
   const directoryOf = (name: JobName): string => `${ada.home}/${round}/${name}`
   // PBS discards the history of an array's subjobs when the array is deleted.
   const startedAtHome = new Set<string>()
+  // [NATIVE-16] An array that runs at a PBS home shows its reason only while tasks wait.
+  const pastReasons = new Map<string, string>()
   const list = async (): Promise<HomeJob[]> => {
     const all = await homeJobs(centers)
-    for (const job of all) if (job.hasStarted) startedAtHome.add(job.directory)
+    for (const job of all) {
+      if (job.hasStarted) startedAtHome.add(job.directory)
+      const reason = jobNamed(names[0]!).isSplit && reasonToStay(job)
+      if (reason) pastReasons.set(job.id, reason)
+    }
     return all.filter((job) => names.map(directoryOf).includes(job.directory))
   }
 
   await Promise.all(names.map((name) => prepare(centers, name, directoryOf(name))))
   const free = isPlain ? undefined : await centers.fillHome(jobNamed(names[0]!).isSplit ? 1 : 0)
   const preamble = round === 'overflow' ? 'sbatch() { command sbatch -p main,grid "$@"; }' : ''
+  const resume = isPlain ? await scheduler.pause?.(centers.home) : undefined
   const submissions: Ran[] = []
   for (const name of names) {
     const { submit = 'sbatch job.sh' } = jobNamed(name)
     const script = `set -e; ${preamble}\n${inHomeForm(centers, submit)}`
     submissions.push(await ada.attempt(script, { cwd: directoryOf(name), ...compat }))
   }
+  await resume?.()
   if (free) {
     await untilAll(list, isSettled)
     await free()
@@ -129,7 +137,7 @@ async function runTogether(
         ranAtHome: startedAtHome.has(directory),
         ranAtHost: own.some(hasRunAtHost),
         wasDiscarded: own.some(wasDiscarded),
-        reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? []))],
+        reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? pastReasons.get(job.id) ?? []))],
         notes: [
           ...new Set((err + shown.err).split('\n').filter(Boolean).slice(0, messagesMax)),
           ...own.map(describe),

@@ -14,17 +14,14 @@ type Idiom = readonly [slurm: string | RegExp, pbs: string, lsf: string]
 
 /** Applied in this order, to scripts, programs and the commands that submit them. */
 const idioms: readonly Idiom[] = [
-  [
-    /array=\$\(sbatch --parsable align.sh\).*/g,
-    'array=$(qsub align.sh); qsub -W depend=afterok:$array merge.sh',
-    "bsub <align.sh; bsub -w 'done(align)' <merge.sh",
-  ],
-  ['sbatch --parsable job.sh', 'qsub job.sh', "bsub <job.sh | awk -F '[<>]' '{ print $2 }'"],
-  ['sbatch -d afterok:$first ', 'qsub -W depend=afterok:$first ', 'bsub -w "done($first)" <'],
+  [/sbatch --parsable (\w+\.sh)/g, 'qsub $1', "bsub <$1 | cut -d '<' -f 2 | cut -d '>' -f 1"],
+  [/sbatch -d afterok:(\$\w+) /g, 'qsub -W depend=afterok:$1 ', 'bsub -w "done($1)" <'],
   // Neither passes arguments to a script.
   [/sbatch job.sh (\$\w+)/g, 'qsub -v VALUE=$1 job.sh', 'VALUE=$1 bsub <job.sh'],
   ['"$1"', '"$VALUE"', '"$VALUE"'],
   [/(module load \S+); sbatch /g, '$1; qsub -V ', '$1; bsub <'],
+  // PBS starts a login shell, and Debian's profile resets the PATH of `qsub -V`.
+  ['set -e\nbwa', 'PATH=$PBS_O_PATH\n$&', '$&'],
   ['sbatch job.sh', 'qsub job.sh', 'bsub <job.sh'],
   [
     /"--job-name=child".*"/g,

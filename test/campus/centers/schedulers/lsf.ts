@@ -1,5 +1,6 @@
 // Submits and lists jobs at a center with volclava.
 
+import { eventually } from '../../../harness.ts'
 import { lsfForm } from './forms.ts'
 import type { CenterScheduler, ListedJob } from './scheduler.ts'
 
@@ -16,6 +17,20 @@ export const lsf: CenterScheduler = {
   ifRunning: (id) => `bjobs ${id} | grep -w RUN`,
   cancel: 'bkill',
   runAndWait: 'bsub -K -o home.log -e home.err <job.sh',
+  // volclava 2.2 starts a new job regardless of its dependency until a periodic check has seen it.
+  async pause(site) {
+    const root = site.user('root')
+    await root.run('badmin hclose all')
+    return async () => {
+      await eventually(async () =>
+        blocksOf(await root.run('bjobs -p -l -u all')).every(
+          (block) =>
+            !block.includes('Dependency Condition') || /REASONS:\n.*dependency/i.test(block),
+        ),
+      )
+      await root.run('badmin hopen all')
+    }
+  },
   async list(site) {
     // Without bob's jobs, the list could be empty, which is an error.
     const all = blocksOf(await site.user('root').run('bjobs -a -l -u all'))

@@ -40,7 +40,11 @@ export async function queueWideJob(site: CampusSite): Promise<void> {
 
 /** Slurm's controller learns of a new association with a delay. */
 async function submit(site: CampusSite, job: IdleJob): Promise<string> {
-  return (await eventually(() => site.user('bob').run(schedulerOf(site).submitIdle(job)))).trim()
+  const scheduler = schedulerOf(site)
+  const resume = job.after === undefined ? undefined : await scheduler.pause?.(site)
+  const id = await eventually(() => site.user('bob').run(scheduler.submitIdle(job)))
+  await resume?.()
+  return id.trim()
 }
 
 async function start(site: CampusSite, job: IdleJob): Promise<string> {

@@ -40,6 +40,8 @@ export interface CenterScheduler {
   readonly cancel: string
   /** Runs job.sh at the home with the output file home.log, and exits with its code. */
   readonly runAndWait: string
+  /** Brackets submissions with dependencies to a center with free cores. Returns the closing call. */
+  pause?(site: CampusSite): Promise<() => Promise<void>>
   /** Returns all jobs of ada, including those that have ended. */
   list(site: CampusSite): Promise<ListedJob[]>
   /** Prints the details of the job, or of its entire array. */

@@ -1,0 +1,7 @@
+// Sends all ordinary jobs from OpenPBS to Slurm. It needs GRIDNODE_TEST_OPENPBS_PREFIX.
+// time limit: 3600 s
+
+import { allJobs } from '../campus/centers/jobs.ts'
+import { outcomeSuite } from '../campus/centers/outcome-suite.ts'
+
+outcomeSuite('centers: from OpenPBS to Slurm', 'normal', allJobs, { northScheduler: 'openpbs' })
