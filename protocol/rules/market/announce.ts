@@ -201,6 +201,17 @@ export function ineligibilityOf(
   if (offer.cores_per_task_max === 0) {
     return { reason: 'draining', detail: closedText(offer) }
   }
+  const excess = excessOf(job, offer, own)
+  if (excess) return excess
+  return unmetRequirement(job, requirement, candidate) ?? unaffordable(budgetLeft, candidate)
+}
+
+/** Returns why a task does not fit the site, even if that is idle. */
+export function excessOf(
+  job: JobDocument,
+  offer: Candidate['offer'],
+  own: boolean,
+): Ineligibility | undefined {
   const { cores, memory_mib, walltime_seconds } = job
   const [task, has] = [{ cores, memory_mib, needs: needsOf(job, own) }, offerResources(offer)]
   const resources = checkResources(task, has)
@@ -214,8 +225,7 @@ export function ineligibilityOf(
     }
   }
   const combination = checkResourceCombination({ ...task, walltime_seconds }, has)
-  if (!combination.ok) return combination.refusal
-  return unmetRequirement(job, requirement, candidate) ?? unaffordable(budgetLeft, candidate)
+  return combination.ok ? undefined : combination.refusal
 }
 
 /** Checks the job's requirement expression and platform, whatever the state of the site. */

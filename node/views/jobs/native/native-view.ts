@@ -30,6 +30,7 @@ import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
+import { excessOf } from '../../../../protocol/rules/market/announce.ts'
 
 const readyJobsMax = 256
 /** [NATIVE-12] This also bounds the snapshots for which no site takes a copy. */
@@ -84,7 +85,8 @@ function whyNoCopies(view: View, job: Job): string | undefined {
   if (waitsBecause !== undefined) return waitsBecause
   const refusal = job.refusedBy?.findLast(({ barredMs }) => barredMs !== undefined)
   if (refusal) return `${refusal.site} could not run it: ${refusal.words}`
-  const { whole, sites_max: sitesMax, policy } = documentNow(view, job.id)!
+  const document = documentNow(view, job.id)!
+  const { whole, sites_max: sitesMax, policy } = document
   if (!job.proxy && (whole || sitesMax))
     return 'it limits its number of sites, so it gets no copies'
   if (!job.proxy && policy === 'cheapest' && !job.native!.price?.taskCap) {
@@ -93,11 +95,14 @@ function whyNoCopies(view: View, job: Job): string | undefined {
   let reason: string | undefined
   for (const [site, { offer }] of view.entries('offers')) {
     if (site === home) continue
+    // A forwarded job gets this reason from a quote, and a draining site offers no cores.
+    const excess = !job.proxy && offer.cores_per_task_max > 0 && excessOf(document, offer, false)
     if (offer.copies !== 1) reason ??= 'no other site accepts copies of waiting jobs'
-    else if (leavesTimeForGate(view, job, offer)) return undefined
-    else
+    else if (!leavesTimeForGate(view, job, offer))
       reason =
         'its time limit, and a minute for the hand-over, exceed the limits of the other sites'
+    else if (excess) reason = `it fits no other site (${site}: ${excess.detail})`
+    else return undefined
   }
   return reason
 }

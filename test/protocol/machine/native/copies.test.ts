@@ -215,6 +215,10 @@ t('[NATIVE-12] a job whose options exclude copies shows that as its reason to st
   assert.match(s.stays()!, 'number of sites')
 })
 
+t('[NATIVE-4] a job that is too large for all other sites shows that as its reason to stay', () => {
+  assert.match(scene({ cores: 512 }).stays()!, /^it fits no other site \(.*512 cores/)
+})
+
 t('[NATIVE-12] the window of an array holds its last tasks, and grows as they start', () => {
   const s = scene({ tasks: '1-100', array: 1 }, { gates: 'all' })
   const waiting = () => s.live().filter(({ copy }) => copy && !copy.isGranted)
