@@ -173,7 +173,7 @@ export function departureSuite(
         await user.run(`cat logs/${id}.${scheduler === 'pbs' ? '*.OU' : 'out'}`),
         'text\n',
       )
-      const blocked = await user.submit('echo lost', `-o taken ${own.hold}`)
+      const blocked = await user.submit('echo lost', `-o $PWD/taken ${own.hold}`)
       await user.run('mkdir taken')
       await user.plain(`${own.release} ${blocked}`)
       const { native } = await user.until(blocked, (detail) => detail.native?.staysBecause)
