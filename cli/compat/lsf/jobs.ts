@@ -265,7 +265,9 @@ function tableOf(
 }
 
 /** Formats the history of a job as `bjobs -l` prints it. */
-function longText(line: Line, { home }: LsfView): string {
+function longText(line: Line, view: LsfView): string {
+  const { home } = view
+  const name = findLsfField('job_name')!.value(line, view)
   const { row, record, state } = line
   const at = (epochMs: number): string => ctime(epochMs).replace(/ \d{4}$/, '')
   const code = lsfExit(line)
@@ -273,7 +275,7 @@ function longText(line: Line, { home }: LsfView): string {
   const reason = lsfReason(line)
   return [
     '',
-    `Job <${lsfId(line)}>, Job Name <${row.name}>, User <${row.user}>, ` +
+    `Job <${lsfId(line)}>, Job Name <${name}>, User <${row.user}>, ` +
       `Project <${row.project || 'default'}>, Status <${lsfStat(line)}>, ` +
       `Queue <${row.queue || lsfQueue}>, Command <${record?.command ?? row.name}>`,
     `${at(row.submittedEpochMs)}: Submitted from host <${home}>, ` + `CWD <${directoryOf(line)}>;`,
