@@ -6,7 +6,9 @@ import { variants, type CentersPlan } from './centers.ts'
 import type { JobName } from './jobs.ts'
 import { ways, type Way } from './rounds.ts'
 
-export const knownFaults: Readonly<Record<string, string>> = {}
+export const knownFaults: Readonly<Record<string, string>> = {
+  appended: 'the error file of a job that returns to LSF keeps the output of the discarded run',
+}
 
 /** A cell has an outcome, the name of a known fault, or a dash if the job cannot run at that home. */
 const table = `

@@ -79,7 +79,7 @@ async function runTogether(
   const directoryOf = (name: JobName): string => `${ada.home}/${round}/${name}`
   // PBS discards the history of an array's subjobs when the array is deleted.
   const startedAtHome = new Set<string>()
-  // [NATIVE-16] An array that runs at a PBS home shows its reason only while tasks wait.
+  // A reason that may change is shown only while the job waits.
   const pastReasons = new Map<string, string>()
   const list = async (): Promise<HomeJob[]> => {
     const all = await homeJobs(centers)
@@ -103,7 +103,10 @@ async function runTogether(
   }
   await resume?.()
   if (free) {
-    await untilAll(list, isSettled)
+    for (const job of await untilAll(list, isSettled)) {
+      const reason = reasonToStay(job)
+      if (reason) pastReasons.set(job.id, reason)
+    }
     await free()
   }
   const jobs = await untilAll(list, (job) => !isActive(job))

@@ -16,7 +16,9 @@ export const lsf: CenterScheduler = {
     ].join(' '),
   ifRunning: (id) => `bjobs ${id} | grep -w RUN`,
   cancel: 'bkill',
-  runAndWait: 'bsub -K -o home.log -e home.err <job.sh',
+  // The output files are written after the job's end is reported.
+  runAndWait: `(bsub -K -o home.log -e home.err <job.sh; code=$?
+    until grep -qs '^Read file' home.log && [ -e home.err ]; do sleep 0.2; done; exit $code)`,
   // volclava 2.2 starts a new job regardless of its dependency until a periodic check has seen it.
   async pause(site) {
     const root = site.user('root')
