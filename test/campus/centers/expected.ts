@@ -59,44 +59,44 @@ const installedTable = `
                  openpbs                       volclava
                  normal    exchanged           normal    exchanged
                  batch     overflow  batch     batch     overflow  batch
-steps            returned  ?         elsewhere ?         ?         elsewhere
-mpi              elsewhere ?         ?         ?         ?         ?
-mpi-default      elsewhere ?         returned  ?         ?         returned
+steps            returned  ?         elsewhere elsewhere ?         elsewhere
+mpi              elsewhere ?         ?         elsewhere ?         ?
+mpi-default      elsewhere ?         returned  elsewhere ?         returned
 array-merge      elsewhere ?         elsewhere ?         ?         elsewhere
-sweep-shell      elsewhere ?         elsewhere ?         ?         elsewhere
+sweep-shell      elsewhere ?         elsewhere elsewhere ?         elsewhere
 sweep-fopen      elsewhere ?         elsewhere ?         ?         elsewhere
 sweep-python     ?         ?         split     ?         ?         ?
 unsorted-glob    stayed    ?         split     ?         ?         ?
 last-summary     returned  ?         returned  ?         ?         returned
 work-list        returned  ?         returned  ?         ?         returned
-resubmit         stayed    ?         stayed    ?         ?         stayed
-driver           returned  ?         returned  ?         ?         returned
-failure          returned  ?         returned  ?         ?         returned
-script-directory elsewhere ?         elsewhere ?         ?         elsewhere
-conda            elsewhere ?         ?         ?         ?         elsewhere
-own-lammps       elsewhere ?         elsewhere ?         ?         elsewhere
-own-r            stayed    ?         elsewhere ?         ?         elsewhere
-gromacs          elsewhere ?         ?         ?         ?         elsewhere
-gromacs-restart  elsewhere ?         ?         ?         ?         elsewhere
-lammps           elsewhere ?         ?         ?         ?         elsewhere
-lammps-restart   elsewhere ?         ?         ?         ?         elsewhere
-espresso         elsewhere ?         ?         ?         ?         elsewhere
-blast            stayed    ?         ?         ?         ?         elsewhere
-bwa-samtools     elsewhere ?         ?         ?         ?         elsewhere
-r                stayed    ?         ?         ?         ?         elsewhere
-default-module   elsewhere ?         ?         ?         ?         elsewhere
-collection       elsewhere ?         ?         ?         ?         elsewhere
-preloaded        elsewhere ?         elsewhere ?         ?         elsewhere
-login-shell      elsewhere ?         ?         ?         ?         elsewhere
-conda-site       elsewhere ?         ?         ?         ?         elsewhere
-conda-user       elsewhere ?         ?         ?         ?         elsewhere
-licensed         stayed    ?         stayed    ?         ?         stayed
-licensed-needed  stayed    ?         stayed    ?         ?         stayed
-node-scratch     elsewhere -         -         ?         -         -
-bc               elsewhere -         -         ?         -         -
-system-library   elsewhere -         -         ?         -         -
+resubmit         stayed    ?         stayed    stayed    ?         stayed
+driver           returned  ?         returned  appended  ?         returned
+failure          returned  ?         returned  appended  ?         returned
+script-directory elsewhere ?         elsewhere elsewhere ?         elsewhere
+conda            elsewhere ?         elsewhere elsewhere ?         elsewhere
+own-lammps       elsewhere ?         elsewhere elsewhere ?         elsewhere
+own-r            stayed    ?         elsewhere stayed    ?         elsewhere
+gromacs          elsewhere ?         elsewhere elsewhere ?         elsewhere
+gromacs-restart  elsewhere ?         elsewhere ?         ?         elsewhere
+lammps           elsewhere ?         elsewhere elsewhere ?         elsewhere
+lammps-restart   elsewhere ?         elsewhere ?         ?         elsewhere
+espresso         elsewhere ?         elsewhere elsewhere ?         elsewhere
+blast            stayed    ?         elsewhere stayed    ?         elsewhere
+bwa-samtools     elsewhere ?         elsewhere elsewhere ?         elsewhere
+r                stayed    ?         elsewhere stayed    ?         elsewhere
+default-module   elsewhere ?         elsewhere elsewhere ?         elsewhere
+collection       elsewhere ?         elsewhere elsewhere ?         elsewhere
+preloaded        elsewhere ?         elsewhere elsewhere ?         elsewhere
+login-shell      elsewhere ?         elsewhere elsewhere ?         elsewhere
+conda-site       elsewhere ?         elsewhere elsewhere ?         elsewhere
+conda-user       elsewhere ?         elsewhere elsewhere ?         elsewhere
+licensed         stayed    ?         stayed    stayed    ?         stayed
+licensed-needed  stayed    ?         stayed    stayed    ?         stayed
+node-scratch     elsewhere -         -         elsewhere -         -
+bc               elsewhere -         -         elsewhere -         -
+system-library   elsewhere -         -         elsewhere -         -
 locale           elsewhere ?         elsewhere ?         ?         elsewhere
-time-zone        elsewhere ?         elsewhere ?         ?         elsewhere
+time-zone        elsewhere ?         elsewhere elsewhere ?         elsewhere
 `
 
 export function expectedOf(
