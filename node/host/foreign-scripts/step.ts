@@ -3,8 +3,8 @@
 // task's view and with its own job id. The program enters the view and restores the job's id
 // [VAR-5].
 
-import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import { rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { viewProgram } from '../../scheduler/batch/view.ts'
 import { readProgram } from '../../system/program-file.ts'
 

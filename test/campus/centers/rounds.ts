@@ -140,7 +140,9 @@ async function runTogether(
         ranAtHome: startedAtHome.has(directory),
         ranAtHost: own.some(hasRunAtHost),
         wasDiscarded: own.some(wasDiscarded),
-        reasons: [...new Set(own.flatMap((job) => reasonToStay(job) ?? pastReasons.get(job.id) ?? []))],
+        reasons: [
+          ...new Set(own.flatMap((job) => reasonToStay(job) ?? pastReasons.get(job.id) ?? [])),
+        ],
         notes: [
           ...new Set((err + shown.err).split('\n').filter(Boolean).slice(0, messagesMax)),
           ...own.map(describe),
