@@ -8,7 +8,7 @@
 
 import { accessSync, constants, createReadStream, statSync } from 'node:fs'
 import { appendFile, mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { codeOf } from '../../node/system/failure.ts'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
@@ -179,15 +179,28 @@ export async function writeNotice(records: Records, one: BatchTask, text: string
   })
 }
 
-/** Marks the end of a discarded run in the files to which the next run appends. */
+/**
+ * Marks the end of a discarded run in the files to which the next run appends. A file that is named
+ * for the task has no other writer, so it is emptied if it has nothing else.
+ */
 export async function markDiscardedRun(records: Records, one: BatchTask): Promise<void> {
   const line = discardedLine(one.row.array ? ` of task ${one.task}` : '')
   const hasOutput = (receipt = '{}'): boolean => writtenBytes(JSON.parse(receipt) as Progress) > 0
+  const ofSibling = outputFilesOf({ ...one, task: one.task + 1 }).map(({ target }) => target)
   for (const file of outputFilesOf(one)) {
     if (!file.appends || !hasOutput(readReceipt(records, file))) continue
-    await appendPiece(records, file, (receipt) =>
-      hasOutput(receipt) ? (handle) => handle.writeFile(line).then(() => '{}') : undefined,
-    )
+    const { target } = file
+    const isOwn =
+      basename(target).split(/\D+/).includes(shownId(one.record)) &&
+      !(file.isShared || (one.row.array && ofSibling.includes(target)))
+    await appendPiece(records, file, (receipt) => {
+      if (!hasOutput(receipt)) return undefined
+      return async (handle) => {
+        const isRemoved = isOwn && (await hasOnly(target, JSON.parse(receipt!) as Progress))
+        await (isRemoved ? truncate(target) : handle.writeFile(line))
+        return '{}'
+      }
+    })
   }
 }
 

@@ -9,6 +9,7 @@ import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { appendOutput } from '../../../../cli/results/append-output.ts'
 import { openRecords, type JobRecord } from '../../../../cli/results/records.ts'
 import {
+  markDiscardedRun,
   outputFilesOf,
   progressOf,
   writePieces,
@@ -244,3 +245,29 @@ for (const [other, expected] of [
       ])
     },
   )
+
+t("a discarded run's output is removed only from a file of its own", async (ctx) => {
+  for (const [out, array, before, expected] of [
+    ['%J.out', false, '', ['']],
+    ['%J_%I.out', true, '', ['']],
+    ['%J.out', true, '', ['run', '']],
+    ['%J.out', false, 'other ', ['other run', '']],
+    ['log', false, '', ['run', '']],
+  ] as const) {
+    const root = ctx.tmp()
+    const terminal = { env: { HOME: root }, nowEpochMs: () => 0 } as unknown as Terminal
+    const job = { job: 'a', number: 12, dialect: 'lsf' }
+    const streams = { out, error: out, append: { out: true } }
+    const record = { ...job, root, directory: root, streams, brought: [] } as unknown as JobRecord
+    const row = { ...job, array, taskRows: [] } as unknown as BatchRow
+    const [records, one] = [openRecords(terminal), { record, row, task: 1 }]
+    records.put(record)
+    const file = outputFilesOf(one)[0]!
+    writeFileSync(file.target, before)
+    const after = { tranche: 'first', bytes: 3, crc: 0 }
+    const pieces = [{ stream: 'stdout' as const, bytes: Buffer.from('run'), after }]
+    await writePieces(records, file, { known: undefined, pieces, isRestart: true })
+    await markDiscardedRun(records, one)
+    assert.equal(readFileSync(file.target, 'utf8').split(/\ngridnode: .*\n/), [...expected])
+  }
+})
