@@ -34,6 +34,8 @@ interface Syntax {
   readonly beforeExit?: string
   /** The options that request resources, with their numbers of separate values. */
   readonly resources: Readonly<Record<string, number>>
+  /** Options of `own` that some products lack. The daemon's driver uses them where they exist. */
+  readonly optional?: readonly string[]
   /** Returns false if the tasks must be numbered by position. Without it, any indices are valid. */
   hasIndices?(tasks: Ranges): boolean
   /** Returns undefined if the scheduler cannot express the array. */
@@ -176,6 +178,7 @@ esac`,
     needsParentsHere: true,
     identity: 'gn_id=$LSB_JOBID gn_task=$LSB_JOBINDEX',
     resources: { '-n': 1, '-R': 1, '-M': 1, '-gpu': 1, '-W': 1, '-q': 1, '-P': 1 },
+    optional: ['-rn'],
     hasIndices: isFromOne,
     own({ name, array, hold, rerun, beginEpochMs }) {
       // volclava rejects a year, and takes a minute that has begun for that of a later day.

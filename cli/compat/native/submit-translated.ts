@@ -37,6 +37,7 @@ import {
   isByPosition,
   ownArguments,
   resourceArguments,
+  supportedArguments,
 } from './translated-arguments.ts'
 import { bash, marks, translatedScript } from './translated-script.ts'
 
@@ -199,7 +200,11 @@ async function submit(
   const { code, out, err } = await captureRealCommand(
     { cwd: terminal.cwd, env: { ...Object.fromEntries(passed), PATH: hostPath } },
     home.path,
-    [...own, ...conditions, ...resourceArguments(scheduler, args)],
+    [
+      ...supportedArguments(scheduler, { own, offered: args }),
+      ...conditions,
+      ...resourceArguments(scheduler, args),
+    ],
     stored?.description ?? (await translatedScript(translated)),
   )
   const id = submitted.exec(out.toString())?.slice(1).find(Boolean)

@@ -25,6 +25,15 @@ export function ownArguments(scheduler: NativeKind, request: OwnRequest): string
     ?.filter((one) => typeof one === 'string')
 }
 
+/** Omits the options that the cluster's product lacks, to judge by the driver's arguments. */
+export function supportedArguments(
+  scheduler: NativeKind,
+  { own, offered }: Record<'own' | 'offered', readonly string[]>,
+): string[] {
+  const { optional = [] } = nativeCommands[scheduler]
+  return own.filter((word) => !optional.includes(word) || offered.includes(word))
+}
+
 /** The schedulers restrict the characters of a name, and its first one. */
 export function schedulerName(name: string): string {
   return name.replaceAll(/[^\w.+-]/g, '_').replace(/^(?![A-Za-z])/, 'job')
