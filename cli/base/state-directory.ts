@@ -44,7 +44,9 @@ export function awaitsCopyBack(terminal: Terminal): boolean {
 
 /** Returns whether it has jobs or placeholders in the scheduler of a home. */
 export function hasNativeJobs(terminal: Terminal): boolean {
-  return ['native', 'native-held', 'native-settled'].some((name) => hasOwnFiles(join(stateDirectory(terminal), name)))
+  return ['native', 'native-held', 'native-settled'].some((name) =>
+    hasOwnFiles(join(stateDirectory(terminal), name)),
+  )
 }
 
 export function hasUnreadNotes(terminal: Terminal): boolean {

@@ -62,7 +62,9 @@ export async function agentProblem(context: Context, jobs: readonly string[]) {
 
 /** Lists the user's jobs and placeholders in the scheduler of this daemon's site. */
 function nativeJobIds(context: Context): string[] {
-  return ['native', 'native-held', 'native-settled'].flatMap((name) => openTable(context, name).keys())
+  return ['native', 'native-held', 'native-settled'].flatMap((name) =>
+    openTable(context, name).keys(),
+  )
 }
 
 /** `own/resume`: starts the agents that the user has asked restart-agents.sh to restart. */

@@ -238,7 +238,8 @@ export function whyUnwritable({ target }: OutputFile): string | undefined {
   for (let path = target; ; path = dirname(path)) {
     try {
       if (statSync(path).isDirectory() && path === target) return 'EISDIR'
-      return void accessSync(path, constants.W_OK)
+      accessSync(path, constants.W_OK)
+      return undefined
     } catch (error) {
       const code = codeOf(error)
       if (!unwritableCodes.has(code)) throw error

@@ -14,7 +14,7 @@ import type { NativeUpdate } from '../../../protocol/rules/jobs/native/native-jo
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure, isUnreachable, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import type { NativeRecords, Snapshot } from '../../compat/native/native-records.ts'
+import type { NativeRecords, Snapshot, HeldTasks } from '../../compat/native/native-records.ts'
 import { storeOutputs } from '../../compat/native/outputs.ts'
 import { placeholderLock, unsuccessfulTasks } from '../../compat/native/parents-and-end.ts'
 import { register } from '../../compat/native/registration.ts'
@@ -29,10 +29,11 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
 import type { Placeholder } from '../placeholder.ts'
-import type { JobName } from './held-job.ts'
 import { throttleOf } from './movable.ts'
 import type { openPreparer } from './prepare.ts'
 import { adoptSnapshot, compareSnapshot, type PlannedJob } from './snapshot.ts'
+
+export type JobName = Pick<HeldTasks, 'id' | 'array' | 'taskIndices'>
 
 /** How jobs are kept in the home's scheduler: as held jobs, or with proxies. */
 export interface Custody {

@@ -12,13 +12,11 @@ import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.t
 import type { Context } from '../../base/command.ts'
 import { messageOf, staying } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import type { HeldTasks } from '../../compat/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import type { Placeholder } from '../placeholder.ts'
+import type { JobName } from './actions.ts'
 import { notify, resolveDependents } from './dependents.ts'
-
-export type JobName = Pick<HeldTasks, 'id' | 'array' | 'taskIndices'>
 
 export function heldJob(
   context: Context,

@@ -36,7 +36,7 @@ export async function poll(
   session: Session,
   signal: AbortSignal,
 ): Promise<readonly Observation[]> {
-  const { dialect, shell } = scheduler
+  const { dialect } = scheduler
   if ([...session.tranches.values()].some(isUnfinished)) {
     const rows = await queryNotingOutages(scheduler, session, signal)
     const byTag = Map.groupBy(rows, (row) => row.tag)

@@ -2,7 +2,7 @@
 
 import { localMachine, parseSources } from '../../../node/config/config.ts'
 import { chosenText } from '../../../node/config/text.ts'
-import { batchShell } from '../../../node/scheduler/batch/shell.ts'
+import { batchShell, type ShellConfig } from '../../../node/scheduler/batch/shell.ts'
 import { inheritedProfile } from '../../../node/scheduler/lsf/profile.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -11,7 +11,7 @@ const t = suite('scheduler.environment')
 function driverOf(kind: string, lines: string) {
   const text = `[site]\nname = "a.example"\n[network]\nlisten = ["/ip4/127.0.0.1/tcp/7700"]\n[scheduler]\nkind = "${kind}"\n${lines}\n`
   const { scheduler } = parseSources([{ file: 'gridnode.toml', text }], localMachine()).config
-  return scheduler.driver ?? scheduler
+  return ('driver' in scheduler ? scheduler.driver : scheduler) as ShellConfig
 }
 
 t('every kind has the table, and its short keys', () => {
@@ -27,7 +27,7 @@ t('every kind has the table, and its short keys', () => {
       'root = "/r"\ncell = "c"\nqmaster_port = 1\nexecd_port = 2',
       { SGE_ROOT: '/r', SGE_CELL: 'c', SGE_QMASTER_PORT: '1', SGE_EXECD_PORT: '2' },
     ],
-  ]) {
+  ] as const) {
     const { environment } = driverOf(kind, `${lines}\nenvironment.MORE = "x"`)
     assert.equal(environment, { ...variables, MORE: 'x' })
   }

@@ -53,7 +53,7 @@ export function accountSuite(
 }
 
 function startDaemon(ctx: Context) {
-  const [program = '', ...args] = [
+  const [program, ...args] = [
     ...withReadableCheckout(ctx),
     ...'setpriv --reuid=gridnode --regid=gridnode --init-groups'.split(' '),
     process.execPath,
@@ -69,7 +69,7 @@ function startDaemon(ctx: Context) {
   const messages = new EventEmitter()
   const exited = new AbortController()
   child.on('exit', () => exited.abort())
-  child.on('message', (message) => messages.emit(message.id, message))
+  child.on('message', (message: { id: string }) => messages.emit(message.id, message))
   let calls = 0
   return {
     messages,

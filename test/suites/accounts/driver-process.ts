@@ -1,5 +1,7 @@
 // Runs drivers under the daemon's account, and serves the calls of account-suite.ts.
 
+import type { BatchConfig } from '../../../node/scheduler/batch/driver.ts'
+import type { Driver, SchedulerFailure } from '../../../node/scheduler/driver.ts'
 import { gridEngineDriver } from '../../../node/scheduler/grid-engine/driver.ts'
 import { htcondorDriver } from '../../../node/scheduler/htcondor/driver.ts'
 import { lsfDriver } from '../../../node/scheduler/lsf/driver.ts'
@@ -17,9 +19,17 @@ const kinds = {
 }
 export type BatchKind = keyof typeof kinds
 
-const drivers = []
+interface Call {
+  readonly id: string
+  readonly number: number
+  readonly method: string
+  readonly args: [BatchKind, BatchConfig]
+  readonly isAborted: boolean
+}
 
-async function open(kind: BatchKind, config) {
+const drivers: Driver[] = []
+
+async function open(kind: BatchKind, config: BatchConfig) {
   const driver = kinds[kind](config)
   const number = drivers.push(driver) - 1
   await driver.start()
@@ -27,15 +37,20 @@ async function open(kind: BatchKind, config) {
   return { number, abilities: driver.abilities }
 }
 
-process.on('disconnect', () => process.exit())
-process.on('message', async ({ id, number, method, args, isAborted }) => {
+async function serve({ id, number, method, args, isAborted }: Call): Promise<void> {
   const signal = isAborted ? AbortSignal.abort() : new AbortController().signal
+  const driver = drivers[number] as unknown as Record<
+    string,
+    (...all: unknown[]) => Promise<unknown>
+  >
   try {
-    const value = await (method === 'open'
-      ? open(...args)
-      : drivers[number][method](...args, signal))
+    const value = await (method === 'open' ? open(...args) : driver[method]!(...args, signal))
     process.send!({ id, value })
   } catch (error) {
-    process.send!({ id, error: { name: error.name, code: error.code, message: error.message } })
+    const { name, code, message } = error as SchedulerFailure
+    process.send!({ id, error: { name, code, message } })
   }
-})
+}
+
+process.on('disconnect', () => process.exit())
+process.on('message', (call: Call) => void serve(call))

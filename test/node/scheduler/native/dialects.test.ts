@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import {
   ownArguments,
   resourceArguments,
+  supportedArguments,
 } from '../../../../cli/compat/native/translated-arguments.ts'
 import { parseJobs } from '../../../../node/scheduler/lsf/job-blocks.ts'
 import { lsfListed, mayName } from '../../../../node/scheduler/native/lsf.ts'
@@ -108,4 +109,10 @@ t('[NATIVE-10] a new LSF job with a dependency is not taken for ready', () => {
     [now, now + 120_000].map((at) => lsfListed(jobs, at)[0]!.row.state),
     ['blocked', 'ready'],
   )
+})
+
+t('a translated job gets -rn only if the product has it', () => {
+  const own = ownArguments('lsf', { name: 'job', rerun: false })!
+  assert.equal(supportedArguments('lsf', { own, offered: ['-rn', '-n', '1'] }).at(-1), '-rn')
+  assert.equal(supportedArguments('lsf', { own, offered: ['-n', '1'] }), own.slice(0, -1))
 })
