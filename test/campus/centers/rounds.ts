@@ -46,7 +46,7 @@ interface HomeJob extends ListedJob {
   readonly known: KnownJob | undefined
 }
 
-/** A wait ends when no further job has met its condition for this long. */
+/** A wait ends when no further job has left or met its condition for this long. */
 const stallSeconds = Number(process.env['GRIDNODE_TEST_STALL_SECONDS'] ?? 180)
 const messagesMax = 8
 
@@ -194,6 +194,7 @@ async function untilAll(
       const before = met.size
       const done = jobs.filter((job) => isMet(job, jobs))
       for (const job of done) met.add(`${job.id} ${isActive(job)}`)
+      for (const job of jobs) if (job.known?.native?.away) met.add(`${job.id} has left`)
       if (met.size > before) progressMs = performance.now()
       const hasStalled = performance.now() - progressMs > stallSeconds * 1_000
       return hasStalled || done.length === jobs.length ? jobs : undefined
