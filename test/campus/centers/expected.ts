@@ -6,9 +6,7 @@ import { variants, type CentersPlan } from './centers.ts'
 import type { JobName } from './jobs.ts'
 import { ways, type Way } from './rounds.ts'
 
-export const knownFaults: Readonly<Record<string, string>> = {
-  appended: 'the error file of a job that returns to LSF keeps the output of the discarded run',
-}
+export const knownFaults: Readonly<Record<string, string>> = {}
 
 /** A cell has an outcome, the name of a known fault, or a dash if the job cannot run at that home. */
 const table = `
@@ -54,37 +52,37 @@ locale           elsewhere stayed    elsewhere elsewhere elsewhere elsewhere sta
 time-zone        elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 `
 
-/** North runs another scheduler. With `?`, any outcome but `wrong` passes. */
+/** North runs another scheduler. With a question mark, any outcome but `wrong` passes. */
 const installedTable = `
                  openpbs                       volclava
                  normal    exchanged           normal    exchanged
                  batch     overflow  batch     batch     overflow  batch
-steps            returned  ?         elsewhere elsewhere ?         elsewhere
-mpi              elsewhere ?         ?         elsewhere ?         ?
+steps            returned  elsewhere elsewhere elsewhere elsewhere elsewhere
+mpi              elsewhere ?         stayed    elsewhere ?         stayed
 mpi-default      elsewhere ?         returned  elsewhere ?         returned
-array-merge      elsewhere ?         elsewhere ?         ?         elsewhere
-sweep-shell      elsewhere ?         elsewhere elsewhere ?         elsewhere
-sweep-fopen      elsewhere ?         elsewhere ?         ?         elsewhere
-sweep-python     ?         ?         split     ?         ?         ?
-unsorted-glob    stayed    ?         split     ?         ?         ?
-last-summary     returned  ?         returned  ?         ?         returned
-work-list        returned  ?         returned  ?         ?         returned
+array-merge      elsewhere ?         elsewhere ?         elsewhere elsewhere
+sweep-shell      elsewhere elsewhere elsewhere elsewhere elsewhere elsewhere
+sweep-fopen      elsewhere ?         elsewhere elsewhere ?         elsewhere
+sweep-python     ?         ?         split     split     ?         ?
+unsorted-glob    stayed    ?         split     split     ?         ?
+last-summary     returned  ?         returned  returned  ?         returned
+work-list        returned  ?         returned  returned  ?         returned
 resubmit         stayed    ?         stayed    stayed    ?         stayed
-driver           returned  ?         returned  appended  ?         returned
-failure          returned  ?         returned  appended  ?         returned
+driver           returned  ?         returned  returned  ?         returned
+failure          returned  ?         returned  returned  ?         returned
 script-directory elsewhere ?         elsewhere elsewhere ?         elsewhere
 conda            elsewhere ?         elsewhere elsewhere ?         elsewhere
 own-lammps       elsewhere ?         elsewhere elsewhere ?         elsewhere
 own-r            stayed    ?         elsewhere stayed    ?         elsewhere
 gromacs          elsewhere ?         elsewhere elsewhere ?         elsewhere
-gromacs-restart  elsewhere ?         elsewhere ?         ?         elsewhere
+gromacs-restart  elsewhere ?         elsewhere elsewhere ?         elsewhere
 lammps           elsewhere ?         elsewhere elsewhere ?         elsewhere
-lammps-restart   elsewhere ?         elsewhere ?         ?         elsewhere
+lammps-restart   elsewhere ?         elsewhere elsewhere ?         elsewhere
 espresso         elsewhere ?         elsewhere elsewhere ?         elsewhere
 blast            stayed    ?         elsewhere stayed    ?         elsewhere
 bwa-samtools     elsewhere ?         elsewhere elsewhere ?         elsewhere
 r                stayed    ?         elsewhere stayed    ?         elsewhere
-default-module   elsewhere ?         elsewhere elsewhere ?         elsewhere
+default-module   elsewhere ?         elsewhere elsewhere elsewhere elsewhere
 collection       elsewhere ?         elsewhere elsewhere ?         elsewhere
 preloaded        elsewhere ?         elsewhere elsewhere ?         elsewhere
 login-shell      elsewhere ?         elsewhere elsewhere ?         elsewhere
@@ -95,7 +93,7 @@ licensed-needed  stayed    ?         stayed    stayed    ?         stayed
 node-scratch     elsewhere -         -         elsewhere -         -
 bc               elsewhere -         -         elsewhere -         -
 system-library   elsewhere -         -         elsewhere -         -
-locale           elsewhere ?         elsewhere ?         ?         elsewhere
+locale           elsewhere ?         elsewhere elsewhere ?         elsewhere
 time-zone        elsewhere ?         elsewhere elsewhere ?         elsewhere
 `
 
