@@ -3,12 +3,13 @@
 // ends at the first word that is not part of an option. A word that starts with # ends its line. A
 // value may be attached to its option.
 //
-// The command line overrides the script. For repeated options such as -n, -W and -M, the first
-// wins; multiple -R options are merged.
+// The command line overrides the script. For repeated limits such as -n, -W and -M, the first wins,
+// and for names and files the last. Multiple -R options are merged.
 
 import {
   addError,
   firstWins,
+  lastWins,
   newReading,
   otherDash,
   overridden,
@@ -40,6 +41,7 @@ export const lsfOptions: ReadonlyMap<string, boolean> = new Map(
 /** Sorted longest first, so that `-oofile` matches -oo. */
 const byLength = [...lsfOptions.keys()].toSorted((a, b) => b.length - a.length || (a < b ? -1 : 1))
 
+const ofNames = /^(oo?|eo?|i|J|P|q|w|u|L|E)$/
 const ofNodes = /^(n|nnodes|R|M|gpu|x|hl)$/
 
 export function readLsf(input: DialectInput): Reading {
@@ -59,7 +61,10 @@ export function readLsf(input: DialectInput): Reading {
     (input.defaults ?? []).map((text) => ({ text, line: 0 })),
   )
   const nodes: ParsedOption[] = []
-  for (const option of firstWins(reading, [...command, ...remaining, ...weakest.given], isList)) {
+  const given = [command, remaining, weakest.given].flatMap((source) =>
+    lastWins(reading, source, (name) => !ofNames.test(name)),
+  )
+  for (const option of firstWins(reading, given, isList)) {
     if (ofNodes.test(option.name)) nodes.push(option)
     else treatLsfOption(reading, option)
   }

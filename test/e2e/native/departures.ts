@@ -169,6 +169,9 @@ export function departureSuite(
       await user.run('mkdir logs')
       const id = await user.submit('echo text', '-o logs/')
       assert.equal((await user.ended(id)).sites, ['other.example'])
+      // The daemon knows of the end before the copy-back, which the placeholder outlasts.
+      await user.drain()
+      await user.setFull(true)
       assert.equal(
         await user.run(`cat logs/${id}.${scheduler === 'pbs' ? '*.OU' : 'out'}`),
         'text\n',

@@ -386,3 +386,15 @@ t('the thread count of a PBS process comes from the first chunk', () => {
   assert.equal(threads('#PBS -l select=2:ncpus=8 -l place=pack'), 'NCPUS=8 OMP_NUM_THREADS=8')
   assert.equal(threads('#PBS -l select=2:ncpus=8'), undefined)
 })
+
+t('of repeated options, bsub takes the last name or file and the first limit', () => {
+  const words = '-o a -o b -J first -J last -n 1 -n 2 -W 5 -W 6'
+  for (const [script, args] of [
+    [`#BSUB ${words}\n`, []],
+    ['#BSUB -o c\n', words.split(' ')],
+  ] as const) {
+    const { options } = assert.accepted(readDirectives(script, { dialect: 'lsf', args }))
+    const { stdoutPath, name, cores, walltimeSeconds } = options
+    assert.equal([stdoutPath, name, cores, walltimeSeconds], ['b', 'last', 1, 300])
+  }
+})
