@@ -60,10 +60,10 @@ const installedTable = `
 steps            returned  elsewhere elsewhere elsewhere elsewhere elsewhere
 mpi              elsewhere ?         stayed    elsewhere ?         stayed
 mpi-default      elsewhere ?         returned  elsewhere ?         returned
-array-merge      elsewhere ?         elsewhere ?         elsewhere elsewhere
+array-merge      elsewhere ?         elsewhere elsewhere elsewhere elsewhere
 sweep-shell      elsewhere elsewhere elsewhere elsewhere elsewhere elsewhere
 sweep-fopen      elsewhere ?         elsewhere elsewhere ?         elsewhere
-sweep-python     ?         ?         split     split     ?         ?
+sweep-python     split     ?         split     split     ?         ?
 unsorted-glob    stayed    ?         split     split     ?         ?
 last-summary     returned  ?         returned  returned  ?         returned
 work-list        returned  ?         returned  returned  ?         returned
