@@ -18,8 +18,42 @@ export interface Hello {
   readonly ownSites: readonly string[]
 }
 
+/** Creates the site unless it exists, and starts it. It is sent again when `sites` grows. */
+export interface Setup {
+  readonly kind: 'setup'
+  /** The name for a new site. */
+  readonly site: string
+  /** The user's sites, including this one. */
+  readonly sites: readonly string[]
+  /** Whether a site that is in no federation creates one. */
+  readonly isFounder: boolean
+  /** Whether a user can answer a prompt. */
+  readonly canAsk: boolean
+  /** Each is `key=value`. */
+  readonly settings: readonly string[]
+}
+
 /** A message of an unknown kind is ignored. */
 export type Message =
+  /** The laptop's first message. Version 0.5.0 starts with `ping`, and responds with `hello`. */
+  | { readonly kind: 'inspect' }
+  /** `site` is absent if the host has none. The laptop continues with `setup` or `remove`. */
+  | {
+      readonly kind: 'found'
+      readonly site?: string | undefined
+      readonly federation?: string | undefined
+    }
+  | Setup
+  | { readonly kind: 'remove'; readonly isForced: boolean }
+  | { readonly kind: 'removed' }
+  | { readonly kind: 'progress'; readonly message: string; readonly isWarning?: boolean }
+  | {
+      readonly kind: 'question'
+      readonly id: string
+      readonly text: string
+      readonly choices?: readonly string[]
+    }
+  | { readonly kind: 'answer'; readonly id: string; readonly text: string }
   | Hello
   | { readonly kind: 'up'; readonly federation: string }
   /** `isFinal`: another attempt would fail too. */
@@ -96,15 +130,24 @@ export function openWire(stream: Duplex, listeners: Listeners): Wire {
   return wire
 }
 
-function parseMessage(text: string): Message | undefined {
+/** Returns undefined if a field that the recipient reads has the wrong type. */
+export function parseMessage(text: string): Message | undefined {
   try {
     const message = JSON.parse(text) as Message
-    const areNames = (list: unknown): boolean =>
-      Array.isArray(list) && list.every((name) => typeof name === 'string')
-    if (message.kind === 'hello')
-      return areNames([message.site]) && areNames(message.ownSites) ? message : undefined
-    return message.kind !== 'sites' || areNames(message.sites) ? message : undefined
+    const areStrings = (list: unknown): boolean =>
+      Array.isArray(list) && list.every((one) => typeof one === 'string')
+    return stringsOf(message).every(areStrings) ? message : undefined
   } catch {
     return undefined
   }
+}
+
+function stringsOf(one: Message): unknown[] {
+  if (one.kind === 'hello') return [[one.site, one.federation ?? ''], one.ownSites]
+  if (one.kind === 'found') return [[one.site ?? '', one.federation ?? '']]
+  if (one.kind === 'setup') return [[one.site], one.sites, one.settings]
+  if (one.kind === 'question') return [[one.id, one.text], one.choices ?? []]
+  if (one.kind === 'answer') return [[one.id, one.text]]
+  if (one.kind === 'progress' || one.kind === 'error') return [[one.message]]
+  return one.kind === 'sites' ? [one.sites] : []
 }
