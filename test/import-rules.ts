@@ -83,6 +83,8 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'cli/base/real-command.ts',
       'cli/base/sign-ssh.ts',
       'cli/base/remote/ssh.ts',
+      'cli/commands/remote/connect/payload.ts',
+      'cli/commands/remote/connect/remote-shell.ts',
       'cli/base/bridge.ts',
       'cli/base/open-browser.ts',
       'cli/jobs/reverse/reverse-forward.ts',

@@ -186,5 +186,5 @@ function withPrograms(path: string): string {
 
 if (import.meta.main) {
   const root = join(import.meta.dirname, '../..')
-  await bundleProgram(root, root)
+  await bundleProgram(root, process.argv[2] ?? root)
 }

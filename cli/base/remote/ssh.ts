@@ -31,7 +31,8 @@ export async function connectBySsh(
   address: SshAddress,
   { terminal, signal }: { readonly terminal: Terminal; readonly signal?: AbortSignal | undefined },
 ): Promise<Greeting & { readonly socket: Socket }> {
-  const { child, socket } = openSsh(address, terminal, ['pipe'])
+  const { child, socket } = openSsh(address, terminal, gridnodeCommand(['pipe']))
+  forwardErrors(child, terminal)
   socket.once('close', () => child.kill())
   const timeout = AbortSignal.timeout(connectMs)
   try {
@@ -66,25 +67,41 @@ export async function connectBySsh(
   }
 }
 
-/** Starts a gridnode command at the site. `socket` is its input and output. */
+/** Returns an ssh command. For tcsh and fish, `script` is one line without `'`, `!` and `\`. */
+export function inAnyShell(script: string): string {
+  return `exec /bin/sh -c '${script}'`
+}
+
+/** Also finds the program of `sites connect`, and one that only a login has in its PATH. */
+function gridnodeCommand(words: readonly string[]): string {
+  return inAnyShell(
+    'PATH=$PATH:$HOME/.local/share/gridnode/current/cli:$HOME/.local/bin; ' +
+      'command -v gridnode >/dev/null || ' +
+      'PATH=$(echo "echo; exec env" | "$SHELL" -l 2>/dev/null | sed -n "s/^PATH=//p"); ' +
+      `exec gridnode ${words.join(' ')}`,
+  )
+}
+
+/** Starts a command at the host. `socket` is its input and output. A detached ssh has no terminal. */
 export function openSsh(
   address: SshAddress,
   terminal: Terminal,
-  words: readonly string[],
+  command: string,
+  { options = [], isDetached = false }: { options?: readonly string[]; isDetached?: boolean } = {},
 ): { readonly child: ChildProcess; readonly socket: Socket } {
   // Descriptor 3 is one socket for both directions, which HTTP can use like any connection.
   const script = 'exec ssh "$@" <&3 >&3 3>&-'
   const child = spawn(
     '/bin/sh',
-    ['-c', script, 'sh', ...sshArguments(address, terminal), ...words],
+    ['-c', script, 'sh', ...sshArguments(address, terminal, options), command],
     {
+      detached: isDetached,
       env: { ...terminal.env },
       stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
     },
   )
   const socket = child.stdio[3] as Socket
   socket.on('error', () => undefined)
-  forwardErrors(child, terminal)
   return { child, socket }
 }
 
@@ -94,7 +111,7 @@ export function runBySsh(
   terminal: Terminal,
   words: readonly string[],
 ): Promise<string> {
-  const child = spawn('ssh', [...sshArguments(address, terminal), ...words], {
+  const child = spawn('ssh', [...sshArguments(address, terminal), gridnodeCommand(words)], {
     env: { ...terminal.env },
     stdio: ['ignore', 'pipe', 'pipe'],
     timeout: connectMs,
@@ -113,12 +130,16 @@ export function runBySsh(
 }
 
 /** All commands share one ssh connection, so that a second factor is requested only once. */
-function sshArguments({ destination, port }: SshAddress, terminal: Terminal): string[] {
+function sshArguments(
+  { destination, port }: SshAddress,
+  terminal: Terminal,
+  more: readonly string[] = [],
+): string[] {
   const directory = join(configDirectory(terminal), 'ssh')
   const control = join(directory, sha256Hex(`${destination}:${port ?? ''}`).slice(0, 12))
   const isShared = Buffer.byteLength(control) <= controlPathBytesMax
   if (isShared) mkdirSync(directory, { recursive: true, mode: 0o700 })
-  const options = ['ConnectTimeout=20', 'ServerAliveInterval=15', 'ServerAliveCountMax=3']
+  const options = ['ConnectTimeout=20', 'ServerAliveInterval=15', 'ServerAliveCountMax=3', ...more]
   if (isShared) options.push('ControlMaster=auto', 'ControlPersist=4h')
   return [
     '-T',
@@ -127,22 +148,21 @@ function sshArguments({ destination, port }: SshAddress, terminal: Terminal): st
     ...(port === undefined ? [] : ['-p', String(port)]),
     '--',
     destination,
-    'gridnode',
   ]
 }
 
-function forwardErrors({ stderr }: ChildProcess, terminal: Terminal): void {
+export function forwardErrors({ stderr }: ChildProcess, terminal: Terminal): void {
   stderr?.setEncoding('utf8').on('data', (text: string) => {
     void terminal.err.write(text.split(/\r?\n/).map(printable).join('\n'))
   })
 }
 
-export function sshFailure({ destination }: SshAddress, status: number | null): CommandFailure {
+function sshFailure({ destination }: SshAddress, status: number | null): CommandFailure {
   if (status === notFoundStatus) {
     return failure(
       'no_pipe',
-      `ssh is not installed, or gridnode is not in the PATH of 'ssh ${destination} COMMAND'. ` +
-        'Set PATH and GRIDNODE_DIR there in a file that non-interactive shells read.',
+      `ssh is not installed, or a login at ${destination} does not find gridnode. Add it to the ` +
+        `PATH there, or create a personal site with 'gridnode sites connect ${destination}'.`,
     )
   }
   if (status === exitCodes.usage) {

@@ -4,32 +4,64 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { marker } from '../../../cli/commands/remote/connect/wire.ts'
+import { openRoster } from '../../../cli/commands/remote/connect/roster.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { program } from '../site.ts'
 
 const t = suite('logins of sites connect')
 
-/** A host's first connection is lost at once. Later logins are slow, as with a password. */
+/** Logins are slow, as with a password, and each connection is lost at once. */
 const fakeSsh = `#!/bin/sh
+case $* in *BatchMode*) echo 'Permission denied (password).' >&2; exit 255 ;; esac
 while [ "$1" != -- ]; do shift; done
 cd "$HOME"
-if [ -e "$2" ]; then
-  mkdir prompt || touch mixed
-  sleep 2
-  rmdir prompt
-  echo "$2" >>logins
-fi
-touch "$2"
-printf '${marker}'
+mkdir prompt || touch mixed
+sleep 1
+rmdir prompt
+echo "$2" >>logins
+echo gridnode-login/1
 `
 
-t('[CONNECT-1] hosts that reconnect at the same time log in one after another', async (ctx) => {
+t('[CONNECT-2] one site founds the federation, and only if no host is likely to have one', () => {
+  const founders = (events: string): string => {
+    const roster = openRoster(['a', 'b', 'c'])
+    let found = ''
+    for (const event of events.split(', ')) {
+      const [site = '', kind] = event.split(' ')
+      if (kind === 'empty' || kind === 'unreachable') roster.leave(site, kind === 'empty')
+      else
+        roster.arrive(site, {
+          site,
+          isMember: kind === 'member',
+          start: ({ isFounder }) => void (found += isFounder ? site : ''),
+        })
+    }
+    return found
+  }
+  for (const [events, expected] of Object.entries({
+    'a new, b new': '',
+    'c new, b new, a new': 'a',
+    'a new, b new, c member': '',
+    'a new, b unreachable, c unreachable': 'a',
+    'a unreachable, b unreachable, c new': '',
+    'a empty, b empty, c new': 'c',
+    'a unreachable, b new, c new, a new': 'b',
+    'a new, b new, c new, a empty': 'ab',
+  }))
+    assert.equal(founders(events), expected, events)
+})
+
+t('[CONNECT-5] hosts that need a prompt log in one after another', async (ctx) => {
   const home = ctx.tmp()
   writeFileSync(join(home, 'ssh'), fakeSsh, { mode: 0o755 })
   writeFileSync(join(home, 'logins'), '')
   const child = spawn(program, ['sites', 'connect', 'a', 'b'], {
-    env: { HOME: home, PATH: `${home}:${process.env['PATH']}` },
+    env: {
+      HOME: home,
+      SSH_ASKPASS: 'false',
+      SSH_ASKPASS_REQUIRE: 'force',
+      PATH: `${home}:${process.env['PATH']}`,
+    },
     stdio: 'ignore',
   })
   ctx.after(() => void child.kill())

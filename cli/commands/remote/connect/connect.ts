@@ -1,201 +1,219 @@
-// `gridnode sites connect`: runs a user's personal sites through ssh and connects them with each
-// other [CONNECT-1]. It stores nothing, so it can move to any machine that reaches the clusters.
+// `gridnode sites connect`: sets up and runs a user's personal sites through ssh, and connects them
+// with each other [CONNECT-1]. It keeps no state, so it can move to any machine that reaches them.
 
-import { setTimeout as delay } from 'node:timers/promises'
+import { setMaxListeners } from 'node:events'
+import { parseSiteName } from '../../../../protocol/base/ids.ts'
 import { formatDuration } from '../../../../protocol/base/units.ts'
 import type { Command, Context } from '../../../base/command.ts'
-import { exitCodes, failure, usageFailure } from '../../../base/failure.ts'
+import { exitCodes, failure, hasCode, messageOf, usageFailure } from '../../../base/failure.ts'
 import { printable } from '../../../base/output.ts'
-import { greetingBytesMax } from '../../../base/remote/greeting.ts'
-import { connectMs, openSsh, sshFailure } from '../../../base/remote/ssh.ts'
-import { openSwitchboard, type Switchboard } from './switchboard.ts'
-import { marker, openWire, type Message, type Wire } from './wire.ts'
+import {
+  describeHost,
+  environmentWarnings,
+  existingProgram,
+  provideProgram,
+  runStep,
+} from './install.ts'
+import { openPayload, type Payload } from './payload.ts'
+import { openPrompts } from './prompts.ts'
+import type { Shell } from './remote-shell.ts'
+import { openRoster } from './roster.ts'
+import { runSite, type SiteSession, type Target } from './site-session.ts'
+import { openLogin } from './ssh-login.ts'
+import { openSwitchboard } from './switchboard.ts'
+import { marker } from './wire.ts'
 
 export const connect: Command = {
-  usage: ['[options] HOST...'],
+  usage: ['[options] [NAME=]HOST...'],
   about:
-    "Starts your personal site ('gridnode init --personal') on each ssh HOST, and carries the " +
-    'traffic between these sites, so the clusters need no open ports. A new site joins the ' +
-    'others, and a daemon that is killed or disconnected is started again. The daemons stop ' +
-    'with this command; tasks that their schedulers have accepted continue.',
-  options: {},
-  examples: [['gridnode sites connect alpha ada@login1.beta.example', 'connect two clusters']],
+    'Installs or upgrades gridnode on each ssh HOST, creates your personal site there, and starts ' +
+    'it. The command carries the traffic between these sites, so the clusters need no open ports. ' +
+    'A new site joins the others, and a daemon that is killed or disconnected is started again. ' +
+    'The daemons stop with this command; tasks that their schedulers have accepted continue.',
+  options: {
+    set: { kind: 'list', value: '[HOST:]KEY=VALUE', help: 'set a config key at one or all sites' },
+    remove: { kind: 'flag', help: 'delete the sites, their data and the installed program' },
+    force: { kind: 'flag', help: 'with --remove: also if jobs are unfinished' },
+  },
+  examples: [
+    ['gridnode sites connect alpha beta=ada@login1.beta.example', 'connect two clusters'],
+    ['gridnode sites connect --remove alpha beta', 'remove everything from them'],
+  ],
   notes: [
+    'A new site is named after its HOST, unless you give a NAME. After a failed or unanswered ' +
+      'login, a host waits until you press Enter, because centers lock accounts.',
     '~/.ssh/config applies, except for the Control options. With --json, each change is one line ' +
       'with the keys host, state (up, waiting or down), message and sitesUp.',
-    'Exit codes: 0 stopped by Ctrl-C or SIGTERM, 1 a host is not set up.',
+    'Exit codes: 0 stopped by Ctrl-C or SIGTERM, 1 a host is not set up or was not removed. The ' +
+      'command continues while any host can work.',
   ].join('\n\n'),
   run: runConnect,
 }
 
-interface Session {
-  readonly context: Context
-  readonly board: Switchboard
-  readonly signal: AbortSignal
-  /** Resolves when the logins that have been requested so far are over. */
-  logins: Promise<void>
+interface Session
+  extends Omit<SiteSession, keyof Target | 'report'>, Pick<Context, 'terminal' | 'json'> {
+  readonly payload: Payload
+  /** Records why a host is not set up, or that it is tried again. */
+  readonly setFault: (host: string, why: string | undefined) => void
 }
 
-interface Ending {
-  readonly why: string
-  /** `ssh`: the login failed. `final`: another attempt would fail too. */
-  readonly kind: 'lost' | 'ssh' | 'final'
-}
-
-/** Centers lock an account after a few failed logins in a row, so these are repeated slowly. */
+/** `ssh`: a jump host may have refused a key, so these attempts are repeated slowly. */
 const retrySeconds = { lost: { min: 1, max: 60 }, ssh: { min: 30, max: 900 } }
 const steadyMs = 60_000
 const stopMs = 30_000
+const uninstallMs = 600_000
 
-async function runConnect(context: Context): Promise<number> {
-  const hosts = [...new Set(context.args.words)]
-  if (hosts.length === 0) throw usageFailure('expected the ssh hosts of your clusters')
+async function runConnect({ args, terminal, json }: Context): Promise<number> {
+  const targets = targetsOf(args)
+  const removal = args.flag('remove') ? { isForced: args.flag('force') } : undefined
+  if (args.flag('force') && !removal) throw usageFailure('--force needs --remove')
   const stopping = new AbortController()
-  const undoStop = context.terminal.onStop(() => stopping.abort())
+  const undoStop = terminal.onStop(() => stopping.abort())
   const { signal } = stopping
-  const session = { context, board: openSwitchboard(), signal, logins: Promise.resolve() }
-  let fault: string | undefined
-  await Promise.all(
-    hosts.map(async (host) => {
-      const why = await keepConnected(session, host)
-      fault ??= why
-      stopping.abort()
-    }),
-  )
+  setMaxListeners(0, signal)
+  const faults = new Map<string, string>()
+  const session: Session = {
+    terminal,
+    json,
+    signal,
+    removal,
+    board: openSwitchboard(),
+    roster: openRoster(targets.map(({ host }) => host)),
+    prompts: openPrompts(terminal, signal),
+    payload: openPayload(signal),
+    setFault(host, why) {
+      if (why === undefined) faults.delete(host)
+      else faults.set(host, `${host}: ${printable(why)}`)
+      if (faults.size === targets.length) stopping.abort()
+    },
+  }
+  await Promise.all(targets.map((one) => (removal ? remove : keepConnected)(session, one)))
   undoStop()
-  if (fault !== undefined) throw failure('not_set_up', fault)
-  return exitCodes.done
+  if (faults.size === 0) return exitCodes.done
+  throw failure(removal ? 'not_removed' : 'not_set_up', [...faults.values()].join('\n'))
 }
 
-/** Returns why the host is not set up, or undefined once the command is stopped. */
-async function keepConnected(session: Session, host: string): Promise<string | undefined> {
-  const { context, signal } = session
+function targetsOf(args: Context['args']): Target[] {
+  const targets = new Map<string, Target & { settings: string[] }>()
+  for (const word of args.words) {
+    const [, given, host = ''] = /^(?:([^=]*)=)?(.*)$/s.exec(word)!
+    const parts = host
+      .toLowerCase()
+      .replace(/^.*@|^ssh:\/\//, '')
+      .match(/[a-z0-9]+(\.[a-z0-9]+)*/g)
+    const name = given ?? parts?.join('-').slice(0, 63).replace(/\W$/, '') ?? ''
+    if (host === '' || parseSiteName(name) === undefined)
+      throw usageFailure(`expected HOST or NAME=HOST with a name such as alpha, got '${word}'`)
+    targets.set(host, { host, name, settings: [] })
+  }
+  if (targets.size === 0) throw usageFailure('expected the ssh hosts of your clusters')
+  for (const text of args.list('set')) {
+    const [, at, setting] = /^(?:([^=]+):)?([^=:]+=.*)$/s.exec(text) ?? []
+    const selected = [...targets.values()].filter(({ host, name }) =>
+      [undefined, host, name].includes(at),
+    )
+    if (setting === undefined || selected.length === 0)
+      throw usageFailure(`--set: expected [HOST:]KEY=VALUE for one of the hosts, got '${text}'`)
+    for (const { settings } of selected) settings.push(setting)
+  }
+  return [...targets.values()]
+}
+
+async function remove(session: Session, target: Target): Promise<void> {
+  const { host } = target
+  try {
+    await visit(session, target, { logIn: openLogin(session, host) })
+    report(session, host, 'down', 'removed')
+  } catch (error) {
+    session.setFault(host, messageOf(error))
+  }
+}
+
+async function keepConnected(session: Session, target: Target): Promise<void> {
+  const { terminal, prompts, signal, setFault } = session
+  const { host } = target
+  const logIn = openLogin(session, host)
   let seconds = 0
   let wasUp = false
+  const onUp = (): void => void (wasUp = true)
   while (!signal.aborted) {
-    const onLogin = await turnToLogIn(session)
-    if (signal.aborted) break
-    const startedEpochMs = context.terminal.nowEpochMs()
-    const { why, kind } = await connectOnce(session, host, { onLogin, onUp: () => (wasUp = true) })
-    if (signal.aborted) break
-    // A site that has worked may be in maintenance, which must not stop the others.
-    if (kind === 'final' && !wasUp) return `${host}: ${why}`
-    onLogin()
-    const { min, max } = retrySeconds[kind === 'ssh' ? 'ssh' : 'lost']
-    const wasSteady = kind === 'lost' && context.terminal.nowEpochMs() - startedEpochMs > steadyMs
-    seconds = wasSteady ? min : Math.min(max, Math.max(min, 2 * seconds))
-    report(session, host, 'down', `${why}; trying again in ${formatDuration(seconds)}`)
-    await delay(seconds * 1000, undefined, { signal }).catch(() => undefined)
-  }
-  return undefined
-}
-
-/**
- * One host logs in at a time, so that a password cannot go to the prompt of another cluster.
- * Returns the function that ends the turn. Stopping the command ends it too.
- */
-async function turnToLogIn(session: Session): Promise<() => void> {
-  const { signal, logins: earlier } = session
-  const { promise, resolve } = Promise.withResolvers<void>()
-  const end = (): void => {
-    signal.removeEventListener('abort', end)
-    resolve()
-  }
-  signal.addEventListener('abort', end)
-  session.logins = promise
-  await earlier
-  return end
-}
-
-/** Resolves when ssh has exited. */
-async function connectOnce(
-  session: Session,
-  host: string,
-  { onLogin, onUp }: Record<'onLogin' | 'onUp', () => void>,
-): Promise<Ending> {
-  const { context, board, signal } = session
-  const address = { destination: host }
-  const { child, socket } = openSsh(address, context.terminal, ['start', '--attached'])
-  let wire: Wire | undefined
-  let site: string | undefined
-  let ending: Ending | undefined
-  let deadline = setTimeout(() => end('ssh', 'ssh did not log in'), connectMs)
-
-  function end(kind: Ending['kind'], why: string): void {
-    if (ending) return
-    ending = { kind, why }
-    if (site !== undefined) board.remove(site)
-    clearTimeout(deadline)
-    deadline = setTimeout(() => child.kill(), wire ? stopMs : 0)
-    wire?.stop()
-    // The end of its input stops the daemon, and then ssh.
-    socket.resume().end()
-  }
-
-  function onMessage(message: Message): void {
-    if (message.kind === 'error') return end(message.isFinal ? 'final' : 'lost', message.message)
-    if (message.kind === 'hello' && site === undefined) {
-      const why = board.add(message, wire!)
-      if (why !== undefined) return end('final', why)
-      site = message.site
-      if (message.federation === undefined && board.sitesUp().length === 0)
-        report(session, host, 'waiting', `${site} joins as soon as ${message.ownSites[0]} is up`)
+    const startedEpochMs = terminal.nowEpochMs()
+    const error = await visit(session, target, { logIn, onUp }).catch((thrown: unknown) => thrown)
+    if (signal.aborted) return
+    const why = messageOf(error)
+    const isLogin = hasCode(error, 'login')
+    // A site that has worked may be in maintenance.
+    if (hasCode(error, 'lost') || hasCode(error, 'ssh') || (wasUp && !isLogin)) {
+      const { min, max } = retrySeconds[hasCode(error, 'ssh') ? 'ssh' : 'lost']
+      const wasSteady = terminal.nowEpochMs() - startedEpochMs > steadyMs
+      seconds = wasSteady ? min : Math.min(max, Math.max(min, 2 * seconds))
+      report(session, host, 'down', `${why}; trying again in ${formatDuration(seconds)}`)
+      await terminal.sleep(seconds * 1000, signal).catch(() => undefined)
+      continue
     }
-    if (site === undefined) return
-    board.receive(site, message)
-    if (message.kind !== 'up') return
-    onUp()
-    report(session, host, 'up', `${site} is up; connected: ${board.sitesUp().join(', ')}`)
+    if (!isLogin) setFault(host, why)
+    if (signal.aborted) return
+    const remedy = prompts.canAsk ? 'press Enter' : 'restart this command'
+    report(session, host, 'down', `${why}; ${remedy} to try again`)
+    if (await prompts.waitForEnter()) setFault(host, undefined)
+    else return signal.aborted ? undefined : setFault(host, why)
   }
-
-  let text = ''
-  socket.on('data', function readMarker(bytes: Buffer) {
-    // The shell's startup files may print something first.
-    text = (text + bytes.toString('latin1')).slice(-greetingBytesMax)
-    if (ending || !text.includes(marker)) return
-    socket.off('data', readMarker)
-    clearTimeout(deadline)
-    onLogin()
-    wire = openWire(socket, {
-      onMessage,
-      onChannel: (to, frame) => site !== undefined && board.forward(site, to, frame),
-      onClose: (why) => end('lost', why),
-    })
-    wire.send({ kind: 'ping' })
-  })
-  const onAbort = (): void => end('lost', 'stopped')
-  signal.addEventListener('abort', onAbort)
-  // A shared ssh connection keeps standard error open, so `close` may never be emitted.
-  const status = await new Promise<number | null>((resolve) =>
-    child.once('exit', resolve).once('error', () => resolve(null)),
-  )
-  if (wire && !socket.readableEnded && !ending) await readToEnd(socket)
-  const { code, message } = sshFailure(address, status)
-  end(code === 'ssh' ? 'ssh' : 'final', message)
-  signal.removeEventListener('abort', onAbort)
-  clearTimeout(deadline)
-  socket.destroy()
-  child.stderr?.destroy()
-  return ending!
 }
 
-/** The site's last message may be unread when ssh exits. The wire ends a socket that stays open. */
-function readToEnd(socket: NodeJS.EventEmitter): Promise<unknown> {
-  return new Promise((resolve) => {
-    for (const event of ['end', 'close', 'finish']) socket.once(event, resolve)
-  })
+/** Does everything in one ssh session. Resolves only after a removal. */
+async function visit(
+  session: Session,
+  target: Target,
+  { logIn, onUp }: { readonly logIn: () => Promise<Shell>; readonly onUp?: () => void },
+): Promise<void> {
+  const { payload, removal, roster, signal } = session
+  const onReport: SiteSession['report'] = (state, message) => {
+    if (state === 'up') onUp?.()
+    report(session, target.host, state, message)
+  }
+  const note = (message: string): void => onReport('waiting', message)
+  let shell: Shell | undefined
+  let isEmpty = false
+  const onAbort = (): void => void shell?.close(0)
+  signal.addEventListener('abort', onAbort)
+  try {
+    shell = await logIn()
+    const facts = await describeHost(shell)
+    isEmpty = !facts.has('hasSite')
+    if (removal && isEmpty && !facts.has('node')) return await runStep(shell, 'uninstall')
+    environmentWarnings(facts).forEach(note)
+    const program =
+      (removal && existingProgram(facts)) ?? (await provideProgram({ shell, facts, payload, note }))
+    await shell.write(`${removal ? 'remove' : 'start'} ${program}\n`)
+    await shell.read(new RegExp(marker))
+    signal.throwIfAborted()
+    signal.removeEventListener('abort', onAbort)
+    await runSite({ ...session, ...target, report: onReport }, shell.release()).catch(
+      (error: unknown) => {
+        // The site may have been created just before the connection ended.
+        if (hasCode(error, 'lost')) isEmpty = false
+        throw error
+      },
+    )
+    if ((await shell.close(uninstallMs)) !== 0)
+      throw failure('not_removed', 'the site is removed, but not the program; repeat the command')
+  } finally {
+    signal.removeEventListener('abort', onAbort)
+    roster.leave(target.host, isEmpty)
+    await shell?.close(stopMs)
+  }
 }
 
 function report(
-  { context: { terminal, json }, board }: Session,
+  { terminal, json, board, prompts }: Session,
   host: string,
   state: 'up' | 'waiting' | 'down',
   message: string,
 ): void {
   const time = new Date(terminal.nowEpochMs()).toTimeString().slice(0, 8)
-  void terminal.out.write(
+  prompts.print(
     json
-      ? `${JSON.stringify({ host, state, message, sitesUp: board.sitesUp() })}\n`
-      : `${time} ${host}: ${printable(message)}\n`,
+      ? JSON.stringify({ host, state, message, sitesUp: board.sitesUp() })
+      : `${time} ${host}: ${message.split('\n').map(printable).join('\n  ')}`,
   )
 }

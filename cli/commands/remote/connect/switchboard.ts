@@ -28,15 +28,18 @@ export function openSwitchboard(): Switchboard {
   const lines = new Map<string, Line>()
 
   function announce(): void {
-    for (const { wire } of lines.values()) wire.send({ kind: 'sites', sites: [...lines.keys()] })
+    for (const line of lines.values()) {
+      const sites = [...lines.keys()].filter((site) => areLinked(line, lines.get(site)!))
+      line.wire.send({ kind: 'sites', sites })
+    }
   }
 
   function inviteNewSites(): void {
-    const member = [...lines.values()].find(({ federation }) => federation !== undefined)
-    if (!member) return
     for (const [site, line] of lines) {
       const isAsked = line.sponsor && lines.get(line.sponsor.hello.site) === line.sponsor
       if (isAsked || (line.federation ?? line.hello.federation) !== undefined) continue
+      const member = [...lines.values()].find((one) => one.federation && areLinked(one, line))
+      if (!member) continue
       line.sponsor = member
       member.wire.send({ kind: 'invite', site })
     }
@@ -70,25 +73,25 @@ export function openSwitchboard(): Switchboard {
         lines.get(message.site)!.wire.send(message)
       }
     },
-    forward: (from, to, frame) => lines.get(to)?.wire.sendChannel(from, frame),
+    forward(from, to, frame) {
+      const line = lines.get(to)
+      if (line && areLinked(line, lines.get(from)!)) line.wire.sendChannel(from, frame)
+    },
     sitesUp: () =>
       [...lines].flatMap(([site, { federation }]) => (federation === undefined ? [] : [site])),
   }
 }
 
+function areLinked({ hello: one }: Line, { hello: other }: Line): boolean {
+  return one.ownSites.includes(other.site) && other.ownSites.includes(one.site)
+}
+
 function conflictOf(one: Hello, other: Hello): string | undefined {
   if (one.site === other.site) return `another host also has a site named ${one.site}`
-  for (const [at, missing] of [
-    [one, other.site],
-    [other, one.site],
-  ] as const) {
-    if (!at.ownSites.includes(missing))
-      return `add "${missing}" to accounts.own_sites in the gridnode.toml of ${at.site}`
-  }
   if (one.federation && other.federation && one.federation !== other.federation) {
     return (
-      `${one.site} and ${other.site} are in different federations; create the newer site again, ` +
-      'with an existing site first in the list of --personal'
+      `${one.site} and ${other.site} are in different federations; remove the newer site with ` +
+      "'gridnode sites connect --remove HOST', and connect again"
     )
   }
   return undefined

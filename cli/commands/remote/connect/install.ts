@@ -1,0 +1,177 @@
+// Selects the program that runs at a cluster, and installs or upgrades it there through install.sh
+// [CONNECT-3].
+
+import { readProgram } from '../../../../node/system/program-file.ts'
+import { shellWord } from '../../../../protocol/base/shell-word.ts'
+import { formatBytes } from '../../../../protocol/base/units.ts'
+import { compareVersions } from '../../../../protocol/rules/jobs/platform/version-order.ts'
+import { failure, hasCode, messageOf } from '../../../base/failure.ts'
+import type { Payload } from './payload.ts'
+import type { Shell } from './remote-shell.ts'
+
+/** The output of `describe` in install.sh. A condition that holds has an empty value. */
+export type Facts = ReadonlyMap<string, string>
+
+export interface Installer {
+  readonly shell: Shell
+  readonly facts: Facts
+  readonly payload: Payload
+  readonly note: (message: string) => void
+}
+
+/** `own` is an installation that the user or the center maintains. */
+type Program = 'own' | 'managed'
+
+const script = readProgram('./install.sh', import.meta.url)
+const base = '~/.local/share/gridnode'
+const platforms = new Map([
+  ['Linux x86_64', 'linux-x64'],
+  ['Linux aarch64', 'linux-arm64'],
+])
+const glibcMin = '2.28'
+const factsMax = 64
+const sliceBytes = 256 * 1024
+const progressMs = 5_000
+
+export async function describeHost(shell: Shell): Promise<Facts> {
+  await shell.write(`${Buffer.byteLength(script)}\n${script}`)
+  return await readResponse(shell)
+}
+
+/** Runs a command of install.sh. @throws `install` */
+export async function runStep(shell: Shell, command: string): Promise<void> {
+  await shell.write(`${command}\n`)
+  await readResponse(shell)
+}
+
+async function readResponse(shell: Shell): Promise<Facts> {
+  const facts = new Map<string, string>()
+  for (let count = 0; count < factsMax; count++) {
+    const [, key = '', value = ''] = await shell.read(/^gridnode-install\/1 (\w+) ([^\n]*)\n/m)
+    if (key === 'ok') return facts
+    if (key === 'failed') throw failure('install', value.trim())
+    facts.set(key, value)
+  }
+  throw failure('install', 'received an invalid response')
+}
+
+/** Returns the newest program that the host has, unless it is damaged. */
+export function existingProgram(facts: Facts): Program | undefined {
+  const { own, managed } = versionsOf(facts)
+  if (compareVersions(own, managed) > 0) return 'own'
+  return facts.has('node') ? 'managed' : undefined
+}
+
+/** A version is empty if that program is absent. */
+function versionsOf(facts: Facts): Record<Program, string> {
+  return {
+    own: /\d+\.\d+\.\d+\S*/.exec(facts.get('ownVersion') ?? '')?.[0] ?? '',
+    managed: facts.get('current')?.split('+')[0] ?? '',
+  }
+}
+
+/** @throws `install` if the host is left without a program */
+export async function provideProgram(installer: Installer): Promise<Program> {
+  const { shell, facts, payload, note } = installer
+  const existing = existingProgram(facts)
+  const version = versionsOf(facts)[existing ?? 'managed']
+  const order = compareVersions(version, payload.version)
+  if (order > 0) {
+    const advice = `gridnode ${version} there is newer than ${payload.version}; upgrade this machine`
+    if (existing === undefined) throw failure('install', `${advice} to repair it`)
+    note(advice)
+    return existing
+  }
+  // An older program that stays in the PATH would later open the upgraded site.
+  if (existing === 'own' && facts.has('hasSite') && (order === 0 || !facts.has('isOwnLink'))) {
+    if (order < 0)
+      note(
+        `warning: ${facts.get('own')} is version ${version}; upgrade it, or uninstall it to get ${payload.version} from this command`,
+      )
+    return existing
+  }
+  try {
+    await install(installer)
+  } catch (error) {
+    if (hasCode(error, 'lost')) throw error
+    const message = `cannot install gridnode ${payload.version}: ${explain(error)}`
+    if (existing === undefined) throw failure('install', message)
+    note(`warning: ${message}. Version ${version} stays in use`)
+    return existing
+  }
+  for (const command of [facts.has('isOwnLink') ? 'publish replace' : 'publish', 'retire']) {
+    await runStep(shell, command).catch((error: unknown) => {
+      if (!hasCode(error, 'install')) throw error
+      note(`warning: ${messageOf(error)}. The program is ${base}/current/cli/gridnode`)
+    })
+  }
+  return 'managed'
+}
+
+async function install(installer: Installer): Promise<void> {
+  const { shell, facts, payload, note } = installer
+  const platform = platformOf(facts)
+  const { id, archive } = await payload.program(platform)
+  if (facts.get('current') === id && facts.has('node')) return
+  note(`installing gridnode ${payload.version} in ${base}`)
+  const hasNode = facts.get('node') === `v${payload.nodeVersion(platform)}`
+  const node = hasNode ? undefined : await payload.node(platform)
+  const directory = `node_modules/node-${platform}`
+  await runStep(shell, 'begin')
+  await upload(installer, { name: 'the program', archive, directory: '.' })
+  if (node) await upload(installer, { name: 'Node', archive: node, directory })
+  else await runStep(shell, `reuse ${directory}`)
+  await runStep(shell, `activate ${id}`)
+  const isFound = facts.has('isInPath') && (!facts.has('own') || facts.has('isOwnLink'))
+  note(`installed; the command there is ${isFound ? '' : '~/.local/bin/'}gridnode`)
+}
+
+function platformOf(facts: Facts): string {
+  const [system = '', libc = ''] = [facts.get('system'), facts.get('libc')]
+  const platform = platforms.get(system)
+  if (platform !== undefined && compareVersions(libc, `glibc ${glibcMin}`) >= 0) return platform
+  throw failure(
+    'platform',
+    `the included Node needs Linux on x86_64 or aarch64 with glibc ${glibcMin} or later, and the ` +
+      `host has ${system} with ${libc || 'another C library'}`,
+  )
+}
+
+async function upload(
+  { shell, note }: Installer,
+  { name, archive, directory }: { name: string; archive: Buffer; directory: string },
+): Promise<void> {
+  let sent = 0
+  const timer = setInterval(
+    () => note(`sending ${name}: ${formatBytes(sent)} of ${formatBytes(archive.length)}`),
+    progressMs,
+  )
+  try {
+    await shell.write(`receive ${archive.length} ${directory}\n`)
+    for (; sent < archive.length; sent += sliceBytes)
+      await shell.write(archive.subarray(sent, sent + sliceBytes))
+  } finally {
+    clearInterval(timer)
+  }
+  await readResponse(shell)
+}
+
+function explain(error: unknown): string {
+  if (hasCode(error, 'platform')) {
+    return `${messageOf(error)}. Name another login node, or install gridnode there with npm and Node 24 (or from the archive for that system), so that a login finds it`
+  }
+  if (!hasCode(error, 'install')) return `on this machine: ${messageOf(error)}`
+  // tar repeats its error for every file.
+  const [cause] = messageOf(error).split(' tar: ')
+  return `${cause}. It needs tar, gzip and up to 200 MiB: free some of your quota there, or make ${base} a link to a directory with space that permits programs`
+}
+
+export function environmentWarnings(facts: Facts): string[] {
+  const [shell, other] = [facts.get('noLogin'), facts.get('otherSite')]
+  return [
+    shell &&
+      `'${shell} -l' ran no command, so the daemon lacks your login environment; make your startup files skip prompts when there is no terminal`,
+    other &&
+      `a login there selects the site in ${other}; for your own site, set GRIDNODE_DIR to ${shellWord(facts.get('directory') ?? '')}`,
+  ].flatMap((one) => (one ? [`warning: ${one}`] : []))
+}

@@ -1,0 +1,128 @@
+// The laptop's end of the messages with one site: sets it up and connects it, or removes it
+// [CONNECT-1].
+
+import type { Duplex } from 'node:stream'
+import { failure } from '../../../base/failure.ts'
+import { printable } from '../../../base/output.ts'
+import type { Prompts } from './prompts.ts'
+import type { Arrival, Roster } from './roster.ts'
+import type { Switchboard } from './switchboard.ts'
+import { openWire, type Hello, type Message } from './wire.ts'
+
+export interface Target {
+  readonly host: string
+  /** The name for a new site. */
+  readonly name: string
+  readonly settings: readonly string[]
+}
+
+export interface SiteSession extends Target {
+  readonly board: Switchboard
+  readonly roster: Roster
+  readonly prompts: Prompts
+  readonly signal: AbortSignal
+  readonly removal: { readonly isForced: boolean } | undefined
+  readonly report: (state: 'up' | 'waiting', message: string) => void
+}
+
+/**
+ * Resolves only when the site has been removed.
+ *
+ * @throws `not_set_up` if another attempt would fail too, and otherwise `lost`
+ */
+export function runSite(session: SiteSession, stream: Duplex): Promise<void> {
+  const { host, settings, board, roster, prompts, signal, removal, report } = session
+  const { promise, resolve, reject } = Promise.withResolvers<void>()
+  const over = new AbortController()
+  let site: string | undefined
+  let state: 'new' | 'found' | 'started' | 'up' = 'new'
+  const note = (message: string): void => report(state === 'up' ? 'up' : 'waiting', message)
+
+  function end(code?: 'lost' | 'not_set_up', why = ''): void {
+    if (over.signal.aborted) return
+    over.abort()
+    wire.stop()
+    if (site !== undefined) board.remove(site)
+    if (code) reject(failure(code, why))
+    else resolve()
+  }
+
+  function arrive(name: string, federation: string | undefined, begin: Arrival['start']): void {
+    state = 'found'
+    const start: Arrival['start'] = (plan) => {
+      if (state === 'found') state = 'started'
+      begin(plan)
+    }
+    const why = roster.arrive(host, { site: name, isMember: federation !== undefined, start })
+    if (why !== undefined) end('not_set_up', why)
+    else if (state === 'found') note(`${name} is set up as soon as the other hosts are ready`)
+  }
+
+  function onFound(name: string, federation: string | undefined): void {
+    if (removal) return wire.send({ kind: 'remove', ...removal })
+    const { canAsk } = prompts
+    arrive(name, federation, (plan) =>
+      wire.send({ kind: 'setup', site: name, canAsk, settings, ...plan }),
+    )
+  }
+
+  function onHello(hello: Hello): void {
+    if (state === 'new') {
+      if (removal || settings.length > 0) return end('not_set_up', tooOld)
+      arrive(hello.site, hello.federation, ({ sites }) => missingNames(hello, sites).forEach(note))
+    }
+    if (over.signal.aborted) return
+    if (site !== undefined) board.remove(site)
+    const why = board.add(hello, wire)
+    site = why === undefined ? hello.site : undefined
+    if (why !== undefined) return end('not_set_up', why)
+    state = 'started'
+    if (hello.federation !== undefined) roster.noteFederation()
+    else if (board.sitesUp().length === 0) note(`${site} joins as soon as another site is up`)
+  }
+
+  async function ask({ id, text, choices = [] }: Message & { kind: 'question' }): Promise<void> {
+    const list = choices.length > 0 ? ` (${choices.join(', ')})` : ''
+    const prompt = `${host}: ${text}${list} `.split('\n').map(printable).join('\n')
+    const line = await prompts.ask(prompt, over.signal)
+    if (line === undefined) end('not_set_up', `no response to: ${text}`)
+    else wire.send({ kind: 'answer', id, text: line })
+  }
+
+  function onMessage(one: Message): void {
+    if (one.kind === 'error') end(one.isFinal ? 'not_set_up' : 'lost', one.message)
+    else if (one.kind === 'found') onFound(one.site ?? session.name, one.federation)
+    else if (one.kind === 'hello') onHello(one)
+    else if (one.kind === 'progress') note(`${one.isWarning ? 'warning: ' : ''}${one.message}`)
+    else if (one.kind === 'question') void ask(one)
+    else if (one.kind === 'removed' && removal) end()
+    else if (site !== undefined) {
+      board.receive(site, one)
+      if (one.kind !== 'up') return
+      state = 'up'
+      note(`${site} is up; connected: ${board.sitesUp().join(', ')}`)
+    }
+  }
+
+  const wire = openWire(stream, {
+    onMessage,
+    onChannel: (to, frame) => site !== undefined && board.forward(site, to, frame),
+    onClose: (why) => end('lost', why),
+  })
+  signal.addEventListener('abort', () => end('lost', 'stopped'), { signal: over.signal })
+  wire.send({ kind: 'inspect' })
+  return promise
+}
+
+const tooOld =
+  'the gridnode that is installed there is too old for --set and --remove; upgrade or uninstall it'
+
+/** Version 0.5.0 does not change its own list. */
+function missingNames({ site, ownSites }: Hello, sites: readonly string[]): string[] {
+  return sites
+    .filter((one) => one !== site && !ownSites.includes(one))
+    .map(
+      (one) =>
+        `warning: add "${one}" to accounts.own_sites in the gridnode.toml of ${site}, and connect again`,
+    )
+}

@@ -1,0 +1,153 @@
+// Tests how `gridnode sites connect` installs the program, with login shells as sshd starts them.
+// tier: full
+
+import { execFileSync, spawn } from 'node:child_process'
+import { mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import type { Socket } from 'node:net'
+import { dirname, join } from 'node:path'
+import { inAnyShell } from '../../../cli/base/remote/ssh.ts'
+import {
+  describeHost,
+  provideProgram,
+  runStep,
+} from '../../../cli/commands/remote/connect/install.ts'
+import { openPayload, type Payload } from '../../../cli/commands/remote/connect/payload.ts'
+import {
+  loader,
+  loaderMarker,
+  openShell,
+} from '../../../cli/commands/remote/connect/remote-shell.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+
+const t = suite('installation by sites connect')
+
+const real = openPayload(new AbortController().signal)
+const base = '.local/share/gridnode'
+
+function labeled(version: string): Payload {
+  const program: Payload['program'] = async (one) => ({
+    ...(await real.program(one)),
+    id: `${version}+0`,
+  })
+  return { ...real, version, program }
+}
+
+function write(path: string, text: string): void {
+  mkdirSync(dirname(path), { recursive: true })
+  writeFileSync(path, text, { mode: 0o755 })
+}
+
+async function logIn(ctx: Context, home: string, name = 'bash') {
+  const child = spawn('sh', ['-c', 'exec "$SHELL" -c "$0" <&3 >&3 3>&-', inAnyShell(loader)], {
+    env: { HOME: home, SHELL: `/usr/bin/${name}`, PATH: '/usr/bin:/bin' },
+    cwd: home,
+    stdio: ['ignore', 'ignore', 'inherit', 'pipe'],
+  })
+  const shell = openShell({ child, socket: child.stdio[3] as Socket })
+  ctx.after(() => shell.close(0))
+  await shell.read(loaderMarker)
+  return { shell, facts: await describeHost(shell) }
+}
+
+/** Returns the notes, followed by the selected program or the error. */
+async function provide(ctx: Context, home: string, payload: Payload, more = {}): Promise<string> {
+  const { shell, facts: found } = await logIn(ctx, home)
+  const facts = new Map([...found, ...Object.entries<string>(more)])
+  const notes: string[] = []
+  const result = await provideProgram({
+    shell,
+    facts,
+    payload,
+    note: (one) => notes.push(one),
+  }).catch(String)
+  return [...notes, result].join('\n')
+}
+
+const posix = `printf Welcome; export PATH="$HOME/tools:$PATH" CENTER="it's \\$here"\n`
+for (const [name, file, text] of [
+  ['bash', '.bash_profile', `read answer; ${posix}`],
+  ['bash', '.profile', `${posix}exec zsh\n`],
+  ['zsh', '.zprofile', posix],
+  ['ksh', '.profile', posix],
+  [
+    'tcsh',
+    '.login',
+    `set noclobber\necho Welcome\nsetenv PATH "$HOME/tools:$PATH"\nsetenv CENTER "it's "'$here'\n`,
+  ],
+  [
+    'fish',
+    '.config/fish/config.fish',
+    `printf Welcome\nstatus is-login; and set -gx PATH ~/tools $PATH; and set -gx CENTER "it's \\$here"\n`,
+  ],
+] as const) {
+  t(`[CONNECT-4] the program gets the variables that ${name} sets in ${file}`, async (ctx) => {
+    const home = join(ctx.tmp(), 'my home')
+    write(join(home, file), text)
+    write(join(home, 'tools/gridnode'), '#!/bin/sh\necho "<$* $CENTER $GRIDNODE_DIR>"\n')
+    const { shell } = await logIn(ctx, home, name)
+    await shell.write('start own\n')
+    assert.equal((await shell.read(/<(.*)>/))[1], `start --attached it's $here ${home}/.gridnode`)
+  })
+}
+
+t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', async (ctx) => {
+  const home = join(ctx.tmp(), 'my home')
+  mkdirSync(home)
+  const versions = join(home, base, 'connect-versions')
+  assert.match(await provide(ctx, home, labeled('1.0.0')), /installed; .*\nmanaged$/)
+  assert.equal(await provide(ctx, home, labeled('1.0.0')), 'managed')
+  assert.match(await provide(ctx, home, labeled('0.9.0')), /1.0.0 there is newer.*\nmanaged$/)
+
+  const { archive } = await real.program(`linux-${process.arch}`)
+  const half = archive.subarray(0, archive.length >> 1)
+  const { shell } = await logIn(ctx, home)
+  await shell.write(`receive ${archive.length} .\n`)
+  await shell.write(half)
+  await shell.close(60_000)
+  const damaged = { ...labeled('2.0.0'), program: async () => ({ id: '2.0.0+0', archive: half }) }
+  assert.match(await provide(ctx, home, damaged), /cannot install.*1.0.0 stays in use\nmanaged$/)
+  assert.equal(readdirSync(join(home, base)), ['connect-versions', 'current'])
+
+  const agent = spawn('tail', ['-f', join(versions, '1.0.0+0/package.json')], { stdio: 'ignore' })
+  ctx.after(() => void agent.kill())
+  for (const minor of [8, 9, 10, 11]) await provide(ctx, home, labeled(`1.${minor}.0`))
+  const links = readdirSync(versions, { withFileTypes: true }).filter((one) => !one.isDirectory())
+  assert.equal(
+    links.map(({ name }) => name),
+    ['1.8.0+0'],
+  )
+  rmSync(join(versions, '1.9.0+0/lib'), { recursive: true })
+  for (const old of ['1.8.0+0', '1.9.0+0']) {
+    const printed = execFileSync(join(versions, old, 'cli/gridnode'), ['--version'])
+    assert.match(String(printed), real.version)
+  }
+  rmSync(join(versions, '1.11.0+0/lib/main.js'))
+  assert.match(await provide(ctx, home, labeled('1.11.0')), /installed; .*\nmanaged$/)
+
+  await runStep((await logIn(ctx, home)).shell, 'uninstall')
+  assert.equal(readdirSync(join(home, '.local'), { recursive: true }), ['bin', 'share'])
+})
+
+t("[CONNECT-3] a site's own installation is replaced only through its link", async (ctx) => {
+  const home = ctx.tmp()
+  const [link, own] = [join(home, '.local/bin/gridnode'), join(home, 'own')]
+  write(join(home, '.gridnode/gridnode.toml'), '')
+  for (const path of [link, own]) write(path, '#!/bin/sh\necho gridnode 1.0.0\n')
+  assert.match(await provide(ctx, home, labeled('1.1.0')), /is version 1.0.0; upgrade it.*\nown$/)
+  rmSync(link)
+  symlinkSync(own, link)
+  assert.equal(await provide(ctx, home, labeled('1.0.0')), 'own')
+  assert.match(await provide(ctx, home, labeled('1.1.0'), { system: 'Linux ppc64le' }), /\nown$/)
+  assert.match(await provide(ctx, home, labeled('1.1.0')), /\nmanaged$/)
+  assert.equal(readlinkSync(link), join(home, base, 'current/cli/gridnode'))
+})
+
+t('a system on which Node does not run gets a remedy and no files', async (ctx) => {
+  const home = ctx.tmp()
+  for (const more of [{ system: 'Linux ppc64le' }, { libc: 'glibc 2.17' }, { libc: '' }])
+    assert.match(
+      await provide(ctx, home, real, more),
+      /glibc 2.28 or later.*install gridnode there/,
+    )
+  assert.equal(readdirSync(home), [])
+})
