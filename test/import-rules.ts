@@ -22,7 +22,7 @@ export const orders: Readonly<Record<string, string>> = {
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
     'option-layers | job-times | work-directory | data-names → options | shell',
   node:
-    'start | service-manager | check-config | downgrade → ' +
+    'start | service-manager | check-config | remove-site → downgrade → ' +
     'open-frontends → open-core → open-storage | open-network → ' +
     'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → attachments | config | ledger | time → ' +
@@ -137,6 +137,10 @@ const lazyForCli = [
   'node/check-config.ts',
   'node/site/repair.ts',
   'node/site/lock.ts',
+  'node/site/absent-daemon.ts',
+  'node/site/personal/create-site.ts',
+  'node/site/personal/adjust-config.ts',
+  'node/remove-site.ts',
   'node/site/local-daemons.ts',
   'node/site/failover/local-role.ts',
   'node/site/failover/status-files.ts',

@@ -24,6 +24,10 @@ export function holderName(): string {
   return `${loginNodeId()}-${boot}-${process.pid}-${born}`
 }
 
+export function pidOf(holder: string): number {
+  return Number(holder.split('-')[3])
+}
+
 export function livenessOf(holder: string): Liveness {
   const own = ownIdentity()
   const [machine, namespace, boot, pid, born] = holder.split('-')

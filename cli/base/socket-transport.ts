@@ -146,6 +146,8 @@ async function translateError(cause: unknown, directory: string, socket: string)
           "login HOST'.",
       )
     }
+    const why = (await import('../../node/site/absent-daemon.ts')).whyAbsent(directory)
+    if (why !== undefined) return unreachable(`the daemon of ${directory} ${why}`)
     if (directory === packagedDirectory()) {
       return unreachable(
         `the daemon of ${directory} is not running. Start it with 'systemctl start gridnode'.`,

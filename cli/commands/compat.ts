@@ -16,6 +16,7 @@ import { wrapperText } from '../compat/coexist/wrapper.ts'
 import { commandSets, ownSet, type Run } from '../compat/command-set.ts'
 import { compatNotes, compatSummary } from '../compat/notes.ts'
 
+export const program = fileURLToPath(new URL('../gridnode', import.meta.url))
 const flavorNames = Object.keys(commandSets) as readonly Flavor[]
 /** Schedulers whose command names do not conflict and can share a directory. */
 const all: readonly Flavor[] = ['slurm', 'posix', 'lsf']
@@ -87,23 +88,13 @@ async function runCompat(context: Context): Promise<number> {
     throw usageFailure(`--flavor: expected ${flavorNames.join(', ')} or all, got '${flavorName}'`)
   }
   const directory = resolve(context.terminal.cwd, named)
-  mkdirSync(directory, { recursive: true })
-  const wrappers = flavors.flatMap((flavor) =>
-    Object.keys(commandSets[flavor]).map((name) => ({ flavour: flavor, name })),
-  )
-  const program = fileURLToPath(new URL('../gridnode', import.meta.url))
-  const wrapped = { program, site: context.directory }
-  for (const { name } of wrappers) requireOurs(join(directory, name))
-  for (const { flavour, name } of wrappers) {
-    write(join(directory, name), wrapperText({ ...wrapped, flavor: flavour, name }))
-  }
-  const names = wrappers.map(({ name }) => name)
+  const names = writeWrappers(context, directory, flavors)
   if (args.flag('drmaa')) {
     const { buildLibrary, helperName, libraryName } = await import('../compat/drmaa/library.ts')
     buildLibrary(directory)
     write(
       join(directory, helperName),
-      wrapperText({ ...wrapped, flavor: 'own', name: `drmaa-${flavors[0]}` }),
+      wrapperText({ program, site: context.directory, flavor: 'own', name: `drmaa-${flavors[0]}` }),
     )
     names.push(libraryName, helperName)
   }
@@ -112,6 +103,22 @@ async function runCompat(context: Context): Promise<number> {
     { directory, commands: names },
     () => `${names.join(' ')}\nTo use them: export PATH=${shellWord(directory)}:$PATH\n`,
   )
+}
+
+/** Returns the names of the commands. */
+export function writeWrappers(
+  context: Context,
+  directory: string,
+  flavors: readonly Flavor[],
+): string[] {
+  mkdirSync(directory, { recursive: true })
+  const wrappers = flavors.flatMap((flavor) =>
+    Object.keys(commandSets[flavor]).map((name) => ({ flavor, name })),
+  )
+  for (const { name } of wrappers) requireOurs(join(directory, name))
+  for (const one of wrappers)
+    write(join(directory, one.name), wrapperText({ program, site: context.directory, ...one }))
+  return wrappers.map(({ name }) => name)
 }
 
 /**

@@ -119,7 +119,7 @@ async function runInit(context: Context): Promise<number> {
   }
   const options = {
     directory,
-    ...withPersonal(args, configOptions(args), hasConfig(directory) ? undefined : terminal.env),
+    ...(await withPersonal(context, configOptions(args))),
     ...(site !== undefined && { site }),
     ...(config !== undefined && { config: resolve(terminal.cwd, config) }),
   }
@@ -237,36 +237,36 @@ interface ConfigOptions {
   readonly set?: Readonly<Record<string, string>>
 }
 
-/** Adds the defaults of a personal site. Its daemon stops whenever the user's laptop is off. */
-function withPersonal(
-  args: Arguments,
+async function withPersonal(
+  { args, directory, terminal }: Context,
   options: ConfigOptions,
-  env?: Context['terminal']['env'],
-): ConfigOptions {
+): Promise<ConfigOptions> {
   const sites = args.value('personal')?.split(',')
   if (!sites) return options
   const [site = ''] = args.words
   const other = ['config', 'join', 'job-accounts'].find((one) => args.value(one) !== undefined)
   if (other !== undefined) throw usageFailure(`--personal cannot be combined with --${other}`)
   if (!sites.includes(site)) throw usageFailure(`--personal: the list must include ${site}`)
-  // A home directory has a small quota. An existing site, which gets no `env`, keeps its layout.
-  const scratch = env?.['SCRATCH'] ?? ''
-  const bulk =
-    options.set?.['staging.jobs'] ??
-    (existsSync(scratch) ? JSON.stringify(resolve(scratch, `gridnode-${site}`)) : '')
+  const { personalChoices, scratchKeys } = await import('../../node/site/personal/create-site.ts')
+  const { listen, set } = personalChoices(sites)
+  // An existing site keeps its layout.
+  const scratch = !hasConfig(directory) && scratchKeys(site, options.set ?? {}, terminal.env)
   return {
     ...(site === sites[0] && { found: 'personal' }),
-    listen: ['/ip4/127.0.0.1/tcp/0'],
+    listen,
     ...options,
-    set: {
-      'accounts.own_sites': JSON.stringify(sites),
-      'tariff.core_hour': '"0 cr"',
-      'market.lease': '"7d"',
-      'notify.backup_age': '"off"',
-      ...(env && bulk.startsWith('"/') && { 'staging.directory': bulk }),
-      ...options.set,
-    },
+    set: { ...set, ...scratch, ...options.set },
   }
+}
+
+/** Converts the arguments of `--set` to keys with TOML values. */
+export function parseSettings(settings: readonly string[]): Record<string, string> {
+  const entries = settings.map((text) => {
+    const at = text.indexOf('=')
+    if (at < 1) throw usageFailure('--set: expected KEY=VALUE such as market.window=200ms')
+    return [text.slice(0, at).trim(), tomlOf(text.slice(at + 1).trim())] as const
+  })
+  return Object.fromEntries(entries)
 }
 
 /** Returns the options that go into the configuration. They are validated when it is written. */
@@ -286,11 +286,7 @@ function configOptions(args: Arguments): ConfigOptions {
   if (memory !== undefined && memoryBytes === undefined) {
     throw usageFailure(`--memory: expected a size with a unit, such as 4GiB, got '${memory}'`)
   }
-  const given = args.list('set').map((text) => {
-    const at = text.indexOf('=')
-    if (at < 1) throw usageFailure('--set: expected KEY=VALUE such as market.window=200ms')
-    return [text.slice(0, at).trim(), tomlOf(text.slice(at + 1).trim())] as const
-  })
+  const given = Object.entries(parseSettings(args.list('set')))
   const set = [...accountKeys(args.value('job-accounts')), ...given]
   const listen = args.list('listen')
   if (listen.includes('none') && listen.length > 1) {

@@ -21,6 +21,6 @@ export async function checkSpoolLimit(
     'bad_inputs',
     `the inputs${largest === undefined ? '' : ` with ${largest}`} total ${formatBytes(sizeBytes)}, ` +
       `which exceeds this site's limit of ${formatBytes(info.spoolBytesMax)}; reduce them, pass ` +
-      'them by URL, or ask the administrator for more disk space or a higher staging.spool_max',
+      'them by URL, or give the site more space (staging.directory, staging.spool_max)',
   )
 }

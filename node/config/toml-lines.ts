@@ -47,6 +47,11 @@ export function tomlLines(text: string): TomlLines {
   }
 }
 
+/** Returns the header or assignment that starts on a line. */
+export function statementAt(text: string, line: number): string {
+  return [...statements(text)].find((one) => one.line === line)?.text ?? ''
+}
+
 /** Returns the table headers `[a.b]` in order. `isEmpty` means that no key follows the header. */
 export function headersOf(
   text: string,

@@ -197,7 +197,7 @@ export function dataDirectoryOf(
   { tranche, document }: Work,
 ): DataDirectory | undefined {
   return document.data || document.roots || tranche.inputs
-    ? new DataDirectory(data.jobsDirectory, tranche)
+    ? new DataDirectory(data.jobsDirectory, tranche, document)
     : undefined
 }
 

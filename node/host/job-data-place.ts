@@ -160,7 +160,7 @@ export async function watchJobsDirectory(
   }
 }
 
-async function readPlaces(directory: string): Promise<Places | undefined> {
+export async function readPlaces(directory: string): Promise<Places | undefined> {
   const path = join(directory, placesFileName)
   const text = await fs.readFile(path, 'utf8').catch(ignoreAbsent)
   try {

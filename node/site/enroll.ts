@@ -40,7 +40,7 @@ import {
   requireChoices,
   type ConfigChoices,
 } from './enrollment/planned-config.ts'
-import { ownAddresses } from './host-environment.ts'
+import { detectViewProgram, ownAddresses } from './host-environment.ts'
 import { generateKeys, keyUses, readKeys, siteKeysOf, type Keys } from './identity.ts'
 import { isolationAdvice } from './isolation-advice.ts'
 import { refusalText, verifyJoinResponse, type Joined } from './join-response.ts'
@@ -105,6 +105,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
       }
     }
     const federation = await fillDirectory(directory, occupied, build, planned.deployed)
+    const detected = options.look ? await detectViewProgram(directory, config) : []
     const { notes, sudoers } = await isolationAdvice(config, directory)
     return {
       created: true,
@@ -114,7 +115,7 @@ export async function init(given: InitOptions): Promise<Initialized> {
       site: config.site.name,
       federation,
       federationName,
-      notes: [...planned.notes, ...notes, ...tunnelNotes(config, directory)],
+      notes: [...planned.notes, ...detected, ...notes, ...tunnelNotes(config, directory)],
       ...(sudoers !== undefined && { sudoers }),
     }
   } catch (cause) {

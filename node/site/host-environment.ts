@@ -87,6 +87,30 @@ async function probeSlurm(config: Config): Promise<{ ok: boolean; words: string 
   }
 }
 
+/**
+ * [SETUP-8] Records whether bubblewrap or Apptainer works, and returns a note. The nodes of a
+ * cluster usually have the programs and the policy of this machine.
+ */
+export async function detectViewProgram(
+  directory: string,
+  { scheduler }: Config,
+): Promise<string[]> {
+  if (!('bubblewrap' in ('driver' in scheduler ? scheduler.driver : scheduler))) return []
+  const { currentValues, setDefaults } = await import('../config/files/edit.ts')
+  const known = currentValues(directory)
+  if (known.has('scheduler.bubblewrap') || known.has('scheduler.apptainer')) return []
+  const found = await (await import('../data/unpack-sandbox.ts')).sandboxForTar()
+  if (found === undefined)
+    return [
+      'Neither bubblewrap nor Apptainer works here, so batch scripts of other sites are refused.',
+    ]
+  const [key, value] = found === 'bubblewrap' ? ['bubblewrap', 'true'] : ['apptainer', `"${found}"`]
+  setDefaults(directory, { [`scheduler.${key}`]: value })
+  return [
+    `scheduler.${key} defaults to ${value}, which works on this machine; the compute nodes need it too.`,
+  ]
+}
+
 export interface Survey {
   readonly scheduler: SchedulerKind
   /** Configuration keys with their TOML values. */

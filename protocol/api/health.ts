@@ -186,6 +186,8 @@ export interface ProbeCheck {
   readonly text: string
   /** The setting or action that fixes it. Absent if the result is `ok`. */
   readonly todo?: string
+  /** The config keys, with TOML values, that resolve it without a change to the nodes. */
+  readonly settings?: Readonly<Record<string, string>>
 }
 
 export interface ProbeJob {

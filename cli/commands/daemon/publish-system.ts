@@ -8,7 +8,7 @@ import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { probeRequest } from './probe.ts'
 
-const caveat =
+export const systemCaveat =
   'Other sites receive copies of these files. Check that their licenses allow this: the terms of ' +
   'a commercial distribution, such as RHEL or SLES, may not.'
 
@@ -16,7 +16,7 @@ export const publishSystem: Command = {
   usage: ['[options]'],
   about:
     "Runs an unprivileged job that packs a compute node's /usr and selected settings from /etc. " +
-    `Jobs of this site then run on these files at other sites, whatever their distribution. ${caveat}`,
+    `Jobs of this site then run on these files at other sites, whatever their distribution. ${systemCaveat}`,
   options: {
     show: { kind: 'flag', help: 'only show what is published, and what was left out' },
     withdraw: { kind: 'flag', help: 'stop sending the system with new jobs; queued jobs keep it' },
@@ -79,7 +79,8 @@ async function pack(context: Context): Promise<boolean> {
   const undo = terminal.onStop(() => (isInterrupted = true))
   try {
     let packing = await client.call('POST /v1/system', { body })
-    if (!json) await terminal.err.write(`${wrap(caveat, 80).join('\n')}\nwaiting for the job\n`)
+    if (!json)
+      await terminal.err.write(`${wrap(systemCaveat, 80).join('\n')}\nwaiting for the job\n`)
     for (let isCancelled = false; packing.state === 'running';) {
       if (isInterrupted && !isCancelled) await client.call('POST /v1/probe/cancel', { body: {} })
       isCancelled = isInterrupted

@@ -4,7 +4,7 @@ import { accessSync, constants } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { configFileName, localMachine, parseSources, type Config } from '../config.ts'
 import { isTable } from '../fields.ts'
-import { mergeSources, treeText } from '../files/merge.ts'
+import { mergeSources, treeText, valuesByKey } from '../files/merge.ts'
 import * as sources from '../files/sources.ts'
 import { parseTree } from '../toml.ts'
 import { originalPath } from './saved-config.ts'
@@ -67,6 +67,12 @@ export function releasedConfig(directory: string): ReleasedConfig {
       isReplaceable(file) ? [] : [['config', file]],
     ),
   ]
+  // Released versions ignore the recorded defaults of a batch scheduler.
+  const own = valuesByKey(treeText(mergeSources(written).tree!))
+  for (const key of config.scheduler.kind === 'embedded' ? [] : valuesByKey(text).keys()) {
+    if (key.startsWith('scheduler.') && !own.has(key) && !newKeys.has(key))
+      differences.push(['settings', key])
+  }
   return { config, replacements, differences }
 }
 

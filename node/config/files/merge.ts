@@ -90,11 +90,13 @@ export function valuesByKey(text: string): Map<string, string> {
   return new Map(entries(withStandardNames(parseTree(text)).tree, ''))
 }
 
-/** The defaults of `[scheduler]` are those of the embedded executor. */
-function applicable(defaults: Tree, { scheduler }: Tree): Tree {
-  const { scheduler: _, ...others } = defaults
-  const kind = isTable(scheduler) ? scheduler['kind'] : undefined
-  return (kind ?? 'embedded') === 'embedded' ? defaults : others
+/** The defaults of `[scheduler]` are those of one kind of scheduler. */
+function applicable({ scheduler: recorded, ...others }: Tree, { scheduler }: Tree): Tree {
+  const { kind = 'embedded', apptainer = 'none' } = isTable(scheduler) ? scheduler : {}
+  if (!isTable(recorded) || (recorded['kind'] ?? 'embedded') !== kind) return others
+  // bubblewrap would take precedence over the administrator's choice.
+  const { bubblewrap: _, ...rest } = recorded
+  return { ...others, scheduler: apptainer === 'none' ? recorded : rest }
 }
 
 /** Has no prototype, because `__proto__` and `constructor` are valid TOML keys. */

@@ -22,6 +22,8 @@ import { dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { parseTrancheId, type TrancheId } from '../../../protocol/base/ids.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { isInside, rootPaths } from '../../../protocol/rules/jobs/roots.ts'
 import type { LocalAccount, Submission } from '../../scheduler/driver.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 
@@ -34,17 +36,28 @@ interface InputPath {
 /** The part of a submission that staging determines. */
 export type Mounts = Pick<Submission, 'readOnly' | 'image' | 'imageReference' | 'roots' | 'home'>
 
+/** [ROOT-3] Where tasks see the directory if one of their roots covers it. */
+export const uncoveredPath = '/.gridnode/inputs'
+
 const suffix = '.data'
 const mountsName = 'mounts.json'
 
 export class DataDirectory {
   /** The directory that tasks can read. */
   readonly root: string
+  readonly isCovered: boolean
   readonly #outer: string
   readonly #created = new Map<string, Promise<void>>()
 
   /** @param jobsDirectory the real path of `staging.jobs` */
-  constructor(jobsDirectory: string, { id, salt }: Pick<HostTranche, 'id' | 'salt'>) {
+  constructor(
+    jobsDirectory: string,
+    { id, salt }: Pick<HostTranche, 'id' | 'salt'>,
+    { roots, data }: Pick<JobDocument, 'roots' | 'data'> = {},
+  ) {
+    // In an image, a root covers nothing of the host.
+    this.isCovered =
+      !!roots && !data?.image && rootPaths(roots).some((one) => isInside(jobsDirectory, one))
     this.#outer = outerPath(jobsDirectory, id)
     this.root = join(this.#outer, sha256Hex('gridnode/v1/data-directory\n', salt).slice(0, 32))
   }
@@ -60,8 +73,12 @@ export class DataDirectory {
   }
 
   /** Returns the target of a task's link. */
-  pathOf({ path, task }: InputPath): string {
-    return join(this.root, String(task ?? 'all'), path)
+  targetOf(input: InputPath): string {
+    return this.pathOf(input, this.isCovered ? uncoveredPath : this.root)
+  }
+
+  pathOf({ path, task }: InputPath, root = this.root): string {
+    return join(root, String(task ?? 'all'), path)
   }
 
   async addFile(input: InputPath, cachedPath: string): Promise<void> {
@@ -84,7 +101,7 @@ export class DataDirectory {
 
   /** Returns whether a link in a task's directory is the one that staging created at that path. */
   isStagedLink(task: number, path: string, target: string): boolean {
-    return target === this.pathOf({ path }) || target === this.pathOf({ path, task })
+    return target === this.targetOf({ path }) || target === this.targetOf({ path, task })
   }
 
   /** Returns the top-level names under which a task has links. */

@@ -12,7 +12,7 @@ import { DataError } from '../../data/interface.ts'
 import { inParallel } from '../../system/parallel.ts'
 import { obtainFiles } from '../files/obtain-files.ts'
 import { openCachedFiles, type CachedFiles } from './cached-files.ts'
-import { DataDirectory, type Mounts } from './data-directory.ts'
+import { DataDirectory, uncoveredPath, type Mounts } from './data-directory.ts'
 import { resolveDataset } from './datasets.ts'
 import type { LinkedInput } from './select-inputs.ts'
 import { imageLabel, stageImage } from './stage-image.ts'
@@ -53,7 +53,7 @@ export async function linkInputs(given: Staging, request: LinkRequest): Promise<
   const failed = new AbortController()
   const staging = { ...given, signal: AbortSignal.any([given.signal, failed.signal]) }
   setMaxListeners(0, staging.signal)
-  const directory = new DataDirectory(staging.data.jobsDirectory, staging.tranche)
+  const directory = new DataDirectory(staging.data.jobsDirectory, staging.tranche, staging.document)
   await directory.create(staging.account)
   const readOnly = new Set(request.linked.length > 0 ? [directory.root] : [])
   const linking = { ...staging, directory, files: openCachedFiles(staging), readOnly }
@@ -84,6 +84,10 @@ export async function linkInputs(given: Staging, request: LinkRequest): Promise<
     run: async () => (roots = await stageRoots(linking, request.submitted)),
   }
   await runSteps(linking, [...datasets!, ...imageSteps, rootsStep, sharedStep, ...sources!], failed)
+  if (directory.isCovered && readOnly.delete(directory.root)) {
+    const inputs = { kind: 'layer', source: directory.root, path: uncoveredPath } as const
+    roots = { ...roots, roots: [...(roots?.roots ?? []), inputs] }
+  }
   await directory.writeMounts({ readOnly: [...readOnly], ...image, ...roots })
   return directory
 }

@@ -125,7 +125,7 @@ function taskTrees(
     ...copied,
     links: [
       ...(copied.links ?? []),
-      ...linked.map((input) => ({ path: input.path, target: directory.pathOf(input) })),
+      ...linked.map((input) => ({ path: input.path, target: directory.targetOf(input) })),
     ],
   })
   const manifest = treeOf(selection.get(undefined)!)

@@ -48,13 +48,9 @@ export async function stageRoots(
   staging: RootStaging,
   submitted: Manifest,
 ): Promise<Pick<Mounts, 'roots' | 'home'>> {
-  const { document, data, tranche, site, transfers } = staging
+  const { document, tranche, site, transfers } = staging
   const { roots } = document
   if (!roots) return {}
-  const covering = rootPaths(roots).find((path) => isInside(data.jobsDirectory, path))
-  // In an image, a root covers nothing of the host.
-  if (covering !== undefined && !staging.document.data?.image)
-    throw refused(`${quoted(covering)} contains this site's job files`)
   if (roots.in_place.length > 0 && tranche.home !== site) throw refused('in_place at another site')
   const archives = new Map(
     submitted.files.filter(({ path }) => isArchivePath(path)).map((file) => [file.path, file]),

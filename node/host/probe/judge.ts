@@ -49,8 +49,17 @@ const clockOffMsMax = 30_000
 const namesMax = 8
 
 const ok = (text: string): Verdict => ({ result: 'ok', text })
-const note = (text: string, todo: string): Verdict => ({ result: 'note', text, todo })
-const problem = (text: string, todo: string): Verdict => ({ result: 'problem', text, todo })
+const finding =
+  (result: Verdict['result']) =>
+  (text: string, todo: string, settings?: Verdict['settings']): Verdict => ({
+    result,
+    text,
+    todo,
+    ...(settings && { settings }),
+  })
+const [note, problem] = [finding('note'), finding('problem')]
+const usingApptainer = (mode = 'none') => ({ 'scheduler.apptainer': `"${mode}"` })
+const withoutImages = { 'data.images': '"none"' }
 const first = (report: Report, key: string): string => report.get(key)?.[0] ?? ''
 const numberOf = (report: Report, key: string): number => Number(first(report, key)) || 0
 const listed = (names: readonly string[]): string =>
@@ -81,7 +90,7 @@ function judgeView(report: Report, mode: ApptainerMode): Verdict {
   if (error !== undefined) {
     const fix = report.has(`view_${mode}`) ? apptainerSettings : apptainerPath
     const text = `Apptainer cannot mount a job's directory: ${error}`
-    return problem(text, best ? setting : `${fix}, or ${setting}`)
+    return problem(text, best ? setting : `${fix}, or ${setting}`, usingApptainer(best))
   }
   return mode === best
     ? ok(`Apptainer mounts a job's directory (${mode})`)
@@ -163,6 +172,7 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
         : note(
             'bubblewrap works, but the site refuses guest jobs of sbatch and jobs that bring software',
             'set scheduler.bubblewrap = true',
+            { 'scheduler.bubblewrap': 'true' },
           )
     }
     const lacksNamespaces = report.has('userns') && errorOf(report, 'userns') !== undefined
@@ -179,10 +189,17 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     const instead = mode && `scheduler.apptainer = "${mode}"`
     if (site.bubblewrap) {
       const also = instead ? ` and ${instead}` : ''
-      return problem(causes, `${action}, or set scheduler.bubblewrap = false${also}`)
+      return problem(causes, `${action}, or set scheduler.bubblewrap = false${also}`, {
+        'scheduler.bubblewrap': 'false',
+        ...usingApptainer(mode),
+      })
     }
     if (instead)
-      return note(`${causes}; Apptainer works`, `for guest jobs of sbatch, set ${instead}`)
+      return note(
+        `${causes}; Apptainer works`,
+        `for guest jobs of sbatch, set ${instead}`,
+        usingApptainer(mode),
+      )
     const enable = `for guest jobs of sbatch, ${action} and set scheduler.bubblewrap = true`
     return report.has('view_setuid')
       ? note(
@@ -201,6 +218,7 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     return problem(
       `cannot enter an image: ${error}`,
       'install bubblewrap and util-linux 2.35 or Python 3 on the nodes, or set data.images = "none"',
+      withoutImages,
     )
   },
 
@@ -270,9 +288,9 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     const release = report.get('os_release')
     const distribution = release && distributionOf(release.join('\n'))
     const flags = report.get('cpu_flags')?.[0]?.split(' ')
-    const differences: (readonly [text: string, setting: string])[] = []
+    const differences: (readonly [text: string, key: string, value: string])[] = []
     const compare = (key: string, has: string, offered: string, section = 'platform'): number =>
-      differences.push([`has ${has}, not ${offered}`, `${section}.${key} = "${has}"`])
+      differences.push([`has ${has}, not ${offered}`, `${section}.${key}`, JSON.stringify(has)])
     const subtract = (
       key: 'programs' | 'cpu_features' | 'cvmfs',
       lacks: (name: string) => boolean | undefined,
@@ -280,7 +298,7 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
       const all: readonly string[] = platform[key] ?? []
       const rest = JSON.stringify(all.filter((name) => !lacks(name)))
       if (all.some(lacks))
-        differences.push([`lacks ${listed(all.filter(lacks))}`, `platform.${key} = ${rest}`])
+        differences.push([`lacks ${listed(all.filter(lacks))}`, `platform.${key}`, rest])
     }
     const machine = first(report, 'arch')
     if (machine !== '' && machine !== arch) compare('arch', machine, arch, 'attributes')
@@ -298,7 +316,8 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
       return ok([machine, distribution, libc && `glibc ${libc}`].filter(Boolean).join(', '))
     return problem(
       `the node differs from the site's offer: it ${differences.map(([text]) => text).join('; it ')}`,
-      `set ${differences.map(([, setting]) => setting).join(' and ')}`,
+      `set ${differences.map(([, key, value]) => `${key} = ${value}`).join(' and ')}`,
+      Object.fromEntries(differences.map(([, key, value]) => [key, value])),
     )
   },
 
@@ -373,7 +392,11 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     // A larger limit is that of a container or of all jobs together.
     if (limit <= 2 * allocated) {
       const text = `memory is limited to ${formatBytes(limit)}`
-      return site.memoryEnforced ? ok(text) : note(text, 'set scheduler.memory_enforced = true')
+      return site.memoryEnforced
+        ? ok(text)
+        : note(text, 'set scheduler.memory_enforced = true', {
+            'scheduler.memory_enforced': 'true',
+          })
     }
     return site.memoryEnforced
       ? note(

@@ -82,7 +82,7 @@ interface Plan {
   readonly start?: JobStart | undefined
 }
 
-const tagsName = 'probe-jobs'
+export const probeTagsName = 'probe-jobs'
 const stepMs = 250
 const callMs = 60_000
 /** The result is not delayed further for a scheduler that is slow to end a job. */
@@ -92,7 +92,7 @@ const cleanupRetryMs = 30_000
 export function openSiteProbe(parts: Parts): SiteProbe {
   const { directory, current, driver, workspace, logger } = parts
   const stopping = new AbortController()
-  const path = join(directory, tagsName)
+  const path = join(directory, probeTagsName)
   /** The jobs to clean up, with their status in the last query. */
   const stored = new Map<TrancheId, TaskStatus['kind'] | undefined>()
   let queriedMs = -Infinity

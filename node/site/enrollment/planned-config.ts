@@ -130,7 +130,7 @@ async function planDeployed(choices: ConfigChoices, file: string): Promise<Plann
   }
 }
 
-/** [EXPORT-8] The owner of a personal site cannot decide for the center. */
+/** [EXPORT-8] The owner of a personal site is asked later [SETUP-5]. */
 async function exportProposal(
   { look }: ConfigChoices,
   scheduler: SchedulerKind,

@@ -6,106 +6,172 @@
 
 import { createWriteStream, renameSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { Duplex } from 'node:stream'
+import { codeOf } from '../../../../node/system/failure.ts'
 import { formatJoinToken } from '../../../../protocol/rules/ledger/membership.ts'
 import type { Context } from '../../../base/command.ts'
-import { exitCodes, failure, messageOf } from '../../../base/failure.ts'
+import { exitCodes, failure, isUnreachable, messageOf } from '../../../base/failure.ts'
 import { hasConfig } from '../../../base/site-selection.ts'
+import { parseSettings } from '../../init.ts'
 import { loadEnroll } from '../../join.ts'
 import { openPeerPorts, type PeerPorts } from './peer-ports.ts'
-import { marker, openWire, type Hello, type Message, type Wire } from './wire.ts'
+import { completeSetup } from './site/first-run.ts'
+import { openLaptop, type Laptop } from './site/laptop.ts'
+import { claimUserDirectories, removeAll } from './site/remove.ts'
+import type { Hello, Setup } from './wire.ts'
 
 const logBytesMax = 16 * 2 ** 20
 /** Output that a stalled connection does not accept must not keep the process alive. */
 const exitMs = 5_000
 /** These errors need a change by the user. */
-const finalCodes: readonly unknown[] = ['not_personal', 'config', 'key', 'exists', 'token']
+const finalCodes: readonly unknown[] = ['not_personal', 'config', 'key', 'exists', 'token', 'usage']
+const retryMs = { min: 2_000, max: 30_000 }
+const adjustmentsMax = 6
 
 interface Attachment {
-  readonly wire: Wire
-  readonly hello: Hello
+  readonly laptop: Laptop
   readonly ports: PeerPorts
-  readonly token: Promise<string>
   readonly ending: AbortController
+  readonly token: PromiseWithResolvers<string>
+  /** Undefined if the laptop has version 0.5.0. */
+  setup?: Setup
+  /** Resolved to restart the daemon. */
+  restart: PromiseWithResolvers<void>
+  adjustments: number
 }
 
 export async function runAttached(context: Context): Promise<number> {
-  const { terminal } = context
   const ending = new AbortController()
-  const [greeted, token] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()]
-  let ports: PeerPorts | undefined
-  // The terminal's listener would exit without releasing the site's lock.
-  process.stdout.removeAllListeners('error').on('error', () => ending.abort())
-  process.stdout.write(marker)
-  const onMessage = (message: Message): void => {
-    greeted.resolve()
-    if (message.kind === 'sites') ports?.setConnected(message.sites)
-    else if (message.kind === 'token') token.resolve(message.token)
-    else if (message.kind === 'invite') void invite(context, wire, message.site)
-  }
-  const stream = Duplex.from({ readable: process.stdin, writable: process.stdout })
-  const wire = openWire(stream, {
-    onMessage,
-    onChannel: (site, frame) => ports?.receive(site, frame),
+  const laptop: Laptop = openLaptop({
+    onMessage(message) {
+      if (message.kind === 'sites') ports.setConnected(message.sites)
+      else if (message.kind === 'token') {
+        attachment.token.resolve(message.token)
+        // Another attempt uses the latest token.
+        attachment.token.promise = Promise.resolve(message.token)
+      } else if (message.kind === 'invite') void invite(context, attachment, message.site)
+    },
+    onChannel: (site, frame) => ports.receive(site, frame),
     onClose: () => ending.abort(),
   })
-  const undoStop = terminal.onStop(() => ending.abort())
+  const { wire } = laptop
+  const ports = openPeerPorts(wire.sendChannel)
+  const [token, restart] = [Promise.withResolvers<string>(), Promise.withResolvers<void>()]
+  const attachment: Attachment = { laptop, ports, ending, token, restart, adjustments: 0 }
+  const undoStop = context.terminal.onStop(() => ending.abort())
   try {
-    await unlessEnded(greeted.promise, ending)
-    const hello = await helloOf(context)
-    ports = await openPeerPorts(hello, wire.sendChannel)
-    wire.send(hello)
-    await serve(context, { wire, hello, ports, token: token.promise, ending })
-    return exitCodes.done
+    let request = await unlessEnded(laptop.request(), ending)
+    const found = hasConfig(context.directory) ? await helloOf(context) : undefined
+    if (request.kind === 'inspect') {
+      wire.send({ kind: 'found', site: found?.site, federation: found?.federation })
+      request = await unlessEnded(laptop.request(), ending)
+    }
+    if (request.kind === 'remove') {
+      if (found) await removeAll(context, laptop, request.isForced)
+      wire.send({ kind: 'removed' })
+      return exitCodes.done
+    }
+    if (request.kind === 'setup') attachment.setup = request
+    void followSetups(attachment)
+    return await keepServing(context, attachment)
   } catch (error) {
     if (error === ending.signal.reason) return exitCodes.done
-    const isFinal = finalCodes.includes((error as { code?: unknown }).code)
-    wire.send({ kind: 'error', message: messageOf(error), isFinal })
+    const isFinal = finalCodes.includes(codeOf(error))
+    wire.send({ kind: 'error', message: withRemedy(error), isFinal })
     return exitCodes.failed
   } finally {
     undoStop()
-    ports?.close()
+    ports.close()
     wire.stop()
     process.stdin.unref?.()
     setTimeout(() => process.exit(), exitMs).unref()
   }
 }
 
+async function followSetups(attachment: Attachment): Promise<void> {
+  for (;;) {
+    const request = await attachment.laptop.request()
+    if (request.kind !== 'setup') continue
+    attachment.setup = request
+    attachment.restart.resolve()
+  }
+}
+
+/** [SETUP-7] The daemon restarts within this process, because a new login may need a password. */
+async function keepServing(context: Context, attachment: Attachment): Promise<never> {
+  const { laptop, ending } = attachment
+  let applied: Setup | undefined
+  let failed = { message: '', waitMs: 0 }
+  for (;;) {
+    attachment.restart = Promise.withResolvers()
+    const { setup } = attachment
+    try {
+      if (setup && setup !== applied) await unlessEnded(applySetup(context, setup, laptop), ending)
+      applied = setup
+      await serve(context, attachment, () => (failed.message = ''))
+    } catch (error) {
+      if (ending.signal.aborted || !setup || finalCodes.includes(codeOf(error))) throw error
+      const message = `the daemon is down, and starts as soon as it can: ${withRemedy(error)}`
+      if (message !== failed.message)
+        laptop.wire.send({ kind: 'progress', message, isWarning: true })
+      failed = { message, waitMs: Math.min(retryMs.max, 2 * failed.waitMs || retryMs.min) }
+      await unlessEnded(context.terminal.sleep(failed.waitMs, ending.signal), ending)
+    }
+  }
+}
+
+async function applySetup(context: Context, setup: Setup, laptop: Laptop): Promise<void> {
+  const { directory } = context
+  const { prepareSite } = await import('../../../../node/site/personal/create-site.ts')
+  const isNew = !hasConfig(directory)
+  await prepareSite({ ...setup, directory, set: parseSettings(setup.settings) }, laptop)
+  if (isNew) claimUserDirectories(context)
+}
+
+function withRemedy(error: unknown): string {
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    if (['ENOSPC', 'EDQUOT'].includes(codeOf(cause)))
+      return `${messageOf(error)}. The disk or your quota is full: delete some of your files. No job is lost.`
+  }
+  return messageOf(error)
+}
+
 async function helloOf({ directory }: Context): Promise<Hello> {
   const { personalSite } = await import('../../../../node/site/enrollment/existing-site.ts')
   const found = hasConfig(directory) ? await personalSite(directory) : undefined
   if (found) return { kind: 'hello', ...found }
-  throw failure(
-    'not_personal',
-    `${directory} is not a personal site; create one there with 'gridnode init --personal'`,
-  )
+  const remedy = hasConfig(directory)
+    ? 'move it away, or set GRIDNODE_DIR there to another directory'
+    : "create one there with 'gridnode init --personal'"
+  throw failure('not_personal', `${directory} is not a personal site; ${remedy}`)
 }
 
-async function serve(context: Context, attachment: Attachment): Promise<void> {
+/** Returns when the daemon must restart. */
+async function serve(context: Context, attachment: Attachment, onUp: () => void): Promise<void> {
   const { directory, terminal } = context
-  const { wire, hello, ports, ending } = attachment
+  const { laptop, ports, ending, restart } = attachment
+  const hello = await helloOf(context)
+  await ports.listen(hello)
+  laptop.wire.send(hello)
   const federation = hello.federation ?? (await joinFederation(context, attachment))
+  if (federation === undefined) return
   const { start } = await import('../../../../node/start.ts')
   const path = join(directory, 'daemon.log')
   const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0
   if (size > logBytesMax) renameSync(path, `${path}.1`)
   const logSink = createWriteStream(path, { flags: 'a', mode: 0o600 }).on('error', () => undefined)
-  const fatal = Promise.withResolvers<never>()
-  fatal.promise.catch(() => undefined)
-  const { signal } = ending
-  const peers = ports.addresses
-  // The forwarded port would not survive a restart within this process.
-  const onClockSetBack = (): void =>
-    fatal.reject(new Error('the clock was set back; connect again'))
+  restart.promise.catch(() => undefined)
+  using _ = { [Symbol.dispose]: () => void logSink.end() }
   const node = await start({
     directory,
-    signal,
+    signal: ending.signal,
     logSink,
-    peers,
-    onClockSetBack,
-    onRestartNeeded: (why) => fatal.reject(new Error(`${why}; connect again`)),
-    onFatal: fatal.reject,
+    peers: ports.addresses,
+    onProgress: laptop.report,
+    onClockSetBack: () => restart.reject(new Error('the clock was set back')),
+    onRestartNeeded: () => restart.resolve(),
+    onFatal: restart.reject,
   })
+  const stopping = new AbortController()
   const undoHangup = terminal.onHangup(() => node.reload())
   try {
     const port = node.addresses.map(loopbackPort).find((one) => one !== undefined)
@@ -113,9 +179,27 @@ async function serve(context: Context, attachment: Attachment): Promise<void> {
       throw failure('config', 'network.listen must be ["/ip4/127.0.0.1/tcp/0"] at a personal site')
     }
     ports.serve(port)
-    wire.send({ kind: 'up', federation })
-    await unlessEnded(fatal.promise, ending)
+    laptop.wire.send({ kind: 'up', federation })
+    onUp()
+    if (attachment.setup) {
+      void completeSetup({
+        ...hello,
+        context,
+        owner: laptop,
+        signal: stopping.signal,
+        mayAdjust: attachment.adjustments < adjustmentsMax,
+        reload: node.reload,
+        restart() {
+          attachment.adjustments += 1
+          stopping.abort()
+          restart.resolve()
+        },
+      })
+    }
+    await unlessEnded(restart.promise, ending)
   } finally {
+    stopping.abort()
+    ports.serve(undefined)
     undoHangup()
     await node.stop()
   }
@@ -126,26 +210,33 @@ function loopbackPort(address: string): number | undefined {
   return digits === undefined ? undefined : Number(digits)
 }
 
+/** Returns undefined if another setup arrives first. */
 async function joinFederation(
   { directory }: Context,
-  { token, ports, ending }: Attachment,
-): Promise<string> {
+  { token, ports, ending, restart }: Attachment,
+): Promise<string | undefined> {
   const enroll = await loadEnroll()
-  const parsed = enroll.parseToken(await unlessEnded(token, ending))
+  const text = await unlessEnded(Promise.race([token.promise, restart.promise]), ending)
+  if (!text) return undefined
+  const parsed = enroll.parseToken(text)
   // The addresses in the token are those of the sponsor's own machine.
   const addresses = [...(ports.addresses.get(parsed.sponsor) ?? [])]
   await enroll.join({ directory, token: formatJoinToken({ ...parsed, addresses }) })
   return parsed.federation
 }
 
-async function invite(context: Context, wire: Wire, site: string): Promise<void> {
-  try {
-    const body = { valid_seconds: 600, note: site }
-    const { token } = await context.client().call('POST /v1/invites', { body })
-    wire.send({ kind: 'token', site, token })
-  } catch (error) {
-    const message = `cannot invite ${site}: ${messageOf(error)}`
-    wire.send({ kind: 'error', message, isFinal: true })
+async function invite(context: Context, { laptop: { wire }, ending }: Attachment, site: string) {
+  while (!ending.signal.aborted) {
+    try {
+      const body = { valid_seconds: 600, note: site }
+      const { token } = await context.client().call('POST /v1/invites', { body })
+      return wire.send({ kind: 'token', site, token })
+    } catch (error) {
+      const message = `cannot invite ${site}: ${messageOf(error)}`
+      if (!isUnreachable(error)) return wire.send({ kind: 'error', message, isFinal: true })
+      // The daemon is restarting.
+      await context.terminal.sleep(retryMs.min)
+    }
   }
 }
 
@@ -153,7 +244,8 @@ async function invite(context: Context, wire: Wire, site: string): Promise<void>
 function unlessEnded<T>(promise: Promise<T>, { signal }: AbortController): Promise<T> {
   signal.throwIfAborted()
   return new Promise((resolve, reject) => {
-    signal.addEventListener('abort', () => reject(signal.reason as Error), { once: true })
-    promise.then(resolve, reject)
+    const onAbort = (): void => reject(signal.reason as Error)
+    signal.addEventListener('abort', onAbort)
+    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort))
   })
 }

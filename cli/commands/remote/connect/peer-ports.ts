@@ -5,13 +5,15 @@ import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
 import { encodeChannelFrame, parseChannelFrame } from '../../../../node/web/channel-frames.ts'
 import { openChannels, resetSocket, type Channels } from '../../../jobs/reverse/channels.ts'
-import type { Wire } from './wire.ts'
+import type { Hello, Wire } from './wire.ts'
 
 export interface PeerPorts {
   /** The multiaddr of each other site. */
   readonly addresses: ReadonlyMap<string, readonly string[]>
+  /** Opens the ports that are missing. */
+  listen(hello: Hello): Promise<void>
   /** Sets the daemon's own port. Until then, connections from other sites are reset. */
-  serve(port: number): void
+  serve(port: number | undefined): void
   /** Resets the connections of all other sites. */
   setConnected(sites: readonly string[]): void
   receive(site: string, frame: Uint8Array): void
@@ -21,15 +23,13 @@ export interface PeerPorts {
 const host = '127.0.0.1'
 const socketOptions = { allowHalfOpen: true, noDelay: true }
 
-export async function openPeerPorts(
-  { site: own, ownSites }: { readonly site: string; readonly ownSites: readonly string[] },
-  send: Wire['sendChannel'],
-): Promise<PeerPorts> {
+export function openPeerPorts(send: Wire['sendChannel']): PeerPorts {
   const connected = new Map<string, Channels>()
   const servers: Server[] = []
   const addresses = new Map<string, readonly string[]>()
   let ownPort: number | undefined
   let opened = 0
+  let own = ''
 
   function accept(site: string, socket: Socket): void {
     socket.on('error', () => undefined)
@@ -56,7 +56,7 @@ export async function openPeerPorts(
       channels.resetAll()
     }
     for (const site of sites) {
-      if (connected.has(site) || !addresses.has(site)) continue
+      if (connected.has(site)) continue
       const channels = openChannels((frame) => {
         // The site's next daemon uses the same channel numbers.
         if (connected.get(site) === channels) send(site, encodeChannelFrame(frame))
@@ -65,21 +65,27 @@ export async function openPeerPorts(
     }
   }
 
-  for (const site of new Set(ownSites.filter((name) => name !== own))) {
-    const server = createServer({ ...socketOptions, pauseOnConnect: true }, (socket) =>
-      accept(site, socket),
-    )
-    servers.push(server.unref())
-    await once(server.listen(0, host), 'listening')
-    addresses.set(site, [`/ip4/${host}/tcp/${(server.address() as AddressInfo).port}`])
+  async function listen(hello: Hello): Promise<void> {
+    own = hello.site
+    for (const site of hello.ownSites) {
+      if (site === own || addresses.has(site)) continue
+      const server = createServer({ ...socketOptions, pauseOnConnect: true }, (socket) =>
+        accept(site, socket),
+      )
+      servers.push(server.unref())
+      await once(server.listen(0, host), 'listening')
+      addresses.set(site, [`/ip4/${host}/tcp/${(server.address() as AddressInfo).port}`])
+    }
   }
+
   return {
     addresses,
+    listen,
     setConnected,
     serve: (port) => void (ownPort = port),
     receive(site, bytes) {
       const [frame, channels] = [parseChannelFrame(bytes), connected.get(site)]
-      if (!frame || !channels) return
+      if (!frame || !channels || !addresses.has(site)) return
       if (frame.kind !== 'open') channels.receive(frame)
       else if (!channels.add(frame.channel, connectToDaemon))
         send(site, encodeChannelFrame({ ...frame, kind: 'reset' }))

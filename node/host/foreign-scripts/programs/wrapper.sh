@@ -63,7 +63,9 @@ gn_option() {
     # The recorder ignores what a program of the host does not find [SYSTEM-7].
     case ${gn_system:+$1} in -i | --inp*) [ -e "$gn_path" ] ;; esac
     case $1 in -i | --inp*) ;; *) gn_copy_links "$gn_path" ;; esac
-    gn_outside "$gn_path"
+    # srun opens a file of the whole step itself, and a root may cover the real path in the view.
+    if [ -d "$gn_real" ] || ! gn_is "$gn_name$1" 'srun-[eio] srun--err* srun--inp* srun--ou*' ||
+      gn_is "$gn_path" '*%[tnN]* *%[0-9][tnN]*'; then gn_outside "$gn_path"; fi
   elif [ "${gn_system:+$1}" = --export ]; then gn_path=$(printf '%s\n' "$3" | sed -E "$gn_held")
   elif [ "$gn_name$1=$3" = "srun--jobid=$gn_own_job" ]; then gn_path=$SLURM_JOB_ID
   elif gn_is "$1" "$gn_host_lists"; then gn_hosts=0; fi

@@ -104,10 +104,3 @@ t(
     )
   },
 )
-
-t(
-  "[ROOT-3] a mount that would hide the directory with the site's job files is refused",
-  async (ctx) => {
-    assert.match(await stage(ctx, 'mkdir srv', [layerAt('/srv')]), "contains this site's job files")
-  },
-)

@@ -1,0 +1,177 @@
+// Completes the setup of a personal site while its daemon runs: tests the compute nodes, lets the
+// owner decide what software may leave, and prints the next command.
+//
+// Invariant: a step is repeated at each connection until it has its file in `setup/`.
+
+import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { hostname } from 'node:os'
+import { join } from 'node:path'
+import type { ProbeResponse } from '../../../../../protocol/api/health.ts'
+import { hasOwnNodes } from '../../../../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { Context } from '../../../../base/command.ts'
+import { messageOf } from '../../../../base/failure.ts'
+import type { Flavor } from '../../../../compat/batch/version-help.ts'
+import { program, writeWrappers } from '../../../compat.ts'
+import { systemCaveat } from '../../../daemon/publish-system.ts'
+import type { Laptop } from './laptop.ts'
+
+interface FirstRun {
+  readonly context: Context
+  readonly site: string
+  readonly ownSites: readonly string[]
+  readonly owner: Laptop
+  /** Aborted when the daemon stops. */
+  readonly signal: AbortSignal
+  /** False once the probe has caused too many restarts, as nodes that contradict each other would. */
+  readonly mayAdjust: boolean
+  reload(): void
+  restart(): void
+}
+
+type Step = 'probed' | 'system-allowed' | 'system-decided'
+
+const pollMs = 1_000
+const busyMs = 20_000
+/** Once a test job has passed, those for scarce nodes get this long. */
+const stragglersMs = 120_000
+const body = { timeout_seconds: 7 * 86_400 }
+const batchCommands: Readonly<Record<string, readonly [Flavor, string]>> = {
+  pbs: ['posix', 'qsub'],
+  torque: ['torque', 'qsub'],
+  'grid-engine': ['grid_engine', 'qsub'],
+  lsf: ['lsf', 'bsub <'],
+}
+
+const loadAdjustments = () => import('../../../../../node/site/personal/adjust-config.ts')
+const pathOf = ({ context }: FirstRun, step: Step): string => join(context.directory, 'setup', step)
+const isDone = (run: FirstRun, step: Step): boolean => existsSync(pathOf(run, step))
+const pause = async ({ context, signal }: FirstRun, ms = pollMs): Promise<void> => {
+  await context.terminal.sleep(ms, signal)
+  signal.throwIfAborted()
+}
+
+function markDone(run: FirstRun, step: Step): void {
+  mkdirSync(join(pathOf(run, step), '..'), { recursive: true })
+  writeFileSync(pathOf(run, step), '')
+}
+
+export async function completeSetup(run: FirstRun): Promise<void> {
+  const { context, owner, signal } = run
+  const attempt = (what: string, step: () => Promise<unknown>) =>
+    step().catch((error: unknown) => {
+      if (!signal.aborted)
+        owner.warn(`cannot ${what}: ${messageOf(error)}. The next connection tries again.`)
+    })
+  await attempt('complete the setup', async () => {
+    const { scheduler } = await context.client().call('GET /v1/info')
+    const [flavor, submit] = batchCommands[scheduler] ?? ['slurm', 'sbatch']
+    const bin = join(context.directory, 'bin')
+    await attempt(`write the commands in ${bin}`, async () => {
+      writeWrappers(context, bin, [...new Set([flavor, 'slurm' as const])])
+      rmSync(join(bin, 'gridnode'), { force: true })
+      symlinkSync(program, join(bin, 'gridnode'))
+    })
+    if (hasOwnNodes(scheduler)) {
+      await attempt('read the modules', async () => {
+        const { decideExport } = await loadAdjustments()
+        if ((await decideExport({ ...run, directory: context.directory })) && !signal.aborted)
+          run.reload()
+      })
+      signal.throwIfAborted()
+      const probed = attempt('test the compute nodes', () => probeNodes(run))
+      const published = attempt('publish the system', () => offerSystem(run, probed))
+      await Promise.race([Promise.all([probed, published]), pause(run, busyMs + 2 * pollMs)])
+    }
+    signal.throwIfAborted()
+    const shown = bin.replace(`${context.terminal.env['HOME']}/`, '~/')
+    owner.report(`next: log in to ${hostname()}, and submit with: ${shown}/${submit} job.sh`)
+  })
+}
+
+/** [SETUP-4] */
+async function probeNodes(run: FirstRun): Promise<void> {
+  if (isDone(run, 'probed')) return
+  const { context, site, owner, mayAdjust } = run
+  const { applyFindings, askForRemedy } = await loadAdjustments()
+  const [client, parts] = [context.client(), { ...run, directory: context.directory }]
+  owner.report('testing the compute nodes with small jobs')
+  let probe: ProbeResponse = await client.call('POST /v1/probe', { body })
+  const finished = () => probe.jobs.filter(({ node }) => node !== undefined).length
+  for (let [waitedMs, sinceFirstMs] = [0, 0]; probe.state === 'running'; waitedMs += pollMs) {
+    if (waitedMs === busyMs && finished() === 0)
+      owner.report(
+        'the test jobs are queued; the site already works, and applies their findings later',
+      )
+    if (finished() > 0 && (sinceFirstMs += pollMs) === stragglersMs)
+      await client.call('POST /v1/probe/cancel', { body: {} })
+    await pause(run)
+    probe = await client.call('GET /v1/probe')
+  }
+  if (mayAdjust && applyFindings(parts, probe.jobs)) return run.restart()
+  const checks = probe.jobs.flatMap((job) => job.checks)
+  const problems = checks.filter(({ result }) => result === 'problem')
+  const isUnusable = probe.jobs.every(({ state }) => state === 'failed')
+  if (isUnusable && problems[0] && (await askForRemedy(parts, problems[0]))) return run.restart()
+  const warnings = problems.map(
+    ({ text, todo }) => `${text}; ${todo}. To set a key, pass --set ${site}:KEY=VALUE`,
+  )
+  for (const { check, result, text } of checks) {
+    if (check === 'bubblewrap' && result === 'note')
+      warnings.push(
+        `batch scripts from your other clusters cannot run here without bubblewrap or Apptainer: ${text}`,
+      )
+  }
+  for (const warning of new Set(warnings)) owner.warn(warning)
+  const passed = probe.jobs.filter(({ state }) => state === 'passed').length
+  owner.report(`${passed} of ${probe.jobs.length} test jobs passed`)
+  if (passed > 0) markDone(run, 'probed')
+}
+
+/** [SETUP-5] The daemon runs one probe or packing job at a time. */
+async function offerSystem(run: FirstRun, probed: Promise<unknown>): Promise<void> {
+  const { context, owner, signal } = run
+  const client = context.client()
+  const command = `'${join(context.directory, 'bin/gridnode')} admin publish-system'`
+  const { layer } = await client.call('GET /v1/system')
+  if (layer?.suspended)
+    owner.warn(`jobs no longer take the system along: ${layer.suspended}; run ${command}`)
+  if (layer || isDone(run, 'system-decided')) return
+  if (!isDone(run, 'system-allowed')) {
+    const difference = await otherDistribution(run)
+    if (difference === undefined) return
+    const need = `${difference}, so modules and programs from here need a copy of this cluster's /usr there.`
+    const answer = await owner.ask('system', `${need}\n${systemCaveat}\nMay jobs take it along?`, [
+      'yes',
+      'no',
+    ])
+    if (answer !== undefined) markDone(run, answer === 'yes' ? 'system-allowed' : 'system-decided')
+    if (answer !== 'yes') return owner.warn(`${need} To allow it, run ${command} at ${run.site}.`)
+  }
+  owner.report('a small job will pack the system; until then, jobs that need it stay here')
+  await probed
+  signal.throwIfAborted()
+  let packing: ProbeResponse | undefined = await client.call('POST /v1/system', { body })
+  while (packing?.state === 'running') {
+    await pause(run)
+    packing = (await client.call('GET /v1/system')).packing
+  }
+  if (packing?.state !== 'passed')
+    throw new Error(packing?.jobs[0]?.checks[0]?.text ?? 'its job was cancelled')
+  markDone(run, 'system-decided')
+  owner.report('the system is packed, and jobs take it along')
+}
+
+/** Waits until a site offers another distribution than this one, or all have made their offers. */
+async function otherDistribution(run: FirstRun): Promise<string | undefined> {
+  for (;;) {
+    const offers = await run.context.client().call('GET /v1/offers', { query: {} })
+    const known = new Map<string, unknown>(
+      offers.map((one) => [one.site, one.attributes['distribution']]),
+    )
+    const own = known.get(run.site)
+    const other = run.ownSites.find((site) => own && (known.get(site) ?? own) !== own)
+    if (other) return `${other} runs ${String(known.get(other))} instead of ${String(own)}`
+    if (run.ownSites.every((site) => known.get(site))) return undefined
+    await pause(run, 2 * pollMs)
+  }
+}

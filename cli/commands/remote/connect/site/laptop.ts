@@ -1,0 +1,73 @@
+// The site's end of the connection to `gridnode sites connect`: receives its requests, and shows
+// progress and prompts to the user there.
+
+import { Duplex } from 'node:stream'
+import { marker, openWire, type Message, type Wire } from '../wire.ts'
+
+type Request = Extract<Message, { kind: 'inspect' | 'setup' | 'remove' | 'ping' }>
+
+export interface Laptop {
+  readonly wire: Wire
+  /** Resolves to the next request. `ping` is one only as the first message, from version 0.5.0. */
+  request(): Promise<Request>
+  report(message: string): void
+  warn(message: string): void
+  /** Resolves to undefined if the laptop has no terminal. */
+  ask(id: string, text: string, choices?: readonly string[]): Promise<string | undefined>
+}
+
+/** This many are remembered, so that a restart of the daemon does not repeat them. */
+const warningsMax = 100
+
+export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
+  /** A later request replaces one that has not been read. */
+  let unread: Request | undefined
+  let arrival = Promise.withResolvers<void>()
+  const prompts = new Map<string, PromiseWithResolvers<string>>()
+  const warnings = new Set<string>()
+  let [isFirst, canAsk] = [true, false]
+  function onMessage(message: Message): void {
+    const { kind } = message
+    if (kind === 'setup') canAsk = message.canAsk
+    if (
+      kind === 'inspect' ||
+      kind === 'setup' ||
+      kind === 'remove' ||
+      (kind === 'ping' && isFirst)
+    ) {
+      unread = message
+      arrival.resolve()
+    } else if (kind === 'answer') {
+      prompts.get(message.id)?.resolve(message.text.trim())
+      prompts.delete(message.id)
+    } else listeners.onMessage(message)
+    isFirst = false
+  }
+  // The terminal's listener would exit without releasing the site's lock.
+  process.stdout.removeAllListeners('error').on('error', () => listeners.onClose('write failed'))
+  process.stdout.write(marker)
+  const stream = Duplex.from({ readable: process.stdin, writable: process.stdout })
+  const wire = openWire(stream, { ...listeners, onMessage })
+  return {
+    wire,
+    async request() {
+      await arrival.promise
+      arrival = Promise.withResolvers()
+      return unread!
+    },
+    report: (message) => wire.send({ kind: 'progress', message }),
+    warn(message) {
+      if (!warnings.has(message)) wire.send({ kind: 'progress', message, isWarning: true })
+      if (warnings.add(message).size > warningsMax) warnings.clear()
+    },
+    async ask(id, text, choices) {
+      if (!canAsk) return undefined
+      // A prompt outlasts a restart of the daemon.
+      if (!prompts.has(id)) {
+        prompts.set(id, Promise.withResolvers())
+        wire.send({ kind: 'question', id, text, ...(choices && { choices }) })
+      }
+      return prompts.get(id)!.promise
+    },
+  }
+}
