@@ -129,8 +129,8 @@ async function applySetup(context: Context, setup: Setup, laptop: Laptop): Promi
 
 function withRemedy(error: unknown): string {
   for (let cause = error; cause instanceof Error; cause = cause.cause) {
-    if (['ENOSPC', 'EDQUOT'].includes(codeOf(cause)))
-      return `${messageOf(error)}. The disk or your quota is full: delete some of your files. No job is lost.`
+    if (['ENOSPC', 'EDQUOT', 'DISK_FULL'].includes(codeOf(cause)))
+      return `the disk or your quota is full; delete some of your files. No job is lost. (${messageOf(error)})`
   }
   return messageOf(error)
 }

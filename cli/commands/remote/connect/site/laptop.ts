@@ -61,13 +61,17 @@ export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
       if (warnings.add(message).size > warningsMax) warnings.clear()
     },
     async ask(id, text, choices) {
-      if (!canAsk) return undefined
-      // A prompt outlasts a restart of the daemon.
-      if (!prompts.has(id)) {
-        prompts.set(id, Promise.withResolvers())
-        wire.send({ kind: 'question', id, text, ...(choices && { choices }) })
+      while (canAsk) {
+        // A prompt outlasts a restart of the daemon.
+        if (!prompts.has(id)) {
+          prompts.set(id, Promise.withResolvers())
+          wire.send({ kind: 'question', id, text, ...(choices && { choices }) })
+        }
+        const line = await prompts.get(id)!.promise
+        const answer = choices ? choices.find((one) => line && one.startsWith(line.toLowerCase())) : line
+        if (answer !== undefined) return answer
       }
-      return prompts.get(id)!.promise
+      return undefined
     },
   }
 }
