@@ -16,9 +16,9 @@ import { Failure, ignoring } from '../../system/failure.ts'
 import { filesDirectory, readStagedFiles, stateOf, type StagedFile } from '../files/staged-files.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
 import { readOwnFile } from '../own-file.ts'
+import { uncoveredPath } from './data-directory.ts'
 import { isLayerIntact } from './file-layers.ts'
 import { unrenamedDirectory } from './overlay-check.ts'
-import { uncoveredPath } from './data-directory.ts'
 
 /** Returns whether the task did not start because an input was missing. A task can feign that. */
 export async function lackedInputs(
@@ -113,7 +113,9 @@ export async function requireUncleaned(parts: HostParts, work: Work): Promise<bo
   if (sentinel === 'removed' || hasLostLower) throw cleaned('input files of the task')
   const { roots = [], image } =
     (await dataDirectoryOf(parts, work)?.readMounts({ isRequired: false })) ?? {}
-  const layers = roots.filter(({ kind, path }) => kind === 'layer' && path !== uncoveredPath).map(({ source }) => source)
+  const layers = roots
+    .filter(({ kind, path }) => kind === 'layer' && path !== uncoveredPath)
+    .map(({ source }) => source)
   for (const path of [...layers, ...(image ? [image.root] : [])]) {
     if (!(await isLayerIntact(path)))
       throw cleaned("files of the task's software or read-only data")

@@ -68,7 +68,9 @@ export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
           wire.send({ kind: 'question', id, text, ...(choices && { choices }) })
         }
         const line = await prompts.get(id)!.promise
-        const answer = choices ? choices.find((one) => line && one.startsWith(line.toLowerCase())) : line
+        const answer = choices
+          ? choices.find((one) => line && one.startsWith(line.toLowerCase()))
+          : line
         if (answer !== undefined) return answer
       }
       return undefined

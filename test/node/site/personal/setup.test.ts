@@ -1,0 +1,122 @@
+// Tests how a personal site is created, adjusted and found.
+// tier: full
+
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import {
+  currentValues,
+  setDefaults,
+  setKeys,
+  type KeyValues,
+} from '../../../../node/config/files/edit.ts'
+import { sandboxForTar } from '../../../../node/data/unpack-sandbox.ts'
+import { whyAbsent } from '../../../../node/site/absent-daemon.ts'
+import { applyFindings, askForRemedy } from '../../../../node/site/personal/adjust-config.ts'
+import { prepareSite } from '../../../../node/site/personal/create-site.ts'
+import { messageOf } from '../../../../node/system/failure.ts'
+import type { ProbeCheck } from '../../../../protocol/api/health.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
+
+const t = suite('setup of a personal site')
+const slurm = { 'scheduler.kind': '"slurm"' }
+
+/** An account at a cluster whose scheduler is down. */
+function account(ctx: Context) {
+  const [home, scratch, before] = [ctx.tmp(), ctx.tmp(), process.env]
+  for (const name of ['sinfo', 'qstat', 'lsid', 'condor_version'])
+    writeFileSync(join(home, name), '#!/bin/sh\necho no controller; exit 1\n', { mode: 0o755 })
+  process.env = { PATH: `${home}:${before['PATH']}`, USER: 'gridnode-test', PSCRATCH: scratch }
+  ctx.after(() => void (process.env = before))
+  const [directory, answers, warnings] = [join(home, 'site'), [] as string[], [] as string[]]
+  const owner = {
+    report() {},
+    warn: (text: string) => void warnings.push(text),
+    ask: async () => answers.shift(),
+  }
+  const prepare = (set: KeyValues, sites = ['a', 'b']) =>
+    prepareSite({ directory, site: 'a', sites, isFounder: false, set }, owner).then(
+      () => '',
+      messageOf,
+    )
+  const value = (key: string) => currentValues(directory).get(key)
+  return { directory, site: 'a', owner, scratch, answers, warnings, prepare, value }
+}
+
+t('[SETUP-1] no site is created while the scheduler does not respond', async (ctx) => {
+  const { prepare, directory } = account(ctx)
+  assert.match(await prepare({}), /does not respond \(no controller\).*--set a:scheduler.kind/)
+  assert.ok(!existsSync(directory))
+})
+
+t(
+  '[SETUP-2] job data goes to a new directory on scratch, which the owner may have to name',
+  async (ctx) => {
+    const { prepare, scratch, answers, value } = account(ctx)
+    delete process.env['PSCRATCH']
+    assert.match(await prepare(slurm), '--set a:staging.directory=DIR')
+    mkdirSync(join(scratch, 'gridnode-a'))
+    answers.push('/no/such', scratch)
+    assert.equal(await prepare(slurm), '')
+    assert.equal(value('staging.directory'), `"${scratch}/gridnode-a-2"`)
+  },
+)
+
+t('[SETUP-3] an edit changes only its key, in the file that has it', async (ctx) => {
+  const { prepare, directory, value } = account(ctx)
+  await prepare(slurm)
+  const [main, fragment] = [
+    join(directory, 'gridnode.toml'),
+    join(directory, 'gridnode.d/own.toml'),
+  ]
+  appendFileSync(main, '# mine\n')
+  mkdirSync(join(fragment, '..'))
+  writeFileSync(fragment, 'scheduler.arguments = [\n"-Aold",\n]\n# mine\n')
+  const before = readFileSync(main, 'utf8')
+  assert.match(await prepare({ 'market.lease': '"soon"' }, ['a', 'd']), 'market.lease')
+  assert.equal(await prepare({ 'scheduler.arguments': '["-Anew"]' }, ['a', 'c']), '')
+  assert.equal(readFileSync(main, 'utf8'), before.replace('["a","b"]', '["a","b","c"]'))
+  assert.equal(readFileSync(fragment, 'utf8'), 'scheduler.arguments = ["-Anew"]\n# mine\n')
+  assert.equal(setDefaults(directory, { 'scheduler.arguments': '["-Adetected"]' }), [])
+  writeFileSync(fragment, 'platform = { stack = "old" }\n')
+  assert.match(await prepare({ 'platform.stack': '"new"' }), 'own.toml')
+  assert.equal(value('platform.stack'), '"old"')
+})
+
+t("[SETUP-8] the detected program yields to the owner's choice", async (ctx) => {
+  const { prepare, directory, value } = account(ctx)
+  await prepare(slurm)
+  assert.equal(value('scheduler.bubblewrap') === 'true', (await sandboxForTar()) === 'bubblewrap')
+  setKeys(directory, { 'scheduler.apptainer': '"setuid"' })
+  assert.equal(value('scheduler.bubblewrap'), undefined)
+})
+
+t('[SETUP-4] a failure on one node prevails, and a rejection leads to a prompt', async (ctx) => {
+  const site = account(ctx)
+  await site.prepare(slurm)
+  const apply = (result: ProbeCheck['result'], value: string): boolean => {
+    const settings = { 'scheduler.bubblewrap': value }
+    const checks = [{ check: 'bubblewrap', result, text: '', settings } as const]
+    return applyFindings(site, [{ name: '', request: '', state: 'failed', checks }])
+  }
+  assert.equal([apply('problem', 'false'), apply('note', 'true')], [true, false])
+  const rejected = { check: 'submission', result: 'problem', text: '' } as const
+  assert.equal(await askForRemedy(site, rejected), false)
+  assert.match(site.warnings[0]!, `--set 'a:scheduler.arguments=["--account=NAME"]'`)
+  for (const [answer, expected] of Object.entries({
+    chem: ['--account=chem'],
+    '-A x --qos y': ['-Ax', '--qos=y'],
+  })) {
+    site.answers.push(answer)
+    assert.ok(await askForRemedy(site, rejected))
+    assert.equal(JSON.parse(site.value('scheduler.arguments')!), expected)
+  }
+})
+
+t('[SETUP-7] commands name the laptop, or the login node of the daemon', async (ctx) => {
+  const { prepare, directory } = account(ctx)
+  await prepare(slurm)
+  assert.match(whyAbsent(directory)!, "'gridnode sites connect' on your laptop")
+  mkdirSync(join(directory, 'node.lock'), { recursive: true })
+  writeFileSync(join(directory, 'node.lock/9'), '{"pid":1,"machine":"login2 id","bootId":"other"}')
+  assert.match(whyAbsent(directory)!, 'ssh login2')
+})
