@@ -2,6 +2,7 @@
 // login keys, vouch notes and key requests.
 
 import { formatGreeting, readGreeting } from '../../cli/base/remote/greeting.ts'
+import { parseMessage } from '../../cli/commands/remote/connect/wire.ts'
 import { keyPairFromSeed, sha256, toBase64, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { TrancheId } from '../../protocol/base/ids.ts'
@@ -132,6 +133,25 @@ export function userTargets(): Target[] {
           const isSafe = address?.kind !== 'ssh' || /^[^-\s]\S*$/.test(address.destination)
           requireThat(isSafe, 'an ssh destination is one word and not an option')
         }
+      },
+    },
+    {
+      name: 'connect-message',
+      cost: 1,
+      seeds: () => [
+        '{"kind":"question","id":"export","text":"May they?","choices":["yes","no"]}',
+        '{"kind":"setup","site":"a","sites":["a","b"],"settings":["a.b=1"],"canAsk":true}',
+      ],
+      check(input) {
+        const one = parseMessage(input)
+        const strings = [
+          ...(one?.kind === 'question' ? [one.text, ...(one.choices ?? [])] : []),
+          ...(one?.kind === 'setup' ? [one.site, ...one.sites, ...one.settings] : []),
+        ]
+        requireThat(
+          strings.every((text) => typeof text === 'string'),
+          'the fields have their types',
+        )
       },
     },
     {

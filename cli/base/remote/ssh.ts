@@ -3,7 +3,7 @@
 // The pipe first prints a greeting, one line that describes the server behind it or reports an
 // error. Anything before it, such as the output of a shell's startup files, is skipped.
 
-import { spawn, type ChildProcess } from 'node:child_process'
+import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
@@ -127,6 +127,13 @@ export function runBySsh(
       status === 0 ? resolve(text) : reject(sshFailure(address, status)),
     )
   })
+}
+
+/** Ends the shared connection, if there is one, after its last command. */
+export function stopSharing(address: SshAddress, terminal: Terminal): void {
+  const args = sshArguments(address, terminal)
+  if (args.includes('-S'))
+    spawnSync('ssh', ['-O', 'stop', ...args], { env: { ...terminal.env }, timeout: connectMs })
 }
 
 /** All commands share one ssh connection, so that a second factor is requested only once. */

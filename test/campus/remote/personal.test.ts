@@ -1,12 +1,16 @@
-// Runs the commands of docs/PERSONAL.md as an ordinary user. The three clusters accept only ssh, and
-// can open no connections. The user's name at the Grid Engine cluster is bob.
+// Tests personal sites that have their own installation, and a cluster that is added to them. The
+// three clusters accept only ssh, and can open no connections. The user's name at beta is bob.
 
-import { read, section } from '../../docs/pages.ts'
+import { realpathSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { assert, eventually, invariant, suite } from '../../harness.ts'
+import { readableTree } from '../../readable-tree.ts'
+import { named, programOf } from '../../released/versions.ts'
 import { openCampus, type Campus, type CampusSite, type User } from '../campus.ts'
 import type { Account } from '../machine.ts'
+import { admitOnlySsh } from './own-accounts.ts'
 
-const t = suite('campus: docs/PERSONAL.md')
+const t = suite('campus: personal sites')
 
 const clusters = { alpha: 'slurm', beta: 'sge', gamma: 'embedded' } as const
 type Cluster = keyof typeof clusters
@@ -19,7 +23,12 @@ const at = (name: Cluster): User =>
 const addressOf = (name: Cluster): string => campus.network.listen(clusters[name]).split('/')[2]!
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { withoutDaemons: true, machines: ['laptop'] })
+  const release = dirname(dirname(programOf(ctx, named('5'))))
+  const mounts = {
+    '/opt/released': readableTree(ctx, release),
+    '/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
+  }
+  campus = await openCampus(ctx, { withoutDaemons: true, machines: ['laptop'], mounts })
   laptop = await campus.boot('laptop')
   const key = await laptop.run(
     "ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub",
@@ -34,84 +43,65 @@ t.before(async (ctx) => {
   await Promise.all(names.map((name) => prepare(campus.site(clusters[name]), at(name), key)))
 })
 
-/** Removes the administrator's installation, and admits nothing but ssh without forwarding. */
 async function prepare(site: CampusSite, user: User, key: string): Promise<void> {
-  const root = site.user('root')
-  root.write(
-    '/etc/nftables.conf',
-    `table inet perimeter {
-      chain input { type filter hook input priority 0; policy drop; iif lo accept; tcp dport 22 accept; }
-      chain output { type filter hook output priority 0; policy drop; oif lo accept; tcp sport 22 accept; }
-    }\n`,
-  )
-  root.write('/etc/ssh/sshd_config', 'HostKey /etc/ssh/key\nUsePAM no\nDisableForwarding yes\n')
-  await root.run(`set -e
-    rm /usr/local/bin/gridnode; sed -i 's/ GRIDNODE_DIR=.*//' /etc/profile.d/site.sh
-    nft -f /etc/nftables.conf
-    ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/key; mkdir -p /run/sshd
-    /usr/sbin/sshd </dev/null >/dev/null 2>&1`)
+  await admitOnlySsh(site.user('root'))
   user.write('.ssh/authorized_keys', key)
   user.write('.bashrc', 'echo Welcome\ncase $- in *i*) ;; *) return ;; esac\n')
   user.write('.profile', 'PATH=$HOME/.local/bin:$PATH\n')
-  await user.run('mkdir -p .local/bin; ln -s /opt/gridnode/cli/gridnode .local/bin/')
 }
 
-function commandsOf(heading: string): { account: Account; command: string }[] {
-  const text = section(read('docs/PERSONAL.md'), (line) => line.includes(heading))
-  const found = [...text.matchAll(/^ {4}(\w+)\$ (.*)$/gm)].map(([, host, command = '']) => ({
-    account: host === 'laptop' ? laptop : at(host as Cluster),
-    command,
-  }))
-  assert.ok(found.length > 0, `the page has commands below '${heading}'`)
-  return found
-}
+const disconnect = (): Promise<string> =>
+  laptop.run('pid=$(cat connect.pid); kill $pid; while kill -0 $pid; do sleep 0.1; done')
 
-async function follow(heading: string): Promise<string> {
-  let printed = ''
-  for (const { account, command } of commandsOf(heading)) printed += await account.run(command)
-  return printed
-}
-
-async function connect(): Promise<void> {
-  const { command } = commandsOf('Connect them')[0]!
+async function connect(program = 'gridnode', hosts = names, options = ''): Promise<void> {
+  const command = `: >connect.log; ${program} sites connect ${options} ${hosts.join(' ')}`
   await laptop.run(`${command} >connect.log 2>&1 </dev/null & echo $! >connect.pid`)
   await eventually(
     () => {
       const log = laptop.read('connect.log')
-      assert.match(log, /connected: \w+, \w+, \w+/, log)
+      assert.match(log, new RegExp(`connected: ${hosts.map(() => '\\w+').join(', ')}`), log)
       return true
     },
     { what: 'all sites are connected' },
   )
-  await eventually(async () => (await peersOf('alpha')).match(/ up\b/g)?.length === 2)
+  await eventually(
+    async () => (await peersOf('alpha')).match(/ up\b/g)?.length === hosts.length - 1,
+  )
 }
 
 const peersOf = (name: Cluster): Promise<string> => at(name).run('gridnode sites peers')
 const daemonsOf = async (name: Cluster): Promise<string> =>
   (await at(name).attempt('pgrep -u $USER -f "main.js star[t]"')).out.trim()
 
-t('a host without a personal site is named, with the command that creates one', async () => {
-  await at('gamma').run(`cp .bashrc .kept; ${commandsOf('Create the sites')[0]!.command}`)
-  const { code, err } = await laptop.attempt('gridnode sites connect gamma')
-  await at('gamma').run('mv .kept .bashrc')
-  assert.equal(code, 1)
-  assert.match(err, /gamma: .* is not a personal site; .*gridnode init --personal/)
+t('sites of version 0.5.0 and of this one work with a laptop of either', async () => {
+  for (const [name, program, list] of [
+    ['alpha', 'gridnode', 'alpha,beta'],
+    ['beta', 'released', 'alpha,beta,gamma'],
+  ] as const) {
+    await at(name).run(`set -e; mkdir -p .local/bin; ln -s /opt/${program}/cli/gridnode .local/bin/
+      sed -i '1i export PATH=$HOME/.local/bin:$PATH' .bashrc; gridnode init --personal ${list} ${name}`)
+  }
+  await connect('/opt/released/cli/gridnode', ['alpha', 'beta'])
+  await disconnect()
+  await connect('gridnode', ['alpha', 'beta'], 'gamma')
+  await eventually(() => /gamma: .*scheduler.kind=embedded/.test(laptop.read('connect.log')))
+  assert.match(await peersOf('alpha'), / up\b/, 'a host that is not set up stops no other')
+  await disconnect()
 })
 
 t(
-  '[CONNECT-1] [CONNECT-2] the page leads from three accounts to jobs at all clusters',
+  '[CONNECT-1] [CONNECT-2] a cluster is added by naming it, and jobs run at all three',
   async () => {
-    assert.match(
-      await follow('Create the sites'),
-      /Slurm .* it was selected[^]*Grid Engine .* it was/,
-    )
-    await connect()
+    await connect('gridnode', names, '--set gamma:scheduler.kind=embedded')
     await eventually(async () =>
       /beta[^]*gamma|gamma[^]*beta/.test(await at('alpha').run('gridnode sites')),
     )
-    const probe = commandsOf('Connect them')[1]!
-    assert.match(await probe.account.run(probe.command), /^PASSED: beta[^]*runs as bob/)
-    assert.match(await follow('Run jobs'), /^bob$/m)
+    await eventually(() => at('alpha').exists('.gridnode/setup/probed'))
+    await at('alpha').run('gridnode submit --array 1-24 --fetch results -- hostname')
+    await laptop.run(
+      'gridnode login ssh://alpha && gridnode submit --sites beta --fetch name -- id -un',
+    )
+    assert.equal(laptop.read('name/stdout'), 'bob\n')
     const hosts = await at('alpha').run('cat results/*/stdout')
     assert.equal(hosts.trim().split('\n').length, 24)
     for (const host of [/^n[12]$/m, /^sge-head$/m]) assert.match(hosts, host)
@@ -134,7 +124,7 @@ t(
     await eventually(() => beta.exists('runs'))
     const killed = await daemonsOf('beta')
     await beta.run(`kill -KILL ${killed}`)
-    await eventually(() => laptop.read('connect.log').match(/beta is up/g)?.length === 2)
+    await eventually(() => /beta: connection closed[^]*beta is up/.test(laptop.read('connect.log')))
     assert.match(laptop.read('connect.log'), /beta: connection closed; trying again in 1s/)
 
     await laptop.run('kill -KILL $(cat connect.pid)')
@@ -169,6 +159,6 @@ t("[ACCOUNT-1] another user's jobs are refused, even from a site that was invite
 })
 
 t('stopping the command stops the daemons', async () => {
-  await laptop.run('pid=$(cat connect.pid); kill $pid; while kill -0 $pid; do sleep 0.1; done')
+  await disconnect()
   for (const name of names) assert.equal(await daemonsOf(name), '')
 })

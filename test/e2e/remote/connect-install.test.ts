@@ -95,7 +95,10 @@ t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', asy
   mkdirSync(home)
   const versions = join(home, base, 'connect-versions')
   assert.match(await provide(ctx, home, labeled('1.0.0')), /installed; .*\nmanaged$/)
-  assert.equal(await provide(ctx, home, labeled('1.0.0')), 'managed')
+  assert.equal(
+    await provide(ctx, home, labeled('1.0.0')),
+    'checking the installed program\nmanaged',
+  )
   assert.match(await provide(ctx, home, labeled('0.9.0')), /1.0.0 there is newer.*\nmanaged$/)
 
   const { archive } = await real.program(`linux-${process.arch}`)

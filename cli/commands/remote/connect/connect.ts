@@ -19,7 +19,7 @@ import { openPrompts } from './prompts.ts'
 import type { Shell } from './remote-shell.ts'
 import { openRoster } from './roster.ts'
 import { runSite, type SiteSession, type Target } from './site-session.ts'
-import { openLogin } from './ssh-login.ts'
+import { forgetHost, openLogin } from './ssh-login.ts'
 import { openSwitchboard } from './switchboard.ts'
 import { marker } from './wire.ts'
 
@@ -122,7 +122,8 @@ function targetsOf(args: Context['args']): Target[] {
 async function remove(session: Session, target: Target): Promise<void> {
   const { host } = target
   try {
-    await visit(session, target, { logIn: openLogin(session, host) })
+    const site = await visit(session, target, { logIn: openLogin(session, host) })
+    forgetHost(session.terminal, { host, site })
     report(session, host, 'down', 'removed')
   } catch (error) {
     session.setFault(host, messageOf(error))
@@ -160,12 +161,12 @@ async function keepConnected(session: Session, target: Target): Promise<void> {
   }
 }
 
-/** Does everything in one ssh session. Resolves only after a removal. */
+/** Does everything in one ssh session. Resolves only after a removal, as `runSite` does. */
 async function visit(
   session: Session,
   target: Target,
   { logIn, onUp }: { readonly logIn: () => Promise<Shell>; readonly onUp?: () => void },
-): Promise<void> {
+): Promise<string | undefined> {
   const { payload, removal, roster, signal } = session
   const onReport: SiteSession['report'] = (state, message) => {
     if (state === 'up') onUp?.()
@@ -180,7 +181,10 @@ async function visit(
     shell = await logIn()
     const facts = await describeHost(shell)
     isEmpty = !facts.has('hasSite')
-    if (removal && isEmpty && !facts.has('node')) return await runStep(shell, 'uninstall')
+    if (removal && isEmpty && !facts.has('node')) {
+      await runStep(shell, 'uninstall')
+      return undefined
+    }
     environmentWarnings(facts).forEach(note)
     const program =
       (removal && existingProgram(facts)) ?? (await provideProgram({ shell, facts, payload, note }))
@@ -188,7 +192,7 @@ async function visit(
     await shell.read(new RegExp(marker))
     signal.throwIfAborted()
     signal.removeEventListener('abort', onAbort)
-    await runSite({ ...session, ...target, report: onReport }, shell.release()).catch(
+    const site = await runSite({ ...session, ...target, report: onReport }, shell.release()).catch(
       (error: unknown) => {
         // The site may have been created just before the connection ended.
         if (hasCode(error, 'lost')) isEmpty = false
@@ -197,6 +201,7 @@ async function visit(
     )
     if ((await shell.close(uninstallMs)) !== 0)
       throw failure('not_removed', 'the site is removed, but not the program; repeat the command')
+    return site
   } finally {
     signal.removeEventListener('abort', onAbort)
     roster.leave(target.host, isEmpty)

@@ -111,10 +111,12 @@ export async function provideProgram(installer: Installer): Promise<Program> {
 async function install(installer: Installer): Promise<void> {
   const { shell, facts, payload, note } = installer
   const platform = platformOf(facts)
+  note(facts.has('current') ? 'checking the installed program' : 'packing the program')
   const { id, archive } = await payload.program(platform)
   if (facts.get('current') === id && facts.has('node')) return
   note(`installing gridnode ${payload.version} in ${base}`)
   const hasNode = facts.get('node') === `v${payload.nodeVersion(platform)}`
+  if (!hasNode) note('packing Node, which is sent only once')
   const node = hasNode ? undefined : await payload.node(platform)
   const directory = `node_modules/node-${platform}`
   await runStep(shell, 'begin')

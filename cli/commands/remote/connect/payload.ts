@@ -1,7 +1,17 @@
 // Packs this installation of the program, and its Node, for a cluster [CONNECT-3].
 
 import { execFile } from 'node:child_process'
-import { cpSync, existsSync, mkdtempDisposableSync, readdirSync, readFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdtempDisposableSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -34,10 +44,24 @@ export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
   const pack = (directory: string, ...paths: string[]): Promise<Buffer> =>
     run('tar', '-c', '--format=ustar', '-zf', '-', '-C', directory, ...paths)
 
+  const bundler = join(root, 'cli/build/bundle.ts')
+  let compiled: Promise<string> | undefined
+  /** A checkout is compiled once for each state of its sources. */
+  async function compile(): Promise<string> {
+    const sources = globSync(['{cli,node,protocol}/**', 'package*.json'], { cwd: root }).toSorted()
+    const times = sources.map((path) => statSync(join(root, path)).ctimeMs)
+    const directory = join(root, '.cache/connect', sha256Hex(times.join()).slice(0, 12))
+    if (existsSync(directory)) return directory
+    rmSync(dirname(directory), { recursive: true, force: true })
+    await run(process.execPath, bundler, `${directory}.${process.pid}`)
+    renameSync(`${directory}.${process.pid}`, directory)
+    return directory
+  }
+
   const program = oncePerPlatform(async (platform, top) => {
-    const [bundler, lib] = [join(root, 'cli/build/bundle.ts'), join(top, 'lib')]
-    if (existsSync(bundler)) await run(process.execPath, bundler, top)
-    else cpSync(join(root, 'lib'), lib, { recursive: true })
+    const lib = join(top, 'lib')
+    const from = existsSync(bundler) ? await (compiled ??= compile()) : root
+    cpSync(join(from, 'lib'), lib, { recursive: true })
     copyProgramFiles({ root, top, platform })
     const files = ['../package.json', '../cli/gridnode', ...readdirSync(lib).toSorted()]
     const hash = sha256Hex(

@@ -26,15 +26,16 @@ export interface SiteSession extends Target {
 }
 
 /**
- * Resolves only when the site has been removed.
+ * Resolves only when the site has been removed, with its name if there was one.
  *
  * @throws `not_set_up` if another attempt would fail too, and otherwise `lost`
  */
-export function runSite(session: SiteSession, stream: Duplex): Promise<void> {
+export function runSite(session: SiteSession, stream: Duplex): Promise<string | undefined> {
   const { host, settings, board, roster, prompts, signal, removal, report } = session
-  const { promise, resolve, reject } = Promise.withResolvers<void>()
+  const { promise, resolve, reject } = Promise.withResolvers<string | undefined>()
   const over = new AbortController()
   let site: string | undefined
+  let existing: string | undefined
   let state: 'new' | 'found' | 'started' | 'up' = 'new'
   const note = (message: string): void => report(state === 'up' ? 'up' : 'waiting', message)
 
@@ -44,7 +45,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<void> {
     wire.stop()
     if (site !== undefined) board.remove(site)
     if (code) reject(failure(code, why))
-    else resolve()
+    else resolve(existing)
   }
 
   function arrive(name: string, federation: string | undefined, begin: Arrival['start']): void {
@@ -58,7 +59,9 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<void> {
     else if (state === 'found') note(`${name} is set up as soon as the other hosts are ready`)
   }
 
-  function onFound(name: string, federation: string | undefined): void {
+  function onFound({ site: found, federation }: Message & { kind: 'found' }): void {
+    existing = found
+    const name = found ?? session.name
     if (removal) return wire.send({ kind: 'remove', ...removal })
     const { canAsk } = prompts
     arrive(name, federation, (plan) =>
@@ -91,7 +94,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<void> {
 
   function onMessage(one: Message): void {
     if (one.kind === 'error') end(one.isFinal ? 'not_set_up' : 'lost', one.message)
-    else if (one.kind === 'found') onFound(one.site ?? session.name, one.federation)
+    else if (one.kind === 'found') onFound(one)
     else if (one.kind === 'hello') onHello(one)
     else if (one.kind === 'progress') note(`${one.isWarning ? 'warning: ' : ''}${one.message}`)
     else if (one.kind === 'question') void ask(one)

@@ -2,11 +2,18 @@
 //
 // Invariant: a host that has refused a login without a prompt gets no second one.
 
-import { closeSync, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { failure } from '../../../base/failure.ts'
-import { connectMs, forwardErrors, inAnyShell, openSsh } from '../../../base/remote/ssh.ts'
-import { configDirectory } from '../../../base/site-selection.ts'
+import { readRemoteSite } from '../../../base/remote/site-files.ts'
+import {
+  connectMs,
+  forwardErrors,
+  inAnyShell,
+  openSsh,
+  stopSharing,
+} from '../../../base/remote/ssh.ts'
+import { configDirectory, loginDirectories, siteFileIn } from '../../../base/site-selection.ts'
 import type { Terminal } from '../../../base/terminal.ts'
 import type { Prompts } from './prompts.ts'
 import { loader, loaderMarker, openShell, type Shell } from './remote-shell.ts'
@@ -61,6 +68,18 @@ export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
     if ('read' in second) return second
     throw failure(neverConnected.test(second.errors) ? 'lost' : 'login', reasonOf(second))
   }
+}
+
+/** Deletes this machine's login to a site that has been removed, and ends the shared connection. */
+export function forgetHost(
+  terminal: Terminal,
+  { host, site }: { readonly host: string; readonly site: string | undefined },
+): void {
+  for (const directory of loginDirectories(terminal).filter((one) => basename(one) === site)) {
+    if (readRemoteSite(siteFileIn(directory)).addresses.includes(`ssh://${host}`))
+      rmSync(directory, { recursive: true })
+  }
+  stopSharing({ destination: host }, terminal)
 }
 
 async function attempt(
