@@ -15,6 +15,7 @@ export interface Prompts {
   print(line: string): void
 }
 
+const typedAheadMs = 200
 const heldLinesMax = 100
 
 export function openPrompts({ keyboard, out, err }: Terminal, stopped: AbortSignal): Prompts {
@@ -72,6 +73,8 @@ export function openPrompts({ keyboard, out, err }: Terminal, stopped: AbortSign
     withTurn,
     ask: (text, signal) =>
       withTurn(text, async () => {
+        // What was typed earlier, such as a late password, is not meant for this site.
+        while ((await readLine(AbortSignal.timeout(typedAheadMs))) !== undefined);
         if (!signal.aborted) void err.write(text)
         const lines: string[] = (held = [])
         const typed = await readLine(signal)

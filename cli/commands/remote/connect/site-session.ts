@@ -56,7 +56,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     }
     const why = roster.arrive(host, { site: name, isMember: federation !== undefined, start })
     if (why !== undefined) end('not_set_up', why)
-    else if (state === 'found') note(`${name} is set up as soon as the other hosts are ready`)
+    else if (state === 'found') note(`${name} waits for the other hosts, which may have a site to join`)
   }
 
   function onFound({ site: found, federation }: Message & { kind: 'found' }): void {
