@@ -152,14 +152,14 @@ export function perform(parts: PerformParts, effect: Effect): void {
       })
     }
     case 'replayPayer': {
-      const { home: payer, hold, size, root, epoch, closedBy } = effect
+      const { home: payer, hold, size, root, epoch, closedBy, spending } = effect
       return staging.run(
         `replay ${hold}`,
         async (signal) => {
-          const head = { size, root, epoch, closedBy }
-          const { holds, detail } = await parts.payers.upTo(payer, head, signal)
+          const head = { size, root, epoch, closedBy, spending }
+          const { holds, detail, isFinal } = await parts.payers.upTo(payer, head, signal)
           if (!holds) host.logger.warn('rejected a credit hold on an allocation', { hold, detail })
-          host.loop.push({ kind: 'payerReplayed', hold, holds, detail })
+          host.loop.push({ kind: 'payerReplayed', hold, holds, detail, isFinal })
         },
         payer,
       )

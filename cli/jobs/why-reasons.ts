@@ -28,6 +28,7 @@ const reasons: Readonly<Record<Reason, string>> = {
   scheduler_unknown: "the site's scheduler is not responding",
   too_many_bids: 'the site is in too many concurrent auctions',
   not_shortlisted: 'enough better candidates were invited to bid',
+  declined: 'the site declined earlier awards, and is not called for a time',
   gave_back: 'the site returned tasks of this job; others are preferred',
   failing: 'tasks fail there quickly; other sites are preferred',
   frozen: 'the site is proven to have misbehaved (gridnode audit evidence)',

@@ -6,6 +6,7 @@
 // decreases. Each size is signed once. Nothing beyond the newest signed head is published. A
 // quarantined daemon signs nothing.
 
+import { createReadStream } from 'node:fs'
 import { readFile, stat } from 'node:fs/promises'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
@@ -78,7 +79,8 @@ export interface LiveLog {
   tile(tile: Tile): Promise<Uint8Array | undefined>
   /**
    * Returns `checkpoint`, `tile/…` or `tile/entries/…`, as named by tlog-tiles. A pruned log also
-   * has `pruned` and `snapshot/<size>`. Throws a Failure `too-large` for a snapshot over 4 MiB.
+   * has `pruned`, `snapshot/<size>` and `snapshot/<size>/<part>`. Throws a Failure `too-large` for
+   * a whole snapshot over 4 MiB.
    */
   file(path: string): Promise<LogFile | undefined>
   /**
@@ -90,7 +92,9 @@ export interface LiveLog {
 
 const checkpointBytesMax = 16 * 1024
 /** The largest file that a peer accepts. */
-const textBytesMax = 4 * 1024 * 1024
+export const textBytesMax = 4 * 1024 * 1024
+/** The last part of a snapshot is shorter, and may be empty. */
+export const snapshotPartBytes = 1024 * 1024
 
 /** Opens the log. Throws a StoreError CORRUPT if there is no ledger or the mark is damaged. */
 export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
@@ -159,15 +163,21 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
 async function textFile(
   { store, snapshots }: LiveLogParts,
   path: string,
-): Promise<string | undefined> {
+): Promise<string | Uint8Array | undefined> {
   if (path === decisionsName) return decisionsFile(store)
   const below =
     path === prunedName || path.startsWith(`${snapshotsName}/`) ? await prunedBelow(store) : 0
   if (below === 0) return undefined
   if (path === prunedName) return `${below}\n`
-  const size = Number(path.slice(snapshotsName.length + 1))
+  const [, digits, part] = /^\w+\/(\d+)(?:\/(\d{1,6}))?$/.exec(path) ?? []
+  const size = Number(digits)
   const file = snapshots?.sizes().includes(size) ? snapshots.pathOf(size) : undefined
   if (file === undefined) return undefined
+  if (part !== undefined) {
+    const start = Number(part) * snapshotPartBytes
+    const stream = createReadStream(file, { start, end: start + snapshotPartBytes - 1 })
+    return Buffer.concat((await stream.toArray()) as Buffer[])
+  }
   if ((await stat(file)).size <= textBytesMax) return readFile(file, 'utf8')
   // An auditor would take a pruned log without its snapshot for a broken one.
   throw new Failure(

@@ -48,6 +48,7 @@ type Volatile =
   | 'joining'
   | 'series'
   | 'localFaults'
+  | 'declines'
   | (typeof volatileQueueTables)[number]
 type StoredTable = Exclude<keyof CoreTables, Volatile>
 

@@ -363,7 +363,13 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
     case 'replayPayer': {
       const payer = sites.find(({ name }) => name === effect.home)
       if (!payer) return undefined
-      const found = replayed(readerOf(payer), effect)
+      // Some replays fail, with a message that exceeds the limit of a statement.
+      const failed = {
+        holds: false,
+        detail: 'é: '.repeat(100),
+        isFinal: effect.size % 2 === 0 || undefined,
+      }
+      const found = effect.size % 5 === 0 ? failed : replayed(readerOf(payer), effect)
       return void happens(site, { kind: 'payerReplayed', hold: effect.hold, ...found })
     }
     case 'publishOffer':

@@ -52,7 +52,7 @@ export async function prune(context: Context): Promise<number> {
     response,
     () =>
       `pruned the entries below ${response.below}; they remain in the mirrors\n` +
-      'hosts can no longer verify payments from site allocations or shared projects\n',
+      'site allocations and shared projects now need hosts with a version after 0.5.0\n',
   )
 }
 

@@ -7,7 +7,7 @@
 // frontier. For the dropped entries, the author's signed statement is trusted.
 
 import { sameBytes } from '../../base/crypto.ts'
-import type { SiteName } from '../../base/ids.ts'
+import type { Hash, SiteName } from '../../base/ids.ts'
 import { leafHash } from '../../base/merkle.ts'
 import { tilePath, tileWidth } from '../../base/tiles.ts'
 import { readLeaf } from '../../rules/audit/replay.ts'
@@ -67,7 +67,7 @@ export async function findStart(
     if (read.kind === 'unreadable') return fromFirstEntry
     for (const [at, entry] of read.entries.entries()) {
       const index = read.index + at
-      if (!isSnapshotAt(entry, site, index)) continue
+      if (!snapshotStateAt(entry, site, index)) continue
       const text = await textOf(files, `snapshot/${index}`)
       if (!text) continue
       return snapshotStart(files, { text, site, size, index, bundle, signal })
@@ -102,14 +102,16 @@ async function firstBundle(files: LogFiles, size: number): Promise<number | unde
   return high * tileWidth
 }
 
-function isSnapshotAt(entry: Uint8Array, site: SiteName, index: number): boolean {
+/** Returns the state hash if the entry is the site's snapshot of the preceding entries. */
+export function snapshotStateAt(
+  entry: Uint8Array,
+  site: SiteName,
+  index: number,
+): Hash | undefined {
   const read = readLeaf(entry)
-  return (
-    !('reason' in read) &&
-    read.statement.kind === 'snapshot' &&
-    read.statement.from === site &&
-    read.statement.size === index
-  )
+  if ('reason' in read || read.statement.kind !== 'snapshot') return undefined
+  const { from, size, state } = read.statement
+  return from === site && size === index ? state : undefined
 }
 
 async function snapshotStart(

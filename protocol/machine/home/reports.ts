@@ -14,6 +14,7 @@ import { notifyLosers } from './auction.ts'
 import { awardNext } from './award.ts'
 import { acceptIfDue, noteUsage } from './claims.ts'
 import { isReturnedForCopy, noteCededReport } from './copies/races.ts'
+import { forgetDeclines, noteDecline } from './failures/declines.ts'
 import { noteSetupFailure } from './failures/outcomes.ts'
 import { noteReturnedTasks } from './failures/refusers.ts'
 import { notePreemption } from './interruptible/preemption.ts'
@@ -71,6 +72,7 @@ const declineReasons: ReadonlySet<string> = new Set([
 export function onHeld(turn: Turn, from: SiteName, hold: Sid): void {
   const tranche = turn.view.get('homeTranches', trancheIdOf(hold))
   if (tranche?.host !== from || tranche.state.kind !== 'awarded') return
+  forgetDeclines(turn, tranche)
   startLease(turn, tranche)
 }
 
@@ -107,6 +109,7 @@ export function onDeclined(turn: Turn, from: SiteName, hold: Sid, reason: string
   if (tranche?.host !== from || tranche.state.kind === 'settled') return
   freeReservation(turn, tranche, 'declined', zeroMicrocredits)
   count(turn, `declined_${declineReasons.has(reason) ? reason : 'other'}`)
+  noteDecline(turn, tranche, reason)
   placeElsewhere(turn, tranche, `declined: ${reason}`)
 }
 

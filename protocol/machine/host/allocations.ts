@@ -1,4 +1,4 @@
-// Responds to credit holds that are paid from an allocation. Only the home's complete log shows
+// Responds to credit holds that are paid from an allocation. Only the home's own log shows
 // that the allocation was not spent elsewhere, so the host waits for a proof of the hold and
 // replays that log before it issues `held`.
 
@@ -16,7 +16,7 @@ import type { View } from '../../base/tables.ts'
 import { parseTlogProof, verifyTlogProof } from '../../base/tlog-proof.ts'
 import { logVerifier } from '../../rules/ledger/keys.ts'
 import type { Logged } from '../../rules/ledger/ledger.ts'
-import { cosignaturesNeeded } from '../../rules/ledger/quorum.ts'
+import { cosignaturesNeeded, proofMsMax } from '../../rules/ledger/quorum.ts'
 import {
   parseStatement,
   witnessSignerName,
@@ -31,9 +31,6 @@ import type { CoreTables } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 import { answerHold, closeIfOver, decline } from './contracts.ts'
 
-/** The home waits no longer than this for a response to its award. */
-const proofMsMax = 60_000
-
 /**
  * Responds to a credit hold immediately, unless it is paid from an allocation and must await its
  * proof.
@@ -44,11 +41,14 @@ export function onHold(turn: Turn, logged: Logged<PairStatement>, hold: Statemen
     return answerHold(turn, logged, hold)
   }
   const grant = turn.view.get('ledgerGrants', hold.grant)
-  if (policyOf(turn.view).quorum === 0 || !grant || turn.now > grant.untilEpochMs) {
-    return decline(turn, hold.from, logged.sid, 'grant')
-  }
+  const refuse = (why: string): void => decline(turn, hold.from, logged.sid, 'grant', why)
+  if (policyOf(turn.view).quorum === 0) return refuse("the federation's policy has no witnesses")
+  if (!grant || turn.now > grant.untilEpochMs) return refuse('it has expired')
+  // [GRANT-7] This bound does not depend on the home's snapshot.
+  if (grant.held + grant.spent > grant.amount) return refuse('it is used up')
   const { sid, note, index } = logged
-  turn.view.put('holdChecks', sid, { home: hold.from, contract, note, index, size: 0 })
+  const usedMin = grant.spent + hold.amount
+  turn.view.put('holdChecks', sid, { home: hold.from, contract, note, index, size: 0, usedMin })
   countAwaited(turn, contract, 1)
   setTimer(turn, `check/${sid}`, turn.now + proofMsMax)
 }
@@ -99,6 +99,12 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
     root: toHex(rootHash),
     epoch: member.epoch,
     closedBy,
+    spending: grant && {
+      sid: grant.sid,
+      name: grant.name,
+      amount: grant.amount,
+      usedMin: check.usedMin ?? 0n,
+    },
   })
 }
 
@@ -130,7 +136,7 @@ function answerChecked(
   const statement = parsed.ok ? parsed.value.statement : undefined
   if (!event.holds || statement?.kind !== 'hold') {
     count(turn, 'payer_refused')
-    return decline(turn, check.home, event.hold, 'grant')
+    return decline(turn, check.home, event.hold, event.isFinal ? 'ledger' : 'grant', event.detail)
   }
   const { note, index } = check
   answerHold(turn, { sid: event.hold, note, statement, index }, statement)
@@ -157,7 +163,8 @@ export function onCheckDue(turn: Turn, hold: Sid): void {
   if (!check) return
   checked(turn, hold, check.contract)
   if (turn.view.get('ledgerHolds', hold)?.state === 'asked') {
-    decline(turn, check.home, hold, 'grant')
+    const why = check.size > 0 ? `it has not finished reading the ledger of ${check.home}` : ''
+    decline(turn, check.home, hold, 'grant', why)
   }
   // This hold may have been all that kept the contract open.
   closeIfOver(turn, check.contract)

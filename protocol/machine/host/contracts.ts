@@ -1,12 +1,18 @@
 // Agrees to contracts that match a bid, accepts credit holds as far as slots and credit allow, and
 // closes contracts when the home ends them or their reservation expires.
 
+import { clip } from '../../base/clip.ts'
 import { contractIdOf, trancheIdOf, type Sid, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { emptyRanges } from '../../base/ranges.ts'
 import { gpuTermsFields } from '../../rules/ledger/billing-references.ts'
 import type { Logged } from '../../rules/ledger/ledger.ts'
-import type { ContractOffer, PairStatement, StatementOf } from '../../rules/ledger/statement.ts'
+import {
+  reasonBytesMax,
+  type ContractOffer,
+  type PairStatement,
+  type StatementOf,
+} from '../../rules/ledger/statement.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
 import { coresFor, perRequestedCore } from '../../rules/market/allocation-unit.ts'
 import { disagreement, tasksCommittedMax, type OpenBid } from '../../rules/market/contract.ts'
@@ -200,8 +206,10 @@ function capOf(turn: Turn, contract: HostContract, tasks: number): bigint {
   })
 }
 
-export function decline(turn: Turn, home: SiteName, hold: Sid, reason: string): void {
-  count(turn, `hold_declined_${reason}`)
+/** [AWARD-13] The home branches on the code, and shows the message to the job's owner. */
+export function decline(turn: Turn, home: SiteName, hold: Sid, code: string, message = ''): void {
+  count(turn, `hold_declined_${code}`)
+  const reason = message === '' ? code : clip(`${code}: ${message}`, reasonBytesMax)
   issue(turn, { kind: 'declined', to: home, hold, reason })
 }
 

@@ -3,7 +3,6 @@
 
 import { sha256Hex, toHex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
-import { timeText } from '../../base/iso-time.ts'
 import { append, emptyFrontier, root } from '../../base/merkle.ts'
 import { dayMs } from '../../base/units.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
@@ -179,7 +178,7 @@ export function unreconciledPeer(
 
 /** [DAY-2] Returns why these entries cannot be pruned, or undefined if they can. */
 function pruneObstacle(
-  { view, self, now }: Turn,
+  { view, self }: Turn,
   {
     below,
     snapshot,
@@ -193,14 +192,6 @@ function pruneObstacle(
   const snapshotRecord = view.get('snapshots', snapshotKey(snapshot))
   if (!snapshotRecord || snapshot < below) {
     return `no snapshot exists at or above entry ${below}; create one with gridnode billing ledger snapshot`
-  }
-  for (const [, { grantee, name, amount, spent, untilEpochMs }] of view.entries('ledgerGrants')) {
-    const isUsable = grantee === self.site && untilEpochMs >= now && spent < amount
-    if (!isUsable || view.get('pruned', 'own')) continue
-    return (
-      `the allocation ${name} lasts until ${timeText(untilEpochMs)}, and hosts verify its ` +
-      'payments from the first entry of the ledger'
-    )
   }
   for (const site of sites) {
     const agreed = view.get('ledgerReconciled', pairKey(self.site, site))

@@ -5,6 +5,7 @@
 import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
+import type { KnownSpending } from '../../rules/audit/pairs.ts'
 import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
 import type { GuestLoss } from './host-records.ts'
 import type { ReceiptNumber } from './log-records.ts'
@@ -100,6 +101,7 @@ export type Effect =
       /** The home's epoch, and the sites that must have closed the previous one, if any. */
       readonly epoch: number
       readonly closedBy: readonly SiteName[]
+      readonly spending?: KnownSpending | undefined
     }
   /**
    * Send `to` a `history` message with entries of the local log: statements between the two sites

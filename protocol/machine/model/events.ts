@@ -348,6 +348,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly hold: Hash
       readonly holds: boolean
       readonly detail: string
+      /** Set if the home's later holds will be rejected too. */
+      readonly isFinal?: true | undefined
     }
   /** The result of `readEntries`, in the requested order; '' for a missing entry. */
   | {

@@ -96,7 +96,21 @@ export interface LocalFaults {
   readonly owners: readonly OwnerFault[]
 }
 
+/** [AWARD-13] The consecutive awards that a host has declined. */
+export interface Decline {
+  /** A job, or `allocation/NAME`. */
+  readonly scope: string
+  readonly times: number
+  /** The contract and the time of the last one. */
+  readonly contract: ContractId
+  readonly epochMs: number
+  readonly pauseMs: number
+  readonly detail: string
+}
+
 export interface FailureTables {
+  /** By host, oldest first. */
+  declines: readonly Decline[]
   /** By job, or by `user/name` without numbers. */
   series: Series
   /** By node, or '' for the entire host. */
@@ -104,6 +118,7 @@ export interface FailureTables {
 }
 
 export const volatileFailureTables = [
+  'declines',
   'series',
   'localFaults',
 ] as const satisfies readonly (keyof FailureTables)[]

@@ -5,7 +5,13 @@
 import { compareBytes, type Sid, type SiteName } from '../../base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
 import { netOf } from '../ledger/accounts.ts'
-import { directionKey, type Account, type Direction, type HoldRecord } from '../ledger/tables.ts'
+import {
+  directionKey,
+  type Account,
+  type Direction,
+  type GrantRecord,
+  type HoldRecord,
+} from '../ledger/tables.ts'
 import type { Finding, LogSummary } from './replay.ts'
 
 /** A statement of one sequence, to be looked up in the log of `site`. */
@@ -203,23 +209,58 @@ function accountIn(
   )
 }
 
-/** Checks that a site's credit holds, as logged by the hosts, do not exceed their allocation. */
+/**
+ * Checks that a site's credit holds, as logged by the hosts, do not exceed their allocation, and
+ * that its snapshot hides none of them.
+ */
 function checkGrants(logs: readonly LogSummary[]): Finding[] {
   const findings: Finding[] = []
-  const bySid = new Map(logs.flatMap(({ grants }) => grants.map((grant) => [grant.sid, grant])))
-  for (const { sid, grantee, name, amount } of bySid.values()) {
-    let used = 0n
-    for (const { site, grants } of logs) {
-      const seen = site === grantee ? undefined : grants.find((grant) => grant.sid === sid)
-      used += seen ? seen.held + seen.spent : 0n
+  const bySid = new Map<Sid, GrantRecord>()
+  for (const { site, from, grants } of logs) {
+    // A snapshot has only its author's word for the terms.
+    for (const grant of grants) {
+      const known = bySid.get(grant.sid)
+      if (!known || from === 0 || (site !== known.grantee && site !== grant.grantee)) {
+        bySid.set(grant.sid, grant)
+      }
     }
-    if (used <= amount) continue
+  }
+  for (const { sid, grantee, name, amount } of bySid.values()) {
+    const pruned = logs.find(({ site, from }) => site === grantee && from > 0)
+    let [used, usedMin] = [0n, 0n]
+    for (const log of logs) {
+      const seen = log.site === grantee ? undefined : log.grants.find((grant) => grant.sid === sid)
+      if (!seen) continue
+      used += seen.held + seen.spent
+      if (pruned && countInTransit(pruned, log) === 0) usedMin += seen.spent
+    }
+    const understated = usedMin > 0n && whyUnderstated(pruned, { sid, name, amount, usedMin })
+    if (used <= amount && !understated) continue
     const detail =
-      `allocation ${name} is ${formatCredits(amount)}, but the logs of its hosts show ` +
-      `${formatCredits(used)} in use`
+      used > amount
+        ? `allocation ${name} is ${formatCredits(amount)}, but the logs of its hosts show ` +
+          `${formatCredits(used)} in use`
+        : `its snapshot ${understated}`
     findings.push({ site: grantee, index: undefined, rule: 'I7', detail })
   }
   return findings
+}
+
+/** An allocation, and how much of it is held or spent according to the logs of hosts. */
+export interface KnownSpending extends Pick<GrantRecord, 'sid' | 'name' | 'amount'> {
+  readonly usedMin: bigint
+}
+
+/** [GRANT-7] Compares a grantee's log, replayed from a snapshot, with what its hosts know. */
+export function whyUnderstated(
+  log: LogSummary | undefined,
+  { sid, name, amount, usedMin }: KnownSpending,
+): string | undefined {
+  const grant = log?.grants.find((one) => one.sid === sid)
+  if (grant?.amount !== amount) return `misstates the amount of allocation ${name}`
+  const hidden = usedMin - grant.held - grant.spent
+  if (hidden > 0n) return `omits ${formatCredits(hidden)} that was spent of allocation ${name}`
+  return usedMin > amount ? `overdraws allocation ${name}` : undefined
 }
 
 /**

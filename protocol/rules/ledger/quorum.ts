@@ -12,3 +12,6 @@ export function cosignaturesNeeded(
 ): number {
   return witnesses.includes(payer) ? Math.max(1, quorum - 1) : quorum
 }
+
+/** [GRANT-2] The time for the proof of a hold. No home waits longer for a response to its award. */
+export const proofMsMax = 60_000

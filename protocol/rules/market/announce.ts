@@ -137,6 +137,7 @@ export type IneligibleReason =
   | 'frozen'
   | 'account'
   | 'gave_back'
+  | 'declined'
   | 'failing'
 
 export interface Ineligibility {

@@ -26,6 +26,7 @@ const phrases: Readonly<Record<string, readonly [one: string, many: string]>> = 
   late: both('responded', 'responded', 'too late'),
   not_shortlisted: both('was', 'were', 'not shortlisted'),
   gave_back: both('has', 'have', 'returned tasks of this job'),
+  declined: both('has', 'have', 'declined an award'),
   failing: both('is', 'are', 'avoided because tasks fail there'),
   withdrew: both('has', 'have', 'withdrawn a bid'),
   bid: both('has', 'have', 'bid without an award'),

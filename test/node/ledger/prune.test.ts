@@ -210,7 +210,7 @@ t(
 )
 
 t(
-  "a snapshot over 4 MiB is included in the tar export, but a peer's download is refused with advice",
+  'a snapshot over 4 MiB is included in the tar export, and a peer can download it only in parts',
   async (ctx) => {
     const { own, snapshots, folder } = await world(ctx)
     const [size, text] = [snapshots.sizes()[0]!, 'x'.repeat(4 * 2 ** 20 + 1)]
@@ -228,6 +228,13 @@ t(
     assert.ok(readFileSync(join(folder, own.name, `snapshot/${size}`), 'utf8') === text)
     assert.equal(readFileSync(join(folder, own.name, 'pruned'), 'utf8'), '512\n')
     assert.ok(existsSync(join(folder, own.name, 'tile/0/000')))
+    const parts = await Promise.all(
+      [0, 3, 4, 5].map((at) => liveLog.file(`snapshot/${size}/${at}`)),
+    )
+    assert.equal(
+      parts.map((part) => part?.bytes.length),
+      [2 ** 20, 2 ** 20, 1, 0],
+    )
     const served = openPeerLog(liveLog).serve(own.name, logHeader(`snapshot/${size}`))
     const error = await served.next().catch((cause: unknown) => cause)
     assert.ok(isForPeer(error))

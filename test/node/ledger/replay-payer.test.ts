@@ -46,7 +46,7 @@ function replaysOf(log: { at: TestSite }, bounds: PayerBounds = payerBounds): Pa
       async *fetch(_site: SiteName, header: string) {
         const { path } = JSON.parse(header) as { path: string }
         const tile = parseTilePath(path)
-        if (!tile) throw new Error(`not a tile: ${path}`)
+        if (!tile) return void (yield Uint8Array.of(0))
         const from = tile.index * tileWidth
         const entries = Array.from({ length: tile.width }, (_, at) =>
           Buffer.from(view(log.at).get('ledgerEntries', entryKey(from + at)) ?? ''),

@@ -1,6 +1,7 @@
-// Tests allocations between state machines: how long a home keeps requesting the proof of a hold.
+// Tests allocations between state machines: how long a home keeps requesting the proof of a hold,
+// and when it stops calling a host that declines.
 
-import type { SiteName } from '../../../protocol/base/ids.ts'
+import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { HomeTranche } from '../../../protocol/machine/model/home-records.ts'
 import { cosignaturesNeeded } from '../../../protocol/rules/ledger/quorum.ts'
@@ -181,3 +182,61 @@ t(
     )
   },
 )
+
+/** Submits jobs to a host that declines each hold. Returns a function that counts the new holds. */
+function declining(
+  [world, home, host]: [World, Site, Site],
+  jobs: number,
+  result: { holds: boolean; detail: string; isFinal?: true },
+): (seconds: number) => number {
+  const job = { place: 'remote', inputs: '', inputs_bytes: 0, allocation: 'sky' } as const
+  return (seconds) => {
+    let holds = 0
+    for (let second = 0; second < seconds; second++) {
+      if (second % 5 === 0 && jobs-- > 0) {
+        submitJob(world, home, jobWith({ ...job, sites: [host.name], name: `job${jobs}` }))
+      }
+      pass(world, 1_000)
+      for (const [hold, { contract }] of Array.from(view(host).entries('holdChecks'))) {
+        holds++
+        // The host has no slots for a hold whose replay succeeds.
+        const known = view(host).get('hostContracts', contract)
+        host.tables
+          .get('hostContracts')!
+          .set(contract, { ...known, pricedUntilEpochMs: 1, slots: 0, queueSlots: 0 })
+        dispatch(world, host, { kind: 'payerReplayed', hold: hold as Sid, ...result })
+      }
+    }
+    return holds
+  }
+}
+
+const notesOf = (site: Site): string[] => [...view(site).entries('jobs')].map(([, job]) => job.note)
+
+t('[AWARD-13] a host that rejects the ledger gets one award until it reconnects', () => {
+  const [world, home, host] = funded()
+  const run = declining([world, home, host], 3, {
+    holds: false,
+    detail: 'bad entry',
+    isFinal: true,
+  })
+  assert.equal(run(200), 1)
+  assert.equal(
+    notesOf(home).map((note) => note.includes('declined the allocation sky: bad entry')),
+    [true, true, true],
+    notesOf(home).join('\n'),
+  )
+  meet(world, home, host)
+  assert.ok(run(10) > 0)
+})
+
+t('[AWARD-13] the pause doubles after each refusal that may be temporary', () => {
+  const run = declining(funded(), 1, { holds: false, detail: 'not yet' })
+  assert.equal([run(55), run(120), run(230)], [1, 1, 1])
+})
+
+t('[AWARD-13] a host that declines a job three times for any reason is paused', () => {
+  const sites = funded()
+  assert.equal(declining(sites, 1, { holds: true, detail: '' })(60), 3)
+  assert.match(notesOf(sites[1])[0]!, /declined 3 awards in a row: \w+/)
+})

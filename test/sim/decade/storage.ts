@@ -103,20 +103,10 @@ function importExports(federation: Federation, machine: Machine): void {
 
 const sizeOf = ({ disk }: Machine): number => disk.records('ledgerEntries').size
 
-/** A site refuses to prune while it has an allocation. */
-function mayPrune(machine: Machine): boolean {
-  return [...viewOf(machine).entries('ledgerGrants')].every(
-    ([, { grantee, untilEpochMs }]) =>
-      grantee !== siteOf(machine) || untilEpochMs < machine.world.time.now(),
-  )
-}
-
 /** Prunes all complete bundles, by default of the longest log. */
 export function prune(
   federation: Federation,
-  machine = running(federation)
-    .filter(mayPrune)
-    .toSorted((a, b) => sizeOf(b) - sizeOf(a))[0]!,
+  machine = running(federation).toSorted((a, b) => sizeOf(b) - sizeOf(a))[0]!,
 ): void {
   const { outage } = federation
   while (sizeOf(machine) < tileWidth) trade(federation, pairWith(federation, machine))

@@ -152,8 +152,6 @@ export function spendAllocation(federation: Federation): void {
   const authority = up.find((one) => authorities.includes(siteOf(one)))
   const homes = up.filter(
     (one) =>
-      // [GRANT-2] No host can replay a pruned log.
-      !one.disk.has('pruned', 'own') &&
       [one, ...peersOf(federation, one)].filter((peer) => witnesses.includes(siteOf(peer)))
         .length >= quorum,
   )

@@ -290,7 +290,12 @@ function performLog(machine: Machine, process: Process, effect: LogWork): void {
     case 'replayPayer': {
       const payer = world.machine(effect.home)
       if (!payer) return undefined
-      const result = replayed(reader(payer), effect, (site) => machine.disk.has('grantors', site))
+      const result = replayed(
+        reader(payer),
+        effect,
+        (site) => machine.disk.has('grantors', site),
+        payer.snapshots,
+      )
       return process.loop.push({ kind: 'payerReplayed', hold: effect.hold, ...result })
     }
   }

@@ -1,6 +1,7 @@
 // Publishes a simulated site's log: durable heads with the proofs that a witness requested, and
 // receipts. Also replays another site's log.
 
+import { snapshotStateAt } from '../../../protocol/accounting/verify/pruned-log.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { toHex, type KeyPair } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
@@ -16,8 +17,9 @@ import type { Effect, Included } from '../../../protocol/machine/model/effects.t
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { StoredReceipt } from '../../../protocol/machine/model/log-records.ts'
 import { receiptsPerMessage, type MessageOf } from '../../../protocol/machine/model/messages.ts'
-import { findUnclosedPeer } from '../../../protocol/rules/audit/pairs.ts'
+import { findUnclosedPeer, whyUnderstated } from '../../../protocol/rules/audit/pairs.ts'
 import { openReplay } from '../../../protocol/rules/audit/replay.ts'
+import { loadLedger } from '../../../protocol/rules/ledger/snapshot.ts'
 import { logOrigin } from '../../../protocol/rules/ledger/statement.ts'
 import {
   entryKey,
@@ -107,17 +109,32 @@ export function receiptsShown(
 /** Whether the first `size` entries on a payer's disk satisfy all rules and have that root. */
 export function replayed(
   read: Read,
-  { home, size, root: expected, epoch, closedBy }: Extract<Effect, { kind: 'replayPayer' }>,
+  {
+    home,
+    size,
+    root: expected,
+    epoch,
+    closedBy,
+    spending,
+  }: Extract<Effect, { kind: 'replayPayer' }>,
   mayGrant: (site: SiteName) => boolean = () => false,
+  snapshots: ReadonlyMap<number, string> = new Map(),
 ): { readonly holds: boolean; readonly detail: string } {
-  const replay = openReplay(home, () => true, { mayGrant })
-  for (let index = 0; index < size; index++) {
-    const note = read('ledgerEntries', entryKey(index)) as string | undefined
+  const noteAt = (index: number) => read('ledgerEntries', entryKey(index)) as string | undefined
+  const isIssued = ([index]: [number, string]): boolean =>
+    index < size && !!snapshotStateAt(Buffer.from(noteAt(index) ?? ''), home, index)
+  const start = noteAt(0) === undefined ? [...snapshots].find(isIssued) : undefined
+  const book = start && loadLedger(start[1])
+  const replay = openReplay(home, () => true, { mayGrant, ...(book?.ok && { from: book.value }) })
+  for (let index = replay.head().size; index < size; index++) {
+    const note = noteAt(index)
     if (note === undefined) return { holds: false, detail: `${home} has dropped its first entries` }
     const [fault] = replay.leaf(Buffer.from(note))
     if (fault) return { holds: false, detail: fault.detail }
   }
   const summary = replay.summary()
+  const understated = book && spending && whyUnderstated(summary, spending)
+  if (understated) return { holds: false, detail: understated }
   const open = summary && findUnclosedPeer(summary, { epoch, sites: closedBy })
   if (open !== undefined) return { holds: false, detail: `${open} has not closed` }
   const holds = toHex(replay.head().root) === expected

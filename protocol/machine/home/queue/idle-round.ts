@@ -38,7 +38,7 @@ const reasonsOfSites: readonly (readonly [WaitReason, readonly string[]])[] = [
   ['credit', ['credit']],
   [
     'site_unavailable',
-    ['draining', 'unreachable', 'scheduler_unknown', 'silent', 'late', 'frozen'],
+    ['draining', 'unreachable', 'scheduler_unknown', 'silent', 'late', 'frozen', 'declined'],
   ],
   ['ability', ['rejected']],
   ...(
@@ -95,6 +95,7 @@ export function obstacleWait(obstacle: Obstacle): { readonly note: string; reado
 
 function firstRejection({ entries }: Auction): string | undefined {
   for (const [site, entry] of Object.entries(entries)) {
+    if (entry.kind === 'unfit' && entry.reason === 'declined') return `${site} ${entry.detail}`
     if (entry.kind === 'refused' && isRejection(entry.detail)) {
       return `${site} ${clip(entry.detail, 300)}`
     }

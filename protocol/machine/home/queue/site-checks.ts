@@ -16,6 +16,7 @@ import type { StoredOffer } from '../../../rules/market/offer.ts'
 import { isFrozen } from '../../ledger/evidence.ts'
 import type { Turn } from '../../model/turn.ts'
 import type { AuctionRequest } from '../auction-request.ts'
+import { whyPaused } from '../failures/declines.ts'
 import { whyNoRentals } from '../rentals/sites.ts'
 
 /** A site under evaluation. Only one that has responded to a gossiped call may lack an offer. */
@@ -39,6 +40,7 @@ const siteChecks = [
   whyUndecidable,
   whyUnfit,
   whyNotExported,
+  whyDeclining,
 ]
 
 /** Reasons that follow from the job's request. Others may have changed since the cached offer. */
@@ -71,6 +73,11 @@ function whyFrozen({ turn, site }: Subject): Ineligibility | undefined {
 function whyMovedAway({ auctionRequest, site }: Subject): Ineligibility | undefined {
   const detail = 'the owner moved the job away from this site'
   return auctionRequest.avoid.includes(site) ? { reason: 'placement', detail } : undefined
+}
+
+function whyDeclining({ turn, auctionRequest, site }: Subject): Ineligibility | undefined {
+  const detail = whyPaused(turn, site, auctionRequest.job?.id, auctionRequest.document)
+  return detail === undefined ? undefined : { reason: 'declined', detail }
 }
 
 function whyNotRentable({ turn, auctionRequest, cached }: Subject): Ineligibility | undefined {

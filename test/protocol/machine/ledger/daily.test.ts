@@ -284,16 +284,3 @@ t('[DAY-2] a site whose only partner is retired takes a snapshot and prunes', ()
   dispatch(world, a, { kind: 'pruneRequested', request: 'p', below: 2, snapshot, sites: [b.name] })
   assert.equal(view(a).get('pruned', 'own')?.below, 2)
 })
-
-t('[DAY-2] an allocation that can still be spent prevents pruning', () => {
-  const [world, a] = federation(1) as [World, Site]
-  dispatch(world, a, { kind: 'snapshotRequested', request: 's' })
-  const snapshot = said(a, 'snapshot')[0]!.size
-  const prunedWith = (untilEpochMs: number): number | undefined => {
-    const grant = { grantee: a.name, name: 'climate', amount: 2n, spent: 1n, untilEpochMs }
-    a.tables.set('ledgerGrants', new Map([['g', grant]]))
-    dispatch(world, a, { kind: 'pruneRequested', request: 'p', below: 2, snapshot, sites: [] })
-    return view(a).get('pruned', 'own')?.below
-  }
-  assert.equal([prunedWith(world.nowMs + 60_000), prunedWith(world.nowMs - 1)], [undefined, 2])
-})

@@ -1,0 +1,63 @@
+// Finds and reads the snapshots of another member's pruned ledger. Invariant: memory holds one part
+// of a snapshot at a time. The caller must replay the snapshot statement, which checks its signature.
+
+import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import { snapshotStateAt } from '../../protocol/accounting/verify/pruned-log.ts'
+import type { Hash, SiteName } from '../../protocol/base/ids.ts'
+import { tileWidth } from '../../protocol/base/tiles.ts'
+import { snapshotPartBytes, textBytesMax } from './live-log.ts'
+
+export interface RemoteSnapshot {
+  /** The snapshot statement, its index, and the state that it commits to. */
+  readonly entry: Uint8Array
+  readonly index: number
+  readonly state: Hash
+  readonly text: AsyncIterable<string> | Iterable<string>
+}
+
+/** Returns the index of the first entry that the site has not pruned. */
+export async function firstRetained(log: LogFiles): Promise<number> {
+  const text = Buffer.from((await log.read('pruned', 32)) ?? []).toString()
+  const below = /^\d{1,15}\n$/.test(text) ? Number(text) : 0
+  return below - (below % tileWidth)
+}
+
+/** Yields the snapshots among these entries whose text the site serves, oldest first. */
+export async function* snapshotsOf(
+  log: LogFiles,
+  site: SiteName,
+  { from, size }: { readonly from: number; readonly size: number },
+): AsyncGenerator<RemoteSnapshot, undefined> {
+  for await (const bundle of bundlesOf(log, size, from)) {
+    if (bundle.kind === 'unreadable') return
+    for (const [at, entry] of bundle.entries.entries()) {
+      const index = bundle.index + at
+      const state = snapshotStateAt(entry, site, index)
+      const text = state && (await textOf(log, `snapshot/${index}`))
+      if (state && text) yield { entry, index, state, text }
+    }
+  }
+}
+
+async function textOf(log: LogFiles, path: string): Promise<RemoteSnapshot['text'] | undefined> {
+  const first = await log.read(`${path}/0`, snapshotPartBytes)
+  if (first) return partsFrom(log, path, first)
+  // Up to version 0.5.0, a daemon serves only the whole text.
+  const whole = await log.read(path, textBytesMax)
+  return whole && [Buffer.from(whole).toString()]
+}
+
+async function* partsFrom(
+  log: LogFiles,
+  path: string,
+  first: Uint8Array,
+): AsyncGenerator<string, undefined> {
+  const decoder = new TextDecoder()
+  let bytes: Uint8Array | undefined = first
+  for (let next = 1; bytes; next++) {
+    yield decoder.decode(bytes, { stream: true })
+    if (bytes.length < snapshotPartBytes) return
+    bytes = await log.read(`${path}/${next}`, snapshotPartBytes)
+  }
+}

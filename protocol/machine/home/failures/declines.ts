@@ -1,0 +1,87 @@
+// Stops calling a host that bids and then declines the credit holds [AWARD-13]. Each such award
+// adds an empty contract to both ledgers.
+
+import type { JobId, SiteName } from '../../../base/ids.ts'
+import { dayMs, minuteMs } from '../../../base/units.ts'
+import type { JobDocument } from '../../../rules/jobs/job.ts'
+import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
+import { proofMsMax } from '../../../rules/ledger/quorum.ts'
+import type { Decline } from '../../model/failure-records.ts'
+import type { HomeTranche } from '../../model/home-records.ts'
+import type { Turn } from '../../model/turn.ts'
+
+const declinesMax = 256
+/** Races for capacity or credit cause single declines. */
+const toleratedMax = 2
+
+/** @param reason the host's code, optionally followed by a colon and a message */
+export function noteDecline(turn: Turn, tranche: HomeTranche, reason: string): void {
+  const { view, now } = turn
+  const { host, job, contract } = tranche
+  const hold = view.get('ledgerHolds', tranche.hold)
+  const [code, ...message] = reason.split(': ')
+  const isUnexplained = code === 'grant' && message.length === 0
+  // The proof has timed out, which is up to the witnesses.
+  if (!hold || (isUnexplained && now - hold.askedEpochMs > proofMsMax / 2)) return
+  const allocation = code === 'grant' || code === 'ledger' ? allocationOf(turn, tranche) : undefined
+  const scope = allocation === undefined ? job : allocationScope(allocation)
+  const all = view.get('declines', host) ?? []
+  const before = all.find((one) => one.scope === scope)
+  if (before && (before.contract === contract || isPaused(turn, before))) return
+  const times = (before?.times ?? 0) + 1
+  const isTooOld = isUnexplained && view.get('pruned', 'own') !== undefined
+  const excess = allocation === undefined ? times - toleratedMax : times
+  const doubledMs = excess > 0 ? minuteMs * 2 ** Math.min(11, excess - 1) : 0
+  const pauseMs = isTooOld || code === 'ledger' ? dayMs : Math.min(dayMs, doubledMs)
+  const cause = isTooOld
+    ? `it runs gridnode 0.5.0 or older, which cannot verify the pruned ledger of ${turn.self.site}; ` +
+      'ask its administrator to upgrade, or use another site'
+    : message.join(': ') || "its daemon's log has the cause"
+  const detail =
+    allocation === undefined
+      ? `declined ${times} awards in a row: ${reason}`
+      : `declined the allocation ${allocation}: ${cause}`
+  const last = { scope, contract, times, epochMs: now, pauseMs, detail }
+  view.put('declines', host, [...all.filter((one) => one !== before), last].slice(-declinesMax))
+}
+
+/** Runs when the host accepts a credit hold. */
+export function forgetDeclines(turn: Turn, tranche: HomeTranche): void {
+  const all = turn.view.get('declines', tranche.host)
+  if (!all) return
+  const scopes = [tranche.job, allocationScope(allocationOf(turn, tranche))]
+  const others = all.filter(({ scope }) => !scopes.includes(scope))
+  if (others.length === 0) turn.view.remove('declines', tranche.host)
+  else if (others.length < all.length) turn.view.put('declines', tranche.host, others)
+}
+
+/** A host that reconnects may have been upgraded or reconfigured. */
+export function endPauses({ view }: Turn, host: string): void {
+  const ended = view.get('declines', host)?.map((one) => ({ ...one, pauseMs: 0 }))
+  if (ended) view.put('declines', host, ended)
+}
+
+/** Returns why the host is not called for the job at present. */
+export function whyPaused(
+  turn: Turn,
+  host: SiteName,
+  job: JobId | undefined,
+  document: JobDocument,
+): string | undefined {
+  const all = turn.view.get('declines', host)
+  if (!all) return undefined
+  const scopes = [job, allocationScope(allocationNamed(turn.self.people, document))]
+  return all.find((one) => scopes.includes(one.scope) && isPaused(turn, one))?.detail
+}
+
+function isPaused({ now }: Turn, { epochMs, pauseMs }: Decline): boolean {
+  return Math.abs(now - epochMs) < pauseMs
+}
+
+function allocationOf({ view }: Turn, { hold }: HomeTranche): string | undefined {
+  return view.get('ledgerGrants', view.get('ledgerHolds', hold)?.grant ?? '')?.name
+}
+
+function allocationScope(name = ''): string {
+  return `allocation/${name}`
+}
