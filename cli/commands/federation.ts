@@ -14,6 +14,7 @@ import {
   plural,
   type Microcredits,
 } from '../../protocol/base/units.ts'
+import { votesText } from '../../protocol/rules/ledger/motion-text.ts'
 import { leastQuorum, shortId } from '../../protocol/rules/ledger/motion.ts'
 import { siteArgument } from '../base/argument-values.ts'
 import { numberOption } from '../base/arguments.ts'
@@ -169,8 +170,9 @@ function policyText(policy: Pick<MotionView, 'witnesses' | 'quorum' | 'authoriti
 }
 
 function motionText(motion: MotionView): string {
-  const { governors, threshold, expelled, excluded } = motion
+  const { governors, threshold, expelled, excluded, changes = [] } = motion
   return [
+    ...changes.map((change) => `* ${change}\n`),
     `  governors    ${governors.join(', ')} (${plural(threshold, 'vote')} required)\n`,
     policyText(motion),
     ...expelled.map(({ site, kept }) => {
@@ -178,6 +180,10 @@ function motionText(motion: MotionView): string {
       return `  expelled     ${site}${stay}\n`
     }),
     excluded.length > 0 ? `  excluded     ${excluded.join(', ')}\n` : '',
+    // A daemon of 0.5.0 lists the sites that relayed a decision.
+    motion.votesUnrecorded === undefined && !('needed' in motion)
+      ? ''
+      : `  votes        ${votesText(motion.votes, motion.votesUnrecorded)}\n`,
   ].join('')
 }
 
@@ -190,7 +196,7 @@ function governanceTexts(context: Context, governance: GovernanceView): string[]
   const parts = governance.motions.map(
     (motion) =>
       `open ${motion.isRecovery ? 'recovery' : 'motion'}, which needs ${motion.needed} of ` +
-      `${motion.voters.join(', ')}\n${motionText(motion)}  votes        ${motion.votes.join(', ')}\n` +
+      `${motion.voters.join(', ')}\n${motionText(motion)}` +
       `  to agree     gridnode sites federation vote ${shortId(motion.id)}\n`,
   )
   if (governance.outdated.length > 0) parts.push(outdatedText(governance))
@@ -245,7 +251,9 @@ function federationText(context: Context, response: FederationResponse): string 
   parts.push(
     policy
       ? `policy ${policy.version}\n` +
-          (governance?.decision ? motionText(governance.decision) : policyText(policy))
+          (governance?.decision
+            ? motionText({ ...governance.decision, changes: [] })
+            : policyText(policy))
       : `no policy: ${response.founder} can set one with\n` +
           '  gridnode sites federation policy --witness SITE\n',
   )

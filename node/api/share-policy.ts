@@ -5,6 +5,7 @@ import type { HomeAccess, SharePolicy } from '../../protocol/api/quotes.ts'
 import type { SoftwarePolicy } from '../../protocol/api/site-software.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { ok } from '../../protocol/base/outcome.ts'
+import { remainingPeers } from '../../protocol/machine/ledger/credit-limits.ts'
 import {
   hasSoftware,
   mountableDatasets,
@@ -52,11 +53,8 @@ export function sharePolicy(
   const reader = { self, view: viewOf(tables) }
   const missing = software && softwareMissingAtHome(reader, software)
   const other = missing && others.find((offer) => hasSoftware(reader, software, offer))
-  const mayLeave = [...viewOf(tables).entries('members')].some(
-    ([name]) =>
-      name !== self.site &&
-      isAllowed(name as SiteName) &&
-      mayExport(self.accounts, owner, name as SiteName),
+  const mayLeave = remainingPeers(reader.view, self.site).some(
+    (name) => isAllowed(name) && mayExport(self.accounts, owner, name),
   )
   const walltimeLimits = new Set([
     ...Array.from(reader.view.entries('offers'), ([, { offer }]) => offer.walltime_seconds_max),

@@ -9,6 +9,7 @@ import {
   excludedBy,
   noteGrantors,
   readDecisions,
+  replayConsents,
   replayDecisions,
 } from '../../protocol/rules/ledger/decisions.ts'
 import { councilOf, openHead } from '../../protocol/rules/ledger/tables.ts'
@@ -32,6 +33,7 @@ export function withDecisions<T>(
   for (const { motion } of read.value) noteGrantors(view, motion)
   const imported = importEntries()
   replayDecisions(view, read.value)
+  replayConsents(view, read.value)
   const { expelled = [] } = councilOf(view)?.motion ?? {}
   const [self, sinceEpochMs] = [openHead(view).site, clock.now()]
   for (const { site } of expelled) {

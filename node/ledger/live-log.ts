@@ -17,7 +17,8 @@ import { consistencyProof, frontierAt, inclusionProof, root } from '../../protoc
 import { parseNote, signNote, verifyNote, type OpenNote } from '../../protocol/base/note.ts'
 import { parseTilePath, tileWidth, type Tile } from '../../protocol/base/tiles.ts'
 import { formatTlogProof } from '../../protocol/base/tlog-proof.ts'
-import { decisionsName } from '../../protocol/rules/ledger/decisions.ts'
+import { decisionsHeadName, sealDecisionsHead } from '../../protocol/rules/ledger/decisions-head.ts'
+import { decisionsName, decisionsText } from '../../protocol/rules/ledger/decisions.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { markOf, raiseMarkTo, readMark } from '../store/high-water-mark.ts'
@@ -26,7 +27,7 @@ import type { Store } from '../store/level.ts'
 import { cachingNodes, prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { StoreError } from '../store/store-error.ts'
-import { decisionsFile } from '../store/stored-decisions.ts'
+import { storedDecisions } from '../store/stored-decisions.ts'
 import { Failure } from '../system/failure.ts'
 
 export interface LiveLogParts {
@@ -137,7 +138,9 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
         const { note } = await signing.newest()
         return { kind: 'checkpoint', bytes: Buffer.from(note) }
       }
-      const text = await textFile(parts, path)
+      const text = await (path === decisionsHeadName
+        ? signing.decisionsHead()
+        : textFile(parts, path))
       if (text !== undefined) return { kind: 'text', bytes: Buffer.from(text) }
       const tile = parseTilePath(path)
       const bytes = tile && (await live.tile(tile))
@@ -164,7 +167,7 @@ async function textFile(
   { store, snapshots }: LiveLogParts,
   path: string,
 ): Promise<string | Uint8Array | undefined> {
-  if (path === decisionsName) return decisionsFile(store)
+  if (path === decisionsName) return decisionsText(await storedDecisions(store)) || undefined
   const below =
     path === prunedName || path.startsWith(`${snapshotsName}/`) ? await prunedBelow(store) : 0
   if (below === 0) return undefined
@@ -189,6 +192,7 @@ async function textFile(
 
 interface Signing {
   newest(): Promise<SignedHead>
+  decisionsHead(): Promise<string>
   sizeShown(): number
 }
 
@@ -236,6 +240,11 @@ function openSigning(parts: LiveLogParts, origin: string): Signing {
       const turn = tail.then(sign)
       tail = turn.catch(() => undefined)
       return turn
+    },
+    async decisionsHead() {
+      const decisions = await storedDecisions(parts.store)
+      requireNotQuarantined(parts)
+      return sealDecisionsHead(decisions, shown, { name: origin, key: logKey })
     },
     sizeShown: () => shown,
   }

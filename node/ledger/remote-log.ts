@@ -30,7 +30,8 @@ export interface RemoteLogOptions {
 
 const fileMsDefault = 20_000
 const busyMsDefault = 500
-const textPattern = /^(checkpoint|decisions|pruned|snapshot\/[1-9][0-9]{0,15}(\/[0-9]{1,6})?)$/
+const textPattern =
+  /^(checkpoint|decided|decisions|pruned|snapshot\/[1-9][0-9]{0,15}(\/[0-9]{1,6})?)$/
 
 export function remoteLog(
   network: Pick<Network, 'fetch'>,

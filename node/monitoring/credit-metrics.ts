@@ -26,7 +26,7 @@ export function creditFamilies(facts: CreditFacts): Family[] {
   const { tables, self, now, tally, peersMax } = facts
   const rows = peerRows(tables, self, now)
   const states = { up: 0, idle: 0, down: 0 }
-  for (const { state } of rows) states[state]++
+  for (const { state, closed } of rows) if (!closed) states[state]++
   const ranked = rows
     .map((row) => ({ row, trade: tradeWith(tables, self.site, row) }))
     .toSorted((a, b) => (a.trade === b.trade ? 0 : a.trade > b.trade ? -1 : 1))

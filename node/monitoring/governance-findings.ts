@@ -25,11 +25,8 @@ export const governanceChecks = {
   new_members: ({ tables }: Facts) => checkMembers(tables, true),
   unapproved_members: ({ tables }: Facts) => checkMembers(tables, false),
 
-  motions({ tables, self: { site } }: Facts): Found | undefined {
-    const due = governanceView(tables).motions.filter(
-      ({ isRecovery, voters, votes }) =>
-        (isRecovery || voters.includes(site)) && !votes.includes(site),
-    )
+  motions({ tables }: Facts): Found | undefined {
+    const due = governanceView(tables).motions.filter(({ awaitsVote }) => awaitsVote)
     const [first] = due
     if (!first) return undefined
     const kind = first.isRecovery ? 'recovery' : 'motion'
@@ -50,7 +47,10 @@ export const governanceChecks = {
       expelled.some(({ site }) => site === self.site),
     )
     if (expulsion)
-      return { text: `${listText(expulsion.votes)} voted to expel this site`, todo: command }
+      return {
+        text: `${listText(expulsion.votes) || 'governors'} voted to expel this site`,
+        todo: command,
+      }
     const todo = `${command} policy --recover --governor SITE`
     const dissenters = sorted(tables, 'dissenters')
       .map(([site]) => site as SiteName)

@@ -56,6 +56,7 @@ const downTriesMax = 5
 export function healthOf(facts: HealthFacts): HealthResponse {
   const { tables, self, now } = facts
   const peers = peerRows(tables, self, now)
+  const expected = peers.filter(isExpected)
   const input: CheckInput = { ...facts, peers }
   const byDriver: { readonly [Name in HealthCheck]?: Found | undefined } =
     facts.driverFindings ?? {}
@@ -67,8 +68,8 @@ export function healthOf(facts: HealthFacts): HealthResponse {
   return {
     site: self.site,
     state: isAny('critical') ? 'critical' : isAny('warning') ? 'warning' : 'ok',
-    peersUp: peers.filter(({ state }) => state !== 'down').length,
-    peersKnown: peers.length,
+    peersUp: expected.filter(({ state }) => state !== 'down').length,
+    peersKnown: expected.length,
     findings,
     holding: (Object.keys(healthChecks) as HealthCheck[]).filter((check) =>
       findings.every((one) => one.check !== check),
@@ -228,7 +229,9 @@ const checks: Readonly<Checks> = {
 
   address({ tables, peers }) {
     const announced = get(tables, 'addresses', 'own') ?? []
-    const elsewhere = peers.filter(({ addresses }) => addresses.some((one) => !isLoopback(one)))
+    const elsewhere = peers
+      .filter(isExpected)
+      .filter(({ addresses }) => addresses.some((one) => !isLoopback(one)))
     if (announced.length === 0 || !announced.every(isLoopback) || elsewhere.length === 0)
       return undefined
     return {

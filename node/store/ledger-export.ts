@@ -21,7 +21,8 @@ import { sameBytes, type KeyPair } from '../../protocol/base/crypto.ts'
 import { frontierAt, root } from '../../protocol/base/merkle.ts'
 import { headBounds, parseNote, signNote, verifyNote } from '../../protocol/base/note.ts'
 import { tilePath, tilesFor, tileWidth } from '../../protocol/base/tiles.ts'
-import { decisionsName } from '../../protocol/rules/ledger/decisions.ts'
+import { decisionsHeadName, sealDecisionsHead } from '../../protocol/rules/ledger/decisions-head.ts'
+import { decisionsName, decisionsText } from '../../protocol/rules/ledger/decisions.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
@@ -29,7 +30,7 @@ import type { Store } from './level.ts'
 import { prunedBelow, readTile, withNodes } from './log-tiles.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 import { StoreError, storeError } from './store-error.ts'
-import { decisionsFile } from './stored-decisions.ts'
+import { storedDecisions } from './stored-decisions.ts'
 
 export interface Exported {
   readonly origin: string
@@ -56,6 +57,7 @@ interface Job {
   readonly origin: string
   readonly head: LedgerHead
   readonly note: string
+  readonly logKey: KeyPair
   readonly options: ExportOptions
 }
 
@@ -82,9 +84,9 @@ export async function exportLedger(
   if (!head) throw new StoreError('EXPORT_REFUSED', 'there is no ledger yet: nothing to export')
   const origin = logOrigin(head.site, head.federation, head.epoch)
   const note = options.signed?.note ?? signHead(head, { origin, logKey })
-  const job: Job = { store, origin, head, note, options }
+  const job: Job = { store, origin, head, note, logKey, options }
   try {
-    if (existsSync(target)) return await extendExport(job, directory, logKey.publicKey)
+    if (existsSync(target)) return await extendExport(job, directory)
     return await writeNew(job, target)
   } catch (error) {
     options.signal?.throwIfAborted()
@@ -116,9 +118,9 @@ async function writeNew(job: Job, target: string): Promise<Exported> {
 }
 
 /** Extends an older export, which remains valid if this is interrupted. */
-async function extendExport(job: Job, directory: string, publicKey: Uint8Array): Promise<Exported> {
+async function extendExport(job: Job, directory: string): Promise<Exported> {
   const target = resolve(directory)
-  const from = await existingSize(job, directory, publicKey)
+  const from = await existingSize(job, directory)
   const exported = await writeFiles(job, target, from)
   // A reader of an older checkpoint may still request its partial tiles, so they stay until the
   // full tile exists.
@@ -133,9 +135,8 @@ async function extendExport(job: Job, directory: string, publicKey: Uint8Array):
  * Returns the number of entries in an existing export. Throws unless it is an export of this log.
  */
 async function existingSize(
-  { store, origin, head }: Job,
+  { store, origin, head, logKey: { publicKey } }: Job,
   directory: string,
-  publicKey: Uint8Array,
 ): Promise<number> {
   const refused = (what: string): StoreError =>
     new StoreError(
@@ -165,7 +166,7 @@ async function existingSize(
 
 /** Writes the files that an export of `from` entries lacks, and the checkpoint last. */
 async function writeFiles(
-  { store, origin, head, note, options }: Job,
+  { store, origin, head, note, logKey, options }: Job,
   directory: string,
   from: number,
 ): Promise<Exported> {
@@ -184,8 +185,11 @@ async function writeFiles(
     options.onFile?.({ files: files + 1, of })
   }
   await writePruned(store, directory)
-  const decisions = await decisionsFile(store)
-  if (decisions) writeAtomically(join(directory, decisionsName), Buffer.from(decisions))
+  const decisions = await storedDecisions(store)
+  if (decisions.length > 0)
+    writeAtomically(join(directory, decisionsName), Buffer.from(decisionsText(decisions)))
+  const decided = sealDecisionsHead(decisions, size, { name: origin, key: logKey })
+  writeAtomically(join(directory, decisionsHeadName), Buffer.from(decided))
   await writeSnapshots(options, directory, size)
   for (const parent of directories) syncDirectory(parent)
   syncDirectory(directory)

@@ -87,8 +87,12 @@ export interface MotionView {
   readonly expelled: readonly { readonly site: string; readonly kept: readonly string[] }[]
   /** The other members whose admission derives from an expelled site. */
   readonly excluded: readonly string[]
-  /** The sites that have voted for it. */
+  /** The sites whose administrators have voted for it. */
   readonly votes: readonly string[]
+  /** The number of further votes that carried it, which 0.5.0 did not record. */
+  readonly votesUnrecorded?: number
+  /** How it differs from the preceding policy. Absent for the first decision. */
+  readonly changes?: readonly string[]
 }
 
 export interface GovernanceView {
@@ -105,9 +109,11 @@ export interface GovernanceView {
   readonly outdated: readonly string[]
 }
 
-interface OpenMotion extends MotionView {
+export interface OpenMotion extends MotionView {
   readonly voters: readonly string[]
   readonly needed: number
+  /** This site may vote for it, and has not. */
+  readonly awaitsVote?: boolean
 }
 
 /** Omitted parts of the policy stay as they are. */

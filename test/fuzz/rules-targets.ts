@@ -42,7 +42,12 @@ import {
   parseOutputPatterns,
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { compileRequirement } from '../../protocol/rules/jobs/requirements.ts'
-import { readDecisions, replayDecisions } from '../../protocol/rules/ledger/decisions.ts'
+import { readDecisionsHead, sealDecisionsHead } from '../../protocol/rules/ledger/decisions-head.ts'
+import {
+  readDecisions,
+  replayConsents,
+  replayDecisions,
+} from '../../protocol/rules/ledger/decisions.ts'
 import { formatDigestRecord, readDigestRecord } from '../../protocol/rules/ledger/digest.ts'
 import {
   checkEvidence,
@@ -528,7 +533,22 @@ const members = (corpus: Corpus): Target[] => [
     check(input) {
       const read = readDecisions(input)
       detailed(read, input)
-      if (read.ok) replayDecisions(ledgerOf(decisions.site), read.value)
+      if (!read.ok) return
+      const ledger = ledgerOf(decisions.site)
+      replayDecisions(ledger, read.value)
+      replayConsents(ledger, read.value)
+    },
+  },
+  {
+    name: 'heads of decisions',
+    cost: 10,
+    seeds: () => [sealDecisionsHead([], 7, { name: 'log', key: decisions.site.log })],
+    check(input) {
+      const head = readDecisionsHead(input, {
+        name: 'log',
+        publicKey: decisions.site.log.publicKey,
+      })
+      if (head) same(`${head.entries} ${head.count}`, '7 0')
     },
   },
   {

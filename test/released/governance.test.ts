@@ -128,5 +128,5 @@ t('members replace a founder that is gone, and a later member follows them', asy
   await at(c, 'sites federation approve d')
   await trades(d, c)
   await at(d, 'audit b.example')
-  assert.match(await audit(b, c, d), /recovery \w+, signed by b.example, c.example, d.example/)
+  assert.match(await audit(b, c, d), /recovery \w+, voted for by b.example, c.example: /)
 })

@@ -78,7 +78,7 @@ export const relationEndpoints = [
     'POST /v1/federation/vote',
     {
       socket: 'admin',
-      browser: 'none',
+      browser: 'admin',
       remote: 'admin',
       log: ({ motion }) => ['federation', 'vote', motion],
     },

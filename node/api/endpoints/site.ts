@@ -12,6 +12,7 @@ import {
   record,
   text,
 } from '../../../protocol/base/shape.ts'
+import { remainingPeers } from '../../../protocol/machine/ledger/credit-limits.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
 import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
@@ -67,7 +68,7 @@ export const siteEndpoints = [
         spoolBytesMax: node.chunks.usage().bytesMax,
         federationName: ledgerHead(viewOf(tables))?.federationName ?? '',
         peersUp: tables.get('links')?.size ?? 0,
-        peersKnown: (tables.get('members')?.size ?? 1) - 1,
+        peersKnown: remainingPeers(viewOf(tables), self.site).length,
         ...(whole && { node: whole }),
         ...((viewerOf(caller) ?? logins).others === 'all' && { showsAllJobs: true }),
         acceptsData: true,

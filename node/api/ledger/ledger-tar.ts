@@ -7,6 +7,7 @@ import { open } from 'node:fs/promises'
 import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
 import { headBounds, parseNote } from '../../../protocol/base/note.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
+import { decisionsHeadName } from '../../../protocol/rules/ledger/decisions-head.ts'
 import { decisionsName } from '../../../protocol/rules/ledger/decisions.ts'
 import type { LiveLog } from '../../ledger/live-log.ts'
 import { tarEnd, tarHead, tarPadding } from '../../packing/tar.ts'
@@ -29,8 +30,10 @@ export async function* ledgerTar({
   const { size } = checkpoint.value
   const now = clock.now()
   yield* entry('checkpoint', head.bytes)
-  const decisions = await liveLog.file(decisionsName)
-  if (decisions) yield* entry(decisionsName, decisions.bytes)
+  for (const path of [decisionsHeadName, decisionsName]) {
+    const file = await liveLog.file(path)
+    if (file) yield* entry(path, file.bytes)
+  }
   const pruned = await liveLog.file(prunedName)
   if (pruned) {
     yield* entry(prunedName, pruned.bytes)

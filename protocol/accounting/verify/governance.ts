@@ -1,40 +1,122 @@
-// Reports the decisions that the verified ledgers prove, and where a site deviates from them.
+// Checks the decisions of an export, and reports who voted for them and which sites deviate.
 
-import type { Hash, SiteName } from '../../base/ids.ts'
+import { fromHex } from '../../base/crypto.ts'
+import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
 import type { LogSummary } from '../../rules/audit/replay.ts'
-import { governorsOf, isRecovery, shortId, type Motion } from '../../rules/ledger/motion.ts'
+import {
+  decisionsHeadBytesMax,
+  decisionsHeadName,
+  readDecisionsHead,
+  whyIncomplete,
+} from '../../rules/ledger/decisions-head.ts'
+import {
+  decisionsBytesMax,
+  decisionsName,
+  readDecisions,
+  unrecordedVotes,
+} from '../../rules/ledger/decisions.ts'
+import { votesText } from '../../rules/ledger/motion-text.ts'
+import {
+  governorsOf,
+  isRecovery,
+  shortId,
+  type Ballot,
+  type Motion,
+} from '../../rules/ledger/motion.ts'
+import { logOrigin } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
+import type { LogFiles } from './log-files.ts'
 
 export interface DecisionReport {
   readonly id: Hash
   readonly motion: Motion
+  /** The sites whose administrators voted for it [GOVERN-10]. */
+  readonly votes: readonly SiteName[]
+  /** The number of required votes that no export has, because 0.5.0 cast or relayed them. */
+  readonly votesUnrecorded: number
+  /** The sites whose daemons confirmed the outcome, which does not imply their consent. */
   readonly signers: readonly SiteName[]
   /** The sites whose exports contain it. */
   readonly adoptedBy: readonly SiteName[]
 }
 
+/** Reads an export's decisions for the replay of its log, whose result `check` then examines. */
+export async function openDecisions(
+  files: LogFiles,
+  fault: (detail: string) => void,
+): Promise<{
+  readonly ballots: readonly Ballot[]
+  check(log: LogSummary): 'complete' | 'broken' | 'unproven'
+}> {
+  const note = await files.read(decisionsHeadName, decisionsHeadBytesMax)
+  const file = await files.read(decisionsName, decisionsBytesMax)
+  const parsed = readDecisions(Buffer.from(file ?? []).toString('utf8'))
+  const broken = (detail: string): 'broken' => {
+    fault(detail)
+    return 'broken'
+  }
+  return {
+    ballots: parsed.ok ? parsed.value : [],
+    check({ site, federation, epoch, logKey, size, decisions }) {
+      if (!parsed.ok) return broken(`invalid decisions: ${parsed.refusal.detail}`)
+      if (decisions.length < parsed.value.length)
+        return broken(`decision ${decisions.length + 1} is invalid or lacks the required votes`)
+      if (!note) return 'unproven'
+      const head = readDecisionsHead(Buffer.from(note).toString('utf8'), {
+        name: logOrigin(site, federation, epoch),
+        publicKey: fromHex(logKey) ?? new Uint8Array(),
+      })
+      if (!head) return broken(`the file \`${decisionsHeadName}\` is not signed with the log key`)
+      const missing = whyIncomplete(head, decisions)
+      if (missing !== undefined) return broken(`${missing}; ask for a new export`)
+      return head.entries < size ? 'unproven' : 'complete'
+    },
+  }
+}
+
 /** Returns each decision once, oldest first. */
 export function reportDecisions(logs: readonly LogSummary[]): DecisionReport[] {
-  const all = logs.flatMap(({ site, decisions }) => decisions.map((one) => ({ ...one, site })))
+  const all = logs.flatMap(({ site, decisions }) =>
+    decisions.map((one) => ({ ...one, site, last: decisions[one.index - 1] })),
+  )
   return Array.from(
     Map.groupBy(all, ({ id }) => id),
-    ([id, copies]) => ({
-      id,
-      motion: copies[0]!.motion,
-      signers: [...new Set(copies.flatMap(({ votes }) => votes.map(({ site }) => site)))],
-      adoptedBy: copies.map(({ site }) => site),
-    }),
+    ([id, copies]) => {
+      const { motion, last } = copies[0]!
+      const consents = copies.flatMap((one) => one.consents ?? [])
+      return {
+        id,
+        motion,
+        votes: [...new Set(consents.map(({ site }) => site))].sort(compareBytes),
+        votesUnrecorded: unrecordedVotes({ motion, consents }, last),
+        signers: [...new Set(copies.flatMap(({ votes }) => votes.map(({ site }) => site)))],
+        adoptedBy: copies.map(({ site }) => site),
+      }
+    },
   ).sort(({ motion: a }, { motion: b }) => a.term - b.term || a.version - b.version)
 }
 
-export function decisionText({ id, motion, signers }: DecisionReport): string {
+export function decisionText({ id, motion, votes, votesUnrecorded }: DecisionReport): string {
   const listed = (sites: readonly string[]): string => sites.join(', ') || 'none'
+  const voted =
+    votes.length > 0
+      ? `voted for by ${votesText(votes, votesUnrecorded)}`
+      : 'whose votes were not recorded'
   return (
-    `${isRecovery(motion) ? 'recovery' : 'decision'} ${shortId(id)}, signed by ${listed(signers)}: ` +
+    `${isRecovery(motion) ? 'recovery' : 'decision'} ${shortId(id)}, ${voted}: ` +
     `governors ${listed(governorsOf(motion))} (threshold ${motion.threshold}); witnesses ` +
     `${listed(motion.witnesses)}; authorities ${listed(motion.authorities)}; expelled ` +
     listed(motion.expelled.map(({ site }) => site))
   )
+}
+
+/** [GOVERN-11] Released versions export no head, so its absence is not a violation. */
+export function omissionNotes(sites: readonly SiteName[]): string[] {
+  if (sites.length === 0) return []
+  return [
+    `decisions may be missing for ${sites.join(', ')}: the file \`${decisionsHeadName}\` is absent or ` +
+      'outdated; ask for a new export, unless the site runs 0.5.0 or older',
+  ]
 }
 
 /** These are not violations: a site may lag behind, decline a recovery, or make an exception. */

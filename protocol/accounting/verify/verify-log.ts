@@ -18,12 +18,12 @@ import {
   type LogSummary,
   type Replay,
 } from '../../rules/audit/replay.ts'
-import { decisionsBytesMax, decisionsName, readDecisions } from '../../rules/ledger/decisions.ts'
 import { checkNow } from '../../rules/ledger/entry.ts'
 import { logOrigin, parseStatement } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
 import { bundlesOf, type Bundle } from './bundles.ts'
 import { creditedHold, creditNoteFindings } from './credit-notes.ts'
+import { openDecisions } from './governance.ts'
 import type { LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
 import { findStart } from './pruned-log.ts'
@@ -38,6 +38,8 @@ export interface LogResult {
   readonly findingsMore: number
   /** Undefined if the first entries are not a valid start of a log. */
   readonly summary: LogSummary | undefined
+  /** The site has not signed which decisions it had at this checkpoint. */
+  readonly mayOmitDecisions?: boolean
 }
 
 /** Storage for the records of a replay. */
@@ -98,10 +100,7 @@ export async function verifyLog(
     }
     options.signatures.learn(start.book)
   }
-  const file = await files.read(decisionsName, decisionsBytesMax)
-  const parsed = readDecisions(Buffer.from(file ?? []).toString('utf8'))
-  if (!parsed.ok) fault('I14', undefined, `invalid decisions: ${parsed.refusal.detail}`)
-  const decisions = parsed.ok ? parsed.value : []
+  const decisions = await openDecisions(files, (detail) => fault('I14', undefined, detail))
   const spill = options.openSpill?.()
   try {
     let entry: ReadEntry | undefined
@@ -112,7 +111,7 @@ export async function verifyLog(
       (sealed, verifier) => (entry?.check ?? checkNow)(sealed, verifier),
       {
         onNode: (node) => tiles.node(node),
-        decisions,
+        decisions: decisions.ballots,
         ...(spill && { recordsOf: spill.recordsOf.bind(spill) }),
         ...(options.documents && { documents: options.documents }),
         ...(start.kind === 'snapshot' && { from: start.book }),
@@ -137,15 +136,12 @@ export async function verifyLog(
     await compareTiles({ end: true })
     const summary = replay.summary()
     checkHead(head, replay, summary, fault)
-    if (summary && summary.decisions.length < decisions.length) {
-      const number = summary.decisions.length + 1
-      fault('I14', undefined, `decision ${number} is invalid or lacks the required votes`)
-    }
+    const mayOmitDecisions = !!summary && decisions.check(summary) === 'unproven'
     if (summary && holds.size > 0 && findings.length === 0) {
       const search = { holds, terms: spill?.recordsOf('terms', () => true), signal: options.signal }
       for await (const finding of creditNoteFindings(files, summary, search)) found(finding)
     }
-    return { files, head, findings, findingsMore: more, summary }
+    return { files, head, findings, findingsMore: more, summary, mayOmitDecisions }
   } finally {
     spill?.close()
   }

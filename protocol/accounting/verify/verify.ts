@@ -10,7 +10,12 @@ import { crossCheck, lookupsFor, reportPairs, type PairReport } from '../../rule
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import { witnessVerifiersOf } from '../../rules/ledger/keys.ts'
 import type { GrantRecord, HoldRecord } from '../../rules/ledger/tables.ts'
-import { governanceNotes, reportDecisions, type DecisionReport } from './governance.ts'
+import {
+  governanceNotes,
+  omissionNotes,
+  reportDecisions,
+  type DecisionReport,
+} from './governance.ts'
 import { checkKnownHeads } from './known-heads.ts'
 import type { LogFiles } from './log-files.ts'
 import { readHead, type LogHead } from './log-head.ts'
@@ -168,6 +173,7 @@ export async function verifyLogs(
       ...notesOn(summaries),
       ...cosignatureNotes(results, summaries),
       ...heads.notes,
+      ...omissionNotes(newest.filter((one) => one.mayOmitDecisions).map(({ head }) => head.site)),
       ...governanceNotes(summaries),
     ],
   }

@@ -27,6 +27,7 @@ import { offersInterruptible, preemptibleCores } from '../host/preemptible.ts'
 import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
 import { isDraining } from '../host/refusals.ts'
 import { offeredUnits } from '../host/routing/units.ts'
+import { isCutOff } from '../ledger/credit-limits.ts'
 import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
 import { prefetchModules } from '../links/module-lists.ts'
 import { isQuarantined } from '../links/quarantine.ts'
@@ -387,8 +388,11 @@ export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): void {
     return count(turn, `offer_${reason}`)
   }
   const isSecondhand = offer.site !== turn.self.site && !turn.view.get('links', offer.site)
-  turn.view.put('offers', offer.site, isSecondhand ? { ...cached, isSecondhand } : cached)
-  prefetchModules(turn, offer.site)
+  // Other members may still relay the offers of a site whose capacity this one cannot use.
+  if (!isCutOff(turn.view, offer.site)) {
+    turn.view.put('offers', offer.site, isSecondhand ? { ...cached, isSecondhand } : cached)
+    prefetchModules(turn, offer.site)
+  }
   noteVersion(turn, offer)
   const moved = !known || known.offer.addresses.join() !== offer.addresses.join()
   if (moved && offer.site !== turn.self.site) rememberAddresses(turn, offer)

@@ -21,7 +21,7 @@ import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
 import { isBuyerOnly, offerResources, pricesOf } from '../../rules/market/offer.ts'
-import { isRetired } from '../ledger/credit-limits.ts'
+import { isCutOff, remainingPeers } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
@@ -105,7 +105,7 @@ function nearestMiss(
 ): (Pick<Miss, 'cause'> & { readonly obstacle: Obstacle }) | undefined {
   const { view, self, now } = turn
   const avoid: readonly string[] = (job && view.get('jobOrders', job.id)?.avoid) ?? []
-  const members = new Set<string>([self.site, ...[...view.entries('members')].map(([one]) => one)])
+  const members = new Set<string>([self.site, ...remainingPeers(view, self.site)])
   const placed = [...members].filter(
     (site) => isAllowed(turn, document, site) && !avoid.includes(site),
   )
@@ -155,7 +155,7 @@ function nearestMiss(
 
 /** [JOB-17] Returns why the job can never run, if all the sites that it names are retired. */
 export function whyRetired({ view }: Turn, { sites }: ConstrainedJob): string | undefined {
-  if (sites.length === 0 || !sites.every((site) => isRetired(view, site))) return undefined
+  if (sites.length === 0 || !sites.every((site) => isCutOff(view, site))) return undefined
   const which = `${sites.join(', ')}, which ${sites.length === 1 ? 'has' : 'have'} been retired`
   return clip(`the job can run only at ${which} from the federation; change --sites`, 500)
 }
@@ -193,7 +193,7 @@ function leastCapAbove(turn: Turn, document: ConstrainedJob, limit: bigint): big
     ? undefined
     : compiled(document.requirements)
   let least: bigint | undefined
-  for (const site of new Set([self.site, ...[...view.entries('members')].map(([one]) => one)])) {
+  for (const site of [self.site, ...remainingPeers(view, self.site)]) {
     if (!isAllowed(turn, document, site) || !runsJobs(turn, site)) continue
     const cached = view.get('offers', site)
     if (!cached || cached.expiresEpochMs <= now || cached.offer.cores_total === 0) return undefined

@@ -33,6 +33,16 @@ export function isCutOff(view: Reader, site: SiteName): boolean {
   return isRetired(view, site) || view.get('arrivals', site)?.state === 'excluded'
 }
 
+/** Returns the other members, except those that are retired, expelled or excluded. */
+export function remainingPeers(
+  view: Pick<Turn['view'], 'get' | 'entries'>,
+  self: SiteName,
+): SiteName[] {
+  return Array.from(view.entries('members'), ([site]) => site as SiteName).filter(
+    (site) => site !== self && !isCutOff(view, site),
+  )
+}
+
 /** Returns whether the site is under a sanction that extends to the sites that it admits. */
 export function isDistrusted(view: Reader, site: SiteName): boolean {
   const sanction = view.get('blocked', site) ?? view.get('ledgerFrozen', site)

@@ -35,6 +35,7 @@ export function retire(turn: Turn, { site, forgive }: RequestOf<'retire'>): Oper
   if (unknown) return unknown
   if (isQuarantined(turn)) return conflict(notReadyMessages.quarantine)
   view.remove('links', site)
+  view.remove('offers', site)
   const closed = closeAccount(turn, { site, forgive })
   if (!closed.ok) return closed
   view.put('departed', site, { ...view.get('departed', site)!, kind: 'retired' })

@@ -14,7 +14,7 @@ import {
 } from '../../base/ids.ts'
 import { emptyFrontier, root } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
-import { decisionsOf, excludedBy, replayDecisions } from '../ledger/decisions.ts'
+import { decisionsOf, excludedBy, replayConsents, replayDecisions } from '../ledger/decisions.ts'
 import { logFederation, logPlaced, type SignatureCheck } from '../ledger/entry.ts'
 import type { Ballot } from '../ledger/motion.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../ledger/refusal.ts'
@@ -233,6 +233,7 @@ export function openReplay(
     },
     summary() {
       adoptDecisions()
+      replayConsents(view, options.decisions ?? [])
       return summarize(view, self, { ...seen.summary(), opened, from })
     },
   }

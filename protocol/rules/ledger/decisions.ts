@@ -2,22 +2,26 @@
 // the offline audit use the same functions. Invariant: nothing here changes the log or its book.
 
 import { decode, encode, malformed, type Malformed } from '../../base/encoding.ts'
-import type { SiteName } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { shaped, unshape } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
 import { erasOf } from './keys.ts'
 import {
+  ballotNotesMax,
   ballotShape,
   governorsOf,
   isRecovery,
   motionId,
+  readConsent,
   readVote,
   whyInvalid,
   type Ballot,
+  type Consent,
   type Motion,
   type Vote,
+  type VotingKeys,
 } from './motion.ts'
 import { councilOf, entryKey, openHead, type Decision, type LedgerTables } from './tables.ts'
 
@@ -34,8 +38,15 @@ export interface Electorate {
 
 /** [GOVERN-2] Returns who decides on a motion, or undefined if it cannot be the next decision. */
 export function electorateOf(view: Ledger, motion: Motion): Electorate | undefined {
+  return electorateAfter(view, councilOf(view), motion)
+}
+
+function electorateAfter(
+  view: Ledger,
+  last: Decision | undefined,
+  motion: Motion,
+): Electorate | undefined {
   const { federation, founder } = openHead(view)
-  const last = councilOf(view)
   if (motion.fed !== federation) return undefined
   if (isRecovery(motion)) {
     const term = last?.motion.term ?? 0
@@ -52,9 +63,57 @@ export function electorateOf(view: Ledger, motion: Motion): Electorate | undefin
 /** [GOVERN-3] Returns the authentic votes of a ballot that count at this site. */
 export function validVotes(view: Ledger, { motion, votes }: Ballot): Vote[] {
   const id = motionId(motion)
-  const voters = electorateOf(view, motion)?.voters ?? []
-  const { governors } = (motion.after !== '' && councilOf(view)?.motion) || motion
-  const erasFor = (site: SiteName): ReturnType<typeof erasOf> => {
+  const keys = votingKeys(view, councilOf(view), motion)
+  return votes.flatMap((note) => readVote(note, keys) ?? []).filter((one) => one.motion === id)
+}
+
+/**
+ * [GOVERN-10] Returns `known` and the authentic consents of a ballot, one per site.
+ *
+ * @param last the decision that the motion follows
+ */
+export function mergeConsents(
+  view: Ledger,
+  last: Decision | undefined,
+  { motion, votes }: Ballot,
+  known: readonly Consent[] = [],
+): Consent[] {
+  const [id, keys] = [motionId(motion), votingKeys(view, last, motion)]
+  const bySite = new Map(known.map((one) => [one.site, one]))
+  for (const note of votes) {
+    const consent = readConsent(note, (site) => (bySite.has(site) ? [] : keys(site)))
+    if (consent?.motion === id) bySite.set(consent.site, consent)
+  }
+  return [...bySite.values()].sort((a, b) => compareBytes(a.site, b.site))
+}
+
+/** Adds the authentic consents among `votes` to an adopted decision. */
+export function recordConsents(view: Ledger, decision: Decision, { votes }: Ballot): void {
+  const { index, motion, consents: known = [] } = decision
+  const consents = mergeConsents(view, precedingDecision(view, decision), { motion, votes }, known)
+  if (consents.length === known.length) return
+  view.put('decisions', entryKey(index), { ...decision, consents })
+  if (councilOf(view)?.index === index) view.put('council', 'federation', { ...decision, consents })
+}
+
+export function precedingDecision(view: Ledger, { index }: Decision): Decision | undefined {
+  return index === 0 ? undefined : view.get('decisions', entryKey(index - 1))
+}
+
+/** Returns how many of the votes that a decision needed are not among its consents. */
+export function unrecordedVotes(
+  { motion, consents = [] }: Pick<Decision, 'motion' | 'consents'>,
+  last: Pick<Decision, 'motion'> | undefined,
+): number {
+  const voted = new Set(consents.map(({ site }) => site))
+  if (isRecovery(motion)) return governorsOf(motion).filter((site) => !voted.has(site)).length
+  return Math.max(0, (last?.motion.threshold ?? 1) - voted.size)
+}
+
+function votingKeys(view: Ledger, last: Decision | undefined, motion: Motion): VotingKeys {
+  const voters = electorateAfter(view, last, motion)?.voters ?? []
+  const { governors } = (motion.after !== '' && last?.motion) || motion
+  return (site) => {
     const counts = voters.includes(site) || (isRecovery(motion) && site === openHead(view).site)
     const member = counts && view.get('ledgerMembers', site)
     const eras = member ? erasOf(member) : []
@@ -62,7 +121,6 @@ export function validVotes(view: Ledger, { motion, votes }: Ballot): Vote[] {
     const oldest = eras.findIndex(({ keys }) => keys.statement === key)
     return oldest < 0 ? eras : eras.slice(0, oldest + 1)
   }
-  return votes.flatMap((note) => readVote(note, erasFor) ?? []).filter((one) => one.motion === id)
 }
 
 /** Returns the votes of the highest round in which enough voters took `step` on one motion. */
@@ -81,19 +139,24 @@ export function quorumIn(
 }
 
 /** [GOVERN-2] Adopts a valid motion if its verified votes suffice. Returns whether it did. */
-export function adoptMotion(view: Ledger, motion: Motion, votes: readonly Vote[]): boolean {
+export function adoptMotion(
+  view: Ledger,
+  motion: Motion,
+  votes: readonly Vote[],
+  consents: readonly Consent[] = [],
+): boolean {
   const electorate = electorateOf(view, motion)
   const proof = electorate && quorumIn(votes, 'commit', electorate)
   if (!proof) return false
   const isOwn = ({ site, step }: Vote): boolean => site === openHead(view).site && step === 'commit'
   if (isRecovery(motion) && !proof.some(isOwn)) {
-    const consent = votes.find(isOwn)
-    if (!consent) return false
-    proof.push(consent)
+    const own = votes.find(isOwn)
+    if (!own) return false
+    proof.push(own)
   }
   // Nothing below can fail.
   const index = (councilOf(view)?.index ?? -1) + 1
-  const decision = { id: motionId(motion), index, motion, votes: proof }
+  const decision = { id: motionId(motion), index, motion, votes: proof, consents }
   view.put('decisions', entryKey(index), decision)
   view.put('council', 'federation', decision)
   noteGrantors(view, motion)
@@ -121,13 +184,22 @@ export function replayDecisions(view: Ledger, ballots: readonly Ballot[]): numbe
   return count
 }
 
+/** Adds the consents of an export to the replayed decisions, once all keys are known. */
+export function replayConsents(view: Ledger, ballots: readonly Ballot[]): void {
+  for (const decision of decisionsOf(view)) {
+    const ballot = ballots[decision.index]
+    if (ballot) recordConsents(view, decision, ballot)
+  }
+}
+
 /** Returns the adopted decisions, oldest first. */
 export function decisionsOf(view: Pick<Ledger, 'entries'>): Decision[] {
   return Array.from(view.entries('decisions'), ([, one]) => one).sort((a, b) => a.index - b.index)
 }
 
-export function ballotOf({ motion, votes }: Pick<Decision, 'motion' | 'votes'>): Ballot {
-  return { motion, votes: votes.map(({ note }) => note) }
+/** 0.5.0 ignores the consents as invalid votes. Only an open ballot can exceed the limit. */
+export function ballotOf({ motion, votes, consents = [] }: Omit<Decision, 'id' | 'index'>): Ballot {
+  return { motion, votes: [...votes, ...consents].slice(0, ballotNotesMax).map(({ note }) => note) }
 }
 
 /** Formats the `decisions` file: one line of canonical JSON per decision. */
@@ -166,7 +238,7 @@ export function excludedBy(view: Ledger, { expelled }: Pick<Motion, 'expelled'>)
 
 /** [GOVERN-4] Returns whether a decision honors the grant at this position. */
 export function honorsGrant(
-  { authorities, former }: Motion,
+  { authorities, former }: Pick<Motion, 'authorities' | 'former'>,
   { from, e, n }: { readonly from: SiteName; readonly e: number; readonly n: number },
 ): boolean {
   return (

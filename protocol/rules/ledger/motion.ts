@@ -17,6 +17,7 @@ import {
   siteName,
   text,
   unshape,
+  type Shape,
   type Shaped,
 } from '../../base/shape.ts'
 import { statementSignerName, witnessesMax, type SiteKeys } from './statement.ts'
@@ -24,6 +25,7 @@ import { statementSignerName, witnessesMax, type SiteKeys } from './statement.ts
 export const governorsMax = 15
 const motionBytesMax = 256 * 1024
 const voteBytesMax = 512
+export const ballotNotesMax = 3 * governorsMax
 
 const tally = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 
@@ -49,10 +51,10 @@ export const motionShape = record({
 })
 export type Motion = Shaped<typeof motionShape>
 
-/** A motion with signed votes. A decision is a ballot whose votes adopt the motion. */
+/** A motion with signed votes and consents. A decision is a ballot whose votes adopt the motion. */
 export const ballotShape = record({
   motion: motionShape,
-  votes: list(text({ bytesMax: voteBytesMax }), { max: 3 * governorsMax }),
+  votes: list(text({ bytesMax: voteBytesMax }), { max: ballotNotesMax }),
 })
 export type Ballot = Shaped<typeof ballotShape>
 
@@ -62,7 +64,12 @@ const voteShape = record({
   round: tally,
   step: oneOf('support', 'commit'),
 })
+/** A step of the agreement, which a daemon also takes without its administrator [GOVERN-6]. */
 export type Vote = Shaped<typeof voteShape> & { readonly note: string }
+
+const consentShape = record({ motion: hash(), site: siteName() })
+/** [GOVERN-10] An administrator's vote. A daemon never signs one by itself. */
+export type Consent = Shaped<typeof consentShape> & { readonly note: string }
 
 export function motionText(motion: Motion): string {
   return sealedText('motion', unshape(motion))
@@ -81,7 +88,7 @@ export function isRecovery({ term, after }: Motion): boolean {
   return term > 0 && after === ''
 }
 
-export function governorsOf({ governors }: Motion): SiteName[] {
+export function governorsOf({ governors }: Pick<Motion, 'governors'>): SiteName[] {
   return governors.map(({ site }) => site)
 }
 
@@ -120,14 +127,32 @@ export function sealVote(fields: Omit<Vote, 'note'>, signer: Signer): Vote {
   return { ...fields, note: seal('vote', unshape(fields), signer).note }
 }
 
-/** Parses a vote and verifies it with one of the keys that `erasOf` returns for its site. */
-export function readVote(
+export function sealConsent(fields: Omit<Consent, 'note'>, signer: Signer): Consent {
+  return { ...fields, note: seal('consent', unshape(fields), signer).note }
+}
+
+/** Returns the keys with which a site may sign. */
+export type VotingKeys = (
+  site: SiteName,
+) => readonly { readonly epoch: number; readonly keys: SiteKeys }[]
+
+export function readVote(note: string, erasOf: VotingKeys): Vote | undefined {
+  return readSigned(note, { kind: 'vote', shape: voteShape }, erasOf)
+}
+
+export function readConsent(note: string, erasOf: VotingKeys): Consent | undefined {
+  return readSigned(note, { kind: 'consent', shape: consentShape }, erasOf)
+}
+
+/** Parses a note, and verifies it with one of the keys of the site that it names. */
+function readSigned<T extends { readonly site: SiteName }>(
   note: string,
-  erasOf: (site: SiteName) => readonly { readonly epoch: number; readonly keys: SiteKeys }[],
-): Vote | undefined {
+  { kind, shape }: { readonly kind: string; readonly shape: Shape<T> },
+  erasOf: VotingKeys,
+): (T & { readonly note: string }) | undefined {
   const sealed = parseSealed(note, { bytesMax: voteBytesMax })
-  if (!sealed.ok || sealed.value.kind !== 'vote') return undefined
-  const vote = shaped(voteShape, sealed.value.body)
+  if (!sealed.ok || sealed.value.kind !== kind) return undefined
+  const vote = shaped(shape, sealed.value.body)
   if (!vote.ok) return undefined
   const isSigned = erasOf(vote.value.site).some(({ epoch, keys }) =>
     verifySealed(sealed.value, {

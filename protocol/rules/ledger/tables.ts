@@ -15,7 +15,7 @@ import {
 import { append, root, type Frontier } from '../../base/merkle.ts'
 import type { View } from '../../base/tables.ts'
 import { microcredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
-import type { Motion, Vote } from './motion.ts'
+import type { Consent, Motion, Vote } from './motion.ts'
 import {
   logOrigin,
   type ContractOffer,
@@ -225,6 +225,8 @@ export interface Decision {
   readonly index: number
   readonly motion: Motion
   readonly votes: readonly Vote[]
+  /** The administrators' votes. 0.5.0 neither writes nor reads them. */
+  readonly consents?: readonly Consent[]
 }
 
 /** The amounts that `debtor` owes or has reserved at `creditor`. They are never negative. */

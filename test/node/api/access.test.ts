@@ -200,7 +200,7 @@ sweoA -ura -  GET /v1/billing
 ----A ---a -  POST /v1/guests/unblock
 ----A ---- -  POST /v1/federation/retire
 ----A ---- -  POST /v1/federation/motions
-----A ---- -  POST /v1/federation/vote
+----A ---a -  POST /v1/federation/vote
 ----A ---- -  POST /v1/federation/approve
 ----A ---- -  POST /v1/federation/reinstate
 -we-A -u-a -  GET /v1/projects/homes

@@ -272,6 +272,7 @@ test "$GRIDNODE_TASK_ID" != 7 || { echo 'no such file: data/7.csv' >&2; exit 3; 
       reports: 'reports?by=user,job',
       me: 'me',
       federation: 'federation',
+      governance: 'federation/governance',
       members: 'federation/members',
       invite: 'federation/members',
       accounts: 'accounts',

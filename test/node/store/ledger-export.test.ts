@@ -89,7 +89,7 @@ t('entries survive a restart, and their export verifies', async (ctx) => {
   assert.equal(files, [1, 2, 3, 4, 5, 6])
   assert.equal(
     readdirSync(target).toSorted((a, b) => (a < b ? -1 : 1)),
-    ['checkpoint', 'tile'],
+    ['checkpoint', 'decided', 'tile'],
   )
   const report = await verifyLogs([directoryFiles(target)])
   assert.equal(report.findings, [])

@@ -63,7 +63,7 @@ export function policyDifferences(federation: Federation): string[] {
   const expected = JSON.stringify([governors, witnesses, quorum, authorities, expelled])
   const decisions = new Set<string | undefined>()
   return running(federation).flatMap((machine) => {
-    const { id, motion } = viewOf(machine).get('council', 'federation') ?? {}
+    const { id, motion, consents } = viewOf(machine).get('council', 'federation') ?? {}
     const policy = motion ?? viewOf(machine).get('ledgerPolicy', 'federation')
     const found = JSON.stringify([
       motion?.governors.map(({ site }) => site) ?? [],
@@ -72,6 +72,7 @@ export function policyDifferences(federation: Federation): string[] {
       policy?.authorities,
       motion?.expelled.map(({ site }) => site) ?? [],
     ])
+    if (consents?.length === 0) return [`${siteOf(machine)} does not know who voted for ${id}`]
     const agrees = found === expected && decisions.add(id).size === 1
     return agrees
       ? []

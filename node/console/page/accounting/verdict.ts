@@ -10,8 +10,8 @@ export interface Verdict {
 }
 
 /**
- * Returns the sites whose ledgers are not in the report: those of `members`, the federation's known
- * sites, and those that trade in the checked ledgers.
+ * Returns the sites whose ledgers are not in the report: those of `members`, the federation's current
+ * sites, or if these are unknown, those that trade in the checked ledgers.
  */
 export function uncheckedSites(
   { logs, pairs }: VerifyReport,
@@ -19,7 +19,7 @@ export function uncheckedSites(
 ): string[] {
   const checked = new Set<string>(logs.map(({ site }) => site))
   const traders = pairs.flatMap(({ debtor, creditor }) => [debtor, creditor])
-  return [...new Set([...members, ...traders])].filter((site) => !checked.has(site))
+  return [...new Set(members.length > 0 ? members : traders)].filter((site) => !checked.has(site))
 }
 
 export function verdictOf(report: VerifyReport, members: readonly string[]): Verdict {

@@ -2,6 +2,7 @@
 // also states where the page came from, because a daemon serves it.
 
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { decisionText } from '../../../../protocol/accounting/verify/governance.ts'
 import { verifyLive } from '../../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import {
@@ -87,7 +88,10 @@ export function Verify(): Rendered {
   const checkSites = (): void =>
     run(async (verify) => {
       const { site, pairs } = await call('GET /v1/ledger')
-      setMembers(pairs.map((pair) => pair.site))
+      const { expelled = [], excluded = [] } =
+        (await call('GET /v1/federation')).governance?.decision ?? {}
+      const gone = new Set([...expelled.map((one) => one.site), ...excluded])
+      setMembers([site, ...pairs.map((pair) => pair.site).filter((other) => !gone.has(other))])
       const reachable = await Promise.all(
         pairs.map(async ({ site: other }) => ((await isReachable(other)) ? [other] : [])),
       )
@@ -260,6 +264,7 @@ function Result({
   const causes = firstCauses(report)
   const notes = [
     ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
+    ...report.decisions.map(decisionText),
     ...report.notes,
   ]
   const rows: readonly LedgerRow[] = [

@@ -34,6 +34,7 @@ export function Members({ who }: { who: SessionResponse }): Rendered {
   const versions = new Map(offers?.map((offer) => [offer.site, versionOf(offer)]))
   const own = offers?.find((offer) => offer.own)
   const rows = peers
+    .filter(({ closed }) => !closed)
     .toSorted((a, b) => (a.site < b.site ? -1 : 1))
     .map((peer): MemberRow => ({
       ...peer,

@@ -122,6 +122,13 @@ const routes: readonly Route[] = [
     show: later('Federation', () => import('../sites/federation-page.tsx')),
   },
   {
+    path: 'federation/governance',
+    title: 'Governance',
+    section: 'Sites',
+    for: 'auditor',
+    show: later('Governance', () => import('../sites/governance-page.tsx')),
+  },
+  {
     path: 'federation/members',
     title: 'Members and invitations',
     section: 'Sites',

@@ -121,9 +121,16 @@ function Health({ health: { state, findings } }: { health: HealthResponse }): Re
       title={title || 'This site is healthy'}
       role="status"
       actions={
-        <LinkButton small href={linkTo('site')}>
-          View health
-        </LinkButton>
+        <>
+          {findings.some(({ check }) => check === 'motions') && (
+            <LinkButton small href={linkTo('federation/governance')}>
+              View motions
+            </LinkButton>
+          )}
+          <LinkButton small href={linkTo('site')}>
+            View health
+          </LinkButton>
+        </>
       }
     >
       {problems.slice(0, problemsShown).map(({ check, text }) => (

@@ -100,6 +100,7 @@ const pagesOfCommands = new Map([
   ['admin invite list', 'Sites > Members and invitations'],
   ['billing ledger entries', 'Audit > Ledger'],
   ['billing ledger open', 'Billing'],
+  ['sites federation', 'Sites > Governance'],
   ['sites peers', 'Sites'],
   ['status', 'Jobs'],
 ])

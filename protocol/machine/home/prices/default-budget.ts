@@ -37,6 +37,7 @@ import {
   rowsAtAnyTime,
   type PriceList,
 } from '../../../rules/market/prices.ts'
+import { remainingPeers } from '../../ledger/credit-limits.ts'
 import { isFrozen } from '../../ledger/evidence.ts'
 import { mayBeReachable } from '../../links/reach.ts'
 import { priceListOf } from '../../model/configured-prices.ts'
@@ -114,7 +115,7 @@ function capsElsewhere(reader: Reader, document: JobDocument): bigint[] {
       highestCap(reader, document, pricesOf(offer), undefined, offer.units),
     )
   // Offers are not persisted. Until they arrive after startup, local prices serve as the estimate.
-  const isFederated = [...view.entries('members')].some(([site]) => site !== self.site)
+  const isFederated = remainingPeers(view, self.site).length > 0
   return isFederated ? [capAtOwnPrices(reader, document)] : []
 }
 

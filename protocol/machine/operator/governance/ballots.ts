@@ -8,7 +8,10 @@ import {
   ballotOf,
   decisionsOf,
   electorateOf,
+  precedingDecision,
   quorumIn,
+  recordConsents,
+  unrecordedVotes,
   validVotes,
 } from '../../../rules/ledger/decisions.ts'
 import {
@@ -24,7 +27,7 @@ import { councilOf, type Decision } from '../../../rules/ledger/tables.ts'
 import { isNear, reach } from '../../links/reach.ts'
 import type { MessageOf } from '../../model/messages.ts'
 import { count, send, type Turn } from '../../model/turn.ts'
-import { addVotes, continueVoting, openBallots, voteFor } from './voting.ts'
+import { addVotes, continueVoting, followRecovery, openBallots } from './voting.ts'
 
 type View = Turn['view']
 type Position = Pick<MessageOf<'summary'>, 'decision' | 'votes'>
@@ -34,6 +37,8 @@ const termBytesMax = 3 * 1024 * 1024
 const proofBytesMax = 9 * 1024
 /** Keeps a recovery from using up the term numbers. */
 const termsAheadMax = 1_000
+/** Limits the signatures that one message makes this site verify. */
+const completedMax = 8
 
 /** Returns the governance fields of a summary. Each is absent if there is nothing to compare. */
 export function positionOf(view: View): Position {
@@ -115,10 +120,19 @@ export function onBallots(turn: Turn, from: SiteName, message: MessageOf<'ballot
     const isComplete = decided.every(
       (ballot) => known.has(motionId(ballot.motion)) || takeDecision(turn, from, ballot),
     )
+    for (const ballot of decided.slice(-completedMax)) completeDecision(view, ballot)
     if (open) takeVotes(turn, open)
     else if (isComplete && sponsor !== undefined) view.remove('joining', 'own')
     continueVoting(turn)
   })
+}
+
+/** [GOVERN-10] A decision may have arrived first through 0.5.0, which drops the consents. */
+function completeDecision(view: View, ballot: Ballot): void {
+  const id = motionId(ballot.motion)
+  const decision = decisionsOf(view).find((one) => one.id === id)
+  if (decision && unrecordedVotes(decision, precedingDecision(view, decision)) > 0)
+    recordConsents(view, decision, ballot)
 }
 
 /** Returns whether this site has adopted the decision. */
@@ -130,7 +144,7 @@ function takeDecision(turn: Turn, from: SiteName, ballot: Ballot): boolean {
   const electorate = electorateOf(view, motion)
   if (electorate && isRecovery(motion) && awaitedSponsor(turn) === from) {
     const votes = view.get('ballots', id)?.votes ?? []
-    if (quorumIn(votes, 'commit', electorate)) voteFor(turn, motion)
+    if (quorumIn(votes, 'commit', electorate)) followRecovery(turn, motion)
   }
   if (councilOf(view)?.id === id) return true
   const isRival = ({ motion: own }: Decision): boolean =>
@@ -148,7 +162,7 @@ function takeVotes(turn: Turn, ballot: Ballot): void {
   if (whyUnacceptable(view, motion) !== undefined) return count(turn, 'ballots_refused')
   const known = new Set(view.get('ballots', motionId(motion))?.votes.map(({ note }) => note))
   const votes = ballot.votes.filter((note) => !known.has(note))
-  addVotes(turn, motion, validVotes(view, { motion, votes }))
+  addVotes(turn, motion, validVotes(view, { motion, votes }), votes)
 }
 
 /** Returns why a motion is invalid or exceeds a limit. */

@@ -105,6 +105,7 @@ export function closeExpelled(turn: Turn): void {
     const site = name as SiteName
     if (isCutOff(view, site)) {
       view.remove('links', site)
+      view.remove('offers', site)
       if (whyNoPublicStatements(turn) || isWritingSnapshot(turn)) continue
       closeAccount(turn, { site, forgive: false })
     }

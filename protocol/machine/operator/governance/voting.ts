@@ -5,12 +5,18 @@
 // has not supported in a later round. Once it knows a quorum of support, it supports only the motion
 // of the latest such quorum. Two competing motions therefore cannot both be adopted.
 
-import { compareBytes, type Hash } from '../../../base/ids.ts'
-import { adoptMotion, electorateOf, quorumIn } from '../../../rules/ledger/decisions.ts'
+import { compareBytes, type Hash, type SiteName } from '../../../base/ids.ts'
+import {
+  adoptMotion,
+  electorateOf,
+  mergeConsents,
+  quorumIn,
+} from '../../../rules/ledger/decisions.ts'
 import {
   governorsOf,
   isRecovery,
   motionId,
+  sealConsent,
   sealVote,
   type Motion,
   type Vote,
@@ -34,12 +40,19 @@ export function openBallots(view: Pick<View, 'entries'>): OpenBallot[] {
   )
 }
 
-/** Stores verified votes on a valid motion, and adopts it if they suffice. */
-export function addVotes(turn: Turn, motion: Motion, added: readonly Vote[]): void {
+/** Stores verified votes on a valid motion and the consents among `notes`, and adopts it if they suffice. */
+export function addVotes(
+  turn: Turn,
+  motion: Motion,
+  added: readonly Vote[],
+  notes: readonly string[],
+): void {
   const { view } = turn
   const id = motionId(motion)
-  const votes = [...(view.get('ballots', id)?.votes ?? [])]
-  const known = votes.length
+  const ballot = view.get('ballots', id)
+  const votes = [...(ballot?.votes ?? [])]
+  const known = votes.length + (ballot?.consents?.length ?? 0)
+  const consents = mergeConsents(view, councilOf(view), { motion, votes: notes }, ballot?.consents)
   for (const vote of added) {
     const isSame = ({ site, round, step }: Vote): boolean =>
       site === vote.site && round === vote.round && step === vote.step
@@ -47,20 +60,38 @@ export function addVotes(turn: Turn, motion: Motion, added: readonly Vote[]): vo
     const isUseful = motion.after !== '' || (vote.round === 0 && vote.step === 'commit')
     if (isUseful && !votes.some(isSame)) votes.push(vote)
   }
-  if (votes.length === known) return
+  if (votes.length + consents.length === known) return
   const before = councilOf(view)?.motion
-  if (adoptMotion(view, motion, votes)) {
+  if (adoptMotion(view, motion, votes, consents)) {
     count(turn, 'decisions_adopted')
     applyExpulsions(turn, { before, after: motion })
-  } else view.put('ballots', id, { id, motion, votes })
+  } else view.put('ballots', id, { id, motion, votes, consents })
   dropObsolete(turn)
 }
 
 /** Casts the operator's vote, which replaces an earlier one on a competing motion. */
 export function voteFor(turn: Turn, motion: Motion): void {
-  if (motion.after === '') return cast(turn, motion, 'commit', 0)
+  const { site, signer } = turn.self
+  const { note } = sealConsent({ motion: motionId(motion), site }, signer.statement)
+  if (motion.after === '')
+    return addVotes(turn, motion, [ownStep(turn, motion, 'commit', 0)], [note])
   support(turn, motion)
+  addVotes(turn, motion, [], [note])
   continueVoting(turn)
+}
+
+/** [GOVERN-8] Adopts the sponsor's recovery, for which this site's operator has not voted. */
+export function followRecovery(turn: Turn, motion: Motion): void {
+  cast(turn, motion, 'commit', 0)
+}
+
+/**
+ * Returns the sites whose operators have voted for an open motion. A daemon acts by itself only
+ * after a quorum, so until then every note counts, which includes the governors with 0.5.0.
+ */
+export function votersOf(view: View, { motion, votes, consents = [] }: OpenBallot): SiteName[] {
+  const notes = motion.after !== '' && latestQuorum(view) ? consents : votes
+  return [...new Set(notes.map(({ site }) => site))]
 }
 
 /** Returns the motion that a quorum has supported, which must be adopted before any other. */
@@ -98,9 +129,11 @@ function support(turn: Turn, motion: Motion): void {
 }
 
 function cast(turn: Turn, motion: Motion, step: Vote['step'], round: number): void {
-  const { site, signer } = turn.self
-  const vote = sealVote({ motion: motionId(motion), site, round, step }, signer.statement)
-  addVotes(turn, motion, [vote])
+  addVotes(turn, motion, [ownStep(turn, motion, step, round)], [])
+}
+
+function ownStep({ self }: Turn, motion: Motion, step: Vote['step'], round: number): Vote {
+  return sealVote({ motion: motionId(motion), site: self.site, round, step }, self.signer.statement)
 }
 
 /** Returns the governors' votes on the next decision, latest round first. */
@@ -142,8 +175,11 @@ export function dropObsolete({ view, self }: Turn): void {
   )
   for (const ballot of openBallots(view)) {
     const votes = ballot.votes.filter(({ note }) => retained.has(note))
+    // A consent is withdrawn with the site's last vote for the motion.
+    const { consents: given = [] } = ballot
+    const consents = given.filter(({ site }) => votes.some((one) => one.site === site))
     if (votes.length === 0) view.remove('ballots', ballot.id)
-    else if (votes.length < ballot.votes.length)
-      view.put('ballots', ballot.id, { ...ballot, votes })
+    else if (votes.length < ballot.votes.length || consents.length < given.length)
+      view.put('ballots', ballot.id, { ...ballot, votes, consents })
   }
 }

@@ -209,7 +209,10 @@ t('reports missing and truncated files', async (ctx) => {
     const without = new Map(files)
     without.delete(path)
     const report = await verifyFiles(without)
-    assert.equal(report.verdict, path === 'checkpoint' ? 'unusable' : 'broken')
+    assert.equal(
+      report.verdict,
+      path === 'checkpoint' ? 'unusable' : path === 'decided' ? 'holds' : 'broken',
+    )
     const cut = new Map(files).set(path, (files.get(path) as Uint8Array).subarray(0, -1))
     assert.equal((await verifyFiles(cut)).verdict, 'broken')
   }

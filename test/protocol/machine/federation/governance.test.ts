@@ -1,13 +1,19 @@
 // Tests governance between state machines: votes, recovery, new members and expulsion.
 
+import { governanceView } from '../../../../node/views/site/governance-view.ts'
 import { sha256 } from '../../../../protocol/base/crypto.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { isCutOff } from '../../../../protocol/machine/ledger/credit-limits.ts'
 import type { OperatorRequest } from '../../../../protocol/machine/model/operator-requests.ts'
 import type { PolicyChange } from '../../../../protocol/machine/model/relation-records.ts'
-import { decisionsOf } from '../../../../protocol/rules/ledger/decisions.ts'
+import { ballotOf, decisionsOf } from '../../../../protocol/rules/ledger/decisions.ts'
 import { creditLimit, issueStatement } from '../../../../protocol/rules/ledger/ledger.ts'
-import { motionId, sealVote, type Motion } from '../../../../protocol/rules/ledger/motion.ts'
+import {
+  motionId,
+  sealConsent,
+  sealVote,
+  type Motion,
+} from '../../../../protocol/rules/ledger/motion.ts'
 import { ledgerState } from '../../../../protocol/rules/ledger/snapshot.ts'
 import { councilOf, policyOf } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -37,6 +43,7 @@ type Four = [World, Site, Site, Site, Site]
 
 const names = (...sites: Site[]) => sites.map(({ name }) => name)
 const latest = (site: Site) => councilOf(view(site))?.id
+const shown = (site: Site) => governanceView(site.tables)
 const creditAt = (site: Site, debtor: Site) => creditLimit(view(site), site.name, debtor.name)
 
 function respond(world: World, site: Site, event: Parameters<typeof dispatch>[2]): string {
@@ -144,19 +151,23 @@ t('[GOVERN-6] competing motions, changed votes and lost messages never split or 
     const [world, a, b, c, d] = governed()
     leave(world, a)
     const sites = [b, c, d]
+    const cast = new Set<string>()
     for (let step = 0; step < 120; step++) {
       const [who = 0, what = 0, which = 0] = sha256(`${seed} ${step}`)
       const site = sites[who % 3]!
       if (what < 50) {
         const change = { witnesses: names(sites[which % 3]!) }
-        request(world, site, { verb: 'propose', change, recover: false })
+        const response = request(world, site, { verb: 'propose', change, recover: false })
+        cast.add(`${site.name} ${/^issued: motion (\w+)/.exec(response)?.[1]}`)
         continue
       }
       const [next] = site.out.splice(which % (site.out.length || 1), 1)
       if (next && what > 90) tell(world, site, world.sites.get(next.to)!, next.message)
     }
     const all = sites.flatMap((site) => decisionsOf(view(site)))
-    for (const { index, id } of all) {
+    for (const { index, id, consents = [] } of all.filter((one) => one.index > 0)) {
+      assert.ok(consents.length >= 2, `seed ${seed}`)
+      for (const { site } of consents) assert.ok(cast.has(`${site} ${id.slice(0, 16)}`))
       assert.equal(id, all.find((one) => one.index === index)?.id, `seed ${seed}`)
     }
     leave(world, d)
@@ -202,6 +213,7 @@ t(
     decide(world, [b, c], { governors: names(b, c), authorities: names(b) }, true)
     assert.match(grant(world, b, c), /^done/)
     const e = invite(world, c, 4)
+    assert.equal(shown(e).decision?.votes, names(b, c))
     decide(world, [b, c], { governors: names(e), authorities: names(e) })
     assert.match(grant(world, b, c), 'not authorized')
     const late = { kind: 'grant', to: '*', at: 0, ...grantTo(c) } as const
@@ -346,4 +358,45 @@ t('[DELIVER-8] a motion just after a restart gets the code on which the API retr
   assert.equal(answer.kind === 'refused' && answer.code, 'not_heard')
   pass(world, untilHeardMs)
   assert.match(request(world, b, asked), /^issued/)
+})
+
+t('[GOVERN-10] a decision keeps the votes of the administrators, except withdrawn ones', () => {
+  const [world, a, b, c, d] = governed()
+  decide(world, [d], { witnesses: names(a) })
+  decide(world, [d], { threshold: 2 })
+  decide(world, [b, c], { witnesses: names(a) })
+  for (const site of [a, b, c, d]) assert.equal(shown(site).decision?.votes, names(b, c))
+  decide(world, [b], { expel: d.name })
+  assert.equal(shown(c).motions[0]?.changes, [`expels ${d.name}`, `removes governor ${d.name}`])
+  assert.equal(
+    [a, b, c].map((site) => shown(site).motions[0]?.awaitsVote),
+    [false, false, true],
+  )
+  assert.ok(view(c).get('offers', d.name))
+  decide(world, [c], { expel: d.name })
+  for (const site of [a, b, c]) {
+    assert.equal(
+      [shown(site).decision?.votes, view(site).get('offers', d.name)],
+      [names(b, c), undefined],
+    )
+  }
+})
+
+t('[GOVERN-10] a decision that arrives without consents gains only the authentic ones', () => {
+  const [world, a, b, c, d] = governed()
+  const { id: first, motion: last } = councilOf(view(c))!
+  const motion = { ...last, after: first, version: 2 }
+  forge(world, [b, d], c, motion)
+  const votes = [
+    sealConsent({ motion: motionId(motion), site: a.name }, a.self.signer.statement),
+    sealConsent({ motion: motionId(motion), site: d.name }, b.self.signer.statement),
+    sealConsent({ motion: first, site: d.name }, d.self.signer.statement),
+    sealConsent({ motion: motionId(motion), site: b.name }, b.self.signer.statement),
+  ]
+  assert.equal([shown(c).decision?.votes, shown(c).decision?.votesUnrecorded], [[], 2])
+  tell(world, b, c, {
+    kind: 'ballots',
+    decided: [ballotOf({ motion, votes: [], consents: votes })],
+  })
+  assert.equal([shown(c).decision?.votes, shown(c).decision?.votesUnrecorded], [names(b), 1])
 })
