@@ -12,7 +12,7 @@ import { capitalized, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { Badge, Banner, Empty, Pending } from '../shared/status.tsx'
+import { Banner, Empty, Pending } from '../shared/status.tsx'
 
 const pollIntervalMs = 5_000
 
@@ -90,11 +90,7 @@ function MotionCard({
       title={capitalized(nameOf(motion))}
       subtitle={`Needs ${plural(needed, 'vote')} from ${listed(voters)}`}
       actions={
-        who.isAdmin && awaitsVote ? (
-          <Button onClick={() => ask(vote(motion))}>Vote…</Button>
-        ) : (
-          votes.includes(who.site) && <Badge tone="good">Voted</Badge>
-        )
+        who.isAdmin && awaitsVote && <Button onClick={() => ask(vote(motion))}>Vote…</Button>
       }
     >
       <Details
