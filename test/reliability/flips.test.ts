@@ -55,6 +55,9 @@ async function found(what: string, ...logs: readonly Files[]): Promise<void> {
   const report = await verifyLogs(logs.map((files, at) => memoryFiles(`log-${at}`, files)))
   const named = report.findings.length + report.unusable.length
   if (report.verdict !== 'holds' && named > 0) return
+  // Released versions do not write this file, so these two cases can only be noted.
+  if (what === 'decided removed' || what === 'an older decided')
+    return assert.match(report.notes.join(), 'decisions may be missing')
   assert.ok(false, `${what} was not noticed`)
 }
 
@@ -108,6 +111,7 @@ t('changes to random bytes of a multi-tile ledger are detected', async (ctx) => 
     names.map((name) => name.replace(/\.p\/\d+$/, '.p')),
     [
       'checkpoint',
+      'decided',
       'tile/0/000',
       'tile/0/001.p',
       'tile/1/000.p',
