@@ -47,6 +47,8 @@ export interface CentersPlan {
   readonly own: readonly OwnProgram[]
   /** The host too has a running job and a wide one that waits for it, from before the setup. */
   readonly hasBusyHost?: boolean
+  /** No administrator has set up gridnode. */
+  readonly withoutDaemons?: boolean
   /** The users of both centers, including ada and bob. */
   readonly users?: readonly string[]
   /** Further config keys of both daemons, with TOML values. */
@@ -101,6 +103,7 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
     ),
   ]
   if (missing.length > 0) ctx.skip(`the centers need ${missing.join(', ')}; see .ci/run`)
+  const hasDaemons = !plan.withoutDaemons
   const hasFilter = variant === 'normal' || variant === 'exchanged'
   const center = (id: CenterId, prefix: string, common: SiteOptions): SiteOptions => {
     const options = rooted.includes(id) ? withOwnSystem(id, common, id === homeId) : common
@@ -130,17 +133,18 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
     mounts: { [softwareMount]: softwarePrefix, ...(apptainer && { [apptainer]: apptainer }) },
     set: plan.set ?? {},
     inPlace: true,
+    withoutDaemons: !hasDaemons,
   })
   const [home, host] = [campus.site(homeId), campus.site(hostId)]
-  if (!plan.northScheduler) await associateJobAccounts(campus.site('north'))
+  if (hasDaemons && !plan.northScheduler) await associateJobAccounts(campus.site('north'))
   await installOwnPrograms(home, own)
-  if (systems !== 'machine') {
+  if (hasDaemons && systems !== 'machine') {
     await Promise.all([home, host].map((site) => site.user('gridnode').run('gridnode admin probe')))
   }
   if (systems === 'published') await home.user('gridnode').run('gridnode admin publish-system')
   await Promise.all([home, host].map(queueBlockedJobs))
   await Promise.all((plan.hasBusyHost ? [home, host] : [home]).map(queueWideJob))
-  const overflow = home.scheduler === 'slurm' ? await setUpOverflow(home) : undefined
+  const overflow = hasDaemons && home.scheduler === 'slurm' ? await setUpOverflow(home) : undefined
   // No job leaves unless the self-test has passed.
   if (variant === 'refusing') await refuseGuests(host)
   return {

@@ -14,19 +14,20 @@ const t = suite('campus: refusals')
 t.before(async (ctx) => {
   // Slurm delays a requeued job until its credential has expired.
   const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
-  // A host cannot mount a job's directory over its own job files.
+  // The host passes its own check, but cannot unpack the environment that the jobs bring.
   const embedded: SiteOptions = {
-    set: { 'staging.jobs': '"/home/ada/jobs/spool"' },
-    prepare: (site) => site.user('root').run('chmod 711 ~ada; install -d -o gridnode ~ada/jobs'),
+    prepare: (site) =>
+      site.user('root').write('/usr/bin/tar', '#!/bin/sh\necho tar is broken >&2; [ "$1" = --version ]\n'),
   }
   const slurm = { slurm: { configuration } }
   campus = await openCampus(ctx, { sites: { slurm, embedded }, set: inPlace })
   ada = nativeUser(campus, 'slurm', 'slurm')
-  await ada.plain('mkdir results')
+  await ada.plain('mkdir results; python3 -m venv --without-pip env')
 })
 
 const script = `#!/bin/bash
 #SBATCH -t 2 --mem 100
+. ~/env/bin/activate
 echo "$1$SLURM_ARRAY_TASK_ID" >>log
 hostname >~/results/host
 exit $2
@@ -54,7 +55,7 @@ const exitOf = (job: string) =>
 
 async function untilRefused(job: string): Promise<void> {
   const { givenBack } = await ada.until(job, (detail) => detail.givenBack)
-  assert.match(givenBack![0]!.words, "contains this site's job files")
+  assert.match(givenBack![0]!.words, 'tar is broken')
 }
 
 t('[TRANCHE-10] jobs keep their place in the scheduler, and run there', async () => {
