@@ -10,6 +10,7 @@ import { all, resident } from './downgrade/records.ts'
 import { keptDirectories } from './downgrade/task-files.ts'
 import { readPlaces } from './host/job-data-place.ts'
 import { probeTagsName } from './host/probe/site-probe.ts'
+import { layerDirectoryName } from './host/system/published-system.ts'
 import { openDriver } from './open-driver.ts'
 import { membershipOf } from './site/enrollment/existing-site.ts'
 import { holdStoppedSite } from './site/open-site.ts'
@@ -67,6 +68,8 @@ export async function removeSite({ directory, isForced, warn }: Removal): Promis
     if (jobsEntry.test(entry.name)) await (entry.isDirectory() ? removeTree(path) : rm(path))
   }
   await removeIfEmpty(jobs)
+  const layer = await realpath(join(directory, layerDirectoryName)).catch(ignoreAbsent)
+  if (layer?.endsWith(`/${layerDirectoryName}`)) await removeTree(layer)
   for (const { path, mount } of places?.chunks ?? []) {
     if (mount === undefined) continue
     const owner = await readFile(join(path, ownerFileName), 'utf8').catch(ignoreAbsent)

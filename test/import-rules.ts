@@ -141,6 +141,7 @@ const lazyForCli = [
   'node/site/personal/create-site.ts',
   'node/site/personal/adjust-config.ts',
   'node/remove-site.ts',
+  'node/host/system/personal-system.ts',
   'node/site/local-daemons.ts',
   'node/site/failover/local-role.ts',
   'node/site/failover/status-files.ts',

@@ -3,7 +3,7 @@
 //
 // Invariant: the record is replaced atomically, after the files that it names are complete.
 
-import { createWriteStream, readFileSync } from 'node:fs'
+import { createWriteStream, existsSync, readFileSync } from 'node:fs'
 import { mkdir, readdir, readFile, realpath, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
@@ -21,10 +21,11 @@ import type { ReadArchive } from './tar-entries.ts'
 type Origin = Pick<SystemLayer, 'listedEpochMs' | 'node' | 'arch' | 'packages'> &
   Pick<Inventory, 'omitted'>
 
+export const layerDirectoryName = 'system-layer'
 const recordName = 'published.json'
 const entryBytes = 4_096
 const pathsPerTurn = 10_000
-const pathIn = (directory: string, name = ''): string => join(directory, 'system-layer', name)
+const pathIn = (directory: string, name = ''): string => join(directory, layerDirectoryName, name)
 
 /** The last comparison of a layer with the rules, which reads all of its paths. */
 let compared: { readonly id: string; readonly done: Promise<void> } | undefined
@@ -42,6 +43,10 @@ export async function readPublishedSystem(directory: string, rules: SystemRules)
 export async function systemStatus(directory: string, rules: SystemRules) {
   const layer = readRecord(directory)
   if (!layer || layer.suspended !== undefined) return layer
+  if (
+    ['tar.zst', 'paths'].some((suffix) => !existsSync(pathIn(directory, `${layer.key}.${suffix}`)))
+  )
+    return { ...layer, suspended: 'its files were deleted' }
   const { noExport, licensed, licensedPaths } = rules
   const id = JSON.stringify([
     directory,
@@ -133,7 +138,7 @@ async function removeUnused(directory: string): Promise<void> {
   const key = readRecord(directory)?.key
   for (const name of (await readdir(pathIn(directory)).catch(ignoreAbsent)) ?? []) {
     const isUsed = name === recordName || name.split('.')[0] === key
-    if (!isUsed) await rm(pathIn(directory, name), { force: true })
+    if (!isUsed) await rm(pathIn(directory, name), { force: true, recursive: true })
   }
 }
 

@@ -23,7 +23,12 @@ let log = ''
 let connection: ReturnType<typeof connect>
 
 t.before(async (ctx) => {
-  centers = await openCenters(ctx, { variant: 'unfiltered', systems: 'unpublished', own: [], withoutDaemons: true })
+  centers = await openCenters(ctx, {
+    variant: 'unfiltered',
+    systems: 'unpublished',
+    own: [],
+    withoutDaemons: true,
+  })
   north = centers.home.user('ada')
   south = centers.host.user('ada')
   for (const site of [centers.home, centers.host])
@@ -55,7 +60,9 @@ function connect(removal?: SiteSession['removal']) {
     const report = (_: string, message: string): void => void (log += `${host}: ${message}\n`)
     const settings = host === 'south' ? ['staging.directory=/home/ada/bulk'] : []
     const stream = Duplex.from({ readable: child.stdout, writable: child.stdin })
-    await runSite({ ...shared, host, name: host, settings, report }, stream).catch((error: unknown) => report('', messageOf(error)))
+    await runSite({ ...shared, host, name: host, settings, report }, stream).catch(
+      (error: unknown) => report('', messageOf(error)),
+    )
     stream.resume().end()
     await exited
   })
@@ -67,37 +74,53 @@ const shown = (pattern: RegExp) => eventually(() => (assert.match(log, pattern, 
 const script = (text: string): string => `#!/bin/bash\n#SBATCH -t 2 --mem 200\nset -e\n${text}\n`
 
 t('[SETUP-4] [SETUP-5] a full cluster does not delay the setup', async () => {
-  const free = await centers.fillHome()
+  await centers.fillHome()
   connection = connect()
-  await shown(/north: the test jobs are queued[^]*north: next: .* ~\/.gridnode\/bin\/sbatch/)
+  await shown(/north: the system is packed[^]*north: next: .* ~\/.gridnode\/bin\/sbatch/)
   await shown(/specify your project[^]*south: (\d) of \1 test jobs passed/)
   assert.match(log, /north: A job that loads modules.*\nLicenses/)
   assert.match(north.read('.gridnode/gridnode.toml'), /^licensed_modules = \["Solver"\]/m)
   assert.match(south.read('.gridnode/gridnode.toml'), /^export_software = \[\]/m)
-  await free()
-  await shown(/north: the system is packed/)
-console.log(log)
+  await shown(/north: the test jobs are queued/)
+  assert.match(await north.run('realpath .gridnode/system-layer'), /^\/scratch\//)
+  console.log(log)
 })
 
 t("[ROOT-3] a job with a module runs at a host whose job files are in the job's home", async () => {
-  await centers.fillHome()
+  console.log(
+    await south.attempt('scontrol show config | tail -5; scontrol show config >/dev/null'),
+  )
   north.write('res/in.json', '{"a": 7}')
-  north.write('proj/job.sh', script(`module load jq; cd $HOME/proj; source ~/.bashrc
+  north.write(
+    'proj/job.sh',
+    script(`module load jq; cd $HOME/proj; source ~/.bashrc
     echo $GRIDNODE_SITE $(jq .a ~/res/in.json) $(test -e $GRIDNODE_VIEW_OF || echo covered) >~/res/1
-    srun -o ~/res/2 echo step; srun -o ~/res/3.%t echo task; srun -o 4 echo relative`))
+    srun -o ~/res/2 echo step; srun -o ~/res/3.%t echo task; srun -o 4 echo relative`),
+  )
   north.write('.bashrc', ':\n')
   const job = await north.run('~/.gridnode/bin/sbatch --parsable job.sh', { cwd: 'proj' })
   await eventually(async () => {
-    assert.ok(north.exists('res/3.0') && north.exists('proj/4'), await north.run(`gridnode status ${job}`))
+    assert.ok(
+      north.exists('res/3.0') && north.exists('proj/4'),
+      await north.run(`gridnode status ${job}`),
+    )
     return true
   })
-  assert.equal(await north.run('cat res/[123]* proj/4 | xargs'), 'south 7 covered step task relative\n')
+  assert.equal(
+    await north.run('cat res/[123]* proj/4 | xargs'),
+    'south 7 covered step task relative\n',
+  )
 })
 
 t('[ROOT-3] such a job also finds its read-only inputs', async () => {
-  north.write('linked/table', 'rows\n')
-  north.write('linked/job.sh', script('source ~/.bashrc; cat table ~/res/in.json; readlink table'))
-  const out = await north.run('gridnode submit --wait --sites south --in table:ro job.sh', { cwd: 'linked' })
+  north.write('linked/table', 'rows\n'.repeat(2 ** 18))
+  north.write(
+    'linked/job.sh',
+    script('source ~/.bashrc; head -n1 table ~/res/in.json; readlink table'),
+  )
+  const out = await north.run('gridnode submit --wait --sites south --in table,readonly job.sh', {
+    cwd: 'linked',
+  })
   assert.match(out, /rows[^]*\/.gridnode\/inputs\//)
 })
 
@@ -106,7 +129,10 @@ t('[SETUP-7] results return after the laptop was off and the home was full', asy
   await north.run('~/.gridnode/bin/sbatch -M south job.sh', { cwd: 'slow' })
   await eventually(() => south.run('squeue -h -u ada -t R'))
   await connection.stop()
-  assert.match((await north.attempt('gridnode status')).err, "'gridnode sites connect' on your laptop")
+  assert.match(
+    (await north.attempt('gridnode status')).err,
+    "'gridnode sites connect' on your laptop",
+  )
   await connect({ isForced: false }).ended
   assert.match(log, /north: nothing was removed.*unfinished jobs/)
   assert.match(log, /south: nothing was removed.*from north/)
@@ -117,7 +143,7 @@ t('[SETUP-7] results return after the laptop was off and the home was full', asy
   await north.run('rm filler')
   await eventually(() => north.exists('slow/result'))
   assert.equal(north.read('slow/result'), 'south\n')
-console.log(log)
+  console.log(log)
 })
 
 t("[SETUP-6] a forced removal cancels the tasks, and leaves only the user's files", async () => {
@@ -126,7 +152,12 @@ t("[SETUP-6] a forced removal cancels the tasks, and leaves only the user's file
   await connection.stop()
   south.write('bulk/spool/mine', '')
   await connect({ isForced: true }).ended
-console.log(log)
-  assert.equal(await south.run('squeue -h -u ada -t R,PD; find bulk | xargs'), 'bulk bulk/spool bulk/spool/mine\n')
-  for (const user of [north, south]) assert.equal(await user.run("find ~ $SCRATCH -name '*gridnode*'"), '', log)
+  console.log(log)
+  assert.equal(
+    await south.run('squeue -h -u ada -t R,PD; find bulk | xargs'),
+    'bulk bulk/spool bulk/spool/mine\n',
+  )
+  assert.equal(await north.run('squeue -h -u ada'), '')
+  for (const user of [north, south])
+    assert.equal(await user.run("find ~ $SCRATCH -name '*gridnode*'"), '', log)
 })

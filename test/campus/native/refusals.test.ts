@@ -17,7 +17,9 @@ t.before(async (ctx) => {
   // The host passes its own check, but cannot unpack the environment that the jobs bring.
   const embedded: SiteOptions = {
     prepare: (site) =>
-      site.user('root').write('/usr/bin/tar', '#!/bin/sh\necho tar is broken >&2; [ "$1" = --version ]\n'),
+      site
+        .user('root')
+        .write('/usr/bin/tar', '#!/bin/sh\necho tar is broken >&2; [ "$1" = --version ]\n'),
   }
   const slurm = { slurm: { configuration } }
   campus = await openCampus(ctx, { sites: { slurm, embedded }, set: inPlace })

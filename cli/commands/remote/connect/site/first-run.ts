@@ -11,6 +11,7 @@ import { hasOwnNodes } from '../../../../../protocol/rules/jobs/platform/schedul
 import type { Context } from '../../../../base/command.ts'
 import { messageOf } from '../../../../base/failure.ts'
 import type { Flavor } from '../../../../compat/batch/version-help.ts'
+import { sharePolicy } from '../../../../submit/share/share-settings.ts'
 import { program, writeWrappers } from '../../../compat.ts'
 import { systemCaveat } from '../../../daemon/publish-system.ts'
 import type { Laptop } from './laptop.ts'
@@ -28,7 +29,7 @@ interface FirstRun {
   restart(): void
 }
 
-type Step = 'probed' | 'system-allowed' | 'system-decided'
+type Step = 'probed' | 'system-allowed' | 'system-refused'
 
 const pollMs = 1_000
 const busyMs = 20_000
@@ -78,9 +79,16 @@ export async function completeSetup(run: FirstRun): Promise<void> {
           run.reload()
       })
       signal.throwIfAborted()
+      let decision: Promise<unknown> | undefined
+      const published: Promise<unknown> = attempt('publish the system', () =>
+        offerSystem(run, () => (decision = published)),
+      )
       const probed = attempt('test the compute nodes', () => probeNodes(run))
-      const published = attempt('publish the system', () => offerSystem(run, probed))
-      await Promise.race([Promise.all([probed, published]), pause(run, busyMs + 2 * pollMs)])
+      const work = Promise.all([probed, published]).then(
+        () => signal.aborted || attempt('publish the system', () => renewSystem(run)),
+      )
+      await Promise.race([work, pause(run, 1.5 * busyMs)])
+      await decision
     }
     signal.throwIfAborted()
     const shown = bin.replace(`${context.terminal.env['HOME']}/`, '~/')
@@ -127,29 +135,39 @@ async function probeNodes(run: FirstRun): Promise<void> {
   if (passed > 0) markDone(run, 'probed')
 }
 
-/** [SETUP-5] The daemon runs one probe or packing job at a time. */
-async function offerSystem(run: FirstRun, probed: Promise<unknown>): Promise<void> {
+/** [SETUP-5] `onNeeded` is called once it is known that jobs depend on this step. */
+async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   const { context, owner, signal } = run
-  const client = context.client()
-  const command = `'${join(context.directory, 'bin/gridnode')} admin publish-system'`
-  const { layer } = await client.call('GET /v1/system')
-  if (layer?.suspended)
-    owner.warn(`jobs no longer take the system along: ${layer.suspended}; run ${command}`)
-  if (layer || isDone(run, 'system-decided')) return
+  if (isDone(run, 'system-refused') || (await context.client().call('GET /v1/system')).layer) return
   if (!isDone(run, 'system-allowed')) {
     const difference = await otherDistribution(run)
     if (difference === undefined) return
+    onNeeded()
     const need = `${difference}, so modules and programs from here need a copy of this cluster's /usr there.`
-    const answer = await owner.ask('system', `${need}\n${systemCaveat}\nMay jobs take it along?`, [
-      'yes',
-      'no',
-    ])
-    if (answer !== undefined) markDone(run, answer === 'yes' ? 'system-allowed' : 'system-decided')
+    const text = `${need}\n${systemCaveat}\nPack it on this login node, and let jobs take it along?`
+    const answer = await owner.ask('system', text, ['yes', 'no'])
+    if (answer !== undefined) markDone(run, answer === 'yes' ? 'system-allowed' : 'system-refused')
+    const command = `'${join(context.directory, 'bin/gridnode')} admin publish-system'`
     if (answer !== 'yes') return owner.warn(`${need} To allow it, run ${command} at ${run.site}.`)
   }
-  owner.report('a small job will pack the system; until then, jobs that need it stay here')
-  await probed
   signal.throwIfAborted()
+  onNeeded()
+  owner.report('packing the system; for some minutes, jobs that need it stay here')
+  const { noExport, software } = await sharePolicy(context, {})
+  const { licensed = [], licensedPaths = [] } = software ?? {}
+  const { publishOwnSystem } = await import('../../../../../node/host/system/personal-system.ts')
+  await publishOwnSystem(context.directory, { noExport, licensed, licensedPaths }, signal)
+  // The owner is asked again after a withdrawal.
+  rmSync(pathOf(run, 'system-allowed'))
+  owner.report('the system is packed, and jobs take it along')
+}
+
+/** Replaces a suspended layer [SYSTEM-4] with that of a compute node. */
+async function renewSystem(run: FirstRun): Promise<void> {
+  const client = run.context.client()
+  const why = (await client.call('GET /v1/system')).layer?.suspended
+  if (why === undefined) return
+  run.owner.report(`a small job packs the system again, because ${why}`)
   let packing: ProbeResponse | undefined = await client.call('POST /v1/system', { body })
   while (packing?.state === 'running') {
     await pause(run)
@@ -157,8 +175,7 @@ async function offerSystem(run: FirstRun, probed: Promise<unknown>): Promise<voi
   }
   if (packing?.state !== 'passed')
     throw new Error(packing?.jobs[0]?.checks[0]?.text ?? 'its job was cancelled')
-  markDone(run, 'system-decided')
-  owner.report('the system is packed, and jobs take it along')
+  run.owner.report('the system is packed, and jobs take it along')
 }
 
 /** Waits until a site offers another distribution than this one, or all have made their offers. */
