@@ -23,7 +23,7 @@ type SshAddress = Pick<Extract<RemoteAddress, { kind: 'ssh' }>, 'destination'> &
 export const connectMs = 180_000
 /** A socket path has at most 103 bytes on macOS, and ssh appends 17 while it creates the socket. */
 const controlPathBytesMax = 86
-const sshErrorStatus = 255
+export const sshErrorStatus = 255
 const notFoundStatus = 127
 
 /** @throws `ssh` if ssh itself fails; the error that the pipe reports */

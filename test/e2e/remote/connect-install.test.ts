@@ -25,11 +25,7 @@ const real = openPayload(new AbortController().signal)
 const base = '.local/share/gridnode'
 
 function labeled(version: string): Payload {
-  const program: Payload['program'] = async (one) => ({
-    ...(await real.program(one)),
-    id: `${version}+0`,
-  })
-  return { ...real, version, program }
+  return { ...real, version, hash: async () => '0' }
 }
 
 function write(path: string, text: string): void {
@@ -95,19 +91,16 @@ t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', asy
   mkdirSync(home)
   const versions = join(home, base, 'connect-versions')
   assert.match(await provide(ctx, home, labeled('1.0.0')), /installed; .*\nmanaged$/)
-  assert.equal(
-    await provide(ctx, home, labeled('1.0.0')),
-    'checking the installed program\nmanaged',
-  )
+  assert.equal(await provide(ctx, home, labeled('1.0.0')), 'checking the program\nmanaged')
   assert.match(await provide(ctx, home, labeled('0.9.0')), /1.0.0 there is newer.*\nmanaged$/)
 
-  const { archive } = await real.program(`linux-${process.arch}`)
+  const archive = await real.program(`linux-${process.arch}`)
   const half = archive.subarray(0, archive.length >> 1)
   const { shell } = await logIn(ctx, home)
   await shell.write(`receive ${archive.length} .\n`)
   await shell.write(half)
   await shell.close(60_000)
-  const damaged = { ...labeled('2.0.0'), program: async () => ({ id: '2.0.0+0', archive: half }) }
+  const damaged = { ...labeled('2.0.0'), program: async () => half }
   assert.match(await provide(ctx, home, damaged), /cannot install.*1.0.0 stays in use\nmanaged$/)
   assert.equal(readdirSync(join(home, base)), ['connect-versions', 'current'])
 

@@ -13,6 +13,7 @@ import {
   existingProgram,
   provideProgram,
   runStep,
+  startProgram,
 } from './install.ts'
 import { openPayload, type Payload } from './payload.ts'
 import { openPrompts } from './prompts.ts'
@@ -21,7 +22,6 @@ import { openRoster } from './roster.ts'
 import { runSite, type SiteSession, type Target } from './site-session.ts'
 import { forgetHost, openLogin } from './ssh-login.ts'
 import { openSwitchboard } from './switchboard.ts'
-import { marker } from './wire.ts'
 
 export const connect: Command = {
   usage: ['[options] [NAME=]HOST...'],
@@ -188,8 +188,7 @@ async function visit(
     environmentWarnings(facts).forEach(note)
     const program =
       (removal && existingProgram(facts)) ?? (await provideProgram({ shell, facts, payload, note }))
-    await shell.write(`${removal ? 'remove' : 'start'} ${program}\n`)
-    await shell.read(new RegExp(marker))
+    await startProgram(shell, removal ? 'remove' : 'start', program)
     signal.throwIfAborted()
     signal.removeEventListener('abort', onAbort)
     const site = await runSite({ ...session, ...target, report: onReport }, shell.release()).catch(

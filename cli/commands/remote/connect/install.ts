@@ -6,8 +6,10 @@ import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { compareVersions } from '../../../../protocol/rules/jobs/platform/version-order.ts'
 import { failure, hasCode, messageOf } from '../../../base/failure.ts'
+import { sshErrorStatus } from '../../../base/remote/ssh.ts'
 import type { Payload } from './payload.ts'
 import type { Shell } from './remote-shell.ts'
+import { marker } from './wire.ts'
 
 /** The output of `describe` in install.sh. A condition that holds has an empty value. */
 export type Facts = ReadonlyMap<string, string>
@@ -42,6 +44,23 @@ export async function describeHost(shell: Shell): Promise<Facts> {
 export async function runStep(shell: Shell, command: string): Promise<void> {
   await shell.write(`${command}\n`)
   await readResponse(shell)
+}
+
+/** Returns once the program has taken over the session. */
+export async function startProgram(
+  shell: Shell,
+  verb: 'start' | 'remove',
+  program: Program,
+): Promise<void> {
+  await shell.write(`${verb} ${program}\n`)
+  await shell.read(new RegExp(marker)).catch(async (error: unknown) => {
+    const status = await shell.close(0)
+    if (status === null || status === sshErrorStatus) throw error
+    throw failure(
+      'not_set_up',
+      `'gridnode start --attached' exited with status ${status}; upgrade or uninstall gridnode there`,
+    )
+  })
 }
 
 async function readResponse(shell: Shell): Promise<Facts> {
@@ -111,10 +130,11 @@ export async function provideProgram(installer: Installer): Promise<Program> {
 async function install(installer: Installer): Promise<void> {
   const { shell, facts, payload, note } = installer
   const platform = platformOf(facts)
-  note(facts.has('current') ? 'checking the installed program' : 'packing the program')
-  const { id, archive } = await payload.program(platform)
+  note('checking the program')
+  const id = `${payload.version}+${await payload.hash(platform)}`
   if (facts.get('current') === id && facts.has('node')) return
   note(`installing gridnode ${payload.version} in ${base}`)
+  const archive = await payload.program(platform)
   const hasNode = facts.get('node') === `v${payload.nodeVersion(platform)}`
   if (!hasNode) note('packing Node, which is sent only once')
   const node = hasNode ? undefined : await payload.node(platform)

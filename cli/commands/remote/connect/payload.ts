@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { gzip } from 'node:zlib'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { failure, messageOf } from '../../../base/failure.ts'
 import { copyProgramFiles, findPackage, readManifest } from '../../../base/program-files.ts'
@@ -25,8 +26,9 @@ export interface Payload {
   readonly version: string
   /** Returns undefined for a platform that the program does not support. */
   nodeVersion(platform: string): string | undefined
-  /** `id` is the version, `+`, and a hash of the program. */
-  program(platform: string): Promise<{ readonly id: string; readonly archive: Buffer }>
+  /** Distinguishes the builds of one version. */
+  hash(platform: string): Promise<string>
+  program(platform: string): Promise<Buffer>
   node(platform: string): Promise<Buffer>
 }
 
@@ -41,8 +43,11 @@ export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
   const run = async (program: string, ...args: string[]): Promise<Buffer> =>
     (await promisify(execFile)(program, args, { ...limits, env, signal, encoding: 'buffer' }))
       .stdout
-  const pack = (directory: string, ...paths: string[]): Promise<Buffer> =>
-    run('tar', '-c', '--format=ustar', '-zf', '-', '-C', directory, ...paths)
+  const pack = async (directory: string, ...paths: string[]): Promise<Buffer> =>
+    promisify(gzip)(
+      await run('tar', '-c', '--format=ustar', '-f', '-', '-C', directory, ...paths),
+      { level: 3, chunkSize: 2 ** 20 },
+    )
 
   const bundler = join(root, 'cli/build/bundle.ts')
   let compiled: Promise<string> | undefined
@@ -58,16 +63,19 @@ export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
     return directory
   }
 
-  const program = oncePerPlatform(async (platform, top) => {
-    const lib = join(top, 'lib')
-    const from = existsSync(bundler) ? await (compiled ??= compile()) : root
-    cpSync(join(from, 'lib'), lib, { recursive: true })
-    copyProgramFiles({ root, top, platform })
+  const findLib = async (): Promise<string> =>
+    join(existsSync(bundler) ? await (compiled ??= compile()) : root, 'lib')
+
+  const hash = oncePerPlatform(async (platform) => {
+    const lib = await findLib()
     const files = ['../package.json', '../cli/gridnode', ...readdirSync(lib).toSorted()]
-    const hash = sha256Hex(
-      platform + files.map((one) => sha256Hex(readFileSync(join(lib, one)))).join(),
-    )
-    return { id: `${version}+${hash.slice(0, 12)}`, archive: await pack(top, '.') }
+    const hashes = files.map((one) => sha256Hex(readFileSync(join(lib, one))))
+    return sha256Hex(platform + hashes.join()).slice(0, 12)
+  })
+  const program = oncePerPlatform(async (platform, top) => {
+    cpSync(await findLib(), join(top, 'lib'), { recursive: true })
+    copyProgramFiles({ root, top, platform })
+    return await pack(top, '.')
   })
   const node = oncePerPlatform(async (platform, scratch) => {
     const name = `node-${platform}`
@@ -90,7 +98,7 @@ export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
     }
     return await pack(installed ?? join(scratch, 'node_modules', name), 'bin/node', 'LICENSE')
   })
-  return { version, nodeVersion, program, node }
+  return { version, nodeVersion, hash, program, node }
 }
 
 /** A failure is not remembered. */

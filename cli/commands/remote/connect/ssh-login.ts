@@ -11,6 +11,7 @@ import {
   forwardErrors,
   inAnyShell,
   openSsh,
+  sshErrorStatus,
   stopSharing,
 } from '../../../base/remote/ssh.ts'
 import { configDirectory, loginDirectories, siteFileIn } from '../../../base/site-selection.ts'
@@ -35,29 +36,29 @@ const options = {
   quiet: ['BatchMode=yes'],
   prompted: [],
 }
-const sshErrorStatus = 255
 const errorCharsMax = 4_096
 // ssh has one status for all errors, so only its output shows how far it came.
 const neverConnected = /^ssh: (connect to host|Could not resolve hostname)/m
-const neverGreeted = /_exchange_identification|banner exchange|UNKNOWN port 65535|mux_client/
 const denied = /Permission denied|authentication failures/
 const unknownHostKey = /Host key verification failed/
 
 /**
- * Returns a function that logs in. It throws `lost` if the host was not reached, `ssh` if the host
- * or a jump host closed the connection at once, and `login` if the center may count the attempt.
+ * Returns a function that logs in. It throws `lost` if the host was not reached, `ssh` if a
+ * host that has worked closed the connection, and `login` if the center may count the attempt.
  */
 export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
   const { terminal, prompts } = caller
   let needsPrompt = false
+  let hasWorked = false
   return async () => {
     const first = await attempt(caller, host, needsPrompt ? 'shared' : 'quiet')
+    hasWorked ||= 'read' in first
     if ('read' in first) return first
     const { status, errors } = first
     if (status !== null && status !== sshErrorStatus) throw failure('login', reasonOf(first))
     if (!needsPrompt && status !== null && !denied.test(errors)) {
       if (neverConnected.test(errors)) throw failure('lost', reasonOf(first))
-      if (neverGreeted.test(errors)) throw failure('ssh', reasonOf(first))
+      if (hasWorked && !unknownHostKey.test(errors)) throw failure('ssh', reasonOf(first))
     }
     needsPrompt ||= !unknownHostKey.test(errors)
     if (!canPrompt(terminal))
