@@ -14,6 +14,9 @@ const t = suite('allocations of pruned sites with released gridnode versions')
 const options = [
   '--scheduler=embedded',
   '--cores=1',
+  '--set=market.window="15s"',
+  '--set=market.bid_validity="30s"',
+  '--set=market.award_within="60s"',
   '--set=scheduler.sandbox="none"',
   '--set=ledger.retention="0s"',
 ]
