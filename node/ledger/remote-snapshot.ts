@@ -1,7 +1,7 @@
 // Finds and reads the snapshots of another member's pruned ledger. Invariant: memory holds one part
 // of a snapshot at a time. The caller must replay the snapshot statement, which checks its signature.
 
-import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
+import { readBundle } from '../../protocol/accounting/verify/bundles.ts'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import { snapshotStateAt } from '../../protocol/accounting/verify/pruned-log.ts'
 import type { Hash, SiteName } from '../../protocol/base/ids.ts'
@@ -23,15 +23,16 @@ export async function firstRetained(log: LogFiles): Promise<number> {
   return below - (below % tileWidth)
 }
 
-/** Yields the snapshots among these entries whose text the site serves, oldest first. */
+/** Yields the snapshots among these entries whose text the site serves, newest first. */
 export async function* snapshotsOf(
   log: LogFiles,
   site: SiteName,
   { from, size }: { readonly from: number; readonly size: number },
 ): AsyncGenerator<RemoteSnapshot, undefined> {
-  for await (const bundle of bundlesOf(log, size, from)) {
+  for (let first = size - 1 - ((size - 1) % tileWidth); first >= from; first -= tileWidth) {
+    const bundle = await readBundle(log, size, first)
     if (bundle.kind === 'unreadable') return
-    for (const [at, entry] of bundle.entries.entries()) {
+    for (const [at, entry] of [...bundle.entries.entries()].toReversed()) {
       const index = bundle.index + at
       const state = snapshotStateAt(entry, site, index)
       const text = state && (await textOf(log, `snapshot/${index}`))
@@ -58,6 +59,8 @@ async function* partsFrom(
   for (let next = 1; bytes; next++) {
     yield decoder.decode(bytes, { stream: true })
     if (bytes.length < snapshotPartBytes) return
-    bytes = await log.read(`${path}/${next}`, snapshotPartBytes)
+    // A failure discards all parts, so each gets three attempts.
+    const read = () => log.read(`${path}/${next}`, snapshotPartBytes)
+    bytes = await read().catch(read).catch(read)
   }
 }

@@ -1,7 +1,6 @@
 // tier: full
 // A site that has pruned with version 0.5.0 spends allocations, before and after its upgrade.
 
-import { readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { run } from '../e2e/command.ts'
 import { ended, entriesOf, untilJob, waitForLinks } from '../e2e/federation.ts'
@@ -63,9 +62,7 @@ for (const version of available(named('5'))) {
 
       const home = await upgrade(earlier)
       await prune(home, 512)
-      // The host forgets its replay, and only the snapshot with the first job's cost remains.
-      const snapshots = join(home.directory, 'snapshots')
-      rmSync(join(snapshots, readdirSync(snapshots).sort()[0]!))
+      // The host forgets its replay, and starts at the snapshot with the first job's cost.
       await today.stop()
       await today.start()
       assert.equal((await ended(home, await submit(home, today))).state, 'done')

@@ -37,7 +37,7 @@ export async function* bundlesOf(
   }
 }
 
-async function readBundle(files: LogFiles, size: number, index: number): Promise<Bundle> {
+export async function readBundle(files: LogFiles, size: number, index: number): Promise<Bundle> {
   const width = Math.min(tileWidth, size - index)
   const path = tilePath({ level: 'entries', index: index / tileWidth, width })
   const bytes = await files.read(path, bundleBytesMax)

@@ -232,7 +232,7 @@ function checkGrants(logs: readonly LogSummary[]): Finding[] {
       const seen = log.site === grantee ? undefined : log.grants.find((grant) => grant.sid === sid)
       if (!seen) continue
       used += seen.held + seen.spent
-      if (pruned && countInTransit(pruned, log) === 0) usedMin += seen.spent
+      if (pruned && !isBehind(pruned, log)) usedMin += seen.spent
     }
     const understated = usedMin > 0n && whyUnderstated(pruned, { sid, name, amount, usedMin })
     if (used <= amount && !understated) continue
@@ -244,6 +244,13 @@ function checkGrants(logs: readonly LogSummary[]): Finding[] {
     findings.push({ site: grantee, index: undefined, rule: 'I7', detail })
   }
   return findings
+}
+
+/** Returns whether `other` has a statement between the two sites that `log` lacks. */
+function isBehind(log: LogSummary, other: LogSummary): boolean {
+  return [directionKey(log.site, other.site), directionKey(other.site, log.site)].some(
+    (direction) => comparePositions(lastOf(log, direction), lastOf(other, direction)) < 0,
+  )
 }
 
 /** An allocation, and how much of it is held or spent according to the logs of hosts. */
@@ -260,7 +267,7 @@ export function whyUnderstated(
   if (grant?.amount !== amount) return `misstates the amount of allocation ${name}`
   const hidden = usedMin - grant.held - grant.spent
   if (hidden > 0n) return `omits ${formatCredits(hidden)} that was spent of allocation ${name}`
-  return usedMin > amount ? `overdraws allocation ${name}` : undefined
+  return grant.held + grant.spent > amount ? `overdraws allocation ${name}` : undefined
 }
 
 /**

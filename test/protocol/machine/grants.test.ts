@@ -235,6 +235,14 @@ t('[AWARD-13] the pause doubles after each refusal that may be temporary', () =>
   assert.equal([run(55), run(120), run(230)], [1, 1, 1])
 })
 
+t('[AWARD-13] a new snapshot ends the pause', () => {
+  const sites = funded()
+  const run = declining(sites, 1, { holds: false, detail: 'no snapshot' })
+  assert.equal(run(20), 1)
+  dispatch(sites[0], sites[1], { kind: 'snapshotRequested', request: 's' })
+  assert.equal(run(20), 1)
+})
+
 t('[AWARD-13] a host that declines a job three times for any reason is paused', () => {
   const sites = funded()
   assert.equal(declining(sites, 1, { holds: true, detail: '' })(60), 3)

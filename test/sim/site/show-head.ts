@@ -123,7 +123,7 @@ export function replayed(
   const noteAt = (index: number) => read('ledgerEntries', entryKey(index)) as string | undefined
   const isIssued = ([index]: [number, string]): boolean =>
     index < size && !!snapshotStateAt(Buffer.from(noteAt(index) ?? ''), home, index)
-  const start = noteAt(0) === undefined ? [...snapshots].find(isIssued) : undefined
+  const start = noteAt(0) === undefined ? [...snapshots].findLast(isIssued) : undefined
   const book = start && loadLedger(start[1])
   const replay = openReplay(home, () => true, { mayGrant, ...(book?.ok && { from: book.value }) })
   for (let index = replay.head().size; index < size; index++) {

@@ -1,7 +1,8 @@
 // Stops calling a host that bids and then declines the credit holds [AWARD-13]. Each such award
 // adds an empty contract to both ledgers.
 
-import type { JobId, SiteName } from '../../../base/ids.ts'
+import { compareBytes, type JobId, type SiteName } from '../../../base/ids.ts'
+import { timeText } from '../../../base/iso-time.ts'
 import { dayMs, minuteMs } from '../../../base/units.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
@@ -55,10 +56,33 @@ export function forgetDeclines(turn: Turn, tranche: HomeTranche): void {
   else if (others.length < all.length) turn.view.put('declines', tranche.host, others)
 }
 
-/** A host that reconnects may have been upgraded or reconfigured. */
-export function endPauses({ view }: Turn, host: string): void {
-  const ended = view.get('declines', host)?.map((one) => ({ ...one, pauseMs: 0 }))
-  if (ended) view.put('declines', host, ended)
+/**
+ * Ends the pauses whose cause this step may have removed, and returns their hosts. A host that
+ * reconnects may have been upgraded or reconfigured.
+ */
+export function endPauses({ view, self }: Turn): string[] {
+  const isForAll =
+    (['snapshots', 'ledgerPolicy', 'decisions'] as const).some(
+      (one) => view.changes(one).length > 0,
+    ) ||
+    view
+      .changes('ledgerGrants')
+      .some(([, before, after]) => !before && after?.grantee === self.site)
+  const hosts = isForAll
+    ? Array.from(view.entries('declines'), ([host]) => host).sort(compareBytes)
+    : view
+        .changes('links')
+        .flatMap(([host, before, after]) =>
+          after && before?.heard !== after.heard && view.get('declines', host) ? [host] : [],
+        )
+  for (const host of hosts) {
+    view.put(
+      'declines',
+      host,
+      view.get('declines', host)!.map((one) => ({ ...one, pauseMs: 0 })),
+    )
+  }
+  return hosts
 }
 
 /** Returns why the host is not called for the job at present. */
@@ -71,7 +95,8 @@ export function whyPaused(
   const all = turn.view.get('declines', host)
   if (!all) return undefined
   const scopes = [job, allocationScope(allocationNamed(turn.self.people, document))]
-  return all.find((one) => scopes.includes(one.scope) && isPaused(turn, one))?.detail
+  const found = all.find((one) => scopes.includes(one.scope) && isPaused(turn, one))
+  return found && `${found.detail}; next attempt by ${timeText(found.epochMs + found.pauseMs)}`
 }
 
 function isPaused({ now }: Turn, { epochMs, pauseMs }: Decline): boolean {

@@ -190,10 +190,9 @@ export function wakeByChanges(turn: Turn): void {
     else if (isFreer) wakeAt(turn, self.site, 'capacity')
   }
   for (const [site, before, after] of view.changes('links')) {
-    if (!after || before?.heard === after.heard) continue
-    endPauses(turn, site)
-    wakeAt(turn, site, 'terms')
+    if (after && before?.heard !== after.heard) wakeAt(turn, site, 'terms')
   }
+  for (const site of endPauses(turn)) wakeAt(turn, site, 'terms')
   for (const [site, before, after] of view.changes('moduleLists')) {
     if (before?.modules !== after?.modules) wakeAt(turn, site, 'terms')
   }
