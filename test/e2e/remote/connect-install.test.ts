@@ -39,6 +39,7 @@ async function logIn(ctx: Context, home: string, name = 'bash') {
     cwd: home,
     stdio: ['ignore', 'ignore', 'inherit', 'pipe'],
   })
+  child.stdio[3]!.on('error', () => undefined)
   const shell = openShell({ child, socket: child.stdio[3] as Socket })
   ctx.after(() => shell.close(0))
   await shell.read(loaderMarker)

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { openRoster } from '../../../cli/commands/remote/connect/roster.ts'
+import { openRemoval, openRoster } from '../../../cli/commands/remote/connect/roster.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { program } from '../site.ts'
 
@@ -49,6 +49,18 @@ t('[CONNECT-2] one site founds the federation, and only if no host is likely to 
     'a new, b new, c new, a empty': 'ab',
   }))
     assert.equal(founders(events), expected, events)
+})
+
+t('a site is removed only if all can be, unless that is forced', async () => {
+  for (const [isForced, isReady] of [
+    [false, false],
+    [false, true],
+    [true, false],
+  ] as const) {
+    const removal = openRemoval(['a', 'b'], isForced)
+    const [mayProceed] = await Promise.all([removal.agree('a', true), removal.agree('b', isReady)])
+    assert.equal(mayProceed, isForced || isReady)
+  }
 })
 
 t('[CONNECT-5] hosts that need a prompt log in one after another', async (ctx) => {

@@ -11,6 +11,7 @@ import {
   describeHost,
   environmentWarnings,
   existingProgram,
+  npmAdvice,
   provideProgram,
   runStep,
   startProgram,
@@ -18,7 +19,7 @@ import {
 import { openPayload, type Payload } from './payload.ts'
 import { openPrompts } from './prompts.ts'
 import type { Shell } from './remote-shell.ts'
-import { openRoster } from './roster.ts'
+import { openRemoval, openRoster } from './roster.ts'
 import { runSite, type SiteSession, type Target } from './site-session.ts'
 import { forgetHost, openLogin } from './ssh-login.ts'
 import { openSwitchboard } from './switchboard.ts'
@@ -65,7 +66,8 @@ const uninstallMs = 600_000
 
 async function runConnect({ args, terminal, json }: Context): Promise<number> {
   const targets = targetsOf(args)
-  const removal = args.flag('remove') ? { isForced: args.flag('force') } : undefined
+  const hosts = targets.map(({ host }) => host)
+  const removal = args.flag('remove') ? openRemoval(hosts, args.flag('force')) : undefined
   if (args.flag('force') && !removal) throw usageFailure('--force needs --remove')
   const stopping = new AbortController()
   const undoStop = terminal.onStop(() => stopping.abort())
@@ -78,7 +80,7 @@ async function runConnect({ args, terminal, json }: Context): Promise<number> {
     signal,
     removal,
     board: openSwitchboard(),
-    roster: openRoster(targets.map(({ host }) => host)),
+    roster: openRoster(hosts),
     prompts: openPrompts(terminal, signal),
     payload: openPayload(signal),
     setFault(host, why) {
@@ -123,9 +125,11 @@ async function remove(session: Session, target: Target): Promise<void> {
   const { host } = target
   try {
     const site = await visit(session, target, { logIn: openLogin(session, host) })
+    void session.removal?.agree(host, true)
     forgetHost(session.terminal, { host, site })
     report(session, host, 'down', 'removed')
   } catch (error) {
+    void session.removal?.agree(host, false)
     session.setFault(host, messageOf(error))
   }
 }
@@ -181,6 +185,7 @@ async function visit(
     shell = await logIn()
     const facts = await describeHost(shell)
     isEmpty = !facts.has('hasSite')
+    if (removal && facts.has('npm')) note(npmAdvice)
     if (removal && isEmpty && !facts.has('node')) {
       await runStep(shell, 'uninstall')
       return undefined

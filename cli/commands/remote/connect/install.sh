@@ -58,10 +58,12 @@ describe() {
   case :$login_path: in *:"${link%/*}":*) say isInPath ;; esac
   if [ -h "$base/current" ]; then
     say current "$(basename "$(readlink "$base/current")")"
-    if (launch "$managed" --version) >/dev/null 2>&1; then
-      for node in "$base"/current/node_modules/node-linux-*/bin/node; do say node "$("$node" --version)"; done
-    fi
+    for node in "$base"/current/node_modules/node-linux-*; do
+      [ ! -d "$node" ] || say platform "${node##*/node-}"
+      if (launch "$managed" --version) >/dev/null 2>&1; then say node "$("$node/bin/node" --version)"; fi
+    done
   fi
+  [ ! -d "$HOME/.local/lib/node_modules/gridnode" ] || say npm
   own=$(PATH=$PATH:$login_path:${link%/*} && command -v gridnode)
   if [ -n "$own" ] && ! is_managed "$own"; then
     say own "$own"
@@ -77,6 +79,12 @@ discard() {
     mv -T "$path" "$part.old" || { rm -rf "$path" && continue; } || return
     rm -rf "$part.old"
   done
+}
+
+# Another cluster that shares the home directory may be installing too.
+begin() {
+  discard "${part%.*}".* && mkdir -p "$base" &&
+    find "$base/" -maxdepth 1 -name 'part.*' -mmin +120 -exec rm -rf {} +
 }
 
 # receive BYTES DIRECTORY: consumes all bytes, also after an error.
@@ -117,8 +125,13 @@ publish() {
 }
 
 uninstall() {
+  for user in "$base"/site.*; do
+    [ -e "$user/gridnode.toml" ] || continue
+    echo "$base remains for the site in $(readlink "$user")" >&2
+    return
+  done
   if is_managed "$link"; then rm "$link" || return; fi
-  rm -rf "$base/current" "$versions" "$base"/part.* || return
+  rm -rf "$base/current" "$versions" "$base"/part.* "$base"/site.* || return
   [ -h "$base" ] || [ ! -d "$base" ] || rmdir --ignore-fail-on-non-empty "$base"
 }
 
@@ -138,9 +151,12 @@ say ok
 while read -r verb first second; do
   if [ "$first" = own ]; then program=$own; else program=$managed; fi
   case $verb in
-    begin) step discard "$base"/part.* ;;
-    receive | reuse | activate | retire | publish | uninstall) step "$verb" "$first" "$second" ;;
-    start) launch "$program" start --attached ;;
+    begin | receive | reuse | activate | retire | publish | uninstall) step "$verb" "$first" "$second" ;;
+    start)
+      user=$base/site.$(echo "$site" | cksum | tr ' ' .)
+      [ "$first" = own ] || [ -h "$user" ] || ln -s "$site" "$user"
+      launch "$program" start --attached
+      ;;
     remove)
       (launch "$program" start --attached) && [ ! -e "$site/gridnode.toml" ] && uninstall
       exit

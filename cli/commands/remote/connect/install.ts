@@ -26,6 +26,8 @@ type Program = 'own' | 'managed'
 
 const script = readProgram('./install.sh', import.meta.url)
 const base = '~/.local/share/gridnode'
+export const npmAdvice =
+  'warning: the copy in ~/.local/lib/node_modules/gridnode is no longer needed; delete that directory'
 const platforms = new Map([
   ['Linux x86_64', 'linux-x64'],
   ['Linux aarch64', 'linux-arm64'],
@@ -118,7 +120,12 @@ export async function provideProgram(installer: Installer): Promise<Program> {
     note(`warning: ${message}. Version ${version} stays in use`)
     return existing
   }
-  for (const command of [facts.has('isOwnLink') ? 'publish replace' : 'publish', 'retire']) {
+  const publish = facts.has('isOwnLink') ? ['publish replace'] : facts.has('own') ? [] : ['publish']
+  if (facts.has('isOwnLink')) {
+    note(`${facts.get('own')} now leads to this version; repeat any 'gridnode compat' there`)
+    if (facts.has('npm')) note(npmAdvice)
+  }
+  for (const command of [...publish, 'retire']) {
     await runStep(shell, command).catch((error: unknown) => {
       if (!hasCode(error, 'install')) throw error
       note(`warning: ${messageOf(error)}. The program is ${base}/current/cli/gridnode`)
@@ -130,6 +137,8 @@ export async function provideProgram(installer: Installer): Promise<Program> {
 async function install(installer: Installer): Promise<void> {
   const { shell, facts, payload, note } = installer
   const platform = platformOf(facts)
+  if ((facts.get('platform') ?? platform) !== platform)
+    throw failure('platform', `${base} is in use for ${facts.get('platform')}`)
   note('checking the program')
   const id = `${payload.version}+${await payload.hash(platform)}`
   if (facts.get('current') === id && facts.has('node')) return
@@ -144,8 +153,9 @@ async function install(installer: Installer): Promise<void> {
   if (node) await upload(installer, { name: 'Node', archive: node, directory })
   else await runStep(shell, `reuse ${directory}`)
   await runStep(shell, `activate ${id}`)
-  const isFound = facts.has('isInPath') && (!facts.has('own') || facts.has('isOwnLink'))
-  note(`installed; the command there is ${isFound ? '' : '~/.local/bin/'}gridnode`)
+  const isLinked = !facts.has('own') || facts.has('isOwnLink')
+  const linked = facts.has('isInPath') ? '' : '~/.local/bin/'
+  note(`installed; the command there is ${isLinked ? linked : `${base}/current/cli/`}gridnode`)
 }
 
 function platformOf(facts: Facts): string {

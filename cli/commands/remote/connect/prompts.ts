@@ -16,7 +16,8 @@ export interface Prompts {
 }
 
 const typedAheadMs = 200
-const heldLinesMax = 100
+/** A site's prompt holds back other output and other logins only for this long. */
+const patienceMs = 30_000
 
 export function openPrompts({ keyboard, out, err }: Terminal, stopped: AbortSignal): Prompts {
   const canAsk = keyboard?.tty === true
@@ -24,6 +25,7 @@ export function openPrompts({ keyboard, out, err }: Terminal, stopped: AbortSign
   let open: { readonly reminder: string; isShown: boolean } | undefined
   /** Output that would scroll a site's prompt away. */
   let held: string[] | undefined
+  let loginsWaiting = 0
   let enter: PromiseWithResolvers<boolean> | undefined
   let listening = new AbortController()
 
@@ -68,30 +70,52 @@ export function openPrompts({ keyboard, out, err }: Terminal, stopped: AbortSign
     return result
   }
 
+  function print(line: string): void {
+    if (held) return void held.push(line)
+    if (!open || !out.tty) return void out.write(`${line}\n`)
+    void out.write(`${open.isShown ? '\r\x1b[K' : '\n'}${line}\n${open.reminder}`)
+    open.isShown = true
+  }
+
+  function release(): void {
+    const lines = held ?? []
+    held = undefined
+    lines.forEach(print)
+  }
+
+  async function ask(text: string, signal: AbortSignal): Promise<string | undefined> {
+    const postponed = new AbortController()
+    const typed = await withTurn(text.split('\n').at(-1)!, async () => {
+      held = []
+      // What was typed earlier, such as a late password, is not meant for this site.
+      while ((await readLine(AbortSignal.timeout(typedAheadMs))) !== undefined);
+      if (!signal.aborted) void err.write(text)
+      const timer = setInterval(
+        () => (loginsWaiting > 0 ? postponed.abort() : release()),
+        patienceMs,
+      )
+      const line = await readLine(AbortSignal.any([signal, postponed.signal]))
+      clearInterval(timer)
+      if (line === undefined) void err.write('\n')
+      open = undefined
+      release()
+      return line
+    })
+    return postponed.signal.aborted ? await ask(text, signal) : typed
+  }
+
   return {
     canAsk,
-    withTurn,
-    ask: (text, signal) =>
-      withTurn(text, async () => {
-        // What was typed earlier, such as a late password, is not meant for this site.
-        while ((await readLine(AbortSignal.timeout(typedAheadMs))) !== undefined);
-        if (!signal.aborted) void err.write(text)
-        const lines: string[] = (held = [])
-        const typed = await readLine(signal)
-        held = undefined
-        for (const line of lines) void out.write(`${line}\n`)
-        return typed
-      }),
+    ask,
+    print,
+    withTurn(reminder, work) {
+      loginsWaiting += 1
+      return withTurn(reminder, work).finally(() => (loginsWaiting -= 1))
+    },
     waitForEnter() {
       enter ??= Promise.withResolvers()
       listenForEnter()
       return enter.promise
-    },
-    print(line) {
-      if (held && held.length < heldLinesMax) return void held.push(line)
-      if (!open || !out.tty) return void out.write(`${line}\n`)
-      void out.write(`${open.isShown ? '\r\x1b[K' : '\n'}${line}\n${open.reminder}`)
-      open.isShown = true
     },
   }
 }

@@ -19,6 +19,26 @@ export interface Roster {
   leave(host: string, isEmpty: boolean): void
 }
 
+/** Lets the sites be removed only together, because one may need the others to finish its jobs. */
+export interface Removal {
+  readonly isForced: boolean
+  /** Records whether a host can be removed. Resolves with whether it may proceed. */
+  agree(host: string, isReady: boolean): Promise<boolean>
+}
+
+export function openRemoval(hosts: readonly string[], isForced: boolean): Removal {
+  const pending = new Set(hosts)
+  const { promise, resolve } = Promise.withResolvers<boolean>()
+  return {
+    isForced,
+    agree(host, isReady) {
+      pending.delete(host)
+      if (isForced || !isReady || pending.size === 0) resolve(isForced || isReady)
+      return promise
+    },
+  }
+}
+
 /** `unknown`: the host has failed, and may have a site. */
 type State = 'pending' | 'unknown' | 'empty' | Arrival
 

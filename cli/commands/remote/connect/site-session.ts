@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream'
 import { failure } from '../../../base/failure.ts'
 import { printable } from '../../../base/output.ts'
 import type { Prompts } from './prompts.ts'
-import type { Arrival, Roster } from './roster.ts'
+import type { Arrival, Removal, Roster } from './roster.ts'
 import type { Switchboard } from './switchboard.ts'
 import { openWire, type Hello, type Message } from './wire.ts'
 
@@ -21,7 +21,7 @@ export interface SiteSession extends Target {
   readonly roster: Roster
   readonly prompts: Prompts
   readonly signal: AbortSignal
-  readonly removal: { readonly isForced: boolean } | undefined
+  readonly removal: Removal | undefined
   readonly report: (state: 'up' | 'waiting', message: string) => void
 }
 
@@ -56,13 +56,14 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     }
     const why = roster.arrive(host, { site: name, isMember: federation !== undefined, start })
     if (why !== undefined) end('not_set_up', why)
-    else if (state === 'found') note(`${name} waits for the other hosts, which may have a site to join`)
+    else if (state === 'found')
+      note(`${name} waits for the other hosts, which may have a site to join`)
   }
 
   function onFound({ site: found, federation }: Message & { kind: 'found' }): void {
     existing = found
     const name = found ?? session.name
-    if (removal) return wire.send({ kind: 'remove', ...removal })
+    if (removal) return wire.send({ kind: 'remove', isForced: removal.isForced })
     const { canAsk } = prompts
     arrive(name, federation, (plan) =>
       wire.send({ kind: 'setup', site: name, canAsk, settings, ...plan }),
@@ -85,6 +86,10 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
   }
 
   async function ask({ id, text, choices = [] }: Message & { kind: 'question' }): Promise<void> {
+    if (removal && id === 'remove') {
+      if (await removal.agree(host, true)) return wire.send({ kind: 'answer', id, text: 'yes' })
+      return end('not_set_up', 'not removed, because another host cannot be')
+    }
     const list = choices.length > 0 ? ` (${choices.join(', ')})` : ''
     const prompt = `${host}: ${text}${list} `.split('\n').map(printable).join('\n')
     const line = await prompts.ask(prompt, over.signal)

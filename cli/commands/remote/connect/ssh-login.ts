@@ -44,7 +44,7 @@ const unknownHostKey = /Host key verification failed/
 
 /**
  * Returns a function that logs in. It throws `lost` if the host was not reached, `ssh` if a
- * host that has worked closed the connection, and `login` if the center may count the attempt.
+ * host closed the connection without refusing it, and `login` if the center may count the attempt.
  */
 export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
   const { terminal, prompts } = caller
@@ -58,7 +58,8 @@ export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
     if (status !== null && status !== sshErrorStatus) throw failure('login', reasonOf(first))
     if (!needsPrompt && status !== null && !denied.test(errors)) {
       if (neverConnected.test(errors)) throw failure('lost', reasonOf(first))
-      if (hasWorked && !unknownHostKey.test(errors)) throw failure('ssh', reasonOf(first))
+      if ((hasWorked || !canPrompt(terminal)) && !unknownHostKey.test(errors))
+        throw failure('ssh', reasonOf(first))
     }
     needsPrompt ||= !unknownHostKey.test(errors)
     if (!canPrompt(terminal))
