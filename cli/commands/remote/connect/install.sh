@@ -113,6 +113,7 @@ retire() {
   find "$versions" -mindepth 1 -maxdepth 1 -type d -printf '%T@ %f\n' | sort -rn | tail -n +4 |
     while read -r _ name; do
       [ "$(readlink "$base/current")" != "connect-versions/$name" ] || continue
+      # shellcheck disable=SC2062
       if echo "/connect-versions/$name/" | grep -qsF -f - /proc/[0-9]*/cmdline; then continue; fi
       ln -s ../current "$part.link" && discard "$versions/$name" &&
         mv -T "$part.link" "$versions/$name" || exit
