@@ -3,16 +3,30 @@
 
 import { mkdir, open, readlink, rm, symlink } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import type { SystemLayer } from '../../../protocol/api/system-layer.ts'
 import { configFileName, readConfig } from '../../config/config.ts'
 import { lastLine } from '../../data/unpack-sandbox.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { ignoring } from '../../system/failure.ts'
-import { parseReport } from '../probe/script.ts'
+import { parseReport, printPackages } from '../probe/script.ts'
 import type { SystemRules } from './contents.ts'
 import { packingJob } from './packing-job.ts'
-import { layerDirectoryName } from './published-system.ts'
+import { layerDirectoryName, ownMachineMark } from './published-system.ts'
 
 const timeoutMs = 2 * 3_600_000
+
+const packagesIn = (report: string): string =>
+  ownMachineMark + (parseReport(report).get('packages')?.[0] ?? '')
+
+/** Returns whether `publishOwnSystem` has packed the layer, and must do so again. */
+export async function needsRenewal(
+  { packages, suspended }: SystemLayer,
+  signal: AbortSignal,
+): Promise<boolean> {
+  if (!packages.startsWith(ownMachineMark)) return false
+  const { stdout } = await run(['sh', '-c', printPackages], { signal, timeoutMs })
+  return suspended !== undefined || packages !== packagesIn(stdout)
+}
 
 export async function publishOwnSystem(
   directory: string,
@@ -41,7 +55,7 @@ export async function publishOwnSystem(
       const { buffer, bytesRead } = await file.read(Buffer.alloc(bytesMax), 0, bytesMax, offset)
       return buffer.subarray(0, bytesRead)
     }
-    await collect(parseReport(stdout), peek, signal)
+    await collect(new Map(parseReport(stdout)).set('packages', [packagesIn(stdout)]), peek, signal)
   } finally {
     await clean()
   }

@@ -22,6 +22,8 @@ type Origin = Pick<SystemLayer, 'listedEpochMs' | 'node' | 'arch' | 'packages'> 
   Pick<Inventory, 'omitted'>
 
 export const layerDirectoryName = 'system-layer'
+/** Precedes `packages` in a layer of the daemon's machine, which no compute node has to match. */
+export const ownMachineMark = 'login:'
 const recordName = 'published.json'
 const entryBytes = 4_096
 const pathsPerTurn = 10_000
@@ -79,7 +81,8 @@ async function compare(directory: string, { key }: SystemLayer, given: SystemRul
 
 /** [SYSTEM-4] Partitions may have different packages, so one matching node is enough. */
 export function notePackages(directory: string, digests: readonly string[]): ProbeCheck[] {
-  const isOutdated = ({ packages }: SystemLayer) => !digests.includes(packages)
+  const isOutdated = ({ packages }: SystemLayer) =>
+    !digests.includes(packages) && !packages.startsWith(ownMachineMark)
   if (digests.length > 0) suspend(directory, "the nodes' packages have changed", isOutdated)
   const why = readRecord(directory)?.suspended
   const [text, todo] = [

@@ -76,6 +76,7 @@ const script = (text: string): string => `#!/bin/bash\n#SBATCH -t 2 --mem 200\ns
 t('[SETUP-4] [SETUP-5] a full cluster does not delay the setup', async () => {
   await centers.fillHome()
   connection = connect()
+  await shown(/north: packing the system/)
   await shown(/north: the system is packed[^]*north: next: .* ~\/.gridnode\/bin\/sbatch/)
   await shown(/specify your project[^]*south: (\d) of \1 test jobs passed/)
   assert.match(log, /north: A job that loads modules.*\nLicenses/)
@@ -83,13 +84,9 @@ t('[SETUP-4] [SETUP-5] a full cluster does not delay the setup', async () => {
   assert.match(south.read('.gridnode/gridnode.toml'), /^export_software = \[\]/m)
   await shown(/north: the test jobs are queued/)
   assert.match(await north.run('realpath .gridnode/system-layer'), /^\/scratch\//)
-  console.log(log)
 })
 
 t("[ROOT-3] a job with a module runs at a host whose job files are in the job's home", async () => {
-  console.log(
-    await south.attempt('scontrol show config | tail -5; scontrol show config >/dev/null'),
-  )
   north.write('res/in.json', '{"a": 7}')
   north.write(
     'proj/job.sh',
@@ -118,9 +115,12 @@ t('[ROOT-3] such a job also finds its read-only inputs', async () => {
     'linked/job.sh',
     script('source ~/.bashrc; head -n1 table ~/res/in.json; readlink table'),
   )
-  const out = await north.run('gridnode submit --wait --sites south --in table,readonly job.sh', {
-    cwd: 'linked',
-  })
+  const out = await north.run(
+    'gridnode logs $(gridnode submit -qw --sites south --in table,readonly job.sh)',
+    {
+      cwd: 'linked',
+    },
+  )
   assert.match(out, /rows[^]*\/.gridnode\/inputs\//)
 })
 
@@ -143,7 +143,6 @@ t('[SETUP-7] results return after the laptop was off and the home was full', asy
   await north.run('rm filler')
   await eventually(() => north.exists('slow/result'))
   assert.equal(north.read('slow/result'), 'south\n')
-  console.log(log)
 })
 
 t("[SETUP-6] a forced removal cancels the tasks, and leaves only the user's files", async () => {
@@ -152,7 +151,6 @@ t("[SETUP-6] a forced removal cancels the tasks, and leaves only the user's file
   await connection.stop()
   south.write('bulk/spool/mine', '')
   await connect({ isForced: true }).ended
-  console.log(log)
   assert.equal(
     await south.run('squeue -h -u ada -t R,PD; find bulk | xargs'),
     'bulk bulk/spool bulk/spool/mine\n',

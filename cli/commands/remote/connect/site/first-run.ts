@@ -84,10 +84,7 @@ export async function completeSetup(run: FirstRun): Promise<void> {
         offerSystem(run, () => (decision = published)),
       )
       const probed = attempt('test the compute nodes', () => probeNodes(run))
-      const work = Promise.all([probed, published]).then(
-        () => signal.aborted || attempt('publish the system', () => renewSystem(run)),
-      )
-      await Promise.race([work, pause(run, 1.5 * busyMs)])
+      await Promise.race([Promise.all([probed, published]), pause(run, 1.5 * busyMs)])
       await decision
     }
     signal.throwIfAborted()
@@ -138,7 +135,11 @@ async function probeNodes(run: FirstRun): Promise<void> {
 /** [SETUP-5] `onNeeded` is called once it is known that jobs depend on this step. */
 async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   const { context, owner, signal } = run
-  if (isDone(run, 'system-refused') || (await context.client().call('GET /v1/system')).layer) return
+  const { needsRenewal, publishOwnSystem } =
+    await import('../../../../../node/host/system/personal-system.ts')
+  const { layer } = await context.client().call('GET /v1/system')
+  if (layer && (await needsRenewal(layer, signal))) markDone(run, 'system-allowed')
+  else if ((layer && !layer.suspended) || isDone(run, 'system-refused')) return
   if (!isDone(run, 'system-allowed')) {
     const difference = await otherDistribution(run)
     if (difference === undefined) return
@@ -154,28 +155,12 @@ async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   onNeeded()
   owner.report('packing the system; for some minutes, jobs that need it stay here')
   const { noExport, software } = await sharePolicy(context, {})
-  const { licensed = [], licensedPaths = [] } = software ?? {}
-  const { publishOwnSystem } = await import('../../../../../node/host/system/personal-system.ts')
+  if (!software) throw new Error('the licensed modules are unknown')
+  const { licensed, licensedPaths } = software
   await publishOwnSystem(context.directory, { noExport, licensed, licensedPaths }, signal)
   // The owner is asked again after a withdrawal.
   rmSync(pathOf(run, 'system-allowed'))
   owner.report('the system is packed, and jobs take it along')
-}
-
-/** Replaces a suspended layer [SYSTEM-4] with that of a compute node. */
-async function renewSystem(run: FirstRun): Promise<void> {
-  const client = run.context.client()
-  const why = (await client.call('GET /v1/system')).layer?.suspended
-  if (why === undefined) return
-  run.owner.report(`a small job packs the system again, because ${why}`)
-  let packing: ProbeResponse | undefined = await client.call('POST /v1/system', { body })
-  while (packing?.state === 'running') {
-    await pause(run)
-    packing = (await client.call('GET /v1/system')).packing
-  }
-  if (packing?.state !== 'passed')
-    throw new Error(packing?.jobs[0]?.checks[0]?.text ?? 'its job was cancelled')
-  run.owner.report('the system is packed, and jobs take it along')
 }
 
 /** Waits until a site offers another distribution than this one, or all have made their offers. */
