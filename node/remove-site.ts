@@ -22,16 +22,19 @@ import { ignoreAbsent, messageOf, Problem } from './system/failure.ts'
 interface Removal {
   readonly directory: string
   readonly isForced: boolean
-  warn(message: string): void
+  readonly warn: (message: string) => void
+  /** Resolves when the user's other sites can be removed too. */
+  readonly confirm: () => Promise<unknown>
 }
 
 /** The owner may have chosen a job directory that has other files too. */
-const jobsEntry = /^([0-9a-f]{16}(\.[\w.-]+)?|cache|kept|\.health|\.probe.*|overlay-probe.*)$/
+const jobsEntry =
+  /^([0-9a-f]{16}(\.(data|files|early|tree))?|cache|kept|\.health|\.probe(-[\w.-]+)?|overlay-probe.*)$/
 const shownMax = 5
 const cancelMs = 120_000
 
 /** @throws Problem `exists` if work would be lost, or `locked` */
-export async function removeSite({ directory, isForced, warn }: Removal): Promise<void> {
+export async function removeSite({ directory, isForced, warn, confirm }: Removal): Promise<void> {
   const config = readConfig(join(directory, configFileName))
   const [member, places] = [await membershipOf(directory), await readPlaces(directory)]
   const jobs = resolve(directory, places?.jobs.path ?? config.staging.jobs)
@@ -48,6 +51,7 @@ export async function removeSite({ directory, isForced, warn }: Removal): Promis
         'their results; or add --force to discard them',
     )
   }
+  await confirm()
   if (losses !== '')
     warn(
       `discarding ${losses}. Jobs that you submitted here stay in the scheduler; cancel any that it holds.`,

@@ -189,7 +189,7 @@ export const dataSections = {
     licensed_modules: key(
       'Modules that never leave this site, even if export_software contains them, such as "VASP" ' +
         'or "ansys*". Case is ignored. A job that needs one, also as a dependency, runs here.',
-      fields.words('module names', /^\w[\w+./-]{0,99}\*?$/),
+      fields.words('module names', /^\w[\w+./-]{0,99}\*?$/, 256),
       [],
     ),
   }),

@@ -279,9 +279,13 @@ export function argumentList(): Field<readonly string[]> {
 }
 
 /** A list of single-line strings. */
-export function words(what: string, pattern = /^[^\u0000\n]{1,1000}$/): Field<readonly string[]> {
+export function words(
+  what: string,
+  pattern = /^[^\u0000\n]{1,1000}$/,
+  countMax = 64,
+): Field<readonly string[]> {
   return field(`a list of ${what}`, (input) => {
-    if (!Array.isArray(input) || input.length > 64) return undefined
+    if (!Array.isArray(input) || input.length > countMax) return undefined
     const list: readonly unknown[] = input
     const isValid = list.every((one) => typeof one === 'string' && pattern.test(one))
     return isValid ? (list as readonly string[]) : undefined

@@ -13,14 +13,15 @@ export interface ExportProposal {
 }
 
 /** Their licenses are known to restrict copies. */
-const restricted = `abaqus adf amber ams ansys aocc arm-forge castep cce cfx charmm comsol converge
+export const restricted =
+  `abaqus adf amber ams ansys aocc arm-forge castep cce cfx charmm comsol converge
   cplex cryosparc crystal cst ddt dorado fhi-aims fluent forge freesurfer
   g09 g16 gamess gaussian gaussview gurobi guppy
   icc iccifort idl ifort intel jaguar knitro linaro-forge ls-dyna lsdyna lumerical maple
   mathematica matlab modeller molcas molpro mosek nag namd nastran nvhpc orca pgi q-chem qchem rosetta sas
   schrodinger spss star-ccm starccm stata tecplot terachem totalview turbomole vasp vmd wien2k`.split(
-  /\s+/,
-)
+    /\s+/,
+  )
 const treeNames = /\/(apps?|applications|sw|soft(ware)?|easybuild|spack|ohpc)$/i
 /** Each takes up to a second. The text of the other modulefiles names most of their paths. */
 const [samplesMax, evaluationsMax] = [3, 15]

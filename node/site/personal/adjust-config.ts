@@ -1,10 +1,14 @@
 // Adjusts the config of a personal site to the findings of its probe, and to its owner's decision
 // about the center's software.
 
+import { join } from 'node:path'
 import type { ProbeCheck, ProbeJob } from '../../../protocol/api/health.ts'
+import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
+import { configFileName, readConfig } from '../../config/config.ts'
 import { currentValues, setDefaults, setKeys } from '../../config/files/edit.ts'
+import { readModuleTree } from '../../packing/module-tree.ts'
 import { proposeExport } from '../../packing/propose-export.ts'
-import { askForScratch, type Owner } from './create-site.ts'
+import { askForScratch, licenseCaveat, type Owner } from './create-site.ts'
 
 interface Site {
   readonly directory: string
@@ -67,36 +71,38 @@ export async function askForRemedy(parts: Site, { check, text }: ProbeCheck): Pr
 /** [SETUP-5] Returns whether the config has changed. */
 export async function decideExport({ directory, site, owner }: Site): Promise<boolean> {
   const known = currentValues(directory)
-  const isDecided = known.has('data.export_software')
-  if (isDecided && known.has('data.licensed_modules')) return false
-  const { exportedSoftware, licensedModules } = await proposeExport()
-  if (exportedSoftware.length === 0 && !isDecided) return false
-  const withheld = known.get('data.licensed_modules') ?? (licensedModules.join(', ') || 'none')
-  const caveat =
-    "Licenses or the center's rules may forbid copies, and you are responsible for checking them. " +
-    `Modules withheld as licensed: ${withheld}.`
+  if (known.has('data.export_software')) return false
+  const { exportedSoftware } = await proposeExport()
+  if (exportedSoftware.length === 0) return false
+  const { modules } = await readModuleTree({ evaluationsMax: 15, isWanted: () => false })
+  const isInstalled = (entry: string): boolean =>
+    modules.some(({ name }) => licenseOf(name, [entry]))
+  const { licensedModules = [] } = readConfig(join(directory, configFileName)).data
+  const withheld = licensedModules.filter(isInstalled).join(', ') || 'none'
+  const caveat = `${licenseCaveat} Modules withheld as licensed: ${withheld}.`
   const exported = JSON.stringify(exportedSoftware)
-  if (isDecided) {
-    owner.warn(`jobs take the modules in data.export_software along. ${caveat}`)
-    setDefaults(directory, { 'data.licensed_modules': JSON.stringify(licensedModules) })
-    return true
-  }
   const text =
     `A job that loads modules needs copies of them at your other clusters.\n${caveat}\n` +
     `May jobs take the other modules in ${exportedSoftware.join(', ')} along?`
   const answer = await owner.ask('export', text, ['yes', 'no'])
-  const allow = `--set '${site}:data.export_software=${exported}'`
-  if (answer !== 'yes')
+  if (answer !== 'yes') {
+    const allow = `--set '${site}:data.export_software=${exported}'`
     owner.warn(`jobs cannot take their modules along. To allow it, pass ${allow}. ${caveat}`)
-  if (answer === undefined) return false
-  const asksMore = answer === 'yes' && !known.has('data.licensed_modules')
-  const more = asksMore
-    ? await owner.ask('licensed', 'Further modules that must not leave (Enter: none)')
-    : ''
-  const licensed = JSON.stringify([...licensedModules, ...(more?.match(/[^\s,]+/g) ?? [])])
+    if (answer === 'no') setKeys(directory, { 'data.export_software': '[]' })
+    return answer === 'no'
+  }
+  const more = new Set<string>()
+  for (let note = ''; ;) {
+    const prompt = `${note}Further modules that must not leave (Enter: none)`
+    const names: string[] = (await owner.ask('licensed', prompt))?.match(/[^\s,]+/g) ?? []
+    for (const name of names) more.add(name)
+    if (names.every(isInstalled)) break
+    note = `No module matches ${names.filter((one) => !isInstalled(one)).join(', ')}.\n`
+  }
+  const licensed = JSON.stringify([...more, ...licensedModules])
   setKeys(directory, {
-    'data.export_software': answer === 'yes' ? exported : '[]',
-    ...(!known.has('data.licensed_modules') && { 'data.licensed_modules': licensed }),
+    'data.export_software': exported,
+    ...(more.size > 0 && { 'data.licensed_modules': licensed }),
   })
   return true
 }

@@ -8,11 +8,13 @@ import {
   type SchedulerKind,
 } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { restoreConfig } from '../../config/downgrade/saved-config.ts'
-import { setKeys, type KeyValues } from '../../config/files/edit.ts'
+import { currentValues, setDefaults, setKeys, type KeyValues } from '../../config/files/edit.ts'
+import { restricted } from '../../packing/propose-export.ts'
 import { Problem } from '../../system/failure.ts'
 import { detectSchedulers } from '../detect-scheduler.ts'
 import { init } from '../enroll.ts'
 import { isSite, personalSite } from '../enrollment/existing-site.ts'
+import { holdStoppedSite } from '../open-site.ts'
 
 /** The user at the laptop. */
 export interface Owner {
@@ -35,6 +37,8 @@ const scratchVariables = `SCRATCH PSCRATCH SCRATCHDIR SCRATCH_DIR CINECA_SCRATCH
 const scratchParents = `/scratch /scratch/users /scratch/user /lustre/scratch /gpfs/scratch
   /cluster/scratch /global/scratch/users /data/scratch /ptmp /nobackup /work`.split(/\s+/)
 const promptsMax = 3
+export const licenseCaveat =
+  "Licenses or the center's rules may forbid copies, and you are responsible for checking them."
 
 /** Returns the options of `init` for a personal site, whose daemon stops whenever the laptop is off. */
 export function personalChoices(sites: readonly string[]) {
@@ -86,11 +90,36 @@ export async function prepareSite(plan: SitePlan, owner: Owner): Promise<void> {
   if (!isSite(directory)) await createSite(plan, owner)
   restoreConfig(directory)
   const { ownSites, federation } = (await personalSite(directory))!
-  const added = sites.filter((one) => !ownSites.includes(one))
+  // [SETUP-5] The whole list also covers modules that are installed later.
+  const exports = 'data.export_software' in set
+  if (exports || !currentValues(directory).has('data.export_software'))
+    setDefaults(directory, { 'data.licensed_modules': JSON.stringify(restricted) })
+  if (exports) owner.warn(`${licenseCaveat} Only data.licensed_modules are withheld.`)
+  const named = sites.filter((one) => !ownSites.includes(one))
+  const added = federation && named.length > 0 ? await confirmedSites(plan, named, owner) : named
   const all = JSON.stringify([...ownSites, ...added])
   setKeys(directory, { ...(added.length > 0 && { 'accounts.own_sites': all }), ...set })
   if (added.length > 0) owner.report(`now also runs your jobs from ${added.join(', ')}`)
   if (plan.isFounder && federation === undefined) await init({ directory, found: 'personal' })
+}
+
+/** [SETUP-3] A member that already has such a name may be the site of another user. */
+async function confirmedSites(plan: SitePlan, names: readonly string[], owner: Owner) {
+  await using opened = new AsyncDisposableStack()
+  const held = opened.adopt(await holdStoppedSite(plan.directory, plan.site), (one) =>
+    one.release(),
+  )
+  const store = opened.adopt(await held.openStore(), (one) => one.close())
+  const members = await Promise.all(names.map((name) => store.get('members', name)))
+  await opened.disposeAsync()
+  const confirmed = names.filter((_, at) => members[at] === undefined)
+  for (const name of names.filter((one) => !confirmed.includes(one))) {
+    const fact = `A site named ${name} has joined earlier.`
+    const text = `${fact} Did you create it yourself? Its jobs would run as you.`
+    if ((await owner.ask('member', text, ['yes', 'no'])) === 'yes') confirmed.push(name)
+    else owner.warn(`${fact} Only if it is yours, add it to accounts.own_sites at ${plan.site}.`)
+  }
+  return confirmed
 }
 
 async function createSite(plan: SitePlan, owner: Owner): Promise<void> {

@@ -6,7 +6,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { Duplex } from 'node:stream'
 import type { Prompts } from '../../../cli/commands/remote/connect/prompts.ts'
-import { openRoster } from '../../../cli/commands/remote/connect/roster.ts'
+import { openRemoval, openRoster } from '../../../cli/commands/remote/connect/roster.ts'
 import { runSite, type SiteSession } from '../../../cli/commands/remote/connect/site-session.ts'
 import { openSwitchboard } from '../../../cli/commands/remote/connect/switchboard.ts'
 import { messageOf } from '../../../node/system/failure.ts'
@@ -80,7 +80,7 @@ t('[SETUP-4] [SETUP-5] a full cluster does not delay the setup', async () => {
   await shown(/north: the system is packed[^]*north: next: .* ~\/.gridnode\/bin\/sbatch/)
   await shown(/specify your project[^]*south: (\d) of \1 test jobs passed/)
   assert.match(log, /north: A job that loads modules.*\nLicenses/)
-  assert.match(north.read('.gridnode/gridnode.toml'), /^licensed_modules = \["Solver"\]/m)
+  assert.match(north.read('.gridnode/gridnode.toml'), /^licensed_modules = \["Solver",.*"vasp"/m)
   assert.match(south.read('.gridnode/gridnode.toml'), /^export_software = \[\]/m)
   await shown(/north: the test jobs are queued/)
   assert.match(await north.run('realpath .gridnode/system-layer'), /^\/scratch\//)
@@ -133,7 +133,7 @@ t('[SETUP-7] results return after the laptop was off and the home was full', asy
     (await north.attempt('gridnode status')).err,
     "'gridnode sites connect' on your laptop",
   )
-  await connect({ isForced: false }).ended
+  await connect(openRemoval(['north', 'south'], false)).ended
   assert.match(log, /north: nothing was removed.*unfinished jobs/)
   assert.match(log, /south: nothing was removed.*from north/)
   await centers.home.user('root').run('mount -o remount,size=100m /home/ada')
@@ -150,7 +150,7 @@ t("[SETUP-6] a forced removal cancels the tasks, and leaves only the user's file
   await eventually(() => south.run('squeue -h -u ada -t R'))
   await connection.stop()
   south.write('bulk/spool/mine', '')
-  await connect({ isForced: true }).ended
+  await connect(openRemoval(['north', 'south'], true)).ended
   assert.equal(
     await south.run('squeue -h -u ada -t R,PD; find bulk | xargs'),
     'bulk bulk/spool bulk/spool/mine\n',

@@ -66,7 +66,8 @@ export async function runAttached(context: Context): Promise<number> {
       request = await unlessEnded(laptop.request(), ending)
     }
     if (request.kind === 'remove') {
-      if (found) await removeAll(context, laptop, request.isForced)
+      const confirm = () => unlessEnded(laptop.ask('remove', '', ['yes']), ending)
+      if (found) await removeAll(context, laptop, { ...request, confirm })
       wire.send({ kind: 'removed' })
       return exitCodes.done
     }
@@ -188,7 +189,7 @@ async function serve(context: Context, attachment: Attachment, onUp: () => void)
         owner: laptop,
         signal: stopping.signal,
         mayAdjust: attachment.adjustments < adjustmentsMax,
-        reload: node.reload,
+        reload: () => node.reload(),
         restart() {
           attachment.adjustments += 1
           stopping.abort()
@@ -221,7 +222,16 @@ async function joinFederation(
   const parsed = enroll.parseToken(text)
   // The addresses in the token are those of the sponsor's own machine.
   const addresses = [...(ports.addresses.get(parsed.sponsor) ?? [])]
-  await enroll.join({ directory, token: formatJoinToken({ ...parsed, addresses }) })
+  await enroll
+    .join({ directory, token: formatJoinToken({ ...parsed, addresses }) })
+    .catch((error: unknown) => {
+      if (codeOf((error as Error).cause) !== 'refused:name_taken') throw error
+      throw failure(
+        'exists',
+        `${messageOf(error)}. A removed site keeps its name: run 'gridnode sites connect --remove HOST' ` +
+          'for this host only, and connect it as NEWNAME=HOST',
+      )
+    })
   return parsed.federation
 }
 

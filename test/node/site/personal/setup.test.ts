@@ -1,7 +1,14 @@
 // Tests how a personal site is created, adjusted and found.
 // tier: full
 
-import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import {
   currentValues,
@@ -10,7 +17,9 @@ import {
   type KeyValues,
 } from '../../../../node/config/files/edit.ts'
 import { sandboxForTar } from '../../../../node/data/unpack-sandbox.ts'
+import { removeSite } from '../../../../node/remove-site.ts'
 import { whyAbsent } from '../../../../node/site/absent-daemon.ts'
+import { init } from '../../../../node/site/enroll.ts'
 import { applyFindings, askForRemedy } from '../../../../node/site/personal/adjust-config.ts'
 import { prepareSite } from '../../../../node/site/personal/create-site.ts'
 import { messageOf } from '../../../../node/system/failure.ts'
@@ -111,6 +120,46 @@ t('[SETUP-4] a failure on one node prevails, and a rejection leads to a prompt',
     assert.equal(JSON.parse(site.value('scheduler.arguments')!), expected)
   }
 })
+
+t(
+  '[SETUP-5] restricted modules are withheld before the first start, installed or not',
+  async (ctx) => {
+    const { prepare, value, warnings } = account(ctx)
+    assert.equal(await prepare({ ...slurm, 'data.export_software': '["/apps"]' }), '')
+    assert.match(value('data.licensed_modules')!, /matlab.*vasp/)
+    assert.match(warnings[0]!, 'Licenses')
+  },
+)
+
+t(
+  '[SETUP-3] the name of an existing member is added only if the owner confirms it',
+  async (ctx) => {
+    const { prepare, directory, value, answers } = account(ctx)
+    await prepare(slurm, ['b'])
+    await init({ directory, found: 'personal' })
+    await prepare({}, ['a', 'c'])
+    assert.equal(JSON.parse(value('accounts.own_sites')!), ['b', 'c'])
+    answers.push('yes')
+    await prepare({}, ['a'])
+    assert.equal(JSON.parse(value('accounts.own_sites')!), ['b', 'c', 'a'])
+  },
+)
+
+t(
+  '[SETUP-6] a removal keeps other files, and deletes nothing before it is confirmed',
+  async (ctx) => {
+    const { prepare, directory, scratch, owner } = account(ctx)
+    await prepare({ ...slurm, 'staging.jobs': `"${scratch}"` })
+    for (const name of ['0123456789abcdef.fastq', '0123456789abcdef.data'])
+      mkdirSync(join(scratch, name))
+    const remove = (confirm: () => Promise<void>) =>
+      removeSite({ directory, isForced: false, warn: owner.warn, confirm })
+    assert.equal(await remove(() => Promise.reject(new Error('no'))).catch(messageOf), 'no')
+    assert.equal(readdirSync(scratch).length, 2)
+    await remove(async () => {})
+    assert.equal([readdirSync(scratch), existsSync(directory)], [['0123456789abcdef.fastq'], false])
+  },
+)
 
 t('[SETUP-7] commands name the laptop, or the login node of the daemon', async (ctx) => {
   const { prepare, directory } = account(ctx)

@@ -165,7 +165,7 @@ async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
 
 /** Waits until a site offers another distribution than this one, or all have made their offers. */
 async function otherDistribution(run: FirstRun): Promise<string | undefined> {
-  for (;;) {
+  for (let waitMs = pollMs; ; waitMs = Math.min(waitMs + pollMs / 10, busyMs)) {
     const offers = await run.context.client().call('GET /v1/offers', { query: {} })
     const known = new Map<string, unknown>(
       offers.map((one) => [one.site, one.attributes['distribution']]),
@@ -174,6 +174,6 @@ async function otherDistribution(run: FirstRun): Promise<string | undefined> {
     const other = run.ownSites.find((site) => own && (known.get(site) ?? own) !== own)
     if (other) return `${other} runs ${String(known.get(other))} instead of ${String(own)}`
     if (run.ownSites.every((site) => known.get(site))) return undefined
-    await pause(run, 2 * pollMs)
+    await pause(run, waitMs)
   }
 }

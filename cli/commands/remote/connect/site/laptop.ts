@@ -10,8 +10,8 @@ export interface Laptop {
   readonly wire: Wire
   /** Resolves to the next request. `ping` is one only as the first message, from version 0.5.0. */
   request(): Promise<Request>
-  report(message: string): void
-  warn(message: string): void
+  readonly report: (message: string) => void
+  readonly warn: (message: string) => void
   /** Resolves to undefined if the laptop has no terminal. */
   ask(id: string, text: string, choices?: readonly string[]): Promise<string | undefined>
 }
@@ -29,6 +29,8 @@ export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
   function onMessage(message: Message): void {
     const { kind } = message
     if (kind === 'setup') canAsk = message.canAsk
+    // The laptop itself responds to the prompt of a removal.
+    if (kind === 'remove') canAsk = true
     if (
       kind === 'inspect' ||
       kind === 'setup' ||

@@ -36,13 +36,13 @@ export function claimUserDirectories(context: Context): void {
 export async function removeAll(
   context: Context,
   laptop: Laptop,
-  isForced: boolean,
+  request: { readonly isForced: boolean; readonly confirm: () => Promise<unknown> },
 ): Promise<void> {
   const { directory, terminal } = context
   const list = join(directory, listName)
   const claimed = existsSync(list) ? readFileSync(list, 'utf8').split('\n') : []
   const { removeSite } = await import('../../../../../node/remove-site.ts')
-  await removeSite({ directory, isForced, warn: laptop.warn })
+  await removeSite({ ...request, directory, warn: laptop.warn })
   cancelRestarts(context)
   const agent = holderOf(agentFiles(context).lock)
   if (agent?.liveness === 'alive' && pidOf(agent.version) > 0)
