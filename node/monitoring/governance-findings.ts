@@ -39,18 +39,8 @@ export const governanceChecks = {
 
   governance({ tables, self }: Facts): Found | undefined {
     const view = viewOf(tables)
-    if (isExpelled(view, self.site)) {
-      return { text: 'the governors have expelled this site from the federation', todo: command }
-    }
-    // The governors may disconnect this site before it receives their decision.
-    const expulsion = governanceView(tables).motions.find(({ expelled }) =>
-      expelled.some(({ site }) => site === self.site),
-    )
-    if (expulsion)
-      return {
-        text: `${listText(expulsion.votes) || 'governors'} voted to expel this site`,
-        todo: command,
-      }
+    const expulsion = expulsionFinding({ tables, self })
+    if (expulsion) return expulsion
     const todo = `${command} policy --recover --governor SITE`
     const dissenters = sorted(tables, 'dissenters')
       .map(([site]) => site as SiteName)
@@ -79,6 +69,22 @@ export const governanceChecks = {
       count: outdated.length,
     }
   },
+}
+
+export function expulsionFinding({ tables, self }: Facts): Found | undefined {
+  if (isExpelled(viewOf(tables), self.site)) {
+    return { text: 'the governors have expelled this site from the federation', todo: command }
+  }
+  // The governors may disconnect this site before it receives their decision.
+  const expulsion = governanceView(tables).motions.find(({ expelled }) =>
+    expelled.some(({ site }) => site === self.site),
+  )
+  return (
+    expulsion && {
+      text: `${listText(expulsion.votes) || 'governors'} voted to expel this site`,
+      todo: command,
+    }
+  )
 }
 
 /** A member that the governors have excluded needs no action, so an expelled site causes no warning. */

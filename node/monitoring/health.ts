@@ -30,7 +30,7 @@ import { creditNoteChecks } from './credit-note-findings.ts'
 import { checkData, checkImages } from './data-findings.ts'
 import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
-import { governanceChecks } from './governance-findings.ts'
+import { expulsionFinding, governanceChecks } from './governance-findings.ts'
 import { checkGuestPolicy } from './guest-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
@@ -187,15 +187,16 @@ const checks: Readonly<Checks> = {
     }
   },
 
-  alone({ peers: members, now, startedEpochMs }) {
+  alone({ tables, self, peers: members, now, startedEpochMs }) {
     const peers = members.filter(isExpected)
     const isEarly = now - startedEpochMs < 2 * minuteMs
     if (isEarly || peers.length === 0 || peers.some(({ state }) => state !== 'down')) {
       return undefined
     }
+    const cause = expulsionFinding({ tables, self })
     return {
-      text: `none of the ${peers.length} other sites is reachable`,
-      todo: 'gridnode sites peers --addresses',
+      text: `none of the ${peers.length} other sites is reachable${cause ? `: ${cause.text}` : ''}`,
+      todo: cause?.todo ?? 'gridnode sites peers --addresses',
     }
   },
 

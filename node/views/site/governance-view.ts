@@ -5,6 +5,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { isRetired, outdatedMembers } from '../../../protocol/machine/ledger/credit-limits.ts'
 import type { OpenBallot } from '../../../protocol/machine/model/relation-records.ts'
+import { formerAuthorities } from '../../../protocol/machine/operator/governance/motions.ts'
 import {
   leadingMotion,
   openBallots,
@@ -54,8 +55,9 @@ function openMotion(view: View, ballot: OpenBallot): OpenMotion | undefined {
   const { site } = openHead(view)
   const [council, leading, votes] = [councilOf(view), leadingMotion(view), votersOf(view, ballot)]
   const mayVote = isRecovery(ballot.motion) || (!leading && electorate.voters.includes(site))
+  const former = formerAuthorities(view, ballot.motion.authorities)
   return {
-    ...motionView(view, ballot, council?.motion ?? foundersPolicy(view)),
+    ...motionView(view, ballot, { ...(council?.motion ?? foundersPolicy(view)), former }),
     ...electorate,
     votes,
     votesUnrecorded: leading === ballot.id ? unrecordedVotes(ballot, council) : 0,

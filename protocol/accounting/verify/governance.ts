@@ -67,9 +67,11 @@ export async function openDecisions(
         publicKey: fromHex(logKey) ?? new Uint8Array(),
       })
       if (!head) return broken(`the file \`${decisionsHeadName}\` is not signed with the log key`)
-      const missing = whyIncomplete(head, decisions)
+      // After a downgrade, 0.5.0 rewrites the decisions without consents, and leaves the head.
+      const isRewritten = head.consents > 0 && !decisions.some((one) => one.consents?.length)
+      const missing = whyIncomplete(isRewritten ? { ...head, consents: 0 } : head, decisions)
       if (missing !== undefined) return broken(`${missing}; ask for a new export`)
-      return head.entries < size ? 'unproven' : 'complete'
+      return isRewritten || head.entries < size ? 'unproven' : 'complete'
     },
   }
 }

@@ -11,8 +11,10 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { isRetired } from '../../../protocol/machine/ledger/credit-limits.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { sealDecisionsHead } from '../../../protocol/rules/ledger/decisions-head.ts'
 import {
   adoptMotion,
+  decisionsOf,
   readDecisions,
   replayConsents,
   replayDecisions,
@@ -107,12 +109,18 @@ t('[GOVERN-11] the audit notices removed decisions and votes', async (ctx) => {
     ].join(' ')
   }
   const [decisions, decided] = [textOf(whole, 'decisions'), textOf(whole, 'decided')]
+  const twice = decisionsOf(view(site)).map(({ consents = [], ...one }) => ({
+    ...one,
+    consents: [...consents, ...consents],
+  }))
+  const log = { name: textOf(whole, 'checkpoint').split('\n')[0]!, key: site.log }
   for (const [changes, expected] of [
     [{}, /^holds(?!.*missing).*voted for by a.example: .*votes were not recorded/],
     [{ decisions: undefined }, /^broken .*adopted 3, but the export has 0/],
     [{ decisions: decisions.replace(/.*\n$/, '') }, /^broken .*adopted 3, but the export has 2/],
     [{ decisions: decisions.slice(0, -9) }, /^broken invalid decisions/],
-    [{ decisions: chain }, /^broken .*lack 1 vote/],
+    [{ decisions: chain }, /^holds .*may be missing/],
+    [{ decided: sealDecisionsHead(twice, 99, log) }, /^broken .*lack 1 vote/],
     [{ decisions: other }, /^broken .*not those/],
     [{ decided: decided.replace('"count":3', '"count":0') }, /^broken .*not signed/],
     [{ decisions: undefined, decided: undefined }, /^holds .*may be missing for a.example/],

@@ -96,6 +96,7 @@ function MotionCard({
       <Details
         rows={[
           ['Changes', <Changes motion={motion} />],
+          ['Admissions that stay valid', listed(motion.expelled.flatMap(({ kept }) => kept))],
           ['Votes', votesText(votes, votesUnrecorded)],
         ]}
       />
@@ -105,11 +106,11 @@ function MotionCard({
 
 function Changes({ motion: { changes = [] } }: { motion: OpenMotion }): Rendered {
   return (
-    <div role="list">
+    <ul>
       {changes.map((change) => (
-        <div role="listitem">{capitalized(plain(change))}</div>
+        <li>{capitalized(plain(change))}</li>
       ))}
-    </div>
+    </ul>
   )
 }
 
@@ -123,7 +124,8 @@ function vote(motion: OpenMotion): Action {
         <Changes motion={motion} />
         <p>
           {motion.isRecovery
-            ? 'A recovery replaces the governors without their vote, and any member can propose ' +
+            ? `A recovery replaces the governors with ${listed(motion.governors)}, without their ` +
+              'vote. Any member can propose ' +
               'one. Confirm it with the other administrators first: this vote cannot be withdrawn.'
             : "This replaces the site's vote for any competing motion."}
         </p>

@@ -223,7 +223,7 @@ function keptOf(view: View, sponsor: SiteName): SiteName[] {
 }
 
 /** [GOVERN-4] Returns the last honored grant of each site that is not among `authorities`. */
-function formerAuthorities(view: View, authorities: readonly SiteName[]): Motion['former'] {
+export function formerAuthorities(view: View, authorities: readonly SiteName[]): Motion['former'] {
   const current = councilOf(view)?.motion
   const last = new Map(current?.former.map((one) => [one.site, one]))
   for (const [, { note }] of view.entries('charter')) {

@@ -331,6 +331,14 @@ t(
   },
 )
 
+t('a motion that removes an authority shows that it omits its grants', () => {
+  const [world, , b, c, d] = governed()
+  decide(world, [b, c], { authorities: names(d) })
+  request(world, b, { verb: 'propose', change: { authorities: [] }, recover: false })
+  grant(world, d, c)
+  assert.equal(shown(c).motions[0]?.changes?.at(-1), `cancels allocations granted by ${d.name}`)
+})
+
 t('[CLOSE-2] the debt of a retired site can be forgiven after a restart', () => {
   const [world, a, b, c] = federation(3) as Four
   const payment = { site: b.name, amount: microcredits(5n) }
