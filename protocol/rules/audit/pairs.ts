@@ -267,7 +267,8 @@ export function whyUnderstated(
   if (grant?.amount !== amount) return `misstates the amount of allocation ${name}`
   const hidden = usedMin - grant.held - grant.spent
   if (hidden > 0n) return `omits ${formatCredits(hidden)} that was spent of allocation ${name}`
-  return grant.held + grant.spent > amount ? `overdraws allocation ${name}` : undefined
+  // `held` may include restored holds whose responses are missing.
+  return grant.spent > amount || usedMin > amount ? `overdraws allocation ${name}` : undefined
 }
 
 /**
