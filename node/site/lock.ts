@@ -10,7 +10,15 @@
 // another container is not visible; it touches its file periodically, and its lock is valid while
 // the file is fresh.
 
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { toHex } from '../../protocol/base/crypto.ts'
@@ -116,6 +124,8 @@ function release(path: string): void {
   try {
     replaceFile(path, '{}\n', 0o600)
   } catch (error) {
+    // This needs no space, and an empty file has no holder.
+    if (['ENOSPC', 'EDQUOT'].includes(codeOf(error))) return truncateSync(path)
     // The data directory was removed, so there is no lock left to release.
     if (codeOf(error) !== 'ENOENT') throw error
   }

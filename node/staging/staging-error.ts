@@ -42,7 +42,7 @@ export function spoolFull(where: string, need: { sizeBytes: number; limit: strin
   return new StagingError(
     'SPOOL_FULL',
     `the spool ${where} is full: another ${more} would exceed ` +
-      `${need.limit}; purge finished jobs, wait for others to finish, or raise the limit`,
+      `${need.limit}; purge finished jobs, wait for others to finish, delete other files on that disk, or raise the limit`,
   )
 }
 

@@ -17,6 +17,7 @@ import { openPeerPorts, type PeerPorts } from './peer-ports.ts'
 import { completeSetup } from './site/first-run.ts'
 import { openLaptop, type Laptop } from './site/laptop.ts'
 import { claimUserDirectories, removeAll } from './site/remove.ts'
+import { watchSpace } from './site/watch-space.ts'
 import type { Hello, Setup } from './wire.ts'
 
 const logBytesMax = 16 * 2 ** 20
@@ -131,7 +132,7 @@ async function applySetup(context: Context, setup: Setup, laptop: Laptop): Promi
 function withRemedy(error: unknown): string {
   for (let cause = error; cause instanceof Error; cause = cause.cause) {
     if (['ENOSPC', 'EDQUOT', 'DISK_FULL'].includes(codeOf(cause)))
-      return `the disk or your quota is full; delete some of your files. No job is lost. (${messageOf(error)})`
+      return 'the disk or your quota is full; delete some of your files in your home or scratch directory. No job is lost.'
   }
   return messageOf(error)
 }
@@ -183,6 +184,7 @@ async function serve(context: Context, attachment: Attachment, onUp: () => void)
     laptop.wire.send({ kind: 'up', federation })
     onUp()
     if (attachment.setup) {
+      void watchSpace(context, laptop, stopping.signal)
       void completeSetup({
         ...hello,
         context,
@@ -225,7 +227,7 @@ async function joinFederation(
   await enroll
     .join({ directory, token: formatJoinToken({ ...parsed, addresses }) })
     .catch((error: unknown) => {
-      if (codeOf((error as Error).cause) !== 'refused:name_taken') throw error
+      if (codeOf((error as Error).cause) !== 'refused:name-taken') throw error
       throw failure(
         'exists',
         `${messageOf(error)}. A removed site keeps its name: run 'gridnode sites connect --remove HOST' ` +

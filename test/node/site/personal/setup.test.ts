@@ -20,11 +20,13 @@ import { sandboxForTar } from '../../../../node/data/unpack-sandbox.ts'
 import { removeSite } from '../../../../node/remove-site.ts'
 import { whyAbsent } from '../../../../node/site/absent-daemon.ts'
 import { init } from '../../../../node/site/enroll.ts'
+import { acquireLock } from '../../../../node/site/lock.ts'
 import { applyFindings, askForRemedy } from '../../../../node/site/personal/adjust-config.ts'
 import { prepareSite } from '../../../../node/site/personal/create-site.ts'
 import { messageOf } from '../../../../node/system/failure.ts'
 import type { ProbeCheck } from '../../../../protocol/api/health.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
+import { smallDisk } from '../../../small-disk.ts'
 
 const t = suite('setup of a personal site')
 const slurm = { 'scheduler.kind': '"slurm"' }
@@ -160,6 +162,15 @@ t(
     assert.equal([readdirSync(scratch), existsSync(directory)], [['0123456789abcdef.fastq'], false])
   },
 )
+
+t('[SETUP-7] a daemon that stops on a full disk releases its lock', (ctx) => {
+  const { path, resize } = smallDisk(ctx, 1)
+  const lock = acquireLock(path)
+  assert.throws(() => writeFileSync(join(path, 'filler'), Buffer.alloc(2 ** 20)), /ENOSPC/)
+  lock.release()
+  resize(2)
+  acquireLock(path).release()
+})
 
 t('[SETUP-7] commands name the laptop, or the login node of the daemon', async (ctx) => {
   const { prepare, directory } = account(ctx)
