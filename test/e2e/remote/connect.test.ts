@@ -4,7 +4,13 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { duplexPair } from 'node:stream'
+import { processTerminal } from '../../../cli/base/terminal.ts'
+import { openPrompts } from '../../../cli/commands/remote/connect/prompts.ts'
 import { openRemoval, openRoster } from '../../../cli/commands/remote/connect/roster.ts'
+import { runSite } from '../../../cli/commands/remote/connect/site-session.ts'
+import { openSwitchboard } from '../../../cli/commands/remote/connect/switchboard.ts'
+import { openWire } from '../../../cli/commands/remote/connect/wire.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { program } from '../site.ts'
 
@@ -61,6 +67,32 @@ t('a site is removed only if all can be, unless that is forced', async () => {
     const [mayProceed] = await Promise.all([removal.agree('a', true), removal.agree('b', isReady)])
     assert.equal(mayProceed, isForced || isReady)
   }
+})
+
+t('a site gets another setup only for a name that it does not list', async () => {
+  const [[near, far], stop] = [duplexPair(), new AbortController()]
+  const [roster, board] = [openRoster(['a', 'b', 'c']), openSwitchboard()]
+  const ignore = (): void => undefined
+  const setups: string[] = []
+  const wire = openWire(far, {
+    onMessage: (one) => void (one.kind === 'setup' && setups.push(one.sites.join())),
+    onChannel: ignore,
+    onClose: ignore,
+  })
+  const { signal } = stop
+  const shared = { roster, board, signal, prompts: openPrompts(processTerminal(), signal) }
+  const target = { host: 'a', name: 'a', settings: [], removal: undefined, report: ignore }
+  const ended = runSite({ ...shared, ...target }, near).catch(ignore)
+  wire.send({ kind: 'found', site: 'a', federation: 'f' })
+  wire.send({ kind: 'hello', site: 'a', federation: 'f', ownSites: ['a', 'b'] })
+  wire.send({ kind: 'up', federation: 'f' })
+  await eventually(() => board.sitesUp().length === 1)
+  for (const site of ['b', 'c']) roster.arrive(site, { site, isMember: false, start: ignore })
+  await eventually(() => setups.includes('a,b,c'))
+  stop.abort()
+  wire.stop()
+  await ended
+  assert.equal(setups, ['a', 'a,b,c'])
 })
 
 t('[CONNECT-5] hosts that need a prompt log in one after another', async (ctx) => {

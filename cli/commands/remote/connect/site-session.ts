@@ -7,7 +7,7 @@ import { printable } from '../../../base/output.ts'
 import type { Prompts } from './prompts.ts'
 import type { Arrival, Removal, Roster } from './roster.ts'
 import type { Switchboard } from './switchboard.ts'
-import { openWire, type Hello, type Message } from './wire.ts'
+import { openWire, type Hello, type Message, type Setup } from './wire.ts'
 
 export interface Target {
   readonly host: string
@@ -36,6 +36,8 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
   const over = new AbortController()
   let site: string | undefined
   let existing: string | undefined
+  let listed: readonly string[] | undefined
+  let later: Setup | undefined
   let state: 'new' | 'found' | 'started' | 'up' = 'new'
   const note = (message: string): void => report(state === 'up' ? 'up' : 'waiting', message)
 
@@ -44,8 +46,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     over.abort()
     wire.stop()
     if (site !== undefined) board.remove(site)
-    if (code) reject(failure(code, why))
-    else resolve(existing)
+    return code ? reject(failure(code, why)) : resolve(existing)
   }
 
   function arrive(name: string, federation: string | undefined, begin: Arrival['start']): void {
@@ -64,10 +65,21 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     existing = found
     const name = found ?? session.name
     if (removal) return wire.send({ kind: 'remove', isForced: removal.isForced })
-    const { canAsk } = prompts
-    arrive(name, federation, (plan) =>
-      wire.send({ kind: 'setup', site: name, canAsk, settings, ...plan }),
-    )
+    let isFirst = true
+    arrive(name, federation, (plan) => {
+      const setup: Setup = { kind: 'setup', site: name, canAsk: prompts.canAsk, settings, ...plan }
+      if (isFirst) wire.send(setup)
+      else later = setup
+      isFirst = false
+      sendNewNames()
+    })
+  }
+
+  /** Another setup restarts the daemon. */
+  function sendNewNames(): void {
+    if (!later?.sites.some((one) => listed?.includes(one) === false)) return
+    wire.send(later)
+    later = undefined
   }
 
   function onHello(hello: Hello): void {
@@ -81,20 +93,16 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     site = why === undefined ? hello.site : undefined
     if (why !== undefined) return end('not_set_up', why)
     state = 'started'
+    listed = hello.ownSites
+    sendNewNames()
     if (hello.federation !== undefined) roster.noteFederation()
     else if (board.sitesUp().length === 0) note(`${site} joins as soon as another site is up`)
   }
 
-  async function ask({ id, text, choices = [] }: Message & { kind: 'question' }): Promise<void> {
-    if (removal && id === 'remove') {
-      if (await removal.agree(host, true)) return wire.send({ kind: 'answer', id, text: 'yes' })
-      return end('not_set_up', 'not removed, because another host cannot be')
-    }
-    const list = choices.length > 0 ? ` (${choices.join(', ')})` : ''
-    const prompt = `${host}: ${text}${list} `.split('\n').map(printable).join('\n')
-    const line = await prompts.ask(prompt, over.signal)
-    if (line === undefined) end('not_set_up', `no response to: ${text}`)
-    else wire.send({ kind: 'answer', id, text: line })
+  async function ask(request: Message & { kind: 'question' }): Promise<void> {
+    const text = await respond(session, request, over.signal)
+    if (text !== undefined) wire.send({ kind: 'answer', id: request.id, text })
+    else end('not_set_up', removal ? othersRemain : `no response to: ${request.text}`)
   }
 
   function onMessage(one: Message): void {
@@ -122,6 +130,17 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
   return promise
 }
 
+async function respond(
+  { host, prompts, removal }: SiteSession,
+  { id, text, choices = [] }: Message & { kind: 'question' },
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  if (removal && id === 'remove') return (await removal.agree(host, true)) ? 'yes' : undefined
+  const list = choices.length > 0 ? ` (${choices.join(', ')})` : ''
+  return await prompts.ask(`${host}: ${text}${list} `.split('\n').map(printable).join('\n'), signal)
+}
+
+const othersRemain = 'not removed, because another host cannot be'
 const tooOld =
   'the gridnode that is installed there is too old for --set and --remove; upgrade or uninstall it'
 
