@@ -15,7 +15,7 @@ import {
   type Context,
   type ResolvedCommand,
 } from './base/command.ts'
-import { CommandFailure, exitCodes, hasCode, messageOf } from './base/failure.ts'
+import { CommandFailure, exitCodes, hasCode, messageOf, messageWithRemedy } from './base/failure.ts'
 import { inLocalTime, printable, styleFor } from './base/output.ts'
 import {
   localSite,
@@ -200,7 +200,7 @@ async function report(
   const known = error instanceof CommandFailure
   const { code: word } = error as { code?: unknown }
   const own = args.includes('--') ? args.slice(0, args.indexOf('--')) : args
-  const message = messageOf(error)
+  const message = messageWithRemedy(error)
   // The message may quote untrusted text from another site, so control characters are replaced.
   const local = inLocalTime(message, terminal.nowEpochMs())
   const shown = local.split('\n').map(printable).join('\n')

@@ -5,10 +5,12 @@
 import { readdir, readFile, realpath, rename, rm } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { configFileName, readConfig, type Config } from './config/config.ts'
+import { emptyCache } from './data/cache-directory.ts'
 import { removeTree } from './data/cache-tree.ts'
 import { all, resident } from './downgrade/records.ts'
 import { keptDirectories } from './downgrade/task-files.ts'
 import { readPlaces } from './host/job-data-place.ts'
+import { keptDirectoryName } from './host/kept-tasks.ts'
 import { probeTagsName } from './host/probe/site-probe.ts'
 import { layerDirectoryName } from './host/system/published-system.ts'
 import { openDriver } from './open-driver.ts'
@@ -29,7 +31,7 @@ interface Removal {
 
 /** The owner may have chosen a job directory that has other files too. */
 const jobsEntry =
-  /^([0-9a-f]{16}(\.(data|files|early|tree))?|cache|kept|\.health|\.probe(-[\w.-]+)?|overlay-probe.*)$/
+  /^([0-9a-f]{16}(\.(data|files|early|tree))?|\.health|\.probe(-[\w.-]+)?|overlay-probe.*)$/
 const shownMax = 5
 const cancelMs = 120_000
 
@@ -67,11 +69,10 @@ export async function removeSite({ directory, isForced, warn, confirm }: Removal
       warn(`cannot cancel the site's jobs in the scheduler: ${messageOf(error)}`),
     )
   }
-  for (const entry of (await readdir(jobs, { withFileTypes: true }).catch(ignoreAbsent)) ?? []) {
-    const path = join(jobs, entry.name)
-    if (jobsEntry.test(entry.name)) await (entry.isDirectory() ? removeTree(path) : rm(path))
-  }
-  await removeIfEmpty(jobs)
+  await emptyCache(join(jobs, 'cache'))
+  await removeIfEmpty(join(jobs, 'cache'))
+  await removeMatching(join(jobs, keptDirectoryName), /^[0-9a-f]{16}\.\d+$/)
+  await removeMatching(jobs, jobsEntry)
   const layer = await realpath(join(directory, layerDirectoryName)).catch(ignoreAbsent)
   if (layer?.endsWith(`/${layerDirectoryName}`)) await removeTree(layer)
   for (const { path, mount } of places?.chunks ?? []) {
@@ -87,6 +88,15 @@ export async function removeSite({ directory, isForced, warn, confirm }: Removal
   await rename(real, removed)
   await removeTree(removed)
   await rm(directory, { force: true })
+}
+
+async function removeMatching(directory: string, pattern: RegExp): Promise<void> {
+  for (const entry of (await readdir(directory, { withFileTypes: true }).catch(ignoreAbsent)) ??
+    []) {
+    const path = join(directory, entry.name)
+    if (pattern.test(entry.name)) await (entry.isDirectory() ? removeTree(path) : rm(path))
+  }
+  await removeIfEmpty(directory)
 }
 
 async function inspect(store: Store, jobsDirectory: string) {

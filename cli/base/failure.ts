@@ -65,3 +65,12 @@ export function hasCode(error: unknown, code: string): error is CommandFailure {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
+
+/** Adds the remedy for a full file system, whose error often lacks even the path. */
+export function messageWithRemedy(error: unknown): string {
+  const { code, errno, path } = (error ?? {}) as NodeJS.ErrnoException
+  // Node.js has no name for EDQUOT.
+  if (code !== 'ENOSPC' && errno !== -122) return messageOf(error)
+  const where = path ? 'there' : 'in your home directory, the current directory or $TMPDIR'
+  return `${messageOf(error)}; free disk space or quota ${where}`
+}

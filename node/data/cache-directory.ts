@@ -66,6 +66,14 @@ export async function prepareCache(directory: string, nowEpochMs: number): Promi
     .catch(ignoring('EEXIST'))
 }
 
+/** Leaves other files, because the directory may have existed before the site. */
+export async function emptyCache(directory: string): Promise<void> {
+  const names = (await fs.readdir(directory).catch(ignoring('ENOENT', 'ENOTDIR'))) ?? []
+  if (!names.includes('kept-since')) return
+  for (const name of names) if (Object.hasOwn(modes, name)) await removeTree(join(directory, name))
+  await fs.rm(join(directory, 'kept-since'))
+}
+
 /** Another user who created the directory could replace its entries. */
 async function verifyOwner(path: string): Promise<void> {
   const [link, target] = await Promise.all([fs.lstat(path), fs.stat(path)])

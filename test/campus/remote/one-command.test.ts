@@ -136,6 +136,19 @@ t('[CONNECT-3] a running job survives a full quota and the upgrade of its host',
   await countsAre('2\n2\n')
 })
 
+t('a submission from a full home names the remedy', async () => {
+  await alpha.run('cp -r project $SCRATCH/')
+  const resize = (size: string) =>
+    centers.alpha.user('root').run(`mount -o remount,size=${size} /home/ada`)
+  await resize('$(($(df -B1 --output=used /home/ada | tail -1) + 65536))')
+  const { code, err } = await alpha.attempt(
+    'cat /dev/zero >filler 2>/dev/null; cd $SCRATCH/project; ~/.gridnode/bin/sbatch -M beta job.sh',
+  )
+  await resize('1g')
+  assert.equal(code, 1)
+  assert.match(err, /free .*(space|quota)/i)
+})
+
 t('one command removes everything', async () => {
   await disconnect()
   await laptop.run('gridnode sites connect --remove --force alpha beta')
