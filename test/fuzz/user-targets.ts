@@ -139,13 +139,13 @@ export function userTargets(): Target[] {
       name: 'connect-message',
       cost: 1,
       seeds: () => [
-        '{"kind":"question","id":"export","text":"May they?","choices":["yes","no"]}',
+        '{"kind":"prompt","id":"export","text":"May they?","choices":["yes","no"]}',
         '{"kind":"setup","site":"a","sites":["a","b"],"settings":["a.b=1"],"canAsk":true}',
       ],
       check(input) {
         const one = parseMessage(input)
         const strings = [
-          ...(one?.kind === 'question' ? [one.text, ...(one.choices ?? [])] : []),
+          ...(one?.kind === 'prompt' ? [one.text, ...(one.choices ?? [])] : []),
           ...(one?.kind === 'setup' ? [one.site, ...one.sites, ...one.settings] : []),
         ]
         requireThat(

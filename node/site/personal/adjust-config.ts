@@ -4,6 +4,7 @@
 import { join } from 'node:path'
 import type { ProbeCheck, ProbeJob } from '../../../protocol/api/health.ts'
 import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
+import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { configFileName, readConfig } from '../../config/config.ts'
 import { currentValues, setDefaults, setKeys } from '../../config/files/edit.ts'
 import { readModuleTree } from '../../packing/module-tree.ts'
@@ -54,8 +55,7 @@ export async function askForRemedy(parts: Site, { check, text }: ProbeCheck): Pr
   const prompt = `${text}\nAccount to charge, or the submit options that jobs need here (Enter: skip)`
   const answer = await owner.ask('account', prompt)
   const words = answer?.startsWith('-')
-    ? // Each of Slurm's options is one word.
-      (kind === 'slurm'
+    ? (traitsOf(kind).hasOneWordOptions
         ? answer.replace(/(--[\w-]+) +(?=[^ -])/g, '$1=').replace(/ +(?=[^ -])/g, '')
         : answer
       ).split(/ +/)

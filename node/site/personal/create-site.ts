@@ -5,6 +5,7 @@ import { homedir, hostname, userInfo } from 'node:os'
 import { join } from 'node:path'
 import {
   schedulerKinds,
+  traitsOf,
   type SchedulerKind,
 } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { restoreConfig } from '../../config/downgrade/saved-config.ts'
@@ -129,9 +130,7 @@ async function createSite(plan: SitePlan, owner: Owner): Promise<void> {
   const why = 'No scratch directory was found.'
   const scratch =
     scratchKeys(site, plan.set, process.env) ??
-    (scheduler === 'embedded' || scheduler === 'none'
-      ? {}
-      : await askForScratch(owner, { site, why }))
+    (traitsOf(scheduler).tasksRun !== 'cluster' ? {} : await askForScratch(owner, { site, why }))
   if (!scratch) throw new Problem('config', `${why} Pass --set ${site}:staging.directory=DIR`)
   const { listen, set } = personalChoices(plan.sites)
   await init({

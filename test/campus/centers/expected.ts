@@ -52,7 +52,7 @@ locale           elsewhere stayed    elsewhere elsewhere elsewhere elsewhere sta
 time-zone        elsewhere stayed    elsewhere elsewhere elsewhere elsewhere stayed    stayed
 `
 
-/** North runs another scheduler. With a question mark, any outcome but `wrong` passes. */
+/** North runs another scheduler. With `?`, any outcome but `wrong` passes. */
 const installedTable = `
                  openpbs                       volclava
                  normal    exchanged           normal    exchanged

@@ -99,7 +99,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     else if (board.sitesUp().length === 0) note(`${site} joins as soon as another site is up`)
   }
 
-  async function ask(request: Message & { kind: 'question' }): Promise<void> {
+  async function ask(request: Message & { kind: 'prompt' }): Promise<void> {
     const text = await respond(session, request, over.signal)
     if (text !== undefined) wire.send({ kind: 'answer', id: request.id, text })
     else end('not_set_up', removal ? othersRemain : `no response to: ${request.text}`)
@@ -110,7 +110,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
     else if (one.kind === 'found') onFound(one)
     else if (one.kind === 'hello') onHello(one)
     else if (one.kind === 'progress') note(`${one.isWarning ? 'warning: ' : ''}${one.message}`)
-    else if (one.kind === 'question') void ask(one)
+    else if (one.kind === 'prompt') void ask(one)
     else if (one.kind === 'removed' && removal) end()
     else if (site !== undefined) {
       board.receive(site, one)
@@ -132,7 +132,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
 
 async function respond(
   { host, prompts, removal }: SiteSession,
-  { id, text, choices = [] }: Message & { kind: 'question' },
+  { id, text, choices = [] }: Message & { kind: 'prompt' },
   signal: AbortSignal,
 ): Promise<string | undefined> {
   if (removal && id === 'remove') return (await removal.agree(host, true)) ? 'yes' : undefined

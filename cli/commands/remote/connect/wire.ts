@@ -48,7 +48,7 @@ export type Message =
   | { readonly kind: 'removed' }
   | { readonly kind: 'progress'; readonly message: string; readonly isWarning?: boolean }
   | {
-      readonly kind: 'question'
+      readonly kind: 'prompt'
       readonly id: string
       readonly text: string
       readonly choices?: readonly string[]
@@ -146,7 +146,7 @@ function stringsOf(one: Message): unknown[] {
   if (one.kind === 'hello') return [[one.site, one.federation ?? ''], one.ownSites]
   if (one.kind === 'found') return [[one.site ?? '', one.federation ?? '']]
   if (one.kind === 'setup') return [[one.site], one.sites, one.settings]
-  if (one.kind === 'question') return [[one.id, one.text], one.choices ?? []]
+  if (one.kind === 'prompt') return [[one.id, one.text], one.choices ?? []]
   if (one.kind === 'answer') return [[one.id, one.text]]
   if (one.kind === 'progress' || one.kind === 'error') return [[one.message]]
   return one.kind === 'sites' ? [one.sites] : []

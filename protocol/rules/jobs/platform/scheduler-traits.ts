@@ -53,6 +53,8 @@ interface SchedulerTraits {
   readonly hasQconf?: true
   /** It starts a job only if the account's home directory exists on the node. */
   readonly needsHome?: true
+  /** In `scheduler.arguments`, an option and its value are one word. */
+  readonly hasOneWordOptions?: true
   /** Proxy nodes can forward jobs from its own queue. */
   readonly hasOverflow?: boolean
   /** The scheduler also runs jobs that the daemon has not submitted. */
@@ -91,7 +93,14 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
     allowsInterruptible: true,
     rentals: 'reserved',
   },
-  slurm: { ...batch, title: 'Slurm', hasOverflow: true, hasQueues: true, rentals: 'reserved' },
+  slurm: {
+    ...batch,
+    title: 'Slurm',
+    hasOverflow: true,
+    hasOneWordOptions: true,
+    hasQueues: true,
+    rentals: 'reserved',
+  },
   'grid-engine': {
     ...batch,
     title: 'Grid Engine',

@@ -152,14 +152,17 @@ t(
   async (ctx) => {
     const { prepare, directory, scratch, owner } = account(ctx)
     await prepare({ ...slurm, 'staging.jobs': `"${scratch}"` })
-    for (const name of ['0123456789abcdef.fastq', '0123456789abcdef.data'])
+    for (const name of ['0123456789abcdef.fastq', '0123456789abcdef.data', 'cache', 'cache/files'])
       mkdirSync(join(scratch, name))
     const remove = (confirm: () => Promise<void>) =>
       removeSite({ directory, isForced: false, warn: owner.warn, confirm })
     assert.equal(await remove(() => Promise.reject(new Error('no'))).catch(messageOf), 'no')
-    assert.equal(readdirSync(scratch).length, 2)
+    assert.equal(readdirSync(scratch).length, 3)
     await remove(async () => {})
-    assert.equal([readdirSync(scratch), existsSync(directory)], [['0123456789abcdef.fastq'], false])
+    assert.equal(
+      [readdirSync(scratch), existsSync(directory)],
+      [['0123456789abcdef.fastq', 'cache'], false],
+    )
   },
 )
 

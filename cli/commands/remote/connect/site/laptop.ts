@@ -67,7 +67,7 @@ export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
         // A prompt outlasts a restart of the daemon.
         if (!prompts.has(id)) {
           prompts.set(id, Promise.withResolvers())
-          wire.send({ kind: 'question', id, text, ...(choices && { choices }) })
+          wire.send({ kind: 'prompt', id, text, ...(choices && { choices }) })
         }
         const line = await prompts.get(id)!.promise
         const answer = choices
