@@ -44,8 +44,7 @@ export async function removeSite({ directory, isForced, warn, confirm }: Removal
   const held = opened.adopt(await holdStoppedSite(directory, config.site.name), (one) =>
     one.release(),
   )
-  const store = await held.openStore()
-  const { losses, tags } = await inspect(store, jobs).finally(() => store.close())
+  const { losses, tags } = await inspect(await held.openStore(), jobs)
   if (losses !== '' && !isForced) {
     throw new Problem(
       'exists',
@@ -61,12 +60,10 @@ export async function removeSite({ directory, isForced, warn, confirm }: Removal
   const tests = await readFile(join(directory, probeTagsName), 'utf8').catch(ignoreAbsent)
   tags.push(...(tests?.match(/\w+/g) ?? []))
   if (member && tags.length > 0) {
-    await cancel(
-      config,
-      { directory, federation: member.federation, rentals: config.rentals },
-      tags,
-    ).catch((error: unknown) =>
-      warn(`cannot cancel the site's jobs in the scheduler: ${messageOf(error)}`),
+    const rentals = { siteId: `${member.federation} ${member.site}`, isOffered: () => false }
+    await cancel(config, { directory, federation: member.federation, rentals }, tags).catch(
+      (error: unknown) =>
+        warn(`cannot cancel the site's jobs in the scheduler: ${messageOf(error)}`),
     )
   }
   await emptyCache(join(jobs, 'cache'))
@@ -99,7 +96,10 @@ async function removeMatching(directory: string, pattern: RegExp): Promise<void>
   await removeIfEmpty(directory)
 }
 
+/** Closes the store. */
 async function inspect(store: Store, jobsDirectory: string) {
+  await using opened = new AsyncDisposableStack()
+  opened.adopt(store, (one) => one.close())
   const found = new Map<string, Set<string>>()
   const add = (what: string, name: string): void => {
     const names = found.get(what) ?? new Set()

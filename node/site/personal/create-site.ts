@@ -72,15 +72,16 @@ export function scratchKeys(
 
 /** Returns undefined if the owner names no usable directory. */
 export async function askForScratch(owner: Owner, { site, why }: Record<'site' | 'why', string>) {
+  let reason = why
   for (let count = 0; count < promptsMax; count++) {
-    const text = `${why}\nDirectory for job data, which the compute nodes share (Enter: your home directory)`
+    const text = `${reason}\nDirectory for job data, which the compute nodes share (Enter: your home directory)`
     const answer = await owner.ask('scratch', text)
     if (answer === undefined) break
     const parent = (answer || '~')
       .replace(/^~(?=\/|$)/, homedir())
       .replace(/\$(\w+)/g, (word, name: string) => process.env[name] ?? word)
     if (isWritableDirectory(parent)) return keysBelow(parent, site)
-    why = `${parent} is not the absolute path of a directory that you can write to.`
+    reason = `${parent} is not the absolute path of a directory that you can write to.`
   }
   return undefined
 }

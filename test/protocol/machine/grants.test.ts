@@ -190,11 +190,12 @@ function declining(
   result: { holds: boolean; detail: string; isFinal?: true },
 ): (seconds: number) => number {
   const job = { place: 'remote', inputs: '', inputs_bytes: 0, allocation: 'sky' } as const
+  let left = jobs
   return (seconds) => {
     let holds = 0
     for (let second = 0; second < seconds; second++) {
-      if (second % 5 === 0 && jobs-- > 0) {
-        submitJob(world, home, jobWith({ ...job, sites: [host.name], name: `job${jobs}` }))
+      if (second % 5 === 0 && left-- > 0) {
+        submitJob(world, home, jobWith({ ...job, sites: [host.name], name: `job${left}` }))
       }
       pass(world, 1_000)
       for (const [hold, { contract }] of Array.from(view(host).entries('holdChecks'))) {

@@ -81,7 +81,9 @@ export async function completeSetup(run: FirstRun): Promise<void> {
       signal.throwIfAborted()
       let decision: Promise<unknown> | undefined
       const published: Promise<unknown> = attempt('publish the system', () =>
-        offerSystem(run, () => (decision = published)),
+        offerSystem(run, () => {
+          decision = published
+        }),
       )
       const probed = attempt('test the compute nodes', () => probeNodes(run))
       await Promise.race([Promise.all([probed, published]), pause(run, 1.5 * busyMs)])
