@@ -28,11 +28,11 @@ t(
     assert.equal(
       [
         "there is proof that it misbehaved; run 'gridnode audit evidence'",
-        "b.example is retired; run 'gridnode sites federation'",
+        "b.example is retired; run 'gridnode admin probe'",
       ].map(message),
       [
         'There is proof that it misbehaved; see Audit > Evidence',
-        "b.example is retired; run 'gridnode sites federation'",
+        "b.example is retired; run 'gridnode admin probe'",
       ],
     )
   },
