@@ -209,6 +209,8 @@ t('detects a change to any byte that it reads', async (ctx) => {
   const files = await exportOf(peer, ctx.tmp())
   for (const [path, bytes] of files) {
     if (path.startsWith('tile/entries/000') && !path.includes('.p')) continue
+    // Only the full audit reads the decisions.
+    if (path === 'decided') continue
     for (let at = 0; at < bytes.length; at += Math.max(1, Math.floor(bytes.length / 40))) {
       const changed = Uint8Array.from(bytes)
       changed[at] = changed[at]! ^ 1
