@@ -1,6 +1,6 @@
 // Rejects nonstandard phrases in docs, comments and messages, and names the standard term.
 // Code spans are exempt, so that text can quote a released name. So are the strings on a line of a test
-// that ends with `// verbatim`: released text, seeds and samples of violations. docs/STYLE.md has the short table.
+// that ends with `// verbatim`: released text, seeds and samples of violations. docs/internals/style.md has the short table.
 
 import { lineAt, pieces } from './source-text.ts'
 

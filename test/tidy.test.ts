@@ -308,8 +308,8 @@ plant('docs, comments and messages use standard terms', [
   [command, 'fail(`${site} is away`)', /write is down/], // verbatim
   ['node/console/page/jobs/a.tsx', 'const a = <p>Start it anew</p>', /write again/], // verbatim
   ['node/host/a.sh', '# The user hands\n# in a job.', /write submit/],
-  ['docs/USING.md', 'A change counts from the next start.', /takes effect/], // verbatim
-  ['docs/USING.md', 'The section `[people]`, people/ and --people keep their names.', undefined],
+  ['docs/user/README.md', 'A change counts from the next start.', /takes effect/], // verbatim
+  ['docs/user/README.md', 'The section `[people]`, people/ and --people keep their names.', undefined],
   [loop, "const heard = message['heard'] // The released field `heard`.", undefined], // verbatim
   [tests, "t('the host is away', run)", /write is down/], // verbatim
   [tests, "run('people erase') // verbatim", undefined], // verbatim
@@ -321,9 +321,9 @@ rules('a file must start with a comment that states its purpose', () => {
 })
 
 plant('no tracked file contains a machine-specific path or a registry host', [
-  ['docs/USING.md', `see https://${'regi' + 'stry'}.example.org/x`, /host of a package registry/],
-  ['docs/USING.md', `cd /${'wo' + 'rk'}/main`, /path of one machine/],
-  ['docs/USING.md', 'protocol/work/x, https://example.org/work/x and ~/work', undefined],
+  ['docs/user/README.md', `see https://${'regi' + 'stry'}.example.org/x`, /host of a package registry/],
+  ['docs/user/README.md', `cd /${'wo' + 'rk'}/main`, /path of one machine/],
+  ['docs/user/README.md', 'protocol/work/x, https://example.org/work/x and ~/work', undefined],
   [
     'package-lock.json',
     JSON.stringify({ resolved: `${'https:'}//example.org/a.tgz` }),

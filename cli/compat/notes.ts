@@ -7,7 +7,7 @@ export const compatSummary = [
     '.gridnodeignore, in gitignore(5) format. A file that you changed in the meantime is never ' +
     "overwritten: the task's version is saved next to it.",
   "GRIDNODE_BATCH_OPTIONS sets submit options for all jobs, such as '--budget=50'. Interactive " +
-    "jobs and queries about the cluster go to your site's own scheduler. docs/WORKFLOWS.md has recipes for workflow managers.",
+    "jobs and queries about the cluster go to your site's own scheduler. docs/user/workflows.md has recipes for workflow managers.",
 ].join('\n\n')
 
 export const compatNotes = [

@@ -43,7 +43,7 @@ export async function isolationAdvice(config: Config, directory: string): Promis
     notes: unisolatedNotes(
       config,
       'This site has no job accounts',
-      "Set accounts.map (see 'Job accounts' in OPERATING, or init --job-accounts)",
+      "Set accounts.map (see 'Job accounts' in docs/admin/install.md, or init --job-accounts)",
     ),
   }
 }

@@ -1,4 +1,4 @@
-// Runs the commands of docs/OPERATING.md verbatim on three machines. b.example has Slurm and the
+// Runs the commands of docs/admin/ verbatim on three machines. b.example has Slurm and the
 // current DEB. a.example runs the archive of release 0.3.0, and is upgraded to the DEB. c.example
 // uses the current archive. test/manual/systemctl applies the shipped unit.
 
@@ -21,7 +21,7 @@ import { checkout, lastBefore, programOf } from '../released/versions.ts'
 import { bootMachine } from './machine.ts'
 import { checkoutMount } from './software.ts'
 
-const t = suite('commands in docs/OPERATING.md')
+const t = suite('commands in docs/admin/')
 
 let a: Terminal
 let b: Terminal

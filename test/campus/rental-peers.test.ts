@@ -1,4 +1,4 @@
-// Runs the example of docs/RENTALS.md: one Dask cluster on rented machines at two sites, which find
+// Runs the example of docs/user/rentals.md: one Dask cluster on rented machines at two sites, which find
 // each other through GRIDNODE_PEERS.
 
 import { existsSync, readFileSync } from 'node:fs'
@@ -7,7 +7,7 @@ import { assert, eventually, suite } from '../harness.ts'
 import { openCampus } from './campus.ts'
 
 const t = suite('campus: a rental at two sites')
-const manual = readFileSync(join(import.meta.dirname, '../../docs/RENTALS.md'), 'utf8')
+const manual = readFileSync(join(import.meta.dirname, '../../docs/user/rentals.md'), 'utf8')
 
 /** Returns the manual's code block that starts with this line. */
 function example(firstLine: string): string {

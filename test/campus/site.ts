@@ -1,5 +1,5 @@
 // One site of the campus: its accounts, file systems, software and scheduler, and its daemon, which
-// is installed and configured as docs/OPERATING.md describes.
+// is installed and configured as docs/admin/ describes.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -2,12 +2,14 @@
 // that the README has the commands on its first screen.
 
 import { existsSync } from 'node:fs'
-import { dirname, join, normalize } from 'node:path'
+import { basename, dirname, join, normalize } from 'node:path'
 import { requiredPrograms } from '../../node/host/probe/script.ts'
 import { assert, suite } from '../harness.ts'
-import { anchorOf, documents, read, root, same } from './pages.ts'
+import { anchorOf, documents, filesBelow, read, readGuide, root, same, sourcesBelow } from './pages.ts'
 
 const t = suite('all documentation pages')
+const userPages = filesBelow('docs/user', '.md')
+const guidePages = [...userPages, ...filesBelow('docs/admin', '.md')]
 
 t('local links resolve', () => {
   for (const path of documents()) {
@@ -24,9 +26,23 @@ t('local links resolve', () => {
   }
 })
 
-t("the administrator's pages link only to files in the installed package", () => {
-  const pages = ['START', 'PERSONAL', 'USING', 'WORKFLOWS', 'OPERATING', 'USERS', 'ACCOUNTING', 'deploy/README']
-  for (const path of pages.map((name) => `docs/${name}.md`)) {
+t('the pages that messages, comments and units name exist', () => {
+  const sources = ['cli', 'node', 'protocol'].flatMap(sourcesBelow)
+  for (const path of [...sources, ...filesBelow('docs/deploy', '.service')]) {
+    for (const [page] of read(path).matchAll(/\bdocs\/[\w/-]+\.md/g)) {
+      assert.ok(existsSync(join(root, page)), `${path}: ${page}`)
+    }
+  }
+})
+
+t('the index of each guide lists all its pages', () => {
+  for (const path of guidePages.filter((page) => basename(page) !== 'README.md')) {
+    assert.ok(read(join(dirname(path), 'README.md')).includes(`](${basename(path)}`), path)
+  }
+})
+
+t('the guides link only to files in the installed package', () => {
+  for (const path of [...guidePages, 'docs/tutorial.md', 'docs/deploy/README.md']) {
     for (const [, target = ''] of read(path).matchAll(/\]\(([^)\s#]+)/g)) {
       if (/^[a-z]+:/.test(target)) continue
       const found = normalize(join(dirname(path), target))
@@ -35,8 +51,8 @@ t("the administrator's pages link only to files in the installed package", () =>
   }
 })
 
-t('OPERATING lists the programs that the probe requires on a compute node', () => {
-  const row = /^\| every job \| (.*) \|$/m.exec(read('docs/OPERATING.md'))?.[1] ?? ''
+t('docs/admin/ lists the programs that the probe requires on a compute node', () => {
+  const row = /^\| every job \| (.*) \|$/m.exec(readGuide('admin'))?.[1] ?? ''
   same(row.replaceAll('`', '').split(', '), requiredPrograms, 'programs')
 })
 
@@ -48,7 +64,8 @@ t('the first screen of the README explains how to install, run and test', () => 
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
 })
 
-for (const [path, wordsMax] of [['README.md', 900], ['docs/USING.md', 2500]] as const) {
+for (const path of ['README.md', ...guidePages]) {
+  const wordsMax = path === 'README.md' ? 900 : 2500
   t(`${path} has at most ${wordsMax} words`, () => {
     const words = read(path).trim().split(/\s+/).length
     assert.ok(words <= wordsMax, `${path} has ${words} words; move details to the reference`)
@@ -56,8 +73,8 @@ for (const [path, wordsMax] of [['README.md', 900], ['docs/USING.md', 2500]] as 
 }
 
 t("the users' pages leave notes on older versions to the changelog", () => {
-  for (const name of ['USING', 'RENTALS', 'REMOTE', 'WORKFLOWS', 'reference/jobs']) {
-    assert.equal(read(`docs/${name}.md`).match(/version\s+\d+\.\d+\.\d+/g), null, name)
+  for (const path of [...userPages, 'docs/reference/jobs.md']) {
+    assert.equal(read(path).match(/version\s+\d+\.\d+\.\d+/g), null, path)
   }
 })
 

@@ -9,7 +9,7 @@ import { keyFor } from '../protocol/rules/ledger/sites.ts'
 import { differences, readFormats } from './formats.ts'
 import { read, section } from './pages.ts'
 
-const ledger = readFormats(section(read('docs/LEDGER.md'), (heading) => heading === '## Fields'))
+const ledger = readFormats(section(read('docs/internals/ledger.md'), (heading) => heading === '## Fields'))
 
 const t = suite('documented fields of ledger statements')
 
@@ -20,7 +20,7 @@ const sealed = (kind: string, body: Value): string => seal(kind, body, signer).n
 
 t("the documented fields and limits of each statement match its parser", () => {
   const place = ledger.get('@place') ?? []
-  const lines = [...read('docs/LEDGER.md').matchAll(/^([a-z]+)(?:\/([a-z]+))? ([-*>]) /gm)]
+  const lines = [...read('docs/internals/ledger.md').matchAll(/^([a-z]+)(?:\/([a-z]+))? ([-*>]) /gm)]
   assert.ok(lines.length > 25, 'the table lists the statements')
   for (const [, kind = '', form, to] of lines) {
     const name = form === undefined ? kind : `${kind}/${form}`
@@ -33,7 +33,7 @@ t("the documented fields and limits of each statement match its parser", () => {
 })
 
 t('the independent verifiers embed the field table of the ledger specification', () => {
-  const table = /<!-- formats: statements -->\n+```\n([^]*?)```/.exec(read('docs/LEDGER.md'))?.[1]
+  const table = /<!-- formats: statements -->\n+```\n([^]*?)```/.exec(read('docs/internals/ledger.md'))?.[1]
   const lines = table?.replaceAll(/\n +(?=\|)/g, '').replaceAll(/\n +/g, ' ')
   assert.ok(lines)
   for (const path of ['test/verifiers/go/statement.go', 'test/verifiers/python/verify.py']) {

@@ -5,7 +5,7 @@ import { assert, suite } from '../harness.ts'
 import { ledgerExamples } from '../ledger-examples.ts'
 import { read, same, section } from './pages.ts'
 
-const ledger = read('docs/LEDGER.md')
+const ledger = read('docs/internals/ledger.md')
 
 const t = suite('ledger specification')
 

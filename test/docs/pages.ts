@@ -13,6 +13,11 @@ export function filesBelow(folder: string, ending: string): string[] {
     .filter((path) => path.endsWith(ending)).map((path) => `${folder}/${path}`)
 }
 
+/** Returns all pages of a guide as one text, for tests that find a procedure by its heading. */
+export function readGuide(name: 'user' | 'admin'): string {
+  return filesBelow(`docs/${name}`, '.md').map(read).join('\n')
+}
+
 /** Returns the TypeScript files, and the programs that they load. */
 export function sourcesBelow(folder: string): string[] {
   return filesBelow(folder, '').filter((path) => /\.(tsx?|sh|awk|py)$/.test(path))

@@ -1,4 +1,4 @@
-// Runs the commands of docs/START.md verbatim in one shell, starting in an empty folder.
+// Runs the commands of docs/tutorial.md verbatim in one shell, starting in an empty folder.
 
 import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
@@ -7,9 +7,9 @@ import { program } from '../e2e/site.ts'
 import { assert, eventually, exitOf, suite, type Context } from '../harness.ts'
 import { read } from './pages.ts'
 
-const t = suite('tutorial in docs/START.md')
+const t = suite('tutorial in docs/tutorial.md')
 
-const blocks = [...read('docs/START.md').matchAll(/^```sh\n([^]*?)^```$/gm)]
+const blocks = [...read('docs/tutorial.md').matchAll(/^```sh\n([^]*?)^```$/gm)]
   .map(([, commands = '']) => commands)
 
 t('the steps lead from an empty folder to a job at a second site and a verified invoice', async (ctx) => {

@@ -1,4 +1,4 @@
-// Runs the examples of docs/USING.md at a site that shares no files with the home. The conda
+// Runs the examples of docs/user/ at a site that shares no files with the home. The conda
 // example is in test/outside/environments.ts.
 // tier: full
 

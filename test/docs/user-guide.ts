@@ -1,7 +1,7 @@
-// Reads the examples of docs/USING.md, so that the tests run what users copy.
+// Reads the examples of docs/user/, so that the tests run what users copy.
 
 import { assert } from '../harness.ts'
-import { blocksOf, read, section } from './pages.ts'
+import { blocksOf, readGuide, section } from './pages.ts'
 
 interface Example {
   /** The section's job script, if it has one, under the name that the text gives it. */
@@ -11,7 +11,7 @@ interface Example {
 
 /** Returns the example below a heading, without those of its subsections. */
 export function guideExample(heading: string): Example {
-  const [text = ''] = section(read('docs/USING.md'), (line) => line.endsWith(`# ${heading}`))
+  const [text = ''] = section(readGuide('user'), (line) => line.endsWith(`# ${heading}`))
     .split(/\n(?=#)/)
   const script = blocksOf(text).find((block) => block.startsWith('#!'))
   const commands = text.match(/(?<=^ {4}\$ ).*/gm)

@@ -1,4 +1,4 @@
-// Checks that each config example in docs/USERS.md takes effect when it is appended verbatim to the
+// Checks that each config example in docs/admin/users.md takes effect when it is appended verbatim to the
 // file that init writes. test/e2e/allocation.test.ts uses the page to share a project between real
 // sites.
 
@@ -8,11 +8,11 @@ import { configText } from '../../node/config/text.ts'
 import { assert, suite } from '../harness.ts'
 import { blocksOf, read } from './pages.ts'
 
-const t = suite('examples in docs/USERS.md')
+const t = suite('examples in docs/admin/users.md')
 const machine = { cores: 4, memoryBytes: 2 ** 32 }
 
 t('the config examples take effect as written', () => {
-  const examples = blocksOf(read('docs/USERS.md').replace('5f3c…', '5f'.repeat(32)))
+  const examples = blocksOf(read('docs/admin/users.md').replace('5f3c…', '5f'.repeat(32)))
     .filter((block) => block.startsWith('['))
   assert.ok(examples.length >= 5)
   const written = configText({

@@ -6,7 +6,7 @@ import { resolveCommand, sharedOptions } from '../../cli/base/command.ts'
 import { commandTable } from '../../cli/command-table.ts'
 import { helpPages } from '../../cli/help-pages.ts'
 import { assert, suite } from '../harness.ts'
-import { blocksOf, read } from './pages.ts'
+import { blocksOf, filesBelow, read } from './pages.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
 import { directiveNames } from '../../protocol/scripts/options/option-table.ts'
 
@@ -19,12 +19,14 @@ function commandsIn(text: string): string[] {
 }
 
 const manual = [
-  'USING', 'RENTALS', 'REMOTE', 'WORKFLOWS', 'OPERATING', 'ACCOUNTING', 'USERS', 'reference/jobs',
-].map((name) => `docs/${name}.md`)
+  ...filesBelow('docs/user', '.md'), ...filesBelow('docs/admin', '.md'), 'docs/reference/jobs.md',
+]
+t('the manual contains commands', () => {
+  assert.ok(manual.flatMap((path) => commandsIn(read(path))).length > 100)
+})
 for (const path of ['README.md', ...manual]) {
   t(path, async () => {
     const commands = commandsIn(read(path))
-    assert.ok(commands.length > 0, 'the page contains commands')
     for (const command of commands) {
       const [, name = '', ...words] = command.split(/\s+/)
       if (name === 'demo' || !/^[a-z]/.test(name)) continue
@@ -43,7 +45,7 @@ for (const path of ['README.md', ...manual]) {
 }
 
 t('the scripts and the submit options in the user guide are valid', () => {
-  const guide = read('docs/USING.md')
+  const guide = read('docs/user/submit.md')
   const scripts = blocksOf(guide).filter((block) => block.startsWith('#!'))
   assert.equal(scripts.length, 4, 'array, GPU, MPI and conda')
   const options = guide.match(/(?<=`)--(?!tasks )[a-z-]+ [^`A-Z][^`]*(?=`)/g)!

@@ -1,9 +1,9 @@
-// An administrator's terminal on a test machine. It types the commands of docs/OPERATING.md, and
+// An administrator's terminal on a test machine. It types the commands of docs/admin/, and
 // writes a transcript to the file that GRIDNODE_TEST_TRANSCRIPT names.
 
 import { appendFileSync } from 'node:fs'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { blocksOf, read } from '../docs/pages.ts'
+import { blocksOf, readGuide } from '../docs/pages.ts'
 import type { Ran } from '../e2e/command.ts'
 import { assert } from '../harness.ts'
 
@@ -96,7 +96,7 @@ export function openTerminal(host: string, shell: RootShell): Terminal {
     quietly,
     async follow(heading, others = {}) {
       const found = steps.filter((step) => step.heading === heading)
-      assert.ok(found.length > 0, `OPERATING has commands under "${heading}"`)
+      assert.ok(found.length > 0, `docs/admin/ has commands under "${heading}"`)
       transcribe(`\n## ${heading} (${host})\n`)
       let output = ''
       for (const step of found) {
@@ -125,7 +125,7 @@ function shortened(output: string): string {
 
 /** A command follows a prompt such as `root$ `. A block that begins with a table is config. */
 function readSteps(): Step[] {
-  return read('docs/OPERATING.md')
+  return readGuide('admin')
     .split(/^#+ /m)
     .flatMap((section) => {
       const heading = section.slice(0, section.indexOf('\n'))

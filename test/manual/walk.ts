@@ -1,4 +1,4 @@
-// Follows docs/OPERATING.md on the machine of `b.example`, from the installation through restore
+// Follows docs/admin/ on the machine of `b.example`, from the installation through restore
 // and upgrade, and then checks what a guest's job and a second user can access. It runs on the
 // campus and under a real systemd.
 

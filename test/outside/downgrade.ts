@@ -1,4 +1,4 @@
-// Follows "Upgrade" and "Downgrade" of docs/OPERATING.md with this package and that of 0.4.0,
+// Follows "Upgrade" and "Downgrade" of docs/admin/upgrade.md with this package and that of 0.4.0,
 // while own and guest jobs are running, queued and held. a.example has the embedded executor, and
 // b.example has Slurm and job accounts.
 
@@ -19,7 +19,7 @@ import { checkout, named, programOf } from '../released/versions.ts'
 
 type Site = Terminal & { readonly name: string }
 
-const t = suite('upgrade and downgrade as in docs/OPERATING.md')
+const t = suite('upgrade and downgrade as in docs/admin/upgrade.md')
 const settings = '--set api.socket_mode=0660 --set market.window=15s --set "tariff.task=1 cr"'
 /** The test cannot know the directories of tasks, which all see /etc. */
 const gate = '/etc/gate'

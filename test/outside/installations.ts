@@ -28,13 +28,13 @@ t('the first command of the README runs the demo', (ctx) => {
 })
 
 t('the setup commands of START put the program in the PATH', (ctx) => {
-  const [commands] = blocksOf(read('docs/START.md'))
+  const [commands] = blocksOf(read('docs/tutorial.md'))
   const script = `${commands}cd / && gridnode version`
   assert.equal(run('bash', ['-ec', script], { cwd: repositoryOf(ctx) }), `gridnode ${version}\n`)
 })
 
-t('the build command of OPERATING writes the packages and the archive', (ctx) => {
-  const script = `${commandOf('docs/OPERATING.md', /npm run \w+/)}; cd dist; sha256sum -c SHA256SUMS`
+t('the build command of docs/admin/ writes the packages and the archive', (ctx) => {
+  const script = `${commandOf('docs/admin/install.md', /npm run \w+/)}; cd dist; sha256sum -c SHA256SUMS`
   const output = run('sh', ['-ec', script], { cwd: repositoryOf(ctx) })
   for (const ending of ['.deb', '.rpm', '.tar.gz']) assert.match(output, `${ending}: OK`)
 })

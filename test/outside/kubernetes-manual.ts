@@ -1,4 +1,4 @@
-// Runs the section "Kubernetes" of docs/OPERATING.md verbatim, on a machine next to a real cluster.
+// Runs the section "Kubernetes" of docs/admin/schedulers.md verbatim, on a machine next to a real cluster.
 // The daemon does not run as root. The test then breaks the setup, and checks what health reports.
 
 import { execFileSync } from 'node:child_process'
@@ -17,7 +17,7 @@ import {
 } from '../real/kubernetes/cluster.ts'
 import { images } from '../real/kubernetes/images.ts'
 
-const t = suite('Kubernetes section of OPERATING.md')
+const t = suite('Kubernetes section of docs/admin/')
 const configPath = '/srv/gridnode/gridnode.toml'
 let cluster: KubernetesCluster
 let site: Terminal

@@ -1,4 +1,4 @@
-// Sets up a site on a real OpenPBS with the commands of docs/OPERATING.md, and runs
+// Sets up a site on a real OpenPBS with the commands of docs/admin/, and runs
 // `gridnode admin probe` and the common driver suite there. See test/real/openpbs-cluster.ts.
 // time limit: 3600 s
 

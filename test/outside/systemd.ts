@@ -1,4 +1,4 @@
-// Tests the DEB, its unit and the steps of docs/OPERATING.md under a real systemd, which is
+// Tests the DEB, its unit and the steps of docs/admin/ under a real systemd, which is
 // the first process of a virtual machine (User Mode Linux, a kernel that runs as a process).
 // time limit: 7200 s
 
@@ -147,7 +147,7 @@ exec /lib/systemd/systemd --unit=trial.service
   },
 )
 
-const manual = suite('OPERATING.md procedures under systemd')
+const manual = suite('docs/admin/ procedures under systemd')
 let site: Terminal
 let member: Member
 

@@ -1,4 +1,4 @@
-// Sets up a site on a real volclava with the commands of docs/OPERATING.md, and runs
+// Sets up a site on a real volclava with the commands of docs/admin/, and runs
 // `gridnode admin probe` there. See test/real/volclava-cluster.ts.
 // time limit: 1800 s
 

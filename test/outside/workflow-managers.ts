@@ -1,7 +1,7 @@
 // Runs Snakemake, Cromwell, submitit and Toil with every job at another site, and compares their
 // results with those of plain Slurm. All but Debian's Snakemake come from conda-forge, and are
 // installed only in the user's home directory. The commands and settings are the recipes of
-// docs/WORKFLOWS.md.
+// docs/user/workflows.md.
 // time limit: 3600 s
 
 import { openCampus, type Campus } from '../campus/campus.ts'

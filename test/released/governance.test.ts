@@ -1,4 +1,4 @@
-// Follows docs/GOVERNANCE.md on real daemons: the founder's exit, a recovery and an expulsion, with
+// Follows docs/admin/governance.md on real daemons: the founder's exit, a recovery and an expulsion, with
 // one site of 0.4.0 that keeps trading.
 // tier: full
 

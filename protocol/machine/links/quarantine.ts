@@ -1,6 +1,6 @@
 // Stops a site from issuing statements when its database is older than statements it has already
 // issued, because it would contradict its own signature. Reads still work. Only an operator can end
-// the quarantine, by starting a new epoch (docs/OPERATING.md, Backups).
+// the quarantine, by starting a new epoch (docs/admin/recovery.md).
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'

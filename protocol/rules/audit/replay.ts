@@ -45,7 +45,7 @@ import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
 import { openReplayTables, type ReplayTables, type TableOptions } from './replay-tables.ts'
 
-/** The invariants of docs/LEDGER.md that an audit verifies. */
+/** The invariants of docs/internals/ledger.md that an audit verifies. */
 export type Invariant =
   | 'I1'
   | 'I2'

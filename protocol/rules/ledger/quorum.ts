@@ -4,7 +4,7 @@ import type { SiteName } from '../../base/ids.ts'
 
 /**
  * Returns the required number of cosignatures. A payer that is a witness needs one fewer, because
- * it cannot vouch for its own log; docs/PROTOCOL.md explains why that is safe.
+ * it cannot vouch for its own log; docs/internals/protocol.md explains why that is safe.
  */
 export function cosignaturesNeeded(
   { witnesses, quorum }: { readonly witnesses: readonly SiteName[]; readonly quorum: number },

@@ -1,5 +1,5 @@
 // Reasons for which the ledger rejects a statement, in order of precedence, each with the details
-// needed to fix it. Rule numbers refer to docs/LEDGER.md.
+// needed to fix it. Rule numbers refer to docs/internals/ledger.md.
 
 import { unreachable } from '../../base/assert.ts'
 import type { Sid } from '../../base/ids.ts'

@@ -1,5 +1,5 @@
 // Defines the format of each table's records in a snapshot (snapshot.ts). Normative, see
-// docs/LEDGER.md.
+// docs/internals/ledger.md.
 
 import { assert } from '../../base/assert.ts'
 import { fromHex, toHex } from '../../base/crypto.ts'

@@ -1,5 +1,5 @@
 // Serializes and loads the complete state of a ledger. A snapshot commits to this text, so that a
-// log can be replayed from it without its earlier entries. Normative, see docs/LEDGER.md.
+// log can be replayed from it without its earlier entries. Normative, see docs/internals/ledger.md.
 //
 //     gridnode/v1/book
 //     ["accounts","a.example>b.example",{"asked":"0",…}]      one record per line, canonical JSON

@@ -1,5 +1,5 @@
 // Documents the fields of each kind of statement. Field names are part of the signed bytes
-// (docs/LEDGER.md). The schemas that validate them are in statement.ts.
+// (docs/internals/ledger.md). The schemas that validate them are in statement.ts.
 
 import type { Hash, Sid, SiteName } from '../../base/ids.ts'
 import type { Microcredits } from '../../base/units.ts'

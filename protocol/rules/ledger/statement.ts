@@ -1,5 +1,5 @@
 // Encodes, signs and parses statements, which are a site's signed declarations about credit or
-// membership. Field names are part of the signed bytes (docs/LEDGER.md). Amounts are decimal
+// membership. Field names are part of the signed bytes (docs/internals/ledger.md). Amounts are decimal
 // strings on the wire and `Microcredits` in code. Invariants: a statement has one author, one
 // signature and one encoding. Every kind except `federation` is numbered in a gapless sequence of
 // its author: one sequence per addressee, and one for public statements (`to` is '*').

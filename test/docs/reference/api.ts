@@ -59,7 +59,7 @@ export function apiPage(): string {
     ].join('\n'),
     '## Access',
     'Each route has one access level for the sockets, one for browsers, which connect to the ' +
-      'web console, and one for [remote commands and programs](../REMOTE.md).',
+      'web console, and one for [remote commands and programs](../user/remote.md).',
     table(['listener', 'level', 'allowed callers'], [
       ...Object.entries(socketLevels).map((level) => ['socket', ...level]),
       ...Object.entries(browserLevels).map((level) => ['browser', ...level]),

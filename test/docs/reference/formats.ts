@@ -170,9 +170,9 @@ export function formatsPage(): string {
   return page([
     '# Formats',
     'This page is normative. It lists the fields and limits of all data exchanged between ' +
-      'sites. `npm run docs` generates it from the parsers. [PROTOCOL](../PROTOCOL.md) defines ' +
-      'the rules, and [LEDGER](../LEDGER.md#fields) defines the ledger statements.',
-    'All data is [canonical JSON](../LEDGER.md#canonical-json). A field marked `?` is ' +
+      'sites. `npm run docs` generates it from the parsers. [PROTOCOL](../internals/protocol.md) defines ' +
+      'the rules, and [LEDGER](../internals/ledger.md#fields) defines the ledger statements.',
+    'All data is [canonical JSON](../internals/ledger.md#canonical-json). A field marked `?` is ' +
       'optional. `a[].b` is field b of each record in list a, and `a[c].b` is field b of the ' +
       'records of kind c. Patterns are regular expressions. Task numbers are written as ' +
       'canonical ranges, such as `1-16,20`. Unknown keys are rejected, except in offers and ' +
@@ -191,13 +191,13 @@ export function formatsPage(): string {
     '## Messages',
     'A message is a single object with a `kind`, limited to 4 MiB. Unknown keys are also ' +
       'ignored in nested records, except in `document`, whose hash is recorded in the ledger. ' +
-      'Notes are [signed notes](../LEDGER.md#signed-notes) encoded as strings. Messages may be ' +
+      'Notes are [signed notes](../internals/ledger.md#signed-notes) encoded as strings. Messages may be ' +
       'lost, duplicated or delayed: a receiver must handle any message at any time, and a site ' +
       'that waits for a response retries.',
     ...forms(messages.messageShape),
     '## Requests',
     'A note of kind `request`, signed by `key` under `<user>/gridnode/user`, at most 128 KiB. ' +
-      '[PROTOCOL](../PROTOCOL.md#requests) describes each verb.',
+      '[PROTOCOL](../internals/protocol.md#requests) describes each verb.',
     fieldsOf(request.requestShape),
     '## Files', 'The root of a tree:', fieldsOf(manifest.rootShape),
     'The manifest:', fieldsOf(manifest.manifestShape),
@@ -220,7 +220,7 @@ export function formatsPage(): string {
     'The response is a record of one of the following kinds.',
     ...forms(metrics.metricsResponseShape),
     '## The book',
-    'The records in [the book of a ledger](../LEDGER.md#the-book), grouped by table.',
+    'The records in [the book of a ledger](../internals/ledger.md#the-book), grouped by table.',
     table(['field', 'type'], bookRows()),
   ])
 }

@@ -13,7 +13,7 @@ export function httpApiPage(): string {
   const names = (all: Iterable<string>): string => [...all].toSorted().map(code).join(', ')
   return page([
     '# HTTP API for programs',
-    'Portals and workflow systems use this API with a [token](../REMOTE.md#tokens). ' +
+    'Portals and workflow systems use this API with a [token](../user/remote.md#tokens). ' +
       '`GET /v1/openapi.json` returns its OpenAPI 3.1 document without one. `npm run docs` ' +
       'generates this page from that document, and a test runs its examples. ' +
       '[Local API](api.md) lists all other routes.',

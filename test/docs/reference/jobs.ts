@@ -9,7 +9,7 @@ export function jobsPage(): string {
     .map(([name, { summary }]) => ({ name, summary, text: topicMarkdown(name) }))
   return page([
     '# Job reference',
-    'The details behind the [user guide](../USING.md). ' +
+    'The details behind the [user guide](../user/README.md). ' +
       '`npm run docs` generates this page from the help topics.',
     table(['topic', 'in a terminal'], topics.map(({ name, summary, text }) =>
       [`[${summary}](#${anchorOf(text.split('\n')[0]!)})`, code(`gridnode help ${name}`)])),

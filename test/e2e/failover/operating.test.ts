@@ -1,4 +1,4 @@
-// Runs the section "Failover" of docs/OPERATING.md verbatim, on two machines that share the data
+// Runs the section "Failover" of docs/admin/failover.md verbatim, on two machines that share the data
 // directory. test/manual/systemctl applies the shipped unit.
 
 import { bootMachine } from '../../campus/machine.ts'
@@ -7,7 +7,7 @@ import { buildReleases, download, preparePackageHost } from '../../manual/packag
 import { failoverHeadings, openTerminal, type Terminal } from '../../manual/terminal.ts'
 import { requireNamespaces, openStar } from '../namespaces.ts'
 
-const t = suite('failover procedure in OPERATING.md')
+const t = suite('failover procedure in docs/admin/')
 
 t(
   'the documented steps add a standby and upgrade both machines while a job is held',

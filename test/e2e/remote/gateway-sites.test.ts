@@ -1,4 +1,4 @@
-// Joins two federations by a gateway site in each direction, as OPERATING describes, and runs jobs
+// Joins two federations by a gateway site in each direction, as docs/admin/ describes, and runs jobs
 // through both.
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -48,9 +48,9 @@ t.before(async (ctx) => {
   ;[a, b] = await Promise.all([addGateway(ctx, first, second), addGateway(ctx, second, first)])
 })
 
-/** Runs the commands of OPERATING. Only the directory, the port and the timeouts are the test's own. */
+/** Runs the commands of docs/admin/. Only the directory, the port and the timeouts are the test's own. */
 async function addGateway(ctx: Context, cluster: Site, other: Site): Promise<Side> {
-  const manual = readFileSync(join(import.meta.dirname, '../../../docs/OPERATING.md'), 'utf8')
+  const manual = readFileSync(join(import.meta.dirname, '../../../docs/admin/schedulers.md'), 'utf8')
   const section = manual.split(/^#+ /m).find((text) => text.startsWith('Another federation\n'))
   const steps = [...(section ?? '').matchAll(/^ {4}gridnode(@other)?\$ (.*)$/gm)]
   assert.equal(steps.length, 4)

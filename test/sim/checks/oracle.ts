@@ -1,5 +1,5 @@
 // Checks the invariants that must always hold, in the simplest way: by summing all records instead
-// of using running totals. A violation throws an error that names the law in docs/ARCHITECTURE.md.
+// of using running totals. A violation throws an error that names the law in docs/internals/architecture.md.
 
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { rangesHave, rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'

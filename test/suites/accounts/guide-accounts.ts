@@ -21,7 +21,7 @@ id gridnode >/dev/null 2>&1 || useradd -r -U -M -d /var/lib/gridnode gridnode`
  */
 export function withGuideAccounts(): void {
   if (process.env[marker] || process.getuid?.() !== 0) return
-  const guide = readFileSync(join(import.meta.dirname, '../../../docs/OPERATING.md'), 'utf8')
+  const guide = readFileSync(join(import.meta.dirname, '../../../docs/admin/install.md'), 'utf8')
   const commands = /^ {4}root\$ for job in [^]*?^ {4}END$/m.exec(guide)![0]
   const script = [privateFiles, commands.replaceAll(/^ {4}(root\$ )?/gm, ''), 'exec "$@"']
   const again = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]

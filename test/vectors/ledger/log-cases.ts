@@ -44,7 +44,7 @@ export function logVectors(): VectorFile {
   return {
     check: 'log',
     about:
-      'docs/LEDGER.md: files of an exported log (path to base64). Every entry opens under the ' +
+      'docs/internals/ledger.md: files of an exported log (path to base64). Every entry opens under the ' +
       'key that is valid there, numbers and epochs fit (I1, I2, I8, I11); gives site and entries' +
       '; index and rule: the first fault, -1 for the log as a whole. Accounts are not replayed',
     cases: [

@@ -1,4 +1,4 @@
-// Test vectors of statements: each kind as docs/LEDGER.md shows it, then with changes that
+// Test vectors of statements: each kind as docs/internals/ledger.md shows it, then with changes that
 // invalidate the signature, and with changes that are invalid even if signed ([LEDGER-1],
 // [LEDGER-2]).
 
@@ -28,7 +28,7 @@ export function statementVectors(): VectorFile {
   return {
     check: 'statement',
     about:
-      'docs/LEDGER.md: the note is a statement in its one encoding [LEDGER-1], signed by the ' +
+      'docs/internals/ledger.md: the note is a statement in its one encoding [LEDGER-1], signed by the ' +
       'key vkey under the one name that may [LEDGER-2]; gives its sid and kind. Which key is ' +
       'valid in a log, and whether it lets the statement in, is not part of the check',
     cases: [...examples.flatMap(ofKind), ...spoiledUsages(usage), ...bounds(examples)],
@@ -65,7 +65,7 @@ function ofKind({ kind, note, signer }: Example): VectorCase[] {
   const sealed = (changed: Body) => signNote(`${domainOf(note)}\n${encode(changed)}\n`, signer)
   const other = { name: signer.name, key: seededKey('a stranger') } // verbatim
   return [
-    valid(kind, 'the example of docs/LEDGER.md', {
+    valid(kind, 'the example of docs/internals/ledger.md', {
       note,
       vkey,
       gives: { sid, kind: statement.kind },
@@ -211,7 +211,7 @@ function spoiledUsages({ note, signer }: Example): VectorCase[] {
   ]
 }
 
-/** Values just within and just beyond the bounds of docs/LEDGER.md. */
+/** Values just within and just beyond the bounds of docs/internals/ledger.md. */
 function bounds(examples: readonly Example[]): VectorCase[] {
   const cases: VectorCase[] = []
   const both = (

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 )
 
-// The rules for Ed25519 (docs/LEDGER.md) that Go's own check leaves open: a key is canonical and of
+// The rules for Ed25519 (docs/internals/ledger.md) that Go's own check leaves open: a key is canonical and of
 // prime order, R is not the identity. S < L and the equation without cofactor are Go's.
 
 var (

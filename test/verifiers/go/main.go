@@ -1,5 +1,5 @@
 // Verifies gridnode ledgers with Go's own packages for transparency logs, sumdb/note and sumdb/tlog
-// of golang.org/x/mod (docs/LEDGER.md). It shares no code with gridnode, and it does not replay the
+// of golang.org/x/mod (docs/internals/ledger.md). It shares no code with gridnode, and it does not replay the
 // accounts.
 //
 //	verifier log [-time] DIR...    exported ledgers: signed head, proofs, every tile, every entry

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Verifies gridnode ledgers with Python and its `cryptography` package alone (docs/LEDGER.md).
+"""Verifies gridnode ledgers with Python and its `cryptography` package alone (docs/internals/ledger.md).
 
     verify.py log DIR...         exported ledgers: signed head, every tile, every entry
     verify.py vectors FILE...    the cases of test/vectors/ledger
@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 
 class Fault(Exception):
-    """What does not hold: an invariant of docs/LEDGER.md and a sentence."""
+    """What does not hold: an invariant of docs/internals/ledger.md and a sentence."""
 
     def __init__(self, rule, detail):
         super().__init__(f'[{rule}] {detail}')

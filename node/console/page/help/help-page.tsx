@@ -1,4 +1,4 @@
-// A short introduction for users without a terminal. docs/USING.md is the full guide.
+// A short introduction for users without a terminal. docs/user/README.md is the full guide.
 
 import { shownStates, type ShownState } from '../../../../protocol/api/shown-state.ts'
 import { FirstSteps } from '../overview/first-steps.tsx'
