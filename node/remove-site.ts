@@ -10,7 +10,7 @@ import { removeTree } from './data/cache-tree.ts'
 import { all, resident } from './downgrade/records.ts'
 import { keptDirectories } from './downgrade/task-files.ts'
 import { readPlaces } from './host/job-data-place.ts'
-import { keptDirectoryName } from './host/kept-tasks.ts'
+import { keptDirectoryName, keptRecordName } from './host/kept-tasks.ts'
 import { probeTagsName } from './host/probe/site-probe.ts'
 import { layerDirectoryName } from './host/system/published-system.ts'
 import { openDriver } from './open-driver.ts'
@@ -68,7 +68,7 @@ export async function removeSite({ directory, isForced, warn, confirm }: Removal
   }
   await emptyCache(join(jobs, 'cache'))
   await removeIfEmpty(join(jobs, 'cache'))
-  await removeMatching(join(jobs, keptDirectoryName), /^[0-9a-f]{16}\.\d+$/)
+  await removeMatching(join(jobs, keptDirectoryName), keptRecordName)
   await removeMatching(jobs, jobsEntry)
   const layer = await realpath(join(directory, layerDirectoryName)).catch(ignoreAbsent)
   if (layer?.endsWith(`/${layerDirectoryName}`)) await removeTree(layer)

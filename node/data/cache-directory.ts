@@ -74,6 +74,18 @@ export async function emptyCache(directory: string): Promise<void> {
   await fs.rm(join(directory, 'kept-since'))
 }
 
+/**
+ * Empties the cache instead if the directory has other files or cannot be renamed, because its
+ * entries can be fetched again.
+ */
+export async function moveCache({ from, to }: { from: string; to: string }): Promise<void> {
+  const names = (await fs.readdir(from).catch(ignoring('ENOENT', 'ENOTDIR'))) ?? []
+  const others = names.filter((name) => !Object.hasOwn(modes, name))
+  if (others.join() === 'kept-since')
+    await fs.rename(from, to).catch(ignoring('EXDEV', 'ENOTEMPTY', 'EEXIST'))
+  await emptyCache(from)
+}
+
 /** Another user who created the directory could replace its entries. */
 async function verifyOwner(path: string): Promise<void> {
   const [link, target] = await Promise.all([fs.lstat(path), fs.stat(path)])

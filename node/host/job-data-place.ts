@@ -12,7 +12,7 @@ import type { Tables } from '../../protocol/base/tables.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { Config } from '../config/config.ts'
-import { removeTree } from '../data/cache-tree.ts'
+import { moveCache } from '../data/cache-directory.ts'
 import { get } from '../loop/tables.ts'
 import { mountPointOf } from '../staging/space/mount-point.ts'
 import {
@@ -22,10 +22,10 @@ import {
   removeIfEmpty,
 } from '../staging/space/move-spool.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf, ignoreAbsent, ignoring, messageOf, Problem } from '../system/failure.ts'
+import { ignoreAbsent, ignoring, messageOf, Problem } from '../system/failure.ts'
 import { replaceFile } from '../system/files.ts'
 import type { Logger } from '../system/logger.ts'
-import { keptDirectoryName } from './kept-tasks.ts'
+import { keptDirectoryName, keptRecords } from './kept-tasks.ts'
 
 interface Site {
   readonly directory: string
@@ -241,16 +241,12 @@ async function moveChunks({ logger, signal, onProgress }: Site, from: string, to
 
 async function isInUse(tables: Tables, jobsDirectory: string): Promise<boolean> {
   if (tables.get('hostTranches')?.size) return true
-  return !!(await fs.readdir(join(jobsDirectory, keptDirectoryName)).catch(ignoreAbsent))?.length
+  return (await keptRecords(jobsDirectory)).length > 0
 }
 
-/** The cache moves only within a file system, because its entries can be fetched again. */
 async function removeJobsDirectory(from: string, to: string): Promise<void> {
   await fs.mkdir(to, { mode: 0o700 }).catch(ignoring('EEXIST'))
   if (await isSameDirectory(from, to)) return
-  await fs.rename(join(from, 'cache'), join(to, 'cache')).catch(async (error: unknown) => {
-    if (!['ENOENT', 'EXDEV', 'ENOTEMPTY', 'EEXIST'].includes(codeOf(error))) throw error
-    await removeTree(join(from, 'cache'))
-  })
-  for (const path of [join(from, keptDirectoryName), from]) await removeIfEmpty(path)
+  await moveCache({ from: join(from, 'cache'), to: join(to, 'cache') })
+  for (const name of ['cache', keptDirectoryName, '']) await removeIfEmpty(join(from, name))
 }

@@ -51,6 +51,7 @@ type Kept = Shaped<typeof recordShape>
 type TaskName = Pick<Kept, 'tranche' | 'task'>
 
 export const keptDirectoryName = 'kept'
+export const keptRecordName = /^[0-9a-f]{16}\.\d+$/
 const keptMsMax = 7 * dayMs
 const tasksMax = 1_000
 const inodesMax = 2_000_000
@@ -73,7 +74,7 @@ export class KeptTasks {
   }
 
   async start(): Promise<void> {
-    for (const name of (await readdir(this.#records).catch(ignoreAbsent)) ?? []) {
+    for (const name of await keptRecords(this.#parts.jobsDirectory)) {
       const value = decode(await readFile(join(this.#records, name), 'utf8'), { bytesMax: 8_192 })
       const read = value.ok ? shaped(recordShape, value.value) : value
       // A record that a crash has torn was never reported.
@@ -181,6 +182,12 @@ export class KeptTasks {
     const ofUser = ofHome.filter(({ user }) => user === added.user)
     return isWithin(all, 1) && isWithin(ofHome, homeShare) && isWithin(ofUser, userShare)
   }
+}
+
+/** Omits other files, because the directory may have existed before the site. */
+export async function keptRecords(jobsDirectory: string): Promise<string[]> {
+  const names = await readdir(join(jobsDirectory, keptDirectoryName)).catch(ignoreAbsent)
+  return (names ?? []).filter((name) => keptRecordName.test(name))
 }
 
 function nameOf({ tranche, task }: TaskName): string {

@@ -62,8 +62,8 @@ export async function takeToken(ports: FailoverPorts, options: TakeOptions): Pro
 export function missingToken(): Problem {
   return new Problem(
     'config',
-    `${leaderDirectory}/ has no token. Stop all daemons of this site, and see docs/admin/failover.md, ` +
-      '"Restore a backup"',
+    `${leaderDirectory}/ has no token. Stop all daemons of this site, and see ` +
+      '"Restore a backup" in docs/admin/recovery.md',
   )
 }
 

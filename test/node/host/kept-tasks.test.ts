@@ -70,6 +70,15 @@ t('a user and a home each get a share of the space', async (ctx) => {
   assert.equal(kept, [true, false, true, false, true, false])
 })
 
+t('a start removes a torn record, but no other file beside the records', async (ctx) => {
+  const { start, directoryOf } = await openHost(ctx)
+  const records = `${dirname(dirname(directoryOf(0)))}/kept`
+  mkdirSync(records, { recursive: true })
+  shell(records, `mkdir data; echo 1 >notes.txt; echo '{' >${tranche}.0`)
+  await start()
+  assert.equal(readdirSync(records), ['data', 'notes.txt'])
+})
+
 t('a directory is kept for its home until the stated time, across a restart', async (ctx) => {
   const { kept, keep, start, read, directoryOf } = await openHost(ctx)
   const untilEpochMs = (await keep(0, 'echo 1 >a'))!
