@@ -175,7 +175,7 @@ function listText(context: Context, { guests: rows, total }: GuestsResponse): st
 
 function copyText({ job, copies }: GuestRow): string {
   if (!copies) return ''
-  return `${job} waits as a copy, which is cancelled if another site starts it first\n`
+  return `${job} waits as a sibling, which is cancelled if another site starts it first\n`
 }
 
 function rentalText({ job, rental }: GuestRow, nowEpochMs: number): string {

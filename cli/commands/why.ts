@@ -213,7 +213,7 @@ function unnamedText(context: Context, { unnamed = [] }: WhyResponse['rounds'][n
 
 function countText(tasks: number | undefined, copies: number | undefined): string {
   if (!copies) return String(tasks ?? '')
-  return `${tasks ? `${tasks} + ` : ''}${copies} ${copies === 1 ? 'copy' : 'copies'}`
+  return `${tasks ? `${tasks} + ` : ''}${copies} ${copies === 1 ? 'sibling' : 'siblings'}`
 }
 
 function delayText(seconds: number | undefined): string {

@@ -18,11 +18,11 @@ export async function openGate(
     await driver.openGate?.(tranche, AbortSignal.any([signal, clock.deadline(timeoutMs)]))
   } catch (error) {
     // The state machine repeats the request while the task waits at its gate.
-    if (!signal.aborted) logger.warn('cannot start a copy', { tranche, error: messageOf(error) })
+    if (!signal.aborted) logger.warn('cannot start a sibling', { tranche, error: messageOf(error) })
   }
 }
 
-/** A driver without gates would start a copy at once. The site may have changed its scheduler. */
+/** A driver without gates would start a sibling at once. The site may have changed its scheduler. */
 export async function submitChecked(
   driver: Driver,
   submission: Submission,
@@ -30,5 +30,5 @@ export async function submitChecked(
 ): ReturnType<Driver['submit']> {
   if (submission.gateSeconds === undefined || driver.openGate)
     return await driver.submit(submission, signal)
-  return refuse({ reason: 'refused', words: 'the scheduler does not support copies' })
+  return refuse({ reason: 'refused', words: 'the scheduler does not support siblings' })
 }

@@ -83,7 +83,7 @@ export function checkSubmission(submission: Submission): string | undefined {
   const { tag, tasks, command, environment, resources } = submission
   if (!tagPattern.test(tag)) return `invalid tag ${tag}: expected 16 hexadecimal digits`
   if (tasks.length === 0) return 'the submission has no tasks'
-  if (submission.gateSeconds !== undefined && tasks.length > 1) return 'a copy has only one task'
+  if (submission.gateSeconds !== undefined && tasks.length > 1) return 'a sibling has only one task'
   if (new Set(tasks.map((task) => task.taskIndex)).size !== tasks.length) {
     return 'duplicate task index'
   }

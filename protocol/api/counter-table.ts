@@ -11,9 +11,9 @@ export const counterGroups: readonly CounterGroup[] = [
     about: 'Jobs of this site',
     counters: {
       quotes_asked: 'quotes requested by users before submission',
-      copies_queued: 'copies of waiting tasks that were queued at further sites',
-      copies_started: 'copies that received the right to run',
-      copies_cancelled: 'copies that ended without the right to run',
+      copies_queued: 'siblings of waiting tasks that were queued at further sites',
+      copies_started: 'siblings that received the right to run',
+      copies_cancelled: 'siblings that ended without the right to run',
       native_recalls:
         "tasks that returned to the home's scheduler after a host did not finish them",
       'recalls_…': 'recalls of queued tasks from their hosts',

@@ -10,10 +10,26 @@ export interface Difference {
   readonly now: string
   /**
    * No other change may affect a user's script. `addition` is a further message, field or file that
-   * only an exact comparison notices, and `internal` is something that users cannot observe.
+   * only an exact comparison notices, `wording` is another term in a message that is not meant for
+   * programs, and `internal` is something that users cannot observe.
    */
-  readonly kind: 'wrong_result' | 'access_hole' | 'releases_contradict' | 'addition' | 'internal'
+  readonly kind:
+    | 'wrong_result'
+    | 'access_hole'
+    | 'releases_contradict'
+    | 'addition'
+    | 'wording'
+    | 'internal'
   readonly reason: string
 }
 
-export const differences: readonly Difference[] = []
+export const differences: readonly Difference[] = [
+  {
+    file: 'e2e/slurm/waits.test.ts',
+    was: String.raw`\(copy\)`,
+    now: String.raw`\(sibling\)`,
+    kind: 'wording',
+    reason:
+      "`status` and `why` call a job's entry in a further queue a sibling. JSON keeps `isCopy`.",
+  },
+]

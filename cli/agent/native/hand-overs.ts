@@ -205,7 +205,7 @@ function outcomeOf({ kind }: Action, { claim, compared }: HandOver, error: unkno
 function logText(action: Action): string {
   switch (action.kind) {
     case 'prepare':
-      return 'preparing copies'
+      return 'preparing siblings'
     case 'claim':
     case 'release':
     case 'finish':

@@ -89,7 +89,7 @@ export async function submitTranche(
   const headroomSeconds = headroomOf(submission, capacity, dialect.queue)
   const { gateSeconds = 0 } = submission
   if (gateSeconds > headroomSeconds) {
-    const words = `a copy needs a time limit of ${gateSeconds} seconds more than its walltime`
+    const words = `a sibling needs a time limit of ${gateSeconds} seconds more than its walltime`
     return refuse({ reason: 'tooLarge', words, isFinal: true })
   }
   const tasksPerJob = tasksPerJobOf(

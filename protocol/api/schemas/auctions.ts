@@ -260,7 +260,7 @@ export const whyRow = named(
     ),
     taskPrice: optional(amount('Price of one task at its full walltime, which is also the cap.')),
     awardedTasks: optional(integer()),
-    copies: optional(integer('Number of tasks that got a copy in the queue of this site.')),
+    copies: optional(integer('Number of tasks that got a sibling in the queue of this site.')),
     rank: optional(integer()),
     nextEpochMs: optional(
       integer('For a rental: the next start at which the site has more capacity or another price.'),
@@ -281,7 +281,9 @@ const round = named(
     openedEpochMs: integer(),
     closedEpochMs: optional(integer()),
     policy: string(),
-    isRevision: flag('The round sought an earlier start for queued tasks, and awards only copies.'),
+    isRevision: flag(
+      'The round sought an earlier start for queued tasks, and awards only siblings.',
+    ),
     rows: list(whyRow),
     unnamed: optional(
       list(

@@ -89,7 +89,9 @@ export const contractRow = named(
     slots: integer('Tasks that may be at the site at one time, running or queued.'),
     tasks: integer(),
     copies: optional(
-      integer('Further tasks that were queued here, but belong to another site. They are free.'),
+      integer(
+        'Siblings: further tasks that were queued here, but belong to another site. They are free.',
+      ),
     ),
     held: amount(),
     claimed: amount(),

@@ -11,7 +11,7 @@ export const noRoundYetText =
 
 /** Describes a round with `isRevision`. */
 export const revisionText =
-  'asks whether another site can start the queued tasks sooner, by a copy or a recall'
+  'asks whether another site can start the queued tasks sooner, by a sibling or a recall'
 
 const recallReasons: Readonly<Record<string, string>> = {
   earlier_start: 'another site could start it sooner',

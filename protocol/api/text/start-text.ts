@@ -33,7 +33,7 @@ export function startText(
   return Object.hasOwn(texts, basis) ? texts[basis]! : 'unknown'
 }
 
-/** Returns lines such as `b.example (copy): start unknown`, unless `start` says it all. */
+/** Returns lines such as `b.example (sibling): start unknown`, unless `start` says it all. */
 export function queuedSiteTexts(
   {
     queuedAt = [],
@@ -46,7 +46,7 @@ export function queuedSiteTexts(
   if (first && queuedAt.length < 2) return []
   return queuedAt.map(({ site, tasks, isCopy, start: { basis, epochMs } }) => {
     const numbers = `${/\D/.test(tasks) ? 'tasks' : 'task'} ${clip(tasks, 40)}`
-    const what = [isCopy && 'copy', total > 1 && numbers].filter(Boolean).join(' of ')
+    const what = [isCopy && 'sibling', total > 1 && numbers].filter(Boolean).join(' of ')
     const start =
       basis === 'staging'
         ? 'receiving the inputs'
@@ -59,10 +59,10 @@ export function queuedSiteTexts(
   })
 }
 
-/** Explains the copies that a round has placed, if any. */
+/** Explains the siblings that a round has placed, if any. */
 export function copiesText(rows: readonly WhyRow[]): string | undefined {
   const sites = rows.flatMap(({ site, copies }) =>
-    copies ? `${site} got ${copies === 1 ? 'a copy' : `copies of ${copies} tasks`}` : [],
+    copies ? `${site} got ${copies === 1 ? 'a sibling' : `siblings of ${copies} tasks`}` : [],
   )
   if (sites.length === 0) return undefined
   return (

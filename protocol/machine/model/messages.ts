@@ -85,7 +85,7 @@ export const ackShape = openRecord({
   dropped: optional(ranges),
   /** [ADOPT-7] The reason code for `dropped` or `lapsed`. */
   loss: optional(text({ bytesMax: 64 })),
-  /** [COPY-3] With `go`, 1: the copy has the right to run. */
+  /** [COPY-3] With `go`, 1: the sibling has the right to run. */
   start: optional(integer({ min: 0, max: 1 })),
 })
 

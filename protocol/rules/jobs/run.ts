@@ -81,7 +81,7 @@ export const sentReportShape = openRecord({
   upload: optional(uploadReportShape),
   /** [RUN-17] When the scheduler expects to start a queued task. */
   expected_ms: optional(count),
-  /** [COPY-2] 1: the queued task of a copy has its cores, and waits for the right to run. */
+  /** [COPY-2] 1: the queued task of a sibling has its cores, and waits for the right to run. */
   at_gate: optional(integer({ min: 0, max: 1 })),
   metrics: optional(extraMetricsShape),
   /** [FAIL-9] The node of the task, if the host can exclude it from later submissions. */

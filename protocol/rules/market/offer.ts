@@ -83,7 +83,7 @@ export const offerShape = openRecord({
    */
   cores_idle: optional(count()),
   cores_other: optional(count()),
-  /** [COPY-1] 1: the site accepts copies of tasks that are queued elsewhere. */
+  /** [COPY-1] 1: the site accepts siblings of tasks that are queued elsewhere. */
   copies: optional(integer({ min: 0, max: 1 })),
   memory_mib_total: count(),
   memory_mib_free: count(),

@@ -82,7 +82,7 @@ t(
   },
 )
 
-t('status and why show the expected start at the home and of the copy at Slurm', async () => {
+t('status and why show the expected start at the home and of the sibling at Slurm', async () => {
   const { job } = JSON.parse(await gridnode('submit', '--json')) as { job: string }
   await untilJob(
     home,
@@ -93,7 +93,7 @@ t('status and why show the expected start at the home and of the copy at Slurm',
     const { out } = await asAda(command, job)
     assert.match(
       out,
-      /home\.example: starts at about .*\n.*slurm\.example \(copy\): starts at about/,
+      /home\.example: starts at about .*\n.*slurm\.example \(sibling\): starts at about/,
     )
   }
   await asAda('cancel', job)

@@ -77,7 +77,7 @@ export async function selectTasks(
   throw failure(
     'conflict',
     `job ${job} has started, and no task has failed. Stop it first with ` +
-      `'${context.suggest('cancel', job)}', or add --all to run a second copy.`,
+      `'${context.suggest('cancel', job)}', or add --all to run it a second time.`,
   )
 }
 

@@ -159,7 +159,7 @@ function stateOf({ running, waiting, rental, copies }: HostedJobRow): Rendered {
         label={rental && running === 0 ? 'Booked' : undefined}
       />
       {running + waiting > 1 && <div class="note">{counts.filter(Boolean).join(', ')}</div>}
-      {copies && <div class="note">copy; also queued elsewhere</div>}
+      {copies && <div class="note">sibling; also queued elsewhere</div>}
       {rental && (
         <div class="note">
           rented {clockText(rental.startEpochMs)} to {clockText(rental.endEpochMs)}

@@ -22,7 +22,7 @@ const columns: readonly Column<ContractRow>[] = [
     wide: true,
     cell: ({ state, copies, noticeSeconds: notice }) =>
       capitalized(plain(state)) +
-      (copies ? `; ${copies === 1 ? '1 copy' : `${copies} copies`} without charge` : '') +
+      (copies ? `; ${copies === 1 ? '1 sibling' : `${copies} siblings`} without charge` : '') +
       (notice === undefined ? '' : `; interruptible with ${formatDuration(notice)} notice`),
   },
 ]

@@ -88,7 +88,7 @@ function whyNoCopies(view: View, job: Job): string | undefined {
   const document = documentNow(view, job.id)!
   const { whole, sites_max: sitesMax, policy } = document
   if (!job.proxy && (whole || sitesMax))
-    return 'it limits its number of sites, so it gets no copies'
+    return 'it limits its number of sites, so it gets no siblings'
   if (!job.proxy && policy === 'cheapest' && !job.native!.price?.taskCap) {
     return 'its policy is cheapest, and it costs nothing here'
   }
@@ -97,7 +97,7 @@ function whyNoCopies(view: View, job: Job): string | undefined {
     if (site === home) continue
     // A forwarded job gets this reason from a quote, and a draining site offers no cores.
     const excess = !job.proxy && offer.cores_per_task_max > 0 && excessOf(document, offer, false)
-    if (offer.copies !== 1) reason ??= 'no other site accepts copies of waiting jobs'
+    if (offer.copies !== 1) reason ??= 'no other site accepts siblings of waiting jobs'
     else if (!leavesTimeForGate(view, job, offer))
       reason =
         'its time limit, and a minute for the hand-over, exceed the limits of the other sites'

@@ -14,10 +14,10 @@ export function whyNoGate(turn: Turn, tranche: HostTranche): string | undefined 
   const gates = turn.view.get('capacity', 'own')?.gates
   const isAccepted = gates === 'all' || (gates === 'own' && tranche.home === site)
   const isValid = rangesSize(tranche.tasks) === 1 && !rentedTime(turn, tranche)
-  if (!isAccepted || !isValid) return `full: ${site} does not accept this copy`
+  if (!isAccepted || !isValid) return `full: ${site} does not accept this sibling`
   return fitsInSpool(turn, tranche)
     ? undefined
-    : `full: the user's other waiting copies fill their share of the spool of ${site}`
+    : `full: the user's other waiting siblings fill their share of the spool of ${site}`
 }
 
 /** [RACE-6] The inputs of a user's waiting copies take at most half of what others leave. */
@@ -65,7 +65,7 @@ export function onGateExpired(turn: Turn, { home }: HostTranche): void {
   if (isUp(turn, home)) return
   for (const [, { id, phase }] of turn.view.having('hostTranches', homeOfCopy, home)) {
     if (phase !== 'running') continue
-    change(turn, 'hostTranches', id, { notice: `${home} was unreachable when a copy had cores` })
+    change(turn, 'hostTranches', id, { notice: `${home} was unreachable when a sibling had cores` })
     setTimer(turn, `stop/${id}`, turn.now)
   }
 }

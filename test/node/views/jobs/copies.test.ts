@@ -75,8 +75,8 @@ t('every queue is listed with its expected start, and the task counts once', () 
   see(c, { kind: 'queued', expectedEpochMs: world.nowMs + 3_600_000 })
   assert.equal(lines(), [
     `${home.name}: start unknown`,
-    `${b.name} (copy): start unknown`,
-    `${c.name} (copy): starts at about +3600s`,
+    `${b.name} (sibling): start unknown`,
+    `${c.name} (sibling): starts at about +3600s`,
   ])
   const { note, start, sites } = detail()
   assert.equal(
@@ -84,7 +84,7 @@ t('every queue is listed with its expected start, and the task counts once', () 
     [`1 queued at ${home.name}, ${b.name} and ${c.name}`, c.name, [home.name]],
   )
   const { rows } = whyResponse(home.tables, record()).rounds[0]!
-  assert.match(copiesText(rows)!, `${b.name} got a copy and ${c.name} got a copy`)
+  assert.match(copiesText(rows)!, `${b.name} got a sibling and ${c.name} got a sibling`)
   assert.equal(
     [home, b].map(({ tables, name }) => hostedJobs(tables, name).jobs[0]!.copies),
     [undefined, 1],

@@ -195,7 +195,7 @@ t('[NATIVE-13] a report of a hold does not count after a later withdrawal', () =
 t('[NATIVE-4] no task leaves for a free slot, also with an agent of version 0.5.0', () => {
   const s = scene({}, { coresFree: 4 })
   assert.equal([s.work().copies.isDue, s.work().uncertainSites.length], [false, 4])
-  assert.match(s.stays()!, 'no other site accepts copies')
+  assert.match(s.stays()!, 'no other site accepts siblings')
   s.upload({ leave: { tasks: '0' } })
   assert.equal([s.live(), s.work().away, s.task().isNative], [[], '', true])
 })

@@ -101,7 +101,8 @@ const site: Column<WhyRow> = { title: 'Site', cell: (row) => <b>{row.site}</b> }
 const response: Column<WhyRow> = {
   title: 'Response',
   cell: ({ verdict, awardedTasks = 0, copies }) => {
-    if (copies) return <Badge tone="neutral">{copies === 1 ? 'Copy' : `${copies} copies`}</Badge>
+    if (copies)
+      return <Badge tone="neutral">{copies === 1 ? 'Sibling' : `${copies} siblings`}</Badge>
     const [label, tone] = awardedTasks > 0 ? (['Awarded', 'good'] as const) : verdicts[verdict]
     return <Badge tone={tone}>{label}</Badge>
   },
