@@ -1,5 +1,6 @@
 // Implements `gridnode help`: the command lists, the help of one command, and the help topics.
 
+import { fileURLToPath } from 'node:url'
 import {
   helpText,
   listedCommands,
@@ -101,16 +102,26 @@ async function pageText(
   if (more.length > 0) throw usageFailure(`expected one command or topic, got '${words.join(' ')}'`)
   if (word === 'advanced') return advancedPage(commands)
   if (word === 'demo') return (await import('./demo.ts')).demoHelp
-  if (Object.hasOwn(tablePages, word)) return fitTopic(await tablePages[word]!.load(isFull))
+  if (Object.hasOwn(tablePages, word)) return topicPage(await tablePages[word]!.load(isFull))
   if (Object.hasOwn(helpPages, word)) {
     const { text } = helpPages[word]!
-    return fitTopic(isFull ? text : text.replace(aliasRow, ''))
+    return topicPage(isFull ? text : text.replace(aliasRow, ''))
   }
   const near = intendedCommand(commands, word, Object.keys(helpTopics))
   const hint = near === undefined ? '' : ` Did you mean '${near}'?`
   throw usageFailure(
     `no help for '${word}'.${hint} 'gridnode help --all' lists the commands and topics.`,
   )
+}
+
+function topicPage(text: string): string {
+  return fitTopic(text) + (/\/[\w-]+\.md\b/.test(text) ? `\n${manualLocation()}\n` : '')
+}
+
+/** Help and messages name pages by relative paths, which are the same in a checkout and a package. */
+function manualLocation(): string {
+  const root = fileURLToPath(new URL('../', import.meta.url))
+  return `The paths of the manual, such as docs/user/README.md, are relative to:\n  ${root}`
 }
 
 function summaryRows(commands: CommandTable, names: readonly string[]): readonly HelpRow[] {
@@ -161,6 +172,7 @@ function fullList({ style, commands }: Context): readonly string[] {
     "'gridnode help NAME' describes a topic, or a command and its subcommands.\n" +
       "'gridnode help COMMAND --all' adds its advanced options and its aliases.\n" +
       "'gridnode demo' runs a federation of three sites on this machine.",
+    manualLocation(),
   ]
 }
 

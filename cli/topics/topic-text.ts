@@ -40,8 +40,8 @@ function tableText(block: string): string {
 function paragraph(markdown: string, indent: number): string {
   const text = markdown
     .replaceAll(
-      /\[([^\]]+)\]\(([^)#]*)[^)]*\)/g,
-      (_, label: string, file: string) => label + reference(file),
+      /\[([^\]]+)\]\(([^)]*)\)/g,
+      (_, label: string, target: string) => label + reference(target),
     )
     .replaceAll(/`([^`]+)`|\*/g, (_, code: string | undefined) => codeText(code ?? ''))
   return wrap(text, columns - indent)
@@ -54,8 +54,8 @@ function codeText(code: string): string {
   return /^gridnode |^\W+$/.test(code) && !code.includes("'") ? `'${code}'` : code
 }
 
-function reference(file: string): string {
-  if (file === '') return ''
-  const topic = /^([a-z]+)\.md$/.exec(file)?.[1]
-  return topic === undefined ? ` (${file.replace('../../', '')})` : ` ('gridnode help ${topic}')`
+function reference(target: string): string {
+  if (target.startsWith('#')) return ''
+  const topic = /^([a-z]+)\.md/.exec(target)?.[1]
+  return topic === undefined ? ` (${target.replace('../../', '')})` : ` ('gridnode help ${topic}')`
 }

@@ -13,7 +13,7 @@ t('markup is removed, code is preserved, and links name their target', () => {
   const cases = [
     ['## Title', 'Title'],
     ['**Bold**, *label*, `**`, `a/*.csv`, `gridnode why`', "Bold, label, '**', a/*.csv, 'gridnode why'"],
-    ['[a](#b), [c](costs.md#d), [e](../../docs/F.md#g)', "a, c ('gridnode help costs'), e (docs/F.md)"],
+    ['[a](#b), [c](costs.md#d), [e](../../docs/F.md#g)', "a, c ('gridnode help costs'), e (docs/F.md#g)"],
     ['- one\n  two\n- three', '- one two\n- three'],
     ['    ls *\n      `pwd`', '  ls *\n    `pwd`'],
     ['| a | b |\n|---|---|\n| 1 | 2 |', 'a / b:\n  1\n      2'],

@@ -2,7 +2,7 @@
 // lazy loading. Tests that need a separate process run `node cli/main.ts`.
 
 import { spawn, spawnSync } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { titleOf } from '../../../cli/base/command.ts'
 import { commandTable } from '../../../cli/command-table.ts'
@@ -126,7 +126,11 @@ help('has a page for each command and topic, within 80 columns', async (ctx) => 
     assert.match(overview.out, `  ${name} `)
     const page = await run(ctx, ['help', name])
     assert.equal([name, page.code], [name, 0])
-    assert.equal([name, page.out.split('\n').filter((line) => line.length > 80)], [name, []])
+    const [text = '', root = ''] = page.out.split('are relative to:\n')
+    assert.equal([name, text.split('\n').filter((line) => line.length > 80)], [name, []])
+    for (const [path] of text.matchAll(/[\w/-]+\/[\w-]+\.md\b/g)) {
+      assert.ok(root !== '' && existsSync(root.trim() + path), `${name}: ${path}`)
+    }
   }
 })
 
@@ -143,7 +147,7 @@ help('lists the main commands on one screen, and at most 30 with --all', async (
   assert.match(all.out, /for users\n[^]*for administrators\n[^]*for auditors\n[^]*Help topics\n/)
   const listed = all.out.split('Help topics')[0]!.match(/^ {2}[a-z]/gm)!
   assert.ok(listed.length <= 30, `${listed.length} commands`)
-  assert.ok(!/^.{81}/m.test(out + all.out))
+  assert.ok(!/^.{81}/m.test(out + all.out.split('are relative to:')[0]))
 })
 
 help('lists each command once: with --all, in its group, or as advanced', async (ctx) => {
