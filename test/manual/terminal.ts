@@ -2,8 +2,9 @@
 // writes a transcript to the file that GRIDNODE_TEST_TRANSCRIPT names.
 
 import { appendFileSync } from 'node:fs'
+import { basename } from 'node:path'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { blocksOf, readGuide } from '../docs/pages.ts'
+import { blocksOf, filesBelow, read } from '../docs/pages.ts'
 import type { Ran } from '../e2e/command.ts'
 import { assert } from '../harness.ts'
 
@@ -24,6 +25,7 @@ export interface Terminal {
 }
 
 interface Step {
+  readonly page: string
   readonly heading: string
   /** Undefined for keys to set in the config. */
   readonly user: string | undefined
@@ -34,7 +36,7 @@ interface Step {
 
 const configPath = '/etc/gridnode/gridnode.toml'
 const outputLinesMax = 14
-const steps = readSteps()
+const steps = filesBelow('docs/admin', '.md').flatMap(readSteps)
 const typed = new Set<Step>()
 
 /** These need two head nodes, so test/e2e/failover/operating.test.ts follows them. */
@@ -52,7 +54,11 @@ const gatewayHeading = 'Another federation'
 /** test/outside/downgrade.ts follows this. */
 const downgradeHeading = 'Downgrade'
 
-/** The commands and config examples of the other sections that no terminal has typed. */
+/** The examples of these pages are not steps for the site that walk.ts sets up. */
+const otherPages: readonly string[] = `accounting allocations audit governance job-accounts ledger
+  network overflow personal-data queues rentals shared-projects trust users`.split(/\s+/)
+
+/** The commands and config examples of the remaining sections that no terminal has typed. */
 export function untypedSteps(): string[] {
   const elsewhere: readonly string[] = [
     ...failoverHeadings,
@@ -62,6 +68,7 @@ export function untypedSteps(): string[] {
     downgradeHeading,
   ]
   return steps
+    .filter((step) => !otherPages.includes(step.page))
     .filter((step) => !typed.has(step) && !elsewhere.includes(step.heading))
     .map(({ heading, text }) => `${heading}: ${text}`)
 }
@@ -96,7 +103,8 @@ export function openTerminal(host: string, shell: RootShell): Terminal {
     quietly,
     async follow(heading, others = {}) {
       const found = steps.filter((step) => step.heading === heading)
-      assert.ok(found.length > 0, `docs/admin/ has commands under "${heading}"`)
+      const pages = new Set(found.map((step) => step.page))
+      assert.equal(pages.size, 1, `one page of docs/admin/ has commands under "${heading}"`)
       transcribe(`\n## ${heading} (${host})\n`)
       let output = ''
       for (const step of found) {
@@ -124,16 +132,17 @@ function shortened(output: string): string {
 }
 
 /** A command follows a prompt such as `root$ `. A block that begins with a table is config. */
-function readSteps(): Step[] {
-  return readGuide('admin')
+function readSteps(path: string): Step[] {
+  const page = basename(path, '.md')
+  return read(path)
     .split(/^#+ /m)
     .flatMap((section) => {
       const heading = section.slice(0, section.indexOf('\n'))
       return blocksOf(section).flatMap((block): Step[] =>
         block.startsWith('[')
-          ? [{ heading, user: undefined, text: block }]
+          ? [{ page, heading, user: undefined, text: block }]
           : [...block.matchAll(/^(\w+)(?:@(\w+))?\$ (.*<<'END'\n[^]*?\nEND$|(?:.*\\\n)*.*)/gm)].map(
-              ([, user, host, text = '']) => ({ heading, user, host, text }),
+              ([, user, host, text = '']) => ({ page, heading, user, host, text }),
             ),
       )
     })

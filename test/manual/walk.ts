@@ -47,7 +47,7 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
   assert.match(await member.asUser(asJob('id -un')), /^gridjob\d$/m)
   await site.follow('Give users access')
   await site.run('root', 'usermod -aG gridnode bob')
-  await site.follow('Backups')
+  await site.follow('Schedule backups')
   const checked = await site.follow('Check the site')
   assert.match(checked, /^[^\n]*\bOK\b[^]*^gridjob\d$/m)
 }
@@ -141,8 +141,19 @@ async function checkAccess(site: Terminal, member: Member, taskFile: string): Pr
   assert.equal(opened(await site.run('bob', asJob(probe))), [])
 }
 
-/** Runs the sections that are not part of the setup. */
+/** Runs the last steps of the setup, which only the site's own users need. */
+async function prepareForUsers(site: Terminal): Promise<void> {
+  await site.follow('Prepare the login nodes')
+  await eventually(() => site.quietly('ada', 'ls /var/lib/gridnode-agents/alive'), {
+    what: 'the service that restarts agents runs',
+  })
+  await site.follow('Let jobs leave')
+  assert.match(await site.run('ada', 'PATH=/opt/grid-bin:$PATH sinfo -M gridnode -N'), 'a.example')
+}
+
+/** Runs the sections that the other functions omit. */
 export async function followTheRest(site: Terminal): Promise<void> {
+  await prepareForUsers(site)
   assert.match(await site.follow('Monthly reports'), /month,user,project/i)
   await site.follow('Maintenance')
   await site.run('gridnode', `sh -c "$(cut -d ' ' -f 7- /etc/cron.d/gridnode)"`)
@@ -175,6 +186,10 @@ export async function followTheRest(site: Terminal): Promise<void> {
     (await site.attempt('ada', exporting)).err,
     '/proj/patients must not leave this site',
   )
+  await site.run('root', 'install -d -m 755 /apps')
+  await site.follow('Export your software')
+  await site.follow('What keeps jobs here')
+  await site.run('gridnode', 'gridnode admin reload')
 }
 
 /** A command that runs the script at b.example and prints its output. */
