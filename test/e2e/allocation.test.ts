@@ -146,8 +146,9 @@ t(
   "users of two homes charge jobs to a third site's project, even while that site is down",
   async () => {
     // Use the config from the manual.
-    const manual = section(read('docs/admin/users.md'), (heading) => heading.includes('several sites'))
-    const [, ofAuthority = '', ofOthers = ''] = blocksOf(manual)
+    const page = read('docs/admin/shared-projects.md')
+    const manual = section(page, (heading) => heading.includes('A project at several sites'))
+    const [ofAuthority = '', ofOthers = ''] = blocksOf(manual)
     for (const { name, directory, client } of federation.sites) {
       const lines = name === 'a.example' ? ofAuthority : ofOthers
       appendFileSync(join(directory, 'gridnode.toml'), `\n${lines}`)
