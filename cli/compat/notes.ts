@@ -4,8 +4,8 @@
 export const compatSummary = [
   "'seff JOBID' prints the CPU and memory efficiency of a job or an array task, also while it runs.",
   'A site that runs your job can read every file that is sent. List the files to omit in ' +
-    '.gridnodeignore, in gitignore(5) format. A file that you changed in the meantime is never ' +
-    "overwritten: the task's version is saved next to it.",
+    '.gridnodeignore, in gitignore(5) format. If you and the task both change a file, ' +
+    "your version is never lost; see 'gridnode help results'.",
   "GRIDNODE_BATCH_OPTIONS sets submit options for all jobs, such as '--budget=50'. Interactive " +
     "jobs and queries about the cluster go to your site's own scheduler. docs/user/workflows.md has recipes for workflow managers.",
 ].join('\n\n')
