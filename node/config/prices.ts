@@ -166,7 +166,7 @@ export const guestsSection = v.object({
     { otherwise: `${yieldForDefault}, with a note in health`, example: yieldForDefault },
   ),
   copies: optionalKey(
-    'Accept guest jobs that are also queued at other sites. Such a copy is cancelled without ' +
+    'Accept siblings: guest jobs that are also queued at other sites. A sibling is cancelled without ' +
       'charge if another starts first, and may occupy its cores for up to a minute before that.',
     fields.flag(),
     { otherwise: 'true, with a note in health', example: 'true' },
