@@ -61,7 +61,9 @@ const laterKeys: ReadonlySet<string> = new Set([
   ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
     data.export_software data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
     site.fair_share users.end users.start project.NAME.end project.NAME.start
-    queue.NAME.urgent_after user.NAME.end user.NAME.start`.split(/\s+/),
+    queue.NAME.urgent_after user.NAME.end user.NAME.start accounts.in_place accounts.own_sites
+    billing.number_suffix_from credit.require_approval guests.copies guests.yield_for
+    price.NAME.gpu_model scheduler.apptainer scheduler.routes staging.share_max`.split(/\s+/),
 ])
 
 /** Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */
