@@ -17,6 +17,8 @@ const summaries = {
   costs: 'charges, budgets and quotes',
   control: 'job ids, access, waiting and notifications',
   console: 'the web console',
+  remote: 'limits of remote logins, tokens and sessions',
+  renting: 'limits of rentals, preemption and checkpoints',
 }
 
 export const jobTopics = Object.fromEntries(
