@@ -22,6 +22,11 @@ const setupOptions: OptionTable = {
   port: { kind: 'value', value: 'PORT', help: 'port of the first proxy node (default 6830)' },
   'max-proxies': { kind: 'value', value: 'N', help: 'limit on forwarded jobs (default 500)' },
   'max-user-proxies': { kind: 'value', value: 'N', help: 'the same for each user (default 200)' },
+  'auto-constraints': {
+    kind: 'value',
+    value: 'on|off',
+    help: 'include jobs with a constraint in automatic overflow (default: on at the first setup)',
+  },
   'test-user': {
     kind: 'value',
     value: 'NAME',

@@ -36,6 +36,10 @@ export async function setup(context: Context): Promise<number> {
   if (testUser && !(await readLogin(testUser))?.uid) {
     throw usageFailure(`--test-user: expected a user other than root, got '${testUser}'`)
   }
+  const autoConstraints = args.value('auto-constraints')
+  if (autoConstraints !== undefined && autoConstraints !== 'on' && autoConstraints !== 'off') {
+    throw usageFailure(`--auto-constraints: expected on or off, got '${autoConstraints}'`)
+  }
   const result = await setUp({
     previous,
     offers,
@@ -45,6 +49,7 @@ export async function setup(context: Context): Promise<number> {
     port: countOption(context, 'port'),
     proxiesMax: countOption(context, 'max-proxies'),
     proxiesPerUserMax: countOption(context, 'max-user-proxies'),
+    autoConstraints,
     testUser,
     testOptions: args.value('test-options')?.split(/\s+/).filter(Boolean),
     testDirectory: args.value('test-dir'),

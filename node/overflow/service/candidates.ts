@@ -1,6 +1,7 @@
 // [ADMIT-1] [ADMIT-7] Decides which pending jobs may be listed for their owners' agents.
 
 import { copyLimits } from '../../../protocol/machine/home/copies/eligibility.ts'
+import type { OverflowSettings } from '../settings.ts'
 import type { QueuedJob } from './slurm.ts'
 
 /** The period after a return in which automatic overflow lists no task of the array. */
@@ -11,6 +12,7 @@ export interface Bar {
 }
 
 type Bars = ReadonlyMap<number, Bar>
+type Choices = Pick<OverflowSettings, 'autoConstraints'>
 
 const firstBarSeconds = 600
 /** Under automatic overflow, a job that would start at home within this time stays. */
@@ -43,9 +45,13 @@ export function isAtLimit({ reason }: QueuedJob): boolean {
 }
 
 /** Guest jobs are not portable, because the driver submits them with `--no-requeue`. */
-export function isAutomatic(job: QueuedJob, barred: Bars, now: number): boolean {
+export function hasAutomaticOptions(job: QueuedJob, { autoConstraints }: Choices): boolean {
+  return job.isPortable && job.limitMinutes > 0 && (!job.hasConstraint || autoConstraints === 'on')
+}
+
+export function isAutomatic(job: QueuedJob, barred: Bars, now: number, choices: Choices): boolean {
   const isBarred = (barred.get(job.arrayId)?.until ?? 0) > now
-  return job.isReady && job.isPortable && job.limitMinutes > 0 && !isBarred && isLate(job, now)
+  return job.isReady && hasAutomaticOptions(job, choices) && !isBarred && isLate(job, now)
 }
 
 /** Without an estimate, the past wait stands for the future one. An array's is that of its first task. */

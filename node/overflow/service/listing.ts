@@ -144,7 +144,8 @@ function waitingJobs(service: Service, limited: Map<number, number>): QueuedJob[
         (job.isReady || !limited.has(job.id)) &&
         !isAway(records.proxies.get(job.id)) &&
         (records.pauses.get(job.id)?.until ?? 0) <= now &&
-        (job.partitions.includes(settings.partition) || isAutomatic(job, records.barred, now)) &&
+        (job.partitions.includes(settings.partition) ||
+          isAutomatic(job, records.barred, now, settings)) &&
         service.mayLeave(job),
     )
     .toSorted((a, b) => +listed.has(b.id) - +listed.has(a.id) || byTurn(a, b))

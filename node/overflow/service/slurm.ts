@@ -99,6 +99,7 @@ export interface QueuedJob {
   readonly isBatch: boolean
   /** A batch job that can be requeued, and requests nothing that is specific to this cluster. */
   readonly isPortable: boolean
+  readonly hasConstraint?: true
   /** It requests whole nodes. */
   readonly isExclusive?: true
   readonly reservation: string
@@ -316,6 +317,7 @@ function jobOf(row: JobRow): QueuedJob {
     gpus: numberOf(/gres\/gpu=(\d+)/.exec(resources)?.[1]) || requestedGpus(row),
     isBatch,
     isPortable: isBatch && row.Requeue === '1' && local === '' && exclusivityOf(row) === 'NO',
+    ...(row.Feature !== '' && { hasConstraint: true }),
     ...(exclusivityOf(row) === 'NODE' && { isExclusive: true }),
     reservation: row.Reservation,
     hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),

@@ -7,7 +7,7 @@ import {
   type StayCause,
 } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { tagOfName } from '../../scheduler/batch/job-script.ts'
-import { isLate, isWaiting } from './candidates.ts'
+import { hasAutomaticOptions, isLate, isWaiting } from './candidates.ts'
 import type { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { inTurns } from './requests.ts'
@@ -63,7 +63,7 @@ async function causeOf(
   const refusal = await consent.refusalOf(job)
   if (refusal) return { code: refusal }
   if (!cluster.isOpen || !service.mayLeave(job)) return { code: 'overflow_closed' }
-  return isNamed || (job.isPortable && job.limitMinutes > 0) ? undefined : { code: 'job_option' }
+  return isNamed || hasAutomaticOptions(job, settings) ? undefined : { code: 'job_option' }
 }
 
 /** [STAY-5] A job is listed again once its comment has no mark. */

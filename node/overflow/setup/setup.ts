@@ -31,6 +31,7 @@ export interface SetupRequest {
   readonly port: number | undefined
   readonly proxiesMax: number | undefined
   readonly proxiesPerUserMax: number | undefined
+  readonly autoConstraints: OverflowSettings['autoConstraints']
   /** For these, an empty value restores the default. */
   readonly testUser: string | undefined
   readonly testOptions: readonly string[] | undefined
@@ -71,6 +72,8 @@ const confPaths = [
   '/usr/local/etc/slurm.conf',
   '/run/slurm/conf/slurm.conf',
 ]
+const constraintsWarning =
+  'automatic overflow omits jobs with a constraint; pass --auto-constraints on to include them, or off to keep this'
 
 /** Must run as root. */
 export async function setUp(request: SetupRequest): Promise<SetupResult> {
@@ -86,6 +89,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
     previous,
     nodeCount,
   })
+  const autoConstraints = request.autoConstraints ?? (previous ? previous.autoConstraints : 'on')
   const settings = parseSettings(
     {
       partition,
@@ -95,6 +99,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
       cpusPerNode: layout.cpusPerNode,
       proxiesMax: request.proxiesMax ?? previous?.proxiesMax ?? 500,
       proxiesPerUserMax: request.proxiesPerUserMax ?? previous?.proxiesPerUserMax ?? 200,
+      ...(autoConstraints && { autoConstraints }),
       launcher,
       directory: request.directory,
       ...slurm,
@@ -121,6 +126,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
     warnings: [
       ...warningsOf(settings, conf, offers),
       ...savedStateWarnings(live),
+      ...(autoConstraints ? [] : [constraintsWarning]),
       ...selfTest.notes,
     ],
     selfTest,

@@ -23,7 +23,17 @@ import { queued, queueRow, savedRecord, separator } from './queue-rows.ts'
 const t = suite('overflow service')
 
 const isMovable = (job = queued(), barred = new Map(), now = 2_000) =>
-  isWaiting(job, 'grid', now, false) && isAutomatic(job, barred, now)
+  isWaiting(job, 'grid', now, false) && isAutomatic(job, barred, now, {})
+
+t(
+  '[ADMIT-7] a job with a constraint overflows automatically only if the site has chosen that',
+  () => {
+    const choices = [{}, { autoConstraints: 'off' }, { autoConstraints: 'on' }] as const
+    const listed = (job = queued()) => choices.map((one) => isAutomatic(job, new Map(), 2_000, one))
+    assert.equal(listed(), [true, true, true])
+    assert.equal(listed(queued({ Feature: 'haswell' })), [false, false, true])
+  },
+)
 
 t('[ADMIT-1] a job is listed only if its proxy could start, whichever reason Slurm shows', () => {
   const waits = (change: object, now = 1_000, hasOwnLimits = false) =>
