@@ -60,6 +60,7 @@ export async function canMountSystem(
   // Without capabilities, root cannot keep its id in a new user namespace.
   const runsAsRoot = process.getuid?.() === 0 && config.accounts.map.length === 0
   return !(
+    config.data.images === 'none' ||
     abilities.apptainer === 'setuid' ||
     (runsAsRoot && traitsOf(kind).sandbox === 'driver') ||
     needed.some((path) => systemDirectories.test(path)) ||

@@ -3,6 +3,7 @@
 
 import type { Config } from '../../../node/config/config.ts'
 import { openDataObserver } from '../../../node/host/data-capacity.ts'
+import { canMountSystem } from '../../../node/host/system/entry-program.ts'
 import type { Driver } from '../../../node/scheduler/driver.ts'
 import { assert, suite } from '../../harness.ts'
 
@@ -47,3 +48,11 @@ t(
     assert.equal([images, pullsImages, programs, missingDatasets], ['gpu', true, [], ['proteins']])
   },
 )
+
+t('[SYSTEM-8] a site that refuses images also refuses the system of a home', async (ctx) => {
+  const driver = { kind: 'slurm', abilities: {} } as Driver
+  const accepts = (images: string) =>
+    canMountSystem({ ...site, data: { images, datasets: new Map() } } as unknown as Config, driver)
+  if (!(await accepts('auto'))) ctx.skip('this machine restricts user namespaces')
+  assert.equal(await accepts('none'), false)
+})
