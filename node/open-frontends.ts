@@ -318,9 +318,9 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     },
     mpiDefault: () => driver.mpiDefault?.(),
     exportRules() {
-      const { noExport, exportedSoftware, datasets } = current.config.data
+      const { noExport, exportedSoftware, licensedModules, datasets } = current.config.data
       const limits = shareLimits(current.config.staging, parts.chunks.usage().bytesMax)
-      return { noExport, exportedSoftware, datasets, ...limits }
+      return { noExport, exportedSoftware, keepsModules: !licensedModules, datasets, ...limits }
     },
     probe: core.probe,
     portAddresses: () => portAddresses(config, network),

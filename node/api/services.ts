@@ -97,6 +97,7 @@ export interface Services {
   exportRules(): Pick<DataConfig, 'noExport' | 'exportedSoftware' | 'datasets'> & {
     readonly spoolBytesMax: number
     readonly shareBytesMax: number
+    readonly keepsModules?: boolean
   }
   /** See `Driver`. */
   mpiDefault(): string | undefined

@@ -418,8 +418,8 @@ function build(read: ConfigRead): Config {
     queues: buildQueues(read),
     people: buildUsers(read),
     staging: {
-      spoolBytesMax: staging.spool_max,
-      shareBytesMax: staging.share_max,
+      spoolBytesMax: staging.spool_max === 'auto' ? undefined : staging.spool_max,
+      shareBytesMax: staging.share_max === 'auto' ? undefined : staging.share_max,
       keepResultsSeconds: staging.keep_results,
       directory: staging.directory ?? '.',
       jobs: staging.jobs,

@@ -39,12 +39,13 @@ export interface DataConfig {
   readonly proxy: string | undefined
   readonly noProxy?: readonly string[]
   readonly proxyResolves?: boolean
-  /** [SPACE-1] If undefined, it follows the free space. */
-  readonly cacheBytesMax: number | undefined
+  /** [SPACE-1] If undefined, a quarter of the file system. */
+  readonly cacheBytesMax: number | 'auto' | undefined
   readonly images: 'auto' | 'bubblewrap' | 'apptainer' | 'none'
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]
-  readonly licensedModules?: readonly string[]
+  /** [SOFT-1] If undefined, no module leaves. */
+  readonly licensedModules?: readonly string[] | undefined
   readonly datasets: ReadonlyMap<string, DatasetConfig>
 }
 
@@ -161,14 +162,15 @@ export const dataSections = {
       false,
     ),
     cache_max: optionalKey(
-      'Maximum disk space for cached inputs and images, in cache/ below staging.jobs.',
-      fields.bytes({ min: 2 ** 20, max: 2 ** 50 }),
-      { otherwise: 'the available disk space', example: '"500GiB"' },
+      'Maximum disk space for cached inputs and images, in cache/ below staging.jobs. New ' +
+        'sites have "auto", which is the available disk space.',
+      fields.diskLimit(2 ** 20),
+      { otherwise: 'a quarter of the file system of staging.jobs', example: '"500GiB"' },
     ),
     images: key(
       'Runtime for jobs with a container image. "auto" selects bubblewrap if tasks already run ' +
         'in it and the programs that unpack images are installed. Only "apptainer" supports ' +
-        'images for GPU jobs.',
+        'images for GPU jobs. "none" also refuses jobs that bring the system layer of their home.',
       fields.word('auto', 'bubblewrap', 'apptainer', 'none'),
       'auto',
     ),
@@ -181,16 +183,17 @@ export const dataSections = {
     ),
     export_software: key(
       "Directories of this site's software whose licenses allow copies at other sites, such as " +
-        '"/apps". If they include modulefiles, a job takes its modules along. A job that uses ' +
-        'other software of the site runs here.',
+        '"/apps". If they include modulefiles and licensed_modules is set, a job takes its ' +
+        'modules along. A job that uses other software of the site runs here.',
       fields.lines('absolute paths', parsePath),
       [],
     ),
-    licensed_modules: key(
+    licensed_modules: optionalKey(
       'Modules that never leave this site, even if export_software contains them, such as "VASP" ' +
-        'or "ansys*". Case is ignored. A job that needs one, also as a dependency, runs here.',
+        'or "ansys*". Case is ignored. A job that needs one, also as a dependency, runs here. ' +
+        'New sites have [].',
       fields.words('module names', /^\w[\w+./-]{0,99}\*?$/, 256),
-      [],
+      { otherwise: 'no job takes modules along', example: '["VASP"]' },
     ),
   }),
   dataset: requiredKey(

@@ -223,6 +223,19 @@ export function bytes(range: { readonly min: number; readonly max: number }): Fi
   return quantity(parseBytes, range, { expected, takes })
 }
 
+/** [SPACE-1] A size, or "auto" for a limit that follows the free space. */
+export function diskLimit(min: number): Field<number | 'auto'> {
+  const max = 2 ** 50
+  const takes = `${formatBytes(min)} to ${formatBytes(max)}, or "auto"`
+  const read = (input: unknown) =>
+    input === 'auto'
+      ? input
+      : typeof input === 'string'
+        ? inRange(parseBytes(input) ?? 0, min, max)
+        : undefined
+  return field<number | 'auto'>(`a size with a unit, such as "4GiB", from ${takes}`, read, takes)
+}
+
 /**
  * An amount of credits. The unit is required, so that credits are not confused with microcredits.
  */

@@ -375,20 +375,18 @@ export const sections = {
       fields.text('a directory', /^[^\u0000]{1,4000}$/),
       'spool',
     ),
-    spool_max: optionalKey(
-      'Maximum disk space for inputs and results in chunks/. If it is set, the results of one ' +
-        'task may use at most half of it.',
-      fields.bytes({ min: 2 ** 20, max: 1_024 * tebibyte }),
-      { otherwise: 'the available disk space', example: '"500GiB"' },
+    spool_max: key(
+      'Maximum disk space for inputs and results in chunks/. The results of one task may use at ' +
+        'most half of a fixed size. New sites have "auto", which is the available disk space.',
+      fields.diskLimit(2 ** 20),
+      '20GiB',
     ),
-    share_max: optionalKey(
+    share_max: key(
       'Maximum size of the files that submission selects for a job. Users override it with ' +
-        '$GRIDNODE_SHARE_BYTES.',
-      fields.bytes({ min: 2 ** 10, max: 1_024 * tebibyte }),
-      {
-        otherwise: 'spool_max for the inputs that a job names, and 4 to 32 GiB for other files',
-        example: '"4GiB"',
-      },
+        '$GRIDNODE_SHARE_BYTES. New sites have "auto", which is spool_max for the inputs that a ' +
+        'job names, and 4 to 32 GiB for other files.',
+      fields.diskLimit(2 ** 10),
+      '4GiB',
     ),
     keep_results: key(
       'Time for which finished jobs and their results are retained. A host retains the results of ' +

@@ -92,12 +92,12 @@ export function chosenText(chosen: Partial<InitialConfig>): string {
 
 export function initDefaults(): ConfigSource {
   const entries = [...newSiteEntries(), ...embeddedEntries]
-  return { file: initDefaultsName, text: fileText(defaultsHead, [...entries, ...guestEntries]) }
+  return { file: initDefaultsName, text: fileText(defaultsHead, [...entries, ...recordedEntries]) }
 }
 
 /** Returns the defaults that accompany a generated config. */
-export function guestDefaults(): ConfigSource {
-  return { file: initDefaultsName, text: fileText(defaultsHead, guestEntries) }
+export function recordedDefaults(): ConfigSource {
+  return { file: initDefaultsName, text: fileText(defaultsHead, recordedEntries) }
 }
 
 /** Lists the values in `merged` that come from init's defaults, as `key = value`. */
@@ -122,9 +122,13 @@ function newSiteEntries(): Entry[] {
 }
 
 /** A generated config omits these, because scripts for 0.5.0 add them, and a key may be set only once. */
-const guestEntries: readonly Entry[] = [
+const recordedEntries: readonly Entry[] = [
   ['guests.yield_for', yieldForDefault],
   ['guests.copies', 'true'],
+  ['staging.spool_max', '"auto"'],
+  ['staging.share_max', '"auto"'],
+  ['data.cache_max', '"auto"'],
+  ['data.licensed_modules', '[]'],
 ]
 
 const embeddedEntries: readonly Entry[] = [
@@ -191,6 +195,7 @@ function withRouteLines(name: string, value: string): string {
 const head = `# ${configFileName}: the configuration of this site.
 # 'gridnode help config' describes the keys and their defaults.
 # A commented-out key shows its default, or an example if it has none.
+# The values in ${initDefaultsName} replace these defaults.
 # 'gridnode admin reload' checks and applies changes.
 `
 

@@ -22,8 +22,8 @@ import { DataError, isShortLived, type CacheRequest, type DataCache } from './in
 
 interface DataCacheOptions {
   readonly directory: string
-  /** Returns the current limit. The default follows the disk [SPACE-1]. */
-  readonly bytesMax: () => number | undefined
+  /** Returns the current limit. The default is a quarter of the disk [SPACE-1]. */
+  readonly bytesMax: () => number | 'auto' | undefined
   readonly userOf?: (owner: string) => string | undefined
   readonly counters: Pick<Counters, 'add'>
   readonly logger: Pick<Logger, 'warn'>
@@ -52,7 +52,8 @@ export async function openDataCache(options: DataCacheOptions): Promise<DataCach
   const quarterBytes = Math.floor((await disk.diskBytes(directory)) / 4)
   const reserve = await openDiskReserve(directory)
   const spaceBytes = (): number => index.pinnedBytes() + writtenBytes + reserve.bytesAvailable()
-  const bytesMax = (): number => options.bytesMax() ?? Math.max(quarterBytes, spaceBytes())
+  const bytesMax = (limit = options.bytesMax() ?? quarterBytes): number =>
+    limit === 'auto' ? Math.max(quarterBytes, spaceBytes()) : limit
   const shares = createCacheShares((owner) => options.userOf?.(owner) ?? owner)
   const stored = await disk.readCache(directory, clock.now())
   const index = createCacheIndex()

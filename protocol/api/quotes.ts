@@ -155,7 +155,7 @@ export interface SharePolicy {
   /** The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
   readonly spoolBytesMax?: number
   readonly shareBytesMax?: number
-  /** [SPACE-3] Absent up to version 0.5.0, and if `staging.share_max` is set. */
+  /** [SPACE-3] Absent up to version 0.5.0, and if `staging.share_max` is a size. */
   readonly namedBytesMax?: number
   /** [VAR-11] The `MpiDefault` of the home's Slurm. Absent up to version 0.5.0. */
   readonly mpiDefault?: string
@@ -178,6 +178,8 @@ export interface SharePolicy {
   /** The values of `data.no_export` and `data.export_software`. */
   readonly noExport: readonly string[]
   readonly exportedSoftware: readonly string[]
+  /** [SOFT-1] `data.licensed_modules` is unset, so a job takes only the software that it names by path. */
+  readonly keepsModules?: boolean
 }
 
 /** The effect of the site's config on a job that is about to be submitted. */

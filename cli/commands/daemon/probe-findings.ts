@@ -26,11 +26,14 @@ export function findingsText({ facts, unexamined = [] }: ProbeResponse): string 
 
 /** [EXPORT-8] Returns what the site exports, or else a proposal. */
 export async function proposalText(context: Context): Promise<string> {
-  const { exportedSoftware, software } = await sharePolicy(context, {})
+  const { exportedSoftware, keepsModules, software } = await sharePolicy(context, {})
   if (exportedSoftware.length > 0) {
     return section('Software that jobs take along:', [
       ...exportedSoftware.map((path): Row => ['exported', path]),
       ...(software?.licensedPaths ?? []).map((path): Row => ['withheld', path]),
+      ...(keepsModules
+        ? [['modules', 'none until data.licensed_modules is set'] satisfies Row]
+        : []),
       ['system', software?.hasSystem ? 'published' : 'not published'],
     ])
   }

@@ -123,11 +123,12 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
     capacity: () =>
       observer.capacity({
         bytesMax:
-          config().cacheBytesMax ??
-          Math.max(
-            Math.floor(diskBytes / 4),
-            roundedDown(Math.min(diskBytes || Infinity, cache.usage().bytesMax)),
-          ),
+          config().cacheBytesMax !== 'auto'
+            ? cache.usage().bytesMax
+            : Math.max(
+                Math.floor(diskBytes / 4),
+                roundedDown(Math.min(diskBytes || Infinity, cache.usage().bytesMax)),
+              ),
         diskBytes,
         keptSinceEpochMs: Math.max(cache.keptSinceEpochMs(), chunks.keptSinceEpochMs()),
       }),

@@ -33,8 +33,8 @@ import {
   appliedDefaults,
   chosenText,
   configText,
-  guestDefaults,
   initDefaults,
+  recordedDefaults,
   type InitialConfig,
 } from '../../config/text.ts'
 import { proposalLines, proposedKeys, proposeExport } from '../../packing/propose-export.ts'
@@ -93,7 +93,7 @@ async function planGenerated(choices: ConfigChoices): Promise<PlannedConfig> {
     deployed: [],
     write(building) {
       createFile(join(building, configFileName), text, 0o600)
-      createFile(join(building, initDefaultsName), guestDefaults().text, 0o600)
+      createFile(join(building, initDefaultsName), recordedDefaults().text, 0o600)
     },
   }
 }

@@ -1,7 +1,7 @@
-// [SPACE-1] Derives the limits that the configuration omits from the space of the site.
+// [SPACE-1] Derives the limits that are "auto" from the space of the site.
 
 const gibibyte = 2 ** 30
-/** The fixed defaults of versions up to 0.5.0. On a smaller disk, the reserve is the limit. */
+/** The defaults of the keys. On a smaller disk, the reserve is the limit. */
 export const spoolBytesMin = 20 * gibibyte
 const shareBytesMin = 4 * gibibyte
 /** Files that a job only might read are not worth a longer transfer. */

@@ -9,7 +9,7 @@ const largerSite = `another site must allow such jobs; otherwise ${owner}`
 export const stayTexts: Readonly<Record<StayCode, readonly [reason: string, fix: string]>> = {
   software_not_exported: [
     'software is not exported',
-    'add its directory and its modulefiles to data.export_software',
+    'add its directory and its modulefiles to data.export_software, and set data.licensed_modules',
   ],
   software_licensed: [
     'software is licensed',
@@ -34,7 +34,10 @@ export const stayTexts: Readonly<Record<StayCode, readonly [reason: string, fix:
     'define the feature, GPU type, partition or node in platform.node_names',
   ],
   no_export: ['uses data that must not leave', 'remove the directory from data.no_export'],
-  too_large: ['files are too large', 'raise staging.share_max and staging.spool_max'],
+  too_large: [
+    'files are too large',
+    'raise staging.share_max and staging.spool_max, or set them to "auto"',
+  ],
   slow_transfer: ['the transfer would take longer than the wait', owner],
   unsent_file: ['uses a file or variable that is not sent', owner],
   changing_files: ['files change while the job waits', owner],

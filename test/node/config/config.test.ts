@@ -3,9 +3,15 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { ConfigProblem, parseConfig, readConfig, type Config } from '../../../node/config/config.ts'
+import {
+  ConfigProblem,
+  parseConfig,
+  parseSources,
+  readConfig,
+  type Config,
+} from '../../../node/config/config.ts'
 import { configKeys, defaultText, kindsText } from '../../../node/config/reference.ts'
-import { configText } from '../../../node/config/text.ts'
+import { configText, recordedDefaults } from '../../../node/config/text.ts'
 import { resultBytesMax, shareLimits } from '../../../node/staging/space/default-limits.ts'
 import { schedulerKinds } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { assert, suite } from '../../harness.ts'
@@ -79,9 +85,10 @@ t('the file that init writes sets only a few keys, and names the reference', () 
   assert.equal(read(unset), defaults)
 })
 
-t('[SPACE-1] init sets no size, so the limits follow the space unless a key is set', () => {
+t('[SPACE-1] the limits of a new site follow the space unless a key is set', () => {
   const limitsWith = (set: Record<string, string>, gib: number): number[] => {
-    const { staging } = read(configText({ ...choices, set }, machine))
+    const text = configText({ ...choices, set }, machine)
+    const { staging } = parseSources([{ file: '', text }], machine, recordedDefaults()).config
     const { shareBytesMax, namedBytesMax = 0 } = shareLimits(staging, gib * 2 ** 30)
     const results = resultBytesMax(staging, gib * 2 ** 30)
     return [shareBytesMax, namedBytesMax, results].map((bytes) => bytes / 2 ** 30)

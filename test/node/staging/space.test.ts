@@ -16,12 +16,20 @@ const t = suite('shared disk space')
 const MiB = 2 ** 20
 const logger = { warn: (text: string) => assert.fail(text) }
 
+t('[SPACE-1] without data.cache_max, the cache takes a quarter of the disk', async (ctx) => {
+  const options = { bytesMax: () => undefined, counters: openCounters(), logger }
+  const directory = join(smallDisk(ctx, 200).path, 'cache')
+  const cache = await openDataCache({ directory, ...options })
+  ctx.after(() => cache.close())
+  assert.equal(cache.usage().bytesMax, 50 * MiB)
+})
+
 t(
   '[SPACE-1] [SPACE-2] the cache may fill the disk, and its unused entries make way',
   async (ctx) => {
     const { path } = smallDisk(ctx, 64 + 100)
     const spool = await openSpool(ctx, { directory: join(path, 'chunks'), bytesMax: undefined })
-    const options = { bytesMax: () => undefined, counters: openCounters(), logger }
+    const options = { bytesMax: () => 'auto' as const, counters: openCounters(), logger }
     const cache = await openDataCache({ directory: join(path, 'cache'), ...options })
     ctx.after(() => cache.close())
     const add = (owner: string, mebibytes: number) =>
