@@ -376,8 +376,8 @@ export const sections = {
       'spool',
     ),
     spool_max: key(
-      'Maximum disk space for inputs and results in chunks/. The results of one task may use at ' +
-        'most half of a fixed size. New sites have "auto", which is the available disk space.',
+      'Maximum disk space for inputs and results in chunks/. A fixed size also limits the inputs of ' +
+        'one job, and half of it the results of one task. New sites have "auto", which is the available disk space.',
       fields.diskLimit(2 ** 20),
       '20GiB',
     ),

@@ -71,7 +71,7 @@ export function openSpoolSpace(options: SpoolSpaceOptions): SpoolSpace {
       offeredBytes = Math.max(offeredBytes, results)
       return {
         spoolBytesFree: Math.max(0, spool),
-        cacheBytesFree: Math.min(bytesMax, jobsBytesFree + bytesInUse, refused),
+        cacheBytesFree: Math.min(bytesMax, jobsBytesFree + bytesInUse, refused, spoolBytesMax),
         resultsMibMax: Math.floor(results / 2 ** 20),
       }
     },

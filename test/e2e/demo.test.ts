@@ -1,5 +1,6 @@
 // Runs the demo as `npm start` does, and checks its output and its cleanup after an interrupt, a
 // kill, a daemon crash and `--keep`. Each run has its own TMPDIR, which identifies its processes.
+// tier: gate
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -69,17 +69,16 @@ t(
     const jobsSpace = openJobsSpace(ctx.tmp())
     const cache = { usage: () => ({ bytes: 50 * GiB, bytesInUse: 50 * GiB, bytesMax: 60 * GiB }) }
     const chunks = await openSpool(ctx)
-    const space = openSpoolSpace({
-      spoolBytesMax: bytesMax,
-      chunks,
-      cache: { ...cache, disk: chunks.disk },
-      jobsSpace,
-    })
-    const fits = async (bytes: number) => bytes < spaceFor(await space.capacity(GiB), bytes)
-    const sizes = [2 * bytesMax, 20 * GiB, 50 * GiB, 52 * GiB]
-    assert.equal(await Promise.all(sizes.map(fits)), [false, true, true, false])
+    const fitting = async (spoolBytesMax: number | undefined) => {
+      const parts = { chunks, cache: { ...cache, disk: chunks.disk }, jobsSpace }
+      const capacity = await openSpoolSpace({ ...parts, spoolBytesMax }).capacity(GiB)
+      return [20, 50, 52].filter((size) => size * GiB < spaceFor(capacity, size * GiB))
+    }
+    assert.equal(await fitting(undefined), [20, 50])
+    assert.equal(await fitting(30 * GiB), [20], 'a fixed spool_max limits the inputs of a job')
+    assert.equal(await fitting(bytesMax), [])
     await jobsSpace.noteFull(undefined, 50 * GiB)
-    assert.equal(await Promise.all(sizes.map(fits)), [false, true, false, false])
+    assert.equal(await fitting(undefined), [20])
   },
 )
 
