@@ -1,10 +1,11 @@
 # shellcheck shell=sh
-# Starts the recorder in the task's directory [MISS-1]: record --task|--step COMMAND...
+# Starts the recorder in the task's directory [MISS-1]: record --task IGNORED|--step COMMAND...
 # A node on which it does not run, such as one of another architecture, runs the command without it.
 # `record --copy` only copies the linked inputs. This file follows copy-linked.sh.
 
 gn_mode=$1
 shift
+[ "$gn_mode" != --task ] || shift
 if [ "$gn_mode" = --copy ] || [ -e .gridnode-unrecorded ] || ! .gridnode/recorder --check 2>/dev/null; then
   gn_copy_linked '' || {
     echo 'the inputs could not be copied' >>.gridnode/record-conflict

@@ -9,7 +9,8 @@ import { copyLinkedFunction } from '../../scheduler/processes/input-check.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { recorderBinary } from './recorder-binary.ts'
 
-export const recorderPrefix = ['/bin/sh', `${reservedName}/record`, '--task']
+/** The last word is for the script of 0.5.0, which a task has if it was staged before an upgrade. */
+export const recorderPrefix = ['/bin/sh', `${reservedName}/record`, '--task', '/bin/sh']
 export const recorderScript = `#!/bin/sh\n${copyLinkedFunction}\n${readProgram('./record.sh', import.meta.url)}\n`
 /** Shell code that exits with 1 if the recorder runs, but cannot trace. */
 export const recorderTest = `${reservedName}/recorder --task /bin/sh -c '[ -s ${reservedName}/lookups-intact ]'`

@@ -186,7 +186,7 @@ t('[PRIVATE-3] a link can be opened at the end of the stack', async (ctx) => {
 
 /** Defines `task` and `step`, whose recorders are independent, as on different nodes. */
 const launchers = `mkfifo p q
-  task() { sh .gridnode/record --task /bin/sh -ec "$1"; }
+  task() { sh .gridnode/record --task - /bin/sh -ec "$1"; }
   step() { unshare -c sh .gridnode/record --step /bin/sh -ec "$1"; }\n`
 
 t('[PRIVATE-3] the change time ignores the links of other tasks', async (ctx) => {
