@@ -6,15 +6,12 @@
 
 import { rm } from 'node:fs/promises'
 import { resolve } from 'node:path'
-import { timeText } from '../../protocol/base/iso-time.ts'
 import { releasedConfig } from '../config/downgrade/released-config.ts'
 import { replaceConfig } from '../config/downgrade/saved-config.ts'
 import { movedPlaces, placesFileName } from '../host/job-data-place.ts'
 import { requireOwner } from '../site/directory-access.ts'
 import { holdStoppedSite } from '../site/open-site.ts'
 import { layouts, setLayout } from '../store/layout.ts'
-import { clock } from '../system/clock.ts'
-import { isClockConfirmed, removeClockRecord } from '../time/clock-record.ts'
 import { convertRecords } from './convert.ts'
 import {
   acceptableCodes,
@@ -24,7 +21,6 @@ import {
   type Found,
 } from './findings.ts'
 import { inspectRecords } from './inspect.ts'
-import { removeSentinels } from './task-files.ts'
 
 interface DowngradeOptions {
   readonly directory: string
@@ -44,7 +40,7 @@ interface DowngradePlan {
   readonly replacedFiles: readonly string[]
 }
 
-export const previousRelease = { version: '0.4.0', acceptableCodes, formerCodes }
+export const previousRelease = { version: '0.5.0', acceptableCodes, formerCodes }
 
 /** @throws Problem or StoreError */
 export async function downgrade(
@@ -52,22 +48,20 @@ export async function downgrade(
 ): Promise<DowngradePlan & { converted: boolean }> {
   const directory = resolve(options.directory)
   const { config, replacements, differences } = releasedConfig(directory)
-  const { site, staging, scheduler, accounts } = config
+  const { site, staging, accounts } = config
   const jobsDirectory = resolve(directory, staging.jobsDirectory)
   requireOwner(directory)
   await using opened = new AsyncDisposableStack()
   const held = opened.adopt(await holdStoppedSite(directory, site.name), (one) => one.release())
   const store = opened.adopt(await held.openStore({ isDowngrade: true }), (one) => one.close())
-  const nowEpochMs = clock.now()
   async function* inspect(): AsyncIterable<Found> {
     yield* differences
     for (const path of await movedPlaces(directory)) yield ['job_data', path]
     // A personal site on the proxy machine does not serve the partition.
     const mayForward = !accounts.ownSites?.length
     if (mayForward && options.overflowSettings) yield ['overflow', options.overflowSettings]
-    if (!isClockConfirmed(directory)) yield ['clock', timeText(nowEpochMs)]
-    const usesApptainer = 'apptainer' in scheduler
-    yield* inspectRecords({ store, jobsDirectory, usesApptainer, nowEpochMs })
+    const losesSpoolLimit = differences.some(([, key]) => key === 'staging.spool_max')
+    yield* inspectRecords({ store, jobsDirectory, losesSpoolLimit })
   }
   const { blockers = [], losses = [] } = Object.groupBy(
     await collectFindings(inspect()),
@@ -81,11 +75,9 @@ export async function downgrade(
 
   await store.commit([setLayout(layouts.downgrading)])
   await convertRecords(store)
-  await removeSentinels(store, jobsDirectory)
-  // 0.4.0 does not update it, so the next upgrade would doubt all the time in between.
-  await removeClockRecord(directory)
+  // 0.5.0 does not update it when staging.jobs changes.
   await rm(resolve(directory, placesFileName), { force: true })
   replaceConfig(directory, replacements)
-  await store.commit([setLayout(layouts.archive)])
+  await store.commit([setLayout(layouts.previous)])
   return { ...plan, converted: true }
 }

@@ -1,4 +1,4 @@
-// Describes what 0.4.0 would misread or ignore, and collects the jobs, keys and other items affected.
+// Describes what 0.5.0 would misread or ignore, and collects the jobs, keys and other items affected.
 
 export interface Finding extends Kind {
   readonly code: FindingCode
@@ -23,96 +23,65 @@ const drain = "drain the site and let them finish, or use 'gridnode admin guests
 
 const kinds = {
   overflow: {
-    text: 'Overflow is set up, and 0.4.0 cannot forward jobs',
+    text: 'Overflow is set up, and 0.5.0 cannot use its partitions or continue its jobs',
     remedy:
       "let its jobs finish, run 'gridnode overflow remove' as root, and follow its instructions",
   },
   jobs: {
-    text: 'Unfinished jobs use features that 0.4.0 lacks',
+    text: 'Unfinished jobs use features that 0.5.0 lacks',
     remedy: "let them finish, or cancel them with 'gridnode cancel --operator JOB'",
   },
-  in_place: {
-    text: "These jobs ran in place, and the copy-back of 0.4.0 could delete their owners' files",
-    remedy:
-      "have each owner run 'gridnode wait JOB', or use 'gridnode job purge --operator --force JOB'",
-  },
-  guest_jobs: { text: '0.4.0 cannot continue the tasks of these jobs at this site', remedy: drain },
-  copies: {
-    text: 'These jobs were queued at several sites, and 0.4.0 could run them twice',
-    remedy: 'wait until they have ended, or cancel them',
-  },
+  guest_jobs: { text: '0.5.0 cannot continue the tasks of these jobs at this site', remedy: drain },
   in_progress: {
-    text: 'Operations are in progress that 0.4.0 cannot complete',
-    remedy: 'run this version for a few more minutes',
+    text: 'Operations are in progress that 0.5.0 cannot complete',
+    remedy: 'run this version for a few more minutes, and drain the site if they remain',
   },
-  authorities: {
-    text: 'The ledger has grants of authorities that the founder has not named, which 0.4.0 rejects',
-    remedy: 'continue to run this version',
+  unchecked: {
+    text: "The results of these jobs wait for their owners' agents, and may be partly copied back",
+    remedy: "run this version, and have each owner run 'gridnode wait JOB'",
   },
   config: {
-    text: 'These files have keys that 0.4.0 rejects, and this account cannot replace them',
+    text: 'These files have keys that 0.5.0 rejects, and this account cannot replace them',
     remedy: 'remove the keys that are new in this version',
   },
   job_data: {
-    text: '0.4.0 would not find the job data outside the data directory',
+    text: '0.5.0 would not find the job data outside the data directory',
     remedy:
       "remove staging.directory, and run this version until 'gridnode health' reports no move",
   },
+  spool: {
+    text: '0.5.0 would limit the spool to 20 GiB, and jobs already use',
+    remedy: 'set staging.spool_max to a size',
+  },
+  environment: {
+    text: "0.5.0 runs the scheduler's commands without these variables, and may not find its jobs",
+    remedy: 'replace them with a key such as scheduler.conf, or with wrappers in scheduler.bin',
+    isAcceptable: true,
+  },
   config_limits: {
-    text: '0.4.0 does not enforce these settings, so they are omitted from its config',
+    text: '0.5.0 does not enforce these settings, so they are omitted from its config',
     remedy: 'enforce them by other means and remove them',
     isAcceptable: true,
   },
+  placeholders: {
+    text: 'PBS or LSF may hold these jobs and their dependents, and an agent of 0.5.0 cannot release them',
+    remedy: 'let them finish, or keep this version on the login nodes and accept this',
+    isAcceptable: true,
+  },
   copy_back: {
-    text: 'These jobs are not copied back yet. The commands of 0.4.0 delete each sent file that a result lacks, report files that returned early as conflicts, and name output files by another job ID',
+    text: 'These jobs are not copied back yet. 0.5.0 does not validate their runs, so one that used outdated files or missed some may count as successful',
     remedy: "have each owner run 'gridnode wait JOB'",
     isAcceptable: true,
   },
-  outside_writes: {
-    text: '0.4.0 discards what the tasks of these jobs write outside the directories that were sent',
+  file_checks: {
+    text: '0.5.0 cannot report all files that the tasks of these jobs use, so their homes may repeat them or overlook a missed file',
     remedy: drain,
     isAcceptable: true,
   },
-  kept_results: {
-    text: '0.4.0 neither serves nor deletes these results, which exceeded a limit',
-    remedy: "wait until they expire, so that their owners can use 'gridnode job rescue'",
-    isAcceptable: true,
-  },
-  allocations: {
-    text: '0.4.0 treats the grants of these allocations as one total, including expired and future ones',
-    remedy: "replace them with one grant, using 'gridnode billing allocation set'",
-    isAcceptable: true,
-  },
-  governance: {
-    text: "0.4.0 ignores the governors' motions and decisions, and grants credit to unapproved members",
-    remedy: "retire expelled and unapproved members with 'gridnode sites federation retire'",
-    isAcceptable: true,
-  },
-  platform: {
-    text: "0.4.0 would place these pending jobs without checking a site's CVMFS repositories",
-    remedy: 'let them start',
-    isAcceptable: true,
-  },
-  clock: {
-    text: 'The system time is not confirmed, and 0.4.0 would expire jobs and delete results by it',
-    remedy: "correct the clock, or start this version and run 'gridnode admin clock --confirm'",
-    isAcceptable: true,
-  },
-  retention: {
-    text: '0.4.0 would purge results that are retained, after a step of the clock, until',
-    remedy: 'wait until then',
-    isAcceptable: true,
-  },
-  settings: { text: 'These settings have no effect in 0.4.0' },
-  numbers: {
-    text: '0.4.0 does not accept job numbers, so users need the IDs of these unfinished jobs',
-  },
-  charges: {
-    text: 'These jobs are charged for their requested cores instead of the allocated ones',
-  },
-  failures: { text: 'These jobs no longer avoid the sites and nodes at which their tasks failed' },
-  discarded_runs: { text: "These jobs have discarded runs, and 0.4.0 lacks 'gridnode job apply'" },
-  credit_notes: { text: 'The invoice totals of 0.4.0 ignore the credit notes of these sites' },
+  settings: { text: 'These settings have no effect in 0.5.0' },
+  sizes: { text: 'These limits no longer follow the free space, and get the defaults of 0.5.0' },
+  stays: { text: "These pending jobs stay in this site's scheduler" },
+  discarded_runs: { text: "These jobs have discarded runs, and 0.5.0 lacks 'gridnode job apply'" },
 } as const satisfies Readonly<Record<string, Kind>>
 
 export const acceptableCodes: readonly string[] = Object.entries(kinds).flatMap(([code, kind]) =>
@@ -120,13 +89,9 @@ export const acceptableCodes: readonly string[] = Object.entries(kinds).flatMap(
 )
 
 /** Released versions accept these codes. Their findings no longer occur. */
-export const formerCodes: readonly string[] = [
-  'downtime',
-  'tokens',
-  'assignments',
-  'usage',
-  'memory',
-]
+export const formerCodes: readonly string[] =
+  `downtime tokens assignments usage memory outside_writes
+  kept_results allocations governance platform clock retention`.split(/\s+/)
 
 /** Groups the items by code, with the most severe first. */
 export async function collectFindings(items: AsyncIterable<Found>): Promise<Finding[]> {

@@ -43,10 +43,6 @@ export function put<K extends Table>(table: K, key: string, value: CoreTables[K]
   return { table, key, value }
 }
 
-export function remove(table: string, key: string): Write {
-  return { table, key, value: undefined }
-}
-
 /** Commits in batches. The writes of one group are always in the same commit. */
 export async function commitAll(
   store: Store,

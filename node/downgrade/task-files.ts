@@ -1,20 +1,20 @@
-// Inspects and converts what a host has added to `staging.jobs` since 0.4.0.
+// Inspects the files of a stopped host in `staging.jobs`.
 
 import { existsSync } from 'node:fs'
-import { readdir, rename, rm } from 'node:fs/promises'
+import { readdir, realpath } from 'node:fs/promises'
 import { join } from 'node:path'
 import { rangesValues } from '../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
+import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { ownerPath } from '../data/cache-directory.ts'
+import { DataDirectory } from '../host/data/data-directory.ts'
 import { largeThresholds } from '../host/files/large-inputs.ts'
 import { filesDirectory } from '../host/files/staged-files.ts'
 import { keptDirectoryName } from '../host/kept-tasks.ts'
-import { openRoot } from '../staging/confined.ts'
-import { sentinelName, sentinelState } from '../staging/sentinel.ts'
 import type { Store } from '../store/level.ts'
 import { ignoreAbsent } from '../system/failure.ts'
-import { find, resident } from './records.ts'
+import { find } from './records.ts'
 
 /** [RUN-18] Returns the directories of the tasks whose results wait for `job rescue`. */
 export async function keptDirectories(jobsDirectory: string): Promise<string[]> {
@@ -37,20 +37,8 @@ export async function usesCachedFiles(
   return false
 }
 
-/** [STAGE-12] */
-export async function wasCleaned(jobsDirectory: string, { id }: { id: string }): Promise<boolean> {
-  await using root = await openRoot(jobsDirectory).catch(ignoreAbsent)
-  return root !== undefined && (await sentinelState(root, id)) === 'removed'
-}
-
-/** 0.4.0 would never delete the directory of a tranche that has a sentinel. */
-export async function removeSentinels(store: Store, jobsDirectory: string): Promise<void> {
-  for await (const [id] of resident(store, 'hostTranches')) {
-    const [path, aside] = [sentinelName, `${sentinelName}.old`].map((name) =>
-      join(jobsDirectory, id, name),
-    ) as [string, string]
-    // A partly removed sentinel would look like the work of a scratch cleaner.
-    await rename(path, aside).catch(ignoreAbsent)
-    await rm(aside, { recursive: true, force: true })
-  }
+/** [ROOT-3] Returns whether a directory of the job contains `staging.jobs`, which 0.5.0 refuses. */
+export async function coversJobs(jobsDirectory: string, tranche: HostTranche, job: JobDocument) {
+  const real = await realpath(jobsDirectory).catch(ignoreAbsent)
+  return new DataDirectory(real ?? jobsDirectory, tranche, job).isCovered
 }

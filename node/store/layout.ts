@@ -1,5 +1,6 @@
 // Tracks the layout version of the database, which keeps a version of gridnode from opening records
-// that it would misread. Versions up to 0.3.0 accept only layout 1, and 0.4.0 also layout 2.
+// that it would misread. Versions up to 0.3.0 accept only layout 1, 0.4.0 also layout 2, and 0.5.0
+// also layout 3.
 
 import type { Write } from '../../protocol/base/tables.ts'
 import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
@@ -11,8 +12,9 @@ import { StoreError } from './store-error.ts'
 export const layouts = {
   first: 1,
   archive: 2,
-  current: 3,
-  downgrading: 'an unfinished downgrade to 0.4.0',
+  previous: 3,
+  current: 4,
+  downgrading: 'an unfinished downgrade to 0.5.0',
 } as const
 export type Layout = (typeof layouts)[keyof typeof layouts]
 
@@ -30,8 +32,11 @@ export const layoutTable = 'layout'
  */
 const archiveLayoutTables: ReadonlySet<string> = new Set(['archive', ...spoolTables])
 const currentJobFields = ['native', 'proxy', 'races', 'copyBack']
-/** The value of `downgrading` in 0.4.0, whose conversion this version cannot complete. */
-const releasedDowngrading = 'an unfinished downgrade'
+/** By value of `downgrading`: the release that alone can complete that conversion. */
+const releasedDowngrades: ReadonlyMap<unknown, string> = new Map([
+  ['an unfinished downgrade', '0.4.0'],
+  ['an unfinished downgrade to 0.4.0', '0.5.0'],
+])
 
 /** Returns a write that sets the layout atomically with the rest of its commit. */
 export function setLayout(value: Layout): Write {
@@ -44,7 +49,7 @@ export function layoutAfter(layout: Layout, table: string, value: unknown): Layo
   return layout === layouts.first && archiveLayoutTables.has(table) ? layouts.archive : layout
 }
 
-/** Without a conversion, 0.4.0 could run such work twice, or take its inputs for deleted. */
+/** Without a conversion, a release could run such work twice, or return wrong results. */
 function needsCurrentLayout(table: string, value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
   if (table === 'jobs') return currentJobFields.some((field) => field in value)
@@ -69,14 +74,14 @@ export async function checkLayout(
     return layouts.first
   }
   const layout = openRecord(layoutKey, stored)
-  if (layout === layouts.first || layout === layouts.archive || layout === layouts.current)
-    return layout
-  if (layout === layouts.downgrading && isDowngrade) return layout
+  const known = Object.values(layouts).find((one) => one === layout)
+  if (known !== undefined && (known !== layouts.downgrading || isDowngrade)) return known
+  const release = releasedDowngrades.get(layout)
   throw new StoreError(
     'VERSION',
-    layout === layouts.downgrading || layout === releasedDowngrading
+    layout === layouts.downgrading || release
       ? "a downgrade was interrupted; run 'gridnode admin downgrade' again" +
-          `${layout === releasedDowngrading ? ' with version 0.4.0' : ''}, and then start either version`
+          `${release ? ` with version ${release}` : ''}, and then start either version`
       : `its layout version is ${String(layout)}, but this gridnode supports versions ` +
           `${layouts.first} to ${layouts.current}; use the gridnode version that wrote it`,
   )

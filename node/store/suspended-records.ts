@@ -1,26 +1,17 @@
-// Preserves records for the time of a downgrade. A release reports lost records if a hot table that
-// it does not know has any, so they wait in a table in which it reads only one key.
+// Puts back the records that the downgrade of a released version has set aside, because its
+// predecessor lacks their tables.
 
-import { archiveKey } from '../../protocol/base/archive.ts'
 import type { Write } from '../../protocol/base/tables.ts'
 import type { Store } from './level.ts'
 
 const [prefix, end] = ['suspended/', 'suspended0']
-const ownTable = 'offerSequence'
-/** Version 0.4.0 suspends its records here, and would resume those of a later version too. */
-const releasedTable = 'archive'
-
-export function suspend({ table, key, value }: Write): Write[] {
-  return [
-    { table, key, value: undefined },
-    { table: ownTable, key: prefix + archiveKey(table, key), value },
-  ]
-}
+/** The tables in which 0.4.0 and 0.5.0 keep them. */
+const holders = ['archive', 'offerSequence']
 
 /** Call it before the tables are loaded. The records are hot, so they fit in one commit. */
 export async function resumeRecords(store: Pick<Store, 'range' | 'commit'>): Promise<void> {
   const writes: Write[] = []
-  for (const holder of [releasedTable, ownTable]) {
+  for (const holder of holders) {
     for await (const [name, value] of store.range(holder, prefix, end)) {
       const [table = '', key = ''] = name.slice(prefix.length).split(/\/(.*)/s)
       writes.push({ table: holder, key: name, value: undefined }, { table, key, value })

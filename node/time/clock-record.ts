@@ -1,7 +1,7 @@
 // Stores the last proven time in the data directory, so that a start can judge the system clock.
 
 import { readFileSync } from 'node:fs'
-import { rename, rm, writeFile } from 'node:fs/promises'
+import { rename, writeFile } from 'node:fs/promises'
 import { uptime } from 'node:os'
 import { join } from 'node:path'
 import type { View } from '../../protocol/base/tables.ts'
@@ -45,10 +45,6 @@ export async function writeClockRecord(directory: string, record: ClockRecord): 
   await rename(`${path}.new`, path)
 }
 
-export function removeClockRecord(directory: string): Promise<void> {
-  return rm(join(directory, fileName), { force: true })
-}
-
 export function machineClocks(): Omit<ClockPorts, 'peerTimes' | 'save' | 'changed'> {
   return {
     systemMs: () => clock.systemNow(),
@@ -66,11 +62,6 @@ export function offlineTime(
   const siteClock = offlineClock(readClockRecord(directory, view))
   const now = siteClock.now()
   return { now, at: signingTime({ now, doubt: siteClock.doubt() }) }
-}
-
-/** Returns false if a daemon that starts now would doubt the system clock because of its record. */
-export function isClockConfirmed(directory: string): boolean {
-  return !offlineClock(storedRecord(directory)).status().step
 }
 
 function offlineClock(record: ClockRecord | undefined) {

@@ -1,4 +1,4 @@
-// Follows "Upgrade" and "Downgrade" of docs/admin/upgrade.md with this package and that of 0.4.0,
+// Follows "Upgrade" and "Downgrade" of docs/admin/upgrade.md with this package and that of 0.5.0,
 // while own and guest jobs are running, queued and held. a.example has the embedded executor, and
 // b.example has Slurm and job accounts.
 
@@ -26,7 +26,7 @@ const gate = '/etc/gate'
 
 /** Builds the DEB with the release's own sources and script. */
 function releasedPackage(ctx: Context): string {
-  const version = named('4')
+  const version = named('5')
   const root = join(ctx.tmp(), 'release')
   const modules = realpathSync(join(dirname(dirname(programOf(ctx, version))), 'node_modules'))
   mkdirSync(root)
@@ -48,7 +48,7 @@ function releasedPackage(ctx: Context): string {
   ).trim()
 }
 
-/** Sets both sites up with 0.4.0. */
+/** Sets both sites up with 0.5.0. */
 async function openSites(ctx: Context): Promise<[Site, Site]> {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
   requireNamespaces(ctx)
@@ -65,7 +65,7 @@ async function openSites(ctx: Context): Promise<[Site, Site]> {
     const root = (await bootMachine(ctx, plan)).account('root')
     await preparePackageHost(root, files)
     await root.run(`set -e
-      mkdir earlier current && mv gridnode_0.4.0-*.deb earlier && mv gridnode_*.deb current
+      mkdir earlier current && mv gridnode_0.5.0-*.deb earlier && mv gridnode_*.deb current
       apt-get install -y ./earlier/*.deb
       useradd --create-home --groups gridnode ada
       install -d -o gridnode -g gridnode -m 700 /backup/gridnode`)
@@ -146,7 +146,7 @@ t(
           `rm -f *.deb && ln ${isReleased ? 'earlier' : 'current'}/*.deb .`,
         )
         await site.follow(heading)
-        assert.equal((await site.run('ada', 'gridnode version')).includes('0.4.0'), isReleased)
+        assert.equal((await site.run('ada', 'gridnode version')).includes('0.5.0'), isReleased)
       }
     }
     const checkJobs = async (): Promise<void> => {
@@ -188,21 +188,14 @@ t(
     await returned('early')
     for (const { home, id } of jobs) if (!held.includes(id)) await until(home, id, 'done')
     for (const site of [a, b]) await site.quietly('root', `rm ${gate}`)
-    await b.run('gridnode', `echo 'accounts.in_place = true' >/srv/gridnode/init-defaults.toml`)
-    await b.run('root', 'systemctl restart gridnode')
     await b.run('ada', 'gridnode compat --flavor slurm bin')
-    const native = await sbatch('native', `until [ -e ${gate}-native ]; do sleep 1; done; `)
+    await sbatch('native', `until [ -e ${gate} ]; do sleep 1; done; `)
     await b.run('root', 'systemctl stop gridnode')
     await b.quietly('root', `install -D /dev/null ${overflowPaths.settings}`)
     const blocked = await b.attempt('gridnode', 'gridnode admin downgrade')
     assert.equal(blocked.code, 1)
-    assert.match(blocked.out, `(job ${native} of the scheduler`)
     assert.match(blocked.out, /^Blocked: Overflow is set up/m)
-    await b.run(
-      'root',
-      `rm ${overflowPaths.settings}; touch ${gate}-native; systemctl start gridnode`,
-    )
-    await returned('native')
+    await b.run('root', `rm ${overflowPaths.settings}; systemctl start gridnode`)
     await submit(a, b, 'running')
     await submit(b, b, 'done')
     await submit(b, b, 'running')

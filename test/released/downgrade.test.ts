@@ -1,9 +1,10 @@
 // A site of the previous release is upgraded, downgraded and upgraded again while it has own and guest
 // jobs in every state. test/outside/downgrade.ts follows the manual on Slurm.
 
-import { spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import {
+  globSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -17,9 +18,9 @@ import {
 import { dirname, join } from 'node:path'
 import { newKeys } from '../../node/config/downgrade/released-config.ts'
 import * as reference from '../../node/config/reference.ts'
-import { droppedTables, suspendedTables } from '../../node/downgrade/convert.ts'
 import { previousRelease } from '../../node/downgrade/downgrade.ts'
 import type { Finding } from '../../node/downgrade/findings.ts'
+import { recorderPrefix } from '../../node/host/lookups/recorder.ts'
 import * as keyspace from '../../node/store/keyspace.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { gridnode, gridnodeAs, run } from '../e2e/command.ts'
@@ -27,7 +28,7 @@ import { ended, entriesOf, settled, untilJob, waitForLinks } from '../e2e/federa
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { allReleased, available, lastBefore, programOf } from './versions.ts'
+import { allReleased, available, checkout, lastBefore, programOf } from './versions.ts'
 
 const t = suite('downgrade to the previous release')
 const options = [
@@ -38,14 +39,43 @@ const options = [
 ]
 const previous = allReleased.filter(({ name }) => `0.${name}.0` === previousRelease.version)
 
+/** The fields of records that the release lacks. Each new one needs a decision in node/downgrade/. */
+const newFields = {
+  unstored: 'declines times pauseMs scope',
+  ignored: `holdRefusal isRefusal barredMs progress tasksMax waitsBecause expectedEpochMs fence
+    isSignalled seconds holders usedMin consents`,
+  handled: 'discardedTasks discarded root kept hasHome isTemporary',
+}
+
+/** Returns `FILE FIELD` for each field in the modules that define records. */
+function recordFields(root: string): Set<string> {
+  const files = globSync('protocol/{machine/model,rules/ledger}/{*-records,tables}.ts', {
+    cwd: root,
+  })
+  return new Set(
+    files.flatMap((file) => {
+      const fields = readFileSync(join(root, file), 'utf8').match(/(?<=readonly )\w+(?=\??:)/g)
+      return fields?.map((field) => `${file} ${field}`) ?? []
+    }),
+  )
+}
+
+t('the target is the release before this version', () => {
+  const { version } = JSON.parse(readFileSync(join(checkout, 'package.json'), 'utf8')) as {
+    version: string
+  }
+  assert.equal(previousRelease.version, `0.${Number(version.split('.')[1]) - 1}.0`)
+})
+
 for (const version of available(...previous)) {
-  t('the conversion covers every table and config key that the release lacks', async (ctx) => {
+  t('the conversion covers every new table, field and config key', async (ctx) => {
     const root = dirname(dirname(programOf(ctx, version)))
     const { storedTables } = (await import(join(root, 'node/store/keyspace.ts'))) as typeof keyspace
-    const known = new Set([...storedTables, ...droppedTables, ...suspendedTables])
+    assert.equal(keyspace.storedTables.toSorted(), storedTables.toSorted())
+    const added = [...recordFields(checkout).difference(recordFields(root))]
     assert.equal(
-      keyspace.storedTables.filter((table) => !known.has(table)),
-      [],
+      added.map((one) => one.split(' ')[1]!).toSorted(),
+      Object.values(newFields).join(' ').split(/\s+/).toSorted(),
     )
     const { configKeys } = (await import(
       join(root, 'node/config/reference.ts')
@@ -57,6 +87,33 @@ for (const version of available(...previous)) {
       .map(pathOf)
       .filter((key) => !released.has(key))
     assert.equal([...new Set(unknown)].toSorted(), [...newKeys.keys()].toSorted())
+  })
+
+  t('the release accepts the converted config of a new site, and its codes remain', async (ctx) => {
+    const [old, where] = [programOf(ctx, version), ['--dir', join(ctx.tmp(), 'site')]]
+    const { acceptableCodes, formerCodes } = (await import(
+      join(old, '../../node/downgrade/findings.ts')
+    )) as typeof previousRelease
+    for (const [own, ...words] of [
+      [program, 'init', ...options, '--listen=none', '--found=testers', 'new.example'],
+      [program, 'downgrade'],
+      [program, 'downgrade', `--accept=${[...acceptableCodes, ...formerCodes].join()}`],
+      [old, 'downgrade', '--dry-run'],
+    ]) {
+      const ran = await run(own!, [...words, ...where])
+      assert.equal(ran.code, 0, ran.out + ran.err)
+    }
+  })
+
+  t('a task that the release has staged starts with the command of this version', async (ctx) => {
+    const [cwd, old] = [ctx.tmp(), programOf(ctx, version)]
+    const { recorderProgram } = (await import(
+      join(old, '../../node/host/lookups/recorder.ts')
+    )) as { recorderProgram: string }
+    mkdirSync(join(cwd, '.gridnode'))
+    writeFileSync(join(cwd, '.gridnode/record'), recorderProgram)
+    const printed = execFileSync('env', [...recorderPrefix, 'echo', 'a'], { cwd, encoding: 'utf8' })
+    assert.equal(printed, 'a\n')
   })
 
   t(
@@ -115,7 +172,8 @@ cat input
         mkdirSync(join(folder, 'etc/gridnode.d'), { recursive: true, mode: 0o700 })
         renameSync(link, deployed)
         symlinkSync(deployed, link)
-        const fragment = 'user.ada.allocation = "777 cr a month"\ncredit.require_approval = true\n'
+        const fragment =
+          'user.ada.allocation = "777 cr a month"\nguests.copies = true\ndata.licensed_modules = ["vasp"]\n'
         writeFileSync(join(folder, 'etc/gridnode.d/limits.toml'), fragment, { mode: 0o600 })
       })
 
@@ -142,15 +200,10 @@ cat input
         assert.equal(blocked.code, 1, blocked.err)
         assert.match(
           blocked.out,
-          /^Blocked: [^]*^ {4}credit\.require_approval$[^]*--accept=config_limits/m,
+          /^Blocked: [^]*^ {4}data\.licensed_modules$[^]*--accept=config_limits/m,
         )
-        assert.match(blocked.out, /^ {4}project grant$/m)
-        // The last codes are those of 0.4.0.
-        command.push(
-          '--accept=config_limits,allocations,governance',
-          '--accept=platform,downtime,tokens,assignments,usage,memory',
-        )
-        assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.4\.0/)
+        command.push('--accept=config_limits')
+        assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.5\.0/)
         const child = spawn(program, command, { stdio: 'ignore' })
         const commits = watch(join(directory, 'db.commits'), () => child.kill('SIGKILL'))
         await once(child, 'exit').finally(() => commits.close())
@@ -178,16 +231,19 @@ cat input
       await bothVerify(pair)
 
       // The previous release can go back further.
-      const older = siteAt(ctx, old.name, directory, [], programOf(ctx, lastBefore('4')))
+      const older = siteAt(ctx, old.name, directory, [], programOf(ctx, lastBefore('5')))
       await swap(old, older, async () => {
-        const ran = await run(old.program, [...command.slice(0, 4), '--accept=allocations'])
+        const ran = await run(old.program, [
+          ...command.slice(0, 4),
+          '--accept=allocations,governance',
+        ])
         assert.equal(ran.code, 0, ran.out + ran.err)
       })
       await swap(older, current)
       assert.equal(readlinkSync(link), deployed)
       assert.match(await ada(current, 'billing', 'allocation', 'show', '--project=grant'), /666/)
       assert.match(await ada(current, 'sites', 'federation'), /governors +today/)
-      assert.equal(await ada(current, 'logs', '100000001'), 'job-3')
+      assert.equal(await ada(current, 'logs', '100000001'), 'job-0')
       writeFileSync(join(folder, 'last-gate'), '')
       await check(current, jobs.slice(0, 6))
       const starts = readFileSync(join(folder, 'starts'), 'utf8').trim().split('\n')
@@ -197,109 +253,104 @@ cat input
     },
   )
 
-  t(
-    "each version copies back the other's batch jobs, unless that could delete files",
-    async (ctx) => {
-      const sandboxed = options.filter((one) => !one.includes('sandbox'))
-      const pair = await openPair(ctx, version, { earlier: sandboxed, today: sandboxed })
-      const { folder, earlier: old, today: peer } = pair
-      const current = siteAt(ctx, old.name, old.directory)
-      const as = (site: Site, name: string, words: string[], host = peer) => {
-        const env = {
-          GRIDNODE_USER_KEY: join(folder, 'key'),
-          // A job that starts later gets a snapshot, even if it then runs in place.
-          GRIDNODE_BATCH_OPTIONS:
-            host === site ? '--policy=cheapest --begin=now+1' : `--sites=${host.name}`,
-          GRIDNODE_BATCH_HELPER: 'off',
-          XDG_STATE_HOME: join(folder, `state-${name}`),
-        }
-        return run(site.program, words.toSpliced(1, 0, '--dir', site.directory), {
-          env,
-          cwd: join(folder, name),
-        })
+  t("each version copies back the other's batch jobs, and collects its guests", async (ctx) => {
+    const sandboxed = options.filter((one) => !one.includes('sandbox'))
+    const pair = await openPair(ctx, version, { earlier: sandboxed, today: sandboxed })
+    const { folder, earlier: old, today: peer } = pair
+    const current = siteAt(ctx, old.name, old.directory)
+    const as = (site: Site, name: string, words: string[], host = peer) => {
+      const env = {
+        GRIDNODE_USER_KEY: join(folder, 'key'),
+        // A job that starts later gets a snapshot, even if it then runs in place.
+        GRIDNODE_BATCH_OPTIONS:
+          host === site ? '--policy=cheapest --begin=now+1' : `--sites=${host.name}`,
+        GRIDNODE_BATCH_HELPER: 'off',
+        XDG_STATE_HOME: join(folder, `state-${name}`),
       }
-      const ids = new Map<string, string>()
-      const start = async (home: Site, host: Site, name: string): Promise<void> => {
-        mkdirSync(join(folder, name))
-        for (const file of ['input', 'log']) writeFileSync(join(folder, name, file), 'sent\n')
-        const script =
-          "trap 'echo ran >>log; echo ended; exit 0' USR1; echo ready; while :; do sleep 1 & wait; done 2>/dev/null"
-        const sbatch = `compat --as slurm/sbatch -- -t 20 -o out -J ${name} --wrap`.split(' ')
-        const ran = await as(home, name, [...sbatch, script], host)
-        assert.equal(ran.code, 0, ran.err)
-        ids.set(
-          name,
-          (JSON.parse((await as(home, name, ['status', '--json', name])).out) as JobDetail).job,
-        )
-        await eventually(async () => (await as(home, name, ['logs', name])).out.includes('ready'))
+      return run(site.program, words.toSpliced(1, 0, '--dir', site.directory), {
+        env,
+        cwd: join(folder, name),
+      })
+    }
+    const ids = new Map<string, string>()
+    const start = async (home: Site, host: Site, name: string, data?: Buffer) => {
+      mkdirSync(join(folder, name))
+      if (data) writeFileSync(join(folder, name, 'data'), data)
+      for (const file of ['input', 'log']) writeFileSync(join(folder, name, file), 'sent\n')
+      const script =
+        "trap 'echo ran >>log; echo ended; exit 0' USR1; echo ready; while :; do sleep 1 & wait; done 2>/dev/null"
+      const sbatch = `compat --as slurm/sbatch -- -t 20 -o out -J ${name} --wrap`.split(' ')
+      const ran = await as(home, name, [...sbatch, script], host)
+      assert.equal(ran.code, 0, ran.err)
+      ids.set(
+        name,
+        (JSON.parse((await as(home, name, ['status', '--json', name])).out) as JobDetail).job,
+      )
+      await eventually(async () => (await as(home, name, ['logs', name])).out.includes('ready'))
+    }
+    const finish = async (home: Site, name: string): Promise<void> => {
+      const ran = await as(
+        home,
+        name,
+        `compat --as slurm/scancel -- -b -s USR1 -n ${name}`.split(' '),
+      )
+      assert.equal(ran.code, 0, ran.err)
+      assert.equal((await ended(home, ids.get(name)!)).state, 'done')
+    }
+    const copyBack = async (home: Site, name: string): Promise<void> => {
+      const { err } = await as(home, name, ['compat', '--as', 'slurm/sacct', '--'])
+      const files = readdirSync(join(folder, name)).map((file) => [
+        file,
+        readFileSync(join(folder, name, file), 'utf8'),
+      ])
+      assert.equal(
+        Object.fromEntries(files),
+        { input: 'sent\n', log: 'sent\nran\n', out: 'ready\nended\n' },
+        `${name}: ${err}`,
+      )
+    }
+    const blockers = async (...words: string[]): Promise<string[]> => {
+      await current.stop()
+      const { out } = await gridnode('downgrade', '--json', '--dir', old.directory, ...words)
+      return (JSON.parse(out) as { blockers: Finding[] }).blockers.map(({ code }) => code)
+    }
+    const cross = async (from: Site, to: Site, label: string, swap: () => Promise<void>) => {
+      await start(from, peer, `${label}-ended`)
+      await finish(from, `${label}-ended`)
+      await start(from, peer, `${label}-own`)
+      await start(peer, from, `${label}-guest`)
+      await swap()
+      await to.start()
+      await waitForLinks({ sites: [to, peer] })
+      await copyBack(to, `${label}-ended`)
+      for (const [home, name] of [
+        [to, 'own'],
+        [peer, 'guest'],
+      ] as const) {
+        await finish(home, `${label}-${name}`)
+        await copyBack(home, `${label}-${name}`)
       }
-      const finish = async (home: Site, name: string): Promise<void> => {
-        const ran = await as(
-          home,
-          name,
-          `compat --as slurm/scancel -- -b -s USR1 -n ${name}`.split(' '),
-        )
-        assert.equal(ran.code, 0, ran.err)
-        assert.equal((await ended(home, ids.get(name)!)).state, 'done')
-      }
-      const copyBack = async (home: Site, name: string): Promise<void> => {
-        const { err } = await as(home, name, ['compat', '--as', 'slurm/sacct', '--'])
-        const files = readdirSync(join(folder, name)).map((file) => [
-          file,
-          readFileSync(join(folder, name, file), 'utf8'),
-        ])
-        assert.equal(
-          Object.fromEntries(files),
-          { input: 'sent\n', log: 'sent\nran\n', out: 'ready\nended\n' },
-          `${name}: ${err}`,
-        )
-      }
-      const blockers = async (...words: string[]): Promise<string[]> => {
-        await current.stop()
-        const { out } = await gridnode('downgrade', '--json', '--dir', old.directory, ...words)
-        return (JSON.parse(out) as { blockers: Finding[] }).blockers.map(({ code }) => code)
-      }
-      const cross = async (from: Site, to: Site, label: string, swap: () => Promise<void>) => {
-        await start(from, peer, `${label}-ended`)
-        await finish(from, `${label}-ended`)
-        await start(from, peer, `${label}-own`)
-        await start(peer, from, `${label}-guest`)
-        await swap()
-        await to.start()
-        await waitForLinks({ sites: [to, peer] })
-        await copyBack(to, `${label}-ended`)
-        for (const [home, name] of [
-          [to, 'own'],
-          [peer, 'guest'],
-        ] as const) {
-          await finish(home, `${label}-${name}`)
-          await copyBack(home, `${label}-${name}`)
-        }
-      }
+    }
 
-      const defaults = join(old.directory, 'init-defaults.toml')
-      await cross(old, current, 'up', async () => {
-        await old.stop()
-        writeFileSync(defaults, 'accounts.in_place = true')
-      })
-      await start(current, current, 'in-place')
-      await finish(current, 'in-place')
-      assert.equal(await blockers('--accept=copy_back'), ['in_place'])
-      rmSync(defaults)
-      assert.match((await run(old.program, ['start', '--dir', old.directory])).err, /version is 3/)
-      await current.start()
-      await waitForLinks({ sites: [current, peer] })
-      await as(current, 'in-place', ['wait', 'in-place'])
-      await cross(current, old, 'down', async () => {
-        assert.equal(await blockers(), ['copy_back', 'outside_writes'])
-        writeFileSync(join(old.directory, 'clock'), '{"epochMs":1,"boot":"","uptimeMs":0}')
-        assert.equal(await blockers('--accept=copy_back,outside_writes'), ['clock'])
-        assert.equal(await blockers('--accept=copy_back,outside_writes,clock'), [])
-      })
-      await copyBack(old, 'in-place')
-      await settled({ sites: [old, peer] })
-      await bothVerify(pair)
-      assert.equal((await entriesOf(old)).filter(({ kind }) => kind === 'accept').length, 6)
-    },
-  )
+    await cross(old, current, 'up', async () => {
+      await old.stop()
+      writeFileSync(join(old.directory, 'init-defaults.toml'), 'accounts.in_place = true')
+    })
+    await start(peer, current, 'large', Buffer.alloc(17 * 2 ** 20, 'large'))
+    assert.equal(await blockers(), ['guest_jobs'])
+    assert.match((await run(old.program, ['start', '--dir', old.directory])).err, /version is 4/)
+    await current.start()
+    await waitForLinks({ sites: [current, peer] })
+    await finish(peer, 'large')
+    await start(current, current, 'in-place')
+    await cross(current, old, 'down', async () => {
+      assert.equal(await blockers(), ['copy_back'])
+      assert.equal(await blockers('--accept=copy_back'), [])
+    })
+    await finish(old, 'in-place')
+    await copyBack(old, 'in-place')
+    await settled({ sites: [old, peer] })
+    await bothVerify(pair)
+    assert.equal((await entriesOf(old)).filter(({ kind }) => kind === 'accept').length, 7)
+  })
 }

@@ -108,7 +108,7 @@ for (const version of available(lastBefore('4'))) {
       const refused = await run(old, ['start', '--dir', directory])
       assert.match(refused.err, /layout version is 2/)
 
-      for (const own of [today.program, programOf(ctx, named('4'))]) {
+      for (const own of [today.program, programOf(ctx, named('5')), programOf(ctx, named('4'))]) {
         const converted = await run(own, ['admin', 'downgrade', '--dir', directory])
         assert.equal(converted.code, 0, converted.out + converted.err)
       }

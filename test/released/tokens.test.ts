@@ -113,7 +113,9 @@ for (const version of available(lastBefore('4'))) {
       const job = (await as('own', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
       await today.stop()
       assert.equal((await as('own', today, 'downgrade')).code, 0)
-      const { out } = await run(programOf(ctx, named('4')), ['downgrade', '--dir', today.directory])
+      const words = ['downgrade', '--dir', today.directory]
+      assert.equal((await run(programOf(ctx, named('5')), words)).code, 0)
+      const { out } = await run(programOf(ctx, named('4')), words)
       assert.match(out, 'token portal of ada')
       await earlier.start()
       assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /revoked/)

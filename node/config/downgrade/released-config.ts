@@ -1,10 +1,11 @@
-// Removes the keys that 0.4.0 lacks from the files of a config, and lists them.
+// Translates the files of a config for 0.5.0, and lists what is lost.
 
 import { accessSync, constants } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { standardPath } from '../../../protocol/api/config-aliases.ts'
 import { configFileName, localMachine, parseSources, type Config } from '../config.ts'
 import { isTable } from '../fields.ts'
-import { mergeSources, treeText, valuesByKey } from '../files/merge.ts'
+import { mergeSources, treeText } from '../files/merge.ts'
 import * as sources from '../files/sources.ts'
 import { parseTree } from '../toml.ts'
 import { originalPath } from './saved-config.ts'
@@ -12,35 +13,30 @@ import { originalPath } from './saved-config.ts'
 type Tree = Record<string, unknown>
 type Path = readonly string[]
 /** The codes are those of node/downgrade/findings.ts. */
-type Difference = readonly [code: 'config' | 'config_limits' | 'job_data' | 'settings', key: string]
+type Difference = readonly [
+  code: 'config' | 'config_limits' | 'environment' | 'job_data' | 'settings' | 'sizes',
+  key: string,
+]
 
 interface ReleasedConfig {
   readonly config: Config
-  /** Only the files that 0.4.0 cannot read. All are in the data directory. */
+  /** Only the files that 0.5.0 cannot read. All are in the data directory. */
   readonly replacements: readonly sources.ConfigSource[]
   readonly differences: readonly Difference[]
 }
 
-/** The keys that 0.4.0 lacks. */
+/** The keys that 0.5.0 lacks. */
 export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
-  ['accounts.in_place', 'settings'],
-  ['accounts.own_sites', 'config_limits'],
-  ['billing.number_suffix_from', 'settings'],
-  ['credit.require_approval', 'config_limits'],
   ['data.licensed_modules', 'config_limits'],
   ['dataset.NAME.mirrored', 'settings'],
-  ['guests.copies', 'settings'],
-  ['guests.yield_for', 'settings'],
-  ['platform.cvmfs', 'settings'],
   ['platform.node_names', 'settings'],
   ['platform.stack', 'settings'],
-  ['price.NAME.gpu_model', 'config_limits'],
-  ['scheduler.apptainer', 'settings'],
-  ['scheduler.environment', 'config_limits'],
-  ['scheduler.routes', 'config_limits'],
+  ['scheduler.environment', 'environment'],
   ['staging.directory', 'job_data'],
-  ['staging.share_max', 'settings'],
 ])
+
+/** 0.5.0 rejects the value "auto" for these. */
+const sizeKeys = new Set(['data.cache_max', 'staging.share_max', 'staging.spool_max'])
 
 /** Reads the administrator's files, even if they have been set aside. @throws Problem */
 export function releasedConfig(directory: string): ReleasedConfig {
@@ -51,48 +47,39 @@ export function releasedConfig(directory: string): ReleasedConfig {
   const found = sources.readInitDefaults(directory)
   const defaults = found && { ...found, text: read(found.file) }
   const { config, text } = parseSources(written, localMachine(), defaults)
-  const omitted = [...omissions(parseTree(text), [])]
+  const [merged, own] = [parseTree(text), mergeSources(written).tree!]
+  const differences = removeNewKeys(merged)
+  // 0.5.0 ignores the recorded defaults of a batch scheduler, such as its sandbox and its account.
+  const detected = Object.entries(
+    config.scheduler.kind === 'embedded' ? {} : (merged['scheduler'] as Tree),
+  ).filter(([name]) => !Object.hasOwn(own['scheduler'] as Tree, name))
   // A file that replaces a link is no longer beside the fragments, so it must include them.
   const local = sources.isSameFile(join(directory, sources.includeName), files.include)
     ? written.with(0, { ...written[0]!, file: main })
-    : [{ file: main, text: treeText(mergeSources(written).tree!) }]
+    : [{ file: main, text: treeText(own) }]
   const replacements = local.concat(defaults ?? []).flatMap((source) => {
     const tree = parseTree(source.text)
-    const removed = omitted.filter(({ path }) => removeKey(tree, path))
-    return removed.length > 0 ? { ...source, text: treeText(tree) } : []
+    const before = treeText(tree)
+    removeNewKeys(tree)
+    if (source.file === main && detected.length > 0)
+      tree['scheduler'] = { ...(tree['scheduler'] as Tree), ...Object.fromEntries(detected) }
+    return treeText(tree) === before ? [] : { ...source, text: treeText(tree) }
   })
-  const differences = [
-    ...omitted.flatMap(({ path, code }): Difference[] => (code ? [[code, path.join('.')]] : [])),
-    ...replacements.flatMap(({ file }): Difference[] =>
-      isReplaceable(file) ? [] : [['config', file]],
-    ),
-  ]
-  // Released versions ignore the recorded defaults of a batch scheduler.
-  const own = valuesByKey(treeText(mergeSources(written).tree!))
-  for (const key of config.scheduler.kind === 'embedded' ? [] : valuesByKey(text).keys()) {
-    if (key.startsWith('scheduler.') && !own.has(key) && !newKeys.has(key))
-      differences.push(['settings', key])
-  }
+  for (const { file } of replacements) if (!isReplaceable(file)) differences.push(['config', file])
   return { config, replacements, differences }
 }
 
-/** A key that is turned off has no code, because nothing is lost. */
-function* omissions(table: Tree, parent: Path): Iterable<{ path: Path; code?: Difference[0] }> {
-  for (const [name, value] of Object.entries(table)) {
-    const path = [...parent, name]
+/** Returns the removed keys, except those that were turned off. */
+function removeNewKeys(table: Tree, parent: Path = []): Difference[] {
+  return Object.entries(table).flatMap(([name, value]): Difference[] => {
+    const path = standardPath([...parent, name])
     const key = (path.length === 3 ? path.with(1, 'NAME') : path).join('.')
-    const code = newKeys.get(key)
-    const isOff = value === false || value === 'none' || (Array.isArray(value) && !value.length)
-    // Without its condition, the section would set the price of other tasks.
-    if (code)
-      yield { path: key === 'price.NAME.gpu_model' ? parent : path, ...(!isOff && { code }) }
-    else if (isTable(value)) yield* omissions(value, path)
-  }
-}
-
-function removeKey(table: unknown, [name = '', ...rest]: Path): boolean {
-  if (!isTable(table) || !Object.hasOwn(table, name)) return false
-  return rest.length > 0 ? removeKey(table[name], rest) : Reflect.deleteProperty(table, name)
+    const code = value === 'auto' && sizeKeys.has(key) ? 'sizes' : newKeys.get(key)
+    if (!code) return isTable(value) ? removeNewKeys(value, path) : []
+    Reflect.deleteProperty(table, name)
+    const isOff = value === false || (typeof value === 'object' && !Object.keys(value!).length)
+    return isOff ? [] : [[code, path.join('.')]]
+  })
 }
 
 function isReplaceable(file: string): boolean {

@@ -13,9 +13,9 @@ import { configFileName } from '../config.ts'
 import { configFiles, initDefaultsName, type ConfigSource } from '../files/sources.ts'
 
 /** A release puts back the files with its own suffix. In `gridnode.d`, it ignores `.orig`. */
-const ownSuffix = '.0.5.orig'
-/** Version 0.4.0 uses this for the main file. */
-const releasedSuffix = '.before-downgrade'
+const ownSuffix = '.0.6.orig'
+/** Those of 0.4.0 and 0.5.0. An older release has set aside the files that a newer one generated. */
+const releasedSuffixes = ['.before-downgrade', '.0.5.orig']
 
 /** Returns the file that the administrator wrote. @throws Problem if both files have edits */
 export function originalPath(path: string, suffix = ownSuffix): string {
@@ -33,24 +33,23 @@ export function originalPath(path: string, suffix = ownSuffix): string {
 }
 
 export function restoreConfig(directory: string): void {
-  const main = join(directory, configFileName)
-  putBack({ path: main, original: originalPath(main, releasedSuffix) })
-  if (exists(main)) restoreOwnFiles(directory)
+  if (!exists(join(directory, configFileName))) return
+  for (const suffix of [...releasedSuffixes, ownSuffix]) restoreFiles(directory, suffix)
 }
 
 /** Can be repeated. */
 export function replaceConfig(directory: string, replacements: readonly ConfigSource[]): void {
-  restoreOwnFiles(directory)
+  restoreFiles(directory, ownSuffix)
   for (const file of replacements) replace(file)
 }
 
-function restoreOwnFiles(directory: string): void {
+function restoreFiles(directory: string, suffix: string): void {
   const main = join(directory, configFileName)
-  const { fragments } = configFiles(originalPath(main))
+  const { fragments } = configFiles(originalPath(main, suffix))
   // All files are checked first, so that the previous release still starts after a refusal.
   const files = [main, join(directory, initDefaultsName), ...fragments].map((path) => ({
     path,
-    original: originalPath(path),
+    original: originalPath(path, suffix),
   }))
   for (const file of files) putBack(file)
 }

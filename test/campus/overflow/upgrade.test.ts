@@ -1,18 +1,21 @@
 // [PROXY-10] Takes a site from version 0.5.0 to this one, and then to the current lines of slurm.conf,
-// while forwarded jobs run.
+// while forwarded jobs run. It then goes back to 0.5.0 with jobs of the batch commands at both sites.
 // tier: full
 
 import { realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type { Finding } from '../../../node/downgrade/findings.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { readableTree } from '../../readable-tree.ts'
 import { named, programOf } from '../../released/versions.ts'
 import { openCampus, type Campus, type CampusSite } from '../campus.ts'
 import type { User } from '../site.ts'
-import { setUpOverflow, type OverflowSite } from './overflow-site.ts'
+import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
 
-const t = suite('campus: upgrade of overflow')
+const t = suite('campus: upgrade and downgrade of overflow')
 const installed = '/opt/installed/gridnode'
+const script =
+  "#!/bin/bash\ntrap 'echo ended; exit 0' USR1\necho started\nwhile :; do sleep 1; done\n"
 let campus: Campus
 let overflow: OverflowSite
 let root: User
@@ -43,10 +46,48 @@ async function startForwarded(): Promise<() => Promise<void>> {
   }
 }
 
+/** Submits with the batch commands. Returns the function that lets the job end, and checks its results. */
+async function startBatch(home: CampusSite, host: CampusSite, name: string) {
+  const [user, options] = [home.user('ada'), { compat: 'slurm', cwd: name } as const]
+  user.write(`${name}/job.sh`, script.replace('exit 0', 'echo $GRIDNODE_SITE >>result; exit 0'))
+  const sbatch = 'sbatch --parsable -t 60 --mem 100 -o out job.sh'
+  // At the Slurm site, the job first waits in the scheduler.
+  const job = (await user.run(sbatch, { ...options, ...(home.id !== 'slurm' && { host }) })).trim()
+  await eventually(() => user.run('sleep 1; grep started out', options))
+  return async () => {
+    await user.run(`scancel -b -s USR1 ${job} && gridnode wait ${job}`, options)
+    assert.equal(await eventually(() => user.read(`${name}/result`)), `${host.name}\n`)
+    assert.equal(user.read(`${name}/out`).match(/^(started|ended)$/gm), ['started', 'ended'])
+    if (home.id === 'slurm') await until(job, /^CANCELLED/)
+  }
+}
+
+/** Starts a job of the batch commands in each direction. Until they end, Slurm starts no other job. */
+async function startBatchJobs(label: string): Promise<() => Promise<void>> {
+  const [slurm, other] = [campus.site('slurm'), campus.site('embedded')]
+  const finishGuest = await startBatch(other, slurm, `${label}-guest`)
+  const filler = await submit('-p main --exclusive -N $(sinfo -h -p main -o %D) wait.sh')
+  const finishOwn = await startBatch(slurm, other, `${label}-own`)
+  return async () => {
+    await finishOwn()
+    await ada.run(`scancel ${filler}`)
+    await finishGuest()
+  }
+}
+
+async function blockers(options = ''): Promise<string[]> {
+  const command = `gridnode admin downgrade --json ${options}`
+  const { out, err } = await campus.site('slurm').user('gridnode').attempt(command)
+  assert.ok(out, err)
+  return (JSON.parse(out) as { blockers: Finding[] }).blockers.map(({ code }) => code)
+}
+
 t.before(async (ctx) => {
   const release = dirname(dirname(programOf(ctx, named('5'))))
+  const tree = readableTree(ctx, release)
   const mounts = {
-    [installed]: readableTree(ctx, release),
+    [installed]: tree,
+    '/opt/installed/release': tree,
     // The release's relative link to the checkout's packages leads here.
     '/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
   }
@@ -54,7 +95,7 @@ t.before(async (ctx) => {
     site.user('root').run(`set -e
       ln -sf ${installed}/cli/gridnode /usr/local/bin/
       sacctmgr -i add account chem
-      sacctmgr -i add user ada,bob account=chem`)
+      sacctmgr -i add user ada,bob,gridjob1,gridjob2,gridjob3,gridjob4 account=chem`)
   const slurm = {
     accounting: true,
     qosNames: ['away'],
@@ -67,10 +108,7 @@ t.before(async (ctx) => {
   })
   const site = campus.site('slurm')
   ;[root, ada] = [site.user('root'), site.user('ada')]
-  ada.write(
-    'work/wait.sh',
-    "#!/bin/bash\ntrap 'echo ended; exit 0' USR1\necho started\nwhile :; do sleep 1; done\n",
-  )
+  ada.write('work/wait.sh', script)
   overflow = await setUpOverflow(site)
   await overflow.applyLines(
     overflow.printed.replace(/^PartitionName=.*/m, '$& AllowGroups=ada QOS=away'),
@@ -79,6 +117,7 @@ t.before(async (ctx) => {
 
 t('a forwarded job survives the upgrade, and the old lines keep forwarding', async () => {
   const finish = await startForwarded()
+  const finishBatch = await startBatchJobs('up')
   // A package replaces the files in place, and restarts both services.
   await root.run(`mount --rbind /opt/gridnode ${installed}`)
   await campus.site('slurm').restart()
@@ -88,6 +127,7 @@ t('a forwarded job survives the upgrade, and the old lines keep forwarding', asy
   const standing = await root.run(reservations)
   await until(await submit('-p grid --wrap true'), /^COMPLETED grid gridnode: ran at/)
   await finish()
+  await finishBatch()
   assert.equal(await root.run(reservations), standing)
   await shows('gridnode health', /partition grid has the line of gridnode 0\.5\.0/)
 })
@@ -112,6 +152,7 @@ t("the partition's QOS lets a job leave that its own QOS would not start", async
   await until(await submit('-p main wait.sh'), /^RUNNING main/)
   await shows(`squeue -h -o %r -j ${await submit('-p main wait.sh')}`, /QOSMaxJobsPerUser/)
   await until(await submit('-p main,grid --wrap true'), /^COMPLETED grid-proxy gridnode: ran at/)
+  await root.run('sacctmgr -i modify qos normal set MaxJobsPerUser=-1')
 })
 
 t('the service takes the partition of consent down again', async () => {
@@ -119,16 +160,57 @@ t('the service takes the partition of consent down again', async () => {
   await shows('sinfo -h -p grid -o %a', /^down$/m)
 })
 
-t('[PROXY-9] remove works with the old lines', async () => {
+t('[PROXY-9] a forwarded job blocks a downgrade, and remove works with the old lines', async () => {
   await ada.run('scancel -u ada')
   await shows('squeue -h', /^$/)
   await overflow.applyLines(overflow.printed)
   await shows(reservations, /^ReservationName=/)
   const finish = await startForwarded()
+  await campus.site('slurm').stop()
+  assert.equal(await blockers(), ['overflow', 'jobs'])
+  await campus.site('slurm').start()
   const held = await submit('-H -p grid wait.sh')
   assert.match((await root.attempt('gridnode overflow remove')).err, /still has 1:[^]*State=UP/)
   await finish()
   await root.run('gridnode overflow remove')
   await until(held, /^PENDING main /)
   assert.equal(await root.run(`sinfo -h -o %R; ${reservations}`), 'main\nNo reservations\n')
+})
+
+t('jobs of the batch commands survive the downgrade, and 0.5.0 forwards jobs again', async () => {
+  const [site, other] = [campus.site('slurm'), campus.site('embedded').user('ada')]
+  const finishBatch = await startBatchJobs('down')
+  // The next job's sibling waits at the other site.
+  const filler = await other.run(
+    'gridnode submit -q --no-share --sites home --cores 7 --memory 1GiB -t 10m -- sleep 600',
+  )
+  ada.write('pending/job.sh', '#!/bin/sh\necho ran >>result\n')
+  const sbatch = 'sbatch --parsable -t 60 --mem 100 job.sh'
+  const pending = (await ada.run(sbatch, { compat: 'slurm', cwd: 'pending' })).trim()
+  await shows(`gridnode status ${pending}`, /queued at[^]*embedded/)
+
+  await site.stop()
+  assert.equal(await blockers(), ['copy_back'])
+  assert.equal(await blockers('--accept=copy_back'), [])
+  await root.run(`mount --rbind /opt/installed/release ${installed}`)
+  // As after a reboot of the login node, an agent of 0.5.0 takes over.
+  await ada.run(
+    `kill -s KILL $(grep -rhoP 'started as process \\K\\d+' .local/state/gridnode | tail -n 1)`,
+  )
+  await site.start()
+  assert.match(await ada.run('gridnode version'), '0.5.0')
+  assert.match(await ada.run(`gridnode status ${pending}`), 'the site was downgraded')
+  await ada.run('sacct', { compat: 'slurm' })
+  await other.run(`gridnode cancel ${filler}`)
+  await shows(`gridnode status ${pending}`, /^(?![^]*queued at)[^]*downgraded/)
+  await finishBatch()
+  await until(pending, /^COMPLETED main/)
+  assert.equal(ada.read('pending/result'), 'ran\n')
+
+  await root.run(`sed -i -E '/^(Node|Partition)Name=grid/d' ${slurmDirectory}/slurm.conf`)
+  await overflow.stopController()
+  await overflow.startController()
+  await setUpOverflow(site)
+  const finish = await startForwarded()
+  await finish()
 })

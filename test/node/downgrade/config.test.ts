@@ -35,18 +35,18 @@ function convert(directory: string) {
 
 t('new keys are omitted from every file and listed, and an upgrade puts them back', (ctx) => {
   const files = {
-    'gridnode.toml': `${site}guests.copies = false\nprice.slice.gpu_hour = "1 cr"`,
-    'gridnode.d/a.toml': 'price.slice.gpu_model = "a100"\ncredit.require_approval = true',
-    'init-defaults.toml': 'accounts = { in_place = true, shared = false }',
+    'gridnode.toml': `${site}platform.stack = "campus"\nplatform.node_names = {}`,
+    'gridnode.d/a.toml': 'data.licensed_modules = ["vasp"]\nstaging.share_max = "1GiB"',
+    'init-defaults.toml': 'staging = { spool_max = "auto", share_max = "auto" }',
   }
   const directory = directoryWith(ctx, files)
   const expected = {
     differences: [
-      ['config_limits', 'price.slice'],
-      ['config_limits', 'credit.require_approval'],
-      ['settings', 'accounts.in_place'],
+      ['settings', 'platform.stack'],
+      ['config_limits', 'data.licensed_modules'],
+      ['sizes', 'staging.spool_max'],
     ],
-    tree: parseTree(`${site}guests = {}\nprice = {}\ncredit = {}\naccounts.shared = false`),
+    tree: parseTree(`${site}platform = {}\ndata = {}\nstaging.share_max = "1GiB"`),
   } as const
   assert.equal([convert(directory), convert(directory)], [expected, expected])
   restoreConfig(directory)
@@ -56,28 +56,33 @@ t('new keys are omitted from every file and listed, and an upgrade puts them bac
 })
 
 t('a deployed config stays in use unless it has a new key, and is never written', (ctx) => {
-  const fragment = 'staging.share_max = "1GiB"\naccounts.shared = false'
+  const fragment = 'staging.share_max = "auto"\naccounts.shared = false'
   const etc = directoryWith(ctx, { 'gridnode.toml': site, 'gridnode.d/a.toml': fragment })
-  const directory = directoryWith(ctx, { 'init-defaults.toml': 'accounts.in_place = true' })
+  const directory = directoryWith(ctx, { 'init-defaults.toml': 'staging.spool_max = "auto"' })
   symlinkSync(join(etc, 'gridnode.toml'), join(directory, 'gridnode.toml'))
   assert.equal(convert(directory).tree, parseTree(`${site}staging = {}\naccounts.shared = false`))
   assert.equal(readFileSync(join(etc, 'gridnode.d/a.toml'), 'utf8'), fragment)
   writeFileSync(join(etc, 'gridnode.d/a.toml'), '')
-  assert.equal(convert(directory).tree, parseTree(`${site}accounts = {}`))
+  assert.equal(convert(directory).tree, parseTree(`${site}staging = {}`))
   assert.equal(readFileSync(join(directory, 'gridnode.toml'), 'utf8'), site)
 })
 
 t('an upgrade does not discard an edit', (ctx) => {
-  const directory = directoryWith(ctx, { 'gridnode.toml': `${site}accounts.in_place = true` })
+  const directory = directoryWith(ctx, { 'gridnode.toml': `${site}platform.stack = "a"` })
   convert(directory)
   appendFileSync(join(directory, 'gridnode.toml'), 'edit')
   assert.throws(() => restoreConfig(directory), /was edited after the downgrade/)
 })
 
-t('the licensed modules are a limit that the release would not enforce', (ctx) => {
-  const keys = 'data.licensed_modules = ["vasp"]\nplatform.stack = "campus"'
-  assert.equal(convert(directoryWith(ctx, { 'gridnode.toml': site + keys })).differences, [
-    ['config_limits', 'data.licensed_modules'],
-    ['settings', 'platform.stack'],
-  ])
+t("a batch scheduler's detected settings move to the file in which 0.5.0 reads them", (ctx) => {
+  const directory = directoryWith(ctx, {
+    'gridnode.toml': site,
+    'gridnode.d/a.toml': 'scheduler = { kind = "pbs", server = "a", environment = { A = "1" } }',
+    'init-defaults.toml': 'scheduler = { kind = "pbs", server = "b", arguments = ["-A", "x"] }',
+  })
+  assert.equal(convert(directory).differences, [['environment', 'scheduler.environment']])
+  assert.equal(
+    parseTree(readFileSync(join(directory, 'gridnode.toml'), 'utf8')),
+    parseTree(`${site}scheduler.arguments = ["-A", "x"]`),
+  )
 })
