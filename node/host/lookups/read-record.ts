@@ -30,6 +30,7 @@ export async function readRecord(
 ): Promise<string[]> {
   const lines = new Set<string>()
   let [keptBytes, readBytes, costMs] = [0, 0, 0]
+  let lacksHeader = false
   const add = (line: string): void => {
     const kind = validLine.exec(line)?.[1]
     if (kind === undefined) lines.add(incompleteLine)
@@ -52,8 +53,7 @@ export async function readRecord(
       const found = (rest + Buffer.from(read.bytes).toString('latin1')).split('\n')
       rest = found.pop()!
       if (offset === 0 && found[0]?.startsWith('node ')) found.shift()
-      // Version 0.5.0 writes no such line.
-      else if (offset === 0) add(incompleteLine)
+      else if (offset === 0) lacksHeader = true
       for (const line of found) add(line)
       readBytes += read.bytes.length
       if (read.bytes.length === 0 || rest.length > lineBytesMax || readBytes > readBytesMax)
@@ -68,7 +68,10 @@ export async function readRecord(
     if (!(await addFile('lookups'))) return []
     for (let node = 1; node < nodesMax; node++) if (!(await addFile(`lookups.${node}`))) break
     const marker = await workspace.peek(directory, 'lookups-intact', { offset: 0, bytesMax: 1 })
-    if (marker.sizeBytes === 0) add(incompleteLine)
+    const lacksMarker = marker.sizeBytes === 0
+    // The recorder of 0.5.0, which a task keeps during an upgrade, writes none of the three.
+    const isReleased = lacksHeader && lacksMarker && !lines.has('full /')
+    if ((lacksHeader || lacksMarker) && !isReleased) add(incompleteLine)
   } catch {
     add(incompleteLine)
   }
