@@ -41,10 +41,10 @@ const previous = allReleased.filter(({ name }) => `0.${name}.0` === previousRele
 
 /** The fields of records that the release lacks. Each new one needs a decision in node/downgrade/. */
 const newFields = {
-  unstored: 'declines times pauseMs scope',
+  unstored: 'pauseMs scope',
   ignored: `holdRefusal isRefusal barredMs progress tasksMax waitsBecause expectedEpochMs fence
     isSignalled seconds holders usedMin consents`,
-  handled: 'discardedTasks discarded root kept hasHome isTemporary',
+  handled: 'discardedTasks discarded root why kept hasHome isTemporary',
 }
 
 /** Returns `FILE FIELD` for each field in the modules that define records. */
