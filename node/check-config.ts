@@ -24,6 +24,7 @@ import {
 } from './config/files/sources.ts'
 import { whyUnusable } from './config/files/usable.ts'
 import { appliedDefaults, initDefaults } from './config/text.ts'
+import { checkLicensedModules } from './monitoring/names/licensed-modules.ts'
 import type { KnownNames } from './monitoring/names/lookups.ts'
 import { unknownNames } from './monitoring/names/unknown-names.ts'
 import { whyProgramUnusable, whyUnusableIn } from './open-driver.ts'
@@ -168,7 +169,7 @@ async function nameWarnings(
   known: KnownNames | undefined,
   { allowUnknown }: CheckOptions,
 ): Promise<string[]> {
-  const names = await unknownNames(config, known)
+  const names = [...(await checkLicensedModules(config)), ...(await unknownNames(config, known))]
   const misspelled = names.filter(({ verdict }) => verdict === 'misspelled')
   if (allowUnknown || misspelled.length === 0) return names.map(({ text }) => text)
   const lines = misspelled.map(({ text }) => `  ${text}\n`).join('')

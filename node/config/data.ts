@@ -191,7 +191,7 @@ export const dataSections = {
     licensed_modules: optionalKey(
       'Modules that never leave this site, even if export_software contains them, such as "VASP" ' +
         'or "ansys*". Case is ignored. A job that needs one, also as a dependency, runs here. ' +
-        'New sites have [].',
+        'Set it to [] if all modules may leave.',
       fields.words('module names', /^\w[\w+./-]{0,99}\*?$/, 256),
       { otherwise: 'no job takes modules along', example: '["VASP"]' },
     ),

@@ -128,7 +128,6 @@ const recordedEntries: readonly Entry[] = [
   ['staging.spool_max', '"auto"'],
   ['staging.share_max', '"auto"'],
   ['data.cache_max', '"auto"'],
-  ['data.licensed_modules', '[]'],
 ]
 
 const embeddedEntries: readonly Entry[] = [

@@ -109,8 +109,9 @@ export interface UnknownName {
   readonly key: string
   readonly name: string
   /**
-   * `misspelled`: one typo away from an existing name. `missing`: a group, account or partition.
-   * `pending`: a site or user, which may appear later. `unchecked`: the lookup failed.
+   * `misspelled`: one typo away from an existing name. `missing`: a group, account, partition or module.
+   * `pending`: a site or user, which may appear later, or a note on licensed modules.
+   * `unchecked`: the lookup failed.
    */
   readonly verdict: 'misspelled' | 'missing' | 'pending' | 'unchecked'
   /** A complete line, with the key and a suggestion. */

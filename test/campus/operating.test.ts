@@ -12,6 +12,7 @@ import {
   followTheRest,
   loseAndRestore,
   setUp,
+  tryOverflow,
   upgradeAndProbe,
   type Member,
 } from '../manual/walk.ts'
@@ -139,3 +140,5 @@ t('every command and config example that the preceding tests do not cover works'
   await followTheRest(b)
   assert.equal(untypedSteps(), [])
 })
+
+t('overflow says what remains installed when systemctl fails', () => tryOverflow(b))

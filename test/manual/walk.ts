@@ -7,6 +7,7 @@ import type { PeerRow } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { assert, eventually } from '../harness.ts'
+import { addProxyNodes } from './overflow.ts'
 import { download } from './packages.ts'
 import { transcribe, type Terminal } from './terminal.ts'
 
@@ -186,10 +187,28 @@ export async function followTheRest(site: Terminal): Promise<void> {
     (await site.attempt('ada', exporting)).err,
     '/proj/patients must not leave this site',
   )
-  await site.run('root', 'install -d -m 755 /apps')
+  await site.run('root', 'install -d -m 755 /apps /apps/{vasp,matlab,ansys,stata}')
   await site.follow('Export your software')
+  assert.match((await site.attempt('gridnode', 'gridnode health')).out, 'modules: omits stata,')
   await site.follow('What keeps jobs here')
   await site.run('gridnode', 'gridnode admin reload')
+}
+
+/** Sets up and removes overflow, each after a failure of systemctl. */
+export async function tryOverflow(site: Terminal): Promise<void> {
+  const failing = async (command: string): Promise<string> => {
+    const { code, err } = await site.attempt(
+      'root',
+      `unshare -m sh -c 'mount --bind /bin/false /usr/bin/systemctl; gridnode overflow ${command}'`,
+    )
+    assert.equal(code, 1)
+    return err
+  }
+  assert.match(await failing('setup'), /\/etc\/gridnode-overflow[^]*^PartitionName=grid-proxy /m)
+  await addProxyNodes(site, await site.run('root', 'gridnode overflow setup'))
+  assert.match(await failing('remove'), /Still installed: \/etc\/gridnode-overflow/)
+  assert.match(await site.follow('Remove'), 'Removed the partitions')
+  await site.run('root', 'systemctl stop gridnode-agents && ! systemctl is-active gridnode-agents')
 }
 
 /** A command that runs the script at b.example and prints its output. */

@@ -58,8 +58,6 @@ const systemctl = `#!/bin/sh
 case $* in
   'show gridnode') echo LoadState=loaded; echo "ActiveState=$(/usr/bin/systemctl is-active gridnode)" ;;
   'is-enabled gridnode -l') exec /usr/bin/systemctl is-enabled gridnode ;;
-  *'start gridnode-overflow.service') setsid -f gridnode overflow serve </dev/null >>/var/log/gridnode.log 2>&1 ;;
-  *gridnode-overflow.service) ;;
   *MainPID*) cat /run/gridnode.pid ;;
   *) exec /usr/bin/systemctl "$@" ;;
 esac

@@ -10,6 +10,7 @@ import {
   type SiteModule,
   type TreeRequest,
 } from '../../packing/module-tree.ts'
+import { restricted } from '../../packing/propose-export.ts'
 import { entryAt, namesIn, realPathAt } from '../../packing/site-files.ts'
 import { isLicensedPath, openNameCheck, realPaths, type ExportRules } from './export-rules.ts'
 
@@ -60,6 +61,43 @@ export async function findLicensedPaths(request: SurveyRequest): Promise<Survey>
       .sort(compareBytes),
     unresolved: found.filter((one) => !one.isEvaluated).map(({ file }) => file),
     evaluations: tree.evaluations,
+  }
+}
+
+/** [EXPORT-10] Returns the entries that match nothing, and the well-known names that would leave. */
+export async function compareLicensed(request: SurveyRequest & Pick<ExportRules, 'noExport'>) {
+  const { licensed, profile } = request
+  const [exported, kept] = [realPaths(request.exported), realPaths(request.noExport)]
+  const isRelevant = openNameCheck([...licensed, ...restricted])
+  const { named, directories } = walkTrees(exported, isRelevant)
+  const tree = await readModuleTree({
+    profile,
+    directories,
+    evaluationsMax: 15,
+    isWanted: () => false,
+  })
+  const found = [
+    ...named
+      .filter((path) => !tree.directories.some((one) => isInside(path, one)))
+      .map((path) => ({ name: path, paths: [path] })),
+    ...tree.modules
+      .filter(({ name }) => isRelevant(name))
+      .map(({ name, file, settings }) => ({
+        name,
+        paths: [file, ...settings.map((one) => one.path)],
+      })),
+  ]
+  const isIn = (paths: readonly string[], tops: readonly string[]): boolean =>
+    paths.some((path) => tops.some((top) => isInside(path, top)))
+  const isLicensed = openNameCheck(licensed)
+  const leaving = found.filter(
+    ({ name, paths }) => !isLicensed(name) && isIn(paths, exported) && !isIn(paths, kept),
+  )
+  const matches = (entry: string, all: typeof found): boolean =>
+    all.map(({ name }) => name).some(openNameCheck([entry]))
+  return {
+    unmatched: licensed.filter((entry) => !matches(entry, found)),
+    unlisted: restricted.filter((entry) => matches(entry, leaving)),
   }
 }
 

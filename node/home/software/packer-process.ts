@@ -12,7 +12,7 @@ import { quietMs } from '../../packing/file-version.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import { describeLayer } from './describe-layer.ts'
-import { findLicensedPaths } from './licensed-paths.ts'
+import { compareLicensed, findLicensedPaths } from './licensed-paths.ts'
 import { listEntries, type ListRequest } from './list-entries.ts'
 import { tarBlocks } from './write-archive.ts'
 
@@ -30,6 +30,7 @@ export type PackerMessage =
 
 const tasks = {
   survey: findLicensedPaths,
+  compare: compareLicensed,
   file: (path: string) => sendChunks(createReadStream(path, { highWaterMark: blockBytes })),
   async layer(task: LayerTask): Promise<SiteLayer | RefusedLayer> {
     const { path, content, bytesMax } = task

@@ -12,6 +12,8 @@ import { memberReferences, referencesOf, type Reference } from '../../config/nam
 import { viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import type { Logger } from '../../system/logger.ts'
+import { orTimeout } from '../../system/waiting.ts'
+import { checkLicensedModules, uncheckedModules } from './licensed-modules.ts'
 import type { KnownNames } from './lookups.ts'
 import { unknownNames } from './unknown-names.ts'
 
@@ -35,6 +37,8 @@ interface Checked {
 }
 
 const cacheMs = { usual: 600_000, faulty: 30_000 }
+/** Large module trees take long to read. */
+const modulesMs = { cache: 3_600_000, wait: 15_000 }
 export const namesShownMax = 20
 
 export function isWrong({ verdict }: UnknownName): boolean {
@@ -48,18 +52,25 @@ export function openNameCheck(parts: {
 }): NameCheck {
   const { tables, logger } = parts
   let last: Checked | undefined
+  let modules: Omit<Checked, 'members'> | undefined
   return {
     async current() {
       const [config, members] = [parts.config(), tables.get('members')?.size ?? 0]
       const [isNew, nowMs] = [last?.config !== config, clock.monotonicMs()]
       if (!isNew && last?.members === members && nowMs < last.untilMs) return await last.names
+      if (modules?.config !== config || nowMs > modules.untilMs)
+        modules = { config, names: checkLicensedModules(config), untilMs: nowMs + modulesMs.cache }
+      const ofModules = orTimeout(modules.names, modulesMs.wait)
       const names = unknownNames(config, knownNames(tables, config), [
         ...referencesOf(config),
         ...storedReferences(tables, config),
+      ]).then(async (others) => [
+        ...((await ofModules) ?? uncheckedModules("still reading; run 'gridnode health' later")),
+        ...others,
       ])
       const checked = (last = { config, members, names, untilMs: nowMs + cacheMs.usual })
       const found = await names
-      if (found.some(isWrong)) checked.untilMs = nowMs + cacheMs.faulty
+      if (found.some(isWrong) || !(await ofModules)) checked.untilMs = nowMs + cacheMs.faulty
       for (const one of isNew ? found.slice(0, namesShownMax) : []) {
         logger[isWrong(one) ? 'warn' : 'info']('unknown name in the config', { detail: one.text })
       }

@@ -18,7 +18,7 @@ import { isOverflowPartition, yearMinutes } from '../slurm-job.ts'
 import type { Fields } from './slurm-conf.ts'
 import { livePartitions, outputOf } from './slurm-programs.ts'
 import { stopOrphans } from './supervise.ts'
-import { removeUnit } from './unit.ts'
+import { removeUnit, unfinished } from './unit.ts'
 
 interface Removal {
   /** Waits for the service's lock, and returns the function that releases it. */
@@ -47,7 +47,13 @@ export async function removeOverflow(removal: Removal): Promise<string | undefin
     await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, `State=${closed}`)
   }
   await emptyPartitions(removal, settings, others, open)
-  await removeUnit(settings)
+  await removeUnit(settings).catch((error: unknown) => {
+    throw unfinished(
+      error,
+      `Partition ${partition} accepts no jobs. Fix the error, or stop the service and delete its unit file.`,
+      'Then repeat this command, and keep the lines in slurm.conf until it succeeds.',
+    )
+  })
   // Without systemd, the service exits when its settings disappear.
   renameSync(overflowPaths.settings, parked)
   mkdirSync(overflowPaths.run, { recursive: true })

@@ -18,7 +18,7 @@ import { requireTrusted, requireTrustedTree, untrustedPart, updateFile } from '.
 import { forgetVerdict, readVerdict, type Verdict } from './self-test/verdict.ts'
 import { fieldsOf, readSlurmConf, settingOf, type SlurmConf } from './slurm-conf.ts'
 import { liveNodes, outputOf, programPath, slurmRelease, type LiveNode } from './slurm-programs.ts'
-import { installUnit } from './unit.ts'
+import { installUnit, unfinished } from './unit.ts'
 
 /** A missing value keeps that of the previous setup. */
 export interface SetupRequest {
@@ -116,7 +116,14 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   const changes = [
     installHook(settings, release),
     updateFile(overflowPaths.settings, `${JSON.stringify(settings, undefined, 2)}\n`),
-    await installUnit(settings),
+    await installUnit(settings).catch((error: unknown) => {
+      throw unfinished(
+        error,
+        "Slurm is unchanged. Fix the error and repeat this command, or run 'gridnode overflow remove'.",
+        'Once the service runs, slurm.conf needs these lines:',
+        ...lines,
+      )
+    }),
   ]
   if (selfTest.state === 'failed') forgetVerdict()
   return {

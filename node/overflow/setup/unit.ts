@@ -1,7 +1,8 @@
 // Installs and removes the systemd unit of `gridnode overflow serve`.
 
 import { existsSync, rmSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
+import { codeOf, Failure, messageOf } from '../../system/failure.ts'
 import { overflowPaths, type OverflowSettings } from '../settings.ts'
 import { updateFile } from './root-files.ts'
 import { outputOf } from './slurm-programs.ts'
@@ -32,6 +33,13 @@ export async function removeUnit(settings: OverflowSettings): Promise<void> {
   if (hasSystemd()) await outputOf(settings, 'systemctl', 'disable', '--now', unitName)
   rmSync(unitPath)
   if (hasSystemd()) await outputOf(settings, 'systemctl', 'daemon-reload')
+}
+
+/** Adds what a failed setup or removal has left on this machine. */
+export function unfinished(error: unknown, ...advice: readonly string[]): Failure {
+  const left = [dirname(overflowPaths.settings), overflowPaths.state, unitPath].filter(existsSync)
+  const lines = [messageOf(error), `Still installed: ${left.join(', ')}`, ...advice]
+  return new Failure(codeOf(error), lines.join('\n'))
 }
 
 function unitText({ launcher }: OverflowSettings): string {

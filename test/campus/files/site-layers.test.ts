@@ -18,7 +18,9 @@ t(
     )
     await home
       .user('gridnode')
-      .run(`sed -i 's/^#export_/export_/' ${config} && gridnode admin reload`)
+      .run(
+        `sed -i 's/^#export_/export_/; s/^#licensed_/licensed_/' ${config} && gridnode admin reload`,
+      )
     const inode = 'stat -c %i /apps/seqtool/2.1/bin/seqtool'
     const run = async (name: 'ada' | 'bob', site: string): Promise<string> => {
       const user = home.user(name)

@@ -226,10 +226,10 @@ t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', 
   assert.match(out, /^\/apps\/late\/1$/m)
 })
 
-t('[SOFT-1] an upgraded site sends no modules until it sets data.licensed_modules', async () => {
+t('[SOFT-1] a site sends no modules until it sets data.licensed_modules', async () => {
   const [ada, admin] = ['ada', 'gridnode'].map((name) => campus.site('slurm').user(name))
   const sendsAfter = async (edit: string): Promise<boolean> => {
-    await admin!.run(`sed -i '${edit}' /srv/gridnode/*.toml; gridnode admin reload`)
+    await admin!.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml; gridnode admin reload`)
     return (await ada!.run('gridnode quote job.sh 2>&1', { cwd: 'probe' })).includes('/apps/gmx')
   }
   assert.equal(await sendsAfter('/^licensed_modules/d'), false)

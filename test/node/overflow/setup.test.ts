@@ -11,6 +11,7 @@ import {
   requestDifferences,
 } from '../../../node/overflow/setup/self-test/probe.ts'
 import { privateConf, readSlurmConf } from '../../../node/overflow/setup/slurm-conf.ts'
+import { read } from '../../docs/pages.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('overflow: setup')
@@ -50,6 +51,15 @@ t('the private file has the included settings and the checksum, but runs no prog
   ])
   assert.equal(own.checksum, conf.checksum)
   assert.throws(() => readSlurmConf(write('loop.conf', 'Include loop.conf\n')), /includes itself/)
+})
+
+t('the manual shows the generated lines', () => {
+  const small = { coresTotal: 64, coresPerTaskMax: 32, gpusTotal: 0, attributes: {} }
+  const page = read('docs/admin/overflow.md').replaceAll(/\\\n +/g, '')
+  assert.equal(
+    [...page.match(/(?<=^ {4})\w+Name=.*/gm)!],
+    confLines(clusterOf(), planLayout(clusterOf(), [small], {}), settings),
+  )
 })
 
 t('the nodes follow the offers, and stay the same while a site is down', () => {

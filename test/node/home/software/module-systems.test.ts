@@ -3,7 +3,8 @@
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { localMachine, parseConfig } from '../../../../node/config/config.ts'
-import { configText } from '../../../../node/config/text.ts'
+import { configText, initDefaults } from '../../../../node/config/text.ts'
+import { checkLicensedModules } from '../../../../node/monitoring/names/licensed-modules.ts'
 import { proposedKeys, proposeExport } from '../../../../node/packing/propose-export.ts'
 import { withheldDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { modulePackages } from '../../../campus/software.ts'
@@ -28,6 +29,34 @@ function profileOf(ctx: Context, isLmod: boolean, modulePath: string): string {
   )
   return profile
 }
+
+t('[EXPORT-10] a misspelled entry and an omitted licensed module are reported', async (ctx) => {
+  const apps = createTree(ctx, {
+    ...programs('v6/bin'),
+    'mf/VASP/6': tcl('prepend-path PATH @/v6/bin'),
+    'mf/solver/1': tcl(),
+  })
+  const check = async (licensed: string, noExport = '[]'): Promise<string[]> => {
+    const set = {
+      'data.export_software': `["${apps}"]`,
+      'data.licensed_modules': licensed,
+      'data.no_export': noExport,
+    }
+    const text = configText({ site: 'a', listen: [], scheduler: 'embedded', set }, localMachine())
+    const config = parseConfig(text, '', localMachine())
+    const found = await checkLicensedModules(config, profileOf(ctx, true, `${apps}/mf`))
+    return found.map(({ verdict, name }) => `${verdict} ${name}`)
+  }
+  assert.equal(await check('["VSAP", "slover", "ansys*"]'), [
+    'pending vasp',
+    'misspelled VSAP',
+    'missing slover',
+    'pending ansys*',
+  ])
+  assert.equal(await check('["VASP", "Solver"]'), [])
+  assert.equal(await check('[]', `["${apps}/v6"]`), [])
+  assert.notMatch(initDefaults().text, /licensed_modules/)
+})
 
 for (const system of ['Lmod', 'Environment Modules']) {
   const isLmod = system === 'Lmod'
