@@ -28,7 +28,8 @@ export const guests: Command = {
     'with their time. ' +
     "'cancel' terminates a job at this site: its " +
     "home places the tasks elsewhere, the owner sees the reason in 'status' and 'why', and " +
-    'this site starts no tasks of the job for one day. ID is the job id or the local scheduler ' +
+    'this site starts no tasks of the job for one day, although it may still bid for it. The ' +
+    'job pays for the time that it has run. ID is the job id or the local scheduler ' +
     "id. 'block' cancels and refuses all jobs of a site or user until 'unblock'; a blocked " +
     "site's allocations are also refused. 'blocked' lists the current blocks. " +
     'The list also shows stray jobs: scheduler jobs of pool accounts that the daemon did not ' +

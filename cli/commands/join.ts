@@ -57,6 +57,7 @@ async function runInvite(context: Context): Promise<number> {
   await terminal.err.write(
     `valid for one site for ${formatDuration(validSeconds)}, until ` +
       `${instant(response.expiresEpochMs)}. On the new site, run: gridnode join TOKEN\n` +
+      "If that site does not exist yet, pass the token in a file to 'gridnode init --join'.\n" +
       (response.url === undefined
         ? ''
         : `If it cannot connect to this site's port, run: ` +

@@ -176,7 +176,7 @@ function offerText(context: Context, row: OfferRow): string {
     ['scheduler', row.scheduler],
     ['offer', `number ${row.sequence}, expires in ${formatDuration(row.expiresInSeconds)}`],
     ...Object.entries(row.attributes).map(
-      ([name, value]) => [attributeName(name), String(value)] as const,
+      ([name, value]) => [attributeName(name), `${value}${meaningOf(name, value, row)}`] as const,
     ),
   ]
   if (row.modules) facts.push(['modules', row.modules.join(' ')])
@@ -193,6 +193,15 @@ function offerText(context: Context, row: OfferRow): string {
       wrap(printable(text), terminal.out.columns() - width - 4).join(`\n${' '.repeat(width + 4)}`),
   )
   return `${style.bold(row.site)}${where}\n${lines.join('\n')}\n`
+}
+
+function meaningOf(name: string, value: string | number, { scheduler }: OfferRow): string {
+  const meaning = {
+    'additions=1': "jobs get what their home's prologs add",
+    'chooses_gpus=1': 'selects a GPU type for jobs that name none',
+    'sandbox=none': scheduler !== 'embedded' && 'scheduler.bubblewrap does not isolate tasks',
+  }[`${name}=${value}`]
+  return meaning ? ` (${meaning})` : ''
 }
 
 function gpuFacts({ gpusTotal, gpusFree = 0, attributes }: OfferRow): [string, string][] {

@@ -66,7 +66,8 @@ interface LimitedTranche {
 type TaskSelection = readonly number[] | 'all'
 
 const feedTimeoutMs = 120_000
-const waitingMessage = 'waiting for guest cores'
+/** Also takes the place of the scheduler's ID. */
+export const waitingMessage = 'waiting for guest cores'
 const nextPartMessage = 'waiting to be submitted in a smaller array'
 
 /**

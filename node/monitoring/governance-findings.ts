@@ -107,7 +107,9 @@ function checkMembers(tables: Tables, isDecided: boolean): Found | undefined {
     todo:
       newest.state === 'excluded'
         ? `${command} retire ${newest.site}`
-        : `${command} approve ${newest.site}, or retire it`,
+        : newest.state === 'new'
+          ? `no approval is required; to refuse it: ${command} retire ${newest.site}`
+          : `${command} approve ${newest.site}, or retire it`,
     count: members.length,
     sinceEpochMs: newest.sinceEpochMs,
   }

@@ -65,7 +65,8 @@ export async function proposeExport(profile?: string): Promise<ExportProposal> {
 export function proposalLines(proposal: ExportProposal): string[] {
   const keys = proposedKeys(proposal).map((pair) => pair.join(' = '))
   const heading =
-    "Jobs can take this site's modules to other sites. To allow it, add every module whose " +
+    "Jobs can take this site's modules to other sites. If the module system is in /usr, those " +
+    "sites need it too, unless you run 'gridnode admin publish-system'. To send modules, add each one whose " +
     'license forbids copies to this proposal, and set it in [data]:'
   return keys.length === 0 ? [] : [heading, ...keys]
 }

@@ -41,6 +41,7 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
     await site.quietly('root', 'cat /etc/sudoers.d/gridnode'),
     sudoersText('gridnode', pool),
   )
+  assert.match(printed, /scheduler\.bubblewrap\s+defaults\s+to\s+true|Neither bubblewrap/)
   await site.follow('Remove the root key')
   await site.follow('Start the service')
   await linked(site)
@@ -49,7 +50,15 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
   await site.follow('Give users access')
   await site.run('root', 'usermod -aG gridnode bob')
   await site.follow('Schedule backups')
+  // With this limit, half of the probe's jobs get their IDs late.
+  const limit = '/etc/gridnode/gridnode.d/limit.toml'
+  await site.quietly(
+    'root',
+    `echo guests.cores = 4 | install -D -m 644 /dev/stdin ${limit} && gridnode admin reload`,
+  )
   const checked = await site.follow('Check the site')
+  await site.quietly('root', `rm ${limit} && gridnode admin reload`)
+  assert.notMatch(checked.slice(checked.indexOf('PASSED')), /job waiting/)
   assert.match(checked, /^[^\n]*\bOK\b[^]*^gridjob\d$/m)
 }
 
@@ -156,7 +165,7 @@ async function prepareForUsers(site: Terminal): Promise<void> {
 export async function followTheRest(site: Terminal): Promise<void> {
   await prepareForUsers(site)
   assert.match(await site.follow('Monthly reports'), /month,user,project/i)
-  await site.follow('Maintenance')
+  assert.match(await site.follow('Maintenance'), /^remaining tasks: \d+ running/m)
   await site.run('gridnode', `sh -c "$(cut -d ' ' -f 7- /etc/cron.d/gridnode)"`)
   await site.run(
     'gridnode',
@@ -188,6 +197,8 @@ export async function followTheRest(site: Terminal): Promise<void> {
     '/proj/patients must not leave this site',
   )
   await site.run('root', 'install -d -m 755 /apps /apps/{vasp,matlab,ansys,stata}')
+  const refused = await site.attempt('gridnode', 'gridnode admin publish-system')
+  assert.match(refused.err, 'first set data.licensed_modules')
   await site.follow('Export your software')
   assert.match((await site.attempt('gridnode', 'gridnode health')).out, 'modules: omits stata,')
   await site.follow('What keeps jobs here')

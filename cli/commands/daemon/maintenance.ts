@@ -90,7 +90,7 @@ export const drain: Command = {
   about:
     'Drains the site, for example before maintenance. The site stops bidding and accepts no ' +
     'new tasks, except jobs that go straight to its scheduler. Tasks that it has already accepted run to ' +
-    'completion, and booked rentals still take place. ' +
+    'completion, including waiting siblings, and booked rentals still take place. ' +
     "The site remains drained across restarts, until 'gridnode admin undrain'. " +
     'With --until, the homes of running guest tasks wait for the site until then, even if its ' +
     'daemon is stopped.',
@@ -132,7 +132,22 @@ async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
     ...(until !== undefined && { until_ms: endOf(until, now) }),
   }
   const response = await context.client().call('POST /v1/drain', { body })
-  return printResult(context, response, () => `${inLocalTime(response.detail, now)}\n`)
+  const code = await printResult(context, response, () => `${inLocalTime(response.detail, now)}\n`)
+  if (drained === 1 && !context.json) await printRemaining(context)
+  return code
+}
+
+async function printRemaining(context: Context): Promise<void> {
+  const { jobs, running, waiting } = await context
+    .client()
+    .call('GET /v1/view/guests', { query: {} })
+  const siblings = jobs.reduce((sum, { copies = 0 }) => sum + copies, 0)
+  await context.terminal.out.write(
+    `remaining tasks: ${running} running, ${waiting} waiting` +
+      (siblings > 0 ? ` (${plural(siblings, 'sibling')})` : '') +
+      (waiting > 0 ? ', which can still start' : '') +
+      (jobs.length > 0 ? "\n'gridnode admin guests' lists those of other sites\n" : '\n'),
+  )
 }
 
 function endOf(text: string, nowEpochMs: number): number {

@@ -17,6 +17,11 @@ export const systemLayerEndpoints = [
     { ...access, log: () => ['publish-system'] },
     probeParams,
     async (site, { timeout_seconds: timeoutSeconds, account }) => {
+      if (site.exportRules().keepsModules)
+        return refused(
+          'conflict',
+          'first set data.licensed_modules to the software that must not leave, or to []',
+        )
       try {
         const service = packingJob(site.directory, await rulesOf(site))
         return ok(await site.probe.start({ timeoutSeconds, account, addresses: [], service }))

@@ -11,7 +11,7 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { integer, jobId, list, openRecord, shaped, text } from '../../../protocol/base/shape.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
-import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
+import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../protocol/machine/model/turn.ts'
 import {
@@ -67,8 +67,10 @@ const storedShape = openRecord({
 
 const complete = { depth: null, maxArrayLength: null, maxStringLength: null }
 const sampleMs = minuteMs
-/** Nothing is known about a longer gap between two samples or reports. */
+/** Nothing is known about a longer gap between two samples. */
 const gapMsMax = 5 * minuteMs
+/** The overflow service reports every 10 s while it runs. */
+const reportMsMax = minuteMs
 /** A sample takes at most a fifth of the daemon's time, in slices of this length. */
 const sliceMs = 5
 const freshJobsMax = 200
@@ -104,8 +106,8 @@ export function openStayRecords(parts: Parts): StayRecords {
     if (current !== revision) await reconsider(parts, causes)
     revision = current
     const untilEpochMs = clock.now()
-    const forwarded = untilEpochMs - overflow.epochMs < gapMsMax ? overflow.jobs : []
-    waiting = await waitingJobs(parts, causes, forwarded, stopping.signal)
+    const forwarded = untilEpochMs - overflow.epochMs < reportMsMax ? overflow.jobs : []
+    waiting = [...(await waitingJobs(parts, causes, stopping.signal)), ...forwarded]
     const fromEpochMs = Math.max(sampledEpochMs, untilEpochMs - gapMsMax)
     totals = withInterval(totals, waiting, { fromEpochMs, untilEpochMs })
     sampledEpochMs = untilEpochMs
@@ -129,7 +131,11 @@ export function openStayRecords(parts: Parts): StayRecords {
     causes,
     setOverflow({ jobs }) {
       const isFirst = clock.now() - overflow.epochMs >= gapMsMax
-      overflow = { jobs, epochMs: clock.now() }
+      // The service also sees the jobs of the batch commands, and its report can outlast them.
+      const nativeIds = new Set<number>()
+      for (const { native, proxy } of (loop.tables.get('jobs')?.values() ?? []) as Iterable<Job>)
+        if (native && !proxy) nativeIds.add(native.id)
+      overflow = { jobs: jobs.filter(({ id }) => !nativeIds.has(id)), epochMs: clock.now() }
       return { revision, isFirst }
     },
     async read(days) {
@@ -179,7 +185,6 @@ async function reconsider({ loop, watchers }: Parts, causes: StayRecords['causes
 async function waitingJobs(
   { loop: { tables }, self }: Parts,
   causes: StayRecords['causes'],
-  forwarded: OverflowStays['jobs'],
   signal: AbortSignal,
 ): Promise<Waiting[]> {
   const queued = new Map<string, number>()
@@ -187,7 +192,7 @@ async function waitingJobs(
   for (const { job, state, host } of (tables.get('homeTasks')?.values() ??
     []) as Iterable<HomeTask>)
     if (state === 'queued' && host === site) queued.set(job, (queued.get(job) ?? 0) + 1)
-  const [waiting, nativeIds] = [[] as Waiting[], new Set<number>()]
+  const waiting: Waiting[] = []
   let resumedMs = clock.monotonicMs()
   for (const id of Array.from(tables.get('jobs')?.keys() ?? [])) {
     if (clock.monotonicMs() - resumedMs > sliceMs) {
@@ -197,7 +202,6 @@ async function waitingJobs(
     }
     const job = resident(tables, 'jobs', id)
     if (job?.state.kind !== 'open') continue
-    if (job.native && !job.proxy) nativeIds.add(job.native.id)
     const turn = beginTurn(self(), viewOf(tables), clock.now())
     const one = waitingOf(turn, job, {
       reported: causes.get(job.id),
@@ -205,6 +209,5 @@ async function waitingJobs(
     })
     if (one) waiting.push(one)
   }
-  // The service also sees the jobs of the batch commands.
-  return [...waiting, ...forwarded.filter(({ id }) => !nativeIds.has(id))]
+  return waiting
 }

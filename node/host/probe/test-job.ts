@@ -16,6 +16,7 @@ import { emptyManifest } from '../../staging/stored-tree.ts'
 import type { Workspace } from '../../staging/workspace.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
+import { waitingMessage } from '../guest-cores.ts'
 import { hostLogin } from '../host-logins.ts'
 import type { HostParts } from '../host-work.ts'
 import { localAccount } from '../local-account.ts'
@@ -188,6 +189,10 @@ export function openTestJob(parts: Parts, plan: TestJobPlan): TestJob {
     async advance(signal) {
       if (job.state === 'passed' || job.state === 'failed') return
       try {
+        if (job.localId === waitingMessage) {
+          const localId = await driver.find(tag, signal)
+          if (localId !== undefined) job = { ...job, localId }
+        }
         if (end) await read(end, signal)
         else if (job.localId === undefined && clock.monotonicMs() >= retryAtMs) await submit(signal)
       } catch (error) {

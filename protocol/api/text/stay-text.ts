@@ -80,7 +80,7 @@ export const stayTexts: Readonly<Record<StayCode, readonly [reason: string, fix:
     'this site lacks credit',
     'settle the balance, or ask another site to raise credit.limits',
   ],
-  allowance: ['the allowance or allocation is too small', 'raise that of the user or the project'],
+  allowance: ['the allocation is too small', 'raise that of the user or the project'],
   budget: ["the job's budget is too small", owner],
   cpu: ['no other site has the CPU', `another site must offer it; otherwise ${owner}`],
   gpu: [

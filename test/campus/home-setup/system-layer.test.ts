@@ -27,6 +27,7 @@ t.before(async (ctx) => {
     system: `${softwarePrefix}/${id}/root`,
     slurmPrefix: '/usr',
     modules: 'none' as const,
+    set: { 'data.licensed_modules': '[]' },
   })
   const apptainer = apptainerPrefix(ctx)
   // The centers have Open MPI without its headers.
@@ -37,7 +38,11 @@ t.before(async (ctx) => {
     sites: {
       north: {
         ...center('north'),
-        set: { 'scheduler.bubblewrap': 'false', 'scheduler.apptainer': '"userns"' },
+        set: {
+          ...center('north').set,
+          'scheduler.bubblewrap': 'false',
+          'scheduler.apptainer': '"userns"',
+        },
         prepare: async (site) =>
           void (await site.user('root').run(`ln -s ${apptainer}/bin/apptainer /usr/local/bin`)),
       },

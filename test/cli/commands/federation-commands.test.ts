@@ -41,6 +41,23 @@ offers('omits redundant columns before it truncates the name of a site', async (
   assert.match((await run(ctx, ['sites', '--dir', directory])).out, /SPEED +CORE-HOUR +NOW/)
 })
 
+offers('explains the attributes that are easily misread', async (ctx) => {
+  const attributes = { sandbox: 'none', additions: '1' }
+  const json = offerRows.map((row) => ({ ...row, scheduler: 'slurm', attributes }))
+  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json } })
+  const ran = await run(ctx, ['sites', '--dir', directory, 'a.example'], wide)
+  assert.match(ran.out, /sandbox +none \(scheduler.bubblewrap .*\n +additions +1 \(.*prologs/)
+})
+
+offers('a drain counts the siblings that can still start', async (ctx) => {
+  const { directory } = await fixtureNode(ctx, {
+    'POST /v1/drain': { json: { detail: 'drained' } },
+    'GET /v1/view/guests': { json: { jobs: [{}, { copies: 1 }], running: 2, waiting: 1 } },
+  })
+  const ran = await run(ctx, ['admin', 'drain', '--dir', directory])
+  assert.match(ran.out, 'drained\nremaining tasks: 2 running, 1 waiting (1 sibling), which can')
+})
+
 offers('marks a drained site', async (ctx) => {
   const drained = offerRows.map((row) => ({ ...row, coresPerTaskMax: 0 }))
   const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: drained } })
@@ -301,7 +318,8 @@ invite('prints only the token on stdout', async (ctx) => {
     out: 'gridnode-join-v1.abc\n',
     err:
       'valid for one site for 2h, until 2026-03-01 14:00:00Z. ' +
-      'On the new site, run: gridnode join TOKEN\n',
+      'On the new site, run: gridnode join TOKEN\n' +
+      "If that site does not exist yet, pass the token in a file to 'gridnode init --join'.\n",
   })
   assert.equal(JSON.parse(asked[0]!.text), { valid_seconds: 7_200 })
 })

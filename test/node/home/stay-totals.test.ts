@@ -1,11 +1,13 @@
 // Tests the sums of waiting core time, and their limits.
 
+import { openStayRecords } from '../../../node/home/stays/stay-records.ts'
 import {
   staysResponse,
   totalLimits,
   withInterval,
   type Waiting,
 } from '../../../node/home/stays/stay-totals.ts'
+import { clock } from '../../../node/system/clock.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
 import { knownCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { assert, suite } from '../../harness.ts'
@@ -52,4 +54,25 @@ t('[STAY-4] one user cannot displace the others, and no time is lost at a limit'
 
 t('[STAY-2] a code of a later version, or a subject that is not a word, is not shown', () => {
   assert.equal(knownCause({ code: 'later', subject: 'a\nb' }), { code: 'other' })
+})
+
+t('[STAY-3] a report of overflow expires, and does not revive an ended native job', async (ctx) => {
+  const { now } = clock
+  ctx.after(() => void (clock.now = now))
+  clock.now = () => dayMs
+  const jobs = new Map([['j', { native: { id: 1 }, state: { kind: 'open' } }]])
+  const records = openStayRecords({
+    directory: ctx.tmp(),
+    loop: { tables: new Map([['jobs', jobs]]) },
+    logger: console,
+    self: () => ({ site: 'a.example' }),
+    settings: () => 0,
+  } as never)
+  ctx.after(() => records.stop())
+  records.setOverflow({ jobs: [1, 2].map((id) => ({ id, ...job('ada', 'sve') })) })
+  jobs.clear()
+  const waiting = async () => (await records.read(1)).rows[0]?.tasks ?? 0
+  assert.equal(await waiting(), 1)
+  clock.now = () => dayMs + 60_000
+  assert.equal(await waiting(), 0)
 })
