@@ -93,7 +93,8 @@ async function runLoaded(
     : undefined
   const parsed = forHelp?.flag('help') ? forHelp : parse()
   if (parsed.flag('help')) {
-    const isFull = parsed.flag('all')
+    const isNamed = (usage: string): boolean => usage.split(' ')[0] === parsed.words[0]
+    const isFull = parsed.flag('all') || (command.advanced?.usage ?? []).some(isNamed)
     await terminal.out.write(helpText(commandTable, resolved, command, { isFull }))
     return exitCodes.done
   }

@@ -75,7 +75,7 @@ function linesText(lines: readonly InvoiceLine[], context: Context): string {
         align: 'right',
         cell: (line) => credits(line.amount) + (line.grant === '' ? '' : '*'),
       },
-      { title: 'USAGE', align: 'right', cell: (line) => String(line.usage.index) },
+      { title: 'CLAIM ENTRY', align: 'right', cell: (line) => String(line.usage.index) },
       { title: 'STATEMENT', shrinkTo: 6, cell: (line) => line.usage.sid.slice(0, 12) },
     ]) +
     (lines.some(({ grant }) => grant !== '')

@@ -22,7 +22,7 @@ import { parseStatement, type ParsedStatement } from '../../protocol/rules/ledge
 import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
-import { printable } from '../base/output.ts'
+import { instant, printable } from '../base/output.ts'
 import { bar, liveLine } from '../base/progress.ts'
 import { openInterrupt } from '../base/terminal.ts'
 import { findLogs } from '../verify/log-files.ts'
@@ -35,6 +35,8 @@ export interface LedgerSource {
   /** Display name: a directory, or the daemon. */
   readonly name: string
   readonly entries: number
+  /** The time until which an export is known to be current. Absent for a live ledger. */
+  readonly exportEndEpochMs?: number
   statements(signal: AbortSignal): AsyncIterable<LoggedStatement>
 }
 
@@ -52,6 +54,20 @@ export async function openLedgers(
   return directories.length > 0
     ? { ledgers: await exportedLedgers(context, directories), origin: 'exports' }
     : { ledgers: [await liveLedger(context)], origin: 'node' }
+}
+
+/** Warns of each export that ends before the time that a result claims to cover. */
+export async function warnOfExportEnds(
+  { terminal }: Context,
+  ledgers: readonly LedgerSource[],
+  untilEpochMs = Infinity,
+): Promise<void> {
+  for (const { site, exportEndEpochMs: end } of ledgers) {
+    if (end === undefined || end >= untilEpochMs) continue
+    await terminal.err.write(
+      `warning: the export of ${site} ends at ${instant(end)}; any later charges and payments are missing\n`,
+    )
+  }
 }
 
 const memberMsMax = 3_600_000
@@ -163,13 +179,13 @@ async function exportedLedgers(
       }),
     )
     if (report.verdict !== 'holds') throw unverified(report, directories)
-    const longest = new Map<SiteName, LogReport>()
-    for (const log of report.logs) {
-      if (log.entries > (longest.get(log.site)?.entries ?? 0)) longest.set(log.site, log)
-    }
-    return [...longest.values()]
+    return report.logs
+      .filter(({ role }) => role === 'newest')
       .toSorted((a, b) => (a.site < b.site ? -1 : 1))
-      .map((log) => exportedLedger(log, inputs.find(({ name }) => name === log.path) as LogFiles))
+      .map((log) => ({
+        ...exportedLedger(log, inputs.find(({ name }) => name === log.path) as LogFiles),
+        exportEndEpochMs: log.endEpochMs,
+      }))
   } finally {
     line.clear()
   }

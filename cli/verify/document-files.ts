@@ -3,6 +3,7 @@
 // Invariant: the number of documents is bounded.
 
 import { createReadStream } from 'node:fs'
+import { getSystemErrorMap } from 'node:util'
 import {
   documentLines,
   type DocumentLine,
@@ -10,23 +11,25 @@ import {
 import type { DocumentFiles } from '../../protocol/accounting/verify/verify.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { openDocuments } from '../../protocol/rules/audit/documents.ts'
+import { usageFailure } from '../base/failure.ts'
 
 const documentsMax = 100_000
 
-/** Throws if a file cannot be read or the number of documents exceeds the limit. */
+/** Throws if a file is empty or unreadable, or the number of documents exceeds the limit. */
 export async function readDocumentFiles(
   paths: readonly string[],
   signal?: AbortSignal,
 ): Promise<DocumentFiles> {
   const lines: (Omit<DocumentLine, 'text'> & { readonly path: string })[] = []
   for (const path of paths) {
-    const file = createReadStream(path, signal && { signal })
-    for await (const { number, read } of documentLines(file)) {
+    const before = lines.length
+    for await (const { number, read } of documentLines(bytesOf(path, signal))) {
       if (lines.length >= documentsMax) {
         throw new Error(`more than ${documentsMax} documents; verify them in several runs`)
       }
       lines.push({ path, number, read })
     }
+    if (lines.length === before) throw usageFailure(`--documents: ${path} contains no documents`)
   }
   const readable = lines.flatMap(({ read }) => ('hash' in read ? [read] : []))
   return {
@@ -40,12 +43,22 @@ export async function readDocumentFiles(
             ? `invalid document: ${read.detail}`
             : opened.has(read.hash)
               ? undefined
-              : `no entry in these ledgers commits to this ${read.kind} document`
+              : `no entry in these ledgers commits to this ${read.kind} document; it was changed, or the exports are older than it, pruned or of other sites`
         if (detail === undefined) return []
         const text = `line ${number}: ${detail}`
         return [
           { path, site: '' as SiteName, index: undefined, rule: 'I13' as const, detail: text },
         ]
       }),
+  }
+}
+
+async function* bytesOf(path: string, signal?: AbortSignal): AsyncIterable<Uint8Array> {
+  try {
+    yield* createReadStream(path, signal && { signal })
+  } catch (error) {
+    const { errno = 0, message } = error as NodeJS.ErrnoException
+    const reason = getSystemErrorMap().get(errno)?.[1] ?? message
+    throw usageFailure(`--documents: cannot read ${path}: ${reason}`)
   }
 }

@@ -1,7 +1,15 @@
 // Finds exported ledgers and reads their files.
 
-import { closeSync, constants, createReadStream, fstatSync, openSync, readSync } from 'node:fs'
-import { readdir, stat } from 'node:fs/promises'
+import {
+  closeSync,
+  constants,
+  createReadStream,
+  existsSync,
+  fstatSync,
+  openSync,
+  readSync,
+} from 'node:fs'
+import { readdir, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
@@ -42,25 +50,46 @@ function readStart(path: string, bytesMax: number): Uint8Array {
   }
 }
 
+const depthMax = 4
+const archivePattern = /\.(tar(\.\w+)?|tgz|zip)$/
+
 /**
- * Finds the exported ledgers under the given paths: the path itself if it has a checkpoint,
- * otherwise its subdirectories that have one. A path without any ledger is returned as is.
+ * Finds each export in or below the given paths once, including those that have lost their
+ * checkpoint. A path without any export is returned as is. `onSkipped` receives the directories and
+ * archives beside an export in which none was found.
  */
-export async function findLogs(paths: readonly string[]): Promise<LogFiles[]> {
-  const found: LogFiles[] = []
-  for (const path of paths) {
-    const names = await readdir(path, { withFileTypes: true }).catch(() => [])
-    const inside: LogFiles[] = []
-    if (!names.some(({ name }) => name === 'checkpoint')) {
-      for (const each of names.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-        const files = directoryFiles(join(path, each.name))
-        if (each.isDirectory() && (await files.read('checkpoint', 0))) inside.push(files)
-      }
+export async function findLogs(
+  paths: readonly string[],
+  onSkipped?: (path: string) => void,
+): Promise<LogFiles[]> {
+  const found = new Map<string, LogFiles>()
+  const search = async (path: string, depth: number): Promise<boolean> => {
+    // Other programs also write files named `checkpoint`.
+    const marks = ['tile/entries', 'decided', ...(depth <= 1 ? ['checkpoint'] : [])]
+    const isExport = marks.some((mark) => existsSync(join(path, mark)))
+    if (isExport) {
+      const real = await realpath(path)
+      if (found.has(real)) return true
+      found.set(real, directoryFiles(path))
     }
-    if (inside.length > 0) found.push(...inside)
-    else found.push({ ...directoryFiles(path), ...(await absenceOf(path)) })
+    if (depth === depthMax) return isExport
+    const entries = await readdir(path, { withFileTypes: true }).catch((error: unknown) =>
+      depth === 1 ? (ignoreMissing(error) ?? []) : [],
+    )
+    const names = entries
+      .filter((one) => (one.isFile() ? archivePattern.test(one.name) : one.name !== 'tile'))
+      .map(({ name }) => join(path, name))
+    const skipped: string[] = []
+    for (const name of names.toSorted()) if (!(await search(name, depth + 1))) skipped.push(name)
+    const hasExports = skipped.length < names.length
+    if (hasExports && !isExport) for (const name of skipped) onSkipped?.(name)
+    return isExport || hasExports
   }
-  return found
+  for (const path of paths) {
+    if (!(await search(path, 0)))
+      found.set(path, { ...directoryFiles(path), ...(await absenceOf(path)) })
+  }
+  return [...found.values()]
 }
 
 async function absenceOf(path: string): Promise<{ readonly absence?: string }> {

@@ -2,7 +2,8 @@
 // and the verdict.
 
 import { decisionText } from '../../protocol/accounting/verify/governance.ts'
-import { findingText, firstCauses } from '../../protocol/accounting/verify/report.ts'
+import { countsText, type JobReport } from '../../protocol/accounting/verify/job-documents.ts'
+import { findingText, firstCauses, gapText } from '../../protocol/accounting/verify/report.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { formatCredits, formatDuration, plural } from '../../protocol/base/units.ts'
 import type { PairReport } from '../../protocol/rules/audit/pairs.ts'
@@ -18,13 +19,46 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
   const width = Math.min(context.terminal.out.columns(), 100)
   const parts: string[] = []
   if (report.logs.length > 0) parts.push(logsText(context, report))
-  if (report.pairs.length > 0) parts.push(pairsText(context, report))
+  // Ledgers that contradict each other yield amounts that no site ever had.
+  const hasAmounts = all || report.verdict !== 'broken'
+  if (hasAmounts && report.pairs.length > 0) parts.push(pairsText(context, report))
   const findings = findingLines(report, all)
   const lines = [
+    ...(report.federationId === '' ? [] : [`federation ID ${report.federationId}`]),
+    ...report.logs
+      .filter(({ role }) => role === 'prefix')
+      .map(
+        ({ site, entries, path }) =>
+          `confirmed: the newest export of ${site} begins with the ${entries} entries of ${path}`,
+      ),
     ...report.unusable.map(({ path, detail }) => `${path} is not a ledger: ${detail}`),
     ...findings,
-    ...holdLines(report, all),
+    ...(hasAmounts ? amountLines(report, all) : ['balances are omitted because of the errors']),
     ...report.decisions.slice(all ? 0 : -shownMax).map(decisionText),
+    ...(report.documents.given === 0
+      ? []
+      : [
+          `${plural(report.documents.given, 'document')} supplied, ` +
+            `${plural(report.documents.opened, 'commitment')} opened`,
+        ]),
+    ...report.jobs.map(jobText),
+    ...report.notes.map((note) => `note: ${note}`),
+  ]
+  if (lines.length > 0) {
+    parts.push(lines.map((text) => hanging(printable(text), width)).join(''))
+  }
+  parts.push(verdictText(context, report, findings.length))
+  return parts.join('\n')
+}
+
+function amountLines(report: VerifyReport, all: boolean): string[] {
+  return [
+    ...report.unconfirmedPayments.map(
+      ({ amount, debtor, creditor, to, reference }) =>
+        `payment not confirmed by ${to}, and not deducted: ${formatCredits(amount)} from ` +
+        `${debtor} to ${creditor} (${reference})`,
+    ),
+    ...holdLines(report, all),
     ...report.grants.map((grant) => {
       const free = grant.amount - grant.spent - grant.held
       const rest = report.asOfEpochMs > grant.untilEpochMs ? 'expired' : 'free'
@@ -34,19 +68,15 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
         `${formatCredits(grant.held)}, ${rest} ${formatCredits(free)}`
       )
     }),
-    ...(report.documents.given === 0
-      ? []
-      : [
-          `${plural(report.documents.given, 'document')} supplied, ` +
-            `${plural(report.documents.opened, 'commitment')} opened`,
-        ]),
-    ...report.notes.map((note) => `note: ${note}`),
   ]
-  if (lines.length > 0) {
-    parts.push(lines.map((text) => hanging(printable(text), width)).join(''))
-  }
-  parts.push(verdictText(context, report, findings.length))
-  return parts.join('\n')
+}
+
+function jobText({ job, holds, matched, missing, charged, credited }: JobReport): string {
+  if (holds === 0) return `job ${job}: it has no credit hold, or its contract was pruned`
+  return (
+    `job ${job}: matched ${countsText(matched) || 'none'}; missing ${countsText(missing) || 'none'}; ` +
+    `charged ${formatCredits(charged)}${credited > 0n ? `, credited ${formatCredits(credited)}` : ''}`
+  )
 }
 
 function logsText(context: Context, report: VerifyReport): string {
@@ -102,9 +132,15 @@ function hanging(text: string, width: number): string {
 /** If the table is too wide, omits the year and seconds from times rather than truncating them. */
 function pairsText(context: Context, report: VerifyReport): string {
   const text = pairsTable(context, report, instant)
-  return !text.includes('…')
-    ? text
-    : pairsTable(context, report, (ms) => `${instant(ms).slice(5, 16)}Z`)
+  return (
+    (text.includes('…')
+      ? pairsTable(context, report, (ms) => `${instant(ms).slice(5, 16)}Z`)
+      : text) +
+    'agreed: accepted and not settled, less the debt in the other direction\n' +
+    (report.pairs.some(({ settled }) => settled > 0n)
+      ? 'settled: confirmed payments, credit notes and forgiven debt\n'
+      : '')
+  )
 }
 
 function pairsTable(
@@ -142,20 +178,24 @@ function pairsTable(
 function verdictText(context: Context, report: VerifyReport, shown: number): string {
   const { style } = context
   const errors = report.findings.length + report.findingsMore
-  const entries = report.logs.reduce((sum, log) => sum + log.entries, 0)
+  const logs = report.logs.filter(({ role }) => role === 'newest')
+  const gaps = report.incomplete.map((gap) => hanging(printable(`incomplete: ${gapText(gap)}`), 80))
+  const entries = logs.reduce((sum, log) => sum + log.entries, 0)
   const checked =
-    `${plural(report.logs.length, 'ledger')}, ` +
+    `${plural(logs.length, 'ledger')}, ` +
     `${plural(entries, 'entry', 'entries')}, federation ${report.federation}`
   switch (report.verdict) {
     case 'holds':
       return (
         // Scripts that were written for version 0.3.0 search for this line.
-        (context.terminal.out.tty ? '' : `all holds: ${checked}\n`) +
-        `${style.green('Verified')}: ${checked}\n` +
+        (context.terminal.out.tty ? '' : `all holds: ${checked} (no rule is violated)\n`) +
+        (gaps.length === 0
+          ? `${style.green('Verified')}: ${checked}\n`
+          : `${style.yellow('Verified')}: ${checked} (incomplete)\n${gaps.join('')}`) +
         `${
           report.completeUntilEpochMs === 0
             ? ''
-            : `complete up to ${instant(report.completeUntilEpochMs)} by the sites' own clocks\n`
+            : `${gaps.length === 0 ? 'complete' : 'these ledgers agree'} up to ${instant(report.completeUntilEpochMs)} by the sites' own clocks\n`
         }`
       )
     case 'broken':

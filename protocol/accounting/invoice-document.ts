@@ -26,8 +26,10 @@ export interface InvoiceHead {
   /** The last day of the period, such as `2026-03-31`. */
   readonly date: string
   readonly dueDate: string
-  /** The period has not ended, so the total can still change. */
+  /** The ledger does not reach the end of the period, so the total can still change. */
   readonly isProvisional: boolean
+  /** The end of the export that the invoice is based on, if it precedes the end of the period. */
+  readonly exportEndEpochMs?: number
   readonly payee: Party
   readonly payer: Party
   /** Microcredits; never negative. */
@@ -52,6 +54,7 @@ export function invoiceHead(
   invoice: Invoice,
   terms: InvoiceTerms,
   nowEpochMs: number,
+  exportEndEpochMs = Infinity,
 ): InvoiceHead | undefined {
   const {
     us,
@@ -89,7 +92,8 @@ export function invoiceHead(
     federation,
     date: dayText(untilEpochMs - 1),
     dueDate: dayText(dueDateOfCharge(untilEpochMs - 1, paymentTermSeconds)),
-    isProvisional: nowEpochMs < untilEpochMs,
+    isProvisional: Math.min(nowEpochMs, exportEndEpochMs) < untilEpochMs,
+    ...(exportEndEpochMs < untilEpochMs && { exportEndEpochMs }),
     payee: party(payee),
     payer: party(payer),
     total,
@@ -109,7 +113,8 @@ export function invoiceHead(
 
 /** Returns the labeled header lines that every format shows. */
 export function headFacts(head: InvoiceHead): (readonly [label: string, text: string])[] {
-  const { money, total } = head
+  const { money, total, exportEndEpochMs: end } = head
+  const reason = end === undefined ? 'the period is open' : `the export ends on ${dayText(end)}`
   const party = ({ site, address }: Party): string => [site, ...address].join('\n')
   const credits = `${decimalCredits(total)} cr`
   const { byPayee = 0n, byPayer = 0n } = head.credited ?? {}
@@ -119,7 +124,7 @@ export function headFacts(head: InvoiceHead): (readonly [label: string, text: st
       `${decimalCredits(byPayer)} cr by ${head.payer.site}, included in the total; offset it against unpaid invoices first`,
   ].filter((line) => line !== false)
   return [
-    ['Invoice', head.number + (head.isProvisional ? ' (provisional: the period is open)' : '')],
+    ['Invoice', head.number + (head.isProvisional ? ` (provisional: ${reason})` : '')],
     ['From', party(head.payee)],
     ['To', party(head.payer)],
     ['Date', head.date],

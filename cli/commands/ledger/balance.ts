@@ -19,6 +19,7 @@ import {
   requireMember,
   selectLedger,
   walkLedger,
+  warnOfExportEnds,
   type LedgerSources,
 } from '../../accounting/open-ledgers.ts'
 import { siteArgument } from '../../base/argument-values.ts'
@@ -71,6 +72,7 @@ async function runBalance(context: Context): Promise<number> {
   if (isNetting) {
     const debts = await debtsIn(context, sources)
     const netting = findNetting(debts)
+    await warnOfExportEnds(context, sources.ledgers)
     return printResult(context, netting, () => nettingText(context, netting, debts))
   }
   const ledger = selectLedger(sources, { as: args.value('as'), other })
@@ -96,9 +98,11 @@ async function runBalance(context: Context): Promise<number> {
       : balanceText(context, ledger.site, rows) + debtAgeText(context, rows),
     allocationText(context, allocations) + debtAgeText(context, allocations),
   ]
+  const { exportEndEpochMs } = ledger
+  if (!context.json) await warnOfExportEnds(context, [ledger])
   return printResult(
     context,
-    { site: ledger.site, balances: rows, total: totalOf(rows), allocations },
+    { site: ledger.site, exportEndEpochMs, balances: rows, total: totalOf(rows), allocations },
     () => parts.filter(Boolean).join('\n'),
   )
 }

@@ -18,6 +18,7 @@ import {
   requireMember,
   selectLedger,
   walkLedger,
+  warnOfExportEnds,
   type LedgerSource,
 } from '../../accounting/open-ledgers.ts'
 import { parsePeriod, type NamedPeriod } from '../../accounting/period.ts'
@@ -115,11 +116,17 @@ async function runInvoice(context: Context): Promise<number> {
   }
   const isInvoice = args.value('period') !== undefined && !withRuns
   const head = isInvoice
-    ? invoiceHead(written.value, await invoiceTerms(context, sources), terminal.nowEpochMs())
+    ? invoiceHead(
+        written.value,
+        await invoiceTerms(context, sources),
+        terminal.nowEpochMs(),
+        ledger.exportEndEpochMs,
+      )
     : undefined
   await terminal.out.write(
     documentOf(context, { format, book: ledger, period, head }, written.value),
   )
+  await warnOfExportEnds(context, [ledger], period.untilEpochMs)
   if (hasAllocationWork && !account) {
     await terminal.err.write(
       `work on site allocations of ${them} is invoiced separately: add ` + '--allocations\n',

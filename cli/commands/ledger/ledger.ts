@@ -11,6 +11,7 @@ import { numberOption } from '../../base/arguments.ts'
 import { printResult, wrap, type Command, type Context } from '../../base/command.ts'
 import { usageFailure } from '../../base/failure.ts'
 import { credits, cut, itemTable, printable } from '../../base/output.ts'
+import { exportEntries } from '../../verify/export-entries.ts'
 import { runReceipt } from './receipt.ts'
 import { recoverLedger, rootKeyOption, rotateKeys } from './repair.ts'
 import { digest, documents, prune, snapshot } from './retention.ts'
@@ -46,7 +47,7 @@ const advancedNotes = [
 export const ledger: Command = {
   usage: [
     '[options]',
-    'entries',
+    'entries [--ledger DIR]',
     'export DIR',
     'credit SITE CREDITS|default',
     'open',
@@ -74,9 +75,8 @@ export const ledger: Command = {
     },
     ledger: {
       kind: 'list',
-      isAdvanced: true,
       value: 'DIR',
-      help: 'receipt check: exported ledgers that contain the keys',
+      help: 'entries: read this export, without verifying it; receipt check: exported ledgers that contain the keys',
     },
     below: {
       kind: 'value',
@@ -138,7 +138,7 @@ export const ledger: Command = {
       'rule HOLD CREDITS',
       'close SITE [--forgive]',
       'digest DAY',
-      'documents JOB',
+      'documents JOB [--out FILE]',
       'snapshot',
       'prune',
       'recover',
@@ -221,6 +221,11 @@ async function entries(context: Context): Promise<number> {
   const { args } = context
   const limit = numberOption(args, 'limit', {}) ?? 20
   let from = numberOption(args, 'from', { min: 0 })
+  const paths = args.list('ledger').map((path) => resolve(context.terminal.cwd, path))
+  if (paths.length > 0) {
+    const found = await exportEntries(paths, { from, limit })
+    return printResult(context, found, () => entriesText(context, found))
+  }
   if (from === undefined) {
     const { entries: count } = await context.client().call('GET /v1/ledger')
     from = Math.max(0, count - limit)

@@ -18,6 +18,7 @@ import {
   requireMember,
   selectLedger,
   walkLedger,
+  warnOfExportEnds,
   type LedgerSources,
 } from '../../accounting/open-ledgers.ts'
 import { parseDay } from '../../accounting/period.ts'
@@ -74,6 +75,7 @@ async function runReputation(context: Context): Promise<number> {
   const shown = numberOption(args, 'limit', { min: 0, max: 9_999 }) ?? 20
   const sources = await openLedgers(context, directories)
   const scores = await scoreAll(context, sources, subject, asOfEpochMs)
+  await warnOfExportEnds(context, sources.ledgers, asOfEpochMs)
   return printResult(context, scores, () =>
     scores.map((score) => reputationText(context, score, shown)).join('\n'),
   )

@@ -22,7 +22,7 @@ export const verify: Command = {
   about:
     "Verifies ledgers written by 'gridnode billing ledger export'. It checks every signature, sequence " +
     'number, balance and hash in each ledger, and compares the ledgers with each other. DIR is ' +
-    'a ledger or a directory of ledgers.',
+    'a ledger or a directory with ledgers up to four levels below it.',
   options: {
     documents: {
       kind: 'list',
@@ -37,8 +37,11 @@ export const verify: Command = {
   examples: [
     ['gridnode audit verify a-ledger b-ledger', 'verify two ledgers against each other'],
     ['gridnode audit verify ledgers/', 'verify all ledgers in a directory'],
+    ['gridnode audit verify ledgers/ --documents job.jsonl', 'also check the documents of a job'],
   ],
-  notes: 'Exit codes: 0 verification passed, 1 verification failed, 2 an input is not a ledger.',
+  notes:
+    'Exit codes: 0 verification passed, even if the verdict says that evidence is incomplete, 1 ' +
+    'verification failed, 2 an input is not a ledger, or a file of documents is empty or unreadable.',
   run: runVerify,
 }
 
@@ -48,9 +51,13 @@ const findingsMaxWithAll = 100_000
 async function runVerify(context: Context): Promise<number> {
   const { args, terminal } = context
   if (args.words.length === 0) throw usageFailure('expected at least one ledger directory')
-  const find = () => findLogs(args.words.map((word) => resolve(terminal.cwd, word)))
+  const skipped: string[] = []
+  const paths = args.words.map((word) => resolve(terminal.cwd, word))
+  const find = () =>
+    findLogs(paths, (path) => skipped.push(`skipped ${path}: no unpacked export found`))
+  const adjust = (report: VerifyReport) => ({ ...report, notes: [...skipped, ...report.notes] })
   const documents = args.list('documents').map((path) => resolve(terminal.cwd, path))
-  return checkLogs(context, find, { all: args.flag('all'), documents })
+  return checkLogs(context, find, { adjust, all: args.flag('all'), documents })
 }
 
 /**

@@ -1,6 +1,7 @@
 // Local API endpoints for the ledger: its entries, the items that await operator action, and the
 // statements that an operator issues.
 
+import { entryRow } from '../../../protocol/accounting/entry-row.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { jobWordPattern } from '../../../protocol/base/decimal-id.ts'
 import { parseHash, parseSiteName, type Hash } from '../../../protocol/base/ids.ts'
@@ -41,7 +42,7 @@ import { messageOf } from '../../system/failure.ts'
 import { jobDocuments } from '../../views/jobs/job-documents.ts'
 import { federationView } from '../../views/site/federation-view.ts'
 import { openRows } from '../../views/site/open-items.ts'
-import { entryRow, evidenceRows, ledgerSummary } from '../../views/site/site-view.ts'
+import { evidenceRows, ledgerSummary } from '../../views/site/site-view.ts'
 import { entryProof } from '../ledger/entry-proof.ts'
 import { withCharge } from '../ledger/find-charge.ts'
 import { previewStatements } from '../ledger/ledger-draft.ts'

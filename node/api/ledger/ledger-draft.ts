@@ -4,6 +4,7 @@
 // Invariant: this module never produces text with the site's real signature, because two statements
 // with the same number would be evidence of equivocation.
 
+import { entryRow } from '../../../protocol/accounting/entry-row.ts'
 import type { DraftedResponse } from '../../../protocol/api/ledger.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -12,7 +13,6 @@ import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { step } from '../../../protocol/machine/step.ts'
 import type { ApiRefusal } from '../../http/refusal.ts'
 import { refusalOf } from '../../loop/refusals.ts'
-import { entryRow } from '../../views/site/site-view.ts'
 
 const dummyKey = new Uint8Array(32)
 

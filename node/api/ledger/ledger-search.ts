@@ -3,13 +3,13 @@
 //
 // Invariant: one query reads at most `entriesMax` entries in each direction.
 
+import { entryRow } from '../../../protocol/accounting/entry-row.ts'
 import type { EntriesPage, LedgerEntryRow } from '../../../protocol/api/ledger.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import type { StatementKind } from '../../../protocol/rules/ledger/statement.ts'
 import { get } from '../../loop/tables.ts'
 import type { Store } from '../../store/level.ts'
-import { entryRow } from '../../views/site/site-view.ts'
 import { notesIn } from './ledger-notes.ts'
 
 const entriesMax = 20_000

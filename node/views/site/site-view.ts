@@ -3,11 +3,10 @@
 
 import type { EvidenceRow } from '../../../protocol/api/evidence.ts'
 import type { OfferRow, PeerRow } from '../../../protocol/api/jobs.ts'
-import type { LedgerEntryRow, LedgerSummary } from '../../../protocol/api/ledger.ts'
+import type { LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { root } from '../../../protocol/base/merkle.ts'
-import { unshape } from '../../../protocol/base/shape.ts'
 import type { Tables, View } from '../../../protocol/base/tables.ts'
 import { formatCredits, formatDuration } from '../../../protocol/base/units.ts'
 import { hasOtherLoad } from '../../../protocol/machine/home/copies/eligibility.ts'
@@ -17,7 +16,6 @@ import { awaitsOurClose, isRecovering } from '../../../protocol/machine/links/re
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
 import { balanceOf, creditLimit, lastIssued } from '../../../protocol/rules/ledger/ledger.ts'
-import { parseStatement } from '../../../protocol/rules/ledger/statement.ts'
 import { account, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
@@ -261,20 +259,6 @@ export function ledgerSummary(tables: Tables, own: SiteName): LedgerSummary {
     rootHash: head ? toHex(root(head.frontier)) : '',
     pairs,
   }
-}
-
-export function entryRow(index: number, note: string): LedgerEntryRow {
-  const parsed = parseStatement(note)
-  if (!parsed.ok) {
-    return { index, sid: '', kind: 'unreadable', from: '', to: '', number: 0, body: {} }
-  }
-  const { statement, sid } = parsed.value
-  const { kind, ...body } = statement
-  const placed =
-    statement.kind === 'federation'
-      ? { from: statement.founder as string, to: '*', number: 0 }
-      : { from: statement.from as string, to: statement.to as string, number: statement.n }
-  return { index, sid, kind, ...placed, body: unshape(body) as Record<string, unknown> }
 }
 
 /**

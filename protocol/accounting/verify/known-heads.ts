@@ -29,6 +29,8 @@ interface HeadsReport {
   readonly notes: readonly string[]
   /** The number of heads that were compared. */
   readonly compared: number
+  /** The given heads that are part of their site's newest export. */
+  readonly confirmed: ReadonlySet<LogHead>
 }
 
 /** `logs` contains the newest export of each site; `heads` contains the heads of all exports. */
@@ -50,6 +52,7 @@ export async function checkKnownHeads(
   }
   const findings: Finding[] = []
   const notes = new Set<string>()
+  const matching = new Set<KnownHead>()
   let compared = 0
   for (const { files, summary } of logs) {
     const tree = openTreeFiles(files, summary.size)
@@ -64,10 +67,12 @@ export async function checkKnownHeads(
       const root = await tree.rootAt(head.size)
       if (!root) continue
       compared += 1
-      if (!sameBytes(root, head.root)) findings.push(fork(head, summary))
+      if (sameBytes(root, head.root)) matching.add(head)
+      else findings.push(fork(head, summary))
     }
   }
-  return { findings, notes: [...notes], compared }
+  const confirmed = new Set(heads.filter((_, at) => matching.has(known[at]!)))
+  return { findings, notes: [...notes], compared, confirmed }
 }
 
 /**

@@ -6,7 +6,7 @@ import type { VerifyReport } from './verify.ts'
 type Finding = VerifyReport['findings'][number]
 
 /** Matches a finding that a site's log lacks statements that another site has from it. */
-const isMissingStatement = ({ index, rule }: Finding): boolean =>
+export const isMissingStatement = ({ index, rule }: Finding): boolean =>
   index === undefined && rule === 'I3'
 
 /** Drops the findings of missing statements for sites whose heads were read earlier. */
@@ -14,7 +14,8 @@ export function withoutNewer(
   report: VerifyReport,
   isOlder: (site: string) => boolean,
 ): VerifyReport {
-  const findings = report.findings.filter((one) => !isMissingStatement(one) || !isOlder(one.site))
+  const isSkipped = (one: Finding): boolean => isMissingStatement(one) && isOlder(one.site)
+  const findings = report.findings.filter((one) => !isSkipped(one))
   const skipped = report.findings.length - findings.length
   if (skipped === 0) return report
   const clean = findings.length + report.findingsMore === 0 && report.verdict === 'broken'
@@ -23,7 +24,11 @@ export function withoutNewer(
   const note =
     `${comparisons} skipped: the other ledger was read slightly later and has newer statements ` +
     'from this site'
-  return { ...report, verdict, findings, notes: [...report.notes, note] }
+  const logs = report.logs.map((log) => {
+    const own = report.findings.filter((one) => one.path === log.path && isSkipped(one))
+    return { ...log, findings: log.findings - own.length }
+  })
+  return { ...report, logs, verdict, findings, notes: [...report.notes, note] }
 }
 
 /**

@@ -1,6 +1,7 @@
 // Formats a verification report for users: its root causes, and the complete report as JSON.
 
-import type { ReportedFinding, VerifyReport } from './verify.ts'
+import { isMissingStatement } from './live.ts'
+import type { Gap, ReportedFinding, VerifyReport } from './verify.ts'
 
 export interface FirstCause {
   readonly finding: ReportedFinding
@@ -9,21 +10,25 @@ export interface FirstCause {
 }
 
 export function firstCauses({ findings }: Pick<VerifyReport, 'findings'>): readonly FirstCause[] {
-  const followers = new Map<string, number>()
-  const shown: ReportedFinding[] = []
-  for (const finding of findings) {
-    const key = `${finding.path} ${finding.cause ?? finding.index}`
-    const known = followers.get(key)
-    if (finding.cause === undefined && (known === undefined || finding.index === undefined)) {
-      shown.push(finding)
-    }
-    followers.set(key, known === undefined ? 0 : known + 1)
-  }
-  return shown.map((finding) => ({
-    finding,
-    following:
-      finding.index === undefined ? 0 : (followers.get(`${finding.path} ${finding.index}`) ?? 0),
-  }))
+  // All statements that an export lacks have one cause: it ends too early.
+  const groups = Map.groupBy(findings, (one) => {
+    const cause = one.cause ?? one.index ?? (isMissingStatement(one) ? 'end' : undefined)
+    return cause === undefined ? one : `${one.path} ${cause}`
+  })
+  return [...groups.values()].map((group) => ({ finding: group[0]!, following: group.length - 1 }))
+}
+
+const gapTexts: Readonly<Record<Gap['code'], string>> = {
+  ledgers: 'no ledger of',
+  pruned: 'old entries were pruned by',
+  history: 'the newest export is not proven to continue',
+  decisions: 'no proof that all decisions are listed by',
+  votes: 'votes are not recorded for decision',
+  documents: 'documents are missing for job',
+}
+
+export function gapText({ code, subjects }: Gap): string {
+  return `${gapTexts[code]} ${subjects.join(', ')}`
 }
 
 /** Formats a finding as `SITE entry N [RULE] DETAIL (PATH)`. */

@@ -8,14 +8,18 @@ import { compareBytes, type Sid, type SiteName } from '../../base/ids.ts'
 import type { Documents } from '../../rules/audit/documents.ts'
 import { crossCheck, lookupsFor, reportPairs, type PairReport } from '../../rules/audit/pairs.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
+import { creditRequestOf } from '../../rules/ledger/billing-references.ts'
 import { witnessVerifiersOf } from '../../rules/ledger/keys.ts'
-import type { GrantRecord, HoldRecord } from '../../rules/ledger/tables.ts'
+import { shortId } from '../../rules/ledger/motion.ts'
+import type { GrantRecord, HoldRecord, Proposal } from '../../rules/ledger/tables.ts'
+import { isIntact, selectExports, type Summarized } from './exports.ts'
 import {
   governanceNotes,
   omissionNotes,
   reportDecisions,
   type DecisionReport,
 } from './governance.ts'
+import { countsText, reportJobs, type JobReport } from './job-documents.ts'
 import { checkKnownHeads } from './known-heads.ts'
 import type { LogFiles } from './log-files.ts'
 import { readHead, type LogHead } from './log-head.ts'
@@ -42,7 +46,19 @@ export interface LogReport {
   readonly findings: number
   /** The latest timestamp in its entries, according to their authors' clocks. */
   readonly newestEpochMs: number
+  /** The time of the site's own latest statement. The export is known to be current until then. */
+  readonly endEpochMs: number
+  /** Whether it represents its site, is contained in the export that does, or neither. */
+  readonly role: 'newest' | 'prefix' | 'unconfirmed'
 }
+
+/** Evidence that the audit lacks. The subjects are sites, paths, decisions or jobs. */
+export interface Gap {
+  readonly code: 'ledgers' | 'pruned' | 'history' | 'decisions' | 'votes' | 'documents'
+  readonly subjects: readonly string[]
+}
+
+type Payment = Extract<Proposal, { readonly kind: 'settle' }>
 
 export interface ReportedFinding extends Finding {
   readonly path: string
@@ -59,7 +75,10 @@ interface OpenHold extends HoldRecord {
 
 export interface VerifyReport {
   readonly verdict: Verdict
+  /** What the verdict does not cover. */
+  readonly incomplete: readonly Gap[]
   readonly federation: string
+  readonly federationId: string
   readonly logs: readonly LogReport[]
   readonly pairs: readonly PairReport[]
   /** Up to this time, all statements between two provided sites are in both ledgers. */
@@ -67,6 +86,8 @@ export interface VerifyReport {
   /** The latest timestamp of any author, which is the reference time for ages. */
   readonly asOfEpochMs: number
   readonly openHolds: readonly OpenHold[]
+  /** Payments that only one of the two sites has signed. No balance includes them. */
+  readonly unconfirmedPayments: readonly Payment[]
   readonly grants: readonly GrantRecord[]
   /** The proven decisions on the federation's policy, oldest first. */
   readonly decisions: readonly DecisionReport[]
@@ -77,6 +98,8 @@ export interface VerifyReport {
   readonly headsCompared: number
   /** The number of private documents provided, and of commitments that they opened. */
   readonly documents: { readonly given: number; readonly opened: number }
+  /** The jobs that the documents belong to. */
+  readonly jobs: readonly JobReport[]
   readonly unusable: readonly { readonly path: string; readonly detail: string }[]
   /** What could not be verified, and why. Notes are not errors. */
   readonly notes: readonly string[]
@@ -132,20 +155,27 @@ export async function verifyLogs(
   for (const result of results) {
     findings.push(...result.findings.map((one) => ({ path: result.files.name, ...one })))
   }
-  const newest = newestOfEach(results)
-  const heads = await checkKnownHeads(
-    newest,
-    logs.map(({ head }) => head),
-    options.signal,
-  )
-  const found = [...heads.findings, ...(await crossFindings(newest))]
-  findings.push(...found.map((finding) => withPath(finding, newest, results)))
+  const { newest, foreign } = selectExports(results)
+  for (const [{ files }, finding] of foreign) findings.push({ path: files.name, ...finding })
+  const related = results.filter((one) => !foreign.has(one))
+  const heads = await compareExports(newest, related, options.signal)
+  findings.push(...heads.findings.map((finding) => withPath(finding, newest, results)))
   const opened = new Set(results.flatMap(({ summary }) => [...(summary?.opened ?? [])]))
   findings.push(...(options.documents?.findings(opened) ?? []))
   const summaries = newest.map(({ summary }) => summary)
   const pairs = reportPairs(summaries)
   const asOfEpochMs = Math.max(0, ...summaries.map(({ newestEpochMs }) => newestEpochMs))
   const both = pairs.filter(({ seen }) => seen === 'both')
+  const reports = results.map((one) => {
+    const role = heads.confirmed.has(one.head) ? 'prefix' : 'unconfirmed'
+    return reportLog(one, newest.some((log) => log === one) ? 'newest' : role, findings)
+  })
+  const valid = newest.filter((one) => one.findings.every(({ rule }) => rule === 'I13'))
+  const jobs = await reportJobs(valid, opened, options)
+  const decisions = reportDecisions(summaries)
+  const absent = [...new Set(summaries.flatMap(({ members }) => [...members.keys()]))]
+    .filter((site) => !related.some(({ head }) => head.site === site))
+    .toSorted(compareBytes)
   return {
     verdict:
       findings.length > 0
@@ -153,8 +183,10 @@ export async function verifyLogs(
         : unusable.length > 0 || results.length === 0
           ? 'unusable'
           : 'holds',
+    incomplete: gapsIn({ logs: reports, decisions, jobs }, newest, absent),
     federation: summaries[0]?.federationName ?? '',
-    logs: results.map(reportLog),
+    federationId: summaries[0]?.federation ?? '',
+    logs: reports,
     pairs,
     completeUntilEpochMs:
       both.length === 0
@@ -162,19 +194,29 @@ export async function verifyLogs(
         : Math.min(...both.map(({ completeUntilEpochMs }) => completeUntilEpochMs)),
     asOfEpochMs,
     openHolds: openHolds(summaries, asOfEpochMs),
+    unconfirmedPayments: unconfirmedPayments(summaries),
     grants: grantsIn(summaries),
-    decisions: reportDecisions(summaries),
+    decisions,
     findings,
     findingsMore: results.reduce((sum, { findingsMore }) => sum + findingsMore, 0),
     headsCompared: heads.compared,
     documents: { given: options.documents?.count ?? 0, opened: opened.size },
+    jobs,
     unusable,
     notes: [
-      ...notesOn(summaries),
+      ...notesOn(newest.filter(isIntact).map(({ summary }) => summary)),
+      ...absent.map(
+        (site) =>
+          `the ledger of ${site} was not provided${logs.length < inputs.length ? ' or is unreadable' : ''}: ` +
+          "its statements are taken only from its counterparties' ledgers",
+      ),
+      ...related
+        .filter((one) => !isIntact(one))
+        .map(({ files }) => `${files.name} is damaged, so it is no evidence against other sites`),
       ...cosignatureNotes(results, summaries),
       ...heads.notes,
       ...omissionNotes(newest.filter((one) => one.mayOmitDecisions).map(({ head }) => head.site)),
-      ...governanceNotes(summaries),
+      ...governanceNotes(valid.map(({ summary }) => summary)),
     ],
   }
 }
@@ -213,22 +255,57 @@ async function verifyEach(
   }
 }
 
-type Summarized = LogResult & { readonly summary: LogSummary }
-
-/** Returns the newest log of each site, sorted by site name. */
-function newestOfEach(results: readonly LogResult[]): Summarized[] {
-  const newest = new Map<SiteName, Summarized>()
-  for (const result of results) {
-    const { summary } = result
-    if (!summary) continue
-    const other = newest.get(summary.site)?.summary
-    const isNewer =
-      !other ||
-      summary.epoch > other.epoch ||
-      (summary.epoch === other.epoch && summary.size > other.size)
-    if (isNewer) newest.set(summary.site, { ...result, summary })
+/** A damaged export counts only against its own site, which thus cannot hide a fork behind damage. */
+async function compareExports(
+  newest: readonly Summarized[],
+  all: readonly LogResult[],
+  signal: AbortSignal | undefined,
+): ReturnType<typeof checkKnownHeads> {
+  const compare = async (isIncluded: (log: LogResult) => boolean) => {
+    const logs = newest.filter(isIncluded)
+    const signed = all.filter(isIncluded).map(({ head }) => head)
+    const heads = await checkKnownHeads(logs, signed, signal)
+    return { ...heads, findings: [...heads.findings, ...(await crossFindings(logs))] }
   }
-  return [...newest.values()].toSorted((a, b) => compareBytes(a.summary.site, b.summary.site))
+  const intact = await compare(isIntact)
+  const damaged = new Set(all.filter((one) => !isIntact(one)).map(({ head }) => head.site))
+  if (damaged.size === 0) return intact
+  const findings = [
+    ...intact.findings.filter(({ site }) => !damaged.has(site)),
+    ...(await compare(() => true)).findings.filter(({ site }) => damaged.has(site)),
+  ]
+  return { ...intact, findings }
+}
+
+function gapsIn(
+  { logs, decisions, jobs }: Pick<VerifyReport, 'logs' | 'decisions' | 'jobs'>,
+  newest: readonly Summarized[],
+  absent: readonly SiteName[],
+): Gap[] {
+  const sites = (has: (log: Summarized) => unknown) =>
+    newest.filter(has).map(({ head }) => head.site)
+  const unconfirmed = logs.filter(({ role }) => role === 'unconfirmed')
+  const unvoted = decisions.filter(({ votesUnrecorded }) => votesUnrecorded > 0)
+  const undocumented = jobs.filter(({ missing }) => countsText(missing) !== '')
+  const gaps: Gap[] = [
+    { code: 'ledgers', subjects: absent },
+    { code: 'pruned', subjects: sites(({ summary }) => summary.from > 0) },
+    { code: 'history', subjects: unconfirmed.map(({ path }) => path) },
+    { code: 'decisions', subjects: sites((log) => log.mayOmitDecisions) },
+    { code: 'votes', subjects: unvoted.map(({ id }) => shortId(id)) },
+    { code: 'documents', subjects: undocumented.map(({ job }) => job) },
+  ]
+  return gaps.filter(({ subjects }) => subjects.length > 0)
+}
+
+/** Prefers the creditor's log, which also determines the settled amount. */
+function unconfirmedPayments(logs: readonly LogSummary[]): Payment[] {
+  const given = new Set(logs.map(({ site }) => site))
+  return logs.flatMap(({ site, proposals }) =>
+    proposals
+      .filter((one): one is Payment => one.kind === 'settle' && !creditRequestOf(one))
+      .filter(({ creditor }) => creditor === site || !given.has(creditor)),
+  )
 }
 
 async function crossFindings(logs: readonly Summarized[]): Promise<Finding[]> {
@@ -258,15 +335,21 @@ function withPath(
   return { path, ...finding, ...(follows && { cause: first.index }) }
 }
 
-function reportLog({ files, head, summary, findings, findingsMore }: LogResult): LogReport {
+function reportLog(
+  { files, head, summary, findingsMore }: LogResult,
+  role: LogReport['role'],
+  findings: readonly ReportedFinding[],
+): LogReport {
   return {
     path: files.name,
     site: head.site,
     origin: head.checkpoint.origin,
     entries: head.checkpoint.size,
     root: toHex(head.checkpoint.rootHash),
-    findings: findings.length + findingsMore,
+    findings: findings.filter(({ path }) => path === files.name).length + findingsMore,
     newestEpochMs: summary?.newestEpochMs ?? 0,
+    endEpochMs: summary?.saidUntilEpochMs ?? 0,
+    role,
   }
 }
 
@@ -328,23 +411,12 @@ function cosignatureNotes(
 }
 
 function notesOn(logs: readonly LogSummary[]): string[] {
-  const given = new Set(logs.map(({ site }) => site))
-  const absent = new Set(
-    logs.flatMap(({ members }) => [...members.keys()]).filter((site) => !given.has(site)),
-  )
-  const pruned = logs
+  const notes = logs
     .filter(({ from }) => from > 0)
     .map(
       ({ site, from }) =>
         `the ledger of ${site} is verified from entry ${from} onward: its tree is complete, ` +
         "but the earlier state is taken from its author's snapshot",
-    )
-  const notes = [...absent]
-    .toSorted(compareBytes)
-    .map(
-      (site) =>
-        `the ledger of ${site} was not provided: its statements are taken only from its ` +
-        "counterparties' ledgers",
     )
   const reported = new Set<string>()
   for (const { creditor, debtor, underWay } of reportPairs(logs)) {
@@ -357,5 +429,5 @@ function notesOn(logs: readonly LogSummary[]): string[] {
         'received at export',
     )
   }
-  return [...pruned, ...notes]
+  return notes
 }

@@ -72,19 +72,19 @@ export function crossCheck(
   logs: readonly LogSummary[],
   sidAt: (lookup: Lookup) => Sid | undefined,
 ): Finding[] {
-  const findings: Finding[] = []
-  for (const log of logs) {
-    const { federation } = logs[0] ?? log
-    if (log.federation === federation) continue
-    const detail =
-      `it belongs to federation ${log.federation.slice(0, 16)}, but ${logs[0]?.site ?? ''} ` +
-      `belongs to ${federation.slice(0, 16)}`
-    findings.push({ site: log.site, index: undefined, rule: 'I9', detail })
-  }
+  const findings = logs.flatMap((log) => checkFederation(log, logs[0]!) ?? [])
   for (const pair of mirrored(logs)) findings.push(...checkSequence(pair, sidAt))
   for (const log of logs) findings.push(...checkPublics(log, logs))
   findings.push(...checkAccounts(logs), ...checkGrants(logs))
   return findings
+}
+
+export function checkFederation(log: LogSummary, other: LogSummary): Finding | undefined {
+  if (log.federation === other.federation) return undefined
+  const detail =
+    `it belongs to federation ${log.federation.slice(0, 16)}, but ${other.site} ` +
+    `belongs to ${other.federation.slice(0, 16)}`
+  return { site: log.site, index: undefined, rule: 'I9', detail }
 }
 
 interface Mirrored {

@@ -40,6 +40,7 @@ import {
   type HoldRecord,
   type LedgerTables,
   type MemberKeys,
+  type Proposal,
 } from '../ledger/tables.ts'
 import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
@@ -111,12 +112,15 @@ export interface LogSummary {
   /** Key `creditor>debtor`. */
   readonly limits: ReadonlyMap<string, bigint>
   readonly openHolds: readonly HoldRecord[]
+  readonly proposals: readonly Proposal[]
   readonly grants: readonly GrantRecord[]
   /** The decisions that were proven, and the members that the last one excludes [GOVERN-5]. */
   readonly decisions: readonly Decision[]
   readonly excluded: readonly SiteName[]
   /** Commitments for which the auditor has the documents. */
   readonly opened: ReadonlySet<Hash>
+  /** The jobs that these commitments belong to. */
+  readonly openedJobs: ReadonlySet<Hash>
   /** The newest recorded heads of other logs, at most `recordedHeadsMax`. */
   readonly headsSaid: readonly RecordedHead[]
   /**
@@ -169,10 +173,12 @@ export function openReplay(
   const from = ledgerHead(view)?.frontier.size ?? 0
   const causes = openCauses()
   const seen = openSeen(self)
-  const opened = new Set<Hash>()
+  const [opened, openedJobs] = [new Set<Hash>(), new Set<Hash>()]
   const openAll = (statement: Statement, index: number, before: Usage | undefined): Finding[] =>
     (options.documents?.open(statement, before) ?? []).flatMap(({ hash, kind, mismatch }) => {
       opened.add(hash)
+      const job = jobOf(view, statement)
+      if (job) openedJobs.add(job)
       const detail = `its ${kind} document does not match: ${mismatch}`
       return mismatch === undefined ? [] : [{ site: self, index, rule: 'I13' as const, detail }]
     })
@@ -234,9 +240,17 @@ export function openReplay(
     summary() {
       adoptDecisions()
       replayConsents(view, options.decisions ?? [])
-      return summarize(view, self, { ...seen.summary(), opened, from })
+      return summarize(view, self, { ...seen.summary(), opened, openedJobs, from })
     },
   }
+}
+
+function jobOf(view: View<LedgerTables>, statement: Statement): Hash | undefined {
+  if (statement.kind === 'contract' && statement.side === 'offer') return statement.job
+  const hold = statement.kind === 'usage' ? view.get('ledgerHolds', statement.hold) : statement
+  return hold && 'contract' in hold
+    ? view.get('ledgerContracts', hold.contract)?.terms.job
+    : undefined
 }
 
 /** Checks whether the statement is the log author's snapshot of all preceding entries. */
@@ -419,7 +433,7 @@ function invariantOf(refusal: LedgerRefusal): Invariant {
 function summarize(
   view: View<LedgerTables>,
   self: SiteName,
-  seen: Seen & Pick<LogSummary, 'opened' | 'from'>,
+  seen: Seen & Pick<LogSummary, 'opened' | 'openedJobs' | 'from'>,
 ): LogSummary | undefined {
   const own = view.get('ledgerMembers', self)
   if (!own) return undefined
@@ -444,6 +458,7 @@ function summarize(
     accounts: [...view.entries('ledgerAccounts')].map(([, account]) => account),
     limits: new Map([...view.entries('ledgerCredits')].map(([key, { limit }]) => [key, limit])),
     openHolds: holdsWhere(view, isOpen).toSorted((a, b) => a.index - b.index),
+    proposals: [...view.entries('ledgerProposals')].map(([, proposal]) => proposal),
     grants: [...view.entries('ledgerGrants')].map(([, grant]) => grant),
     decisions,
     excluded: excludedBy(view, decisions.at(-1)?.motion ?? { expelled: [] }),

@@ -42,7 +42,7 @@ interface Named {
 const filesMax = 200_000
 
 /**
- * Finds the ledgers among the files: every directory with a `checkpoint` file, as written by
+ * Finds the ledgers among the files: every directory with a checkpoint or entries, as written by
  * `gridnode billing ledger export`.
  */
 export async function ledgersIn(given: readonly Named[]): Promise<readonly LogFiles[]> {
@@ -52,10 +52,10 @@ export async function ledgersIn(given: readonly Named[]): Promise<readonly LogFi
     for (const one of all) files.set(one.path.replace(/^(\.?\/)+/, ''), one.file)
     if (files.size > filesMax) throw new Error(`more than ${filesMax} files; select fewer ledgers`)
   }
-  const directories = [...files.keys()]
-    .filter((path) => /(^|\/)checkpoint$/.test(path))
-    .map((path) => path.slice(0, -'checkpoint'.length))
-    .toSorted()
+  const ledgerFile = /^(|.*\/)(?:checkpoint$|decided$|tile\/entries\/)/
+  const directories = [
+    ...new Set([...files.keys()].flatMap((path) => ledgerFile.exec(path)?.[1] ?? [])),
+  ].toSorted()
   if (directories.length === 0) {
     return [
       {

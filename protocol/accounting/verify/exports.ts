@@ -1,0 +1,52 @@
+// Selects the export that represents each site, and rejects those of another federation or key.
+
+import { compareBytes } from '../../base/ids.ts'
+import { checkFederation } from '../../rules/audit/pairs.ts'
+import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
+import type { LogResult } from './verify-log.ts'
+
+export type Summarized = LogResult & { readonly summary: LogSummary }
+
+interface Selection {
+  /** The newest export of each site, sorted by site name. */
+  readonly newest: readonly Summarized[]
+  readonly foreign: ReadonlyMap<LogResult, Finding>
+}
+
+/** The audited federation is the one with the most exports. */
+export function selectExports(results: readonly LogResult[]): Selection {
+  const all = results
+    .filter((one): one is Summarized => one.summary !== undefined)
+    .toSorted(
+      ({ summary: a }, { summary: b }) =>
+        compareBytes(a.site, b.site) ||
+        b.epoch - a.epoch ||
+        b.size - a.size ||
+        b.decisions.length - a.decisions.length,
+    )
+  const federations = [...Map.groupBy(all, ({ summary }) => summary.federation).values()]
+  const reference = federations.toSorted((a, b) => b.length - a.length)[0]?.[0]
+  const newest: Summarized[] = []
+  const foreign = new Map<LogResult, Finding>()
+  for (const one of all) {
+    const newer = newest.find(({ head }) => head.site === one.head.site)
+    const finding =
+      checkFederation(one.summary, reference!.summary) ?? (newer && checkRootKey(one, newer))
+    if (finding) foreign.set(one, finding)
+    else if (!newer) newest.push(one)
+  }
+  return { newest, foreign }
+}
+
+/** A site keeps its root key in every epoch, and that key signs all its other keys. */
+function checkRootKey({ summary }: Summarized, newer: Summarized): Finding | undefined {
+  const { site, members } = summary
+  if (members.get(site)?.root === newer.summary.members.get(site)?.root) return undefined
+  const detail = `its root key differs from the one in ${newer.files.name}`
+  return { site, index: undefined, rule: 'I9', detail }
+}
+
+/** Checks that the files match their hashes and signatures. */
+export function isIntact({ findings }: LogResult): boolean {
+  return !findings.some(({ rule }) => rule === 'I1')
+}
