@@ -9,6 +9,7 @@ import {
 } from '../../../protocol/accounting/invoice-document.ts'
 import { openInvoice, type Invoice } from '../../../protocol/accounting/invoice.ts'
 import { factsOfRun, usageRecords } from '../../../protocol/accounting/usage-records.ts'
+import { monthAfter, monthOf } from '../../../protocol/base/months.ts'
 import { invoiceHtml } from '../../accounting/invoice-html.ts'
 import { billingOption, invoiceTerms } from '../../accounting/invoice-terms.ts'
 import { invoiceJson, invoiceText } from '../../accounting/invoice-text.ts'
@@ -38,7 +39,7 @@ export const invoice: Command = {
       kind: 'value',
       short: 'p',
       value: 'PERIOD',
-      help: 'a month (2026-03) or date range (2026-03-01..2026-03-14) in UTC (default: all)',
+      help: 'a month (2026-03, last-month) or date range (2026-03-01..2026-03-14) in UTC (default: all)',
     },
     format: {
       kind: 'value',
@@ -85,7 +86,9 @@ type Format = (typeof formats)[number]
 async function runInvoice(context: Context): Promise<number> {
   const { args, terminal } = context
   const them = siteArgument(args.words[0])
-  const period = parsePeriod(args.value('period'))
+  const named = args.value('period')
+  const lastMonth = monthAfter(monthOf(terminal.nowEpochMs()), -1)
+  const period = parsePeriod(named === 'last-month' ? lastMonth : named)
   const format = formatOf(context)
   const directories = fromDirectories(args)
   const sources = await openLedgers(context, directories)
@@ -114,7 +117,7 @@ async function runInvoice(context: Context): Promise<number> {
       `this period has more than ${written.refusal.max} items; specify a shorter period`,
     )
   }
-  const isInvoice = args.value('period') !== undefined && !withRuns
+  const isInvoice = named !== undefined && !withRuns
   const head = isInvoice
     ? invoiceHead(
         written.value,

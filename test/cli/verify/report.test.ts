@@ -177,6 +177,12 @@ t('billing commands warn of an export that ends too early', async (ctx) => {
   assert.equal([code, err, out.includes('provisional')], [0, '', false])
 })
 
+t('an invoice can be for last-month', async (ctx) => {
+  const folder = await folderOf(ctx, threeSites().a)
+  const { out } = await run(ctx, ['invoice', 'b.example', '-p', 'last-month', '--from', folder])
+  assert.match(out, /^Invoice +202602-/m)
+})
+
 t('billing reads the latest epoch, even if an earlier export is longer', async (ctx) => {
   const { a: lost, deal } = threeSites()
   paid(deal, 70_000, dayMs)
