@@ -24,6 +24,8 @@ export function bidText(row: WhyRow): string {
   if (row.taskPrice !== undefined) parts.push(`${amountText(row.taskPrice)} per task`)
   if (row.transferSeconds) parts.push(`${formatBytes(row.transferBytes ?? 0)} to move`)
   if (isStartUnknown(row)) parts.push('start unknown')
+  else if (row.slots === 0)
+    parts.push(`start ${inSeconds(row.startInSeconds!)} or sooner by backfill`)
   else if (row.startInSeconds !== undefined) parts.push(`start ${inSeconds(row.startInSeconds)}`)
   if (row.completionInSeconds !== undefined) {
     parts.push(`done ${inSeconds(row.completionInSeconds)}`)

@@ -1,6 +1,7 @@
 // Formats a quote as a table of plans.
 
 import type { PlanRow, QuotedSite, QuoteResponse } from '../../protocol/api/quotes.ts'
+import { soonerText } from '../../protocol/api/text/start-text.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatCredits, formatDuration, plural } from '../../protocol/base/units.ts'
 import type { Constraints } from '../../protocol/rules/jobs/constraints.ts'
@@ -122,6 +123,10 @@ function notesText(
     lines.push(`without --take, the job may start sooner at another site, at that site's price`)
   }
   const planned = new Set(response.plans.flatMap((plan) => plan.sites.map(({ site }) => site)))
+  const queues = response.sites.some(
+    (row) => planned.has(row.site) && row.slots === 0 && !isStartUnknown(row),
+  )
+  if (queues) lines.push(`if the job has to queue, ${soonerText}`)
   for (const row of response.sites) {
     const terms = planned.has(row.site) ? bidTermsText(row) : undefined
     if (terms !== undefined) lines.push(terms)

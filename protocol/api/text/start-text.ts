@@ -4,6 +4,9 @@ import { clip } from '../../base/clip.ts'
 import { formatBytes, formatDuration, minuteMs, plural } from '../../base/units.ts'
 import type { JobDetail, StartEstimate, WhyRow } from '../jobs.ts'
 
+/** Estimates assume full time limits and the order of the queue. */
+export const soonerText = 'backfill, or jobs that end early, may start it much sooner'
+
 /** @param clockText formats a time in the reader's time zone */
 export function startText(
   { basis, epochMs, site = 'the eligible sites' }: StartEstimate,
@@ -14,11 +17,11 @@ export function startText(
   const left = minutes > 0 ? ` (in ${formatDuration(minutes * 60)})` : ''
   const time = epochMs === undefined ? '' : `${clockText(epochMs)}${left}`
   const about = minutes > 0 ? `at about ${time}` : 'at any moment'
-  const estimate = minutes > 0 ? `${about}; sooner if the jobs before it end early` : about
+  const sooner = minutes > 0 ? `; ${soonerText}` : ''
   const texts: Readonly<Record<string, string>> = {
-    forecast: estimate,
-    bid: estimate,
-    scheduler: `${about}, according to the scheduler of ${site}`,
+    forecast: about + sooner,
+    bid: about + sooner,
+    scheduler: `${about}, according to the scheduler of ${site}${sooner}`,
     earliest: `not before ${time}`,
     dependency: `after the jobs that it depends on${time && `, which should end by ${time}`}`,
     staging: 'after its inputs have been transferred',
@@ -54,7 +57,7 @@ export function queuedSiteTexts(
           ? 'start unknown'
           : epochMs < nowEpochMs + minuteMs / 2
             ? 'starts at any moment'
-            : `starts at about ${clockText(epochMs)}`
+            : `starts at about ${clockText(epochMs)} or sooner`
     return `${site}${what && ` (${what})`}: ${start}`
   })
 }

@@ -76,7 +76,7 @@ t('every queue is listed with its expected start, and the task counts once', () 
   assert.equal(lines(), [
     `${home.name}: start unknown`,
     `${b.name} (sibling): start unknown`,
-    `${c.name} (sibling): starts at about +3600s`,
+    `${c.name} (sibling): starts at about +3600s or sooner`,
   ])
   const { note, start, sites } = detail()
   assert.equal(
