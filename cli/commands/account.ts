@@ -127,6 +127,9 @@ function accountText(context: Context, response: AccountResponse, isAboutKeys: b
       (share.inputBytes ? `inputs: ${formatBytes(share.inputBytes)}; ` : '') +
       `results: ${formatBytes(share.resultBytes)} of ${formatBytes(share.resultBytesMax)}\n`
   }
+  if (!isAboutKeys && allowances.every(({ project }) => project !== undefined)) {
+    text += "credits: no personal limit; 'gridnode billing report' shows your spending\n"
+  }
   if (!isAboutKeys && allowances.length > 0) {
     const nearly = allowances
       .filter(needsAttention)
