@@ -130,7 +130,8 @@ async function runExplain(context: Context): Promise<number> {
       : acceptedText(context, file, explained, rows) +
           (data ? pinsText(context, data) : '') +
           modulesText(context, planned) +
-          shareTable(context, planned),
+          shareTable(context, planned) +
+          batchNote(directives),
   )
   return exitCodes.done
 }
@@ -156,8 +157,15 @@ export function previewText(
     (hasSettings ? acceptedText(context, file, explained, rows) : '') +
     (data ? pinsText(context, data) : '') +
     modulesText(context, planned) +
-    shareTable(context, planned)
+    shareTable(context, planned) +
+    (args.flag('all') ? '' : batchNote(directives))
   return text && `${text.trimStart()}\n`
+}
+
+function batchNote({ dialect }: Directives): string {
+  return dialect === undefined
+    ? ''
+    : "\nsbatch, qsub and bsub also send the whole directory; see 'gridnode quote --all'\n"
 }
 
 function modulesText({ terminal }: Context, { draft }: PreviewedJob['planned']): string {

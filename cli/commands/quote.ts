@@ -21,7 +21,10 @@ const options: OptionTable = {
     kind: 'flag',
     help: 'only show the options, including defaults, and the files; needs no daemon',
   },
-  all: { kind: 'flag', help: 'also show dominated plans, and why sites do not bid' },
+  all: {
+    kind: 'flag',
+    help: 'also show what sbatch would send, dominated plans, and why sites do not bid',
+  },
 }
 
 export const quote: Command = {
@@ -34,7 +37,7 @@ export const quote: Command = {
   stopAtWord: true,
   examples: [
     ['gridnode quote train.sh', 'check a script, and list the available plans'],
-    ['gridnode quote --all train.sh', 'list all plans, and the reasons of sites that do not bid'],
+    ['gridnode quote --all train.sh', 'also preview sbatch, and list all plans and sites'],
     ['gridnode submit --take 2 train.sh', 'submit the job with the second plan of the last quote'],
   ],
   notes:
@@ -42,7 +45,9 @@ export const quote: Command = {
     'cost if the tasks run as long as those of your earlier jobs with this name. DONE BY ' +
     'assumes the full walltime. TO MOVE is the part of large inputs that the sites must fetch ' +
     'first; STARTS includes that time. * marks the plan that is used by default. A plan is valid for ' +
-    'ten minutes.\n\nExit codes: 0 plans are available, 1 no plan is available, 2 usage error, ' +
+    'ten minutes.\n\nWith --all, a first section previews sbatch, qsub or bsub, which send the ' +
+    "job's whole directory. It ignores the options on this command line, and is omitted with " +
+    '--json and --dry-run.\n\nExit codes: 0 plans are available, 1 no plan is available, 2 usage error, ' +
     '3 the daemon is not running. With --dry-run, 1 means that the script cannot be submitted.',
   run: runQuote,
 }
@@ -51,6 +56,10 @@ async function runQuote(context: Context): Promise<number> {
   const { args, terminal, json } = context
   if (args.flag('dry-run')) return explain.run(context)
   const previewed = await previewedJob(context)
+  if (!json && args.flag('all')) {
+    const { batchPreview } = await import('./jobs/batch-preview.ts')
+    await terminal.out.write(await batchPreview(context, previewed.work))
+  }
   if (!json) await terminal.out.write(previewText(context, previewed))
   const job = await quotedJob(context, previewed)
   const response = await requestQuote(context, job)

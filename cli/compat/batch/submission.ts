@@ -136,7 +136,7 @@ export async function prepareBatch(
 export async function planBatch(
   context: Context,
   batch: BatchJob,
-  deferred: Deferred,
+  deferred?: Deferred,
 ): Promise<JobShare> {
   const inputs = await inputsOf(context, batch)
   try {

@@ -24,7 +24,7 @@ import { jobDocument } from '../../../protocol/scripts/job-document.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
+import { CommandFailure, isUnreachable, messageOf, staying } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { printable } from '../../base/output.ts'
 import { findRealCommand } from '../../base/real-command.ts'
@@ -111,6 +111,20 @@ export async function submitAgain(
   if (!home) return undefined
   using reading = await readNative(context, dialect, args, repeated.piped)
   return await submitRead(context, { dialect, home, repeated }, reading)
+}
+
+/** Returns the job's plan or why it would stay, or undefined unless the scheduler would get it as it is. */
+export async function previewNative(
+  context: Context,
+  dialect: Dialect,
+  reading: NativeReading,
+): Promise<TravelPlan | CommandFailure | undefined> {
+  const home = await homeFor(context, dialect)
+  const admitted = home && (await admit(context, { dialect, home }, reading))
+  if (!home || !admitted) return undefined
+  const accepted = { ...admitted, dialect, home, reading, id: 0 }
+  const stays = whyStays(context, accepted) ?? (await whyNoAgent(context))
+  return stays ? staying(stays.code, stays.text) : planOf(context, accepted)
 }
 
 /** [NATIVE-11] Returns the job's ID, or undefined if it must be submitted to the daemon instead. */

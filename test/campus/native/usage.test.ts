@@ -60,6 +60,27 @@ t('the usage reports have its user, project, CPU time and cost', async () => {
   assert.match(await ada.run('gridnode billing report -f apel'), /<urf:JobName>study</)
 })
 
+t('account tells a user without an allocation that credits are not limited', async () => {
+  assert.match(await ada.run('gridnode account'), /^credits: no personal limit/m)
+})
+
+t('quote --all shows what sbatch would send, or why the job would stay', async () => {
+  const user = nativeUser(campus, 'slurm', 'slurm')
+  await user.enter('preview')
+  await user.run('mkdir data; echo 1 | tee data/a data/b notes diary; echo diary >.gridnodeignore')
+  const preview = (body: string) => {
+    user.write('job.sh', `#!/bin/sh\n#SBATCH -t 1 --mem 50\n${body}\n`)
+    return user.run('gridnode quote --all job.sh')
+  }
+  const plain = await preview('cat data/a')
+  assert.match(plain, "with sbatch\nthe job enters this cluster's queue\nit may leave")
+  assert.match(plain, 'data/ (2 files), job.sh, notes\n')
+  assert.match(await preview('sbatch job.sh'), /^it stays at this site: line 3: .*submits jobs/m)
+  assert.match(await preview('#GRID --sites home'), /^it stays at this site: it is restricted/m)
+  assert.match(await preview('#GRID --cores 1'), 'with sbatch\nit may leave')
+  assert.equal(await user.plain('squeue -h -t all -n job.sh'), '')
+})
+
 t('the console shows the job, its output and its cost', async (ctx) => {
   const page = await (await openChromium(ctx)).newPage()
   const errors: string[] = []

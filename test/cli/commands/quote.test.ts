@@ -3,7 +3,9 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { bidText } from '../../../cli/jobs/why-text.ts'
 import type { PlanRow, QuotedSite, QuoteResponse } from '../../../protocol/api/quotes.ts'
+import { startText } from '../../../protocol/api/text/start-text.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import {
   fixtureEpochMs,
@@ -137,6 +139,28 @@ t("--all shows every plan and site, and --json prints the daemon's response", as
   assert.match(all.out, `queue night opens at ${localTime}; prices are as of now`)
   const json = await quote(ctx, answer, '--json')
   assert.equal(JSON.parse(json.out), answer)
+})
+
+t('a start behind other jobs is shown with the chance of backfill', async (ctx) => {
+  const busy = { ...bid('b.example', 100), slots: 0, startInSeconds: 5_400 }
+  const { out } = await quote(ctx, { ...answer, sites: [busy] })
+  assert.match(out, 'if the job has to queue, backfill')
+  assert.match(bidText(busy), /start in 1h30m or sooner by backfill$/)
+  const start = { basis: 'scheduler', epochMs: hourMs } as const
+  assert.match(startText(start, 0, String), /; backfill.* much sooner$/)
+})
+
+t('--all lists the files that only a batch command would send', async (ctx) => {
+  const { directory } = await siteWith(ctx, { 'POST /v1/quotes': { json: answer } })
+  const cwd = ctx.tmp()
+  writeFileSync(join(cwd, 'diary'), 'private')
+  for (const directive of ['#SBATCH -t 5', '#BSUB -W 5', '#$ -cwd', '#PBS -N a']) {
+    writeFileSync(join(cwd, 'job.sh'), `#!/bin/sh\n${directive}\ntrue\n`)
+    const shown = async (...args: string[]) =>
+      (await run(ctx, ['quote', '--dir', directory, ...args, 'job.sh'], { cwd })).out
+    assert.match(await shown(), 'also send the whole directory')
+    assert.match(await shown('--all'), "sent from the job's directory: diary, job.sh\n")
+  }
 })
 
 t('--dry-run shows the options and their defaults without requesting a quote', async (ctx) => {
