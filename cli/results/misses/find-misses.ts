@@ -146,8 +146,12 @@ export function missText(
 }
 
 /** Returns how to provide the path or to do without it, or ''. */
-function adviceFor({ path, named, isCertain }: Miss, { record, rules }: SentJob): string {
-  const waiver = '; if the job does not need it, set GRIDNODE_BATCH_CHECK=off'
+function adviceFor({ kind, path, named, isCertain }: Miss, { record, rules }: SentJob): string {
+  const move =
+    listingKinds.includes(kind) && dirname(path) !== rules.home
+      ? 'move it out of that directory, or '
+      : ''
+  const waiver = `; if the job does not need it, ${move}set GRIDNODE_BATCH_CHECK=off`
   if (isIgnored(path, { rules })) return `; .gridnodeignore excludes it${isCertain ? waiver : ''}`
   if (isUnder(path, record.snapshot?.software?.trees ?? []))
     return '; if a module provides it, load that in the job script'

@@ -221,7 +221,10 @@ t('[MISS-3] the system, the settings and all entries count only for a job with a
     assert.equal([withHome.misses(lines)[0], without.misses(lines)[0]], [path, ''], lines)
   }
   const archived = without.notes('listed ~/job, opened ~/job/.gridnodeignore')
-  assert.match(archived[0]!, /\.gridnodeignore excludes it; .*GRIDNODE_BATCH_CHECK=off$/)
+  assert.match(
+    archived[0]!,
+    /\.gridnodeignore excludes it; .*move it out .*GRIDNODE_BATCH_CHECK=off$/,
+  )
 })
 
 t('[MISS-3] a locale counts if the search for it failed and a program depends on it', (ctx) => {
