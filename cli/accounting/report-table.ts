@@ -4,7 +4,10 @@ import { hoursText } from '../../protocol/accounting/report-csv.ts'
 import { usedText, waitText } from '../../protocol/accounting/report-values.ts'
 import type { ReportResponse, ReportSumsResponse } from '../../protocol/api/report.ts'
 
-type Cell = readonly [title: string, cell: (sums: ReportSumsResponse) => string]
+type Cell = readonly [
+  title: string,
+  cell: (sums: ReportSumsResponse & { readonly number?: number }) => string,
+]
 
 interface ReportTable {
   readonly titles: readonly string[]
@@ -25,6 +28,9 @@ export function reportTable(
     total.refunded === undefined
       ? []
       : [['refunded (cr)', ({ refunded = '0' }) => credits(refunded)]]
+  const numbers: readonly Cell[] = rows.some(({ number }) => number !== undefined)
+    ? [['job number', ({ number }) => String(number ?? '-')]]
+    : []
   const columns: readonly Cell[] = by.includes('job')
     ? [
         ['tasks', ({ tasks }) => String(tasks)],
@@ -32,6 +38,7 @@ export function reportTable(
         ['CPU used', usedText],
         ['cost (cr)', ({ amount }) => credits(amount)],
         ...refunds,
+        ...numbers,
       ]
     : [
         ['tasks', ({ tasks }) => String(tasks)],

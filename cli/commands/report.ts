@@ -1,5 +1,6 @@
 // `gridnode billing report`: reports usage and cost by month, site, home, user, project, queue or job.
 
+import { probeName } from '../../node/overflow/setup/self-test/probe.ts'
 import { reportCsv } from '../../protocol/accounting/report-csv.ts'
 import { reportGroups, reportScopes } from '../../protocol/accounting/report.ts'
 import { jobRecords, type RecordFormat } from '../../protocol/accounting/usage-records.ts'
@@ -99,7 +100,8 @@ export const report: Command = {
     "was returned to users with 'gridnode billing refund'.\n\nUsers and projects are reported only for " +
     'jobs of local users. With --by job, there is one row per job and site, most expensive ' +
     'first. These rows are retained for 400 days, and the latest 50,000 for ten years, as are ' +
-    'the totals. CSV output has no total row, and text that a spreadsheet would interpret as a ' +
+    'the totals. JOB NUMBER is shown in the first 1,000 rows, for jobs that the site still has. ' +
+    'CSV output has no total row, and text that a spreadsheet would interpret as a ' +
     "formula is prefixed with '. The ur format has one record per month, job and site; a " +
     'repeated record replaces the earlier one.',
   run: runReport,
@@ -251,5 +253,8 @@ function reportText({ args, terminal, style }: Context, response: ReportResponse
     rows.map((cells) => cells.filter(isShown)),
     { width: terminal.out.columns(), style },
   )
-  return `${text}${older}recorded since ${response.since}, months in UTC\n`
+  const tests = response.rows.some(({ of }) => of[response.by.indexOf('name')] === probeName)
+    ? `${probeName}: a short job with which the site tests overflow as its user\n`
+    : ''
+  return `${text}${older}${tests}recorded since ${response.since}, months in UTC\n`
 }

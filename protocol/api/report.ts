@@ -28,6 +28,8 @@ export interface ReportSumsResponse {
 interface ReportRowResponse extends ReportSumsResponse {
   /** Values that identify this row's group, one for each column in `by`. */
   readonly of: readonly string[]
+  /** In the first 1,000 rows of a report by job: its number, while the site has the job. */
+  readonly number?: number
   /**
    * In a report by job: from the start of its first task to the end of its last. Absent if unknown.
    */

@@ -14,7 +14,7 @@ import { payerNames } from '../../../protocol/machine/model/payers.ts'
 import { outOfScope, viewerOf, type Caller } from '../../http/caller.ts'
 import { noParams, oneOf, query, required, stringParam } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'
-import { sorted, viewOf } from '../../loop/tables.ts'
+import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { provenName, seesOnlyOwn } from '../../views/jobs/visibility.ts'
 import { spentDays } from '../../views/site/daily-spending.ts'
@@ -27,6 +27,8 @@ import { endpoint, readerOf } from './endpoint.ts'
 import { projectEndpoints, visibleProjects } from './projects.ts'
 
 const month = required('as a month such as 2026-03', parseMonth)
+/** The number of an archived job costs a synchronous read. */
+const numberedRowsMax = 1_000
 
 export const reportEndpoints = [
   ...projectEndpoints,
@@ -94,12 +96,16 @@ export const reportEndpoints = [
       const all = isByJob ? reportOf(months, { ...selection, by: [] }) : report
       const unlisted = all.ok ? restOf(all.value.total, total) : undefined
       const since = isByJob ? await firstMonthOfJobs(tables) : first
+      const numbers = rows
+        .slice(0, isByJob ? numberedRowsMax : 0)
+        .map(({ of }) => get(tables, 'jobs', of[report.value.by.indexOf('job')]!)?.number)
       return ok({
         site: self.site,
         scope,
         by: report.value.by,
-        rows: rows.map(({ of, ran, ...sums }) => ({
+        rows: rows.map(({ of, ran, ...sums }, at) => ({
           of,
+          ...(numbers[at] !== undefined && { number: numbers[at] }),
           ...sumsResponse(sums),
           ...(ran && { ran }),
         })),

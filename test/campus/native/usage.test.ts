@@ -52,6 +52,7 @@ t('the usage reports have its user, project, CPU time and cost', async () => {
     rows.map(({ of, tasks, failed, amount }) => [of, tasks, failed, amount]),
     [[['ada', id, 'study', 'physics', 'slurm.example'], 2, 1, spent]],
   )
+  assert.equal(rows[0]!.number, Number(job))
   // A core costs 1 cr per second.
   assert.ok(rows[0]!.coreSeconds >= 8)
   assert.equal(spent, `${rows[0]!.coreSeconds}000000`)

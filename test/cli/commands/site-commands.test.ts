@@ -346,6 +346,15 @@ t(
   },
 )
 
+t("report --by job shows job numbers, and explains the self-test's jobs", async (ctx) => {
+  const total = { ...sums, amount: '1' }
+  const rows = [{ of: ['3db7c01a22e94f10', 'gridnode-self-test'], number: 42, ...total }]
+  const json = { site: 'a', scope: 'own', by: ['job', 'name'], since: '2026-01', rows, total }
+  const { directory } = await fixtureNode(ctx, { 'GET /v1/report': { json } })
+  const { out } = await run(ctx, ['report', '--dir', directory, '--by', 'job'], { columns: 100 })
+  assert.match(out, /JOB NUMBER\n3db7.* 42\ntotal.*\ngridnode-self-test: .*tests overflow/)
+})
+
 t(
   'report -f ur writes a usage record per job, and warns of usage not recorded per job',
   async (ctx) => {
