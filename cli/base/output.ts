@@ -155,6 +155,14 @@ export function instant(epochMs: number): string {
   return `${new Date(epochMs).toISOString().slice(0, 19).replace('T', ' ')}Z`
 }
 
+/** Like `instant`, in the time zone of `clockText`: `2026-11-20 12:51:43+01:00`. */
+export function localInstant(epochMs: number): string {
+  const minutes = -new Date(epochMs).getTimezoneOffset()
+  const size = Math.abs(minutes)
+  const offset = `${minutes < 0 ? '-' : '+'}${two(Math.floor(size / 60))}:${two(size % 60)}`
+  return instant(epochMs + minutes * 60_000).replace('Z', minutes === 0 ? 'Z' : offset)
+}
+
 /**
  * Formats a local time: `18:00` for today, `fri 18:00` for the next few days, otherwise with the
  * date.

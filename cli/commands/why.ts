@@ -1,12 +1,13 @@
 // `gridnode why`: shows the auctions of a job, with each site's bid or its reason for not bidding.
 
+import { nativeLines } from '../../protocol/api/copy-back/copy-back-text.ts'
 import {
   totalClaimed,
   type JobDetail,
   type WhyResponse,
   type WhyRow,
 } from '../../protocol/api/jobs.ts'
-import { jobLabel } from '../../protocol/api/shown-state.ts'
+import { jobLabel, returnText } from '../../protocol/api/shown-state.ts'
 import {
   noRoundYetText,
   revisionText,
@@ -94,12 +95,16 @@ function whyText(context: Context, response: WhyResponse, detail: JobDetail): st
   const { style } = context
   const width = Math.min(context.terminal.out.columns(), 100)
   const now = context.terminal.nowEpochMs()
-  const note = withTimeLeft(printable(inLocalTime(response.note, now)), response.rental, now)
+  const reason = returnText(detail) ?? response.note
+  const note = withTimeLeft(printable(inLocalTime(reason, now)), response.rental, now)
   const clock = (at: number): string => clockText(at, now)
   const start = response.start ? [['start', startText(response.start, now, clock)]] : []
   const queued = queuedSiteTexts(detail, now, clock).map((text) => ['queued at', text])
   const head = [
     ...wrap(`job ${jobLabel(detail)}: ${note}`, width),
+    ...nativeLines(detail)
+      .flatMap((text) => wrap(printable(text), width - 2))
+      .map((line) => `  ${line}`),
     ...adviceLines(context, { ...response, number: detail.number, home: detail.home }, width),
     ...shortageLines(context, detail, width),
     ...[...start, ...queued, ...schedulingFacts(response.scheduling, clock)].flatMap(

@@ -1,6 +1,6 @@
 // Describes the state of the user's agent for `gridnode status`.
 
-import { instant, printable } from '../base/output.ts'
+import { localInstant, printable } from '../base/output.ts'
 
 export interface AgentError {
   /** What the agent was doing. */
@@ -34,7 +34,7 @@ export function agentLines(agent: AgentStatus | undefined): string[] {
   if (!agent) return []
   const { state, error, log } = agent
   const failed = error
-    ? [`agent error since ${instant(error.epochMs)}: ${error.subject}: ${error.message}`]
+    ? [`agent error since ${localInstant(error.epochMs)}: ${error.subject}: ${error.message}`]
     : []
   return [...stateTexts[state], ...failed, `see ${log}`].map(printable)
 }

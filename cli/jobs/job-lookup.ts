@@ -23,8 +23,15 @@ type Search = (name: string) => Promise<JobSummary | undefined>
 const idPattern = /^([0-9a-f]{4,15}|[1-9][0-9]{0,2})($|[[@])/
 const candidatesMax = 5
 
-export function homeByIdOrName(context: Context, word = ''): Promise<JobHome> {
-  return lookUp(context, word, (name) => newestNamed(context, name))
+export async function homeByIdOrName(context: Context, word = ''): Promise<JobHome> {
+  try {
+    return await lookUp(context, word, (name) => newestNamed(context, name))
+  } catch (error) {
+    if (!hasCode(error, 'not_found') || !/^[1-9]\d{0,8}(_\d+)?$/.test(word)) throw error
+    const { withSlurmState } = await import('./native/overflow-lookup.ts')
+    // This machine may lack Slurm's commands.
+    throw await withSlurmState(context, word, error).catch(() => error)
+  }
 }
 
 /** For commands that change or enter a job. A name selects only among the caller's jobs. */
@@ -45,7 +52,7 @@ export async function resolveNames(
   const resolved: string[] = []
   for (const word of words) {
     const isId = word === '' || idPattern.test(word)
-    const id = isId ? word : await withId(word, (name) => onlyNamed(context, name, target))
+    const id = isId ? word : await withId(context, word, (name) => onlyNamed(context, name, target))
     if (id === undefined) throw notFound(word)
     jobName(id)
     resolved.push(id)
@@ -65,7 +72,7 @@ async function lookUp(
     // A name such as "cafe" or "2026" is also a valid id prefix, so an unknown id may be a name.
     if (word === '' || !['usage', 'not_found'].some((code) => hasCode(error, code))) throw error
     const looksLikeId = idPattern.test(word)
-    const id = await withId(word, search).catch((cause: unknown) => {
+    const id = await withId(context, word, search).catch((cause: unknown) => {
       throw looksLikeId && !hasCode(cause, 'usage') ? error : cause
     })
     if (id === undefined) throw looksLikeId ? error : notFound(word)
@@ -74,12 +81,15 @@ async function lookUp(
 }
 
 /** Turns `NAME` or `NAME[3-5]` into the same form with an id. A name may contain brackets. */
-async function withId(word: string, search: Search): Promise<string | undefined> {
+async function withId(context: Context, word: string, search: Search): Promise<string | undefined> {
   const whole = await search(word)
   const [, name, tasks] = /^(.+)(\[[^[\]]*\])$/.exec(word) ?? []
   if (whole) return whole.job
-  // The batch commands show an array task as `20_2`.
-  if (/^[1-9]\d*_\d+$/.test(word)) return `${word.replace('_', '[')}]`
+  // Slurm and the batch commands show an array task as `20_2`.
+  if (/^[1-9]\d*_\d+$/.test(word)) {
+    const { forwardedTask } = await import('./native/overflow-lookup.ts')
+    return (await forwardedTask(context, word)) ?? `${word.replace('_', '[')}]`
+  }
   if (name === undefined) return undefined
   const found = await search(name)
   return found && `${found.job}${tasks}`

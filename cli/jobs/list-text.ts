@@ -5,6 +5,7 @@ import {
   briefCopyBack,
   jobLabel,
   printedId,
+  returnText,
   shownReason,
   shownState,
 } from '../../protocol/api/shown-state.ts'
@@ -56,6 +57,10 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
             cell: (job) =>
               shortWords(briefReason(job, now), wordMax) || cut(sitesText(job), wordMax),
           },
+      jobs.some(({ proxy }) => proxy?.arrayTask) && {
+        title: 'TASK',
+        cell: ({ proxy }) => proxy?.arrayTask ?? '',
+      },
       !terminal.out.tty && { title: 'NUMBER', cell: jobLabel },
     ])
   // A blank line means that the table continues in a second block.
@@ -85,7 +90,7 @@ function briefReason(job: JobSummary, now: number): string {
   if (tasks.failed > 0 && tasks.total > 1 && (state === 'failed' || state === 'running')) {
     return `${plural(tasks.failed, 'task')} failed`
   }
-  if (state === 'running' || state === 'done') return ''
+  if ((state === 'running' || state === 'done') && !returnText(job)) return ''
   const from = state === 'booked' ? rental?.startEpochMs : wait?.untilEpochMs
   if (from !== undefined && state !== 'held') return `from ${clockText(from, now)}`
   if (state === 'pending' && wait?.reason === 'resources') return 'sites are busy'

@@ -106,6 +106,11 @@ export function commentWith(current: string, phase: string): string {
   return `${own}${own === '' ? '' : '; '}gridnode: ${clip(printable(phase), phaseBytesMax)}`
 }
 
+/** Returns gridnode's part of a comment. A job that stays has the mark of a return, which is omitted. */
+export function phaseIn(comment: string): string | undefined {
+  return /(?:^|; )gridnode: (?:returned: (?=it stays))?(.*)$/s.exec(comment)?.[1]
+}
+
 const marks = ['returned', 'reattaching', 'transfer'] as const
 
 /** The first word of a phase on which the service acts. */

@@ -65,9 +65,18 @@ export function shownState(
   return state === 'auctioning' ? 'placing' : 'pending'
 }
 
+/** [FORWARD-5] Explains a job that has ended at the daemon while its Slurm job goes on. */
+export function returnText({ proxy, isOthers }: JobSummary): string | undefined {
+  if (proxy?.returnedBecause === undefined) return undefined
+  const what = proxy.isAtHome ? 'stayed in Slurm' : 'returned to Slurm'
+  return isOthers ? what : `${what}: ${proxy.returnedBecause}`
+}
+
 /** Returns '' if the state needs no explanation. The text is untrusted, and its times are in UTC. */
 export function shownReason(job: JobSummary): string {
   const { state, wait, isOthers, rental, tasks } = job
+  const returned = returnText(job)
+  if (returned) return returned
   const shown = shownState(job)
   if (shown === 'held' && (wait?.reason ?? 'held') === 'held' && !isOthers)
     return 'release it to continue'

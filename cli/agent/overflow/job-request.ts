@@ -9,6 +9,7 @@ import {
   type SlurmJob,
 } from '../../../node/overflow/slurm-job.ts'
 import {
+  arrayTaskVariable,
   isSlurmLauncherSetting,
   pbsIdVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
@@ -124,7 +125,11 @@ export function identityVariables(
   return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
     .filter(([name]) => isSent(name))
     .map(([name, value]) => ({ name: name === 'PBS_JOBID' ? pbsIdVariable : name, value }))
-    .concat({ name: homeIdVariable, value: fields.JobID })
+    .concat({ name: homeIdVariable, value: fields.JobID }, arrayTaskVariables(fields))
+}
+
+export function arrayTaskVariables({ ArrayJobID, ArrayTaskID }: SlurmJob['fields']) {
+  return ArrayTaskID ? [{ name: arrayTaskVariable, value: `${ArrayJobID}_${ArrayTaskID}` }] : []
 }
 
 /**

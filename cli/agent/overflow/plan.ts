@@ -31,6 +31,7 @@ import { defaultedLimits, planJob } from '../native/snapshot.ts'
 import type { Start } from './forecast.ts'
 import type { Agent } from './forwarded.ts'
 import {
+  arrayTaskVariables,
   identityVariables,
   sbatchArguments,
   submittersVariables,
@@ -82,7 +83,11 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
   const { queue: _, ...merged } = (await withSiteNames(context, layers)).merged
   const document = lightDocument(context, 'slurm', { ...batch, name: batch.fallbackName }, merged)!
-  const { note, sid } = signJob({ ...document, place: 'remote' }, openUser(context.terminal).signer)
+  const environment = arrayTaskVariables(candidate.start.job.fields)
+  const { note, sid } = signJob(
+    { ...document, environment, place: 'remote' },
+    openUser(context.terminal).signer,
+  )
   const proxy = { partition, has_home: Number(candidate.hasHome) }
   await context
     .client()

@@ -12,7 +12,7 @@ import { reportStay } from '../../jobs/stay-causes.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { waitedMs, type Agent, type Tracked } from './forwarded.ts'
-import { endProxy, errorPath, grantOf, requestLimit, type Proxy } from './spool.ts'
+import { endProxy, errorPath, grantOf, readProxy, requestLimit, type Proxy } from './spool.ts'
 
 /** An unreachable host confirms no cancellation. */
 const withdrawalMsMax = 120_000
@@ -35,6 +35,13 @@ export async function returnHome(
     const state = (await agent.slurm.job(one.id))?.state
     const isAway = state === 'running' ? proxy : state === 'pending' && grantOf(agent.spool, one.id)
     if (isAway) throw failure('not_run', `it cannot return yet: ${refusal}`)
+  }
+  // Once the proxy has ended, the file may belong to the next run.
+  if (refusal === undefined && readProxy(agent.spool, one.id)?.isAlive) {
+    report(path, `job ${one.id} has returned to Slurm's queue and will run again: ${why}`)
+    // A job that is forwarded again takes over the number.
+    if (one.hasStarted && !isTemporary)
+      report(path, `for the output of the discarded run, use 'gridnode logs ${one.id}'`)
   }
   if (proxy) endProxy(proxy)
   return true
@@ -71,6 +78,10 @@ export function reportStranded(
 ): boolean {
   if (!reply?.startsWith(strandedPrefix)) return false
   const text = `not run: ${why}; it cannot return to this cluster: ${reply.slice(strandedPrefix.length)}`
-  if (path) attempt(() => appendFileSync(path, `gridnode: ${printable(text)}\n`))
+  report(path, text)
   return true
+}
+
+function report(path: string | undefined, text: string): void {
+  if (path) attempt(() => appendFileSync(path, `gridnode: ${printable(text)}\n`))
 }

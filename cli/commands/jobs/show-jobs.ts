@@ -16,6 +16,7 @@ import {
   jobLabel,
   progressText,
   rerunText,
+  returnText,
   shownState,
   stateText,
 } from '../../../protocol/api/shown-state.ts'
@@ -37,8 +38,8 @@ import {
   age,
   clockText,
   inLocalTime,
-  instant,
   itemTable,
+  localInstant,
   paintState,
   printable,
   shortWords,
@@ -131,9 +132,10 @@ function detailText(
   lines.push(`${lines.pop()} ${paintState(state, style)}`)
   // The note of a failed job repeats the counts and the first cause, and says why tasks were cancelled.
   const isRepeated = state === 'failed' && detail.failures?.length && detail.tasks.cancelled === 0
-  if (!isCountsNote(detail) && !isRepeated) {
+  const returned = returnText(detail)
+  if (returned || (!isCountsNote(detail) && !isRepeated)) {
     const rental = detail.endedEpochMs === undefined ? detail.rental : undefined
-    const note = withTimeLeft(printable(inLocalTime(detail.note, now)), rental, now)
+    const note = withTimeLeft(printable(inLocalTime(returned ?? detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))
   }
   lines.push(...adviceLines(context, detail, width), ...shortageLines(context, detail, width))
@@ -152,6 +154,7 @@ function detailText(
   if (state === 'held' && !detail.isOthers)
     fact('start', `after '${context.suggest('release', label)}'`)
   for (const row of detail.progress ?? []) fact('transfer', progressText(row))
+  for (const [at, text] of nativeLines(detail).entries()) fact(at === 0 ? 'scheduler' : '', text)
   fact('tasks', tasksText(detail.tasks))
   if (detail.tasks.total > linesMax && detail.sites.length > 0)
     fact('hosts', detail.sites.join(', '))
@@ -168,12 +171,12 @@ function detailText(
     )
   for (const rerun of detail.reruns ?? [])
     fact('rerun as', `job ${related(rerun.job, rerun.number)}: ${rerunText(rerun)}`)
-  for (const text of nativeLines(detail)) fact('native', printable(text))
   lines.push(
     ...agentLines(detail.agent).map((line) => `  ${style.dim('agent'.padEnd(10))} ${line}`),
   )
   if (detail.isPurged) fact('results', 'purged')
-  for (const text of copyBackWarnings(detail, context.suggest, instant)) fact('copy-back', text)
+  for (const text of copyBackWarnings(detail, context.suggest, localInstant))
+    fact('copy-back', text)
   for (const text of verdictLines(detail)) fact('verdict', text)
   // A path is not wrapped, so that it can be copied.
   const provisional = provisionalDirectory(terminal, detail.job)
@@ -192,7 +195,7 @@ function detailText(
     detail.endedEpochMs === undefined
       ? `, ${age(detail.submittedEpochMs, now)} ago`
       : `, finished after ${age(detail.submittedEpochMs, detail.endedEpochMs)}`
-  fact('submitted', `${instant(detail.submittedEpochMs)}${ended}`)
+  fact('submitted', `${localInstant(detail.submittedEpochMs)}${ended}`)
   if (detail.endsAboutEpochMs !== undefined) {
     fact('done', `at about ${clockText(detail.endsAboutEpochMs, now)}, at the current rate`)
   }

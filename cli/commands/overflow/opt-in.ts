@@ -44,7 +44,8 @@ async function choose(context: Context, choice: 'on' | 'off'): Promise<number> {
   return printResult(context, { choice }, () =>
     choice === 'on'
       ? 'Automatic overflow is on. Your waiting Slurm jobs may run at other sites, which sends\n' +
-        'their files there and spends credits. To keep a job here, submit it with --no-requeue.\n'
+        'their files there and spends credits. To keep a job here, add this line to its script:\n' +
+        '  #GRID --sites home\n'
       : 'Automatic overflow is off. Jobs that have already been moved continue.\n',
   )
 }

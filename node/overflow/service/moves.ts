@@ -151,7 +151,8 @@ export async function keepAtHome(service: Service, job: QueuedJob, why: string):
   if (computePartitions(service, job.partitions).length === 0) {
     await setPartitions(service.settings, job, [await defaultPartitionFor(service, job, why)])
   }
-  await showComment(service, job, `returned: ${why}`)
+  // The service and users' scripts recognize a job that must run at home by this mark.
+  await showComment(service, job, `returned: it stays at home: ${why}`)
 }
 
 /** @throws Failure `stranded` after cancelling a job that can run nowhere */

@@ -55,35 +55,49 @@ export function copyBackWarnings(
 
 function keptRunLines({ keptRuns, ...job }: JobDetail, suggest: Suggest): string[] {
   if (!keptRuns) return []
+  // Slurm runs the job again, and the daemon does not learn the outcome.
+  if (job.proxy?.returnedBecause !== undefined)
+    return [
+      `the run at ${keptRuns.site} was discarded; '${suggest('logs', jobLabel(job))}' shows its output`,
+    ]
   const { tasks, detail } = keptRuns
   const runs =
     job.tasks.total === 1
       ? 'a run did not count'
       : `runs of tasks ${shortRanges(tasks, 40)} did not count; the first`
-  return [
-    `${runs}: ${detail}`,
-    `to apply those results anyway, run '${suggest('job apply', jobLabel(job))}'`,
-  ]
+  const advice = `to apply those results anyway, run '${suggest('job apply', jobLabel(job))}'`
+  return [`${runs}: ${detail}`, ...(job.state === 'done' ? [] : [advice])]
 }
 
 /** Returns no lines unless the job was submitted to the home's scheduler. */
 export function nativeLines({ native, proxy, tasks, endedEpochMs }: JobSummary): string[] {
-  if (proxy) {
-    const { id, returnedBecause: why, isAtHome, waitsBecause } = proxy
-    const reason = why ?? waitsBecause
-    if (isAtHome)
-      return [`Slurm job ${id} has not been forwarded${reason === undefined ? '' : `: ${reason}`}`]
-    return [`forwarded for Slurm job ${id}${why === undefined ? '' : `, and returned: ${why}`}`]
-  }
+  if (proxy) return proxyLines(proxy)
   if (!native) return []
   const { id, away, staysBecause } = native
   const left = tasks.total === 1 ? 'it' : `tasks ${shortRanges(away, 40)}`
   const listed = endedEpochMs === undefined ? 'held' : 'cancelled'
-  const mayWait = tasks.queued > 0 && staysBecause !== undefined
+  const kept = away === '' ? 'it was kept at home' : 'no further tasks could leave'
+  const stays = tasks.queued > 0 ? 'it cannot run at another site' : kept
   return [
     away === ''
       ? `job ${id} of the home's scheduler, which runs it in its own directory`
       : `${left} left the home's scheduler, which lists job ${id} as ${listed}`,
-    ...(mayWait ? [`it cannot run at another site: ${staysBecause}`] : []),
+    ...(staysBecause === undefined ? [] : [`${stays}: ${staysBecause}`]),
+  ]
+}
+
+function proxyLines(proxy: NonNullable<JobSummary['proxy']>): string[] {
+  const { arrayTask, returnedBecause, isAtHome, waitsBecause } = proxy
+  const [id, array] = [arrayTask ?? proxy.id, arrayTask?.split('_')[0]]
+  const state =
+    returnedBecause !== undefined
+      ? `gridnode has cancelled only the forwarding, not Slurm job ${id}; for its state, run ` +
+        `'squeue -j ${id}' or 'sacct -j ${id}'`
+      : isAtHome
+        ? `Slurm job ${id} has not been forwarded${waitsBecause ? `: ${waitsBecause}` : ''}`
+        : `forwarded for Slurm job ${id}`
+  return [
+    state,
+    ...(array ? [`this is one task of array ${array}; 'sacct -j ${array}' lists all of them`] : []),
   ]
 }

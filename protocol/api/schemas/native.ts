@@ -28,6 +28,9 @@ export const proxyJob = named(
   object(
     {
       id: string("The job's ID in Slurm."),
+      arrayTask: optional(
+        string('For a task of a Slurm array, its name in Slurm, such as `31_1`.'),
+      ),
       isAtHome: flag("The job has not left Slurm's queue for another site."),
       idAtHosts: optional(string('The job id that it has at other sites.')),
       waitsBecause: optional(string('Why no other site has queued it, if that is known.')),

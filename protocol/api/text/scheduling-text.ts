@@ -10,8 +10,7 @@ export const noRoundYetText =
   'the job calls for bids when an eligible site has capacity that the jobs before it cannot use'
 
 /** Describes a round with `isRevision`. */
-export const revisionText =
-  'asks whether another site can start the queued tasks sooner, by a sibling or a recall'
+export const revisionText = 'asks whether another site can start the queued tasks sooner'
 
 const recallReasons: Readonly<Record<string, string>> = {
   earlier_start: 'another site could start it sooner',

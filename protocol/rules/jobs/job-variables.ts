@@ -191,3 +191,6 @@ export const searchPathNames = new RegExp(
   '^(|MAN|INFO|PYTHON|C|CLASS|(LD_)?LIBRARY_|LD_RUN_|' +
     'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
 )
+
+/** [FORWARD-2] Names a forwarded task, as in `31_1`. Slurm's own variables may be inherited from another job. */
+export const arrayTaskVariable = 'GRIDNODE_SLURM_ARRAY_TASK'

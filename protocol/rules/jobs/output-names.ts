@@ -30,5 +30,6 @@ export function returnsUnrequestedFiles(job: OutputRequest): boolean {
 
 /** Formats a job's output patterns for display. */
 export function outputsText(outputs: readonly string[]): string {
+  if (outputs.join() === '**') return 'all files'
   return returnsChangedFiles({ outputs }) ? 'new and changed files' : outputs.join(' ')
 }

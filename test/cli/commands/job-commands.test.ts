@@ -3,6 +3,7 @@
 
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { localInstant } from '../../../cli/base/output.ts'
 import { allowanceText } from '../../../cli/jobs/allowance-text.ts'
 import { encodeBundle } from '../../../protocol/api/chunk-bundle.ts'
 import type { AllowanceRow } from '../../../protocol/api/users.ts'
@@ -145,6 +146,27 @@ status(
   },
 )
 
+status(
+  'a job that is done keeps its reason to stay, and gets no advice to apply a run',
+  async (ctx) => {
+    const json = {
+      ...activeDetail,
+      state: 'done',
+      outputs: ['**'],
+      native: { id: '7', scheduler: 'slurm', away: '', staysBecause: 'it failed at b' },
+      keptRuns: { tasks: '0', site: 'b', detail: 'it failed at b', command: '' },
+    }
+    const routes = {
+      'GET /v1/jobs/3f2a': { json },
+      [`GET /v1/jobs/${json.job}/why`]: { json: whyAnswer },
+    }
+    const { out } = await ask(ctx, routes, ['status', '3f2a'])
+    assert.match(out, /kept at home: it failed at b.*did not count.*outputs +all files/s)
+    assert.ok(!out.includes('job apply'))
+    assert.match((await ask(ctx, routes, ['why', '3f2a'])).out, 'kept at home: it failed at b')
+  },
+)
+
 status('shows one job in full', async (ctx) => {
   const ran = await ask(ctx, { 'GET /v1/jobs/3f2a': { json: activeDetail } }, ['status', '3f2a'])
   assert.equal(ran, {
@@ -154,7 +176,7 @@ status('shows one job in full', async (ctx) => {
 job 3f2a91c0b7d4 count-words, user alice: running
   5 tasks run at b.example and c.example, 8 wait for a slot
   tasks      3 of 16 tasks done, 5 running, 8 pending
-  submitted  2026-03-01 11:58:25Z, 1m35s ago
+  submitted  ${localInstant(Date.parse('2026-03-01T11:58:25Z'))}, 1m35s ago
   cost       0.12 cr spent, 0.40 cr reserved, budget 5.00 cr
   policy     soonest
   requires   os == "linux" && cores_total >= 4

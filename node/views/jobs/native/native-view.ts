@@ -30,6 +30,7 @@ import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
+import { arrayTaskVariable } from '../../../../protocol/rules/jobs/job-variables.ts'
 import { excessOf } from '../../../../protocol/rules/market/announce.ts'
 
 const readyJobsMax = 256
@@ -51,9 +52,12 @@ export function nativeSummary(view: View, job: Job): Pick<JobSummary, 'native' |
   if (proxy) {
     const { id, returnedBecause, isTemporary } = proxy
     const waitsBecause = native && whyNoCopies(view, job)
+    const variables = view.get('jobNotes', job.id)?.document.environment
+    const arrayTask = variables?.find(({ name }) => name === arrayTaskVariable)?.value ?? ''
     return {
       proxy: {
         id: String(id),
+        ...(/^\d{1,10}_\d{1,10}$/.test(arrayTask) && { arrayTask }),
         ...(native?.away.length === 0 && { isAtHome: true }),
         ...(native?.idAtHosts && { idAtHosts: native.idAtHosts }),
         ...(waitsBecause !== undefined && { waitsBecause }),

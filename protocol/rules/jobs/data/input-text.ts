@@ -19,10 +19,14 @@ export function dataSummary({ image, source_bytes, datasets }: JobData): DataSum
 export function inputFacts(job: {
   readonly inputsBytes: number
   readonly data?: DataSummary
+  /** Present for a batch job, whose owner has not listed the inputs. */
+  readonly streams?: object
 }): [label: string, text: string][] {
   const { image, sourceBytes = 0, datasets = [] } = job.data ?? {}
+  const software = job.streams ? ', including any software that is sent with the job' : ''
   const inputs = [
-    job.inputsBytes > 0 && formatBytes(job.inputsBytes) + (job.data ? ' from the home' : ''),
+    job.inputsBytes > 0 &&
+      formatBytes(job.inputsBytes) + (job.data ? ' from the home' : '') + software,
     sourceBytes > 0 && `${formatBytes(sourceBytes)} from URLs`,
     datasets.length > 0 && `data ${datasets.length === 1 ? 'set' : 'sets'} ${datasets.join(', ')}`,
   ].filter((part) => part !== false)
