@@ -87,6 +87,9 @@ export function shownReason(job: JobSummary): string {
   const [transfer] = job.progress ?? []
   if (transfer && !rental && tasks.total === 1 && !job.staging?.throttled)
     return progressText(transfer)
+  const stays =
+    shown === 'queued' && !isOthers && job.native?.away === '' && job.native.staysBecause
+  if (stays) return `cannot leave: ${stays}`
   if (isCountsNote(job)) return ''
   if (!rental && state === 'active' && tasks.total === 1 && tasks.waiting === 0) {
     if (job.staging) return stagingText(job.staging)

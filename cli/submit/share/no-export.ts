@@ -40,7 +40,7 @@ export function requireHome(
   if (!mayStay)
     throw staying(
       { code, subject },
-      `${text}, but the job uses it and may not run here`,
+      `${text}, but the job uses it, so it can run only here`,
       'no_export',
     )
   draft.obstacles.unshift({ text, cause: { code, subject } })

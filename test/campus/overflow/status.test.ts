@@ -69,6 +69,9 @@ t('[FORWARD-5] a job that has returned says so, and where its first output is', 
   await until(id, /^COMPLETED/)
   assert.equal(await run('cat ~/returns/out'), 'fine')
   const text = await run(`TZ=Asia/Kolkata gridnode status ${id}`)
-  assert.match(text, /returned to Slurm: it failed.*sacct -j.*submitted \S+ \S+\+05:30/)
+  assert.match(
+    text,
+    /returned to Slurm: it failed.*sacct -j.*submitted \S+ \S+\+05:30.*outputs all files/,
+  )
   assert.ok(!text.includes('job apply'))
 })

@@ -147,12 +147,11 @@ status(
 )
 
 status(
-  'a job that is done keeps its reason to stay, and gets no advice to apply a run',
+  'shows why a job stays, and gives no advice to apply a run once the job is done',
   async (ctx) => {
     const json = {
       ...activeDetail,
       state: 'done',
-      outputs: ['**'],
       native: { id: '7', scheduler: 'slurm', away: '', staysBecause: 'it failed at b' },
       keptRuns: { tasks: '0', site: 'b', detail: 'it failed at b', command: '' },
     }
@@ -161,9 +160,14 @@ status(
       [`GET /v1/jobs/${json.job}/why`]: { json: whyAnswer },
     }
     const { out } = await ask(ctx, routes, ['status', '3f2a'])
-    assert.match(out, /kept at home: it failed at b.*did not count.*outputs +all files/s)
+    assert.match(out, /kept at home: it failed at b.*did not count/s)
     assert.ok(!out.includes('job apply'))
     assert.match((await ask(ctx, routes, ['why', '3f2a'])).out, 'kept at home: it failed at b')
+    const queued = { ...json, state: 'active', tasks: { ...json.tasks, running: 0, queued: 5 } }
+    const list = await ask(ctx, { 'GET /v1/jobs': { json: [queued] } }, ['status'], {
+      columns: 140,
+    })
+    assert.match(list.out, 'cannot leave: it failed at b')
   },
 )
 

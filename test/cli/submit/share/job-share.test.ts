@@ -258,7 +258,7 @@ t(
       assert.equal(place, 'home', args.join(' '))
       assert.match(err, '@/scratch/db must not leave this site (data.no_export)')
       const refused = await bench.call('submit', '--sites', 'b.example', ...args)
-      assert.match(refused.err, 'but the job uses it and may not run here')
+      assert.match(refused.err, 'but the job uses it, so it can run only here')
     }
     assert.equal((await bench.wrap('cat @/scratch/c/c')).place, 'anywhere')
   },
