@@ -15,7 +15,7 @@ export function checkWrongNames({ unknownNames = [] }: HealthFacts): Found | und
 export function checkPendingNames({ unknownNames = [] }: HealthFacts): Found | undefined {
   return namesFinding(
     unknownNames.filter((one) => !isWrong(one)),
-    'check the spelling; a setting applies as soon as its name exists',
+    'check the setting and its spelling; it applies as soon as its name exists',
   )
 }
 
