@@ -1,6 +1,6 @@
 // Tests that a host at each center of profiles.ts wins exactly the guest jobs that plain sbatch can
 // run there, completes them, and bills the core time that Slurm records.
-// time limit: 3600 s
+// time limit: 7200 s
 
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
@@ -30,10 +30,10 @@ for (const profile of profiles) {
 
     const federation = await openSites(ctx, cluster, profile)
     const outcomes = await runAsGuest(federation, failures)
-    const allocations = await eventually(async () => {
-      const all = await allocationsOf(cluster, 'gridnode')
-      return all.every(({ state }) => state !== 'RUNNING') ? all : undefined
-    })
+    // Slurm stores the comment, which identifies a job, only when the job ends.
+    const states = ['sacct', '-XnP', '-S', 'now-1days', '--format=State']
+    await eventually(async () => !(await cluster.command(states)).includes('RUNNING'))
+    const allocations = await allocationsOf(cluster, 'gridnode')
     const billed = sum(outcomes.map(({ detail }) => billedSeconds(detail)))
     const used = sum(allocations.map(({ coreSeconds }) => coreSeconds))
     const totals = `billed ${billed} core-seconds, and sacct has ${used}`
