@@ -8,9 +8,8 @@ import { configFileName, readConfig, type Config } from './config/config.ts'
 import { emptyCache } from './data/cache-directory.ts'
 import { removeTree } from './data/cache-tree.ts'
 import { all, resident } from './downgrade/records.ts'
-import { keptDirectories } from './downgrade/task-files.ts'
 import { readPlaces } from './host/job-data-place.ts'
-import { keptDirectoryName, keptRecordName } from './host/kept-tasks.ts'
+import { keptDirectoryName, keptRecordName, keptRecords } from './host/kept-tasks.ts'
 import { probeTagsName } from './host/probe/site-probe.ts'
 import { layerDirectoryName } from './host/system/published-system.ts'
 import { openDriver } from './open-driver.ts'
@@ -122,7 +121,8 @@ async function inspect(store: Store, jobsDirectory: string) {
     add('tasks or their results', `from ${home}`)
     tags.push(id)
   }
-  for (const path of await keptDirectories(jobsDirectory)) add('kept results', path)
+  for (const name of await keptRecords(jobsDirectory))
+    add('kept results', join(jobsDirectory, ...name.split('.')))
   return {
     tags,
     losses: [...found].map(([what, names]) => `${what} (${[...names].join(', ')})`).join(' and '),

@@ -1,7 +1,7 @@
 // Inspects the files of a stopped host in `staging.jobs`.
 
 import { existsSync } from 'node:fs'
-import { readdir, realpath } from 'node:fs/promises'
+import { realpath } from 'node:fs/promises'
 import { join } from 'node:path'
 import { rangesValues } from '../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
@@ -11,16 +11,9 @@ import { ownerPath } from '../data/cache-directory.ts'
 import { DataDirectory } from '../host/data/data-directory.ts'
 import { largeThresholds } from '../host/files/large-inputs.ts'
 import { filesDirectory } from '../host/files/staged-files.ts'
-import { keptDirectoryName } from '../host/kept-tasks.ts'
 import type { Store } from '../store/level.ts'
 import { ignoreAbsent } from '../system/failure.ts'
 import { find } from './records.ts'
-
-/** [RUN-18] Returns the directories of the tasks whose results wait for `job rescue`. */
-export async function keptDirectories(jobsDirectory: string): Promise<string[]> {
-  const names = await readdir(join(jobsDirectory, keptDirectoryName)).catch(ignoreAbsent)
-  return (names ?? []).map((name) => join(jobsDirectory, ...name.split('.')))
-}
 
 /** [FILE-3] [FILE-5] Returns whether the tranche has linked inputs, or results that only the cache holds. */
 export async function usesCachedFiles(
