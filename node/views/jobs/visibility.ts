@@ -56,8 +56,25 @@ export function asSeen<Job extends JobSummary>(tables: Tables, reader: Reader, j
   const { allowance: _, copyBack: _copyBack, ...rest } = job
   const rental =
     job.rental && reader !== 'unrestricted' && rentalFor(provenName(tables, reader), job.rental)
-  const note = maySee(tables, job.job, reader, 'contents') ? job.note : publicNote(job)
-  return { ...rest, note, ...(rental && { rental }), isOthers: true } as Job
+  const texts = maySee(tables, job.job, reader, 'contents') ? {} : publicTexts(job)
+  return { ...rest, ...texts, ...(rental && { rental }), isOthers: true } as Job
+}
+
+/** A reason can name the owner's files and variables. Programs rely on its presence. */
+function publicTexts(job: JobSummary): Pick<JobSummary, 'note' | 'native' | 'proxy'> {
+  const { native, proxy } = job
+  const hidden = 'only its owner and operators see the reason'
+  return {
+    note: publicNote(job),
+    ...(native?.staysBecause && { native: { ...native, staysBecause: hidden } }),
+    ...(proxy && {
+      proxy: {
+        ...proxy,
+        ...(proxy.waitsBecause && { waitsBecause: hidden }),
+        ...(proxy.returnedBecause && { returnedBecause: hidden }),
+      },
+    }),
+  }
 }
 
 function rentalFor(
