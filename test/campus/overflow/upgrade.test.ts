@@ -202,7 +202,7 @@ t('jobs of the batch commands survive the downgrade, and 0.5.0 forwards jobs aga
   assert.match(await ada.run(`gridnode status ${pending}`), 'the site was downgraded')
   await ada.run('sacct', { compat: 'slurm' })
   await other.run(`gridnode cancel ${filler}`)
-  await shows(`gridnode status ${pending}`, /^(?![^]*queued at)[^]*downgraded/)
+  await shows(`gridnode status ${pending}`, /^(?![^]*embedded)[^]*downgraded/)
   await finishBatch()
   await until(pending, /^COMPLETED main/)
   assert.equal(ada.read('pending/result'), 'ran\n')
