@@ -1,6 +1,7 @@
 // [FORWARD-1] The agent's duties on the proxy machine: the hand-overs of the jobs that the service
 // lists, and the work for their proxies. Its working directory is the user's spool.
 
+import { statSync } from 'node:fs'
 import { readSettings } from '../../../node/overflow/settings.ts'
 import { siteClient } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
@@ -95,12 +96,23 @@ export async function forwardingDuties(given: Context): Promise<Duty[]> {
       return all.size > 0 ? tickMs : 3 * tickMs
     },
   }
-  return [
+  return untilReplaced(spool, [
     proxies,
     rowsDuty(agent, wake),
     ...waitingDuties(agent),
     handOverDuty(context, 'forwarded jobs', proxyCustody(agent)),
-  ]
+  ])
+}
+
+/** The agent may outlive `overflow remove`. The next setup has a new spool, with an agent of its own. */
+function untilReplaced(spool: string, duties: readonly Duty[]): Duty[] {
+  const { ino } = statSync(spool)
+  const isOwn = (): boolean => (statSync(spool, { throwIfNoEntry: false })?.ino ?? ino) === ino
+  return duties.map((duty) => ({
+    ...duty,
+    isNeeded: () => isOwn() && duty.isNeeded(),
+    round: async (round) => (isOwn() ? await duty.round(round) : idleMsMax),
+  }))
 }
 
 async function step(

@@ -20,6 +20,8 @@ let campus: Campus
 let overflow: OverflowSite
 let root: User
 let ada: User
+/** The process ID of the agent that outlives `overflow remove`. */
+let formerAgent: string
 
 const submit = async (options: string) =>
   (await ada.run(`sbatch --parsable -t 60 --mem 100 ${options}`, { cwd: 'work' })).trim()
@@ -172,7 +174,8 @@ t('[PROXY-9] a forwarded job blocks a downgrade, and remove works with the old l
   const held = await submit('-H -p grid wait.sh')
   assert.match((await root.attempt('gridnode overflow remove')).err, /still has 1:[^]*State=UP/)
   await finish()
-  await root.run('gridnode overflow remove')
+  formerAgent = await ada.run('cat /run/gridnode-overflow/users/$(id -u)/agent')
+  await root.run(`gridnode overflow remove && kill -s STOP ${formerAgent}`)
   await until(held, /^PENDING main /)
   assert.equal(await root.run(`sinfo -h -o %R; ${reservations}`), 'main\nNo reservations\n')
 })
@@ -211,6 +214,7 @@ t('jobs of the batch commands survive the downgrade, and 0.5.0 forwards jobs aga
   await overflow.stopController()
   await overflow.startController()
   await setUpOverflow(site)
+  await ada.run(`kill -s CONT ${formerAgent}`)
   const finish = await startForwarded()
   await finish()
 })
