@@ -309,7 +309,11 @@ plant('docs, comments and messages use standard terms', [
   ['node/console/page/jobs/a.tsx', 'const a = <p>Start it anew</p>', /write again/], // verbatim
   ['node/host/a.sh', '# The user hands\n# in a job.', /write submit/],
   ['docs/user/README.md', 'A change counts from the next start.', /takes effect/], // verbatim
-  ['docs/user/README.md', 'The section `[people]`, people/ and --people keep their names.', undefined],
+  [
+    'docs/user/README.md',
+    'The section `[people]`, people/ and --people keep their names.',
+    undefined,
+  ],
   [loop, "const heard = message['heard'] // The released field `heard`.", undefined], // verbatim
   [tests, "t('the host is away', run)", /write is down/], // verbatim
   [tests, "run('people erase') // verbatim", undefined], // verbatim
@@ -321,7 +325,11 @@ rules('a file must start with a comment that states its purpose', () => {
 })
 
 plant('no tracked file contains a machine-specific path or a registry host', [
-  ['docs/user/README.md', `see https://${'regi' + 'stry'}.example.org/x`, /host of a package registry/],
+  [
+    'docs/user/README.md',
+    `see https://${'regi' + 'stry'}.example.org/x`,
+    /host of a package registry/,
+  ],
   ['docs/user/README.md', `cd /${'wo' + 'rk'}/main`, /path of one machine/],
   ['docs/user/README.md', 'protocol/work/x, https://example.org/work/x and ~/work', undefined],
   [

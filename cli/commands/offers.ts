@@ -7,6 +7,7 @@ import { compareBytes } from '../../protocol/base/ids.ts'
 import { attributeName, renamedAttributes } from '../../protocol/base/standard-names.ts'
 import { formatBytes, formatDuration } from '../../protocol/base/units.ts'
 import { offeredGpuModels } from '../../protocol/rules/jobs/gpu-model.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { printResult, wrap, type Command, type Context } from '../base/command.ts'
 import { failure, usageFailure } from '../base/failure.ts'
 import { clockText, credits, itemTable, printable } from '../base/output.ts'
@@ -199,7 +200,8 @@ function meaningOf(name: string, value: string | number, { scheduler }: OfferRow
   const meaning = {
     'additions=1': "jobs get what their home's prologs add",
     'chooses_gpus=1': 'selects a GPU type for jobs that name none',
-    'sandbox=none': scheduler !== 'embedded' && 'scheduler.bubblewrap does not isolate tasks',
+    'sandbox=none':
+      traitsOf(scheduler).sandbox === 'none' && 'scheduler.bubblewrap does not isolate tasks',
   }[`${name}=${value}`]
   return meaning ? ` (${meaning})` : ''
 }

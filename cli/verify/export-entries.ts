@@ -1,8 +1,8 @@
 // Reads entries of an export without verifying it, so that an auditor can inspect a damaged one.
 
-import { entryRow } from '../../protocol/accounting/entry-row.ts'
 import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
 import { readHead } from '../../protocol/accounting/verify/log-head.ts'
+import { entryRow } from '../../protocol/api/entry-row.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import { tileWidth } from '../../protocol/base/tiles.ts'
 import { failure, usageFailure } from '../base/failure.ts'

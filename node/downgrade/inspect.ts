@@ -5,6 +5,7 @@ import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../protocol/machine/model/host-records.ts'
 import { checkOf } from '../../protocol/rules/jobs/data/lookups.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Store } from '../store/level.ts'
 import type { Found } from './findings.ts'
 import { all, find, resident } from './records.ts'
@@ -85,7 +86,7 @@ async function* inspectTasks({ store }: Site): AsyncIterable<Found> {
 
 /** [NATIVE-16] Only the owner's agent knows whether it has given a job that it sent a distant start time. */
 function mayBeDeferred({ native }: Job): boolean {
-  return native?.idAtHosts !== undefined && ['pbs', 'lsf'].includes(native.scheduler)
+  return native?.idAtHosts !== undefined && !!traitsOf(native.scheduler).defersJobs
 }
 
 async function* inspectHost({ store, jobsDirectory }: Site): AsyncIterable<Found> {

@@ -65,7 +65,7 @@ export function shownState(
   return state === 'auctioning' ? 'placing' : 'pending'
 }
 
-/** [FORWARD-5] Explains a job that has ended at the daemon while its Slurm job goes on. */
+/** [FORWARD-5] Explains a job that has ended at the daemon while its Slurm job continues. */
 export function returnText({ proxy, isOthers }: JobSummary): string | undefined {
   if (proxy?.returnedBecause === undefined) return undefined
   const what = proxy.isAtHome ? 'stayed in Slurm' : 'returned to Slurm'

@@ -1,7 +1,7 @@
 // Local API endpoints for the ledger: its entries, the items that await operator action, and the
 // statements that an operator issues.
 
-import { entryRow } from '../../../protocol/accounting/entry-row.ts'
+import { entryRow } from '../../../protocol/api/entry-row.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { jobWordPattern } from '../../../protocol/base/decimal-id.ts'
 import { parseHash, parseSiteName, type Hash } from '../../../protocol/base/ids.ts'

@@ -4,7 +4,7 @@
 // Invariant: this module never produces text with the site's real signature, because two statements
 // with the same number would be evidence of equivocation.
 
-import { entryRow } from '../../../protocol/accounting/entry-row.ts'
+import { entryRow } from '../../../protocol/api/entry-row.ts'
 import type { DraftedResponse } from '../../../protocol/api/ledger.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'

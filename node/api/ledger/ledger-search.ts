@@ -3,7 +3,7 @@
 //
 // Invariant: one query reads at most `entriesMax` entries in each direction.
 
-import { entryRow } from '../../../protocol/accounting/entry-row.ts'
+import { entryRow } from '../../../protocol/api/entry-row.ts'
 import type { EntriesPage, LedgerEntryRow } from '../../../protocol/api/ledger.ts'
 import type { Sid, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'

@@ -141,7 +141,7 @@ t("--all shows every plan and site, and --json prints the daemon's response", as
   assert.equal(JSON.parse(json.out), answer)
 })
 
-t('a start behind other jobs is shown with the chance of backfill', async (ctx) => {
+t('a start behind other jobs mentions backfill', async (ctx) => {
   const busy = { ...bid('b.example', 100), slots: 0, startInSeconds: 5_400 }
   const { out } = await quote(ctx, { ...answer, sites: [busy] })
   assert.match(out, 'if the job has to queue, backfill')

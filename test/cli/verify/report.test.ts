@@ -1,4 +1,4 @@
-// Tests what an auditor is told about foreign, outdated, damaged and missing evidence.
+// Tests what an audit reports about foreign, outdated, damaged and missing evidence.
 // tier: full
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'

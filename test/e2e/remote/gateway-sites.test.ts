@@ -50,7 +50,10 @@ t.before(async (ctx) => {
 
 /** Runs the commands of docs/admin/. Only the directory, the port and the timeouts are the test's own. */
 async function addGateway(ctx: Context, cluster: Site, other: Site): Promise<Side> {
-  const manual = readFileSync(join(import.meta.dirname, '../../../docs/admin/schedulers.md'), 'utf8')
+  const manual = readFileSync(
+    join(import.meta.dirname, '../../../docs/admin/schedulers.md'),
+    'utf8',
+  )
   const section = manual.split(/^#+ /m).find((text) => text.startsWith('Another federation\n'))
   const steps = [...(section ?? '').matchAll(/^ {4}gridnode(@other)?\$ (.*)$/gm)]
   assert.equal(steps.length, 4)

@@ -32,7 +32,8 @@ export function signatureVectors(): VectorFile {
   const other = seededKey('another key')
   return {
     check: 'signature',
-    about: 'Ed25519 as docs/internals/ledger.md has it: public_key, message and signature in hexadecimal',
+    about:
+      'Ed25519 as docs/internals/ledger.md has it: public_key, message and signature in hexadecimal',
     cases: [
       valid('honest', 'a signature of RFC 8032', inputs(key.publicKey, sign(key, message))),
       invalid('another key', 'another key has signed', inputs(other.publicKey, sign(key, message))),

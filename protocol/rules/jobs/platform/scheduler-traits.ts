@@ -55,6 +55,8 @@ interface SchedulerTraits {
   readonly needsHome?: true
   /** In `scheduler.arguments`, an option and its value are one word. */
   readonly hasOneWordOptions?: true
+  /** [NATIVE-16] An agent may defer its jobs in a way that an agent of 0.5.0 cannot undo. */
+  readonly defersJobs?: true
   /** Proxy nodes can forward jobs from its own queue. */
   readonly hasOverflow?: boolean
   /** The scheduler also runs jobs that the daemon has not submitted. */
@@ -108,9 +110,16 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
     hasQconf: true,
     rentals: 'reserved',
   },
-  pbs: { ...batch, title: 'PBS', needsHome: true, hasQueues: true, rentals: 'queue' },
+  pbs: {
+    ...batch,
+    title: 'PBS',
+    defersJobs: true,
+    needsHome: true,
+    hasQueues: true,
+    rentals: 'queue',
+  },
   torque: { ...batch, title: 'Torque', needsHome: true, hasQueues: true, rentals: 'queue' },
-  lsf: { ...batch, title: 'LSF', hasQueues: true, rentals: 'queue' },
+  lsf: { ...batch, title: 'LSF', defersJobs: true, hasQueues: true, rentals: 'queue' },
   htcondor: { ...batch, title: 'HTCondor', hasQueues: false, rentals: 'none' },
   kubernetes: {
     title: 'Kubernetes',

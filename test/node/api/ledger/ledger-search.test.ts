@@ -2,7 +2,7 @@
 // example statements.
 
 import { holdWalk, searchEntries } from '../../../../node/api/ledger/ledger-search.ts'
-import { entryRow } from '../../../../protocol/accounting/entry-row.ts'
+import { entryRow } from '../../../../protocol/api/entry-row.ts'
 import type { SiteName } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { entryKey } from '../../../../protocol/rules/ledger/tables.ts'

@@ -1,8 +1,8 @@
 // Converts a ledger entry into the row that commands and the console show.
 
-import type { LedgerEntryRow } from '../api/ledger.ts'
 import { unshape } from '../base/shape.ts'
 import { parseStatement } from '../rules/ledger/statement.ts'
+import type { LedgerEntryRow } from './ledger.ts'
 
 export function entryRow(index: number, note: string): LedgerEntryRow {
   const parsed = parseStatement(note)
