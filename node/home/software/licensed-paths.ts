@@ -73,7 +73,8 @@ export async function compareLicensed(request: SurveyRequest & Pick<ExportRules,
   const tree = await readModuleTree({
     profile,
     directories,
-    evaluationsMax: 15,
+    // Modulefiles are another account's code. It must not run as root, or unless modules are listed.
+    evaluationsMax: process.getuid!() === 0 || licensed.length === 0 ? 0 : 15,
     isWanted: () => false,
   })
   const found = [

@@ -23,7 +23,9 @@ export async function checkLicensedModules(
     const { unmatched, unlisted } = await openPackers(done.signal)('compare', request)
     // The site's license may allow copies, so this is only a note.
     const names = unlisted.join(', ')
-    const note = `omits ${names}, which jobs can take to other sites although the license usually forbids copies`
+    const note = data.licensedModules
+      ? `omits ${names}, which jobs can take to other sites although the license usually forbids copies`
+      : `is not set, so a job that names ${names} by path can take it to other sites`
     return [
       ...(names ? [finding(names, 'pending', note)] : []),
       ...unmatched.flatMap((name) => {

@@ -35,6 +35,7 @@ t('[EXPORT-10] a misspelled entry and an omitted licensed module are reported', 
     ...programs('v6/bin'),
     'mf/VASP/6': tcl('prepend-path PATH @/v6/bin'),
     'mf/solver/1': tcl(),
+    'mf/gcc/1': tcl('close [open @/ran w]\nprepend-path MODULEPATH @/below'),
   })
   const check = async (licensed: string, noExport = '[]'): Promise<string[]> => {
     const set = {
@@ -55,6 +56,7 @@ t('[EXPORT-10] a misspelled entry and an omitted licensed module are reported', 
   ])
   assert.equal(await check('["VASP", "Solver"]'), [])
   assert.equal(await check('[]', `["${apps}/v6"]`), [])
+  if (process.getuid!() === 0) assert.ok(!existsSync(`${apps}/ran`), 'root runs no modulefile')
   assert.notMatch(initDefaults().text, /licensed_modules/)
 })
 
