@@ -348,12 +348,13 @@ function openSoftware({ directory, config, current, chunks, logger }: FrontendPa
     logger,
     system: (rules) => readPublishedSystem(resolve(directory), rules),
     settings() {
-      const { exportedSoftware: exported, noExport, licensedModules = [] } = current.config.data
+      const { exportedSoftware, noExport, licensedModules } = current.config.data
       return {
-        exported,
+        // No module leaves until the administrator has named the licensed ones.
+        exported: licensedModules ? exportedSoftware : [],
         noExport,
         own,
-        licensed: licensedModules,
+        licensed: licensedModules ?? [],
         stack: current.config.platform.stack,
       }
     },
