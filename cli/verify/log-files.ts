@@ -63,7 +63,7 @@ export async function findLogs(
   onSkipped?: (path: string) => void,
 ): Promise<LogFiles[]> {
   const found = new Map<string, LogFiles>()
-  const search = async (path: string, depth: number): Promise<boolean> => {
+  const search = async (path: string, depth: number, isInExport = false): Promise<boolean> => {
     // Other programs also write files named `checkpoint`.
     const marks = ['tile/entries', 'decided', ...(depth <= 1 ? ['checkpoint'] : [])]
     const isExport = marks.some((mark) => existsSync(join(path, mark)))
@@ -74,13 +74,15 @@ export async function findLogs(
     }
     if (depth === depthMax) return isExport
     const entries = await readdir(path, { withFileTypes: true }).catch((error: unknown) =>
-      depth === 1 ? (ignoreMissing(error) ?? []) : [],
+      // An export at the top of a volume contains its unreadable lost+found.
+      depth === 1 && !isInExport ? (ignoreMissing(error) ?? []) : [],
     )
     const names = entries
       .filter((one) => (one.isFile() ? archivePattern.test(one.name) : one.name !== 'tile'))
       .map(({ name }) => join(path, name))
     const skipped: string[] = []
-    for (const name of names.toSorted()) if (!(await search(name, depth + 1))) skipped.push(name)
+    for (const name of names.toSorted())
+      if (!(await search(name, depth + 1, isExport))) skipped.push(name)
     const hasExports = skipped.length < names.length
     if (hasExports && !isExport) for (const name of skipped) onSkipped?.(name)
     return isExport || hasExports
