@@ -3,7 +3,7 @@
 // in the same way, or the submission prints a warning. The table of outcomes is printed at the end.
 // tier: gate
 
-import { assert, suite } from '../harness.ts'
+import { assert, sampled, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId } from './campus.ts'
 import { jobScripts, type JobScript } from './job-scripts/scripts.ts'
 import {
@@ -66,7 +66,7 @@ for (const [index, script] of jobScripts.entries()) {
     table.push([
       script.name,
       ...siteIds.map((id) => {
-        if (!hosts.has(id)) return '(home)'
+        if (!hosts.has(id)) return id === script.home ? '(home)' : '(omitted)'
         if (faults.get(id) !== undefined) return 'FAILED'
         return warningOf(script, id) ? 'warned' : `same files${hosts.get(id)!.err ? ', note' : ''}`
       }),
@@ -107,7 +107,9 @@ function trialOf(script: JobScript): Promise<Trial> {
 
 async function runTrial(script: JobScript): Promise<Trial> {
   const { flavour = 'slurm', submit = 'sbatch $WAIT job.sh' } = script
-  const hostIds = siteIds.filter((id) => id !== script.home)
+  const others = siteIds.filter((id) => id !== script.home)
+  // In a sampled run, the scripts alternate between their two hosts.
+  const hostIds = sampled(jobScripts.indexOf(script) % 2 ? others.toReversed() : others, 2)
   const [reference, ...outcomes] = await Promise.all([
     runPlain(campus, script, script.plain ?? submit),
     ...hostIds.map((id) =>
