@@ -57,11 +57,11 @@ export function listText(context: Context, jobs: readonly JobSummary[]): string 
             cell: (job) =>
               shortWords(briefReason(job, now), wordMax) || cut(sitesText(job), wordMax),
           },
+      !terminal.out.tty && { title: 'NUMBER', cell: jobLabel },
       jobs.some(({ proxy }) => proxy?.arrayTask) && {
         title: 'TASK',
         cell: ({ proxy }) => proxy?.arrayTask ?? '',
       },
-      !terminal.out.tty && { title: 'NUMBER', cell: jobLabel },
     ])
   // A blank line means that the table continues in a second block.
   for (const optional of [['cost', 'time'], ['cost']]) {

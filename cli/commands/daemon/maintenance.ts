@@ -6,7 +6,7 @@ import { plural } from '../../../protocol/base/units.ts'
 import { readTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { rejectWords } from '../../base/arguments.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
-import { hasCode, usageFailure } from '../../base/failure.ts'
+import { hasCode, messageOf, usageFailure } from '../../base/failure.ts'
 import { inLocalTime } from '../../base/output.ts'
 import { futureTime } from '../../submit/constraints.ts'
 import { printNote } from '../../submit/notes.ts'
@@ -133,18 +133,25 @@ async function setDrained(context: Context, drained: 0 | 1): Promise<number> {
   }
   const response = await context.client().call('POST /v1/drain', { body })
   const code = await printResult(context, response, () => `${inLocalTime(response.detail, now)}\n`)
-  if (drained === 1 && !context.json) await printRemaining(context)
+  if (drained === 1 && !context.json) {
+    // The site is drained, so the exit code stays.
+    await printRemaining(context).catch((error: unknown) =>
+      context.terminal.err.write(`cannot count the remaining tasks: ${messageOf(error)}\n`),
+    )
+  }
   return code
 }
 
 async function printRemaining(context: Context): Promise<void> {
-  const { jobs, running, waiting } = await context
+  const { jobs, total, running, waiting } = await context
     .client()
     .call('GET /v1/view/guests', { query: {} })
   const siblings = jobs.reduce((sum, { copies = 0 }) => sum + copies, 0)
   await context.terminal.out.write(
     `remaining tasks: ${running} running, ${waiting} waiting` +
-      (siblings > 0 ? ` (${plural(siblings, 'sibling')})` : '') +
+      (siblings > 0
+        ? ` (${total > jobs.length ? 'at least ' : ''}${plural(siblings, 'sibling')})`
+        : '') +
       (waiting > 0 ? ', which can still start' : '') +
       (jobs.length > 0 ? "\n'gridnode admin guests' lists those of other sites\n" : '\n'),
   )

@@ -47,7 +47,7 @@ t('[FORWARD-2] the tasks of an array have their names from Slurm', async () => {
   const id = await submit('array', '-a 1-3', 'echo task $SLURM_ARRAY_TASK_ID')
   await until(id, /^(COMPLETED.*){3}$/)
   const list = await run('gridnode status')
-  for (const task of [1, 2, 3]) assert.match(list, ` ${id}_${task} `)
+  for (const task of [1, 2, 3]) assert.match(list, new RegExp(` ${id}_${task}\\b`))
   assert.match(await run(`gridnode status ${id}`), `one task of array ${id}`)
   assert.match(await run(`gridnode status ${id}_1`), `forwarded for Slurm job ${id}_1`)
   assert.equal(await run(`gridnode logs ${id}_2`), 'task 2')
