@@ -2,6 +2,7 @@
 // a result. They go to standard error, also with `--quiet` and `--json`.
 
 import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
+import { returnText } from '../../protocol/api/shown-state.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printable } from '../base/output.ts'
@@ -30,8 +31,11 @@ export function omittedLinksText(listed: readonly ResultFile[]): string {
 }
 
 /** Returns '' if all tasks have succeeded. */
-export function unfinishedText({ tasks, ...job }: JobDetail): string {
-  const { total, done, failed, cancelled } = tasks
+export function unfinishedText(job: JobDetail): string {
+  const returned = returnText(job)
+  if (returned)
+    return `warning: these are not the final results of job ${jobLabel(job)}, which ${printable(returned)}\n`
+  const { total, done, failed, cancelled } = job.tasks
   const counts = { unfinished: total - done - failed - cancelled, failed, cancelled }
   const parts = Object.entries(counts).flatMap(([state, count]) =>
     count > 0 ? `${plural(count, 'task')} ${state}` : [],

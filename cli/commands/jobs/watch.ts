@@ -2,7 +2,7 @@
 // Ctrl-C stops watching without cancelling the job. The command reconnects if the daemon restarts.
 
 import type { JobDetail, JobEvent, JobSummary } from '../../../protocol/api/jobs.ts'
-import { shownState } from '../../../protocol/api/shown-state.ts'
+import { shownState, returnText } from '../../../protocol/api/shown-state.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { formatBytes, formatDuration, plural } from '../../../protocol/base/units.ts'
@@ -300,6 +300,8 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
   }
   if (!json && !watch.quiet)
     await terminal.err.write(wasteLine(context, detail ?? (await job.status())))
+  const returned = returnText(summary)
+  if (returned && !json) await terminal.err.write(`job ${watch.label} ${printable(returned)}\n`)
   if (watch.fetchInto !== undefined) {
     const fetched = await fetchResults(context, job, {
       detail: detail ?? (await job.status()),

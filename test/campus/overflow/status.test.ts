@@ -63,7 +63,12 @@ t('[FORWARD-5] a job that has returned says so, and where its first output is', 
     new RegExp(`gridnode: job ${id} has returned.*exit code 3.*gridnode logs ${id}`),
   )
   assert.equal(await run(`gridnode logs ${id}`), 'broken')
-  for (const command of ['status', `why ${id}`])
+  for (const command of [
+    'status',
+    `why ${id}`,
+    `fetch ${id} first 2>&1`,
+    `wait ${id} 2>&1 || true`,
+  ])
     assert.match(await run(`gridnode ${command}`), 'returned to Slurm: it failed')
   await free()
   await until(id, /^COMPLETED/)
