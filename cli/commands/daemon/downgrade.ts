@@ -77,8 +77,8 @@ async function runDowngrade(context: Context): Promise<number> {
 }
 
 const configNote =
-  'Translations replace these files until the next upgrade. If one is a link, changes to its ' +
-  'target and to the gridnode.d beside that have no effect until then'
+  'Translations replace these files until the next upgrade. Until then, edit the translations, ' +
+  'because the site ignores the files that they linked to, such as those in /etc/gridnode'
 
 function findingText(label: string, { text, names, count }: Omit<Finding, 'code'>): string {
   const more = count > namesShownMax ? [`and ${count - namesShownMax} more; see --json`] : []
