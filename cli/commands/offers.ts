@@ -197,12 +197,13 @@ function offerText(context: Context, row: OfferRow): string {
 }
 
 function meaningOf(name: string, value: string | number, { scheduler }: OfferRow): string {
-  const meaning = {
+  const meanings: Record<string, string | false> = {
     'additions=1': "jobs get what their home's prologs add",
     'chooses_gpus=1': 'selects a GPU type for jobs that name none',
     'sandbox=none':
       traitsOf(scheduler).sandbox === 'none' && 'scheduler.bubblewrap does not isolate tasks',
-  }[`${name}=${value}`]
+  }
+  const meaning = meanings[`${name}=${value}`]
   return meaning ? ` (${meaning})` : ''
 }
 

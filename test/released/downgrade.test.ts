@@ -72,7 +72,8 @@ for (const version of available(...previous)) {
     const root = dirname(dirname(programOf(ctx, version)))
     const { storedTables } = (await import(join(root, 'node/store/keyspace.ts'))) as typeof keyspace
     assert.equal(keyspace.storedTables.toSorted(), storedTables.toSorted())
-    const added = [...recordFields(checkout).difference(recordFields(root))]
+    const known = recordFields(root)
+    const added = [...recordFields(checkout)].filter((one) => !known.has(one))
     assert.equal(
       added.map((one) => one.split(' ')[1]!).toSorted(),
       Object.values(newFields).join(' ').split(/\s+/).toSorted(),

@@ -6,7 +6,7 @@ import { plural } from '../../../protocol/base/units.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { planJob } from '../../agent/native/snapshot.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, isUnreachable } from '../../base/failure.ts'
+import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { planBatch } from '../../compat/batch/submission.ts'
 import { readNative } from '../../compat/native/native-job.ts'
@@ -45,7 +45,7 @@ export async function batchPreview(context: Context, work: Work): Promise<string
     text += stays ? 'it stays at this site\n' : 'it may leave, if another site accepts it\n'
     text += `${shareTable(context, planned)}\n${line(directoryText(planned))}`
   } catch (error) {
-    if (!(error instanceof CommandFailure) || isUnreachable(error)) throw error
+    if (!(error instanceof CommandFailure) || error.exitCode === exitCodes.unreachable) throw error
     const label = error.code === 'software_pending' ? 'no preview yet' : outcome
     text += line(`${label}: ${error.message.replaceAll(/\n\s*/g, '; ')}`)
     text += 'a batch job that leaves takes its whole directory\n'
