@@ -1,6 +1,7 @@
 // Runs departures.ts with the fake commands of PBS and LSF.
 // tier: full
 
+import { writeFileSync } from 'node:fs'
 import { FakeMachine } from '../../fakes/batch-commands/machine.ts'
 import { startService } from '../../fakes/batch-commands/service.ts'
 import { lsf } from '../../fakes/lsf-commands/lsf.ts'
@@ -16,9 +17,10 @@ for (const scheduler of ['pbs', 'lsf'] as const) {
       scheduler === 'lsf' ? lsf(machine) : openPbs(machine, { history: true, operator: false })
     const service = await startService(directory, fake)
     ctx.after(() => service.close())
+    writeFileSync(`${directory}/lsf.conf`, 'LSF_UNIT_FOR_LIMITS=MB\n')
     return {
       bin: service.binDirectory,
-      env: {},
+      env: { LSF_ENVDIR: directory },
       async setFull(isFull) {
         machine.mayStart = () => !isFull
         machine.schedule()
