@@ -108,6 +108,11 @@ export async function withTerminations(
 ): Promise<LsfJob[]> {
   const known = terminations.get(shell) ?? new Map<string, string>()
   terminations.set(shell, known.size < terminationsMax ? known : new Map<string, string>())
+  for (const job of jobs) {
+    // The next run may end at the same shown time, so a recent requeue is looked up again.
+    const isRequeue = known.get(keyOf(job))?.startsWith('TERM_REQUEUE_')
+    if (isRequeue && clock.now() <= job.endEpochMs + requeueMsMax) known.delete(keyOf(job))
+  }
   const open = jobs.filter((job) => lacksReason(job) && !known.has(keyOf(job)))
   const ids = open.map(({ id }) => id)
   const past = ids.length === 0 ? [] : await pastJobs(shell, ids, signal).catch(withoutHistory)
