@@ -350,8 +350,8 @@ function openSoftware({ directory, config, current, chunks, logger }: FrontendPa
     settings() {
       const { exportedSoftware, noExport, licensedModules } = current.config.data
       return {
-        // No module leaves until the administrator has named the licensed ones.
-        exported: licensedModules ? exportedSoftware : [],
+        exported: exportedSoftware,
+        keepsModules: !licensedModules,
         noExport,
         own,
         licensed: licensedModules ?? [],

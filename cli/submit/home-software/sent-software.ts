@@ -82,8 +82,7 @@ export async function planSoftware(
   const { hosts, stack, licensed, licensedPaths } = policy.software
   // A container runtime needs the host's installation and settings.
   const container = containerProgram({ ...job.scan, moduleCalls: [] })
-  const hasSystem =
-    !policy.keepsModules && policy.software.hasSystem && hosts.system > 0 && container === undefined
+  const hasSystem = policy.software.hasSystem && hosts.system > 0 && container === undefined
   const trees = policy.keepsModules ? [] : policy.exportedSoftware.map(realPathOf)
   const mayUseModules = job.scan.moduleCalls.length > 0 || !!job.env['LOADEDMODULES']
   if (hosts.modules === 0 || hosts.stack === hosts.all) return {}

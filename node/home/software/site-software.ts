@@ -49,6 +49,8 @@ export interface SoftwareParts {
   settings(): Omit<ExportRules, 'licensedPaths'> & {
     /** The daemon's other directories. */
     readonly own: readonly string[]
+    /** `data.licensed_modules` is unset. */
+    readonly keepsModules?: boolean
     readonly stack?: string | undefined
   }
   system?(rules: ExportRules): Promise<PublishedSystem | undefined>
@@ -87,7 +89,16 @@ const sizeClasses = [64 * 2 ** 20, 2 ** 30, Infinity]
 const [worksMax, userWorksMax] = [4_096, 256]
 const attemptsMax = 3
 
-export function openSiteSoftware(parts: SoftwareParts): SiteSoftware {
+export function openSiteSoftware(given: SoftwareParts): SiteSoftware {
+  // [EXPORT-9] No layer leaves until the administrator has named the licensed modules.
+  const parts: SoftwareParts = {
+    ...given,
+    settings() {
+      const settings = given.settings()
+      return settings.keepsModules ? { ...settings, exported: [] } : settings
+    },
+    system: async (rules) => (given.settings().keepsModules ? undefined : given.system?.(rules)),
+  }
   const stopping = new AbortController()
   const { signal } = stopping
   setMaxListeners(0, signal)

@@ -255,3 +255,23 @@ t('[EXPORT-9] a queued job stays once a path inside its layer is excluded', asyn
   site.settings.noExport.push(`${apps}/tool/data`)
   assert.equal([await first(), await second(), await (await submit())()], [false, false, true])
 })
+
+t('[EXPORT-9] no layer leaves while data.licensed_modules is unset', async (ctx) => {
+  const apps = createTree(ctx, { 'tool/a': '', archive: 'system' })
+  const facts = { key: 'k', listedEpochMs: 1, sizeBytes: 6, diskBytes: 6, hasMpi: false }
+  const system = async () => ({ ...facts, archivePath: `${apps}/archive` })
+  const site = await openSite(ctx, apps, { system })
+  const jobs: unknown[] = []
+  for (const request of [{}, { path: systemLayerPath, content: 'system' }] as const) {
+    const layer = await site.list('tool', request)
+    const layers = [{ path: layer.path, archive: archiveIdOf(await site.pack(layer)) }]
+    const environment = [{ name: siteLayersVariable, value: '0' }]
+    jobs.push({ user: 'ada', roots: { layers }, environment })
+  }
+  for (const keepsModules of [false, true, false]) {
+    Object.assign(site.settings, { keepsModules })
+    assert.equal((await site.service().policy()).hasSystem, !keepsModules)
+    for (const job of jobs)
+      assert.equal(await site.service().mayLeave(job as JobDocument), !keepsModules)
+  }
+})
