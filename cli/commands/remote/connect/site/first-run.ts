@@ -155,8 +155,12 @@ async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   }
   signal.throwIfAborted()
   onNeeded()
+  const { noExport, software, keepsModules } = await sharePolicy(context, {})
+  if (keepsModules) {
+    const set = `--set '${run.site}:data.licensed_modules=["NAME"]'`
+    return owner.warn(`the system stays here until you name the licensed software with ${set}`)
+  }
   owner.report('packing the system; for some minutes, jobs that need it stay here')
-  const { noExport, software } = await sharePolicy(context, {})
   if (!software) throw new Error('the licensed modules are unknown')
   const { licensed, licensedPaths } = software
   await publishOwnSystem(context.directory, { noExport, licensed, licensedPaths }, signal)
