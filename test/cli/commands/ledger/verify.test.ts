@@ -1,7 +1,7 @@
 // Tests the offline verification of exported ledgers: valid ones pass, every changed byte is
 // detected, and contradictions between two ledgers are reported.
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { readDocumentFiles } from '../../../../cli/verify/document-files.ts'
 import { directoryFiles, findLogs } from '../../../../cli/verify/log-files.ts'
@@ -132,6 +132,24 @@ t('two honest ledgers pass, and the report shows their balances', async (ctx) =>
     (await findLogs([folder])).map(({ name }) => name),
     logs.map(({ name }) => name),
   )
+})
+
+t('an unreadable directory is ignored inside an export, and is an error elsewhere', async (ctx) => {
+  const folder = ctx.tmp()
+  const locked = join(folder, 'lost+found')
+  chmodSync(folder, 0o777)
+  mkdirSync(locked, { mode: 0 })
+  const isRoot = process.getuid!() === 0
+  if (isRoot) process.seteuid!(65_534)
+  try {
+    await assert.rejects(findLogs([folder]), /EACCES.*lost\+found/)
+    writeFileSync(join(folder, 'checkpoint'), '')
+    const names = (await findLogs([folder])).map(({ name }) => name)
+    assert.equal(names, [folder])
+  } finally {
+    if (isRoot) process.seteuid!(0)
+    chmodSync(locked, 0o700)
+  }
 })
 
 t('a single ledger passes, with a note on what could not be compared', async (ctx) => {
