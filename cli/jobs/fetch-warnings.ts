@@ -2,8 +2,7 @@
 // a result. They go to standard error, also with `--quiet` and `--json`.
 
 import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
-import { returnText } from '../../protocol/api/shown-state.ts'
-import { jobLabel } from '../../protocol/api/shown-state.ts'
+import { jobLabel, returnText } from '../../protocol/api/shown-state.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printable } from '../base/output.ts'
 

@@ -5,6 +5,7 @@
 // Invariant: a job that can run in place is never rejected because of files that it cannot send.
 
 import { realpathSync } from 'node:fs'
+import { codeOf } from '../../../node/system/failure.ts'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
@@ -160,7 +161,7 @@ export function requireNoObstacle(
 function isUnsendable(error: unknown, { share = [] }: JobOptions): error is Error {
   if (error instanceof CommandFailure)
     return unsendable.has(error.code) || (error.code === 'usage' && share.length === 0)
-  return ['EACCES', 'ENOSPC', 'EDQUOT'].includes((error as NodeJS.ErrnoException).code ?? '')
+  return ['EACCES', 'ENOSPC', 'EDQUOT'].includes(codeOf(error))
 }
 
 function inPlaceOf({ directory, streams }: Batch): NonNullable<AsOwner['in_place']> {
