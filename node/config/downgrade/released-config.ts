@@ -48,7 +48,14 @@ export function releasedConfig(directory: string): ReleasedConfig {
   const defaults = found && { ...found, text: read(found.file) }
   const { config, text } = parseSources(written, localMachine(), defaults)
   const [merged, own] = [parseTree(text), mergeSources(written).tree!]
-  const differences = removeNewKeys(merged)
+  // A personal site has a default list, on which its owner relies only after allowing an export.
+  const isListUnused =
+    config.data.exportedSoftware.length === 0 &&
+    !(own['data'] as Tree | undefined)?.['licensed_modules']
+  const differences = removeNewKeys(merged).map(([code, key]): Difference => [
+    isListUnused && key === 'data.licensed_modules' ? 'settings' : code,
+    key,
+  ])
   // 0.5.0 ignores the recorded defaults of a batch scheduler, such as its sandbox and its account.
   const detected = Object.entries(
     config.scheduler.kind === 'embedded' ? {} : (merged['scheduler'] as Tree),

@@ -67,6 +67,18 @@ t('a deployed config stays in use unless it has a new key, and is never written'
   assert.equal(readFileSync(join(directory, 'gridnode.toml'), 'utf8'), site)
 })
 
+t('the default licensed modules block only a site that exports software', (ctx) => {
+  const differencesWith = (exported: string) =>
+    releasedConfig(
+      directoryWith(ctx, {
+        'gridnode.toml': `${site}data.export_software = ${exported}`,
+        'init-defaults.toml': 'data.licensed_modules = ["vasp"]',
+      }),
+    ).differences
+  assert.equal(differencesWith('[]'), [['settings', 'data.licensed_modules']])
+  assert.equal(differencesWith('["/apps"]'), [['config_limits', 'data.licensed_modules']])
+})
+
 t('an upgrade does not discard an edit', (ctx) => {
   const directory = directoryWith(ctx, { 'gridnode.toml': `${site}platform.stack = "a"` })
   convert(directory)
