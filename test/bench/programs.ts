@@ -1,5 +1,7 @@
 // Provides the compiled programs that benchmarks compare: this checkout and the latest release.
 
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
 import { program } from '../e2e/site.ts'
 import type { Context } from '../harness.ts'
 import { latest, programOf } from '../released/versions.ts'
@@ -7,6 +9,12 @@ import { latest, programOf } from '../released/versions.ts'
 export const latestRelease = latest.commit.slice(0, 8)
 export const currentProgram = program
 
-export function releasedProgram(ctx: Context): string {
-  return programOf(ctx, latest)
+/** Uses the release's own build, because that of the tests starts commands and agents more slowly. */
+export async function releasedProgram(ctx: Context, release = latest): Promise<string> {
+  const sources = join(programOf(ctx, release), '../..')
+  const { bundleProgram } = await import(join(sources, 'cli/build/bundle.ts'))
+  const built = ctx.tmp()
+  await bundleProgram(sources, built)
+  symlinkSync(join(sources, 'node_modules'), join(built, 'node_modules'))
+  return join(built, 'cli/gridnode')
 }

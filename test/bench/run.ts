@@ -108,7 +108,7 @@ async function measure(name: string, version: 'current' | 'released'): Promise<F
   const ctx = benchContext()
   try {
     if (version === 'current') return await bench.figures(ctx, currentProgram)
-    const measured = await bench.figures(ctx, releasedProgram(ctx))
+    const measured = await bench.figures(ctx, await releasedProgram(ctx))
     return measured.map((figure) => ({ ...figure, name: `${latestRelease}: ${figure.name}` }))
   } finally {
     await ctx.end()
