@@ -79,16 +79,26 @@ unsigned long __getauxval(unsigned long type __attribute__((unused))) { return 0
 typedef struct { long words[REGISTERS]; } Registers;
 #define ARGUMENT(registers, index) ((registers).words[argument_registers[index]])
 
+static long access_registers(int request, int tid, struct iovec *all) {
+  long error = SYS(ptrace, request, tid, NT_PRSTATUS, all);
+#ifdef __x86_64__
+  // User Mode Linux has no register sets, and no 32-bit processes.
+  if (error == -EIO)
+    return SYS(ptrace, request == PTRACE_GETREGSET ? PTRACE_GETREGS : PTRACE_SETREGS, tid, 0, all->iov_base);
+#endif
+  return error;
+}
+
 // Returns -ENOEXEC for a 32-bit process.
 static long get_registers(int tid, Registers *registers) {
   struct iovec all = {registers, sizeof *registers};
-  long error = SYS(ptrace, PTRACE_GETREGSET, tid, NT_PRSTATUS, &all);
+  long error = access_registers(PTRACE_GETREGSET, tid, &all);
   return error ? error : all.iov_len == sizeof *registers ? 0 : -ENOEXEC;
 }
 
 static void set_registers(int tid, Registers registers) {
   struct iovec all = {&registers, sizeof registers};
-  SYS(ptrace, PTRACE_SETREGSET, tid, NT_PRSTATUS, &all);
+  access_registers(PTRACE_SETREGSET, tid, &all);
 }
 
 // Replaces the call at whose entry a thread has stopped. The further arguments are 0.
