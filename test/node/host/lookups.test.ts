@@ -31,6 +31,7 @@ import {
   parseLookups,
 } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { requireStrace } from '../../reliability/strace.ts'
 
 const t = suite('the recorder of lookups')
 
@@ -361,6 +362,19 @@ t('[MISS-1] a node on which the recorder does not run has no record', async (ctx
     files: { '.gridnode/recorder': '\x7fELF\0' },
   })
   assert.equal([await code, await entries()], [4, []])
+})
+
+t('[MISS-6] an untraceable task has no record, unless an earlier run began one', async (ctx) => {
+  requireStrace(ctx)
+  const { cwd, entries, lines } = await run(ctx, ': >first')
+  // A process has only one tracer.
+  const untraced = () =>
+    execFileSync('strace', ['-fo', '/dev/null', ...recorderPrefix, '/bin/true'], { cwd })
+  untraced()
+  assert.equal(await lines(), ['written /job/first', 'incomplete /'])
+  rmSync(`${cwd}/.gridnode/lookups`)
+  untraced()
+  assert.equal([await entries(), existsSync(`${cwd}/.gridnode/lookups-intact`)], [[], false])
 })
 
 t("[MISS-11] a directory is listed in the home's order, also while it is emptied", async (ctx) => {

@@ -130,6 +130,7 @@ __attribute__((used)) void start(long *stack) {
     own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (!load_links() || (links && !recognizes_links())) copy_before_start();
     bool is_first_run = links && is_task && !has_entry(own_fd, "record-traced");
+    bool starts_record = is_task && !has_entry(own_fd, "lookups");
     bool is_traced = (!is_first_run || set_traced()) && open_log(is_task) &&
                      start_tracer(words[1]) && install_filter();
     if (links && !is_traced) {
@@ -138,6 +139,8 @@ __attribute__((used)) void start(long *stack) {
     }
     if (!is_traced && !set_incomplete())
       fail(125, "gridnode: the command cannot start: .gridnode is not writable\n");
+    // [MISS-6] An incomplete record would also fail the jobs that need none.
+    if (!is_traced && starts_record) SYS(unlinkat, own_fd, "lookups");
   }
   long error = SYS(execve, words[2], words + 2, environment);
   words[1] = "/bin/sh";
