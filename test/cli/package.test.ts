@@ -4,6 +4,8 @@
 
 import { chmodSync, chownSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
+import { addonName } from '../../node/system/addon.ts'
 import { read } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
 import { installWithNpm, repositoryOf, run, runsTheDemo, version } from './build/fresh-clone.ts'
@@ -11,7 +13,7 @@ import { installWithNpm, repositoryOf, run, runsTheDemo, version } from './build
 const t = suite('npm package')
 const nobody = 65_534
 
-t('installs from the package file without scripts, and runs as another user', (ctx) => {
+t('installs from the package file without scripts, and runs as another user', async (ctx) => {
   const top = ctx.tmp()
   chmodSync(top, 0o755)
   const repository = repositoryOf(ctx)
@@ -34,6 +36,10 @@ t('installs from the package file without scripts, and runs as another user', (c
     'lib/compat-script.js',
     'lib/LICENCES.txt',
     'lib/console-page.json',
+    `lib/${addonName}`,
+    `lib/${assert.accepted(await recorderBinary()).name}`,
+    'node/host/lookups/recorder/main.c',
+    'node/overflow/setup/hook.c',
     ...page,
   ]) {
     assert.ok(files.includes(`package/${path}`), path)

@@ -27,7 +27,7 @@ t('the first command of the README runs the demo', (ctx) => {
   runsTheDemo(run('sh', ['-ec', command], { cwd: repositoryOf(ctx) }), 'npm start --')
 })
 
-t('the setup commands of START put the program in the PATH', (ctx) => {
+t('the setup commands of the tutorial put the program in the PATH', (ctx) => {
   const [commands] = blocksOf(read('docs/tutorial.md'))
   const script = `${commands}cd / && gridnode version`
   assert.equal(run('bash', ['-ec', script], { cwd: repositoryOf(ctx) }), `gridnode ${version}\n`)

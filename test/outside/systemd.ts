@@ -6,6 +6,7 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
+import { verdictFile } from '../campus/overflow/overflow-site.ts'
 import { read, root } from '../docs/pages.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { addProxyNodes } from '../manual/overflow.ts'
@@ -208,6 +209,9 @@ manual(
     const script = 'id -un; sleep 1777; echo 42 >answer'
     const sbatch = `sbatch --parsable -p grid -t 30 --mem 64M -o log --wrap '${script}'`
     const job = (await site.run('ada', `mkdir work && cd work && ${sbatch}`)).trim()
+    // [PROXY-12] This job starts the self-test, and waits for it.
+    const ended = `grep -E '"state":"(passed|failed)"' ${verdictFile}`
+    assert.match(await eventually(() => poll(ended), { timeoutSeconds: 1_150 }), '"state":"passed"')
     const reaches = (pattern: RegExp) =>
       eventually(async () => {
         assert.match(await poll(`scontrol -o show job ${job}; cat work/log`), pattern)
@@ -216,7 +220,7 @@ manual(
     await reaches(/running at a\.example[^]*^other$/m)
     // [FORWARD-4] A slow auction may have requeued the job before its run.
     const restarts = Number(await poll(`squeue -h -j ${job} -O RestartCnt`))
-    assert.notMatch(await health(), /overflow_(service|settings)/)
+    assert.notMatch(await health(), /overflow_(service|settings|self_test)/)
 
     const pid = await unitProperty('MainPID', unit)
     await site.run('root', install)
@@ -232,6 +236,7 @@ manual(
       /^warning overflow_service\n +the overflow service is not running[^]*systemctl start/m,
     )
   },
+  { timeoutSeconds: 2_400 },
 )
 
 manual('the package leaves the daemon alone if policy-rc.d forbids a restart', async () => {
