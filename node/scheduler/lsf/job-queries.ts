@@ -10,12 +10,18 @@ import { isUnreachable } from './output.ts'
 
 type Shell = Pick<BatchShell, 'run'>
 
+interface Termination {
+  readonly reason: string
+  /** False for a recent requeue, because the next run may end at the same shown time. */
+  readonly isFinal: boolean
+}
+
 /** bhist searches only the current event log by default. */
 const eventLogsMax = 10
 const repeatedIdsMax = 500
 const terminationsMax = 100_000
-/** bhist reads entire event logs, so each exit is looked up once. */
-const terminations = new WeakMap<Shell, Map<string, string>>()
+/** bhist reads entire event logs, so a final reason is not looked up again. */
+const terminations = new WeakMap<Shell, Map<string, Termination>>()
 const withoutEvents = new WeakSet<Shell>()
 
 /** Returns whether the last bhist showed none of the exited jobs that bjobs listed. */
@@ -106,14 +112,9 @@ export async function withTerminations(
   jobs: readonly LsfJob[],
   signal: AbortSignal,
 ): Promise<LsfJob[]> {
-  const known = terminations.get(shell) ?? new Map<string, string>()
-  terminations.set(shell, known.size < terminationsMax ? known : new Map<string, string>())
-  for (const job of jobs) {
-    // The next run may end at the same shown time, so a recent requeue is looked up again.
-    const isRequeue = known.get(keyOf(job))?.startsWith('TERM_REQUEUE_')
-    if (isRequeue && clock.now() <= job.endEpochMs + requeueMsMax) known.delete(keyOf(job))
-  }
-  const open = jobs.filter((job) => lacksReason(job) && !known.has(keyOf(job)))
+  const known = terminations.get(shell) ?? new Map<string, Termination>()
+  terminations.set(shell, known.size < terminationsMax ? known : new Map<string, Termination>())
+  const open = jobs.filter((job) => lacksReason(job) && !known.get(keyOf(job))?.isFinal)
   const ids = open.map(({ id }) => id)
   const past = ids.length === 0 ? [] : await pastJobs(shell, ids, signal).catch(withoutHistory)
   if (past.length > 0) withoutEvents.delete(shell)
@@ -122,12 +123,17 @@ export async function withTerminations(
   for (const job of open) {
     const history = histories.get(operandOf(job))
     const isOwnExit = !history && (job.exitCode ?? 0) <= 128
-    if (history?.state === 'EXIT') known.set(keyOf(job), history.termination ?? '')
-    else if (isOwnExit || clock.now() > job.endEpochMs + requeueMsMax) known.set(keyOf(job), '')
+    const isOld = clock.now() >= job.endEpochMs + requeueMsMax
+    const reason =
+      history?.state === 'EXIT'
+        ? (history.termination ?? '')
+        : (known.get(keyOf(job))?.reason ?? (isOwnExit || isOld ? '' : undefined))
+    if (reason === undefined) continue
+    known.set(keyOf(job), { reason, isFinal: isOld || !reason.startsWith('TERM_REQUEUE_') })
   }
   return jobs.map((job) => {
     if (!lacksReason(job)) return job
-    const termination = known.get(keyOf(job))
+    const termination = known.get(keyOf(job))?.reason
     return termination === undefined ? { ...job, state: 'RUN' } : { ...job, termination }
   })
 }

@@ -13,6 +13,7 @@ import {
 } from '../../../../node/scheduler/lsf/job-blocks.ts'
 import { listJobs, readJobs, withTerminations } from '../../../../node/scheduler/lsf/job-queries.ts'
 import { lsfRequestOf } from '../../../../node/scheduler/native/lsf-request.ts'
+import { clock } from '../../../../node/system/clock.ts'
 import { messages } from '../../../fixtures/said.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 
@@ -116,6 +117,39 @@ t('[LSF-2] the EXIT of a requeued job is not its end', async () => {
     ['running', 'lost'],
   )
 })
+
+const requeued = resultOf('bhist -l 2')
+const rerun = {
+  ...requeued,
+  stdout: requeued.stdout.replace(
+    '\nSummary',
+    ['Pending: Job has been requeued', 'Dispatched to <head>', 'Exited with exit code 8']
+      .map((event) => `Sat Jan  2 14:20:06: ${event};\n`)
+      .join('') + '$&',
+  ),
+}
+
+for (const [name, next, afterMs, phase, lookups] of [
+  ['a run that ends in the second of its requeue has its own result', rerun, 1, 'exited', 2],
+  ['a late poll finds the run that followed a requeue', rerun, 2 * requeueMsMax, 'exited', 2],
+  ['a requeue stays known while bhist fails', resultOf('bhist -l 99'), 1, 'running', 3],
+  ['a requeued job that never runs again is lost', requeued, requeueMsMax, 'lost', 2],
+] as const) {
+  t(`[LSF-2] ${name}`, async (ctx) => {
+    const real = { ...clock }
+    ctx.after(() => void Object.assign(clock, real))
+    const exited = { ...parseJobs(resultOf('bjobs -UF 2').stdout, now)[0]!, exitCode: 8 }
+    let calls = 0
+    const shell = { run: async () => (calls++ === 0 ? requeued : next) }
+    const phases: string[] = []
+    for (const elapsedMs of [0, afterMs, afterMs]) {
+      clock.now = () => exited.endEpochMs + elapsedMs
+      const [job] = await withTerminations(shell, [exited], never)
+      phases.push(rowOf(job!, '', clock.now()).phase)
+    }
+    assert.equal([phases, calls], [['running', phase, phase], lookups])
+  })
+}
 
 t('[LSF-4] a second block does not end a job, and unknown output is a failure', async () => {
   const stdout = `Job <2>, User <ann>, Status <DONE>\nJob <3>, User <ann>, Status <DONE>\n${listing.stdout}`
