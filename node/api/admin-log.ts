@@ -21,15 +21,18 @@ const entriesSearched = 100
  */
 export function adminLogger({
   loop,
+  health,
   ...log
 }: {
   readonly loop: Loop
+  readonly health: { invalidate(): void }
   readonly tables: Loop['tables']
   readonly store: Store
 }): (caller: Caller, args: readonly unknown[], response: unknown) => void {
   return (caller, args, response) => {
     // An idempotent request that has changed nothing has no command.
     if (args.length === 0) return
+    health.invalidate()
     const who = callerName(caller)
     if (viewerOf(caller)?.token) return logAdminAction(loop, who, args, { byToken: true })
     const { sid, sids = [] } = { ...(response as object) } as {

@@ -1,5 +1,5 @@
 // Collects facts about the machine for the checks in health.ts, and caches the result for a few
-// seconds. A config change, drain or backup invalidates the cache, so a fix shows immediately.
+// seconds. A config change, backup or admin action invalidates the cache, so a fix shows at once.
 
 import { stat, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -29,7 +29,6 @@ import type { Measurements } from '../system/measurements.ts'
 import { orTimeout } from '../system/waiting.ts'
 import type { SiteClock } from '../time/site-clock.ts'
 import { allocationConflict } from '../users/dated-allocations.ts'
-import { manualDrain } from '../views/site/admission-status.ts'
 import { checkConfigFile } from './config-check.ts'
 import { spoolUsage } from './disk-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
@@ -66,6 +65,8 @@ interface SiteHealthParts {
 
 export interface SiteHealth {
   check(): Promise<HealthResponse>
+  /** Discards the cached result. */
+  invalidate(): void
   /** Returns whether the daemon can still write: no commit has been pending for half a minute. */
   isAlive(): boolean
   diskBytesFree(): Promise<number | undefined>
@@ -78,7 +79,6 @@ export interface SiteHealth {
 interface CachedHealth {
   readonly atMs: number
   readonly config: Config
-  readonly drainedEpochMs: number | undefined
   readonly stepMs: number | undefined
   /** Changes with the config file, each backup and known damage. */
   readonly stamp: string
@@ -179,21 +179,17 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   return {
     check() {
       const [atMs, config] = [clock.monotonicMs(), parts.config()]
-      const drainedEpochMs = manualDrain(loop.tables)?.sinceEpochMs
       const stepMs = parts.siteClock.status().step?.byMs
       const stamp = `${configStamp(configPath)} ${lastBackupEpochMs()} ${parts.probe.latest()?.state} ${parts.damage().length}`
-      const isSame =
-        cached?.config === config &&
-        cached.drainedEpochMs === drainedEpochMs &&
-        cached.stepMs === stepMs &&
-        cached.stamp === stamp
+      const isSame = cached?.config === config && cached.stepMs === stepMs && cached.stamp === stamp
       if (!cached || !isSame || atMs - cached.atMs > cacheMs) {
-        cached = { atMs, config, drainedEpochMs, stepMs, stamp, response: runChecks() }
+        cached = { atMs, config, stepMs, stamp, response: runChecks() }
       }
       const failover = parts.standby?.status()
       const network = networkStatus(parts.network, routes)
       return cached.response.then((one) => ({ ...one, ...(failover && { failover }), network }))
     },
+    invalidate: () => void (cached = undefined),
     isAlive: () => measures.commit.pending() < commitSecondsMax,
     diskBytesFree,
     jobsBytesFree: async () => (await parts.jobsSpace.check()).bytesFree,
