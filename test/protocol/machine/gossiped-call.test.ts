@@ -1,11 +1,23 @@
-// Tests that a site which the shortlist would exclude cannot win by responding to a gossiped call.
+// Tests that a gossiped call bypasses neither the shortlist's exclusions nor the order of jobs.
 
 import { applyWrites } from '../../../protocol/base/tables.ts'
 import { emptyJobControl } from '../../../protocol/machine/model/control-records.ts'
 import { coldTables } from '../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
-import { carry, dispatch, federation, hostTranches, pass, view, type Site } from './pair.ts'
+import {
+  capacity,
+  carry,
+  dispatch,
+  federation,
+  hostTranches,
+  pass,
+  restart,
+  view,
+  type Site,
+  type World,
+} from './pair.ts'
+import { fair, placements, setFree, submitted } from './queue/busy-sites.ts'
 
 const t = suite('bids for a gossiped call')
 
@@ -67,3 +79,26 @@ t('[ANNOUNCE-13] the call for a job that export rules restrict is not gossiped',
     )
   }
 })
+
+for (const fate of ['lost', 'answered']) {
+  t(`[QUEUE-9] no job passes one whose call is gossiped after a restart and ${fate}`, () => {
+    const [world, home, host] = federation(2, [fair]) as [World, Site, Site]
+    home.self = { ...home.self, market: { ...home.self.market, windowMs: 15_000 } }
+    host.self = { ...host.self, market: { ...host.self.market, queueAheadPermille: 0 } }
+    setFree(world, host, 0)
+    const jobs = [1, 2, 3, 4].map(() => submitted(world, home))
+    restart(world, home)
+    dispatch(world, host, { kind: 'capacityObserved', capacity: capacity({ coresFree: 2 }) })
+    // The first retry is due after the link is up, but before the offer has arrived.
+    dispatch(world, home, { kind: 'peerCameUp', site: host.name })
+    dispatch(world, host, { kind: 'peerCameUp', site: home.name })
+    pass(world, 2_000, ({ kind }) => kind === 'offers')
+    const { note } = home.effects.find((effect) => effect.kind === 'publishCall')!
+    if (fate === 'answered') dispatch(world, host, { kind: 'callReceived', from: home.name, note })
+    setFree(world, host, 2)
+    assert.equal(
+      jobs.map((job) => placements(home, job).length),
+      [1, 1, 0, 0],
+    )
+  })
+}

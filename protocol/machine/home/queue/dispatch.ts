@@ -8,10 +8,10 @@ import type { JobId, TrancheId } from '../../../base/ids.ts'
 import type { JobClass } from '../../model/queue-records.ts'
 import { auctionKey } from '../../model/tables.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
-import { notifyLosers } from '../auction.ts'
+import { closeAuction, notifyLosers } from '../auction.ts'
 import { placeMarked } from '../placing.ts'
 import { trackTranche } from './backlog.ts'
-import { classify, classifyAll, jobsOf, wakeJob } from './classes.ts'
+import { classify, classifyAll, classOf, jobsOf, wakeJob } from './classes.ts'
 import { expireOverdue } from './expiry.ts'
 import { explainNewJob } from './explain.ts'
 import { trackNativeLoad } from './home-place.ts'
@@ -60,6 +60,7 @@ export function onDispatchDue(turn: Turn): void {
 /** Runs at the end of a step: processes the marked jobs, and makes a pass if one is due. */
 export function dispatch(turn: Turn): void {
   const { view, now } = turn
+  closeGossipedRounds(turn)
   placeMarked(turn)
   wakeByChanges(turn)
   trackNativeLoad(turn)
@@ -83,6 +84,18 @@ export function dispatch(turn: Turn): void {
   }
   if (isQueueEmpty(turn)) setTimer(turn, 'dispatch/own', undefined)
   else scheduleBy(turn, pass.nextEpochMs)
+}
+
+/** [QUEUE-9] With a new offer, the younger jobs of a class would pass one that waits a full window. */
+function closeGossipedRounds(turn: Turn): void {
+  const { view, self } = turn
+  if (view.changes('offers').every(([site, before]) => before || site === self.site)) return
+  for (const [, { job: id }] of Array.from(view.entries('openRounds'))) {
+    const auction = view.get('auctions', auctionKey(id, view.get('jobs', id)?.round ?? 0))
+    if (!auction?.gossiped || (classOf(turn, id)?.jobs ?? 0) < 2) continue
+    const isAwaited = Object.values(auction.entries).some(({ kind }) => kind === 'asked')
+    if (!isAwaited) closeAuction(turn, auction.id)
+  }
 }
 
 function isQueueEmpty({ view }: Turn): boolean {
