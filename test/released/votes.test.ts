@@ -48,7 +48,13 @@ t(
     await hasNoFaults(page)
     await page.getByRole('button', { name: 'Vote…' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Vote' }).click()
-    await page.getByText('No open motions').waitFor()
+    try {
+      await page.getByText('has enough votes').waitFor()
+      await page.getByText('No open motions').waitFor()
+    } catch (cause) {
+      const details = [await page.innerText('body'), c.log(), old.log()].join('\n')
+      throw Object.assign(new Error(String(cause), { cause }), { details })
+    }
 
     await shows(old, 'policy 2')
     const report = await at(c, 'audit old.example')
