@@ -15,7 +15,7 @@ export async function agentFigures(): Promise<Figure[]> {
   const ctx = benchContext()
   try {
     const pids: number[] = []
-    for (const program of [currentProgram, releasedProgram(ctx)]) {
+    for (const program of [currentProgram, await releasedProgram(ctx)]) {
       const user = await (await openPbsHome(ctx, [])).userIn(ctx.tmp(), {}, program)
       await user.submit('true')
       const pid = (await eventually(user.agent))!
