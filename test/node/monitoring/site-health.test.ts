@@ -41,6 +41,6 @@ t("an administrator's action shows in the next response", async (ctx) => {
   assert.equal((await health()).peersKnown, 0)
   for (const drain of [1, 0]) {
     await client.post('/v1/drain', { drain, reason: '' })
-    assert.equal((await health()).holding.includes('drained'), drain === 0)
+    assert.equal((await health()).holding!.includes('drained'), drain === 0)
   }
 })
