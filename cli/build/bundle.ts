@@ -139,11 +139,16 @@ function onlyCompat(): Plugin {
   return {
     name: 'only compat',
     setup(bundler) {
-      bundler.onResolve({ filter: /^\.\// }, ({ path, kind, resolveDir }) => {
-        const isCommand = kind === 'dynamic-import' && basename(resolveDir) === 'cli'
+      bundler.onResolve({ filter: /^\.\// }, ({ path, kind, resolveDir, importer }) => {
+        const isTable = basename(resolveDir) === 'cli' || basename(importer) === 'admin-commands.ts'
+        const isCommand = kind === 'dynamic-import' && isTable
         const isNeeded = path === './commands/compat.ts' || path.startsWith('./results/')
         return isCommand && !isNeeded ? { external: true } : undefined
       })
+      // Each start reads the whole script, so even unused code slows every sbatch.
+      bundler.onResolve({ filter: /^(libp2p|level|classic-level)$/ }, ({ path }) => ({
+        errors: [{ text: `the batch commands must not include the daemon's package ${path}` }],
+      }))
     },
   }
 }
