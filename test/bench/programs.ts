@@ -10,8 +10,8 @@ export const latestRelease = latest.commit.slice(0, 8)
 export const currentProgram = program
 
 /** Uses the release's own build, because that of the tests starts commands and agents more slowly. */
-export async function releasedProgram(ctx: Context, release = latest): Promise<string> {
-  const sources = join(programOf(ctx, release), '../..')
+export async function releasedProgram(ctx: Context): Promise<string> {
+  const sources = join(programOf(ctx, latest), '../..')
   const { bundleProgram } = await import(join(sources, 'cli/build/bundle.ts'))
   const built = ctx.tmp()
   await bundleProgram(sources, built)
