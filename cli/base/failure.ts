@@ -1,7 +1,6 @@
 // Errors that terminate a command, with a message for users and an exit code for scripts. `gridnode
 // help exit-codes` lists the codes.
 
-import { codeOf } from '../../node/system/failure.ts'
 import type { StayCause, StayCode } from '../../protocol/rules/jobs/stay-reasons.ts'
 
 export const exitCodes = {
@@ -69,8 +68,9 @@ export function messageOf(error: unknown): string {
 
 /** Adds the remedy for a full file system, whose error often lacks even the path. */
 export function messageWithRemedy(error: unknown): string {
-  if (!['ENOSPC', 'EDQUOT'].includes(codeOf(error))) return messageOf(error)
-  const { path } = error as NodeJS.ErrnoException
+  const { code, errno, path } = (error ?? {}) as NodeJS.ErrnoException
+  // Node.js has no name for EDQUOT. Importing `codeOf` would add a module to every command.
+  if (code !== 'ENOSPC' && errno !== -122) return messageOf(error)
   const where = path ? 'there' : 'in your home directory, the current directory or $TMPDIR'
   return `${messageOf(error)}; free disk space or quota ${where}`
 }
