@@ -141,8 +141,8 @@ t('[SETUP-7] results return after the laptop was off and the home was full', asy
   connection = connect()
   await shown(/north: warning: .*quota is full; delete/)
   await north.run('rm filler')
-  await eventually(() => north.exists('slow/result'))
-  assert.equal(north.read('slow/result'), 'south\n')
+  // As with `>>`, the file exists before it has content.
+  assert.equal(await eventually(() => north.read('slow/result')), 'south\n')
 })
 
 t("[SETUP-6] a forced removal cancels the tasks, and leaves only the user's files", async () => {
