@@ -89,7 +89,8 @@ export function dispatch(turn: Turn): void {
 /** [QUEUE-9] With a new offer, the younger jobs of a class would pass one that waits a full window. */
 function closeGossipedRounds(turn: Turn): void {
   const { view, self } = turn
-  if (view.changes('offers').every(([site, before]) => before || site === self.site)) return
+  const changes = view.changes('offers')
+  if (!changes.some(([site, before, after]) => after && !before && site !== self.site)) return
   for (const [, { job: id }] of Array.from(view.entries('openRounds'))) {
     const auction = view.get('auctions', auctionKey(id, view.get('jobs', id)?.round ?? 0))
     if (!auction?.gossiped || (classOf(turn, id)?.jobs ?? 0) < 2) continue
