@@ -59,7 +59,11 @@ t(
     ]
     const numbers = (key: string): Promise<number[]> =>
       Promise.all(ids.map(async (id) => Number(await field(home, id, key))))
-    const accruedSince = await numbers('AccrueTime')
+    // Slurm may show the time as unknown until its next scheduling cycle.
+    const accruedSince = await eventually(async () => {
+      const times = await numbers('AccrueTime')
+      return times.every(Number.isFinite) ? times : undefined
+    })
     assertAscending(accruedSince)
     const [sibling] = await queuedSiblings(1)
 
