@@ -45,7 +45,8 @@ t('[PROGRESS-2] the agent reports how far it has read the inputs', async () => {
 t('[PROGRESS-3] a job that starts at its home during a transfer has its own comment', async () => {
   const id = await submit('head -c 100M /dev/urandom >in.bin', 'wc -c in.bin; sleep 500')
   await shows(id, 'sending files to south.example')
-  await run(`scontrol update job ${id} Partition=main`)
+  // Without slurmdbd, slurmctld refuses this change at random.
+  await eventually(() => run(`scontrol update job ${id} Partition=main && echo moved`))
   await eventually(async () => (await comment(id)) === 'own')
   await run(`scancel ${id}`)
 })
