@@ -33,8 +33,10 @@ function number(text: string): number {
 
 /** Longer inputs are written to a file. */
 const printedMax = 20_000
+const turnMsMax = 5_000
 const words = values.only?.split(',') ?? ['']
 const targets = allTargets().filter(({ name }) => words.some((word) => name.includes(word)))
+if (targets.length === 0) throw new Error(`no target matches '${values.only}'`)
 
 if (values.replay !== undefined) await replay(values.replay)
 else await campaign(number(values.minutes ?? '1'), number(values.seed ?? String(drawSeed())))
@@ -73,13 +75,13 @@ async function campaign(minutes: number, seed: number): Promise<void> {
     keptBytes: 0,
     failures: 0,
   }))
-  const perTurn = Math.max(200, (minutes * 60_000) / targets.length / 4)
-  for (let turn = 0; performance.now() < end; turn++) {
-    for (const tally of tallies) {
-      if (performance.now() >= end) break
-      const until = Math.min(end, performance.now() + perTurn)
-      if (tally.failures < 3) await oneTurn(tally, seed + turn, until)
-    }
+  const turnMs = Math.min(turnMsMax, Math.max(200, (minutes * 60_000) / targets.length / 2))
+  let before = bytesKept()
+  // A short campaign does not reach every target, so the seed selects the first.
+  for (let turn = 0; turn === 0 || performance.now() < end; turn++) {
+    const tally = tallies[(seed + turn) % tallies.length]!
+    if (tally.failures >= 3) continue
+    before = await oneTurn(tally, seed + Math.floor(turn / tallies.length), turnMs, before)
   }
   let [cases, failures] = [0, 0]
   for (const tally of tallies) {
@@ -91,26 +93,31 @@ async function campaign(minutes: number, seed: number): Promise<void> {
         `slowest ${Math.round(tally.slowestMs)} ms, ${mebibytes} MiB kept, ${tally.failures} failed`,
     )
   }
-  console.log(`${cases} cases, ${failures} failed, seed ${seed}`)
+  const reached = `${tallies.filter((tally) => tally.cases > 0).length} of ${tallies.length} targets`
+  console.log(`${cases} cases for ${reached}, ${failures} failed, seed ${seed}`)
   process.exitCode = failures > 0 ? 1 : 0
 }
 
-async function oneTurn(tally: Tally, seed: number, until: number): Promise<void> {
+/** Takes the retained bytes before the turn, and returns those after it. */
+async function oneTurn(tally: Tally, seed: number, ms: number, before: number): Promise<number> {
   const { target } = tally
-  const before = bytesKept()
+  // The time starts with the first mutation, because checking the valid inputs may take longer.
+  let until: number | undefined
   const result = await fuzz(target, {
     seed,
     cases: 1_000_000_000,
-    goOn: () => performance.now() < until,
+    goOn: () => performance.now() < (until ??= performance.now() + ms),
   })
   tally.cases += result.cases
   tally.slowestMs = Math.max(tally.slowestMs, result.slowestMs)
-  tally.keptBytes = Math.max(tally.keptBytes, bytesKept() - before)
+  const after = bytesKept()
+  tally.keptBytes = Math.max(tally.keptBytes, after - before)
   if (result.failure) report(tally, result.failure)
   else if (tally.keptBytes > keptBytesMax) {
     const error = new Error(`${tally.keptBytes} bytes kept`)
     report(tally, { target: target.name, input: '', error })
   }
+  return after
 }
 
 /** The input for the command line, or the file that it was written to. */
