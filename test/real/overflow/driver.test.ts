@@ -99,18 +99,13 @@ t('the counts omit held and dependent jobs, and those before their begin time', 
 
 t('the counts omit jobs that run on proxy nodes or wait only for them', async (ctx) => {
   const sites = [await siteWith(ctx, {}), await siteWith(ctx, { partition: 'main,mixed' })]
-  for (const args of [
-    'grid',
-    'main,grid',
-    'mixed',
-    'main',
-    'grid -n 16 -a 1-5',
-    'main,grid -n 2 --exclusive',
-  ]) {
-    await cluster.command(['sbatch', '-o/dev/null', '--wrap=sleep 900', '-p', ...args.split(' ')])
-  }
+  const submit = (args: string) =>
+    cluster.command(['sbatch', '-o/dev/null', '--wrap=sleep 900', '-p', ...args.split(' ')])
+  for (const partitions of ['grid', 'main,grid', 'mixed', 'main']) await submit(partitions)
   const nodes = () => cluster.command(['squeue', '-h', '-tR', '-Si', '-o%N'])
   await eventually(async () => (await nodes()) === 'grid1\ngrid1\ngrid1\nn1\n')
+  // If submitted earlier, these would reserve the proxy node for its higher tier.
+  for (const args of ['grid -n 16 -a 1-5', 'main,grid -n 2 --exclusive']) await submit(args)
   for (const { driver } of sites) {
     const { tasksRunning, tasksQueued, coresFree } = await driver.capacity(never)
     assert.equal([tasksRunning, tasksQueued, coresFree], [1, 1, 1])
