@@ -1,19 +1,16 @@
-// [PROXY-11] [PROXY-12] Tests the self-test of overflow on each installed release of Slurm, and at a
+// [PROXY-11] [PROXY-12] Tests the self-test of overflow on the system's and the selected Slurm, and at a
 // site where it fails.
 // tier: full
 
 import { existsSync } from 'node:fs'
 import { assert, eventually, suite } from '../../harness.ts'
+import { slurmPrefix as selectedPrefix } from '../../real/debian/slurm-installation.ts'
 import { openCampus } from '../campus.ts'
 import { setUpOverflow, slurmDirectory, verdictFile, withSlurmDaemons } from './overflow-site.ts'
 
 const t = suite('campus: self-test of overflow')
 
-for (const slurmPrefix of [
-  '/usr',
-  '/opt/gridnode-test/slurm-trixie',
-  '/opt/gridnode-test/slurm-forky',
-]) {
+for (const slurmPrefix of new Set(['/usr', selectedPrefix ?? '/usr'])) {
   t(`it passes with the Slurm in ${slurmPrefix}, and leaves nothing behind`, async (ctx) => {
     if (!existsSync(`${slurmPrefix}/sbin/slurmd`)) ctx.skip('needs test/real/install-slurm')
     const campus = await openCampus(ctx, { sites: { slurm: { slurmPrefix }, embedded: {} } })
