@@ -8,12 +8,15 @@ import { allEnded, never, started } from './drills.ts'
 import { openCluster, prepare } from './htcondor-rig.ts'
 
 const t = suite('HTCondor driver running as root')
-const account: LocalAccount = { name: 'games', uid: 5, gid: 60, groups: [60], home: '/usr/games' }
 
 t('runs, suspends, signals and cancels tasks under another account', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
   const rig = prepare(ctx, await openCluster(ctx), { graceSeconds: 1 })
   const driver = await started(ctx, await rig.open())
+  // The job script replaces a home directory in which the account cannot write.
+  const home = rig.taskDirectory()
+  const account: LocalAccount = { name: 'games', uid: 5, gid: 60, groups: [60], home }
+  chownSync(home, account.uid, account.gid)
   const submissionOf = (tag: string, script: string): Submission => {
     const directory = rig.taskDirectory()
     chownSync(directory, account.uid, account.gid)
@@ -32,7 +35,7 @@ t('runs, suspends, signals and cancels tasks under another account', async (ctx)
   for (const one of [brief, killed, cancelled]) assert.accepted(await driver.submit(one, never))
   const [ended] = await allEnded(driver, brief.tag)
   assert.equal([ended?.how, ended?.exitCode], ['exited', 4])
-  assert.equal(readOutput(brief, 0).stdout, '5\n60\ngames /usr/games\n')
+  assert.equal(readOutput(brief, 0).stdout, `5\n60\ngames ${home}\n`)
   await eventually(
     async () =>
       (await driver.query(never)).filter(({ status }) => status.kind === 'running').length === 2,
