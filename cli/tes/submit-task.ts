@@ -199,6 +199,6 @@ function imageOf({ executors }: TesTask, directories: readonly string[]): string
   const { image } = executors[0]!
   const location = /^(file:)?\//.test(image) ? locate(image, directories) : undefined
   if (location?.kind === 'local') return location.path
-  const isComplete = /^\w+:\/\/|^data:[^/]*\D[^/]*\//.test(image)
+  const isComplete = /^\w+:\/\/|^data:\d*\D[^/]*\//.test(image)
   return orUsageFailure(readImage(isComplete ? image : `docker://${image}`), 'image: expected ')
 }

@@ -110,7 +110,7 @@ export function parseImageReference(url: string): ImageReference {
   if (!isValid) {
     throw new DataError(
       'gone',
-      `invalid image '${url.replace(/\/\/[^/]*:[^/]*@(?!sha256:)/, '//')}': expected ` +
+      `invalid image '${url.replace(/\/\/[^/:]*:[^/]*@(?!sha256:)/, '//')}': expected ` +
         `${url.startsWith('oras:') ? 'oras' : 'docker'}://[REGISTRY/]NAME[:TAG][@sha256:HEX], with NAME in lower case`,
     )
   }

@@ -214,7 +214,7 @@ export function readPyxisImage(text: string): Outcome<string, string> {
   const reference = text.replace(/^docker:\/\//, '').replace(/^[^@/#]+@(?=[^/#]+#)/, '')
   if (!/^[!-~]+$/.test(reference) || isUrl(reference)) return refuse('REGISTRY/NAME:TAG, or a path')
   // In a directive, an unescaped # starts a comment, which leaves only the registry.
-  if (/^([^/#:]+\.[^/#:]+|localhost)(:[0-9]+)?$/.test(reference)) {
+  if (/^([^/#:][^/#:.]*\.[^/#:]+|localhost)(:[0-9]+)?$/.test(reference)) {
     return refuse('an image after the registry (in a directive, write # as \\# or /)')
   }
   return ok(`docker://${reference.replace('#', '/')}`)

@@ -68,6 +68,8 @@ t("image references are completed with Docker's defaults", () => {
   for (const text of ['', 'Bio/bwa', 'a/../b', 'a@sha256:12', 'a:', 'u:p@i.example/a']) {
     assert.throws(() => parts(text), /^invalid image/)
   }
+  assert.throws(() => parts('u:p:q@i.example/a'), /^invalid image 'docker:..i.example.a'/)
+  assert.throws(() => parts('a:'.repeat(2 ** 20)), /^invalid image/)
 })
 
 t('a public image needs no secret, even if the user has a login', async () => {
