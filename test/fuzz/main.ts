@@ -10,6 +10,7 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { drawSeed } from '../seed.ts'
@@ -110,6 +111,8 @@ async function oneTurn(tally: Tally, seed: number, ms: number, before: number): 
   })
   tally.cases += result.cases
   tally.slowestMs = Math.max(tally.slowestMs, result.slowestMs)
+  // Pending callbacks keep the streams of synchronous cases alive.
+  await setImmediate()
   const after = bytesKept()
   tally.keptBytes = Math.max(tally.keptBytes, after - before)
   if (result.failure) report(tally, result.failure)
