@@ -27,7 +27,7 @@ let [root, program] = ['', '']
 const manuals = ['docs/start', 'docs/user-guide', 'campus/operating', 'campus/rental-peers']
 /** These test the daemon under faults or load, or through the release's internal interfaces. */
 const withoutCommands =
-  /^e2e\/(accounts|allocation|failures|few-links|hostile|namespaces|public-sites|recovery|slurm-limits)\.test/
+  /^e2e\/(accounts|allocation|centers\/centers|failures|few-links|hostile|namespaces|public-sites|recovery|slurm-limits)\.test/
 const outputCharactersMax = 20_000
 
 const files = [
