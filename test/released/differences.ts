@@ -25,6 +25,13 @@ export interface Difference {
 
 export const differences: readonly Difference[] = [
   {
+    file: 'e2e/health.test.ts',
+    was: "'../../node/system/version.ts'",
+    now: JSON.stringify(import.meta.resolve('../../node/system/version.ts')),
+    kind: 'internal',
+    reason: 'The test takes the expected version from the source of the program.',
+  },
+  {
     file: 'e2e/slurm/waits.test.ts',
     was: String.raw`\(copy\)`,
     now: String.raw`\(sibling\)`,
