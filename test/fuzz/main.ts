@@ -13,7 +13,7 @@ import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import { drawSeed } from '../seed.ts'
+import { drawSeed, seedFrom } from '../seed.ts'
 import { allTargets } from './all-targets.ts'
 import { bytesKept, keptBytesMax } from './memory.ts'
 import { fuzz, opened, saved, tryOut, type Failure, type Target } from './target.ts'
@@ -34,13 +34,14 @@ function number(text: string): number {
 
 /** Longer inputs are written to a file. */
 const printedMax = 20_000
+const failuresMax = 3
 const turnMsMax = 5_000
 const words = values.only?.split(',') ?? ['']
 const targets = allTargets().filter(({ name }) => words.some((word) => name.includes(word)))
 if (targets.length === 0) throw new Error(`no target matches '${values.only}'`)
 
 if (values.replay !== undefined) await replay(values.replay)
-else await campaign(number(values.minutes ?? '1'), number(values.seed ?? String(drawSeed())))
+else await campaign(number(values.minutes ?? '1'), seedFrom(values.seed ?? String(drawSeed())))
 
 async function replay(text: string): Promise<void> {
   const split = text.indexOf('=')
@@ -81,7 +82,8 @@ async function campaign(minutes: number, seed: number): Promise<void> {
   // A short campaign does not reach every target, so the seed selects the first.
   for (let turn = 0; turn === 0 || performance.now() < end; turn++) {
     const tally = tallies[(seed + turn) % tallies.length]!
-    if (tally.failures >= 3) continue
+    if (tallies.every(({ failures }) => failures >= failuresMax)) break
+    if (tally.failures >= failuresMax) continue
     before = await oneTurn(tally, seed + Math.floor(turn / tallies.length), turnMs, before)
   }
   let [cases, failures] = [0, 0]
@@ -116,8 +118,8 @@ async function oneTurn(tally: Tally, seed: number, ms: number, before: number): 
   const after = bytesKept()
   tally.keptBytes = Math.max(tally.keptBytes, after - before)
   if (result.failure) report(tally, result.failure)
-  else if (tally.keptBytes > keptBytesMax) {
-    const error = new Error(`${tally.keptBytes} bytes kept`)
+  else if (after - before > keptBytesMax) {
+    const error = new Error(`${after - before} bytes kept`)
     report(tally, { target: target.name, input: '', error })
   }
   return after
