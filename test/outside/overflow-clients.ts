@@ -38,7 +38,8 @@ t.before(async (ctx) => {
 })
 
 function run(script: string, cwd = '.'): Promise<string> {
-  return ada.run(`set -e; unset GRIDNODE_DIR\n${script}`, { cwd, env: { PATH: plainPath } })
+  // The host lacks the home's locale, so a job that used it would return.
+  return ada.run(`set -e; unset GRIDNODE_DIR LANG\n${script}`, { cwd, env: { PATH: plainPath } })
 }
 
 interface Placement {
