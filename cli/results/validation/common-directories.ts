@@ -8,7 +8,9 @@ import type { Merge } from '../merge-state.ts'
 import { localPath } from '../result-paths.ts'
 import { fileOf } from '../tree-entries.ts'
 
-export const acceptingCall = /exist_ok\s*=\s*True|^\s*dir\.create\(|\b(mkpath|make_path)\b/m
+/** Snakemake creates the directories of a step's outputs in code that is not among the job's files. */
+export const acceptingCall =
+  /exist_ok\s*=\s*True|^\s*dir\.create\(|\b(mkpath|make_path)\b| -m snakemake\b/m
 
 const sourcesMax = 200
 const sourceBytesMax = 2 ** 20
