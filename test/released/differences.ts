@@ -102,6 +102,13 @@ export const differences: readonly Difference[] = [
   },
   {
     file: 'e2e/remote/submission-paths.test.ts',
+    was: "'../../../node/store/level.ts'",
+    now: JSON.stringify(import.meta.resolve('../../node/store/level.ts')),
+    kind: 'internal',
+    reason: 'The test reads the database directly, which has a newer layout.',
+  },
+  {
+    file: 'e2e/remote/submission-paths.test.ts',
     was: 'Object.entries(job).filter(([name]) => !omitted',
     now: "Object.entries({ ...job, environment: job.environment.filter(({ name }) => name !== 'GRIDNODE_RECORD_LOOKUPS') }).filter(([name]) => !omitted",
     kind: 'addition',
