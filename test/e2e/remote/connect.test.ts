@@ -114,3 +114,24 @@ t('[CONNECT-5] hosts that need a prompt log in one after another', async (ctx) =
   const [code] = await once(child, 'exit')
   assert.equal([code, existsSync(join(home, 'mixed'))], [0, false])
 })
+
+for (const status of [255, 1])
+  t(
+    `[CONNECT-5] an unattended command retries a working host after status ${status}`,
+    async (ctx) => {
+      const home = ctx.tmp()
+      const ssh = `#!/bin/sh
+      mkdir "$HOME/worked" 2>/dev/null && exec echo gridnode-login/1
+      echo 'Permission denied (publickey).' >&2; exit ${status}`
+      writeFileSync(join(home, 'ssh'), ssh, { mode: 0o755 })
+      const child = spawn(program, ['sites', 'connect', 'a'], {
+        env: { HOME: home, PATH: `${home}:${process.env['PATH']}` },
+        stdio: ['ignore', 'pipe', 'ignore'],
+      })
+      ctx.after(() => void child.kill())
+      let out = ''
+      child.stdout.on('data', (part) => (out += String(part)))
+      await eventually(() => out.includes('Permission denied'))
+      assert.match(out, 'Permission denied (publickey); trying again in 30')
+    },
+  )

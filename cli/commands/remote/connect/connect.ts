@@ -42,7 +42,8 @@ export const connect: Command = {
   ],
   notes: [
     'A new site is named after its HOST, unless you give a NAME. After a failed or unanswered ' +
-      'login, a host waits until you press Enter, because centers lock accounts.',
+      'login, a host waits until you press Enter, because centers lock accounts. Without a ' +
+      'terminal, a host that has worked without a prompt is tried again, at growing intervals.',
     '~/.ssh/config applies, except for the Control options. With --json, each change is one line ' +
       'with the keys host, state (up, waiting or down), message and sitesUp.',
     'Exit codes: 0 stopped by Ctrl-C or SIGTERM, 1 a host is not set up or was not removed. The ' +
@@ -58,7 +59,7 @@ interface Session
   readonly setFault: (host: string, why: string | undefined) => void
 }
 
-/** `ssh`: a jump host may have refused a key, so these attempts are repeated slowly. */
+/** `ssh`: the host or its jump host may have refused a key, so these attempts are repeated slowly. */
 const retrySeconds = { lost: { min: 1, max: 60 }, ssh: { min: 30, max: 900 } }
 const steadyMs = 60_000
 const stopMs = 30_000

@@ -1,6 +1,7 @@
 // Logs in to a host of `gridnode sites connect`, with a prompt only if it needs one [CONNECT-5].
 //
-// Invariant: a host that has refused a login without a prompt gets no second one.
+// Invariant: a host that has refused a login without a prompt gets no second one, unless it has
+// accepted one before and nobody can press Enter.
 
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -36,6 +37,8 @@ const options = {
   quiet: ['BatchMode=yes'],
   prompted: [],
 }
+/** The default of Debian's ssh. Red Hat sets the variable instead. */
+const defaultAskpass = '/usr/bin/ssh-askpass'
 const errorCharsMax = 4_096
 // ssh has one status for all errors, so only its output shows how far it came.
 const neverConnected = /^ssh: (connect to host|Could not resolve hostname)/m
@@ -43,8 +46,8 @@ const denied = /Permission denied|authentication failures/
 const unknownHostKey = /Host key verification failed/
 
 /**
- * Returns a function that logs in. It throws `lost` if the host was not reached, `ssh` if a
- * host closed the connection without refusing it, and `login` if the center may count the attempt.
+ * Returns a function that logs in. It throws `lost` if the host was not reached, `ssh` if the
+ * attempt may be repeated slowly, and `login` if the user must decide, since centers count failures.
  */
 export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
   const { terminal, prompts } = caller
@@ -55,7 +58,11 @@ export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
     hasWorked ||= 'read' in first
     if ('read' in first) return first
     const { status, errors } = first
-    if (status !== null && status !== sshErrorStatus) throw failure('login', reasonOf(first))
+    const wasAccepted = status !== null && status !== sshErrorStatus
+    // An unattended command must outlast maintenance.
+    if (hasWorked && !needsPrompt && (wasAccepted || !prompts.canAsk))
+      throw failure(neverConnected.test(errors) ? 'lost' : 'ssh', reasonOf(first))
+    if (wasAccepted) throw failure('login', reasonOf(first))
     if (!needsPrompt && status !== null && !denied.test(errors)) {
       if (neverConnected.test(errors)) throw failure('lost', reasonOf(first))
       if ((hasWorked || !canPrompt(terminal)) && !unknownHostKey.test(errors))
@@ -129,7 +136,8 @@ function withoutPrompts(terminal: Terminal): Terminal['env'] {
 }
 
 function canPrompt({ env }: Terminal): boolean {
-  if (env['SSH_ASKPASS'] && (env['DISPLAY'] || env['SSH_ASKPASS_REQUIRE'] === 'force')) return true
+  const hasAskpass = env['SSH_ASKPASS'] || existsSync(defaultAskpass)
+  if (hasAskpass && (env['DISPLAY'] || env['SSH_ASKPASS_REQUIRE'] === 'force')) return true
   try {
     closeSync(openSync('/dev/tty', 'r'))
     return true
