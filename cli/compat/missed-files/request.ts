@@ -19,7 +19,7 @@ import { addedSecondsFor } from '../../results/misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from '../../results/misses/script-patterns.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
-import { acceptingCall } from '../../results/validation/common-directories.ts'
+import { scriptAcceptsDirectories } from '../../results/validation/common-directories.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { planJobShare, type JobShare, type ShareRequest } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
@@ -108,7 +108,7 @@ export function withCheck(
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
-      ...(acceptingCall.test(job.script) && { acceptsDirectories: true }),
+      ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
       ...(needsRecord && { needsRecord }),
     },
   }

@@ -8,12 +8,16 @@ import type { Merge } from '../merge-state.ts'
 import { localPath } from '../result-paths.ts'
 import { fileOf } from '../tree-entries.ts'
 
-/** Snakemake creates the directories of a step's outputs in code that is not among the job's files. */
-export const acceptingCall =
-  /exist_ok\s*=\s*True|^\s*dir\.create\(|\b(mkpath|make_path)\b| -m snakemake\b/m
+const acceptingCall = /exist_ok\s*=\s*True|^\s*dir\.create\(|\b(mkpath|make_path)\b/m
 
 const sourcesMax = 200
 const sourceBytesMax = 2 ** 20
+
+/** Snakemake creates the directories of a step's outputs in code that is not among the job's files. */
+export function scriptAcceptsDirectories(script: string): boolean {
+  const isSnakemakeStep = script.includes(' -m snakemake ') && script.includes(' --mode ')
+  return isSnakemakeStep || acceptingCall.test(script)
+}
 
 export function acceptsDirectories({ record, share, sent }: Merge, uses: FileUses): boolean {
   if (record.snapshot?.acceptsDirectories) return true

@@ -1,5 +1,6 @@
 // Tests the verdict on a run, without files.
 
+import { scriptAcceptsDirectories } from '../../../cli/results/validation/common-directories.ts'
 import { verdictOf, type Divergence, type Run } from '../../../cli/results/validation/verdict.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -121,3 +122,9 @@ t(
     assert.equal(codeOf('listed /d', { ...run, unlisted: [{ path: '/d/plot.png' }] }), 'valid')
   },
 )
+
+t('[VALID-3] a Snakemake step accepts existing directories, but a whole workflow does not', () => {
+  const workflow = 'python3 -m snakemake --snakefile Snakefile --cores 1'
+  const step = `${workflow} --target-jobs count:n=1 --mode 2`
+  assert.equal([step, workflow].map(scriptAcceptsDirectories), [true, false])
+})
