@@ -102,3 +102,22 @@ for (const fate of ['lost', 'answered']) {
     )
   })
 }
+
+t('[QUEUE-9] retiring a site without an offer closes no gossiped round', () => {
+  const [world, home, host, gone] = federation(3, [fair]) as [World, Site, Site, Site]
+  home.self = { ...home.self, market: { ...home.self.market, windowMs: 15_000 } }
+  const tables = view(home)
+  for (const { name } of [host, gone]) tables.remove('offers', name)
+  applyWrites(home.tables, tables.writes(), coldTables)
+  for (let count = 0; count < 4; count++) submitted(world, home)
+  const open = () =>
+    Array.from(view(home).entries('openRounds'), ([, { job }]) => [
+      job,
+      view(home).get('jobs', job)!.round,
+    ])
+  const before = open()
+  assert.ok(before.length > 0 && home.effects.some(({ kind }) => kind === 'publishCall'))
+  const asked = { verb: 'retire', site: gone.name, forgive: false } as const
+  dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
+  assert.equal([view(home).get('departed', gone.name)?.kind, open()], ['retired', before])
+})
