@@ -141,7 +141,11 @@ async function runTogether(
         ranAtHost: own.some(hasRunAtHost),
         wasDiscarded: own.some(wasDiscarded),
         reasons: [
-          ...new Set(own.flatMap((job) => reasonToStay(job) ?? pastReasons.get(job.id) ?? [])),
+          ...new Set(
+            own.flatMap(
+              (job) => reasonToStay(job) ?? pastReasons.get(job.id) ?? whyUnfit(job) ?? [],
+            ),
+          ),
         ],
         notes: [
           ...new Set((err + shown.err).split('\n').filter(Boolean).slice(0, messagesMax)),
@@ -223,6 +227,11 @@ function isSettled(job: HomeJob, all: readonly HomeJob[]): boolean {
 function reasonToStay({ comment, known }: HomeJob): string | undefined {
   const shown = /gridnode: returned: (.*)/.exec(comment)?.[1]
   return shown ?? (known?.proxy ? undefined : known?.native?.staysBecause)
+}
+
+/** The next offer may fit, so such a job is not settled. */
+function whyUnfit({ comment }: HomeJob): string | undefined {
+  return /gridnode: not forwarded: (no other site can run it.*)/.exec(comment)?.[1]
 }
 
 /** [NATIVE-14] If only the remaining tasks of an array stay, the results of the others are kept. */
