@@ -44,7 +44,8 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   )
   const tranches = () => readdirSync(jobs).filter((name) => /^[0-9a-f]{16}/.test(name))
   const runIn = async (cwd: string): Promise<void> => {
-    await sbatch(cwd, '--wait', '--wrap', 'echo hi')
+    // The recorder cannot attach under strace. Only a job that names its host counts without a record.
+    await sbatch(cwd, `--clusters=${host.name}`, '--wait', '--wrap', 'echo hi')
     await eventually(() => tranches().length === 0)
   }
   const allCores = `--cpus-per-task=${availableParallelism()}`
