@@ -4,9 +4,9 @@
 // error. Anything before it, such as the output of a shell's startup files, is skipped.
 
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import type { Socket } from 'node:net'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { RemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
 import { exitCodes, failure, unreachable, type CommandFailure } from '../failure.ts'
@@ -136,16 +136,24 @@ export function stopSharing(address: SshAddress, terminal: Terminal): void {
     spawnSync('ssh', ['-O', 'stop', ...args], { env: { ...terminal.env }, timeout: connectMs })
 }
 
+export function isSharing(address: SshAddress, terminal: Terminal): boolean {
+  return existsSync(controlPathOf(address, terminal))
+}
+
+function controlPathOf({ destination, port }: SshAddress, terminal: Terminal): string {
+  const name = sha256Hex(`${destination}:${port ?? ''}`).slice(0, 12)
+  return join(configDirectory(terminal), 'ssh', name)
+}
+
 /** All commands share one ssh connection, so that a second factor is requested only once. */
 function sshArguments(
   { destination, port }: SshAddress,
   terminal: Terminal,
   more: readonly string[] = [],
 ): string[] {
-  const directory = join(configDirectory(terminal), 'ssh')
-  const control = join(directory, sha256Hex(`${destination}:${port ?? ''}`).slice(0, 12))
+  const control = controlPathOf({ destination, port }, terminal)
   const isShared = Buffer.byteLength(control) <= controlPathBytesMax
-  if (isShared) mkdirSync(directory, { recursive: true, mode: 0o700 })
+  if (isShared) mkdirSync(dirname(control), { recursive: true, mode: 0o700 })
   const options = ['ConnectTimeout=20', 'ServerAliveInterval=15', 'ServerAliveCountMax=3', ...more]
   if (isShared) options.push('ControlMaster=auto', 'ControlPersist=4h')
   return [

@@ -11,7 +11,7 @@ import { openRemoval, openRoster } from '../../../cli/commands/remote/connect/ro
 import { runSite } from '../../../cli/commands/remote/connect/site-session.ts'
 import { openSwitchboard } from '../../../cli/commands/remote/connect/switchboard.ts'
 import { openWire } from '../../../cli/commands/remote/connect/wire.ts'
-import { assert, eventually, suite } from '../../harness.ts'
+import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { program } from '../site.ts'
 
 const t = suite('logins of sites connect')
@@ -115,23 +115,46 @@ t('[CONNECT-5] hosts that need a prompt log in one after another', async (ctx) =
   assert.equal([code, existsSync(join(home, 'mixed'))], [0, false])
 })
 
-for (const status of [255, 1])
-  t(
-    `[CONNECT-5] an unattended command retries a working host after status ${status}`,
-    async (ctx) => {
-      const home = ctx.tmp()
-      const ssh = `#!/bin/sh
-      mkdir "$HOME/worked" 2>/dev/null && exec echo gridnode-login/1
-      echo 'Permission denied (publickey).' >&2; exit ${status}`
-      writeFileSync(join(home, 'ssh'), ssh, { mode: 0o755 })
-      const child = spawn(program, ['sites', 'connect', 'a'], {
-        env: { HOME: home, PATH: `${home}:${process.env['PATH']}` },
-        stdio: ['ignore', 'pipe', 'ignore'],
-      })
-      ctx.after(() => void child.kill())
-      let out = ''
-      child.stdout.on('data', (part) => (out += String(part)))
-      await eventually(() => out.includes('Permission denied'))
-      assert.match(out, 'Permission denied (publickey); trying again in 30')
-    },
-  )
+/** Runs the command without a terminal, and returns its output once that matches `expected`. */
+async function unattended(ctx: Context, home: string, ssh: string, expected: RegExp, env = {}) {
+  writeFileSync(join(home, 'ssh'), `#!/bin/sh\n${ssh}`, { mode: 0o755 })
+  const child = spawn(program, ['sites', 'connect', 'a'], {
+    env: { HOME: home, PATH: `${home}:${process.env['PATH']}`, ...env },
+    stdio: ['ignore', 'pipe', 'ignore'],
+    detached: true,
+  })
+  ctx.after(() => void child.kill())
+  let out = ''
+  child.stdout.on('data', (part) => (out += String(part)))
+  await eventually(() => expected.test(out))
+  return out
+}
+
+const worksOnce = 'mkdir "$HOME/worked" 2>/dev/null && exec echo gridnode-login/1'
+const denies = (methods: string, status = 255): string =>
+  `echo 'Permission denied (${methods}).' >&2; exit ${status}`
+const askpass = { SSH_ASKPASS: 'false', SSH_ASKPASS_REQUIRE: 'force' }
+const [retries, givesUp] = ['trying again in 30', 'restart this command']
+
+for (const [host, ssh, outcome, env] of [
+  ['has worked', `${worksOnce}\n${denies('publickey,password')}`, retries],
+  ['has worked beside askpass', `${worksOnce}\n${denies('publickey,password')}`, retries, askpass],
+  ['has worked, and ends the session', `${worksOnce}\n${denies('publickey', 1)}`, retries],
+  ['accepts only keys', denies('publickey,gssapi-with-mic'), retries],
+  ['asks for a password', denies('publickey,keyboard-interactive'), givesUp],
+] as const)
+  t(`[CONNECT-5] without a terminal, after a refusal by a host that ${host}`, async (ctx) => {
+    const out = await unattended(ctx, ctx.tmp(), ssh, /Permission denied.*\n/, env)
+    assert.match(out, new RegExp(`Permission denied.*; ${outcome}`))
+  })
+
+t('[CONNECT-5] a host prompts again after its shared connection has ended', async (ctx) => {
+  const home = ctx.tmp()
+  // The first command leaves a shared connection, which the second one uses once.
+  const share = 'while [ "$1" != -S ]; do shift; done; touch "$2"'
+  await unattended(ctx, home, `${share}\n${denies('password')}`, /Permission denied/)
+  const ssh = `${worksOnce}
+    case $* in *BatchMode*) ${denies('password')} ;; esac
+    echo 'Permission denied after a prompt' >&2; exit 255`
+  assert.match(await unattended(ctx, home, ssh, /Permission denied.*\n/, askpass), 'after a prompt')
+})

@@ -43,7 +43,8 @@ export const connect: Command = {
   notes: [
     'A new site is named after its HOST, unless you give a NAME. After a failed or unanswered ' +
       'login, a host waits until you press Enter, because centers lock accounts. Without a ' +
-      'terminal, a host that has worked without a prompt is tried again, at growing intervals.',
+      'terminal, a host is tried again at growing intervals if it has worked without a prompt, or ' +
+      'accepts no passwords.',
     '~/.ssh/config applies, except for the Control options. With --json, each change is one line ' +
       'with the keys host, state (up, waiting or down), message and sitesUp.',
     'Exit codes: 0 stopped by Ctrl-C or SIGTERM, 1 a host is not set up or was not removed. The ' +
@@ -150,8 +151,10 @@ async function keepConnected(session: Session, target: Target): Promise<void> {
     const isLogin = hasCode(error, 'login')
     // A site that has worked may be in maintenance.
     if (hasCode(error, 'lost') || hasCode(error, 'ssh') || (wasUp && !isLogin)) {
-      const { min, max } = retrySeconds[hasCode(error, 'ssh') ? 'ssh' : 'lost']
-      const wasSteady = terminal.nowEpochMs() - startedEpochMs > steadyMs
+      const kind = hasCode(error, 'ssh') ? 'ssh' : 'lost'
+      const { min, max } = retrySeconds[kind]
+      // A login that hangs also takes long, but must be repeated ever more slowly.
+      const wasSteady = kind === 'lost' && terminal.nowEpochMs() - startedEpochMs > steadyMs
       seconds = wasSteady ? min : Math.min(max, Math.max(min, 2 * seconds))
       report(session, host, 'down', `${why}; trying again in ${formatDuration(seconds)}`)
       await terminal.sleep(seconds * 1000, signal).catch(() => undefined)

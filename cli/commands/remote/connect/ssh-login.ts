@@ -1,7 +1,7 @@
 // Logs in to a host of `gridnode sites connect`, with a prompt only if it needs one [CONNECT-5].
 //
-// Invariant: a host that has refused a login without a prompt gets no second one, unless it has
-// accepted one before and nobody can press Enter.
+// Invariant: a host that has refused a login without a prompt gets no second one, unless nobody
+// can press Enter, and it has accepted one before or accepts no passwords.
 
 import { closeSync, existsSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -11,6 +11,7 @@ import {
   connectMs,
   forwardErrors,
   inAnyShell,
+  isSharing,
   openSsh,
   sshErrorStatus,
   stopSharing,
@@ -43,6 +44,7 @@ const errorCharsMax = 4_096
 // ssh has one status for all errors, so only its output shows how far it came.
 const neverConnected = /^ssh: (connect to host|Could not resolve hostname)/m
 const denied = /Permission denied|authentication failures/
+const acceptsNoPassword = /Permission denied \((?!.*(password|keyboard-interactive))/
 const unknownHostKey = /Host key verification failed/
 
 /**
@@ -53,14 +55,21 @@ export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
   const { terminal, prompts } = caller
   let needsPrompt = false
   let hasWorked = false
+  let hasValidKey = false
   return async () => {
+    // A shared connection may have been opened with a password.
+    const wasShared = isSharing({ destination: host }, terminal)
     const first = await attempt(caller, host, needsPrompt ? 'shared' : 'quiet')
     hasWorked ||= 'read' in first
+    hasValidKey ||= 'read' in first && !wasShared
     if ('read' in first) return first
     const { status, errors } = first
     const wasAccepted = status !== null && status !== sshErrorStatus
-    // An unattended command must outlast maintenance.
-    if (hasWorked && !needsPrompt && (wasAccepted || !prompts.canAsk))
+    // An unattended command must outlast maintenance, and wait for a key that is loaded later.
+    const mayRecover = canPrompt(terminal)
+      ? hasValidKey
+      : hasWorked || acceptsNoPassword.test(errors)
+    if (!needsPrompt && (wasAccepted ? hasWorked : mayRecover && !prompts.canAsk))
       throw failure(neverConnected.test(errors) ? 'lost' : 'ssh', reasonOf(first))
     if (wasAccepted) throw failure('login', reasonOf(first))
     if (!needsPrompt && status !== null && !denied.test(errors)) {
