@@ -64,6 +64,7 @@ chmodSync(scratch, 0o711)
 const reports: Report[] = []
 const queue: Batch[] = []
 let started = 0
+let isHeavyRunning = false
 let repeatsLeft = options.once ? 0 : repeatsMax
 
 process.on('exit', () => {
@@ -122,9 +123,13 @@ function laneCounts(): [number, number] {
 async function drain(lane: number): Promise<void> {
   for (;;) {
     if (lane >= lanes) await untilCoresAreIdle()
-    const batch = queue.shift()
-    if (!batch) break
+    // If only heavy batches remain, the lane that runs one of them also takes the others.
+    const at = queue.findIndex(({ isHeavy }) => !(isHeavy && isHeavyRunning))
+    if (at < 0) break
+    const batch = queue.splice(at, 1)[0]!
+    if (batch.isHeavy) isHeavyRunning = true
     reports.push(await attempt(batch, lane))
+    if (batch.isHeavy) isHeavyRunning = false
   }
 }
 

@@ -3,6 +3,7 @@
 //   // tier: gate            the gate always runs the file
 //   // tier: full            the gate runs the file only if it has failed or changed
 //   // time limit: 60 s      when the file is killed as hung (default: 30 minutes)
+//   // load: heavy           the file occupies all cores, so only one such file runs at a time
 
 import { createHash } from 'node:crypto'
 import { globSync, readFileSync } from 'node:fs'
@@ -13,6 +14,7 @@ export interface TestFile {
   readonly path: string
   readonly tier: 'gate' | 'full' | undefined
   readonly limitSeconds: number | undefined
+  readonly isHeavy: boolean
   readonly digest: string
   readonly cost: Cost
   /** Whether the file changes state that other files in its process would see. */
@@ -45,6 +47,7 @@ export function testFileOf(path: string, text: string, cost: Cost = {}): TestFil
     path,
     tier: tier ?? (daemonDirectories.test(path) ? 'full' : undefined),
     limitSeconds: limit === undefined ? undefined : Number(limit),
+    isHeavy: /^\/\/ load: heavy$/m.test(head),
     digest: createHash('sha256').update(code).digest('hex').slice(0, 8),
     cost,
     changesProcess: processChange.test(code),

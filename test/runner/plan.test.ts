@@ -66,6 +66,23 @@ plans('starts with the longest file, and groups small files into one process', (
 
 const runs = suite('a run')
 
+runs('runs heavy files one at a time, beside the others', (ctx) => {
+  const marks = ctx.tmp()
+  const prelude = `const fs = await import('node:fs'); process.chdir('${marks}')
+    const { eventually } = await import('${harness}');`
+  const heavy = `// load: heavy\n${testOf(`${prelude} fs.mkdirSync('heavy')
+    await eventually(() => fs.existsSync('light')); fs.rmdirSync('heavy')`)}`
+  const root = plant(ctx, {
+    'e2e/a.test.ts': heavy,
+    'e2e/b.test.ts': heavy,
+    'e2e/c.test.ts': heavy,
+    'e2e/d.test.ts': testOf(`${prelude} await eventually(() => fs.existsSync('heavy'))
+      fs.mkdirSync('light')`),
+  })
+  const { code, text } = run(root, '--all', '--jobs', '2', '--once')
+  assert.equal([code, text.trimEnd().split('\n').at(-1)], [0, '4 passed, 0 failed'], text)
+})
+
 runs('ends by reporting the omitted tests and how to run them', (ctx) => {
   const root = plant(ctx, {
     'a.test.ts': `import { assert, isQuick, sampled, suite } from '${harness}'

@@ -15,6 +15,7 @@ export interface Batch {
   readonly files: readonly TestFile[]
   readonly size: Size
   readonly limitSeconds: number
+  readonly isHeavy: boolean
 }
 
 /** The static checks start first, and then the longest batches. */
@@ -34,7 +35,8 @@ export function planOf(selection: readonly Selected[]): Batch[] {
 export function batchOf(files: readonly TestFile[], size: Size): Batch {
   const first = files[0]!
   const name = files.length === 1 ? first.path : `${treeOf(first)}/ (${files.length} files)`
-  return { name, files, size, limitSeconds: first.limitSeconds ?? limitSecondsDefault }
+  const limitSeconds = first.limitSeconds ?? limitSecondsDefault
+  return { name, files, size, limitSeconds, isHeavy: files.some(({ isHeavy }) => isHeavy) }
 }
 
 function canShare(file: TestFile): boolean {
