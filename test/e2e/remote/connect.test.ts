@@ -141,6 +141,7 @@ for (const [host, ssh, outcome, env] of [
   ['has worked beside askpass', `${worksOnce}\n${denies('publickey,password')}`, retries, askpass],
   ['has worked, and ends the session', `${worksOnce}\n${denies('publickey', 1)}`, retries],
   ['accepts only keys', denies('publickey,gssapi-with-mic'), retries],
+  ['accepts only keys, beside askpass', denies('publickey'), retries, askpass],
   ['asks for a password', denies('publickey,keyboard-interactive'), givesUp],
 ] as const)
   t(`[CONNECT-5] without a terminal, after a refusal by a host that ${host}`, async (ctx) => {

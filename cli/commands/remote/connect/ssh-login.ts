@@ -84,6 +84,8 @@ export function openLogin(caller: Caller, host: string): () => Promise<Shell> {
       attempt(caller, host, 'prompted'),
     )
     if ('read' in second) return second
+    if (!prompts.canAsk && acceptsNoPassword.test(second.errors))
+      throw failure('ssh', reasonOf(second))
     throw failure(neverConnected.test(second.errors) ? 'lost' : 'login', reasonOf(second))
   }
 }
