@@ -123,8 +123,8 @@ function laneCounts(): [number, number] {
 async function drain(lane: number): Promise<void> {
   for (;;) {
     if (lane >= lanes) await untilCoresAreIdle()
-    // If only heavy batches remain, the lane that runs one of them also takes the others.
-    const at = queue.findIndex(({ isHeavy }) => !(isHeavy && isHeavyRunning))
+    // The lane that runs a heavy batch may have to take all others, so it must not wait for idle cores.
+    const at = queue.findIndex(({ isHeavy }) => !isHeavy || (!isHeavyRunning && lane < lanes))
     if (at < 0) break
     const batch = queue.splice(at, 1)[0]!
     if (batch.isHeavy) isHeavyRunning = true
