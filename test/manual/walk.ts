@@ -56,9 +56,12 @@ export async function setUp(site: Terminal, member: Member): Promise<void> {
     'root',
     `echo guests.cores = 4 | install -D -m 644 /dev/stdin ${limit} && gridnode admin reload`,
   )
-  const checked = await site
-    .follow('Check the site')
-    .finally(() => site.quietly('root', `rm ${limit} && gridnode admin reload`))
+  let checked: string
+  try {
+    checked = await site.follow('Check the site')
+  } finally {
+    await site.quietly('root', `rm ${limit} && gridnode admin reload`)
+  }
   assert.notMatch(checked.slice(checked.indexOf('PASSED')), /job waiting/)
   assert.match(checked, /^[^\n]*\bOK\b[^]*^gridjob\d$/m)
 }
