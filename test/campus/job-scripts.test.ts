@@ -1,7 +1,6 @@
 // Job scripts as researchers write them. Each runs under a plain scheduler for reference, and is
 // then submitted through gridnode to each of the two other sites. It either changes the same files
 // in the same way, or the submission prints a warning. The table of outcomes is printed at the end.
-// tier: gate
 
 import { assert, sampled, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId } from './campus.ts'

@@ -15,7 +15,7 @@ function example(firstLine: string): string {
   return block.replaceAll(/^ {4}/gm, '')
 }
 
-t.slow(
+t(
   '[PEERS-1] one Dask cluster spans a Slurm site and a site with the embedded executor',
   async (ctx) => {
     if (!existsSync('/usr/bin/dask')) return ctx.skip('python3-distributed is not installed')

@@ -1,6 +1,5 @@
 // Tests the documented installations with npm: from the package file and from git, into folders
 // with a space in their names. test/outside/installations.ts tests the other commands of a clone.
-// tier: full
 
 import { chmodSync, chownSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,4 @@
 // Runs a few cases of the differential test with real commands and daemons, at a host with Slurm.
-// tier: gate
 
 import { follow } from '../e2e/batch-place.ts'
 import { openFederation } from '../e2e/federation.ts'

@@ -1,5 +1,4 @@
 // Tests that generated jobs leave the files of some serial order, or fail.
-// tier: gate
 
 import { assert, suite } from '../harness.ts'
 import { seed } from '../seed.ts'

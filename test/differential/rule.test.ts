@@ -1,5 +1,4 @@
 // Tests that the differential test rejects wrong results, whatever the messages say.
-// tier: gate
 
 import { assert, suite } from '../harness.ts'
 import { editedLine, type Case, type Job } from './case.ts'

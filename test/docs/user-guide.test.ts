@@ -1,6 +1,5 @@
 // Runs the examples of docs/user/ at a site that shares no files with the home. The conda
 // example is in test/outside/environments.ts.
-// tier: full
 
 import { read } from './pages.ts'
 import { guideExample } from './user-guide.ts'

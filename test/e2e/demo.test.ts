@@ -1,6 +1,5 @@
 // Runs the demo as `npm start` does, and checks its output and its cleanup after an interrupt, a
 // kill, a daemon crash and `--keep`. Each run has its own TMPDIR, which identifies its processes.
-// tier: gate
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -138,7 +137,7 @@ t('prints a summary of about 40 lines and cleans up', async (ctx) => {
   }
 })
 
-t.slow('shows every command and its output with --verbose', async (ctx) => {
+t('shows every command and its output with --verbose', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'])
   assert.equal(await demo.ended, 0, demo.output())
   assertCleanedUp(demo.temporary)
@@ -168,7 +167,7 @@ t.slow('shows every command and its output with --verbose', async (ctx) => {
   assert.match(text, /^ {2}the +139 /m)
 })
 
-t.slow('stops all processes on Ctrl-C, including running tasks', async (ctx) => {
+t('stops all processes on Ctrl-C, including running tasks', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
   await waitForOutput(demo, /\| texts\/\d-\w+\.txt: paragraph 1/)
   assert.ok(processesOf(demo.temporary).length > 4, 'the daemons and tasks are running')
@@ -178,7 +177,7 @@ t.slow('stops all processes on Ctrl-C, including running tasks', async (ctx) => 
   assert.match(demo.output(), /interrupted; stopping the sites\nThe sites have been stopped/)
 })
 
-t.slow('reports the failed step and the logs when a daemon dies', async (ctx) => {
+t('reports the failed step and the logs when a daemon dies', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
   await waitForOutput(demo, /\$ gridnode sites/)
   const birch = processesOf(demo.temporary).find((pid) =>
@@ -191,7 +190,7 @@ t.slow('reports the failed step and the logs when a daemon dies', async (ctx) =>
   assert.match(demo.output(), /of birch, which has exited \(signal SIGKILL\):\n(.+\n)*.*is up/)
 })
 
-t.slow('can be cleaned up with --stop after it was killed', async (ctx) => {
+t('can be cleaned up with --stop after it was killed', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
   await waitForOutput(demo, /\| texts\/\d-\w+\.txt: paragraph 1/)
   const directory = directoryOf(demo)
@@ -213,7 +212,7 @@ t.slow('can be cleaned up with --stop after it was killed', async (ctx) => {
   assertCleanedUp(demo.temporary)
 })
 
-t.slow('keeps the sites and the web console running with --keep, until --stop', async (ctx) => {
+t('keeps the sites and the web console running with --keep, until --stop', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--keep'])
   const directory = eventually(() => directoryOf(demo))
   assert.equal(await demo.ended, 0, demo.output())

@@ -1,5 +1,4 @@
 // Tests real sites on small file systems: eviction, quotas, scratch cleaners, and moving the job data.
-// tier: full
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

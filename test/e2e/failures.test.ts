@@ -150,7 +150,7 @@ t('a job runs at another site if a peer dies during the auction', async (ctx) =>
   assert.equal(detail.state, 'done')
 })
 
-t.slow('if the winner refuses, the next best bid of the same auction gets the job', async (ctx) => {
+t('if the winner refuses, the next best bid of the same auction gets the job', async (ctx) => {
   // The window stays open for d, which was called, until c is back; the inputs are too large for d.
   // If c cannot be notified that it lost, its core stays reserved until the bid expires.
   home().configure(ctx, { 'market.window': '"1m"', 'market.bid_validity': '"90s"' })
@@ -217,7 +217,7 @@ t(
   },
 )
 
-t.slow("two jobs whose inputs together exceed one host's spool both complete", async (ctx) => {
+t("two jobs whose inputs together exceed one host's spool both complete", async (ctx) => {
   // Each job fits, but not both. The second is refused after its award, and then runs elsewhere.
   site('c').configure(ctx, { 'staging.spool_max': '"6MiB"' })
   await site('c').bringUp()
@@ -231,7 +231,7 @@ t.slow("two jobs whose inputs together exceed one host's spool both complete", a
   for (const job of jobs) assert.equal((await ended(home(), job)).state, 'done')
 })
 
-t.slow(
+t(
   'a host whose file system for jobs is full does not bid, and a job for it runs once space is free',
   async (ctx) => {
     const jobs = join(site('b').directory, 'spool')
@@ -298,7 +298,7 @@ async function leaseOf(job: string): Promise<number> {
   return Math.max(...contracts.map(({ leaseUntilEpochMs = 0 }) => leaseUntilEpochMs))
 }
 
-t.slow(
+t(
   "a dead host's tasks run elsewhere after its lease expires, and the dead host is not paid",
   async (ctx) => {
     await shortLeases(ctx)
@@ -349,7 +349,7 @@ echo "$GRIDNODE_SITE" >site
   },
 )
 
-t.slow(
+t(
   'running tasks complete without a rerun although their home was down for longer than the lease',
   async (ctx) => {
     await shortLeases(ctx)
@@ -406,7 +406,7 @@ t('all ledgers verify at the end', async () => {
 })
 
 // This test is the last one, because its result exceeds the usual limit of the home's spool.
-t.slow(
+t(
   "a result that would fill the home's database disk waits at the host until space is free",
   async (ctx) => {
     const { directory } = home()

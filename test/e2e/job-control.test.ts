@@ -117,34 +117,31 @@ t(
   },
 )
 
-t.slow(
-  'a host lists its guest jobs, and cancels one with a reason that the owner sees',
-  async () => {
-    const job = await submit('sleep 800', '--sites', 'b.example', '--name', 'long')
-    await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
-    const listed = await done(site('b'), 'guests')
-    assert.match(listed, new RegExp(`^a\\.example +ada +${job} +long +1 +0 +1 `, 'm'))
-    const hosted = await site('b').client.get<HostedJobsResponse>('/v1/view/guests')
-    const row = hosted.jobs.find((one) => one.job === job)
-    assert.equal([row?.home, row?.owner, row?.running, row?.task.cores], ['a.example', 'ada', 1, 1])
-    const { users } = await home().client.get<UsersResponse>('/v1/view/users')
-    assert.ok(users.some(({ user, openJobs }) => user === 'ada' && openJobs > 0))
-    assert.match(
-      await done(site('b'), 'guests', 'end', job.slice(0, 6), '--reason', 'new disks'),
-      `1 task of job ${job} of ada at a.example is being cancelled`,
-    )
-    const words = 'cancelled by the administrator of b.example: new disks'
-    await untilJob(home(), job, ({ givenBack }) => givenBack?.[0]?.words === words)
-    for (const command of ['status', 'why']) {
-      const text = (await done(home(), command, job)).replaceAll(/\s+/g, ' ')
-      assert.match(text, words)
-    }
-    // The home may offer it once more, and is refused.
-    await eventually(async () => (await done(site('b'), 'guests')) === 'no guest jobs\n')
-    assert.equal((await gridnode(home(), ['cancel', job])).code, 0)
-    assert.equal((await ended(home(), job)).state, 'cancelled')
-  },
-)
+t('a host lists its guest jobs, and cancels one with a reason that the owner sees', async () => {
+  const job = await submit('sleep 800', '--sites', 'b.example', '--name', 'long')
+  await untilJob(home(), job, ({ tasks }) => tasks.running === 1)
+  const listed = await done(site('b'), 'guests')
+  assert.match(listed, new RegExp(`^a\\.example +ada +${job} +long +1 +0 +1 `, 'm'))
+  const hosted = await site('b').client.get<HostedJobsResponse>('/v1/view/guests')
+  const row = hosted.jobs.find((one) => one.job === job)
+  assert.equal([row?.home, row?.owner, row?.running, row?.task.cores], ['a.example', 'ada', 1, 1])
+  const { users } = await home().client.get<UsersResponse>('/v1/view/users')
+  assert.ok(users.some(({ user, openJobs }) => user === 'ada' && openJobs > 0))
+  assert.match(
+    await done(site('b'), 'guests', 'end', job.slice(0, 6), '--reason', 'new disks'),
+    `1 task of job ${job} of ada at a.example is being cancelled`,
+  )
+  const words = 'cancelled by the administrator of b.example: new disks'
+  await untilJob(home(), job, ({ givenBack }) => givenBack?.[0]?.words === words)
+  for (const command of ['status', 'why']) {
+    const text = (await done(home(), command, job)).replaceAll(/\s+/g, ' ')
+    assert.match(text, words)
+  }
+  // The home may offer it once more, and is refused.
+  await eventually(async () => (await done(site('b'), 'guests')) === 'no guest jobs\n')
+  assert.equal((await gridnode(home(), ['cancel', job])).code, 0)
+  assert.equal((await ended(home(), job)).state, 'cancelled')
+})
 
 /**
  * Submits a job for b that meets its deadline if it starts within `seconds`. Returns undefined if
@@ -169,7 +166,7 @@ async function endedWithSpare(seconds: number): Promise<JobDetail | undefined> {
   return code === 0 ? await ended(home(), out.trim()) : undefined
 }
 
-t.slow(
+t(
   '[LATE-2] a job that cannot meet its deadline is rejected, or expires early if all bids are too late',
   async () => {
     const others = await submit('sleep 800', '--array', '1-2', '--sites', 'b.example')
@@ -196,7 +193,7 @@ t.slow(
   },
 )
 
-t.slow(
+t(
   'an operator of the home controls a job from another site, and status names that operator',
   async () => {
     const job = await submit('sleep 800', '--hold', '--sites', 'b.example')
@@ -254,7 +251,7 @@ t(
   },
 )
 
-t.slow(
+t(
   'hold applies to array tasks queued at a host, and one held task can be cancelled on its own',
   async () => {
     const gate = join(folder, 'gate')
@@ -298,7 +295,7 @@ t('a requeued task restarts, a moved task restarts elsewhere, and each run is pa
   await verifyLedgers(federation)
 })
 
-t.slow(
+t(
   'a suspend during a host crash either takes effect or is reported as void, and the job survives',
   async () => {
     const go = join(folder, 'go')
@@ -320,7 +317,7 @@ t.slow(
   },
 )
 
-t.slow(
+t(
   'a job waits for a remote parent, and is cancelled if the dependency can never be met',
   async () => {
     const parent = await submit('exit 0', '--sites', 'b.example', '--hold')

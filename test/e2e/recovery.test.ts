@@ -3,7 +3,6 @@
 // open, and no files remain.
 //
 //   GRIDNODE_E2E_ROUNDS=N   the number of rounds of random kills (default 1)
-// tier: gate
 
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -193,7 +192,7 @@ for (const [index, first] of sampled([...names.entries()], 4)) {
 }
 
 for (const where of ['contracts are awarded', 'tasks run', 'results are on their way']) {
-  t.slow(`a job completes once if all daemons are killed when ${where}`, async () => {
+  t(`a job completes once if all daemons are killed when ${where}`, async () => {
     const walk = await beginWalk([where])
     await points[where]!(walk)
     await killAndStart(federation.sites)
@@ -201,7 +200,7 @@ for (const where of ['contracts are awarded', 'tasks run', 'results are on their
   })
 }
 
-t.slow('running tasks survive a graceful stop, and the next start recovers them', async () => {
+t('running tasks survive a graceful stop, and the next start recovers them', async () => {
   const side = join(folder, 'going-on')
   const gate = join(folder, 'gate')
   const job = await submit(home(), {
@@ -239,7 +238,7 @@ echo "$$ ends" >>${side}
   await nothingLeft()
 })
 
-t.slow(
+t(
   'jobs complete once when daemons are killed repeatedly at random times',
   async () => {
     const random = seededRandom(seed, 'moments')

@@ -180,7 +180,7 @@ t("a lost database is rebuilt from the peer's export", async () => {
   await verifyLedgers(federation)
 })
 
-t.slow(
+t(
   'after stolen keys are replaced, earlier statements stay valid and new work is paid',
   async () => {
     await host().stop()
@@ -202,37 +202,31 @@ t.slow(
   },
 )
 
-t.slow(
-  'a backup of a running site starts in another directory after ledger recover',
-  async (ctx) => {
-    const [copy, moved] = [join(folder, 'copy'), join(folder, 'moved')]
-    const work = paidWork()
-    const copied = await gridnode('backup', copy, '--dir', host().directory)
-    assert.equal([copied.code, copied.err], [0, ''])
-    const again = await gridnode('backup', copy, '--dir', host().directory)
-    assert.match(again.err, /copy is not empty/)
-    await work
-    // The copy lacks at least this work.
-    await paidWork()
-    const owed = await balance(host())
-    await host().kill()
-    cpSync(copy, moved, { recursive: true })
-    const site = siteAt(ctx, 'b.example', moved)
-    const early = site.launch()
-    assert.ok((await early.ended) !== 0, 'the daemon does not start without recovery')
-    assert.match(early.output(), /gridnode billing ledger recover/)
-    assert.ok(
-      !existsSync(join(moved, 'keys', 'root.key')),
-      'the copy does not contain the root key',
-    )
-    cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
-    const recovered = await gridnode('ledger', 'recover', '--dir', moved)
-    assert.equal(recovered.code, 0, recovered.err)
-    assert.match(recovered.out, /retrieved\s+from\s+the\s+peers\s+\(a\.example\)\s+once/)
-    await site.start()
-    await eventually(async () => (await balance(site)) === owed, { what: 'the balance is back' })
-    await eventually(() =>
-      /requesting missing ledger entries from other sites.*a\.example/.test(site.log()),
-    )
-  },
-)
+t('a backup of a running site starts in another directory after ledger recover', async (ctx) => {
+  const [copy, moved] = [join(folder, 'copy'), join(folder, 'moved')]
+  const work = paidWork()
+  const copied = await gridnode('backup', copy, '--dir', host().directory)
+  assert.equal([copied.code, copied.err], [0, ''])
+  const again = await gridnode('backup', copy, '--dir', host().directory)
+  assert.match(again.err, /copy is not empty/)
+  await work
+  // The copy lacks at least this work.
+  await paidWork()
+  const owed = await balance(host())
+  await host().kill()
+  cpSync(copy, moved, { recursive: true })
+  const site = siteAt(ctx, 'b.example', moved)
+  const early = site.launch()
+  assert.ok((await early.ended) !== 0, 'the daemon does not start without recovery')
+  assert.match(early.output(), /gridnode billing ledger recover/)
+  assert.ok(!existsSync(join(moved, 'keys', 'root.key')), 'the copy does not contain the root key')
+  cpSync(join(host().directory, 'keys', 'root.key'), join(moved, 'keys', 'root.key'))
+  const recovered = await gridnode('ledger', 'recover', '--dir', moved)
+  assert.equal(recovered.code, 0, recovered.err)
+  assert.match(recovered.out, /retrieved\s+from\s+the\s+peers\s+\(a\.example\)\s+once/)
+  await site.start()
+  await eventually(async () => (await balance(site)) === owed, { what: 'the balance is back' })
+  await eventually(() =>
+    /requesting missing ledger entries from other sites.*a\.example/.test(site.log()),
+  )
+})

@@ -133,7 +133,7 @@ t('stop ends only the daemon of its directory, and reports one that does not exi
   assert.ok(readProcess(other.pid!))
 })
 
-t.slow('stop ends a standby before its leader, however they name the directory', async (ctx) => {
+t('stop ends a standby before its leader, however they name the directory', async (ctx) => {
   const { directory, run } = siteIn(ctx, 0)
   setKey(join(directory, 'gridnode.toml'), 'failover.after', '"1m"')
   setKey(join(directory, 'gridnode.toml'), 'accounts.shared', 'true')

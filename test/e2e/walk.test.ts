@@ -1,7 +1,6 @@
 // Tests the full life cycle of jobs among three real sites: inputs and results are intact, tasks
 // run at several sites, the ledgers agree and verify offline, and the user sees the expected
 // status.
-// tier: gate
 
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,4 @@
 // Runs a fixed number of cases for every fuzz target, with the same inputs in every run.
-// tier: gate
 // Use `npm run fuzz -- --minutes M --seed N` for other inputs.
 
 import { assert, isQuick, suite } from '../harness.ts'

@@ -2,7 +2,6 @@
 // campus have a substitute for systemctl, so a slower virtual machine repeats the steps that depend
 // on systemd. Ansible runs inside each machine, with a local connection.
 // time limit: 3600 s
-// load: heavy
 
 import { spawnSync } from 'node:child_process'
 import { bootMachine, type Account } from '../campus/machine.ts'

@@ -1,6 +1,5 @@
 // Sends all ordinary jobs from volclava to Slurm. It needs GRIDNODE_TEST_VOLCLAVA_PREFIX.
 // time limit: 3600 s
-// load: heavy
 
 import { allJobs } from '../campus/centers/jobs.ts'
 import { outcomeSuite } from '../campus/centers/outcome-suite.ts'

@@ -1,7 +1,6 @@
 // Tests the DEB, its unit and the steps of docs/admin/ under a real systemd, which is
 // the first process of a virtual machine (User Mode Linux, a kernel that runs as a process).
 // time limit: 7200 s
-// load: heavy
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'

@@ -216,7 +216,7 @@ export function drillTests(t: Suite, open: (ctx: Context) => Drill): void {
     },
   )
 
-  t.slow('many concurrent jobs need only one query per poll', async (ctx) => {
+  t('many concurrent jobs need only one query per poll', async (ctx) => {
     const drill = open(ctx)
     const driver = await started(ctx, drill.driver())
     const each = drill.tasksMany / 20

@@ -1,6 +1,5 @@
 // Runs the common driver suite on a real Slurm cluster, and tests behavior that only a real cluster
 // shows.
-// tier: gate
 
 import { chownSync } from 'node:fs'
 import type { Submission, TaskStatus } from '../../node/scheduler/driver.ts'

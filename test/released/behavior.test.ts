@@ -1,7 +1,6 @@
 // Runs the latest release's own end-to-end tests of commands, and the examples of its manual, against
 // the current program. Each file of the release is one test, so a path selects it:
 // `node test/released/behavior.test.ts e2e/job-control`. differences.ts lists what may differ.
-// time limit: 7200 s
 
 import { execFileSync, spawn } from 'node:child_process'
 import {

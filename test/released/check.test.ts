@@ -2,8 +2,6 @@
 // allocations, and has all their commands and options. GRIDNODE_TEST_RELEASED_DATA optionally names
 // a directory with that data and a program `check` that compares it. Without the variable, the
 // options are compared with the help of each released version, and federation.test.ts tests the data.
-// tier: gate
-// time limit: 1800 s
 
 import { execFile } from 'node:child_process'
 import { resolve } from 'node:path'

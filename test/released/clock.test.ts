@@ -1,5 +1,4 @@
 // Steps the clock of real daemons, and upgrades a released site whose clock was once wrong.
-// tier: full
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

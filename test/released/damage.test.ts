@@ -1,6 +1,5 @@
 // Flips bits in the database files of a real site, and repairs them as the manual describes, with a
 // counterparty of the latest release.
-// tier: full
 
 import { cpSync, existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Tests that an upgrade changes no policy: a config of the latest release keeps its effective values.
 // A better value for new sites belongs in the defaults that init records (node/config/text.ts).
-// tier: full
 
 import { join } from 'node:path'
 import * as config from '../../node/config/config.ts'

@@ -2,8 +2,6 @@
 // other, run each other's jobs on credit and on allocations, and agree on the ledgers, which both
 // verify. A site is upgraded while a job runs there, and the current program reads what the earlier
 // one stored.
-// tier: gate
-// time limit: 1800 s
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,6 +1,5 @@
 // Follows docs/admin/governance.md on real daemons: the founder's exit, a recovery and an expulsion, with
 // one site of 0.4.0 that keeps trading.
-// tier: full
 
 import { join } from 'node:path'
 import type { HealthResponse } from '../../protocol/api/health.ts'

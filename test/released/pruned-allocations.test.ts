@@ -1,4 +1,3 @@
-// tier: full
 // A site that has pruned with version 0.5.0 spends allocations, before and after its upgrade.
 
 import { join } from 'node:path'

@@ -1,5 +1,4 @@
 // Tests who is reported as a voter, on real daemons of which one runs 0.5.0, with a vote in Chromium.
-// tier: full
 
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import { run } from '../e2e/command.ts'

@@ -2,8 +2,6 @@
 // kills the process once: in a new database, in a reopened one, and while the write-ahead log is
 // compacted. Afterwards every acknowledged entry must exist, and the log must verify and continue
 // without a fork.
-// tier: gate
-// time limit: 3600 s
 
 import { cpSync, mkdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'

@@ -1,6 +1,5 @@
 // Copies in the simulator: fixed seeds, one race with crashes or partitions throughout its transfer,
 // and violations that the checks must detect.
-// tier: gate
 
 import { gateSeconds } from '../../protocol/rules/jobs/run.ts'
 import { assert, sampled, suite } from '../harness.ts'

@@ -1,6 +1,5 @@
 // Tests in the simulator that a broken node or site loses few tasks, and that a failing script is
 // neither multiplied nor able to close a site.
-// tier: full
 
 import { draft } from '../../protocol/base/tables.ts'
 import { microcredits } from '../../protocol/base/units.ts'

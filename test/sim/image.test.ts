@@ -1,6 +1,5 @@
 // Runs the IMAGE experiment in virtual time, so that the result does not depend on the machine's
 // speed.
-// tier: full
 
 import { assert, suite } from '../harness.ts'
 import { imageTasks, runImage } from './image.ts'

@@ -1,6 +1,5 @@
 // Rentals and interruptible jobs in the simulator: fixed seeds with their outcomes, and one rental
 // at two sites with a crash at each point, a restored disk or a dishonest host.
-// tier: full
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { microcredits } from '../../protocol/base/units.ts'

@@ -68,7 +68,7 @@ t('sites added in bulk by the simulator have the same records as sites that join
   assert.equal([...records.keys()].toSorted(), [...joined.keys()].toSorted())
 })
 
-t.slow('an auction needs about the same traffic among 100 sites as among 10', () => {
+t('an auction needs about the same traffic among 100 sites as among 10', () => {
   const options = { seed: 1, jobs: 12, busyMs: 0 }
   const [ten, hundred] = [measureScale(10, options), measureScale(100, options)]
   for (const group of ['auction', 'award', 'run', 'receipts'] as const) {
@@ -89,7 +89,7 @@ t.slow('an auction needs about the same traffic among 100 sites as among 10', ()
   assert.equal(tableOf([ten, hundred]).length, 20)
 })
 
-t.slow(
+t(
   '[ANNOUNCE-20] [QUEUE-12] an array uses all 70 sites, and ends within 25% of the optimal time',
   () => {
     const run = runWideArray(70, { seed: 1, tasks: 420, taskMs: 10_000 })

@@ -1,7 +1,6 @@
 // Runs the simulator on the recorded seeds. Also tests that a seed replays exactly, that an
 // isolated site keeps working, that replayed messages change nothing, and that nothing waits
 // forever for a home that never returns or a host that has lost its results.
-// tier: gate
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import { pack } from '../../protocol/base/record.ts'
@@ -317,22 +316,19 @@ t('[LAW-5] tasks run again if their host has lost the results', () => {
   }
 })
 
-t.slow(
-  'very large status reports for 1,000 tasks reach the home without a malformed message',
-  () => {
-    const missing = Array.from({ length: 256 }, (_, at) => `${'ü'.repeat(500)}${at}`)
-    const outcome = { durationMs: 1_000, exitCode: 0, missing, lostAfterMs: undefined }
-    const world = calmWorld({ outcome })
-    const [home] = world.machines
-    const signed = jobWith({ tasks: '1-1000', array: 1, place: 'remote', memory_mib: 8 })
-    world.submit(home!, signed)
-    rest(world)
-    assert.equal(noteOf(home!, signed.id), 'failed')
-    for (const { process } of world.machines) {
-      assert.equal(process!.loop.tables.get('counters')?.get('message_malformed'), undefined)
-    }
-  },
-)
+t('very large status reports for 1,000 tasks reach the home without a malformed message', () => {
+  const missing = Array.from({ length: 256 }, (_, at) => `${'ü'.repeat(500)}${at}`)
+  const outcome = { durationMs: 1_000, exitCode: 0, missing, lostAfterMs: undefined }
+  const world = calmWorld({ outcome })
+  const [home] = world.machines
+  const signed = jobWith({ tasks: '1-1000', array: 1, place: 'remote', memory_mib: 8 })
+  world.submit(home!, signed)
+  rest(world)
+  assert.equal(noteOf(home!, signed.id), 'failed')
+  for (const { process } of world.machines) {
+    assert.equal(process!.loop.tables.get('counters')?.get('message_malformed'), undefined)
+  }
+})
 
 t('sites without jobs become idle again after 20 crashes and restarts', () => {
   const world = calmWorld()

@@ -31,17 +31,12 @@ import {
 export function driverSuite(
   name: string,
   prepare: (ctx: Context) => Promise<DriverRig>,
-  {
-    outages,
-    isSlow = false,
-    except,
-  }: { readonly outages: boolean; readonly isSlow?: boolean; readonly except?: RegExp },
+  { outages, except }: { readonly outages: boolean; readonly except?: RegExp },
 ): Suite {
   const t = suite(name)
   const test = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>): void => {
     if (except?.test(what)) return
-    const add = isSlow ? t.slow : t
-    add(what, async (ctx) => {
+    t(what, async (ctx) => {
       const rig = await prepare(ctx)
       const driver = await rig.open()
       ctx.after(() => driver.stop())

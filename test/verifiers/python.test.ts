@@ -1,6 +1,5 @@
 // Verifies ledgers with Python (test/verifiers/python): the vectors, new exports, and every kind of
 // tampering. Also checks that its table of fields equals that of the Go verifier.
-// tier: full
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

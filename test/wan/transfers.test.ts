@@ -12,7 +12,7 @@ import { openLine, receivedBytes } from './line.ts'
 const t = suite('transfers over an emulated WAN')
 const mebibyte = 1024 * 1024
 
-t.slow(
+t(
   '[BULK-1] a transfer survives packet loss, a link outage and a restart of the sending daemon',
   async (ctx) => {
     const line = await openLine(ctx, { roundTripMs: 40, megabitsPerSecond: 200, loss: 0.001 })

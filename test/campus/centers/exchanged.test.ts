@@ -1,6 +1,4 @@
 // Sends the ordinary jobs in the other direction, to the center with accounting and prologs.
-// time limit: 3600 s
-// load: heavy
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'

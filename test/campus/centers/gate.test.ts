@@ -1,5 +1,4 @@
 // Sends three cheap ordinary jobs from one Slurm center to the other, through overflow.
-// tier: gate
 
 import { outcomeSuite } from './outcome-suite.ts'
 

@@ -1,6 +1,4 @@
 // Sends all ordinary jobs from one Slurm center to the other.
-// time limit: 3600 s
-// load: heavy
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'

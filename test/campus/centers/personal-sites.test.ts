@@ -1,6 +1,5 @@
 // Tests the setup of personal sites at the two centers. This process is the laptop, and logs in
 // without ssh. The host requires an account, has another distribution, and keeps job data in the home.
-// tier: full
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

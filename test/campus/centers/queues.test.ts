@@ -2,8 +2,6 @@
 // first. Other users' jobs wait at both all the time.
 //
 //   GRIDNODE_TEST_RACES=8   the minimum number of rounds in which both centers free their cores
-// tier: full
-// time limit: 2400 s
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JobSummary } from '../../../protocol/api/jobs.ts'

@@ -1,6 +1,4 @@
 // Offers all ordinary jobs to a host that bids for them, and then starts none.
-// time limit: 3600 s
-// load: heavy
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'

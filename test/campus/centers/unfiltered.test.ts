@@ -1,6 +1,4 @@
 // Sends all ordinary jobs from a center whose users may modify their jobs.
-// time limit: 3600 s
-// load: heavy
 
 import { allJobs } from './jobs.ts'
 import { outcomeSuite } from './outcome-suite.ts'

@@ -1,6 +1,5 @@
 // Tests large inputs and results at each kind of host: Slurm through sudo, Grid Engine under a root
 // daemon, and the sandbox of the embedded executor. The same commands at the home are the oracle.
-// tier: full
 
 import { assert, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -1,5 +1,4 @@
 // Tests the export of modules from init's proposal to jobs at their home and at another site.
-// tier: full
 
 import { assert, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'

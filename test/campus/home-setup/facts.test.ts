@@ -1,6 +1,5 @@
 // Tests that a job takes its home's additions and node names to another Slurm cluster, which has
 // mixed nodes and a prolog of its own. Plain Slurm is the reference.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -1,5 +1,4 @@
 // Tests that a job takes its modules to a host with other versions and another module system.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

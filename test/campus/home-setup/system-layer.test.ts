@@ -1,6 +1,5 @@
 // Tests that jobs take their home's system from Debian 12 to Debian 13 and back. One host has
 // bubblewrap, one Apptainer, and one the embedded executor.
-// tier: full
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'

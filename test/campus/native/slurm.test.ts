@@ -1,4 +1,3 @@
-// tier: gate
 // Tests jobs that gridnode's sbatch passes to the real Slurm of their home: they run as their owner
 // in the real directories, and leave for the embedded site when Slurm is full.
 

@@ -1,5 +1,4 @@
 // Tests admission and automatic overflow with real offers, quotes, proxies and users.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -1,5 +1,4 @@
 // Tests that overflow leaves a controller with a long queue undisturbed, and still forwards a job.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { slurmPrefix } from '../../real/debian/slurm-installation.ts'

@@ -1,5 +1,4 @@
 // Tests that the large read-only inputs of Slurm's own jobs reach a cluster whose tasks have a job account.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -3,8 +3,6 @@
 // submit filter lets only root modify a job.
 //
 //   GRIDNODE_E2E_JOBS=200   the number of jobs
-// tier: full
-// time limit: 3600 s
 
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'

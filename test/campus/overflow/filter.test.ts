@@ -1,5 +1,4 @@
 // Tests forwarding at a site whose submit filter lets only root change a job.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

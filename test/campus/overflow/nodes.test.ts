@@ -1,6 +1,5 @@
 // Tests the proxy nodes on a cluster without config_overrides: their setup, supervision and removal,
 // and that no user code runs on the proxy machine.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { slurmMajorVersion } from '../../real/debian/slurm-installation.ts'

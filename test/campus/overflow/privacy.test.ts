@@ -1,5 +1,4 @@
 // Tests that overflow follows Slurm on who may see a job, whose job an ID means, and which jobs leave.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -1,5 +1,4 @@
 // Tests that `status` and Slurm's comment show the long transfers of a forwarded job.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type CampusSite } from '../campus.ts'

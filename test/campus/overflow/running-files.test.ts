@@ -1,5 +1,4 @@
 // Tests that the files of a forwarded job never disturb those of a job at its home.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -1,6 +1,5 @@
 // [PROXY-11] [PROXY-12] Tests the self-test of overflow on the system's and the selected Slurm, and at a
 // site where it fails.
-// tier: full
 
 import { existsSync } from 'node:fs'
 import { assert, eventually, suite } from '../../harness.ts'

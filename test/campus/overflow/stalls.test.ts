@@ -1,5 +1,4 @@
 // Tests forwarded jobs whose agent is alive, but does no work.
-// tier: full
 
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'

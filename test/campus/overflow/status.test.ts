@@ -1,5 +1,4 @@
 // Tests what `status`, `why` and the output file tell the owner of a job that returns or stays, or of an array.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type CampusSite } from '../campus.ts'

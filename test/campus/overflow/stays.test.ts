@@ -1,5 +1,4 @@
 // Tests `gridnode admin stays` with jobs of Slurm's own sbatch, of the batch commands and of `submit`.
-// tier: full
 
 import type { StaysResponse } from '../../../protocol/api/stays.ts'
 import { assert, eventually, suite } from '../../harness.ts'

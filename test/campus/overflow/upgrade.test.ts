@@ -1,6 +1,5 @@
 // [PROXY-10] Takes a site from version 0.5.0 to this one, and then to the current lines of slurm.conf,
 // while forwarded jobs run. It then goes back to 0.5.0 with jobs of the batch commands at both sites.
-// tier: full
 
 import { realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'

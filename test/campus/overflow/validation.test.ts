@@ -1,5 +1,4 @@
 // Tests that Slurm shows a forwarded job as completed only if its results are right and in place.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus, type Campus } from '../campus.ts'

@@ -1,6 +1,5 @@
 // Leads from a laptop and two ordinary accounts to a batch script at the other center, and then
 // through a sleeping laptop, an upgrade, a full quota and the removal. The tests build on each other.
-// tier: full
 
 import { assert, eventually, invariant, suite } from '../../harness.ts'
 import type { CampusSite, User } from '../campus.ts'

@@ -5,7 +5,7 @@ import { openCampus } from '../campus.ts'
 
 const t = suite("campus: another user's rental")
 
-t.slow('[ASSIGN-1] reverse forwarding starts its command only for an assignee', async (ctx) => {
+t('[ASSIGN-1] reverse forwarding starts its command only for an assignee', async (ctx) => {
   const campus = await openCampus(ctx, {
     sites: { embedded: {} },
     set: { 'rentals.cores': '1', 'market.window': '"20s"' },

@@ -1,6 +1,5 @@
 // Tests the archive for machines without npm. Unpacked into a folder with a space in its name, it
 // runs the demo with only system programs in the PATH.
-// tier: full
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // Installs, upgrades and removes the DEB with dpkg and the RPM with rpm, each on a machine with a
 // root file system of its own. test/outside/systemd.ts repeats this under a real systemd.
-// tier: full
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'

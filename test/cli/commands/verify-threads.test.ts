@@ -64,7 +64,7 @@ t('tampered logs produce the same report with no worker thread and with two', as
   assert.equal(await onThreads(2, host, home), found)
 })
 
-t.slow('without libsodium the command gives the same report', (ctx) => {
+t('without libsodium the command gives the same report', (ctx) => {
   const { host } = writeLogs(ctx.tmp(), 2_400)
   const main = join(import.meta.dirname, '../../../cli/main.ts')
   const verify = (...flags: string[]): readonly unknown[] => {

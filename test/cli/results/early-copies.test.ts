@@ -1,5 +1,4 @@
 // Tests the early copies of running tasks and the delivery of files, without a daemon.
-// tier: gate
 
 import { spawnSync } from 'node:child_process'
 import {

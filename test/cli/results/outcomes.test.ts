@@ -51,7 +51,7 @@ let compileCache = ''
 t.before((ctx) => void (compileCache = ctx.tmp()))
 
 for (const [fault, name] of Object.entries({ kill: 'kill -9', full: 'a full disk' })) {
-  t.slow(`output and conflicts are written once after ${name} at any point`, async (ctx) => {
+  t(`output and conflicts are written once after ${name} at any point`, async (ctx) => {
     let at = 0
     while (await survives(ctx, fault, at)) at++
     assert.ok(at > 10, `only ${at} points`)

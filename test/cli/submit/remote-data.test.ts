@@ -1,6 +1,5 @@
 // Tests how `submit` pins URLs, lists buckets and resolves images, against real servers.
 //
-// tier: full
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,4 @@
 // Tests `resubmit` and `wait` against a real daemon. The commands run in this process.
-// tier: full
 
 import { spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,4 @@
 // Tests what an audit reports about foreign, outdated, damaged and missing evidence.
-// tier: full
 
 import { mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

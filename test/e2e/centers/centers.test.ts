@@ -1,6 +1,5 @@
 // Tests that a host at each center of profiles.ts wins exactly the guest jobs that plain sbatch can
 // run there, completes them, and bills the core time that Slurm records.
-// time limit: 7200 s
 
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'

@@ -133,7 +133,7 @@ t("a job fails without a charge if the image lacks the script's interpreter", as
   assert.match(out, /image +data:images\/root\n +inputs +.*; data set images\n/)
 })
 
-t.slow(
+t(
   'the web console submits and resubmits a job with an image, a URL and a data set',
   async (ctx) => {
     const browser = await openChromium(ctx)

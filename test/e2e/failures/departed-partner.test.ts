@@ -1,5 +1,4 @@
 // Tests the restore of a site whose partner has left since the backup, with real processes.
-// tier: full
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'

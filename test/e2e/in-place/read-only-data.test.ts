@@ -1,5 +1,4 @@
 // Tests large read-only inputs between two embedded sites: shared files, data sets and size limits.
-// tier: full
 
 import { readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,5 +1,4 @@
 // Tests what the recorder does for batch jobs at another embedded site.
-// tier: full
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'

@@ -1,5 +1,4 @@
 // Runs departures.ts with the fake commands of PBS and LSF.
-// tier: full
 
 import { writeFileSync } from 'node:fs'
 import { FakeMachine } from '../../fakes/batch-commands/machine.ts'

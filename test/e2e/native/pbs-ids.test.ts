@@ -1,5 +1,4 @@
 // Tests that a job which leaves its home's PBS keeps its ID and the names of its output files.
-// tier: full
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openPbsHome } from '../agent/pbs-home.ts'

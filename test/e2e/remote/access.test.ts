@@ -1,7 +1,6 @@
 // Tries every route of the endpoint table as every kind of remote caller, through the gateway of a
 // real daemon. The jobs belong to ada. A new route fails the test until it can be called, and, if a
 // token or an unauthenticated client can reach it, until it is listed here.
-// tier: gate
 
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'

@@ -1,5 +1,4 @@
 // Tests how `gridnode sites connect` installs the program, with login shells as sshd starts them.
-// tier: full
 
 import { execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'

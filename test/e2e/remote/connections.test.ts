@@ -315,7 +315,7 @@ t('only requests that are safe to repeat are retried, for at most two minutes', 
   assert.ok(sleptMs > 25 * 60_000 && sleptMs <= 1_802_000, `a job is awaited for ${sleptMs} ms`)
 })
 
-t.slow(
+t(
   "a command switches to the site's next address when the current one stops responding",
   async (ctx) => {
     const [first, second] = [

@@ -74,27 +74,24 @@ t('a result transfer resumes when the only relay comes back up', async (ctx) => 
   await verifyLedgers(federation)
 })
 
-t.slow(
-  'the commands peers, health and why report that no member is a relay',
-  async (ctx: Context) => {
-    for (const site of federation.sites.slice(0, 2)) {
-      site.configure(ctx, { 'network.relay': 'false' })
-      await site.bringUp()
-    }
-    const advice = 'no member relays: one that both reach can set network.relay'
-    await eventually(async () => (await peerOf(a, b))?.unreachable?.text.includes(advice))
-    const finding = await eventually(async () =>
-      (await a.client.get<HealthResponse>('/v1/health')).findings.find(
-        ({ check }) => check === 'unreachable',
-      ),
-    )
-    assert.match(finding.text, advice)
-    const as = { user: 'ada', folder: ctx.tmp() }
-    const submit = ['submit', '--quiet', '--walltime', '1m', '--sites', b.name, '--', 'true']
-    const job = (await gridnodeAs(a, submit, as)).out.trim()
-    await eventually(
-      async () =>
-        (await gridnodeAs(a, ['why', job], as)).out.match(/is down;[^]*network\.relay/) !== null,
-    )
-  },
-)
+t('the commands peers, health and why report that no member is a relay', async (ctx: Context) => {
+  for (const site of federation.sites.slice(0, 2)) {
+    site.configure(ctx, { 'network.relay': 'false' })
+    await site.bringUp()
+  }
+  const advice = 'no member relays: one that both reach can set network.relay'
+  await eventually(async () => (await peerOf(a, b))?.unreachable?.text.includes(advice))
+  const finding = await eventually(async () =>
+    (await a.client.get<HealthResponse>('/v1/health')).findings.find(
+      ({ check }) => check === 'unreachable',
+    ),
+  )
+  assert.match(finding.text, advice)
+  const as = { user: 'ada', folder: ctx.tmp() }
+  const submit = ['submit', '--quiet', '--walltime', '1m', '--sites', b.name, '--', 'true']
+  const job = (await gridnodeAs(a, submit, as)).out.trim()
+  await eventually(
+    async () =>
+      (await gridnodeAs(a, ['why', job], as)).out.match(/is down;[^]*network\.relay/) !== null,
+  )
+})

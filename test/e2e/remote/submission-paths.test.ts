@@ -1,7 +1,6 @@
 // Sends the same scripts through `gridnode submit`, the batch commands, `POST /v1/jobs` and the
 // console's draft, and compares the jobs. `commonPart` and each case's `except` list the intended
 // differences.
-// tier: gate
 
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'

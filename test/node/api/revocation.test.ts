@@ -1,7 +1,6 @@
 // Revokes each kind of caller in each way: while it reads a stream from every route of the endpoint
 // table, and before it uses each pending grant. Every handler is replaced with an endless stream, so
 // a route is covered from the day on which it starts to stream.
-// tier: gate
 
 import { once } from 'node:events'
 import { createServer, request, type IncomingMessage, type ServerResponse } from 'node:http'

@@ -1,5 +1,4 @@
 // Tests the environment of the scheduler's commands.
-// tier: full
 
 import { localMachine, parseSources } from '../../../node/config/config.ts'
 import { chosenText } from '../../../node/config/text.ts'

@@ -1,6 +1,5 @@
 // Tests accounting in the web console after a job has run at another site. The administrator and an
 // auditor must see the same values that the commands print.
-// tier: full
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'

@@ -2,7 +2,6 @@
 // serves two sites under two paths, and through ssh. A job's output must arrive while it runs,
 // which shows that no intermediary buffers responses. The test uses Firefox with only the keyboard:
 // it submits a job, watches it run at another site, saves its results, and cancels another job.
-// tier: full
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -5,7 +5,6 @@
 //     GRIDNODE_PICTURES=DIR node_modules/.bin/node test/node/console/pictures.test.ts
 //
 // GRIDNODE_PICTURES_OF=jobs,queue selects only those pages.
-// tier: full
 
 import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

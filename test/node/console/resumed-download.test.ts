@@ -1,5 +1,4 @@
 // Tests that an interrupted download of results resumes at the URL that the browser received.
-// tier: full
 
 import type { JobSummary } from '../../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../../e2e/command.ts'

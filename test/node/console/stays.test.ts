@@ -1,5 +1,4 @@
 // Tests the console's table of the reasons for which jobs stay.
-// tier: full
 
 import { openFederation } from '../../e2e/federation.ts'
 import { assert, suite } from '../../harness.ts'

@@ -2,7 +2,6 @@
 // user logs in with a link, follows a job at the second site from its first line to its results,
 // and cancels a job at the third. No page that is visited may have an axe violation or violate the
 // content security policy.
-// tier: gate
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'

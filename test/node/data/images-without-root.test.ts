@@ -1,5 +1,4 @@
 // Runs the image tests for a daemon that is not root, in which bubblewrap uses user namespaces.
-// tier: full
 
 import { join } from 'node:path'
 import { suite } from '../../harness.ts'

@@ -1,5 +1,4 @@
 // Tests that real programs cannot distinguish linked inputs from private files, which are the oracle.
-// tier: full
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import * as fs from 'node:fs'

@@ -1,4 +1,3 @@
-// tier: full
 // Tests that a host verifies a pruned home from its snapshot, and that a false snapshot is detected.
 
 import { snapshotPartBytes } from '../../../node/ledger/live-log.ts'

@@ -1,5 +1,4 @@
 // Tests the cache of the health checks in a real daemon.
-// tier: full
 
 import { join } from 'node:path'
 import { init, join as joinFederation } from '../../../node/site/enroll.ts'

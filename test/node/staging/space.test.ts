@@ -1,5 +1,4 @@
 // Tests how the spool and the data cache share a small file system, and how long a learned quota holds.
-// tier: full
 
 import { appendFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

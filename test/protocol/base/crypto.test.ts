@@ -195,7 +195,7 @@ t('agrees with the noble library on random changes to crafted signatures', () =>
   )
 })
 
-t.slow('results are unchanged when there are more keys than the cache holds', () => {
+t('results are unchanged when there are more keys than the cache holds', () => {
   const key = keyPairFromSeed(sha256('a key'))
   const message = Buffer.from('a message')
   const signature = sign(key, message)

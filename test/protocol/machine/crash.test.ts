@@ -2,7 +2,6 @@
 // after each effect, and before each result, at the home and at the host. After any crash the job
 // succeeds, and each task runs once and is paid once. If the crashed site stays down for longer
 // than the lease, the job ends and neither site is cheated.
-// tier: gate
 
 import { microcredits } from '../../../protocol/base/units.ts'
 import { assert, sampled, suite } from '../../harness.ts'

@@ -1,6 +1,4 @@
 // Runs the common driver suite under a job account, on a real HTCondor.
-// tier: full
-// time limit: 1800 s
 
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'

@@ -1,6 +1,5 @@
 // Runs a map and a reduce across two sites through the batch commands. Uses task directories in
 // Nextflow's layout, and released clients if `run` in this directory has installed them.
-// time limit: 1500 s
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

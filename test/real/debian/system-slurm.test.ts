@@ -1,6 +1,5 @@
 // Repeats the tests of the Slurm driver with the machine's own Slurm. The other files use the Slurm
 // that install-slurm unpacks.
-// tier: full
 
 import './use-system-slurm.ts'
 import '../slurm-driver.test.ts'

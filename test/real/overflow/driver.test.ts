@@ -1,5 +1,4 @@
 // Tests that the Slurm driver neither offers proxy nodes nor submits to them, on a real Slurm.
-// tier: full
 
 import { batchShell } from '../../../node/scheduler/batch/shell.ts'
 import type { Route } from '../../../node/scheduler/capacity.ts'

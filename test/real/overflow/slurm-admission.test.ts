@@ -1,6 +1,5 @@
 // Tests the loops of the overflow service against a real Slurm in several configurations. The test
 // acts as the agent, and its jobs as proxies; test/campus/overflow/ has the real ones.
-// tier: full
 
 import { chownSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

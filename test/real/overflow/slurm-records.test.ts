@@ -1,5 +1,4 @@
 // Tests that overflow understands the output of the selected Slurm, whichever release that is.
-// tier: full
 
 import { suite } from '../../harness.ts'
 import { assertMeanings } from '../../node/overflow/slurm-records.ts'

@@ -43,24 +43,21 @@ t('the default workload has 500 users with one home each, job floods and multi-d
   assert.ok(jobs.every(({ runMs, walltimeSeconds }) => runMs <= walltimeSeconds * 1_000))
 })
 
-t.slow(
-  'every task of a small workload runs once, and the reported counts and waits are correct',
-  () => {
-    const { jobs, sites, measures } = runCenter({ seed: 1, size: 0.1, cpuSecondsMax: Infinity })
-    const tasks = jobs.reduce((sum, one) => sum + (one.tasks ?? 1), 0)
-    assert.ok(sites.run(() => sites.ran.length === tasks && atRest(sites.machines), 24 * hourMs))
-    sites.runTo(sites.nowMs() + 60_000)
-    requireConserved(sites.machines)
-    assert.equal(sites.started.length, tasks)
-    const value = (name: string): number => measures.find((one) => one.name === name)!.value
-    assert.equal(value('tasks started'), tasks)
-    const heavy = sites.ran.filter((one) => isHeavy(one.job)).length
-    const waits = sites.ran.reduce((sum, one) => sum + (one.startMs - one.job.submitMs) / 60_000, 0)
-    const byClass =
-      heavy * value('mean wait, heavy users') + (tasks - heavy) * value('mean wait, light users')
-    assert.ok(Math.abs(byClass - waits) < 1e-6)
-    assert.ok(Math.abs(tasks * value('mean wait, all tasks') - waits) < 1e-6)
-    assert.ok(value('calls for bids per job') > 0)
-    assert.ok(measures.every(({ isLowerBound }) => !isLowerBound))
-  },
-)
+t('every task of a small workload runs once, and the reported counts and waits are correct', () => {
+  const { jobs, sites, measures } = runCenter({ seed: 1, size: 0.1, cpuSecondsMax: Infinity })
+  const tasks = jobs.reduce((sum, one) => sum + (one.tasks ?? 1), 0)
+  assert.ok(sites.run(() => sites.ran.length === tasks && atRest(sites.machines), 24 * hourMs))
+  sites.runTo(sites.nowMs() + 60_000)
+  requireConserved(sites.machines)
+  assert.equal(sites.started.length, tasks)
+  const value = (name: string): number => measures.find((one) => one.name === name)!.value
+  assert.equal(value('tasks started'), tasks)
+  const heavy = sites.ran.filter((one) => isHeavy(one.job)).length
+  const waits = sites.ran.reduce((sum, one) => sum + (one.startMs - one.job.submitMs) / 60_000, 0)
+  const byClass =
+    heavy * value('mean wait, heavy users') + (tasks - heavy) * value('mean wait, light users')
+  assert.ok(Math.abs(byClass - waits) < 1e-6)
+  assert.ok(Math.abs(tasks * value('mean wait, all tasks') - waits) < 1e-6)
+  assert.ok(value('calls for bids per job') > 0)
+  assert.ok(measures.every(({ isLowerBound }) => !isLowerBound))
+})

@@ -1,5 +1,4 @@
 // Runs the ten-year simulation, and tests that each of its own checks detects a violation.
-// tier: gate
 
 import { dayMs } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
@@ -17,13 +16,10 @@ t('one year with every kind of episode maintains the invariants', async () => {
 })
 
 for (const seed of [1, 2]) {
-  t.slow(
-    `seed ${seed}: the federation outlives its original members, clocks and disks`,
-    async () => {
-      const { virtualMs } = await runDecade(seed)
-      assert.ok(virtualMs >= 3_653 * dayMs)
-    },
-  )
+  t(`seed ${seed}: the federation outlives its original members, clocks and disks`, async () => {
+    const { virtualMs } = await runDecade(seed)
+    assert.ok(virtualMs >= 3_653 * dayMs)
+  })
 }
 
 t('the checks detect the dates and deletions of a daemon that trusts a wrong clock', () => {

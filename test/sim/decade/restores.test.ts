@@ -1,5 +1,4 @@
 // Tests restores that meet credit notes, pruned peers and departed members.
-// tier: full
 
 import { assert, suite } from '../../harness.ts'
 import { audit } from './audit.ts'

@@ -1,7 +1,6 @@
 // Tests that the simulator detects each injected bug, with its recorded run or, after a change to
 // the core, with another seed. `node test/sim/mutants/main.ts NAME` searches for the shortest run.
 // sim.test.ts shows that these runs pass without an injected bug.
-// tier: gate
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

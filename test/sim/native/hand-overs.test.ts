@@ -1,5 +1,4 @@
 // Runs the hand-over with faults, and tests that the checks detect a faulty one.
-// tier: gate
 
 import { handOver } from '../../../protocol/agent/hand-over.ts'
 import { assert, isQuick, suite } from '../../harness.ts'
@@ -29,7 +28,7 @@ const faulty: Record<string, [typeof handOver, RegExp]> = {
 }
 
 for (const [name, [decide, violation]] of Object.entries(faulty)) {
-  t.slow(`the checks detect an agent that ${name}`, () => {
+  t(`the checks detect an agent that ${name}`, () => {
     assert.throws(() => runHandOvers(8, { decide }), violation)
   })
 }

@@ -1,7 +1,6 @@
 // Tests how the wrappers divide a command between a fixture daemon and the scheduler, for native
 // jobs with tasks at other sites. The scheduler's commands are scripts that record their arguments.
 //
-// tier: full
 
 import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,5 +1,4 @@
 // Tests that the space of the site limits the inputs that a job names, but not its other files.
-// tier: full
 
 import { truncateSync } from 'node:fs'
 import type { Terminal } from '../../../../cli/base/terminal.ts'

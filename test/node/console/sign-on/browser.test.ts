@@ -1,6 +1,5 @@
 // Sign-on, Log out and login links in Chromium, behind nginx with the configuration of docs/deploy
 // and with a real OpenID Connect provider.
-// tier: full
 
 import { once } from 'node:events'
 import { chmodSync, writeFileSync } from 'node:fs'

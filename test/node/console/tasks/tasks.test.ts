@@ -1,7 +1,6 @@
 // Tests complete user workflows in the web console, from sign-on to the result, with real Chromium,
 // nginx, an OpenID Connect provider, and two campus sites, one with Slurm. The four workflows that
 // count clicks use only visible labels. The cases run in order, in one browser.
-// tier: full
 
 import { execFileSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

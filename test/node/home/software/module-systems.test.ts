@@ -1,5 +1,4 @@
 // Tests the licensed paths, the stand-ins and the proposal with the real Lmod and Environment Modules.
-// tier: full
 
 import { existsSync, writeFileSync } from 'node:fs'
 import { localMachine, parseConfig } from '../../../../node/config/config.ts'

@@ -1,5 +1,4 @@
 // Tests the listing, packing and caching of site layers, from the client's request to the host's mount.
-// tier: full
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

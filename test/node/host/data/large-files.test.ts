@@ -1,4 +1,3 @@
-// tier: full
 // Tests how a host stores, links and collects large files, with the host's own staging.
 
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'

@@ -1,5 +1,4 @@
 // Tests that a task runs on a system layer of another distribution, in each kind of view.
-// tier: full
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

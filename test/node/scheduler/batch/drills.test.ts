@@ -1,7 +1,6 @@
 // Tests scheduler failures with the fake commands of PBS, Torque, LSF and HTCondor: lost responses,
 // reused ids, task ends that only the scheduler records, jobs that it has purged, and unparsable
 // output.
-// tier: full
 
 import { chmodSync, chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'

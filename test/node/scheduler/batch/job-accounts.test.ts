@@ -1,7 +1,5 @@
 // Runs the common driver suite under a job account, with the fake commands of the schedulers that
 // CI cannot install.
-// tier: full
-// time limit: 1800 s
 
 import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
 import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'

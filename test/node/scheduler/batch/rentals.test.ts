@@ -100,7 +100,7 @@ const schedulers = [
 ] as const
 
 for (const [name, schedulerDialect, dialect, begin] of schedulers) {
-  t.slow(`[RENT-7] ${name} accepts a rental only in a dedicated queue`, async (ctx) => {
+  t(`[RENT-7] ${name} accepts a rental only in a dedicated queue`, async (ctx) => {
     const rig = await fakeRig(ctx, { dialect, schedulerDialect, query: '' })
     const driver = await rig.open()
     ctx.after(() => driver.stop())

@@ -1,5 +1,4 @@
 // Runs the common driver suite for HTCondor, with fake commands.
-// tier: full
 
 import { htcondorDialect, submitFile } from '../../../../node/scheduler/htcondor/driver.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'

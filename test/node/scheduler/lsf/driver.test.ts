@@ -1,6 +1,5 @@
 // Runs the common driver suite with the fake commands of volclava. Those of IBM's product run it under
 // a job account, in ../batch/job-accounts.test.ts.
-// tier: full
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -110,7 +110,6 @@ t(
 driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })
 driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false), {
   outages: true,
-  isSlow: true,
 })
 
 pointedAt('GRIDNODE_TEST_PBS', pbsDialect, { holdsOnlyWhole: true })

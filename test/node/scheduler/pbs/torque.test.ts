@@ -1,5 +1,4 @@
 // Runs the common driver suite for Torque, with fake commands.
-// tier: full
 
 import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'

@@ -1,7 +1,6 @@
 // Tests exact memory and process limits with control groups of both versions. The cgroup tree
 // belongs to the whole machine, so each version gets a virtual machine: a User Mode Linux kernel
 // that runs as a process and has read-only access to this machine's files.
-// tier: full
 
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'

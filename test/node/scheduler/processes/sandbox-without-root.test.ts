@@ -1,6 +1,5 @@
 // Runs the sandbox tests for a daemon that is not root, which is the common case. bubblewrap then
 // needs user namespaces, and a task's namespace must be entered differently.
-// tier: full
 
 import { join } from 'node:path'
 import { assert, suite } from '../../../harness.ts'

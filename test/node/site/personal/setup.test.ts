@@ -1,5 +1,4 @@
 // Tests how a personal site is created, adjusted and found.
-// tier: full
 
 import {
   appendFileSync,
