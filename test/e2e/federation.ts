@@ -85,7 +85,7 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
       site: one.name,
       ...(listen !== undefined && { listen: [listen] }),
       ...(index === 0 && { found: 'testers' }),
-      ...(one.scheduler && { scheduler: one.scheduler }),
+      scheduler: one.scheduler ?? 'embedded',
       ...((one.scheduler ?? 'embedded') === 'embedded' && {
         cores: one.cores ?? 2,
         memoryBytes: (one.memoryMib ?? 4_096) * 2 ** 20,
