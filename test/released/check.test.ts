@@ -9,7 +9,7 @@ import { promisify } from 'node:util'
 import { run } from '../e2e/command.ts'
 import { program } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
-import { checkout, predates, programOf, released } from './versions.ts'
+import { allReleased, checkout, predates, programOf } from './versions.ts'
 
 const t = suite('compatibility with released gridnode versions')
 const releasedData = process.env['GRIDNODE_TEST_RELEASED_DATA']
@@ -29,7 +29,7 @@ if (releasedData) {
   )
 }
 
-for (const version of releasedData ? [] : released) {
+for (const version of releasedData ? [] : allReleased) {
   t(`the current version has every command and option of version ${version.name}`, async (ctx) => {
     // Since version 3, plain `help` lists only the common commands.
     const listAll = predates(version, '3') ? ['help'] : ['help', '--all']

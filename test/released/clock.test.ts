@@ -10,7 +10,7 @@ import { logOf, submit } from '../e2e/jobs.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { lastBefore, latest } from './versions.ts'
+import { lastBefore, named } from './versions.ts'
 
 const t = suite('wrong clocks')
 const options = '--scheduler embedded --cores 2 --memory 4GiB --set scheduler.sandbox=none'.split(
@@ -60,7 +60,7 @@ async function runsElsewhere(home: Site): Promise<string> {
 }
 
 t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ctx) => {
-  const pair = await openPair(ctx, latest, { earlier: options, today: options })
+  const pair = await openPair(ctx, named('5'), { earlier: options, today: options })
   const { site, setError } = await withClock(ctx, pair.today)
   await site.start()
   const finished = await runsElsewhere(site)

@@ -46,7 +46,7 @@ t('every key has the same documented default', () => {
         .configKeys(machine)
         .map(({ section, name, kinds, byDefault, otherwise }) => [
           `${section}.${name} ${kinds?.[0] ?? ''}`,
-          byDefault ?? otherwise?.replace(', with a note in health', ''),
+          byDefault ?? otherwise,
         ]),
     ),
   )

@@ -8,7 +8,7 @@ import { ended, untilJob } from '../e2e/federation.ts'
 import { submit } from '../e2e/jobs.ts'
 import { assert, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { latest } from './versions.ts'
+import { named } from './versions.ts'
 
 const t = suite('broken sites with released gridnode versions')
 
@@ -16,7 +16,7 @@ function embedded(sandbox: string): string[] {
   return ['--scheduler', 'embedded', '--cores', '4', '--set', `scheduler.sandbox="${sandbox}"`]
 }
 
-t(`[FAIL-9] [FAIL-10] tasks leave a broken host in both roles of ${latest.name}`, async (ctx) => {
+t(`[FAIL-9] [FAIL-10] tasks leave a broken host in both roles of 0.5.0`, async (ctx) => {
   const [bin, path] = [ctx.tmp(), process.env['PATH']]
   const real = execFileSync('sh', ['-c', 'command -v bwrap || :']).toString().trim()
   if (real === '') ctx.skip('needs bwrap: apt install bubblewrap')
@@ -25,7 +25,7 @@ t(`[FAIL-9] [FAIL-10] tasks leave a broken host in both roles of ${latest.name}`
   install(`exec ${real} "$@"`)
   process.env['PATH'] = `${bin}:${path}`
   ctx.after(() => void (process.env['PATH'] = path))
-  const pair = await openPair(ctx, latest, {
+  const pair = await openPair(ctx, named('5'), {
     earlier: embedded('none'),
     today: embedded('bubblewrap'),
   })

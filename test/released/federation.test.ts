@@ -25,7 +25,7 @@ import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { randomBytes } from '../seed.ts'
 import { copyOptions } from './pair.ts'
-import { allReleased, predates, programOf, released } from './versions.ts'
+import { allReleased, predates, programOf } from './versions.ts'
 
 const set = [
   'market.window=4s',
@@ -42,7 +42,7 @@ suite('released versions')('are whole commits, each named once', () => {
   assert.equal(new Set(allReleased.map(({ name }) => name)).size, allReleased.length)
 })
 
-for (const version of released) {
+for (const version of allReleased) {
   const t = suite(`federation with gridnode version ${version.name}`)
   let earlier = ''
   let folder = ''

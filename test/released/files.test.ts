@@ -21,11 +21,11 @@ import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { startFileServer } from '../real/data/file-server.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { predates, released, since } from './versions.ts'
+import { allReleased, named, predates, since } from './versions.ts'
 
 const t = suite('file transfers with released gridnode versions')
 
-for (const version of released) {
+for (const version of allReleased) {
   t(
     `[STAGE-9] [RUN-13] inputs and results transfer with version ${version.name} as home and as host`,
     async (ctx) => {
@@ -148,7 +148,7 @@ t(
       utimesSync(join(root, name), 1e9, 1e9)
     }
     const site = ['--scheduler', 'embedded', '--cores', '1', '--set', `data.from=["${origin}"]`]
-    const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
+    const version = named('3')
     const { folder, earlier, today } = await openPair(ctx, version, { earlier: site, today: site })
     const as = { user: 'ada', folder }
     Object.assign(process.env, { TOKEN_A: 'a', TOKEN_B: 'b' })

@@ -8,11 +8,11 @@ import { ended, jobOf, settled } from '../e2e/federation.ts'
 import { assert, suite } from '../harness.ts'
 import { slurmMissing, startSlurmCluster } from '../real/slurm-cluster.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { allReleased } from './versions.ts'
 
 const t = suite('GPU prices with released gridnode versions')
 
-for (const version of released) {
+for (const version of allReleased) {
   t(`[PRICE-1] a home of version ${version.name} pays the listed price for GPUs`, async (ctx) => {
     const missing = slurmMissing()
     if (missing.length > 0) ctx.skip(`needs ${missing.join(', ')}: apt install slurm-wlm munge`)

@@ -13,7 +13,7 @@ import { assert, suite } from '../harness.ts'
 import { newIdentity } from '../node/api/revoked-callers.ts'
 import { randomBytes } from '../seed.ts'
 import { jobWith } from '../sim/actors/users.ts'
-import { available, lastBefore, named, programOf } from './versions.ts'
+import { lastBefore, named, programOf } from './versions.ts'
 
 const t = suite('job history of released gridnode versions')
 const name = 'a.example' as SiteName
@@ -48,73 +48,73 @@ async function allJobs({ client }: Site): Promise<JobSummary[]> {
   return found
 }
 
-for (const version of available(lastBefore('4'))) {
-  t(
-    '[ARCHIVE-2] no job is lost if the daemon is killed while it archives finished jobs after an upgrade',
-    async (ctx) => {
-      const folder = ctx.tmp()
-      const [directory, old] = [join(folder, 'site'), programOf(ctx, version)]
-      const options = [
-        '--found',
-        'testers',
-        '--scheduler',
-        'embedded',
-        '--listen',
-        '/ip4/127.0.0.1/tcp/0',
-      ]
-      assert.equal((await run(old, ['init', '--dir', directory, ...options, name])).code, 0)
-      const [earlier, today] = [siteAt(ctx, name, directory, [], old), siteAt(ctx, name, directory)]
-      const ada = (site: Site, ...args: string[]) => gridnodeAs(site, args, { user: 'ada', folder })
-      await earlier.start()
-      await ada(earlier, 'submit', '--wait', '--name', 'first', '-t', '1m', '--', 'echo', 'hello')
-      await addCancelledJobs(earlier)
-      const before = await allJobs(earlier)
-      await earlier.stop()
+const version = lastBefore('4')
 
-      const { child, output, ended } = today.launch()
-      ctx.after(() => child.kill('SIGKILL'))
-      child.stderr!.on(
-        'data',
-        () => output().includes('archiving finished jobs') && child.kill('SIGKILL'),
-      )
-      await ended
-      assert.match(output(), /archiving finished jobs/)
-      await today.start()
-      assert.equal([before.length, await allJobs(today)], [jobs + 1, before])
-      const sacct = await ada(
-        today,
-        'compat',
-        '--as',
-        'slurm/sacct',
-        '--',
-        '-a',
-        '-n',
-        '-S',
-        '2020-01-01',
-      )
-      assert.equal(sacct.out.split('\n').length - 1, jobs + 1, sacct.err)
+t(
+  '[ARCHIVE-2] no job is lost if the daemon is killed while it archives finished jobs after an upgrade',
+  async (ctx) => {
+    const folder = ctx.tmp()
+    const [directory, old] = [join(folder, 'site'), programOf(ctx, version)]
+    const options = [
+      '--found',
+      'testers',
+      '--scheduler',
+      'embedded',
+      '--listen',
+      '/ip4/127.0.0.1/tcp/0',
+    ]
+    assert.equal((await run(old, ['init', '--dir', directory, ...options, name])).code, 0)
+    const [earlier, today] = [siteAt(ctx, name, directory, [], old), siteAt(ctx, name, directory)]
+    const ada = (site: Site, ...args: string[]) => gridnodeAs(site, args, { user: 'ada', folder })
+    await earlier.start()
+    await ada(earlier, 'submit', '--wait', '--name', 'first', '-t', '1m', '--', 'echo', 'hello')
+    await addCancelledJobs(earlier)
+    const before = await allJobs(earlier)
+    await earlier.stop()
 
-      const { job } = before.at(-1)!
-      assert.equal((await ada(today, 'logs', 'first')).out, 'hello\n')
-      assert.match(
-        (await ada(today, 'account')).out,
-        /open jobs: 0 of 225000; results: \d+ B of 18 GiB/,
-      )
-      assert.equal((await ada(today, 'purge', '--all')).out, `job ${job} results purged\n`)
-      const logs = await ada(today, 'logs', job)
-      assert.equal(logs.code, 1)
-      assert.match(logs.err, 'have been purged')
-      await today.stop()
-      const refused = await run(old, ['start', '--dir', directory])
-      assert.match(refused.err, /layout version is 2/)
+    const { child, output, ended } = today.launch()
+    ctx.after(() => child.kill('SIGKILL'))
+    child.stderr!.on(
+      'data',
+      () => output().includes('archiving finished jobs') && child.kill('SIGKILL'),
+    )
+    await ended
+    assert.match(output(), /archiving finished jobs/)
+    await today.start()
+    assert.equal([before.length, await allJobs(today)], [jobs + 1, before])
+    const sacct = await ada(
+      today,
+      'compat',
+      '--as',
+      'slurm/sacct',
+      '--',
+      '-a',
+      '-n',
+      '-S',
+      '2020-01-01',
+    )
+    assert.equal(sacct.out.split('\n').length - 1, jobs + 1, sacct.err)
 
-      for (const own of [today.program, programOf(ctx, named('5')), programOf(ctx, named('4'))]) {
-        const converted = await run(own, ['admin', 'downgrade', '--dir', directory])
-        assert.equal(converted.code, 0, converted.out + converted.err)
-      }
-      await earlier.start()
-      const after = await allJobs(earlier)
-      assert.equal([after.slice(0, -1), after.at(-1)?.job], [before.slice(0, -1), job])
-    },
-  )
-}
+    const { job } = before.at(-1)!
+    assert.equal((await ada(today, 'logs', 'first')).out, 'hello\n')
+    assert.match(
+      (await ada(today, 'account')).out,
+      /open jobs: 0 of 225000; results: \d+ B of 18 GiB/,
+    )
+    assert.equal((await ada(today, 'purge', '--all')).out, `job ${job} results purged\n`)
+    const logs = await ada(today, 'logs', job)
+    assert.equal(logs.code, 1)
+    assert.match(logs.err, 'have been purged')
+    await today.stop()
+    const refused = await run(old, ['start', '--dir', directory])
+    assert.match(refused.err, /layout version is 2/)
+
+    for (const own of [today.program, programOf(ctx, named('5')), programOf(ctx, named('4'))]) {
+      const converted = await run(own, ['admin', 'downgrade', '--dir', directory])
+      assert.equal(converted.code, 0, converted.out + converted.err)
+    }
+    await earlier.start()
+    const after = await allJobs(earlier)
+    assert.equal([after.slice(0, -1), after.at(-1)?.job], [before.slice(0, -1), job])
+  },
+)

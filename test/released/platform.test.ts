@@ -8,7 +8,7 @@ import { logOf } from '../e2e/jobs.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { named } from './versions.ts'
 
 const t = suite('module requirements with released gridnode versions')
 
@@ -16,7 +16,7 @@ t(
   '[PLATFORM-1] [PLATFORM-5] jobs that load modules run with gridnode version 3 as home or host',
   async (ctx) => {
     const site = ['--scheduler', 'embedded', '--cores', '1']
-    const version = released.find(({ name }) => name === '3') ?? ctx.skip('version 3 is missing')
+    const version = named('3')
     const { folder, earlier, today } = await openPair(ctx, version, {
       earlier: [...site, '--set', 'attributes.software_gcc="9.3"'],
       today: site,

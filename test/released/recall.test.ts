@@ -7,7 +7,7 @@ import { ended, jobOf, settled, untilJob } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { allReleased, available, lastBefore, latest, type Released } from './versions.ts'
+import { allReleased, lastBefore, latest, type Released } from './versions.ts'
 
 const options = [
   ...'--scheduler embedded --cores 1 --memory 2GiB'.split(' '),
@@ -72,9 +72,7 @@ suite('recalls')(
   '[RECALL-4] the oldest release, 0.3.0 and the latest release return a queued task',
   async (ctx) => {
     await Promise.all(
-      available(allReleased[0]!, lastBefore('4'), latest).map((version) =>
-        recallsFrom(ctx, version),
-      ),
+      [allReleased[0]!, lastBefore('4'), latest].map((version) => recallsFrom(ctx, version)),
     )
   },
 )

@@ -10,13 +10,13 @@ import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { addSite, openPair } from './pair.ts'
-import { available, lastBefore, programOf, since } from './versions.ts'
+import { lastBefore, programOf, since } from './versions.ts'
 
 const t = suite('relays with released gridnode versions')
 const small = ['--scheduler', 'embedded', '--cores', '1']
 const current = [...small, '--set', 'accounts.shared=true']
 
-for (const version of available(lastBefore('3'))) {
+for (const version of [lastBefore('3')]) {
   t(`version ${version.name} sends and receives jobs through a relay`, async (ctx) => {
     const pair = await openPair(ctx, version, {
       earlier: small,

@@ -9,7 +9,7 @@ import { rent, startingIn } from '../e2e/rentals/renter.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { predates, released, since } from './versions.ts'
+import { allReleased, predates, since } from './versions.ts'
 
 const t = suite('rentals with released gridnode versions')
 
@@ -24,7 +24,7 @@ const settings = (...more: string[]): string[] => [
   ].flatMap((one) => ['--set', one]),
 ]
 
-for (const version of released.filter((one) => predates(one, '3'))) {
+for (const version of allReleased.filter((one) => predates(one, '3'))) {
   t(
     `[RENT-4] [SPARE-1] version ${version.name}, which has no rentals, pays and charges the ordinary price`,
     async (ctx) => {

@@ -11,7 +11,7 @@ import { siteAt, type Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { openPair, type Pair } from './pair.ts'
-import { available, lastBefore, named, programOf, since, type Released } from './versions.ts'
+import { lastBefore, named, programOf, since, type Released } from './versions.ts'
 
 const t = suite('tokens with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
@@ -42,7 +42,7 @@ async function oneSite(ctx: Context, version: Released): Promise<Pair> {
   }
 }
 
-for (const version of available(lastBefore('3'))) {
+for (const version of [lastBefore('3')]) {
   t(
     `[LOGIN-4] a host of version ${version.name} allows exec only with the key that submitted the job`,
     async (ctx) => {
@@ -103,7 +103,7 @@ for (const version of since('3')) {
   )
 }
 
-for (const version of available(lastBefore('4'))) {
+for (const version of [lastBefore('4')]) {
   t(
     `version ${version.name} refuses a token of scope allocations after a downgrade`,
     async (ctx) => {

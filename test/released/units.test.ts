@@ -6,11 +6,11 @@ import { ended, jobOf, settled } from '../e2e/federation.ts'
 import { assert, suite } from '../harness.ts'
 import { openCluster } from '../real/slurm-rig.ts'
 import { bothVerify, openPair } from './pair.ts'
-import { released } from './versions.ts'
+import { allReleased } from './versions.ts'
 
 const t = suite('whole nodes with released gridnode versions')
 
-for (const version of released) {
+for (const version of allReleased) {
   t(`[UNIT-4] a home of version ${version.name} pays for the whole node`, async (ctx) => {
     const cluster = await openCluster(ctx, {
       configuration: ['SelectType=select/linear', 'SelectTypeParameters=CR_Memory'],

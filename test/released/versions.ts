@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { isQuick, type Context } from '../harness.ts'
+import type { Context } from '../harness.ts'
 
 export interface Released {
   /** N for release 0.N.0, and the name of its directory in GRIDNODE_TEST_RELEASED_DATA. */
@@ -19,22 +19,11 @@ export const allReleased: readonly Released[] = [
   // Also represents a4255c5a, the first commit released as 0.4.0, which has the same stored format.
   { name: '4', commit: 'e4c2da05e298837761fd6c13367471cf83918801' },
   { name: '5', commit: 'aa2f262ff38a4befe525f0767560da64dd80e558' },
+  { name: '6', commit: '9fcb46922b70ede45910ab1ce04b8afd93a48233' },
 ]
 
 export const checkout = join(import.meta.dirname, '..', '..')
 export const latest = allReleased.at(-1)!
-
-/** The arguments of `lastBefore`: the versions that added a feature with a test of older peers. */
-const milestones = ['3', '4', '5'] as const
-
-/**
- * The versions that this run tests: the latest in a sampled run, all before a release, and otherwise
- * the oldest, the latest, and the last before each milestone.
- */
-export const released = allReleased.filter((version, at) => {
-  if (version === latest || process.env['GRIDNODE_TEST_RELEASES'] === 'all') return true
-  return !isQuick && (at === 0 || milestones.some((name) => lastBefore(name) === version))
-})
 
 export function named(name: string): Released {
   return allReleased[indexOf(name)]!
@@ -46,18 +35,13 @@ export function predates(version: Released, name: string): boolean {
 }
 
 /** Returns the last version that lacks what the version called `name` added. */
-export function lastBefore(name: (typeof milestones)[number]): Released {
+export function lastBefore(name: string): Released {
   return allReleased[indexOf(name) - 1]!
 }
 
-/** Returns the tested versions that have what the version called `name` added. */
+/** Returns the versions that have what the version called `name` added. */
 export function since(name: string): Released[] {
-  return released.filter((version) => !predates(version, name))
-}
-
-/** Omits the versions that this run does not test. */
-export function available(...versions: readonly Released[]): Released[] {
-  return versions.filter((version) => released.includes(version))
+  return allReleased.filter((version) => !predates(version, name))
 }
 
 function indexOf(name: string): number {
