@@ -289,7 +289,7 @@ t(
  * killed.
  */
 async function shortLeases(ctx: Context): Promise<void> {
-  home().configure(ctx, { 'market.lease': '"40s"' })
+  home().configure(ctx, { 'market.lease': '"20s"' })
   await home().bringUp()
 }
 

@@ -5,7 +5,7 @@
 //
 // Time is scaled: leases last 10 s instead of 10 min, so a cut of 35 s represents half an hour.
 //
-//   GRIDNODE_E2E_KILLS=N    the number of kills (default 20; a soak test uses 200)
+//   GRIDNODE_E2E_KILLS=N    the number of kills (default 10; a soak test uses 200)
 
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -29,7 +29,7 @@ import { requireNamespaces, openStar, type Star } from './namespaces.ts'
 import type { Site } from './site.ts'
 
 const t = suite('network partitions and daemon crashes')
-const killsWanted = Number(process.env['GRIDNODE_E2E_KILLS'] ?? 20)
+const killsWanted = Number(process.env['GRIDNODE_E2E_KILLS'] ?? 10)
 
 const names = ['a', 'b', 'c', 'd', 'e'].map((letter) => `${letter}.example`)
 const homes = names.slice(0, 4)

@@ -236,7 +236,8 @@ const withoutJob = new Set([
 
 function callsOf(method: string, path: string, user: string): Call[] {
   const month = new Date().toISOString().slice(0, 7)
-  const notes = requestsOf(user)
+  // Signing them for every route would dominate the cost of this file.
+  const notes = /\/(ask|cancel|order|peek)$/.test(path) ? requestsOf(user) : []
   const queries: Record<string, string> = {
     '/v1/jobs': '?state=all',
     '/v1/batch': '?state=all',

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { JobDetail, JobEvent } from '../../protocol/api/jobs.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
-import { assert, eventually, sampled, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { randomBytes, seed } from '../seed.ts'
 import { seededRandom } from '../sim/random.ts'
 import {
@@ -179,7 +179,7 @@ async function killAndStart(sites: readonly Site[]): Promise<void> {
 }
 
 const names = Object.keys(points)
-for (const [index, first] of sampled([...names.entries()], 4)) {
+for (const [index, first] of names.entries()) {
   const second = names[Math.min(index + 1, names.length - 1)]!
   t(`a job completes once if the home is killed when ${first}, a host when ${second}`, async () => {
     const walk = await beginWalk([first, second])

@@ -42,6 +42,8 @@ function siteIn(ctx: Context, port: number): { directory: string; run: Run } {
   }
   const made = run([
     'init',
+    '--scheduler',
+    'embedded',
     '--found',
     'f',
     '--cores',

@@ -39,7 +39,7 @@ const outputLinesMax = 14
 const steps = filesBelow('docs/admin', '.md').flatMap(readSteps)
 const typed = new Set<Step>()
 
-/** These need two head nodes, so test/e2e/failover/operating.test.ts follows them. */
+/** These need two head nodes, so test/outside/failover-manual.ts follows them. */
 export const failoverHeadings = ['Failover', 'Upgrade without downtime'] as const
 
 /** This needs a cluster, so test/outside/kubernetes-manual.ts follows it. */

@@ -1,4 +1,5 @@
 // Tests the state of a copy-back in `status`, and its effect on `job purge` and `cancel`.
+// group: batch-sites
 
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -6,7 +7,8 @@ import { join } from 'node:path'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, place, run, siteFor } from '../batch-place.ts'
-import { openFederation, type Federation } from '../federation.ts'
+import type { Federation } from '../federation.ts'
+import { batchSites } from '../shared-sites.ts'
 import { program } from '../site.ts'
 
 const t = suite('the state of a copy-back')
@@ -16,10 +18,7 @@ let folder = ''
 t.before(async (ctx) => {
   if (spawnSync('bwrap', ['--version']).status !== 0) ctx.skip('needs bwrap')
   folder = ctx.tmp()
-  federation = await openFederation(ctx, {
-    sites: [{ name: 'a.example', cores: 2 }],
-    set: { 'scheduler.sandbox': '"bubblewrap"' },
-  })
+  federation = await batchSites(ctx)
 })
 
 /** A directory whose commands start no background process, as if it had been killed. */

@@ -1,5 +1,6 @@
 // Tests downloads through the commands and real daemons: interrupted transfers, a killed host, the
 // guard and the proxy [DATA-5] [DATA-7].
+// group: data-sites
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -15,7 +16,8 @@ import {
 import { startServer } from '../../real/data/service.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { gridnodeAs } from '../command.ts'
-import { ended, openFederation } from '../federation.ts'
+import { ended } from '../federation.ts'
+import { dataSites } from '../shared-sites.ts'
 import type { Site } from '../site.ts'
 
 const t = suite('download of input URLs')
@@ -26,9 +28,7 @@ let handle: Handler
 
 t.before(async (ctx) => {
   server = await startScriptedServer(ctx, (...all) => handle(...all))
-  const federation = await openFederation(ctx, {
-    sites: [{ name: 'home' }, { name: 'host', set: { 'data.from': `["${server.origin}"]` } }],
-  })
+  const federation = await dataSites(ctx, { host: { 'data.from': `["${server.origin}"]` } })
   ;[home, host] = [federation.site('home'), federation.site('host')]
 })
 

@@ -1,5 +1,6 @@
 // Tests images through the commands and real daemons: a registry, a directory, a SIF, a data set,
 // a batch script and the web console [IMAGE-1] [IMAGE-2] [IMAGE-3] [IMAGE-5].
+// group: data-sites
 
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -10,8 +11,9 @@ import { startFileServer, type FileServer } from '../../real/data/file-server.ts
 import { busyboxRoot, startRegistry, type Registry } from '../../real/data/registry.ts'
 import { runProgram } from '../../real/data/service.ts'
 import { gridnodeAs } from '../command.ts'
-import { ended, openFederation } from '../federation.ts'
+import { ended } from '../federation.ts'
 import { logOf } from '../jobs.ts'
+import { dataSites } from '../shared-sites.ts'
 import type { Site } from '../site.ts'
 
 const t = suite('container images')
@@ -27,11 +29,10 @@ t.before(async (ctx) => {
   server = await startFileServer(ctx)
   const set = {
     'data.from': JSON.stringify([registry.origin, server.origin]),
-    'scheduler.sandbox': '"bubblewrap"',
     'dataset.images.path': JSON.stringify(dirname(busyboxRoot(ctx, { version: 'data set\n' }))),
     'dataset.images.version': '"1"',
   }
-  const federation = await openFederation(ctx, { sites: [{ name: 'home' }, { name: 'host', set }] })
+  const federation = await dataSites(ctx, { host: set })
   ;[home, host] = [federation.site('home'), federation.site('host')]
 })
 

@@ -1,5 +1,6 @@
 // Tests that a job has one number in the batch commands, gridnode's own commands, its tasks and its
 // output files, and that each array task has another.
+// group: batch-sites
 
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
@@ -8,7 +9,8 @@ import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { assert, suite } from '../../harness.ts'
 import { attempt, place, run, siteFor, type Place } from '../batch-place.ts'
-import { openFederation, type Federation } from '../federation.ts'
+import type { Federation } from '../federation.ts'
+import { batchSites } from '../shared-sites.ts'
 import { program } from '../site.ts'
 
 const t = suite('job numbers in commands and tasks')
@@ -18,10 +20,7 @@ let folder = ''
 t.before(async (ctx) => {
   if (spawnSync('bwrap', ['--version']).status !== 0) ctx.skip('needs bwrap')
   folder = ctx.tmp()
-  federation = await openFederation(ctx, {
-    sites: ['a', 'b'].map((name) => ({ name: `${name}.example`, cores: 3 })),
-    set: { 'scheduler.sandbox': '"bubblewrap"', 'tariff.core_hour': '"1 cr"' },
-  })
+  federation = await batchSites(ctx)
 })
 
 /** Returns a directory from which jobs are submitted at the first site, and run at the second. */

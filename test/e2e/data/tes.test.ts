@@ -1,4 +1,5 @@
 // Sends requests of GA4GH TES 1.1 to `gridnode tes`, whose tasks run in an image at another site.
+// group: data-sites
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
@@ -19,8 +20,9 @@ import { busyboxRoot, startRegistry } from '../../real/data/registry.ts'
 import { startS3, type S3Server } from '../../real/data/s3-server.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { run } from '../command.ts'
-import { ended, openFederation } from '../federation.ts'
+import { ended } from '../federation.ts'
 import { directoryFor } from '../remote/switch.ts'
+import { dataSites } from '../shared-sites.ts'
 import { program, type Site } from '../site.ts'
 
 interface Task extends TesTask {
@@ -48,11 +50,8 @@ t.before(async (ctx) => {
   s3 = await starting
   const set = {
     'data.from': JSON.stringify([registry.origin, s3.origin]),
-    'scheduler.sandbox': '"bubblewrap"',
   }
-  home = (await openFederation(ctx, { sites: [{ name: 'home' }, { name: 'host', set }] })).site(
-    'home',
-  )
+  home = (await dataSites(ctx, { host: set })).site('home')
   env = {
     ...s3.env,
     GRIDNODE_DIR: directoryFor(home.directory, { user: 'ann', folder: state }),

@@ -1,5 +1,6 @@
 // Tests batch jobs that run in the original directories at an embedded site of their owner, and what
 // happens when some of their tasks or relatives run at another site.
+// group: in-place-sites
 
 import { spawnSync } from 'node:child_process'
 import {

@@ -1,4 +1,5 @@
 // Tests `gridnode job apply` with runs that were discarded, or that failed at copy-back.
+// group: in-place-sites
 
 import { readdirSync, rmSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,4 +1,5 @@
 // Tests batch jobs of an embedded site that need files which their scripts do not name.
+// group: recorder-sites
 
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../../harness.ts'

@@ -1,4 +1,5 @@
 // Tests large read-only inputs between two embedded sites: shared files, data sets and size limits.
+// group: in-place-sites
 
 import { readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

@@ -1,4 +1,5 @@
 // Tests jobs that reach their time limit because of the recorder.
+// group: recorder-sites
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, type Place } from '../batch-place.ts'

@@ -1,4 +1,5 @@
 // Tests what the recorder does for batch jobs at another embedded site.
+// group: recorder-sites
 
 import { execFileSync } from 'node:child_process'
 import { existsSync } from 'node:fs'

@@ -6,9 +6,16 @@ import { basename, dirname, join } from 'node:path'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { eventually, type Context } from '../../harness.ts'
 import { place, run, type Place } from '../batch-place.ts'
-import { openFederation, type Federation } from '../federation.ts'
+import type { Federation } from '../federation.ts'
+import { sharedFederation } from '../shared-sites.ts'
 import { program } from '../site.ts'
 
+const twoSites = sharedFederation({
+  inPlace: true,
+  isRemote: true,
+  sites: ['a', 'b'].map((name) => ({ name: `${name}.example`, cores: 2 })),
+  set: { 'scheduler.sandbox': '"bubblewrap"', 'tariff.core_hour': '"1 cr"' },
+})
 let federation: Federation
 let folder = ''
 let places = 0
@@ -17,12 +24,7 @@ export async function openSites(ctx: Context): Promise<void> {
   if (spawnSync('bwrap', ['--version']).status !== 0) ctx.skip('needs bwrap')
   folder = ctx.tmp()
   mkdirSync(join(folder, 'home'))
-  federation = await openFederation(ctx, {
-    inPlace: true,
-    isRemote: true,
-    sites: ['a', 'b'].map((name) => ({ name: `${name}.example`, cores: 2 })),
-    set: { 'scheduler.sandbox': '"bubblewrap"', 'tariff.core_hour': '"1 cr"' },
-  })
+  federation = await twoSites(ctx)
 }
 
 export const sites = () => federation.sites

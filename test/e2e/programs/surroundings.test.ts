@@ -1,5 +1,6 @@
 // Tests, with real sites, jobs that depend on their surroundings: the software of a site, the
 // start directory of PBS, and a partition.
+// group: batch-sites
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -8,7 +9,8 @@ import type { Context } from '../../../cli/base/command.ts'
 import { softwareOnlyElsewhere } from '../../../cli/submit/software/home-software.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, place } from '../batch-place.ts'
-import { openFederation, type Federation } from '../federation.ts'
+import type { Federation } from '../federation.ts'
+import { batchSites } from '../shared-sites.ts'
 
 const t = suite('surroundings of a job')
 let federation: Federation
@@ -20,13 +22,7 @@ t.before(async (ctx) => {
   const modules = join(folder, 'modules.txt')
   writeFileSync(modules, 'fftw/3.3\n')
   const set = { 'platform.modules_file': `"${modules}"`, 'platform.cvmfs': '["stack.example"]' }
-  federation = await openFederation(ctx, {
-    sites: [
-      { name: 'a.example', cores: 1 },
-      { name: 'b.example', cores: 1, set },
-    ],
-    set: { 'scheduler.sandbox': '"bubblewrap"', 'tariff.core_hour': '"1 cr"' },
-  })
+  federation = await batchSites(ctx, { 'b.example': set })
 })
 
 t('[PLATFORM-8] a job goes to the site with its software, or has a note', async () => {

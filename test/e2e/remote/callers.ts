@@ -1,4 +1,4 @@
-// The callers of access.test.ts: logins, tokens and browsers of one site, and their requests through
+// The callers of the access tests: logins, tokens and browsers of one site, and their requests through
 // its gateway.
 
 import { execFileSync } from 'node:child_process'

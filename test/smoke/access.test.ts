@@ -6,29 +6,35 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { WebSocket } from 'ws'
-import { endpoints } from '../../../node/api/endpoints/table.ts'
-import type { RemoteAccess } from '../../../node/http/caller.ts'
-import { sha256Hex, toHex } from '../../../protocol/base/crypto.ts'
-import { seal } from '../../../protocol/base/envelope.ts'
-import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
-import { zeroMicrocredits } from '../../../protocol/base/units.ts'
-import { readJob, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { endpoints } from '../../node/api/endpoints/table.ts'
+import type { RemoteAccess } from '../../node/http/caller.ts'
+import { sha256Hex, toHex } from '../../protocol/base/crypto.ts'
+import { seal } from '../../protocol/base/envelope.ts'
+import type { JobId, SiteName } from '../../protocol/base/ids.ts'
+import { zeroMicrocredits } from '../../protocol/base/units.ts'
+import { readJob, signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import {
   jobActions,
   jobQueries,
   signRequest,
   type JobRequest,
-} from '../../../protocol/rules/jobs/request.ts'
-import { encodeFrame } from '../../../protocol/rules/jobs/session-frames.ts'
-import { signKeyRequest } from '../../../protocol/rules/jobs/users/key-request.ts'
-import { signLogin } from '../../../protocol/rules/jobs/users/login.ts'
-import { sampleReport } from '../../fixtures/copy-back-report.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import { randomBytes } from '../../seed.ts'
-import { ended, jobOf, openFederation, untilJob } from '../federation.ts'
-import { logOf, prepare, takeSnapshot } from '../jobs.ts'
-import type { Site } from '../site.ts'
-import { identityOf, openCallers, type Call, type Caller, type Identity } from './callers.ts'
+} from '../../protocol/rules/jobs/request.ts'
+import { encodeFrame } from '../../protocol/rules/jobs/session-frames.ts'
+import { signKeyRequest } from '../../protocol/rules/jobs/users/key-request.ts'
+import { signLogin } from '../../protocol/rules/jobs/users/login.ts'
+import { ended, jobOf, openFederation, untilJob } from '../e2e/federation.ts'
+import { logOf, prepare, takeSnapshot } from '../e2e/jobs.ts'
+import {
+  identityOf,
+  openCallers,
+  type Call,
+  type Caller,
+  type Identity,
+} from '../e2e/remote/callers.ts'
+import type { Site } from '../e2e/site.ts'
+import { sampleReport } from '../fixtures/copy-back-report.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { randomBytes } from '../seed.ts'
 
 const t = suite('access control for remote callers')
 const home = 'a.example' as SiteName

@@ -1,11 +1,11 @@
 // Runs the section "Failover" of docs/admin/failover.md verbatim, on two machines that share the data
 // directory. test/manual/systemctl applies the shipped unit.
 
-import { bootMachine } from '../../campus/machine.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import { buildReleases, download, preparePackageHost } from '../../manual/packages.ts'
-import { failoverHeadings, openTerminal, type Terminal } from '../../manual/terminal.ts'
-import { requireNamespaces, openStar } from '../namespaces.ts'
+import { bootMachine } from '../campus/machine.ts'
+import { requireNamespaces, openStar } from '../e2e/namespaces.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { buildReleases, download, preparePackageHost } from '../manual/packages.ts'
+import { failoverHeadings, openTerminal, type Terminal } from '../manual/terminal.ts'
 
 const t = suite('failover procedure in docs/admin/')
 
