@@ -108,7 +108,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/', 'test/fuzz/']],
   ['preact', ['node/console/page/']],
-  ['playwright-core', ['test/node/console/']],
+  ['playwright-core', ['test/node/console/', 'test/browser/']],
   ['axe-core', ['test/node/console/']],
   ['uvu', ['test/harness.ts']],
   ['fast-check', ['test/property.ts']],

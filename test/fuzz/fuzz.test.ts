@@ -1,7 +1,7 @@
 // Runs a fixed number of cases for every fuzz target, with the same inputs in every run.
 // Use `npm run fuzz -- --minutes M --seed N` for other inputs.
 
-import { assert, isQuick, suite } from '../harness.ts'
+import { assert, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
 import { allTargets } from './all-targets.ts'
 import { copyFields, corpus } from './corpus.ts'
@@ -9,7 +9,7 @@ import { bytesKept, bytesKeptAtMost, keptBytesMax } from './memory.ts'
 import { fuzz, saved } from './target.ts'
 
 /** The number of cases for the cheapest decoder. More expensive targets get fewer. */
-const casesMost = isQuick ? 900 : 3_000
+const casesMost = 3_000
 const casesLeast = 4
 let casesTried = 0
 const targets = allTargets()

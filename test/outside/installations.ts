@@ -1,17 +1,11 @@
-// Runs the installation commands of the manual that test/cli/package.test.ts omits, each in a fresh
+// Runs the installation commands of the manual that test/outside/npm-package.ts omits, each in a fresh
 // clone with the machine's own Node and npm.
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  installWithNpm,
-  repositoryOf,
-  run,
-  runsTheDemo,
-  version,
-} from '../cli/build/fresh-clone.ts'
 import { blocksOf, read } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
+import { installWithNpm, repositoryOf, run, runsTheDemo, version } from '../manual/fresh-clone.ts'
 
 const t = suite('installation from a fresh clone')
 

@@ -8,7 +8,7 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { readMark } from '../../node/store/high-water-mark.ts'
 import { bundled } from '../bundled.ts'
-import { assert, sampled, suite, type Context } from '../harness.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { goesOn, toldIn } from './histories.ts'
 import { countsOf, requireStrace, faultText, runTraced, type Fault, type Ran } from './strace.ts'
 import type { Told } from './writer.ts'
@@ -18,9 +18,6 @@ let program = ''
 t.before(async (ctx) => {
   program = await bundled(ctx, 'test/reliability/programs/say-statements.ts')
 })
-
-/** Plain `npm test` runs only every nth fault. */
-const quickStep = 11
 
 /** The calls with which an open, a commit or a mark modifies files. */
 const changing = [
@@ -117,28 +114,23 @@ const scenarios: readonly Scenario[] = [
 ]
 
 for (const scenario of scenarios) {
-  t(
-    scenario.name,
-    async (ctx) => {
-      requireStrace(ctx)
-      const begin = performance.now()
-      const outcomes = await sweep(ctx, scenario)
-      report(outcomes, (performance.now() - begin) / 1_000)
-      const hit = outcomes.filter(({ injected }) => injected)
-      assert.equal(hit.length, outcomes.length, 'every fault was injected')
-      for (const { fault, ran } of hit)
-        assert.equal(ran.signal === 'SIGKILL', fault.kind === 'kill')
-      assert.ok(
-        hit.some(({ ran }) => ran.code === 3),
-        'some failures stopped the writer',
-      )
-      assert.ok(
-        hit.some(({ size, toldSize }) => size > toldSize && toldSize > 0),
-        'some statements reached the disk before they were acknowledged',
-      )
-    },
-    { timeoutSeconds: 3_000 },
-  )
+  t(scenario.name, async (ctx) => {
+    requireStrace(ctx)
+    const begin = performance.now()
+    const outcomes = await sweep(ctx, scenario)
+    report(outcomes, (performance.now() - begin) / 1_000)
+    const hit = outcomes.filter(({ injected }) => injected)
+    assert.equal(hit.length, outcomes.length, 'every fault was injected')
+    for (const { fault, ran } of hit) assert.equal(ran.signal === 'SIGKILL', fault.kind === 'kill')
+    assert.ok(
+      hit.some(({ ran }) => ran.code === 3),
+      'some failures stopped the writer',
+    )
+    assert.ok(
+      hit.some(({ size, toldSize }) => size > toldSize && toldSize > 0),
+      'some statements reached the disk before they were acknowledged',
+    )
+  })
 }
 
 async function sweep(ctx: Context, scenario: Scenario): Promise<Outcome[]> {
@@ -151,12 +143,7 @@ async function sweep(ctx: Context, scenario: Scenario): Promise<Outcome[]> {
   const counts = countsOf(readFileSync(join(scratch, 'trace-no-fault'), 'utf8'))
   const unforeseen = [...counts.keys()].filter((call) => unheard.includes(call))
   assert.equal(unforeseen, [], 'calls that modify files but get no fault injection')
-  const faults = [
-    ...sampled(
-      scenario.calls.flatMap((call) => faultsOf(call, counts.get(call) ?? 0)),
-      quickStep,
-    ),
-  ]
+  const faults = scenario.calls.flatMap((call) => faultsOf(call, counts.get(call) ?? 0))
   const outcomes: Outcome[] = []
   const work = async (): Promise<void> => {
     for (let fault = faults.shift(); fault; fault = faults.shift()) {

@@ -3,7 +3,7 @@
 // may verify.
 
 import { verifyLogs } from '../../cli/verify/verify.ts'
-import { assert, sampled, suite } from '../harness.ts'
+import { assert, suite } from '../harness.ts'
 import { exportOf, memoryFiles, type Files } from '../protocol/rules/ledger/exports.ts'
 import {
   acceptInput,
@@ -26,8 +26,6 @@ import '../sim/signatures.ts'
 const t = suite('corrupted ledgers')
 const largeEntries = 300
 const largeSample = 60
-/** Plain `npm test` changes only every nth byte. */
-const quickStep = 9
 
 /** Two sites with one paid hold. */
 function paid(): [home: TestSite, host: TestSite] {
@@ -77,7 +75,7 @@ function flipped(files: Files, path: string, at: number, mask: number): Files {
 async function flipAll(files: Files, masksOf: (at: number) => readonly number[]): Promise<number> {
   let count = 0
   for (const [path, { length }] of files) {
-    for (const at of sampled([...Array(length).keys()], quickStep)) {
+    for (let at = 0; at < length; at++) {
       for (const mask of masksOf(at)) {
         await found(`byte ${at} of ${path} with ${mask} flipped`, flipped(files, path, at, mask))
         count += 1

@@ -20,7 +20,7 @@ import {
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { StoreError } from '../../node/store/store-error.ts'
-import { assert, isQuick, sampled, suite } from '../harness.ts'
+import { assert, suite } from '../harness.ts'
 import { seed } from '../seed.ts'
 import { seededRandom } from '../sim/random.ts'
 import { goesOn } from './histories.ts'
@@ -29,8 +29,6 @@ import { openWriter, type Told } from './writer.ts'
 
 const t = suite('damaged database files')
 const flipsPerFile = 20
-/** Plain `npm test` runs only every nth case. */
-const quickStep = 5
 const blockBytes = 512
 const program = join(import.meta.dirname, 'programs', 'try-damage.ts')
 /** The child process that runs the attempts in turn. It is replaced if an attempt kills it. */
@@ -179,7 +177,7 @@ for (const counted of [true, false]) {
     const marked = lastOf(told, 'marked')
     const wanted = counted ? told : told.filter(({ size }) => size <= marked)
     const endings: Ending[] = []
-    for (const { what, do: damage } of sampled(damagesTo(source), quickStep)) {
+    for (const { what, do: damage } of damagesTo(source)) {
       const directory = join(scratch, 'damaged')
       cpSync(source, directory, { recursive: true })
       if (!counted) rmSync(join(directory, 'db.commits'))
@@ -204,7 +202,7 @@ for (const counted of [true, false]) {
         `no acknowledged entry (${shorter} lost unmarked entries at the end)\n`,
     )
     assert.ok(closed > 0)
-    if (counted || !isQuick) assert.equal(shorter > 0, !counted)
+    assert.equal(shorter > 0, !counted)
   })
 }
 

@@ -2,7 +2,7 @@
 // and violations that the checks must detect.
 
 import { gateSeconds } from '../../protocol/rules/jobs/run.ts'
-import { assert, sampled, suite } from '../harness.ts'
+import { assert, suite } from '../harness.ts'
 import { jobWith } from './actors/users.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { watchCopies, type CopyOutcomes } from './checks/copies.ts'
@@ -60,7 +60,7 @@ function race(laterMs: number) {
 const upTo = (length: number): number[] => Array.from({ length }, (_, at) => at)
 
 t('[RACE-4] tasks that get cores at several sites during faults run once and are paid once', () => {
-  const all = sampled([7, 12, 9, 19, 18, 20], 3).map(
+  const all = [7, 19].map(
     (seed) => run(profileOf(seed, { kind: 'copies' })).outcomes as CopyOutcomes,
   )
   assert.ok(all.some(({ passed }) => passed > 0) && all.some(({ cancelled }) => cancelled > 0))
@@ -87,7 +87,7 @@ t('[RACE-4] one placement runs, whenever the original gets its cores', () => {
 })
 
 t('[RACE-4] one placement runs after a partition at any moment of the transfer', () => {
-  for (const step of sampled(upTo(36), 13)) {
+  for (const step of upTo(36)) {
     const { world, pass, isolate, finish } = race(4_000)
     pass(1_000 + 70 * step)
     world.time.after(70_000, isolate(world.machines[step % 3]!))
@@ -107,7 +107,7 @@ t('[RACE-4] one placement runs after a crash during the transfer', () => {
     return points
   }
   const points = upTo(withCrashAt(-1)).filter((point) => point % 3 === 0)
-  for (const point of sampled(points, 20)) withCrashAt(point)
+  for (const point of points) withCrashAt(point)
 })
 
 t('the checks detect a copy that ignores its gate, and placements that are left behind', () => {

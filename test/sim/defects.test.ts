@@ -8,7 +8,7 @@ import { currentFaults } from '../../protocol/machine/host/failures/local-faults
 import type { Job } from '../../protocol/machine/model/home-records.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument, SignedJob } from '../../protocol/rules/jobs/job.ts'
-import { assert, sampled, suite } from '../harness.ts'
+import { assert, suite } from '../harness.ts'
 import { jobWith } from './actors/users.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkDefects, runsOf } from './checks/defects.ts'
@@ -325,5 +325,5 @@ t('the check detects a healthy site that is blamed', () => {
 })
 
 t('random runs with a defective host maintain the invariants', () => {
-  for (const seed of sampled([1, 2, 3, 4, 5, 6], 6)) run(profileOf(seed, { kind: 'defects' }))
+  for (const seed of [1, 2]) run(profileOf(seed, { kind: 'defects' }))
 })

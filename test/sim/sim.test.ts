@@ -5,7 +5,8 @@
 import type { JobId } from '../../protocol/base/ids.ts'
 import { pack } from '../../protocol/base/record.ts'
 import type { CoreTables } from '../../protocol/machine/model/tables.ts'
-import { assert, sampled, suite } from '../harness.ts'
+import { assert, suite } from '../harness.ts'
+import { seed as firstSeed } from '../seed.ts'
 import { replayEverything } from './actors/hostile.ts'
 import { jobWith } from './actors/users.ts'
 import { cutBetween } from './faults.ts'
@@ -64,52 +65,52 @@ function runAll(profiles: readonly Profile[]): void {
 const t = suite('the simulator')
 
 t('the runs that detect injected bugs pass when no bug is injected', () => {
-  runAll(sampled([...readFinds().values()], 3).map(profileOfFind))
+  runAll([...readFinds().values()].map(profileOfFind))
 })
 
 t(
   '[ACCOUNT-3] [ACCOUNT-5] a pool account has one user at a time, and its cleanup kills no task',
   () => {
-    for (const seed of sampled(numbers(1, 6), 3)) run({ ...profileOf(seed), poolAccounts: 2 })
+    for (const seed of [firstSeed, firstSeed + 3]) run({ ...profileOf(seed), poolAccounts: 2 })
   },
 )
 
 // More seeds detect no more injected bugs. `npm run soak` tries new seeds.
-t('seeds 1 to 16 maintain the invariants', () => {
-  runAll(sampled(numbers(1, 16), 4).map((seed) => profileOf(seed)))
+t('seeds 1 to 8 maintain the invariants', () => {
+  runAll(numbers(1, 8).map((seed) => profileOf(seed)))
 })
 
 t('seeds that once found a bug maintain the invariants', () => {
-  runAll(sampled(regressions, 4))
+  runAll(regressions)
   run(profileOf(4, { kind: 'liars', liar: 'overcharges', sites: 3, jobs: 6 }))
 })
 
 t(
   '[AWARD-6] [LATE-1] [LATE-2] tasks meet their deadline, or are ended once they cannot meet it',
   () => {
-    runAll(sampled([23, 6, 13, 22], 4).map((seed) => profileOf(seed, { kind: 'deadlines' })))
+    runAll([23, 6, 13, 22].map((seed) => profileOf(seed, { kind: 'deadlines' })))
   },
 )
 
 t("[ALLOW-2] [ALLOW-3] users' spending stays within allocations and matches the ledger", () => {
-  runAll(sampled([19, 6, 31, 498], 4).map((seed) => profileOf(seed, { kind: 'allowances' })))
+  runAll([19, 6, 31, 498].map((seed) => profileOf(seed, { kind: 'allowances' })))
 })
 
 t('[TOKEN-3] the jobs of a token stay within its budget', () => {
-  runAll(sampled([1, 269, 19, 24], 4).map((seed) => profileOf(seed, { kind: 'tokens' })))
+  runAll([1, 269, 19, 24].map((seed) => profileOf(seed, { kind: 'tokens' })))
 })
 
 t('[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has its modules', () => {
   // With the first seed, a site bids before a restarted home has its offer. With the second, a site
   // that the job names does so. With the third, a site bids while the home writes a snapshot.
-  const seeds = sampled([221_817_409, 833_594_942, 391_850_658, 1, 2], 1)
+  const seeds = [221_817_409, 833_594_942, 391_850_658, 1, 2]
   runAll(seeds.map((seed) => profileOf(seed, { kind: 'platforms' })))
 })
 
 t(
   '[DATA-4] [DATA-6] a task fails because of a remote input only if that input cannot be fetched',
   () => {
-    runAll(sampled([1, 2], 1).map((seed) => profileOf(seed, { kind: 'sources' })))
+    runAll([1, 2].map((seed) => profileOf(seed, { kind: 'sources' })))
   },
 )
 
@@ -159,7 +160,7 @@ t('[QUEUE-6] users are served in the order of their fair shares', () => {
 t(
   "[LAW-9] busy sites run three users' jobs in queue order, and tasks are recalled from a site in maintenance",
   () => {
-    const counters = sampled([2, 3, 7, 15], 2).flatMap((seed) =>
+    const counters = [2, 7].flatMap((seed) =>
       run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [
         ...(process?.loop.tables.get('counters')?.keys() ?? []),
       ]),
@@ -178,11 +179,11 @@ t(
 )
 
 t('after any disk restore, no statement number is reused and all ledgers converge', () => {
-  runAll(sampled(restored, 14))
+  runAll(restored)
 })
 
 t('the same seed produces a byte-identical transcript', () => {
-  for (const kind of sampled(['all', 'crashes'], 2)) {
+  for (const kind of ['all', 'crashes']) {
     const [once, twice] = [1, 2].map(() => run(profileOf(11, { kind }), { keep: true }))
     assert.equal(once!.world.lines, twice!.world.lines)
     assert.equal(once!.hash, twice!.hash)
@@ -231,7 +232,7 @@ t('[LAW-6] local jobs run to completion while all peers are down', () => {
 })
 
 t('[LAW-7] replaying every message at the end of a run changes no record', () => {
-  for (const seed of sampled([5, 6, 7], 3)) {
+  for (const seed of [5, 6]) {
     const { world } = run(profileOf(seed, { kind: 'calm' }))
     const before = world.machines.map(recordsOf)
     replayEverything(world)

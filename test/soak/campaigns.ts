@@ -111,6 +111,10 @@ export function allCampaigns(root: string): readonly Campaign[] {
     simulatorKind('copies', 'tasks that get cores at several sites at once, with faults'),
     simulatorKind('hand-over', "native jobs that their owners' agents hand over, with faults"),
     simulatorKind('silences', 'outages and partitions that outlast the lease, with faults'),
+    simulatorKind('deadlines', 'jobs with deadlines, with faults'),
+    simulatorKind('allowances', 'users and projects with allocations, with faults'),
+    simulatorKind('tokens', 'jobs of tokens with budgets, with faults'),
+    simulatorKind('defects', 'a host with a broken node or site, with faults'),
     {
       ...simulatorKind('decade', 'ten years in which every original member leaves'),
       weight: 2,
@@ -122,6 +126,27 @@ export function allCampaigns(root: string): readonly Campaign[] {
       'the leader token on a model of a shared file system',
       'test/node/site/failover/model/model.test.ts',
       'no failover loses',
+    ),
+    ofTests(
+      'account-pool',
+      1,
+      'the simulator: guests that share two accounts',
+      'test/sim/sim.test.ts',
+      'a pool account has',
+    ),
+    ofTests(
+      'early-copies',
+      1,
+      'generated tasks with and without early copies',
+      'test/cli/results/early-copies.test.ts',
+      'generated tasks',
+    ),
+    ofTests(
+      'repairs',
+      1,
+      'stored ledgers with a flipped bit',
+      'test/node/ledger/damage.test.ts',
+      'random bit flips',
     ),
     properties(root),
     ofTests(

@@ -24,7 +24,7 @@ Each failure is printed with one command that repeats it.
   --seed S       the first seed, 0 to ${seedMost}; drawn and printed when left out
   --help         this text
 
-${campaigns.map(({ name, what }) => `  ${name.padEnd(13)}${what}`).join('\n')}
+${campaigns.map(({ name, what }) => `  ${name.padEnd(15)}${what}`).join('\n')}
 `
 
 interface Wanted {

@@ -3,7 +3,7 @@
 
 import type { Driver, Submission } from '../../node/scheduler/driver.ts'
 import { clock } from '../../node/system/clock.ts'
-import { assert, isQuick } from '../harness.ts'
+import { assert } from '../harness.ts'
 import { allEnded, make, never, settled, statuses, type DriverRig } from './driver-rig.ts'
 
 type Register = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>) => void
@@ -30,7 +30,7 @@ export function arrayTests(test: Register): void {
     if (driver.kind !== 'embedded') return
     const [before, after] = [Array.from({ length: 8 }, (_, index) => index), [0, 1, 2, 3, 4, 5]]
     const neverBegan: [Submission, number][] = []
-    for (let round = 0; round < (isQuick ? 12 : 40); round++) {
+    for (let round = 0; round < 24; round++) {
       const busy = make(rig, 'echo begun', { taskIndexes: before })
       const next = make(rig, 'echo begun', { taskIndexes: after })
       for (const one of [busy, next]) assert.accepted(await driver.submit(one, never))

@@ -2,19 +2,10 @@
 
 import { closeSync, openSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
-import type { ResultTree } from '../../../protocol/api/batch.ts'
-import { interceptWrites, interrupt } from '../../differential/interrupt.ts'
-import { assert, sampled, suite } from '../../harness.ts'
-import { openMergeRig, sh, snapshot } from './merge-rig.ts'
+import { assert, suite } from '../../harness.ts'
+import { openMergeRig, recorded, sh } from './merge-rig.ts'
 
 const t = suite('appending in place')
-// This also gives the file its own process, which `interceptWrites` needs.
-process.umask(0o022)
-t.before(interceptWrites)
-
-function recorded(tree: ResultTree): ResultTree {
-  return { ...tree, files: tree.files.map((file) => ({ ...file, redirection: 'recorded' })) }
-}
 
 for (const start of ['', 'p,e\n']) {
   t(`a file of ${start.length} bytes that only grew keeps a local writer's lines`, async (ctx) => {
@@ -76,24 +67,3 @@ t('[INHERIT-7] a copy that two tasks have resumed is not appended twice', async 
   }
   assert.equal(sh(rig.work, 'cat *'), 'abcd1\n2\n3\n4\n')
 })
-
-for (const kind of ['kill', 'full disk'] as const) {
-  t(`after a ${kind} at any write, each byte is appended once`, async (ctx) => {
-    const points = Array.from({ length: 200 }, (_, at) => at + 1)
-    for (const write of sampled(points, 7)) {
-      const rig = openMergeRig(ctx.tmp())
-      rig.send('echo 0 >grown')
-      const expected = await rig.run('seq 9 | tee -a grown >>new')
-      const edit = (tree: ResultTree): ResultTree => ({
-        ...tree,
-        files: tree.files.map((one, at) => (one.path === 'new' ? recorded(tree).files[at]! : one)),
-      })
-      const merge = async () => void (await rig.merge(0, edit))
-      const wasInterrupted = await interrupt({ kind, write }, merge).catch(() => true)
-      const { conflicts } = await rig.merge(0, edit)
-      assert.equal([write, conflicts, snapshot(rig.work)], [write, [], expected])
-      if (!wasInterrupted) return assert.ok(write > 10, `only ${write} writes`)
-    }
-    assert.ok(false, 'the merge never finished')
-  })
-}

@@ -15,19 +15,15 @@ import { deliveredFiles, recordDelivery } from '../../../cli/results/delivered-f
 import { versionOfBytes, writeEarlyState } from '../../../cli/submit/share/early-copies.ts'
 import { readProgram } from '../../../node/system/program-file.ts'
 import { literalScript } from '../../differential/case.ts'
-import { interceptWrites, interrupt } from '../../differential/interrupt.ts'
 import { jobDirectory, writeTree } from '../../differential/tree.ts'
 import { createZone, zoneCommand } from '../../differential/zone.ts'
-import { assert, sampled, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { openEarlyRig } from './early-rig.ts'
 import { job, openMergeRig, sh, snapshot } from './merge-rig.ts'
 
 const t = suite('early copies')
-// This also gives the file its own process, which `interceptWrites` needs.
-process.umask(0o022)
-t.before(interceptWrites)
 
 const clean = { notes: [], conflicts: [], unapplied: 0, deleted: 0, replaced: 0 }
 const listed = (work: string): string =>
@@ -255,46 +251,9 @@ t('[EARLY-4] the copies of version 0.5.0 stay if their run is discarded', async 
   assert.equal(sh(rig.work, 'cat state old.log'), 'start\n0\n')
 })
 
-for (const [kind, earlyNames] of [
-  ['kill', 'final'],
-  ['full disk', 'final'],
-  ['full disk', 'provisional'],
-] as const) {
-  t(
-    `[EARLY-2] a ${kind} at any write of ${earlyNames} names does not affect the merge`,
-    async (ctx) => {
-      const points = Array.from({ length: 500 }, (_, at) => at + 1)
-      for (const write of sampled(points, 15)) {
-        const rig = await openEarlyRig(ctx.tmp(), 'echo 0 | tee old.log >f', {
-          record: { earlyNames },
-        })
-        const script = 'mkdir -p d; seq 9 | tee -a old.log >>d/new.log; echo $((1 - $(cat f))) >g'
-        await rig.run(`${script}; echo 11 >f`)
-        await rig.visit()
-        const wasInterrupted = await interrupt({ kind, write }, async () => {
-          await rig.visit()
-          sh(join(rig.base, 'task0'), 'seq 9 >>old.log; echo 222 >f; rm g')
-          await rig.visit()
-        }).catch(() => true)
-        rig.restartFollower()
-        if (write % 2 === 0) await rig.visit(2)
-        const expected = await rig.run('echo last >>old.log')
-        assert.equal([write, await rig.merge()], [write, { ...clean, replaced: 2 }])
-        assert.equal([write, snapshot(rig.work)], [write, expected])
-        assert.equal([write, existsSync(rig.provisional)], [write, false])
-        if (!wasInterrupted) return assert.ok(write > 30, `only ${write} writes`)
-      }
-      assert.ok(false, 'the visits never finished')
-    },
-  )
-}
-
 t('[EARLY-3] generated tasks leave the same files with and without early copies', async (ctx) => {
   let copied = 0
-  for (const one of sampled(
-    Array.from({ length: 40 }, (_, at) => seed + at),
-    5,
-  )) {
+  for (let one = seed; one < seed + 10; one++) {
     let count = 0
     const zone = createZone(seededRandom(one, 'early copies'), () => ++count, 6)
     const home = ctx.tmp()

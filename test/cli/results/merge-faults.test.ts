@@ -1,53 +1,16 @@
-// Tests the merge in its own process: killed at every point, on a full disk, beside a locked file,
-// and without permission.
+// Tests the merge in its own process: on a full disk, beside a locked file, and without permission.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { buildSync } from 'esbuild'
-import { assert, sampled, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
+import { buildMergeProgram, done, script, setup } from './merge-case.ts'
 import { openMergeRig, sh, snapshot } from './merge-rig.ts'
 
 const t = suite('interrupted merges')
 let program = ''
 
-t.before((ctx) => {
-  program = join(ctx.tmp(), 'merge.mjs')
-  const entryPoints = [join(import.meta.dirname, 'merge-program.ts')]
-  const external = ['sodium-native', 'classic-level']
-  buildSync({
-    entryPoints,
-    outfile: program,
-    bundle: true,
-    platform: 'node',
-    format: 'esm',
-    external,
-  })
-})
-
-const setup = `mkdir -p cur tmp/empty; seq 900 | tee raw edited typed t.log >cur/f; ln -s raw in`
-const script = `mv raw moved; echo 1 >edited; seq 2000 >>t.log; echo 1 >new.log; rm -r tmp typed in
-  mkdir typed; echo 1 | tee typed/f >in; mv cur run1; ln -s run1 cur`
-const done = { deleted: 2, replaced: 4, notes: [], conflicts: [], unapplied: 0 }
-
-t('after kill -9 at any point, a second merge gives the same files and counts', async (ctx) => {
-  const rig = openMergeRig(ctx.tmp())
-  rig.send(setup)
-  const [original, expected] = [snapshot(rig.work).split('\n'), await rig.run(script)]
-  const points = Array.from({ length: 1_000 }, (_, at) => at + 1)
-  for (const point of sampled(points, 7)) {
-    sh(rig.base, 'rm -rf work home; cp -a sent work')
-    const { signal, stdout, stderr } = spawnSync(process.execPath, [program, rig.base, `${point}`])
-    assert.equal([point, await rig.merge(), snapshot(rig.work)], [point, done, expected])
-    await rig.restore()
-    const restored = snapshot(rig.work).split('\n')
-    assert.equal([point, original.filter((line) => !restored.includes(line))], [point, []])
-    if (signal === 'SIGKILL') continue
-    assert.ok(point > 50, `only ${point} changes: ${String(stderr)}`)
-    return assert.equal(JSON.parse(String(stdout)), done)
-  }
-  assert.ok(false, 'the merge never finished')
-})
+t.before((ctx) => void (program = buildMergeProgram(ctx)))
 
 t('on a full disk nothing is lost, and the merge continues when space is free', async (ctx) => {
   const unshare = ['--user', '--map-root-user', '--mount']

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Context } from '../../../cli/base/command.ts'
 import { mergeResults } from '../../../cli/results/merge-results.ts'
-import type { MergeOutcome } from '../../../cli/results/merge-state.ts'
+import type { MergeOutcome, MergeTask } from '../../../cli/results/merge-state.ts'
 import type { JobRecord } from '../../../cli/results/records.ts'
 import { listingOf } from '../../../cli/results/rescan.ts'
 import { restoreFiles, type RestoreOptions } from '../../../cli/results/restore.ts'
@@ -31,8 +31,13 @@ export function snapshot(directory: string): string {
   return sh(directory, `(${list}) | sort`)
 }
 
+/** Marks each file as one to which the recorder has seen the task append. */
+export function recorded(tree: ResultTree): ResultTree {
+  return { ...tree, files: tree.files.map((file) => ({ ...file, redirection: 'recorded' })) }
+}
+
 /** `base` has the user's directory `work`, its version `sent`, and a directory for each task. */
-export function openMergeRig(base: string) {
+export function openMergeRig(base: string, review: Pick<MergeTask, 'uses' | 'supersedes'> = {}) {
   const work = join(base, 'work')
   const terminal = {
     env: { HOME: join(base, 'home') },
@@ -105,7 +110,7 @@ export function openMergeRig(base: string) {
       const [sent, tree] = JSON.parse(stored) as [TreeListing, ResultTree]
       const record = { job, root: work, submittedEpochMs: 0, brought: [] } as unknown as JobRecord
       const rules = openPathRules(work, context.terminal)
-      const source = { context, share: record, rules, job, task, isArray: true }
+      const source = { context, share: record, rules, job, task, isArray: true, ...review }
       const outputs = { outputFiles: [], receivesOutput: () => false }
       return mergeResults({ ...source, ...outputs, record, crowded }, sent, edit(tree), delivered)
     },

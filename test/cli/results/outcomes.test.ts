@@ -1,8 +1,7 @@
-// Tests how the owner learns of a copy-back's outcome: after interruptions, cancellation and expiry.
+// Tests how the owner learns of a copy-back's outcome: after conflicts, cancellation and expiry.
 // The daemon is a fixture that stores no reports, like a released one.
 
-import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Context as CommandContext } from '../../../cli/base/command.ts'
 import { failure } from '../../../cli/base/failure.ts'
@@ -10,53 +9,13 @@ import type { Terminal } from '../../../cli/base/terminal.ts'
 import { openRecords } from '../../../cli/results/records.ts'
 import { finishCopyBack } from '../../../cli/results/root-results.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import { assert, suite, type Context } from '../../harness.ts'
-import { openRig, put, type Rig } from '../compat/batch/submit-rig.ts'
+import { assert, suite } from '../../harness.ts'
+import { openRig, type Rig } from '../compat/batch/submit-rig.ts'
 import { fixtureEpochMs, run } from '../fixture-node.ts'
 
 const t = suite('the outcome of a copy-back')
 const read = (rig: Rig, name: string): string => readFileSync(join(rig.cwd, name), 'utf8')
 const recordsOf = ({ env }: Rig) => openRecords({ env } as unknown as Terminal)
-
-/** Returns false if the command has ended before the fault. */
-async function survives(ctx: Context, fault: string, at: number): Promise<boolean> {
-  const rig = await openRig(ctx)
-  put(rig, { o: 'earlier\n', both: 'sent' })
-  await rig.call('lsf/bsub', '-o', 'o', '-eo', 'e', 'true')
-  put(rig, { both: 'local' })
-  rig.left = { o: 'earlier\n', both: 'task', stdout: 'out\n', stderr: 'err\n' }
-  const preload = ['--import', join(import.meta.dirname, 'interrupt-writes.ts')]
-  const main = join(import.meta.dirname, '../../../cli/main.ts')
-  const args = [...preload, main, 'compat', '--dir', rig.node.directory, '--as', 'slurm/squeue']
-  const env = { ...rig.env, NODE_COMPILE_CACHE: compileCache, FAULT: fault, FAULT_AT: String(at) }
-  const isInterrupted = await new Promise<boolean>((resolve) => {
-    execFile(process.execPath, args, { env }, (error, _, err) =>
-      resolve(error?.signal === 'SIGKILL' || err.includes('no space left')),
-    )
-  })
-  await rig.call('slurm/squeue')
-  const { whole, totals } = recordsOf(rig).get(rig.job().id)!
-  const files = readdirSync(rig.cwd).toSorted()
-  const texts = files.map((name) =>
-    read(rig, name).replace(/gridnode: job \d+: \S*both .*\n.*fails with exit code 79/, 'NOTE'),
-  )
-  assert.equal(
-    [at, whole, totals?.conflicts, texts],
-    [at, true, 1, ['local', 'task', 'err\nNOTE\n', 'earlier\nout\n']],
-  )
-  return isInterrupted
-}
-
-let compileCache = ''
-t.before((ctx) => void (compileCache = ctx.tmp()))
-
-for (const [fault, name] of Object.entries({ kill: 'kill -9', full: 'a full disk' })) {
-  t(`output and conflicts are written once after ${name} at any point`, async (ctx) => {
-    let at = 0
-    while (await survives(ctx, fault, at)) at++
-    assert.ok(at > 10, `only ${at} points`)
-  })
-}
 
 t('a conflict in the results stays in an error file that later tasks replace', async (ctx) => {
   const rig = await openRig(ctx)

@@ -15,7 +15,7 @@ import { salvage } from '../../../node/store/damage/salvage.ts'
 import { checkTable, tableFiles } from '../../../node/store/damage/table-check.ts'
 import { openStore, type Store } from '../../../node/store/level.ts'
 import { entryKey, nodeKey, numberKey } from '../../../protocol/rules/ledger/tables.ts'
-import { assert, isQuick, suite, type Context } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
 import {
   credits,
@@ -24,6 +24,7 @@ import {
   tell,
   type TestSite,
 } from '../../protocol/rules/ledger/sites.ts'
+import { seed } from '../../seed.ts'
 import { seededRandom } from '../../sim/random.ts'
 import { harm } from '../store/bit-flips.ts'
 
@@ -110,8 +111,8 @@ for (const how of ['value', 'key', 'block', 'zeros'] as const) {
 }
 
 t('random bit flips in entries, nodes and numbers are found and repaired', async (ctx) => {
-  const random = seededRandom(1, 'flips')
-  for (let round = 0; round < (isQuick ? 1 : 12); round++) {
+  const random = seededRandom(seed, 'flips')
+  for (let round = 0; round < 4; round++) {
     const [path, at] = [await created(ctx), random.between(100, 150)]
     await harm(path, random.pick([entry(at), node(0, at), number(at)]), (block) => {
       block[random.int(block.length)]! ^= 1 << random.int(8)

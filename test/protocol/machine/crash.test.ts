@@ -4,7 +4,7 @@
 // than the lease, the job ends and neither site is cheated.
 
 import { microcredits } from '../../../protocol/base/units.ts'
-import { assert, sampled, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { checkBooks, leavesOf } from '../../sim/checks/accounting.ts'
 import { holdSums } from '../../sim/checks/sums.ts'
@@ -131,7 +131,7 @@ t('the crash points cover every step of the scenario', () => {
 })
 
 t('after a crash at any point and a quick restart, every task runs and is paid once', () => {
-  for (const [at, point] of sampled([...points.entries()], 12)) {
+  for (const [at, point] of points.entries()) {
     const { world } = walk(at, 2_000)
     const where = `crash ${at}: ${point}`
     assert.equal(endOf(world), 'done, 2 done', where)
@@ -143,7 +143,7 @@ t('after a crash at any point and a quick restart, every task runs and is paid o
 t(
   'after any crash that outlasts the lease, the job finishes and only started tasks are paid',
   () => {
-    for (const [at, point] of sampled([...points.entries()], 20)) {
+    for (const [at, point] of points.entries()) {
       const { world } = walk(at, leaseSeconds * 3_000)
       const where = `crash ${at}: ${point}`
       assert.equal(endOf(world), 'done, 2 done', where)

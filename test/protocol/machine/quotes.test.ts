@@ -9,7 +9,7 @@ import type { MachineResponse } from '../../../protocol/machine/model/effects.ts
 import type { Estimated, Quoted } from '../../../protocol/machine/model/quote-records.ts'
 import { volatileTables, type Self } from '../../../protocol/machine/model/tables.ts'
 import { parseHours } from '../../../protocol/rules/jobs/hours.ts'
-import { assert, isQuick, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import {
   capacity,
@@ -108,7 +108,7 @@ t('[QUOTE-1] a quote reserves nothing, and 1,000 quotes leave no record', () => 
   const [world, home, host] = federation(2)
   const sites = [home!, host!]
   const before = sites.map(stored)
-  const rounds = isQuick ? 100 : 1_000
+  const rounds = 1_000
   for (let round = 0; round < rounds; round++) quote(world, home!, work({ tasks: '1-8' }))
   assert.equal(sites.map(stored), before)
   // All 8 cores are available to a job.

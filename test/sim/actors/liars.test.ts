@@ -2,7 +2,7 @@
 // themselves, their jobs end, and equivocation is proven.
 
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { assert, sampled, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import { lieNames, profileOf } from '../profile.ts'
 import { run } from '../run.ts'
 import type { World } from '../world-state.ts'
@@ -25,7 +25,7 @@ function lying(liar: string, seed: number): World {
   return world
 }
 
-for (const [at, liar] of sampled([...lieNames.entries()], 3)) {
+for (const [at, liar] of lieNames.entries()) {
   t(`the invariants hold for honest sites beside a dishonest site: ${liar}`, () => {
     lying(liar, 20 + at)
   })

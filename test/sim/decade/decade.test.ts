@@ -15,12 +15,10 @@ t('one year with every kind of episode maintains the invariants', async () => {
   assert.ok(virtualMs >= 365 * dayMs)
 })
 
-for (const seed of [1, 2]) {
-  t(`seed ${seed}: the federation outlives its original members, clocks and disks`, async () => {
-    const { virtualMs } = await runDecade(seed)
-    assert.ok(virtualMs >= 3_653 * dayMs)
-  })
-}
+t('the federation outlives its original members, clocks and disks', async () => {
+  const { virtualMs } = await runDecade(1)
+  assert.ok(virtualMs >= 3_653 * dayMs)
+})
 
 t('the checks detect the dates and deletions of a daemon that trusts a wrong clock', () => {
   const { federation, home, host } = founded()

@@ -4,7 +4,7 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { assert, sampled, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import { openBundler, type Bundler } from './bundle.ts'
 import { isSound, readFinds } from './finds.ts'
 import { hunt } from './hunt.ts'
@@ -42,7 +42,7 @@ t("every bug's patch applies to the current sources", () => {
   }
 })
 
-for (const mutant of sampled(mutants, 4)) {
+for (const mutant of mutants) {
   t(`the simulator detects the injected bug ${mutant.name}`, async () => {
     const simulator = await bundler.bundle(mutant)
     const known = finds.get(mutant.name)!

@@ -1,12 +1,12 @@
 // Runs the hand-over with faults, and tests that the checks detect a faulty one.
 
 import { handOver } from '../../../protocol/agent/hand-over.ts'
-import { assert, isQuick, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import { runHandOvers } from './hand-overs.ts'
 
 const t = suite('the hand-over in the simulator')
 
-for (const seed of isQuick ? [8] : [1, 3, 4, 6, 7, 8, 9, 11, 12]) {
+for (const seed of [1, 3, 8]) {
   t(`[NATIVE-13] seed ${seed}: one run of each task counts, and none stays held`, () => {
     const { commits, outcomes } = runHandOvers(seed)
     assert.ok(commits > 0)

@@ -1,18 +1,15 @@
 // Tests with a real bubblewrap that a write outside a task's directory is found by the host or
-// fails, in the view of a batch scheduler, in the sandbox and in an image.
+// fails, in the view of a batch scheduler and in the sandbox.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
-import type { Submission, TaskMount } from '../../../../node/scheduler/driver.ts'
-import { imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
+import type { TaskMount } from '../../../../node/scheduler/driver.ts'
 import { sandboxArguments } from '../../../../node/scheduler/processes/sandbox.ts'
-import { hasOutsideWrites, walkOutside } from '../../../../node/staging/collect-outside.ts'
-import { openRoot } from '../../../../node/staging/confined.ts'
 import { rootsDirectory } from '../../../../protocol/rules/jobs/roots.ts'
-import { assert, suite, type Context } from '../../../harness.ts'
-import { busyboxImage, usesProgram } from '../../../suites/image.ts'
+import { assert, suite } from '../../../harness.ts'
+import { run, taskDirectory, written } from './outside-rig.ts'
 
 const t = suite('[ROOT-5] writes outside the directory of a task')
 
@@ -23,41 +20,6 @@ const prefixes: Readonly<Record<string, Prefix>> = {
   dash: (_, seenAt, roots = []) => viewArguments(seenAt, { roots }).with(0, 'dash'),
   bash: (_, seenAt, roots = []) => viewArguments(seenAt, { roots }).with(0, 'bash'),
   sandbox: (directory, seenAt, roots) => sandboxArguments(sandbox, { directory, seenAt, roots }),
-}
-
-function taskDirectory(ctx: Context): string {
-  if (spawnSync('bwrap', ['--dev-bind', '/', '/', 'true']).status !== 0) ctx.skip('needs bwrap')
-  const directory = ctx.tmp()
-  mkdirSync(join(directory, '.gridnode/tmp'), { recursive: true })
-  return directory
-}
-
-function run(cwd: string, prefix: readonly string[], script: string): string {
-  const [program, ...words] = [...prefix, 'sh', '-ec', script]
-  const ran = spawnSync(program, words, { cwd, encoding: 'utf8' })
-  assert.equal(ran.status, 0, ran.stderr)
-  return ran.stdout
-}
-
-async function written(directory: string, seenAt: string): Promise<string[]> {
-  await using root = await openRoot(directory)
-  const found: string[] = []
-  const add = (path: string): boolean => found.push(path.slice(rootsDirectory.length)) > 0
-  await walkOutside(
-    {
-      root,
-      prefix: '',
-      enters: () => true,
-      takes: () => true,
-      file: async (path) => void add(path),
-      emptyDirectory: (path) => add(`${path}/`),
-      link: (path) => add(`${path}@`),
-      problem: ({ path }) => add(`${path}!`),
-    },
-    seenAt,
-  )
-  assert.equal(await hasOutsideWrites(root, seenAt), found.length > 0)
-  return found.toSorted()
 }
 
 /** Returns a prefix that emulates a node whose /mnt is `mnt`, for an account without privileges. */
@@ -159,34 +121,3 @@ t('nodes share the writes, and a directory that differs between them is read-onl
   assert.equal(step(second, 'cat ../a; ls /mnt/local; ! touch /mnt/c'), '1\n2\nown\n')
   assert.equal(await written(directory, seenAt), ['/mnt/b', '/mnt/p/a'])
 })
-
-for (const runtime of ['bubblewrap', 'apptainer'] as const) {
-  t(
-    `in an image under ${runtime}, the parents are read-only unless they are in /tmp`,
-    async (ctx) => {
-      if (runtime === 'apptainer') usesProgram(ctx, 'apptainer')
-      const image = busyboxImage(ctx, runtime)
-      for (const [seenAt, found] of [
-        ['/home/ada/run', []],
-        ['/tmp/p/run', ['/tmp/p/a']],
-      ] as const) {
-        const directory = taskDirectory(ctx)
-        const submission: Submission = {
-          tag: 'feedfacefeedface',
-          jobName: 'image',
-          tasks: [{ taskIndex: 0, directory }],
-          command: [],
-          environment: {},
-          resources: { coresPerTask: 1, memoryBytesPerTask: 0, walltimeSeconds: 1 },
-          image,
-          seenAt,
-        }
-        const { variables, prefix } = imageEntry(submission, {})
-        const env = ['env', ...Object.entries(variables).map((pair) => pair.join('='))]
-        const script = 'for path in ../a /a; do ! (echo 1 >$path) || echo written; done'
-        assert.equal(run(directory, [...env, ...prefix], script), 'written\n'.repeat(found.length))
-        assert.equal(await written(directory, seenAt), [...found])
-      }
-    },
-  )
-}

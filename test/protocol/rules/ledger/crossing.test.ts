@@ -17,7 +17,7 @@ import {
   type HoldRecord,
   type Proposal,
 } from '../../../../protocol/rules/ledger/tables.ts'
-import { assert, isQuick, suite } from '../../../harness.ts'
+import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import {
   credits,
@@ -517,7 +517,7 @@ t('each site accepts every statement that its peer may issue, and the ledgers co
   always(
     fc.property(fc.nat(), (seed) => void walk(seed, 500)),
     {
-      numRuns: isQuick ? 10 : 40,
+      numRuns: 20,
       endOnFailure: true,
     },
   )

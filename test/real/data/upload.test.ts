@@ -10,9 +10,9 @@ import { openWorkspace } from '../../../node/staging/workspace.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { assert, suite, type Context } from '../../harness.ts'
-import { startFileServer } from '../../real/data/file-server.ts'
-import { openSpool } from '../staging/sites.ts'
-import { startScriptedServer } from './scripted-server.ts'
+import { startScriptedServer } from '../../node/data/scripted-server.ts'
+import { openSpool } from '../../node/staging/sites.ts'
+import { startFileServer } from './file-server.ts'
 
 const t = suite('upload of outputs to remote storage')
 const limits = { singleBytesMax: 4, partBytesMin: 4, retryMs: 1 }

@@ -5,9 +5,9 @@
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { EndedTask } from '../../../../node/scheduler/driver.ts'
-import { bundled } from '../../../bundled.ts'
-import { assert, suite } from '../../../harness.ts'
+import type { EndedTask } from '../../../node/scheduler/driver.ts'
+import { bundled } from '../../bundled.ts'
+import { assert, suite } from '../../harness.ts'
 
 const t = suite('cgroup memory limits')
 
@@ -30,7 +30,7 @@ interface Seen {
 
 let program = ''
 t.before(async (ctx) => {
-  program = await bundled(ctx, 'test/node/scheduler/processes/memory-groups-inside.ts')
+  program = await bundled(ctx, 'test/real/cgroups/memory-groups-inside.ts')
 })
 
 for (const version of [1, 2]) {

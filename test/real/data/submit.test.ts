@@ -7,12 +7,12 @@ import { resolveDraftData } from '../../../node/api/submit/draft-data.ts'
 import { sourceLookups } from '../../../node/data/lookups.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { localImagePath, type DataEntry } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { dataBench, writeFiles } from '../../cli/submit/data-bench.ts'
 import { assert, suite } from '../../harness.ts'
-import { startFileServer } from '../../real/data/file-server.ts'
-import { busyboxRoot, startRegistry } from '../../real/data/registry.ts'
-import { startS3 } from '../../real/data/s3-server.ts'
-import { programPath, runProgram } from '../../real/data/service.ts'
-import { dataBench, writeFiles } from './data-bench.ts'
+import { startFileServer } from './file-server.ts'
+import { busyboxRoot, startRegistry } from './registry.ts'
+import { startS3 } from './s3-server.ts'
+import { programPath, runProgram } from './service.ts'
 
 const remote = suite('submit with remote data')
 

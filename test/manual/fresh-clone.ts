@@ -3,8 +3,8 @@
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { blocksOf, read, root, section } from '../../docs/pages.ts'
-import { assert, type Context } from '../../harness.ts'
+import { blocksOf, read, root, section } from '../docs/pages.ts'
+import { assert, type Context } from '../harness.ts'
 
 export const { version } = JSON.parse(read('package.json')) as { version: string }
 

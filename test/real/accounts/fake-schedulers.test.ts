@@ -1,17 +1,17 @@
 // Runs the common driver suite under a job account, with the fake commands of the schedulers that
 // CI cannot install.
 
-import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
-import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'
-import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
-import type { FakeMachine } from '../../../fakes/batch-commands/machine.ts'
-import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
-import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
-import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
-import { torque } from '../../../fakes/pbs-commands/torque.ts'
-import { accountSuite } from '../../../suites/accounts/account-suite.ts'
-import type { BatchKind } from '../../../suites/accounts/driver-process.ts'
-import { withGuideAccounts } from '../../../suites/accounts/guide-accounts.ts'
+import { lsfDialect } from '../../../node/scheduler/lsf/driver.ts'
+import { pbsDialect } from '../../../node/scheduler/pbs/driver.ts'
+import { torqueDialect } from '../../../node/scheduler/pbs/torque.ts'
+import type { FakeMachine } from '../../fakes/batch-commands/machine.ts'
+import { fakeRig } from '../../fakes/batch-commands/rig.ts'
+import { lsf } from '../../fakes/lsf-commands/lsf.ts'
+import { openPbs } from '../../fakes/pbs-commands/openpbs.ts'
+import { torque } from '../../fakes/pbs-commands/torque.ts'
+import { accountSuite } from '../../suites/accounts/account-suite.ts'
+import type { BatchKind } from '../../suites/accounts/driver-process.ts'
+import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
 
 withGuideAccounts()
 

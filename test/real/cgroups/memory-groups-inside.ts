@@ -5,9 +5,9 @@ import { spawn } from 'node:child_process'
 import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { EndedTask, LocalAccount } from '../../../../node/scheduler/driver.ts'
-import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
-import { temporaryName } from '../../../../node/scheduler/processes/sandbox.ts'
+import type { EndedTask, LocalAccount } from '../../../node/scheduler/driver.ts'
+import { EmbeddedDriver } from '../../../node/scheduler/embedded/driver.ts'
+import { temporaryName } from '../../../node/scheduler/processes/sandbox.ts'
 
 const [, , root = '', tree = ''] = process.argv
 const never = new AbortController().signal

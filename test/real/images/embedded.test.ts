@@ -3,20 +3,20 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { accountFiles } from '../../../../node/host/account-files.ts'
-import type { Submission } from '../../../../node/scheduler/driver.ts'
-import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
-import { checkImage, imageEntry } from '../../../../node/scheduler/processes/image-command.ts'
-import { changeRootArguments } from '../../../../node/scheduler/processes/image-entry.ts'
-import { checkReadOnly } from '../../../../node/scheduler/processes/sandbox.ts'
-import { assert, suite, type Context } from '../../../harness.ts'
+import { accountFiles } from '../../../node/host/account-files.ts'
+import type { Submission } from '../../../node/scheduler/driver.ts'
+import { EmbeddedDriver } from '../../../node/scheduler/embedded/driver.ts'
+import { checkImage, imageEntry } from '../../../node/scheduler/processes/image-command.ts'
+import { changeRootArguments } from '../../../node/scheduler/processes/image-entry.ts'
+import { checkReadOnly } from '../../../node/scheduler/processes/sandbox.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import {
   busyboxImage,
   checkImageTask,
   nobody,
   submitScript,
   usesProgram,
-} from '../../../suites/image.ts'
+} from '../../suites/image.ts'
 
 const t = suite('container images in the embedded executor')
 const isRoot = process.getuid?.() === 0

@@ -20,8 +20,8 @@ import { prepareImage, type ImageFile, type ImageRequest } from '../../../node/d
 import { DataError } from '../../../node/data/interface.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite, type Context } from '../../harness.ts'
-import { busyboxRoot } from '../../real/data/registry.ts'
-import { programPath, runProgram } from '../../real/data/service.ts'
+import { busyboxRoot } from '../data/registry.ts'
+import { programPath, runProgram } from '../data/service.ts'
 
 const t = suite('unpacking container images')
 const mib = 2 ** 20

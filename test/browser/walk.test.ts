@@ -6,25 +6,25 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { packSnapshot } from '../../../cli/submit/inputs.ts'
-import type { JobDetail } from '../../../protocol/api/jobs.ts'
-import { gridnodeAs } from '../../e2e/command.ts'
+import { packSnapshot } from '../../cli/submit/inputs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
+import { gridnodeAs } from '../e2e/command.ts'
 import {
   verifyLedgers,
   ended as endOf,
   ledgerOf,
   openFederation,
   untilJob,
-} from '../../e2e/federation.ts'
-import { newUser, takeSnapshot } from '../../e2e/jobs.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import { randomBytes } from '../../seed.ts'
-import { isForEverybody } from './rig/accessibility.ts'
-import { chooseAction, drop, openChromium, tabTo } from './rig/browser.ts'
-import { fillSite } from './rig/filled-site.ts'
-import { measureFirstPage, weigh } from './rig/first-page.ts'
-import { findsPlantedFaults, hasNoFaults, openConsole } from './rig/open-console.ts'
-import { isClosedToOthers, staysEnded } from './rig/other-browsers.ts'
+} from '../e2e/federation.ts'
+import { newUser, takeSnapshot } from '../e2e/jobs.ts'
+import { assert, eventually, suite } from '../harness.ts'
+import { isForEverybody } from '../node/console/rig/accessibility.ts'
+import { chooseAction, drop, openChromium, tabTo } from '../node/console/rig/browser.ts'
+import { fillSite } from '../node/console/rig/filled-site.ts'
+import { measureFirstPage, weigh } from '../node/console/rig/first-page.ts'
+import { findsPlantedFaults, hasNoFaults, openConsole } from '../node/console/rig/open-console.ts'
+import { isClosedToOthers, staysEnded } from '../node/console/rig/other-browsers.ts'
+import { randomBytes } from '../seed.ts'
 
 const t = suite('the console in a browser')
 

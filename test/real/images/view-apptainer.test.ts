@@ -12,10 +12,10 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { viewArguments } from '../../../../node/scheduler/batch/view.ts'
-import type { ApptainerMode, TaskMount } from '../../../../node/scheduler/driver.ts'
-import { assert, eventually, exitOf, suite, type Context } from '../../../harness.ts'
-import { apptainerPrefix, installSetuid } from '../../../real/data/apptainer.ts'
+import { viewArguments } from '../../../node/scheduler/batch/view.ts'
+import type { ApptainerMode, TaskMount } from '../../../node/scheduler/driver.ts'
+import { assert, eventually, exitOf, suite, type Context } from '../../harness.ts'
+import { apptainerPrefix, installSetuid } from '../data/apptainer.ts'
 
 const t = suite('views with Apptainer')
 

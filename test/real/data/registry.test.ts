@@ -15,8 +15,8 @@ import {
 import { openRetries } from '../../../node/data/retries.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { assert, suite } from '../../harness.ts'
-import { startRegistry, type Registry } from '../../real/data/registry.ts'
-import { startTokenService, type TokenService } from '../../real/data/token-service.ts'
+import { startRegistry, type Registry } from './registry.ts'
+import { startTokenService, type TokenService } from './token-service.ts'
 
 const t = suite('container image registry client')
 const login = { username: 'ada', password: 'correct-horse' }

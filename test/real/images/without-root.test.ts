@@ -6,7 +6,7 @@ import { passesWithoutRoot } from '../../without-root.ts'
 
 const t = suite('images, without root')
 
-for (const path of ['unpack.test.ts', '../scheduler/processes/image.test.ts']) {
+for (const path of ['unpack.test.ts', 'embedded.test.ts']) {
   t(path, async (ctx) => {
     if (process.getuid?.() !== 0) ctx.skip('the tests themselves run without root')
     await passesWithoutRoot(ctx, join(import.meta.dirname, path))

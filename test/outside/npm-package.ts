@@ -3,11 +3,10 @@
 
 import { chmodSync, chownSync, mkdirSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
-import { addonName } from '../../node/system/addon.ts'
+import { requiredFiles } from '../cli/build/required-files.ts'
 import { read } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
-import { installWithNpm, repositoryOf, run, runsTheDemo, version } from './build/fresh-clone.ts'
+import { installWithNpm, repositoryOf, run, runsTheDemo, version } from '../manual/fresh-clone.ts'
 
 const t = suite('npm package')
 const nobody = 65_534
@@ -26,21 +25,7 @@ t('installs from the package file without scripts, and runs as another user', as
     .filter((path) => !bundled.some((directory) => path.startsWith(`package/${directory}/`)))
     .filter((path) => /\.tsx?$|\/test\/|node_modules/.test(path))
   assert.equal(others, [], 'the package contains only run-time files')
-  const page = ['console-page.html', 'icon.svg'].map((name) => `node/console/page/${name}`)
-  for (const path of [
-    'LICENSE',
-    'README.md',
-    'lib/main.js',
-    'lib/compat.cjs',
-    'lib/compat-script.js',
-    'lib/LICENCES.txt',
-    'lib/console-page.json',
-    `lib/${addonName}`,
-    `lib/${assert.accepted(await recorderBinary()).name}`,
-    'node/host/lookups/recorder/main.c',
-    'node/overflow/setup/hook.c',
-    ...page,
-  ]) {
+  for (const path of await requiredFiles()) {
     assert.ok(files.includes(`package/${path}`), path)
   }
   assert.equal(run(program, ['version'], { cwd: '/' }), `gridnode ${version}\n`)

@@ -12,10 +12,10 @@ import { openHttpClient, type HttpClientOptions } from '../../../node/data/clien
 import { systemNetwork, type Network } from '../../../node/data/connection.ts'
 import type { AddressPolicy, HttpRequest } from '../../../node/data/interface.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
-import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
-import { startServer } from '../../real/data/service.ts'
-import { freePort } from '../../real/free-ports.ts'
-import { startScriptedServer } from './scripted-server.ts'
+import { startScriptedServer } from '../../node/data/scripted-server.ts'
+import { freePort } from '../free-ports.ts'
+import { startFileServer, type FileServer } from './file-server.ts'
+import { startServer } from './service.ts'
 
 const t = suite('HTTP client for remote data')
 const denied = /does not allow this address/

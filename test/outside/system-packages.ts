@@ -3,15 +3,15 @@
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
-import { stageProgram } from '../../../cli/build/archive.ts'
-import { missingTools, writePackages } from '../../../cli/build/packages.ts'
-import { runTool } from '../../../cli/build/run-tool.ts'
-import { overflowPaths } from '../../../node/overflow/settings.ts'
-import { bootMachine } from '../../campus/machine.ts'
-import { root as checkout } from '../../docs/pages.ts'
-import { openStar, requireNamespaces } from '../../e2e/namespaces.ts'
-import { assert, suite } from '../../harness.ts'
-import { preparePackageHost } from '../../manual/packages.ts'
+import { stageProgram } from '../../cli/build/archive.ts'
+import { missingTools, writePackages } from '../../cli/build/packages.ts'
+import { runTool } from '../../cli/build/run-tool.ts'
+import { overflowPaths } from '../../node/overflow/settings.ts'
+import { bootMachine } from '../campus/machine.ts'
+import { root as checkout } from '../docs/pages.ts'
+import { openStar, requireNamespaces } from '../e2e/namespaces.ts'
+import { assert, suite } from '../harness.ts'
+import { preparePackageHost } from '../manual/packages.ts'
 
 const t = suite('RPM and DEB')
 const formats = ['deb', 'rpm'] as const
