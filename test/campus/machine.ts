@@ -65,6 +65,21 @@ export interface MachinePlan {
 const commandSecondsMax = Number(process.env['GRIDNODE_TEST_CAMPUS_SECONDS'] ?? 530)
 const systemPath = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 
+/**
+ * The compile cache of root and the daemon outlives the machine, so that they start faster. Users
+ * keep theirs in their homes, where the tests of jobs must see it.
+ */
+const compileCacheMount = '/run/compile-cache'
+
+function openCompileCache(): string {
+  const path = join(import.meta.dirname, '../../.cache/campus/compiled')
+  mkdirSync(path, { recursive: true })
+  // Node adds a directory for each account. The users of the real machine must not reach them.
+  chmodSync(dirname(path), 0o700)
+  chmodSync(path, 0o1777)
+  return path
+}
+
 export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Machine> {
   const [command = '', ...args] = [
     ...plan.network,
@@ -79,6 +94,7 @@ export async function bootMachine(ctx: Context, plan: MachinePlan): Promise<Mach
     ctx.tmp(),
     plan.hostname,
     plan.system ?? '/',
+    `rw:${openCompileCache()}:${compileCacheMount}`,
     ...Object.entries(plan.mounts).map(([target, source]) => `ro:${source}:${target}`),
     ...Object.entries(plan.shared ?? {}).map(([target, source]) => `rw:${source}:${target}`),
   ]
@@ -172,6 +188,7 @@ function openAccount(pid: number, plan: AccountPlan): Account {
     'SHELL=/bin/bash',
     'LANG=C.UTF-8',
     `PATH=${systemPath}`,
+    ...(name === 'root' || name === 'gridnode' ? [`NODE_COMPILE_CACHE=${compileCacheMount}`] : []),
   ]
   const attempt: Account['attempt'] = async (script, { cwd = '.', env = {}, input = '' } = {}) => {
     const preamble = 'umask 022; cd "$1" || exit; shift; (($# == 0)) || export "$@"; set --; '

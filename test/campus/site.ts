@@ -329,7 +329,7 @@ async function startScheduler(
     .user('root')
     .run(
       `cd ${checkoutMount} && env -i PATH="$PATH" ${variable}="$PREFIX" ` +
-        'node_modules/.bin/node test/campus/start-scheduler.ts "$PLAN"',
+        'NODE_COMPILE_CACHE=$NODE_COMPILE_CACHE node_modules/.bin/node test/campus/start-scheduler.ts "$PLAN"',
       { env: { PLAN: JSON.stringify(plan), PREFIX: prefix } },
     )
 }

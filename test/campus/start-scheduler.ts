@@ -47,6 +47,8 @@ function writeProfile(name: string, variables: readonly (readonly [string, strin
 
 const plan = JSON.parse(process.argv[2]!) as SchedulerPlan
 process.umask(0o022)
+// The scheduler must not pass it on to jobs.
+delete process.env['NODE_COMPILE_CACHE']
 mkdirSync(directory)
 if (plan.kind === 'slurm') await startSlurm(plan.options)
 else if (plan.kind === 'grid-engine') {
