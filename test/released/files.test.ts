@@ -1,6 +1,7 @@
 // Tests file transfers between the current version and each released version, in both directions.
 // The attributes file never reaches a user, and results beyond a limit fail once. Since version 3,
 // links are preserved.
+// group: all-releases
 
 import {
   existsSync,
@@ -15,33 +16,29 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { gridnodeAs, run } from '../e2e/command.ts'
-import { ended, settled } from '../e2e/federation.ts'
+import { ended } from '../e2e/federation.ts'
 import { logOf } from '../e2e/jobs.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { startFileServer } from '../real/data/file-server.ts'
-import { bothVerify, openPair } from './pair.ts'
+import { allReleases } from './all-releases.ts'
+import { bothWays, openPair } from './pair.ts'
 import { allReleased, named, predates, since } from './versions.ts'
 
 const t = suite('file transfers with released gridnode versions')
 
-for (const version of allReleased) {
-  t(
-    `[STAGE-9] [RUN-13] inputs and results transfer with version ${version.name} as home and as host`,
-    async (ctx) => {
-      const embedded = ['--scheduler', 'embedded', '--cores', '1']
-      const pair = await openPair(ctx, version, {
-        earlier: embedded,
-        today: [...embedded, '--set', 'staging.spool_max=200MiB'],
-      })
-      const { folder, earlier, today } = pair
+t(
+  '[STAGE-9] [RUN-13] inputs and results transfer with each version as home and as host',
+  async () => {
+    const { withEach } = await allReleases()
+    await withEach(allReleased, async (as) => {
+      const { version, user, folder, earlier, today } = as
       const data = join(folder, 'data')
       mkdirSync(data)
       writeFileSync(join(data, 'in'), '1\n')
       const submit = async (home: Site, host: Site, line: string, options: readonly string[]) => {
         const script = join(folder, 'job.sh')
         writeFileSync(script, `#!/bin/sh\n#SBATCH -t 1 -o stdout -e stderr\n${line}\n`)
-        const as = { user: 'ada', folder }
         const { out } = await gridnodeAs(
           home,
           ['submit', '--json', '--in', `${data}=.`, '--sites', host.name, ...options, script],
@@ -64,10 +61,7 @@ for (const version of allReleased) {
 
       if (!predates(version, '3')) {
         symlinkSync('in', join(data, 'link'))
-        for (const [home, host] of [
-          [today, earlier],
-          [earlier, today],
-        ] as const) {
+        for (const [home, host] of bothWays(as)) {
           const { results } = await submit(home, host, 'readlink link >out; ln -s out back', [])
           // `fetch` replaces a link with a copy.
           assert.equal(readFileSync(join(results, 'back'), 'utf8'), 'in\n')
@@ -80,7 +74,6 @@ for (const version of allReleased) {
 
       // [RUN-14] The earlier host starts from a checkpoint of the current host, even if it ignores
       // the patterns. Since version 3, it also keeps the earlier output.
-      const as = { user: 'ada', folder }
       const script = `[ $GRIDNODE_SITE = ${today.name} ] || exec cat state; echo 7 >state; echo saved; exec sleep 600`
       const options = [
         '-q',
@@ -108,8 +101,8 @@ for (const version of allReleased) {
       mkdirSync(work)
       writeFileSync(join(work, 'notes'), 'a\n', { mode: 0o600 })
       const env = {
-        GRIDNODE_USER: 'ada',
-        GRIDNODE_USER_KEY: join(folder, 'ada'),
+        GRIDNODE_USER: user,
+        GRIDNODE_USER_KEY: join(folder, user),
         GRIDNODE_BATCH_OPTIONS: `--sites=${earlier.name}`,
         GRIDNODE_BATCH_HELPER: 'off',
         XDG_STATE_HOME: join(folder, 'state'),
@@ -120,19 +113,17 @@ for (const version of allReleased) {
           env,
           cwd: work,
         })
-      const waiting = batch('sbatch', '-W', '-t', '2', '-J', 'live', '-o', 'out', '--wrap', wrapped)
+      const waiting = batch('sbatch', '-W', '-t', '2', '-J', user, '-o', 'out', '--wrap', wrapped)
       const read = (name: string) =>
         existsSync(join(work, name)) && readFileSync(join(work, name), 'utf8')
       await eventually(() => read('out') === '1\n2\n', { what: 'the output file grows' })
-      await batch('scancel', '-n', 'live')
+      await batch('scancel', '-n', user)
       await waiting
       assert.equal([read('out'), read('notes')], ['1\n2\n', 'a\nb\n'])
       assert.equal(statSync(join(work, 'notes')).mode & 0o777, 0o600)
-      await settled({ sites: [earlier, today] })
-      await bothVerify(pair)
-    },
-  )
-}
+    })
+  },
+)
 
 t(
   '[DATA-14] URLs that differ in their query or token are treated as different content',
@@ -150,12 +141,12 @@ t(
     const site = ['--scheduler', 'embedded', '--cores', '1', '--set', `data.from=["${origin}"]`]
     const version = named('3')
     const { folder, earlier, today } = await openPair(ctx, version, { earlier: site, today: site })
-    const as = { user: 'ada', folder }
-    Object.assign(process.env, { TOKEN_A: 'a', TOKEN_B: 'b' })
+    const env = { GRIDNODE_USER_KEY: join(folder, 'key'), TOKEN_A: 'a', TOKEN_B: 'b' }
     const contentOf = async (home: Site, host: Site, paths: readonly string[]): Promise<string> => {
       const inputs = paths.flatMap((path, at) => ['--in', `${origin}/${path},name=in${at}`])
       const options = ['-q', '-t', '1m', '--mem', '64M', '--sites', host.name, ...inputs]
-      const ran = await gridnodeAs(home, ['submit', ...options, '--', 'sh', '-c', 'cat in*'], as)
+      const words = ['submit', '--dir', home.directory, ...options, '--', 'sh', '-c', 'cat in*']
+      const ran = await run(home.program, words, { env, cwd: folder })
       assert.equal(ran.code, 0, ran.err)
       await ended(home, ran.out.trim())
       return await logOf(home, ran.out.trim())
@@ -179,22 +170,18 @@ t(
   },
 )
 
-for (const version of since('3')) {
-  t(
-    `[ROOT-5] a home of version ${version.name} can fetch a file that a job moved to its parent`,
-    async (ctx) => {
-      const embedded = ['--scheduler', 'embedded', '--cores', '1']
-      const { folder, earlier, today } = await openPair(ctx, version, {
-        earlier: embedded,
-        today: embedded,
-      })
+t(
+  '[ROOT-5] a home of version 3 or later can fetch a file that a job moved to its parent',
+  async () => {
+    const { withEach } = await allReleases()
+    await withEach(since('3'), async ({ user, folder, earlier, today }) => {
       const cwd = join(folder, 'work')
       mkdirSync(cwd)
       writeFileSync(join(cwd, 'raw'), 'R\n')
       const env = {
         GRIDNODE_DIR: earlier.directory,
-        GRIDNODE_USER: 'ada',
-        GRIDNODE_USER_KEY: join(folder, 'ada'),
+        GRIDNODE_USER: user,
+        GRIDNODE_USER_KEY: join(folder, user),
         GRIDNODE_BATCH_OPTIONS: `--sites=${today.name}`,
         GRIDNODE_BATCH_HELPER: 'off',
         XDG_STATE_HOME: join(folder, 'state'),
@@ -208,29 +195,23 @@ for (const version of since('3')) {
         assert.equal(code, 0, err)
       }
       assert.equal(readFileSync(join(cwd, 'got/.gridnode-roots', folder, 'raw'), 'utf8'), 'R\n')
-    },
-  )
-}
+    })
+  },
+)
 
-for (const version of since('4')) {
-  t(
-    `[ROOT-6] a changed layer reaches its job, and results return, with version ${version.name} as home and as host`,
-    async (ctx) => {
-      const embedded = ['--scheduler', 'embedded', '--cores', '1']
-      const { earlier, today } = await openPair(ctx, version, {
-        earlier: embedded,
-        today: embedded,
-      })
-      for (const [home, host] of [
-        [today, earlier],
-        [earlier, today],
-      ] as const) {
+t(
+  '[ROOT-6] a changed layer reaches its job, and results return, with version 4 or later as home and as host',
+  async (ctx) => {
+    const { withEach } = await allReleases()
+    await withEach(since('4'), async (as) => {
+      for (const [home, host] of bothWays(as)) {
         const HOME = ctx.tmp()
         const [cwd, data] = [join(HOME, 'job'), join(HOME, 'data')]
         for (const directory of [cwd, data]) mkdirSync(directory)
         writeFileSync(join(data, 'large'), Buffer.alloc(2 * 2 ** 20))
         const env = {
           HOME,
+          GRIDNODE_USER: as.user,
           GRIDNODE_SHARE: `${data},readonly`,
           GRIDNODE_BATCH_OPTIONS: `--sites ${host.name}`,
         }
@@ -249,6 +230,8 @@ for (const version of since('4')) {
           assert.equal(listed, [name, 'large'].toSorted())
         }
       }
-    },
-  )
-}
+    })
+  },
+)
+
+t('every version verifies the ledgers', async () => (await allReleases()).verify())

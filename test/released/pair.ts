@@ -2,9 +2,16 @@
 
 import { join } from 'node:path'
 import { run } from '../e2e/command.ts'
-import { waitForLinks, untilExportsHold } from '../e2e/federation.ts'
+import {
+  ended,
+  jobOf,
+  ledgerOf,
+  untilExportsHold,
+  untilJob,
+  waitForLinks,
+} from '../e2e/federation.ts'
 import { program, siteAt, type Site } from '../e2e/site.ts'
-import { assert, type Context } from '../harness.ts'
+import { assert, eventually, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
 import { allReleased, predates, programOf, type Released } from './versions.ts'
 
@@ -47,7 +54,7 @@ export async function openPair(
 }
 
 /** Returns the options of `init` with which jobs run in a copy at their home, as before 0.5.0. */
-export function copyOptions(own: string): string[] {
+function copyOptions(own: string): string[] {
   const version = allReleased.find(({ commit }) => own.includes(commit))
   return version && predates(version, '5') ? [] : ['--set=accounts.in_place=false']
 }
@@ -78,17 +85,50 @@ export async function addSite(ctx: Context, folder: string, plan: SitePlan): Pro
   return site
 }
 
+/** Returns the home and the host of each direction. */
+export function bothWays({ earlier, today }: Pair): [home: Site, host: Site][] {
+  return [
+    [today, earlier],
+    [earlier, today],
+  ]
+}
+
+/** Waits until the job is done and the two sites have no open hold, and returns its microcredits. */
+export async function costOf(home: Site, host: Site, job: string): Promise<bigint> {
+  const { state, sites, note } = await ended(home, job)
+  assert.equal([state, sites], ['done', [host.name]], note)
+  await untilJob(home, job, ({ held }) => held === '0')
+  await eventually(
+    async () => {
+      const pair = (await ledgerOf(host)).pairs.find(({ site }) => site === home.name)
+      return pair?.heldByUs === '0' && pair.heldByThem === '0'
+    },
+    { what: `${host.name} has no open hold with ${home.name}`, unless: host.crash },
+  )
+  return BigInt((await jobOf(home, job)).spent)
+}
+
 /** Both versions verify both ledgers, and neither site accuses the other. */
-export async function bothVerify({ folder, earlier, today }: Pair): Promise<void> {
-  const sites = [earlier, today]
-  for (const site of sites) {
-    await untilExportsHold(
+export function bothVerify({ folder, earlier, today }: Pair): Promise<void> {
+  return allVerify(folder, [earlier, today], [earlier.program, today.program])
+}
+
+/** Each program verifies the ledgers of all sites, and no site accuses another. */
+export async function allVerify(
+  folder: string,
+  sites: readonly Site[],
+  programs: readonly string[],
+): Promise<void> {
+  for (const own of programs) {
+    const { logs } = await untilExportsHold(
       { sites, directory: folder },
-      async (directory) =>
-        JSON.parse(await done(site.program, 'verify', '--json', directory)) as never,
+      async (directory) => JSON.parse(await done(own, 'verify', '--json', directory)) as never,
     )
+    assert.equal(logs.length, sites.length)
+  }
+  for (const site of sites) {
     const evidence = await done(site.program, 'evidence', '--json', '--dir', site.directory)
-    assert.equal(JSON.parse(evidence), [])
+    assert.equal(JSON.parse(evidence), [], site.name)
   }
 }
 

@@ -9,16 +9,19 @@ import { largeResultJob, peerOf, relayBetween } from '../e2e/remote/relays.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
+import { embedded } from './all-releases.ts'
 import { addSite, openPair } from './pair.ts'
-import { lastBefore, programOf, since } from './versions.ts'
+import { lastBefore, programOf, since, withEach } from './versions.ts'
 
 const t = suite('relays with released gridnode versions')
-const small = ['--scheduler', 'embedded', '--cores', '1']
-const current = [...small, '--set', 'accounts.shared=true']
+const small = embedded(1)
+const shared = ['--set', 'accounts.shared=true', '--set', 'market.window=15s']
+const current = [...small, ...shared]
 
-for (const version of [lastBefore('3')]) {
-  t(`version ${version.name} sends and receives jobs through a relay`, async (ctx) => {
-    const pair = await openPair(ctx, version, {
+t(
+  'version 2 and later versions exchange jobs through a relay of the current version',
+  async (ctx) => {
+    const pair = await openPair(ctx, lastBefore('3'), {
       earlier: small,
       today: [...current, '--set', 'network.relay=true'],
     })
@@ -37,33 +40,35 @@ for (const version of [lastBefore('3')]) {
     const closed = await addSite(ctx, folder, {
       name: 'closed',
       program,
-      options: current,
+      options: [...embedded(since('2').length), ...shared],
       sponsor: hub,
       listen: 'none',
     })
-    await tradeThrough(hub, [closed, earlier], folder)
-  })
-}
-
-for (const version of since('3')) {
-  for (const relay of ['released', 'current']) {
-    t(
-      `version ${version.name} without a listening port exchanges jobs through a ${relay}-version relay`,
-      async (ctx) => {
-        const [folder, old] = [ctx.tmp(), programOf(ctx, version)]
-        const hub = await addSite(ctx, folder, {
-          name: 'hub',
-          program: relay === 'released' ? old : program,
-          options: [...current, '--set', 'network.relay=true'],
-        })
-        const closed = { options: current, sponsor: hub, listen: 'none' } as const
-        const earlier = await addSite(ctx, folder, { name: 'earlier', program: old, ...closed })
-        const today = await addSite(ctx, folder, { name: 'today', program, ...closed })
-        await tradeThrough(hub, [today, earlier], folder)
-      },
+    const sites = new Map([[lastBefore('3'), earlier]])
+    for (const version of since('3')) {
+      const plan = { name: `v${version.name}`, program: programOf(ctx, version), options: current }
+      sites.set(version, await addSite(ctx, folder, { ...plan, sponsor: hub, listen: 'none' }))
+    }
+    await withEach(since('2'), (version) =>
+      tradeThrough(hub, [closed, sites.get(version)!], ctx.tmp()),
     )
-  }
-}
+  },
+)
+
+t('sites without a listening port exchange jobs through a relay of version 3 or later', (ctx) =>
+  withEach(since('3'), async (version) => {
+    const [folder, old] = [ctx.tmp(), programOf(ctx, version)]
+    const hub = await addSite(ctx, folder, {
+      name: 'hub',
+      program: old,
+      options: [...current, '--set', 'network.relay=true'],
+    })
+    const closed = { options: current, sponsor: hub, listen: 'none' } as const
+    const earlier = await addSite(ctx, folder, { name: 'earlier', program: old, ...closed })
+    const today = await addSite(ctx, folder, { name: 'today', program, ...closed })
+    await tradeThrough(hub, [today, earlier], folder)
+  }),
+)
 
 /** Each of the two sites runs a job of the other, with a result that needs several connections. */
 async function tradeThrough(
@@ -73,12 +78,13 @@ async function tradeThrough(
 ): Promise<void> {
   await waitForLinks({ sites: [hub, one, other] })
   assert.equal(await relayBetween(one, other), hub.name)
+  const user = other.name.replace('.example', '')
   for (const [home, host] of [
     [one, other],
     [other, one],
   ] as const) {
     const submit = ['submit', '--wait', '--walltime', '1m', '--sites', host.name]
-    const ran = await gridnodeAs(home, [...submit, ...largeResultJob(12)], { user: 'ada', folder })
+    const ran = await gridnodeAs(home, [...submit, ...largeResultJob(12)], { user, folder })
     assert.equal(ran.code, 0, ran.out + ran.err)
   }
 }

@@ -14,7 +14,7 @@ t.before(async (ctx) => {
   home = ctx.tmp()
   const options = ['--cores=2', '--set=accounts.shared=true', '--set=api.remote=true']
   // The default limit on results depends on the disk.
-  options.push('--set=staging.spool_max=20GiB')
+  options.push('--set=staging.spool_max=20GiB', '--scheduler=embedded')
   site = await addSite(ctx, ctx.tmp(), { name: 'a', program, options })
 })
 

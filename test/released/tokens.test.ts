@@ -1,5 +1,6 @@
 // Tokens and released versions. The last version without tokens admits only the job's own key as a
 // host, and refuses a token's key after a downgrade. Tokens of later releases keep working.
+// group: all-releases
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -10,17 +11,18 @@ import { untilJob } from '../e2e/federation.ts'
 import { siteAt, type Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { freePort } from '../real/free-ports.ts'
-import { openPair, type Pair } from './pair.ts'
+import { allReleases } from './all-releases.ts'
+import { bothWays, type Pair } from './pair.ts'
 import { lastBefore, named, programOf, since, type Released } from './versions.ts'
 
 const t = suite('tokens with released gridnode versions')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
 /** Adds a token, and returns a function that runs commands with its key or the user's. */
-async function withToken(folder: string, home: Site, scope = 'all') {
+async function withToken(folder: string, home: Site, { scope = 'all', user = 'ada' } = {}) {
   const as = (key: 'own' | 'token', site: Site, command: string, ...args: string[]) =>
     run(site.program, [command, '--dir', site.directory, ...args], {
-      env: { GRIDNODE_USER: 'ada', GRIDNODE_USER_KEY: join(folder, key) },
+      env: { GRIDNODE_USER: user, GRIDNODE_USER_KEY: join(folder, key) },
       cwd: folder,
     })
   const added = await as('own', home, 'token', 'add', 'portal', '--may', scope)
@@ -42,55 +44,47 @@ async function oneSite(ctx: Context, version: Released): Promise<Pair> {
   }
 }
 
-for (const version of [lastBefore('3')]) {
-  t(
-    `[LOGIN-4] a host of version ${version.name} allows exec only with the key that submitted the job`,
-    async (ctx) => {
-      const { folder, earlier, today } = await openPair(ctx, version, {
-        earlier: embedded,
-        today: embedded,
-      })
-      const as = await withToken(folder, today)
+t(
+  '[LOGIN-4] a host of version 2 allows exec only with the key that submitted the job',
+  async () => {
+    const { withEach } = await allReleases()
+    await withEach([lastBefore('3')], async ({ user, folder, earlier, today }) => {
+      const as = await withToken(folder, today, { user })
       const options = ['-q', '-t', '5m', '--sites', earlier.name]
       const job = (await as('token', today, 'submit', ...options, '--', 'sleep', '300')).out.trim()
       await untilJob(today, job, ({ taskRows }) => taskRows[0]?.state === 'running')
       assert.equal((await as('token', today, 'exec', job, '--', 'echo', 'inside')).out, 'inside\n')
       assert.match((await as('own', today, 'exec', job, '--', 'true')).err, 'older version')
-    },
-  )
+      await as('own', today, 'cancel', job)
+    })
+  },
+)
 
-  t(
-    `[TOKEN-4] after a downgrade to version ${version.name}, a token of the current version is refused`,
-    async (ctx) => {
-      const { folder, earlier, today } = await oneSite(ctx, version)
-      await today.start()
-      const as = await withToken(folder, today)
-      const job = (await as('token', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
-      await today.stop()
-      await earlier.start()
-      assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /taken back/)
-      assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
-      assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
-      await earlier.stop()
-      await today.start()
-      assert.equal((await as('token', today, 'submit', '--hold', '--', 'true')).code, 0)
-    },
-  )
-}
+t(
+  '[TOKEN-4] after a downgrade to version 2, a token of the current version is refused',
+  async (ctx) => {
+    const { folder, earlier, today } = await oneSite(ctx, lastBefore('3'))
+    await today.start()
+    const as = await withToken(folder, today)
+    const job = (await as('token', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
+    await today.stop()
+    await earlier.start()
+    assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /taken back/)
+    assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
+    assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
+    await earlier.stop()
+    await today.start()
+    assert.equal((await as('token', today, 'submit', '--hold', '--', 'true')).code, 0)
+  },
+)
 
-for (const version of since('3')) {
-  t(
-    `[LOGIN-4] a token's owner can exec in the token's job, with version ${version.name} as home or host`,
-    async (ctx) => {
-      const { earlier, today } = await openPair(ctx, version, {
-        earlier: embedded,
-        today: embedded,
-      })
-      for (const [home, host] of [
-        [today, earlier],
-        [earlier, today],
-      ] as const) {
-        const as = await withToken(ctx.tmp(), home)
+t(
+  "[LOGIN-4] a token's owner can exec in its job, with version 3 or later as home or host",
+  async (ctx) => {
+    const { withEach } = await allReleases()
+    await withEach(since('3'), async (one) => {
+      for (const [home, host] of bothWays(one)) {
+        const as = await withToken(ctx.tmp(), home, one)
         const options = ['-q', '-t', '5m', '--sites', host.name]
         const job = (await as('token', home, 'submit', ...options, '--', 'sleep', '300')).out.trim()
         await untilJob(home, job, ({ taskRows }) => taskRows[0]?.state === 'running')
@@ -98,32 +92,28 @@ for (const version of since('3')) {
           const { out, err } = await as(key, home, 'exec', job, '--', 'echo', 'inside')
           assert.equal(out, 'inside\n', err)
         }
+        await as('own', home, 'cancel', job)
       }
-    },
-  )
-}
+    })
+  },
+)
 
-for (const version of [lastBefore('4')]) {
-  t(
-    `version ${version.name} refuses a token of scope allocations after a downgrade`,
-    async (ctx) => {
-      const { folder, earlier, today } = await oneSite(ctx, version)
-      await today.start()
-      const as = await withToken(folder, today, 'allocations')
-      const job = (await as('own', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
-      await today.stop()
-      assert.equal((await as('own', today, 'downgrade')).code, 0)
-      const words = ['downgrade', '--dir', today.directory]
-      assert.equal((await run(programOf(ctx, named('5')), words)).code, 0)
-      const { out } = await run(programOf(ctx, named('4')), words)
-      assert.match(out, 'token portal of ada')
-      await earlier.start()
-      assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /revoked/)
-      assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
-      assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
-    },
-  )
-}
+t('version 3 refuses a token of scope allocations after a downgrade', async (ctx) => {
+  const { folder, earlier, today } = await oneSite(ctx, lastBefore('4'))
+  await today.start()
+  const as = await withToken(folder, today, { scope: 'allocations' })
+  const job = (await as('own', today, 'submit', '-q', '--hold', '--', 'true')).out.trim()
+  await today.stop()
+  assert.equal((await as('own', today, 'downgrade')).code, 0)
+  const words = ['downgrade', '--dir', today.directory]
+  assert.equal((await run(programOf(ctx, named('5')), words)).code, 0)
+  const { out } = await run(programOf(ctx, named('4')), words)
+  assert.match(out, 'token portal of ada')
+  await earlier.start()
+  assert.match((await as('token', earlier, 'submit', '--', 'true')).err, /revoked/)
+  assert.ok((await as('token', earlier, 'cancel', job)).code !== 0)
+  assert.equal((await as('own', earlier, 'cancel', job)).code, 0)
+})
 
 for (const version of since('3')) {
   t(

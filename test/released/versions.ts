@@ -2,7 +2,7 @@
 // release adds a row (test/README.md).
 
 import { spawnSync } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
+import { existsSync, mkdirSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Context } from '../harness.ts'
 
@@ -25,6 +25,11 @@ export const allReleased: readonly Released[] = [
 export const checkout = join(import.meta.dirname, '..', '..')
 export const latest = allReleased.at(-1)!
 
+/** A directory with data that the versions wrote, and a program `check` that compares it. */
+export const releasedData =
+  process.env['GRIDNODE_TEST_RELEASED_DATA'] ||
+  [join(checkout, '../shared/released')].find((path) => existsSync(join(path, 'check')))
+
 export function named(name: string): Released {
   return allReleased[indexOf(name)]!
 }
@@ -42,6 +47,29 @@ export function lastBefore(name: string): Released {
 /** Returns the versions that have what the version called `name` added. */
 export function since(name: string): Released[] {
   return allReleased.filter((version) => !predates(version, name))
+}
+
+/** Returns the versions that lack what the version called `name` added. */
+export function olderThan(name: string): Released[] {
+  return allReleased.slice(0, indexOf(name))
+}
+
+/** Runs `body` for all `versions` at the same time, and reports each version for which it fails. */
+export async function withEach(
+  versions: readonly Released[],
+  body: (version: Released) => Promise<void>,
+): Promise<void> {
+  const failures: [name: string, error: Error][] = []
+  await Promise.all(
+    versions.map((version) =>
+      body(version).catch((error: Error) => failures.push([version.name, error])),
+    ),
+  )
+  if (!failures[0]) return
+  // The first error keeps its identity, which marks a violated invariant.
+  const [, first] = failures[0]
+  first.stack = failures.map(([name, { stack }]) => `version ${name}: ${stack}`).join('\n')
+  throw first
 }
 
 function indexOf(name: string): number {
@@ -66,10 +94,26 @@ export function programOf(ctx: Context, { name, commit }: Released): string {
         `without all of it gets it by 'git fetch --unshallow' (${why})`,
     )
   }
+  return install(commit)
+}
+
+/**
+ * Installs all versions if one of the test files uses them all. Version 1 downloads its own
+ * packages, which a test process cannot do because it has no network.
+ */
+export function installReleasesFor(paths: readonly string[]): void {
+  const usesAll = (path: string): boolean =>
+    path.startsWith('test/released/') ||
+    (path === 'test/smoke/released-data.test.ts' && releasedData === undefined)
+  if (!paths.some(usesAll)) return
+  for (const { commit } of allReleased) if (missing(commit) === undefined) install(commit)
+}
+
+function install(commit: string): string {
   const root = join(checkout, '.cache', 'released', commit)
   mkdirSync(dirname(root), { recursive: true })
-  const install = [process.execPath, join(import.meta.dirname, 'install.ts'), commit, root]
-  requireCommand('flock', ['--timeout', '1200', `${root}.lock`, ...install])
+  const command = [process.execPath, join(import.meta.dirname, 'install.ts'), commit, root]
+  requireCommand('flock', ['--timeout', '1200', `${root}.lock`, ...command])
   return join(root, 'cli', 'gridnode')
 }
 

@@ -1,32 +1,30 @@
 // The current version opens the data of released versions with the same jobs, ledgers and
-// allocations, and has all their commands and options. GRIDNODE_TEST_RELEASED_DATA optionally names
-// a directory with that data and a program `check` that compares it. Without the variable, the
-// options are compared with the help of each released version, and federation.test.ts tests the data.
+// allocations, and has all their commands and options. Without a directory of such data
+// (`releasedData`), the options are compared with the help of each released version, and
+// released/federation.test.ts tests the data.
 
-import { execFile } from 'node:child_process'
-import { resolve } from 'node:path'
-import { promisify } from 'node:util'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join, resolve } from 'node:path'
 import { run } from '../e2e/command.ts'
 import { program } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
-import { allReleased, checkout, predates, programOf } from './versions.ts'
+import { allReleased, checkout, predates, programOf, releasedData } from '../released/versions.ts'
 
 const t = suite('compatibility with released gridnode versions')
-const releasedData = process.env['GRIDNODE_TEST_RELEASED_DATA']
 
-if (releasedData) {
-  t(
-    'data written by released versions opens with the same content',
-    async ({ signal }) => {
-      try {
-        await promisify(execFile)(resolve(releasedData, 'check'), { cwd: checkout, signal })
-      } catch (cause) {
-        const { stdout: details } = cause as { stdout?: string }
-        throw Object.assign(new Error('released data does not hold', { cause }), { details })
-      }
-    },
-    { timeoutSeconds: 1_700 },
-  )
+if (releasedData !== undefined) {
+  const check = resolve(releasedData, 'check')
+  t('data written by released versions opens with the same content', async (ctx) => {
+    // `check` expects a checkout. This one has the compiled program, which needs no set-up.
+    const cwd = ctx.tmp()
+    mkdirSync(join(cwd, 'cli'))
+    writeFileSync(join(cwd, 'cli/setup'), '')
+    symlinkSync(program, join(cwd, 'cli/gridnode'))
+    for (const name of ['docs', 'node_modules']) symlinkSync(join(checkout, name), join(cwd, name))
+    const { code, out, err } = await run(check, [], { cwd })
+    assert.equal(code, 0, out + err)
+    for (const { name } of allReleased) assert.match(out, `version ${name}: data of`)
+  })
 }
 
 for (const version of releasedData ? [] : allReleased) {
