@@ -26,6 +26,23 @@ export function arrayTests(test: Register): void {
     }
   })
 
+  test("a task does not inherit the previous task's directory as OLDPWD", async (rig, driver) => {
+    if (driver.kind === 'fake') return
+    const taskIndexes = [0, 1, 2]
+    const submission = make(rig, 'echo "$PWD"; echo "$OLDPWD"', {
+      taskIndexes,
+      cores: rig.coresTotal,
+    })
+    assert.accepted(await driver.submit(submission, never))
+    await allEnded(rig, driver, submission)
+    const seen = taskIndexes.map((index) => rig.output(submission, index).stdout.split('\n'))
+    const directories = seen.map(([own]) => own)
+    assert.equal(
+      seen.filter(([own, old]) => old !== own && directories.includes(old)),
+      [],
+    )
+  })
+
   test('a task cancelled before its start never starts, even after the driver deletes its record', async (rig, driver) => {
     if (driver.kind !== 'embedded') return
     const [before, after] = [Array.from({ length: 8 }, (_, index) => index), [0, 1, 2, 3, 4, 5]]

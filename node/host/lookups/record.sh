@@ -28,4 +28,6 @@ case $gn_mode,$GRIDNODE_RECORD_LOOKUPS, in
 esac
 # git would otherwise stop at the mount point of the job's directory, without a lookup.
 export GIT_DISCOVERY_ACROSS_FILESYSTEM="${GIT_DISCOVERY_ACROSS_FILESYSTEM:-1}"
+# bash examines this directory of the host at its start, which would count as a lookup of the job.
+unset OLDPWD
 exec .gridnode/recorder "$gn_mode" "$@"

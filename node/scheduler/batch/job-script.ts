@@ -187,6 +187,7 @@ ${dialect.cgroup === undefined ? '' : cgroupMeasurement(dialect.cgroup)}
 ${hasKeeper ? keeper({ samples: !isPolled, expires: isExtended === true }) : ''}
 run() {
   cd "$directory" || return
+  unset OLDPWD
   ${submission.pathSetup === undefined ? '' : pathPreparation(submission.pathSetup)}
   read -r up idle </proc/uptime
   (

@@ -31,7 +31,8 @@ supervise() {
   group=$groups/$tag.$task
   [ -n "$groups" ] && [ -d "$group" ] || group=
   how=exited code=126
-  if ! cd "$directory"; then :
+  # OLDPWD would name the directory of the previous task.
+  if ! { cd "$directory" && unset OLDPWD; }; then :
   elif ! copy_inputs || gn_lacks_inputs; then code=$gn_inputs_missing_code
   # A request to stop may have arrived meanwhile.
   elif { [ -n "$copies" ] || [ -f ".gridnode/$gn_input_list" ]; } && [ -e "$base.halt" ]; then code=143

@@ -96,6 +96,15 @@ async function run(ctx: Context, script: string, setup?: Setup) {
   return started
 }
 
+t('[MISS-1] a shell does not look up the previous directory of the wrappers', async (ctx) => {
+  const OLDPWD = `${ctx.tmp()}/hidden`
+  const { entries } = await run(ctx, 'true', { env: { OLDPWD } })
+  assert.equal(
+    (await entries()).filter(({ path }) => path === OLDPWD),
+    [],
+  )
+})
+
 t('[MISS-1] the recorder compiles without warnings, and works here', async (ctx) => {
   const source = `${import.meta.dirname}/../../../node/host/lookups/recorder/main.c`
   const flags = [...compilerFlags, '-Wall', '-Wextra', '-Werror', '-o', `${ctx.tmp()}/recorder`]
