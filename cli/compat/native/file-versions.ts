@@ -5,12 +5,12 @@
 // the file is the recent standard output or error of a job and the script does not name it. FORWARD-4
 // adds the files that never stop changing.
 
-import { basename, relative } from 'node:path'
+import { basename, dirname, relative } from 'node:path'
 import { isHarmless } from '../../results/misses/harmless-paths.ts'
 import { forAnyJob } from '../../results/misses/job-outputs.ts'
 import type { Outdated } from '../../results/misses/outdated-files.ts'
 import { appendedFilesOf } from '../../results/misses/script-patterns.ts'
-import { resolveLinks } from '../../submit/local-paths.ts'
+import { resolveLinks, withDirectoriesAbove } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
 
 export interface FileVersions {
@@ -69,8 +69,9 @@ export function compareFiles(
 ): Comparison {
   const { scan, rules } = planned.draft
   const [old, current] = [before.versions, versionsOf(planned)]
+  const [oldVersion, currentVersion] = [withParents(old), withParents(current)]
   const paths = [...new Set([...old.keys(), ...(isFixed ? [] : current.keys())])].filter(
-    (path) => old.get(path) !== current.get(path) && !isHarmless(path, rules.home),
+    (path) => oldVersion(path) !== currentVersion(path) && !isHarmless(path, rules.home),
   )
   const outputs = new Set(paths.filter((path) => around.isOutput(path)))
   const hasSiblings = before.hasSiblings || around.hasSiblings || outputs.size > 0
@@ -97,6 +98,12 @@ export function compareFiles(
   if (stale !== undefined) return { kind: 'stale', path: stale }
   const entries = paths.filter((path) => old.has(path) !== current.has(path) && !outputs.has(path))
   return { kind: 'usable', changes: { paths, entries, matches: entries } }
+}
+
+/** A selection lists a directory only while it is empty, but its first entry does not remove it. */
+function withParents(versions: FileVersions['versions']): (path: string) => string | undefined {
+  const parents = withDirectoriesAbove(versions.keys().map(dirname))
+  return (path) => versions.get(path) ?? (parents.has(path) ? 'directory' : undefined)
 }
 
 function versionsOf({ draft: { selection }, layers, share }: JobShare): Map<string, string> {

@@ -95,6 +95,18 @@ async function openUser(ctx: Context, scheduler: 'pbs' | 'lsf', cluster: HomeClu
     submit: submitter(''),
     submitPlain: submitter(`${bin}/`),
     ended: (id: string) => until(id, ({ endedEpochMs }) => endedEpochMs),
+    /** Waits until the job has ended at the other site, and fails as soon as it has a reason to stay. */
+    async left(id: string) {
+      const { native, sites, taskRows } = await until(
+        id,
+        (detail) => detail.endedEpochMs ?? detail.native?.staysBecause,
+      )
+      assert.equal(
+        [native?.staysBecause, sites],
+        [undefined, ['other.example']],
+        JSON.stringify(taskRows),
+      )
+    },
     has: (name: string) => existsSync(join(directory, name)),
     read: (name: string) => readFileSync(join(directory, name), 'utf8'),
     /** Lets the home run what is left, and waits until no job or placeholder remains. */
@@ -123,7 +135,7 @@ export function departureSuite(
     const child = await user.submit('cat a a >b', own.after(parent))
     await user.submitPlain('cat b >>c', own.after(child))
     await user.plain(`${own.release} ${parent}`)
-    for (const id of [parent, child]) assert.equal((await user.ended(id)).sites, ['other.example'])
+    for (const id of [parent, child]) await user.left(id)
     await user.drain()
     await user.submitPlain('cat a >>c', own.after(parent))
     await user.drain()
@@ -135,7 +147,7 @@ export function departureSuite(
     const id = await user.submit(`echo ${index} >>part.${index}`, `${array} ${own.hold}`)
     await user.submitPlain('cat part.* >parts', own.after(id + own.whole))
     await user.plain(`${own.release} '${id}${own.whole || '[1-4]'}'`)
-    assert.equal((await user.ended(id)).sites, ['other.example'])
+    await user.left(id)
     await user.drain()
     assert.equal(user.read('parts'), '1\n2\n3\n4\n')
   })
@@ -168,7 +180,7 @@ export function departureSuite(
     async () => {
       await user.run('mkdir logs')
       const id = await user.submit('echo text', '-o logs/')
-      assert.equal((await user.ended(id)).sites, ['other.example'])
+      await user.left(id)
       // The daemon knows of the end before the copy-back, which the placeholder outlasts.
       await user.drain()
       await user.setFull(true)

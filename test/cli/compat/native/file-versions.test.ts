@@ -43,6 +43,12 @@ for (const [change, circumstances, expected] of [
   ['echo >old.out', { ...started, isChecked: false }, 'stale'],
   ['echo >part7', { ...started, isChecked: false }, 'stale'],
   ['echo >>input', started, 'stale'],
+  ['touch empty/part.3', started, 'usable'],
+  ['mkdir -p empty/3/logs', started, 'usable'],
+  ['touch empty/part.3', {}, 'usable'],
+  ['touch empty/part.3', { isChecked: false }, 'stale'],
+  ['rmdir empty', started, 'stale'],
+  ['rmdir empty; touch empty', started, 'stale'],
   ['echo >>old.out', {}, 'stale'],
   ['touch slurm-2.out', { isChecked: false }, 'usable'],
 ] as const) {
@@ -50,7 +56,7 @@ for (const [change, circumstances, expected] of [
     const { cwd, env } = (await shareBench(ctx, {})).rig
     const shell = (text: string) => execFileSync('sh', ['-ec', text], { cwd })
     shell(
-      'touch -d @1 INCAR table old.out part7 stamp out1; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link',
+      'touch -d @1 INCAR table old.out part7 stamp out1; touch input a.dat run1.log tool; chmod +x tool; ln -s INCAR link; mkdir empty',
     )
     const context = { terminal: { cwd, env, nowEpochMs: () => 0 } } as unknown as Context
     const job = {
