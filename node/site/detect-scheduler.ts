@@ -120,15 +120,32 @@ export function isLocationKey(kind: SchedulerKind, key: string): boolean {
 
 const timeoutMs = 30_000
 
+/** The sockets of munge and of sackd. A Slurm client authenticates through one of them. */
+const slurmSockets = ['/run/munge/munge.socket.2', '/run/slurm/sack.socket']
+
+interface DetectOptions {
+  readonly draftsRoutes?: boolean
+  /**
+   * Without a configuration, even `sinfo --version` searches DNS for a controller. A configless
+   * cluster needs that, so it is permitted if Slurm was requested or its client can authenticate.
+   */
+  readonly searchesDns?: boolean
+}
+
 /** Returns all schedulers whose commands are found. */
 export async function detectSchedulers(
   environment: Environment,
   only?: BatchKind,
-  draftsRoutes = false,
+  {
+    draftsRoutes = false,
+    searchesDns = only === 'slurm' ||
+      !!environment['SLURM_CONF_SERVER'] ||
+      slurmSockets.some((path) => existsSync(path)),
+  }: DetectOptions = {},
 ): Promise<Detected> {
   const selected = only === undefined ? (Object.keys(probes) as BatchKind[]) : [only]
   const results = await Promise.all(
-    selected.map((kind) => detectOne(kind, environment, draftsRoutes)),
+    selected.map((kind) => detectOne(kind, environment, { draftsRoutes, searchesDns })),
   )
   const all = results.flatMap((one) => (one && 'kind' in one ? [one] : []))
   // The same command may belong to one of several schedulers.
@@ -147,7 +164,7 @@ export async function detectSchedulers(
 async function detectOne(
   kind: BatchKind,
   environment: Environment,
-  draftsRoutes: boolean,
+  { draftsRoutes, searchesDns }: Required<DetectOptions>,
 ): Promise<FoundScheduler | UnidentifiedCommand | undefined> {
   const { argv, pattern, variables } = probes[kind]
   const path = environment['PATH'] ?? ''
@@ -158,7 +175,9 @@ async function detectOne(
   // A wrapper of `gridnode compat` would answer for the scheduler, but hide the daemon's jobs.
   const program = programs.find(isRealProgram)
   if (program === undefined) return undefined
-  const output = await outputOf([program, ...argv.slice(1)], environment)
+  // With this option of resolv.conf(5), the resolver sends nothing.
+  const offline = kind === 'slurm' && !searchesDns ? { RES_OPTIONS: 'attempts:0' } : {}
+  const output = await outputOf([program, ...argv.slice(1)], { ...environment, ...offline })
   const version = pattern.exec(output)?.[1]
   // Ignore the wrappers of `gridnode compat`: a site cannot be the scheduler of another site.
   if (

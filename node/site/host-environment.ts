@@ -139,7 +139,10 @@ export async function survey(
     !Object.keys(given).some((key) =>
       /^scheduler\.(routes|partition|arguments|conf|bin|environment(\..+)?)$/.test(key),
     )
-  const { found: all, mute: unidentified } = await detectSchedulers(process.env, only, draftsRoutes)
+  const { found: all, mute: unidentified } = await detectSchedulers(process.env, only, {
+    draftsRoutes,
+    ...(requested === 'embedded' && { searchesDns: false }),
+  })
   const selected =
     requested === 'embedded'
       ? undefined

@@ -144,7 +144,9 @@ t(
 t('init drafts a route for each partition and QOS that extends the default one', async () => {
   await cluster.command(['scontrol', 'update', 'partitionname=main', 'nodes=n1'])
   await cluster.command(['scontrol', 'update', 'partitionname=mpi', 'allowgroups=root'])
-  const { found } = await detectSchedulers({ ...cluster.env, PATH: slurmBin }, 'slurm', true)
+  const { found } = await detectSchedulers({ ...cluster.env, PATH: slurmBin }, 'slurm', {
+    draftsRoutes: true,
+  })
   const drafted = [
     '{ queue = "main", qos = "normal" }',
     '{ queue = "main", qos = "long" }',
