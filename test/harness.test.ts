@@ -48,7 +48,7 @@ function runFile(ctx: Context, source: string, ...words: string[]): Ran & { resu
 }
 
 function run(ctx: Context, files: Record<string, string>, ...args: string[]): Ran {
-  return node([runner, '--root', plant(ctx, files), ...args])
+  return node([runner, '--gate', '--root', plant(ctx, files), ...args])
 }
 
 const lastLine = (text: string): string | undefined => text.trimEnd().split('\n').at(-1)
@@ -204,7 +204,7 @@ files('runs its suites automatically, with hooks in order', (ctx) => {
     failures: [],
     causes: {},
     skipped: [],
-    leftOut: 0,
+    warnings: [],
     complete: true,
   })
   assert.match(text, 'LOG before each each after 1st 2nd each each after')
@@ -372,16 +372,16 @@ runs('sums the results, shows the failures, and prints the totals last', (ctx) =
 runs('filters tests by its arguments, and fails if none match', (ctx) => {
   const tree = { 'a.test.ts': passing, 'store/b.test.ts': passing }
   assert.equal(lastLine(run(ctx, tree, 'store').text), '1 passed, 0 failed')
-  const none = run(ctx, tree, 'nothing')
+  const none = run(ctx, tree, 'store', 'nothing')
   assert.equal([none.code, lastLine(none.text)], [1, '0 passed, 1 failed'])
 })
 
 runs('counts skipped tests separately, and as failures with CI=true', (ctx) => {
   const skipping = 'HARNESS\nsuite("s")("b", (c) => c.skip("why"))'
   const root = plant(ctx, { 'a.test.ts': passing, 'b.test.ts': skipping })
-  const relaxed = node([runner, '--root', root])
+  const relaxed = node([runner, '--gate', '--root', root])
   assert.equal([relaxed.code, lastLine(relaxed.text)], [0, '1 passed, 0 failed, 1 skipped'])
-  const strict = node([runner, '--root', root], { CI: 'true' })
+  const strict = node([runner, '--gate', '--root', root], { CI: 'true' })
   assert.equal([strict.code, lastLine(strict.text)], [1, '1 passed, 1 failed'])
   assert.match(strict.text, 'which CI does not allow: s › b: why')
 })
@@ -423,7 +423,7 @@ runs(
       import { existsSync } from 'node:fs'
       suite('s')('waits', () => eventually(() => existsSync('${go}'), { what: 'the signal' }))`,
     })
-    const child = spawn(process.execPath, [runner, '--root', root], {
+    const child = spawn(process.execPath, [runner, '--gate', '--root', root], {
       env: { ...process.env, GRIDNODE_TEST_SILENCE_SECONDS: '0.2' },
     })
     ctx.after(() => child.kill())

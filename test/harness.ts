@@ -3,7 +3,7 @@
 // rejection fails the current test, a file that leaves a handle open fails instead of hanging, and
 // the exit code reflects the result. At exit, a line that starts with `#test-result ` reports the
 // counts as JSON for test/run.ts. `node test/x.test.ts WORDS` runs only the tests whose name
-// contains WORDS; `node test/harness.ts FILES...` runs several files in one process.
+// contains WORDS; `node test/harness.ts [--name=WORDS] FILES...` runs several files in one process.
 
 import { subscribe } from 'node:diagnostics_channel'
 import { mkdtempSync, realpathSync, writeFileSync } from 'node:fs'
@@ -11,10 +11,11 @@ import { rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { parseArgs } from 'node:util'
 import type { suite as Open } from 'uvu'
 import { assert, show } from './assertions.ts'
 import { invariant, isViolation } from './invariant.ts'
-import { statOf } from './runner/process-stat.ts'
+import { enterOwnNetwork } from './runner/network.ts'
 import { eventually, exitOf, watchWaits, within } from './waiting.ts'
 
 export { assert, eventually, exitOf, invariant }
@@ -27,6 +28,8 @@ export interface Context {
   after(cleanup: () => unknown): void
   /** Skips the test, or in `before` the whole suite. With CI=true, a skip is a failure. */
   skip(reason: string): never
+  /** Reports something at the end of the run, without failing the test. */
+  warn(text: string): void
   /** Aborted when the test times out or ends. */
   readonly signal: AbortSignal
 }
@@ -41,8 +44,6 @@ export interface Hook {
 }
 export interface Suite {
   (name: string, body: Body, limits?: Limits): void
-  /** Adds a test that a sampled run omits and counts as omitted. */
-  slow(name: string, body: Body, limits?: Limits): void
   readonly before: Hook
   readonly after: Hook
 }
@@ -59,8 +60,7 @@ export interface FileResult {
    */
   causes: Record<string, string>
   skipped: { name: string; reason: string }[]
-  /** Tests that only the full suite runs. */
-  leftOut: number
+  warnings: string[]
   complete: boolean
   /** One entry for each file that was loaded, in order. */
   files: FilePart[]
@@ -70,10 +70,8 @@ export interface FileResult {
 
 /** The share of one file's suites in the result of a process. */
 export interface FilePart {
-  cpuSeconds: number
   seconds: number
   failures: number
-  skipped: number
   /** Whether a test started a process that ran concurrently with it. */
   hasProcesses: boolean
 }
@@ -119,13 +117,14 @@ const result: FileResult = {
   failures: [],
   causes: {},
   skipped: [],
-  leftOut: 0,
+  warnings: [],
   complete: false,
   files: [emptyPart()],
 }
 const causeLinesMax = 20
 const causeColumnsMax = 300
 const suites: SuiteState[] = []
+const processScope = openScope()
 let phase: 'collecting' | 'running' | 'done' = 'collecting'
 /** Set by SIGTERM. No further tests are started. */
 let stopped = false
@@ -134,6 +133,7 @@ let processesStarted = 0
 let waits: readonly string[] = []
 /** Set while one of several files is loaded. */
 let loading = ''
+let selection = ''
 /** Fails the current test or hook. Set only while one runs. */
 let interrupt: ((error: unknown) => void) | undefined
 
@@ -157,15 +157,26 @@ export function suite(name: string): Suite {
     }
     state.cases.push({ name: caseName, ...timed(body, limits) })
   }
-  const slow = (caseName: string, body: Body, limits?: Limits): void => {
-    if (isQuick) result.leftOut += 1
-    else add(caseName, body, limits)
-  }
   return Object.assign(add, {
-    slow,
     before: hook(state.before, state.beforeEach),
     after: hook(state.after, state.afterEach),
   })
+}
+
+/**
+ * Returns a function that provides one instance of a fixture to all files of the process. The
+ * fixture opens on first use, and its cleanups run after the last test.
+ */
+export function sharedFixture<Fixture>(
+  open: (ctx: Context) => Fixture | Promise<Fixture>,
+): () => Promise<Fixture> {
+  let opened: Promise<Fixture> | undefined
+  return () => (opened ??= Promise.resolve(processScope.ctx).then(open))
+}
+
+/** Whether this run includes a test of the file that is loading, for cases that start early. */
+export function isSelected(suiteName: string, caseName: string): boolean {
+  return `${loading && `${loading}: `}${suiteName} › ${caseName}`.includes(selection)
 }
 
 function hook(once: Timed[], each: Timed[]): Hook {
@@ -185,7 +196,7 @@ function requireCollecting(name: string): void {
 
 interface Scope {
   readonly ctx: Context
-  readonly skipReason: () => string | undefined
+  skipReason?: string
   /** Aborts the signal when the test's own time ends. */
   expire(): void
   /** Runs the cleanups in reverse order, each with its own time limit, and returns their errors. */
@@ -195,7 +206,6 @@ interface Scope {
 function openScope(): Scope {
   const cleanups: (() => unknown)[] = []
   const abort = new AbortController()
-  let reason: string | undefined
   const ctx: Context = {
     tmp() {
       const folder = realpathSync(mkdtempSync(join(tmpdir(), 'gridnode-test-')))
@@ -207,9 +217,10 @@ function openScope(): Scope {
       cleanups.push(cleanup)
     },
     skip(why) {
-      reason = why
+      scope.skipReason = why
       throw new Skipped(why)
     },
+    warn: (text) => void result.warnings.push(text),
     signal: abort.signal,
   }
   const expire = (): void => abort.abort(new Error('the test is over'))
@@ -222,7 +233,8 @@ function openScope(): Scope {
     }
     return errors
   }
-  return { ctx, skipReason: () => reason, expire, close }
+  const scope: Scope = { ctx, expire, close }
+  return scope
 }
 
 /** Runs one body until it finishes, times out, or a stray error occurs in the process. */
@@ -261,7 +273,7 @@ async function runCase(owner: SuiteState, one: Case, broken: unknown): Promise<v
     fail(name, ...errors)
     throw toldAbove
   }
-  const reason = scope.skipReason()
+  const reason = scope.skipReason
   if (reason === undefined) result.passed += 1
   else result.skipped.push({ name, reason })
 }
@@ -271,10 +283,12 @@ async function runSteps(owner: SuiteState, one: Case, scope: Scope): Promise<unk
   const errors: unknown[] = []
   const take = async (what: string, step: Timed): Promise<void> => {
     const error = await attempt(what, step.timeoutSeconds, () => step.body(scope.ctx))
-    if (error && !(error.cause instanceof Skipped)) errors.push(error.cause)
+    // A shared fixture skips through its own context.
+    if (error?.cause instanceof Skipped) scope.skipReason = error.cause.message
+    else if (error) errors.push(error.cause)
   }
   for (const step of owner.beforeEach) if (errors.length === 0) await take('before.each', step)
-  if (errors.length === 0 && scope.skipReason() === undefined) await take('the test', one)
+  if (errors.length === 0 && scope.skipReason === undefined) await take('the test', one)
   scope.expire()
   for (const step of owner.afterEach) await take('after.each', step)
   return [...errors, ...(await scope.close())]
@@ -345,28 +359,25 @@ async function runAll(exec: () => Promise<void>, open: typeof Open, words: strin
     registered.run()
   }
   await exec()
+  announce('(closing the shared fixtures)')
+  for (const error of await processScope.close()) fail(current, error)
 }
 
 function emptyPart(): FilePart {
-  return { cpuSeconds: 0, seconds: 0, failures: 0, skipped: 0, hasProcesses: false }
+  return { seconds: 0, failures: 0, hasProcesses: false }
 }
 
 /** Returns a function that adds to `part` what has happened since this call. */
 function beginPart(part: FilePart): () => void {
-  const totals = () => ({
-    cpuSeconds: statOf('self')?.cpuSeconds ?? 0,
-    seconds: performance.now() / 1_000,
-    failures: result.failures.length,
-    skipped: result.skipped.length,
+  const [beginMs, failures, processes] = [
+    performance.now(),
+    result.failures.length,
     processesStarted,
-  })
-  const before = totals()
+  ]
   return () => {
-    const after = totals()
-    for (const key of ['cpuSeconds', 'seconds', 'failures', 'skipped'] as const) {
-      part[key] += after[key] - before[key]
-    }
-    part.hasProcesses ||= after.processesStarted > before.processesStarted
+    part.seconds += (performance.now() - beginMs) / 1_000
+    part.failures += result.failures.length - failures
+    part.hasProcesses ||= processesStarted > processes
   }
 }
 
@@ -378,6 +389,7 @@ function wrapHook(what: string, cause: unknown): Error {
 
 /** Runs the tests of `files` whose names contain `words`. */
 async function main(files: readonly string[], words: string): Promise<void> {
+  selection = words
   process.on('unhandledRejection', strayError)
   process.on('uncaughtException', strayError)
   process.once('SIGTERM', timeIsUp)
@@ -413,7 +425,7 @@ async function main(files: readonly string[], words: string): Promise<void> {
   } catch (error) {
     fail('the harness could not run the tests', error)
   }
-  const ran = result.passed + result.failures.length + result.skipped.length + result.leftOut
+  const ran = result.passed + result.failures.length + result.skipped.length
   if (ran === 0) {
     fail(words ? `no test is called '${words}'` : 'this file has no tests', 'nothing ran')
   }
@@ -473,9 +485,15 @@ function report(code: number): void {
 
 const [, entry = '', ...others] = process.argv
 const isTestFile = /(\.test|\/test\/outside\/[^/]+)\.ts$/.test(entry)
+if (entry.endsWith('.test.ts') || import.meta.main) enterOwnNetwork()
 if (isTestFile) void main([realpathSync(entry)], others[0] ?? '')
-else if (import.meta.main)
+else if (import.meta.main) {
+  const { values, positionals } = parseArgs({
+    options: { name: { type: 'string', default: '' } },
+    allowPositionals: true,
+  })
   void main(
-    others.map((file) => realpathSync(file)),
-    '',
+    positionals.map((file) => realpathSync(file)),
+    values.name,
   )
+}

@@ -11,8 +11,7 @@ export interface WaitOptions {
   readonly unless?: () => string | undefined
 }
 
-/** The runner shortens this in the first attempt of `npm test` and the gate. */
-export const waitSeconds = Number(process.env['GRIDNODE_TEST_WAIT_SECONDS'] ?? 600)
+export const waitSeconds = Number(process.env['GRIDNODE_TEST_WAIT_SECONDS'] ?? 300)
 /** Shorter waits are not reported, because most waits are short and a report writes a file. */
 const longWaitMs = 1_000
 const longWaits = new Set<{ readonly what: string }>()

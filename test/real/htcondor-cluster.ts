@@ -40,8 +40,10 @@ const timeoutMs = 300_000
 /** The uid under which the daemons of a root-owned pool do unprivileged work. */
 const nobody = 65_534
 
+const unpacked = '/opt/gridnode-test/htcondor'
 /** Contains `usr/bin` and `usr/sbin`, as in Debian's package. */
-const prefix = process.env['GRIDNODE_TEST_HTCONDOR_PREFIX'] ?? '/'
+const prefix =
+  process.env['GRIDNODE_TEST_HTCONDOR_PREFIX'] ?? (existsSync(unpacked) ? unpacked : '/')
 export const htcondorBin = join(prefix, 'usr/bin')
 const sbin = join(prefix, 'usr/sbin')
 

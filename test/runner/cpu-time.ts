@@ -5,6 +5,12 @@
 import { living, usesFolder } from './leftovers.ts'
 
 const sampleMs = 1_000
+/** All watchers share one reading of /proc. */
+const watchers = new Set<(all: ReturnType<typeof living>) => void>()
+setInterval(() => {
+  const all = living({ withZombies: true })
+  for (const sample of watchers) sample(all)
+}, sampleMs).unref()
 
 /**
  * Sums the increases of the total time of all descendants. The total decreases only when a process
@@ -15,8 +21,7 @@ const sampleMs = 1_000
 export function watchDescendants(root: number, folder: string): (ownSeconds: number) => number {
   let members = new Set([root])
   let [previous, sum] = [0, 0]
-  const sample = (endedSeconds: number): void => {
-    const all = living({ withZombies: true })
+  const sample = (all: ReturnType<typeof living>, endedSeconds = 0): void => {
     const children = Map.groupBy(all, ({ parent }) => parent)
     const found = new Set(
       all.filter(
@@ -29,10 +34,10 @@ export function watchDescendants(root: number, folder: string): (ownSeconds: num
     sum += Math.max(0, total - previous)
     previous = total
   }
-  const timer = setInterval(() => sample(0), sampleMs)
+  watchers.add(sample)
   return (ownSeconds) => {
-    clearInterval(timer)
-    sample(ownSeconds)
+    watchers.delete(sample)
+    sample(living({ withZombies: true }), ownSeconds)
     return sum
   }
 }

@@ -1,13 +1,11 @@
-// Tests how the runner groups and orders files, what it omits and repeats, and what it records.
+// Tests how the runner groups and orders files, what it repeats, and how it resumes.
 
-import { spawnSync } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { mkdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { assert, suite, type Context } from '../harness.ts'
-import { readCosts } from './costs.ts'
 import { testFileOf } from './files.ts'
 import { planOf } from './plan.ts'
-import { atSize } from './tiers.ts'
 
 const harness = join(import.meta.dirname, '../harness.ts')
 const runner = join(import.meta.dirname, '../run.ts')
@@ -15,6 +13,8 @@ const runner = join(import.meta.dirname, '../run.ts')
 function plant(ctx: Context, files: Readonly<Record<string, string>>): string {
   const root = ctx.tmp()
   writeFileSync(join(root, 'package.json'), '{"type":"module"}')
+  writeFileSync(join(root, '.gitignore'), '.cache\n')
+  execFileSync('git', ['init', '--quiet', root])
   for (const [path, source] of Object.entries(files)) {
     const target = join(root, 'test', path)
     mkdirSync(dirname(target), { recursive: true })
@@ -24,7 +24,7 @@ function plant(ctx: Context, files: Readonly<Record<string, string>>): string {
 }
 
 function run(root: string, ...args: readonly string[]): { code: number | null; text: string } {
-  const { CI: _, GRIDNODE_TEST_WAIT_SECONDS: __, ...env } = process.env
+  const { CI: _, GRIDNODE_SEED: __, ...env } = process.env
   const ran = spawnSync(process.execPath, [runner, '--root', root, ...args], {
     encoding: 'utf8',
     env,
@@ -32,110 +32,148 @@ function run(root: string, ...args: readonly string[]): { code: number | null; t
   return { code: ran.status, text: ran.stdout + ran.stderr }
 }
 
-const testOf = (body: string): string => `import { assert, invariant, suite } from '${harness}'
+const testOf = (
+  body: string,
+): string => `import { assert, eventually, invariant, suite } from '${harness}'
+  import fs from 'node:fs'
   import { spawn } from 'node:child_process'
   import { once } from 'node:events'
   suite('s')('t', async (ctx) => { ${body} })`
 const withProcess = "await once(spawn('true'), 'close');"
-const failsFirst = "assert.ok(!process.env.GRIDNODE_TEST_WAIT_SECONDS, 'short deadline')"
+const failsFirst =
+  "assert.ok(!fs.mkdirSync('.cache/' + import.meta.filename, { recursive: true }), 'first attempt')"
 
 const plans = suite('a plan')
 
-plans('starts with the longest file, and groups small files into one process', () => {
+plans('orders processes by directory, and joins unit tests and the files of a group', (ctx) => {
   const files = [
-    testFileOf('test/sim/walks.test.ts', '', { estimate: 80 }),
-    testFileOf('test/real/slurm.test.ts', '// time limit: 60 s\n', { estimate: 1 }),
     testFileOf('test/protocol/rules/a.test.ts', ''),
     testFileOf('test/protocol/rules/jobs/b.test.ts', ''),
     testFileOf('test/protocol/rules/zone.test.ts', "process.env['TZ'] = 'UTC'"),
-    testFileOf('test/protocol/rules/long.test.ts', '', { estimate: 19 }),
+    testFileOf('test/e2e/a.test.ts', '// Purpose.\n// group: pair\n'),
+    testFileOf('test/e2e/b.test.ts', '// time limit: 60 s\n'),
+    testFileOf('test/e2e/data/c.test.ts', '// group: pair\n'),
     testFileOf('test/tidy.test.ts', ''),
   ]
   assert.equal(
-    planOf(atSize(files, 'full')).map(({ name, limitSeconds }) => [name, limitSeconds]),
+    planOf(ctx.tmp(), files).map(({ name, limitSeconds }) => [name, limitSeconds]),
     [
       ['test/tidy.test.ts', 1_800],
-      ['test/sim/walks.test.ts', 1_800],
-      ['test/protocol/rules/long.test.ts', 1_800],
+      ['pair (2 files)', 1_800],
+      ['test/e2e/b.test.ts', 60],
       ['test/protocol/rules/ (2 files)', 1_800],
       ['test/protocol/rules/zone.test.ts', 1_800],
-      ['test/real/slurm.test.ts', 60],
     ],
   )
 })
 
 const runs = suite('a run')
 
-runs('runs heavy files one at a time, beside the others', (ctx) => {
+runs('selects files by directory', (ctx) => {
+  const names = ['e2e/c.test.ts', 'node/b.test.ts', 'protocol/a.test.ts', 'outside/d.ts']
+  const root = plant(ctx, Object.fromEntries(names.map((name) => [name, ''])))
+  const listed = (...args: string[]) =>
+    run(root, '--list', ...args)
+      .text.match(/(?<=\/)\w(?=\.)/g)!
+      .join('')
+  assert.equal(
+    [listed(), listed('--gate'), listed('--gate', '--all'), listed('--outside')],
+    ['a', 'ba', 'cba', 'd'],
+  )
+})
+
+runs('runs two campuses at a time, beside the other files', (ctx) => {
   const marks = ctx.tmp()
-  const prelude = `const fs = await import('node:fs'); process.chdir('${marks}')
-    const { eventually } = await import('${harness}');`
-  const heavy = `// load: heavy\n${testOf(`${prelude} fs.mkdirSync('heavy')
-    await eventually(() => fs.existsSync('light')); fs.rmdirSync('heavy')`)}`
+  const campus = `import './campus.ts'\n${testOf(`const own = fs.mkdtempSync('${marks}/')
+    await eventually(() => fs.existsSync('.cache/seen')); fs.rmdirSync(own)`)}`
   const root = plant(ctx, {
-    'e2e/a.test.ts': heavy,
-    'e2e/b.test.ts': heavy,
-    'e2e/c.test.ts': heavy,
-    'e2e/d.test.ts': testOf(`${prelude} await eventually(() => fs.existsSync('heavy'))
-      fs.mkdirSync('light')`),
+    'campus/campus.ts': '',
+    ...Object.fromEntries(['a', 'b', 'c'].map((name) => [`campus/${name}.test.ts`, campus])),
+    'e2e/d.test.ts': testOf(`await eventually(() => fs.readdirSync('${marks}').length === 2)
+      fs.mkdirSync('.cache/seen')`),
   })
-  const { code, text } = run(root, '--all', '--jobs', '2', '--once')
-  assert.equal([code, text.trimEnd().split('\n').at(-1)], [0, '4 passed, 0 failed'], text)
+  assert.match(run(root, '--all', '--jobs', '3', '--once').text, /^4 passed, 0 failed$/m)
 })
 
-runs('ends by reporting the omitted tests and how to run them', (ctx) => {
-  const root = plant(ctx, {
-    'a.test.ts': `import { assert, isQuick, sampled, suite } from '${harness}'
-      const t = suite('s')
-      t('counts', () => assert.equal(sampled([0, 1, 2, 3, 4], 2).length, isQuick ? 3 : 5))
-      t.slow('walks far', () => undefined)`,
-    'b.test.ts': `// tier: full
-      import { suite } from '${harness}'
-      suite('s')('b', () => undefined)`,
-    'outside/large.ts': `import { suite } from '${harness}'
-      suite('s').slow('large', () => undefined)`,
-    'outside/campus/shared.ts': '',
-  })
-  const lines = (...args: readonly string[]): string[] =>
-    run(root, ...args)
-      .text.trimEnd()
-      .split('\n')
-  const quick = lines()
-  assert.equal(quick.at(-1), '1 passed, 0 failed')
-  assert.match(quick.at(-3)!, /^left out: 1 files .* and 1 slow tests.*npm run test:all$/)
-  assert.equal(lines('--all').at(-1), '3 passed, 0 failed')
-  // Naming a file runs all of its tests.
-  assert.equal(lines('a.test').at(-1), '2 passed, 0 failed')
-  const outside = lines('--outside')
-  assert.match(outside.join('\n'), /^ok +test\/outside\/large\.ts /m)
-  assert.equal(outside.at(-1), '1 passed, 0 failed')
+runs('opens the fixture of a group once, and reports its skip for each test', (ctx) => {
+  const member = `// group: g\nimport { fixture } from './shared.ts'\n${testOf("await fixture(); console.log('USED')")}`
+  const outputWith = (body: string): string => {
+    const shared = `import { sharedFixture } from '${harness}'
+      export const fixture = sharedFixture((ctx) => { ${body} })`
+    return run(plant(ctx, { 'shared.ts': shared, 'a.test.ts': member, 'b.test.ts': member }), 'g')
+      .text
+  }
+  const text = outputWith("console.log('OPENED'); ctx.after(() => console.log('CLOSED'))")
+  assert.equal(text.match(/OPENED|USED|CLOSED/g), ['OPENED', 'USED', 'USED', 'CLOSED'])
+  assert.match(outputWith("ctx.skip('absent')"), /^0 passed, 0 failed, 2 skipped$/m)
 })
 
-runs('ends after a failed first stage, and --failed runs only the failed file', (ctx) => {
-  const root = plant(ctx, {
-    'unit/a.test.ts': testOf(withProcess),
-    'unit/b.test.ts': testOf(failsFirst),
-    'e2e/c.test.ts': `// tier: gate\n${testOf('')}`,
-  })
-  const { code, text } = run(root, '--gate', '--record')
+runs('gives a process its own network, without a route', (ctx) => {
+  if (process.getuid?.() !== 0) ctx.skip('needs root')
+  const body = `assert.notEqual(fs.readlinkSync('/proc/self/ns/net'), '${readlinkSync('/proc/self/ns/net')}')
+    assert.notMatch(fs.readFileSync('/proc/net/route', 'utf8'), /\\n./)`
+  const root = plant(ctx, { 'a.test.ts': testOf(body) })
+  assert.equal(run(root, '--gate').code, 0)
+  assert.equal(
+    spawnSync(process.execPath, [join(root, 'test/a.test.ts')], {
+      env: { PATH: process.env['PATH'] },
+    }).status,
+    0,
+  )
+})
+
+runs('ends after a failed static check', (ctx) => {
+  const root = plant(ctx, { 'tidy.test.ts': testOf('assert.ok(0)'), 'node/a.test.ts': testOf('') })
+  const { code, text } = run(root, '--gate')
   assert.equal(code, 1)
-  assert.match(text, /^not run: 1 files.*^1 passed, 1 failed$/ms)
-  assert.match(run(root, '--failed', '--record').text, /^ok +test\/unit\/b.*^1 passed, 0 failed$/ms)
-  assert.equal(run(root, '--failed', '--list').text, '')
-  const { 'test/unit/a.test.ts': a, 'test/unit/b.test.ts': b, ...others } = readCosts(root)
-  assert.equal([a?.sampled?.outcome, b?.full?.outcome, others], ['passed', 'passed', {}])
+  assert.match(text, /^not run: 1 processes.*^0 passed, 1 failed$/ms)
 })
 
-runs('repeats a file with real processes with the long deadlines, and reports it', (ctx) => {
-  const root = plant(ctx, { 'a.test.ts': testOf(withProcess + failsFirst) })
-  const { code, text } = run(root, '--gate', '--record')
+runs('resumes the full suite on the same tree, and passes only if nothing remains', (ctx) => {
+  const root = plant(ctx, { 'node/a.test.ts': testOf(''), 'e2e/b.test.ts': testOf(failsFirst) })
+  const remaining = (): string => run(root, '--all', '--list').text
+  assert.equal(run(root, '--gate').code, 0)
+  const early = run(root, '--all', '--minutes', '0')
+  assert.equal(
+    [early.code, early.text.match(/^remaining: .*/gm)],
+    [1, ['remaining: test/e2e/b.test.ts']],
+  )
+  assert.equal(run(root, '--all').code, 1)
+  const last = run(root, '--all')
+  assert.equal(last.code, 0)
+  assert.match(
+    last.text,
+    /^FLAKY test\/e2e\/b.*\n.* tree \w{40}: 2 processes passed \(1 in .*, 0 remain$/m,
+  )
+  writeFileSync(join(root, 'test/README.md'), 'A page that only the static checks read.')
+  assert.equal(remaining(), '')
+  writeFileSync(join(root, 'untracked.ts'), '')
+  assert.equal(remaining(), 'test/e2e/b.test.ts\ntest/node/a.test.ts\n')
+})
+
+runs('counts neither a skipped test nor a result on a changed tree as a pass', (ctx) => {
+  for (const body of ["ctx.skip('absent')", "fs.writeFileSync('new.ts', '')"]) {
+    const root = plant(ctx, { 'a.test.ts': testOf(body) })
+    assert.equal(run(root, '--all').code, 1)
+    rmSync(join(root, 'new.ts'), { force: true })
+    assert.equal(run(root, '--all', '--list').text, 'test/a.test.ts\n')
+  }
+})
+
+runs('repeats a file with real processes, and reports it', (ctx) => {
+  const { code, text } = run(
+    plant(ctx, { 'a.test.ts': testOf(withProcess + failsFirst) }),
+    '--gate',
+  )
   assert.equal(code, 0)
-  assert.match(text, /short deadline.*^FLAKY test\/a.test.ts: s › t\n\n1 passed, 0 failed\n$/ms)
-  assert.equal(readCosts(root)['test/a.test.ts']?.sampled?.outcome, 'flaky')
+  assert.match(text, /first attempt.*^FLAKY test\/a.test.ts: s › t\n\n1 passed, 0 failed\n$/ms)
 })
 
 runs('fails if the second attempt fails too', (ctx) => {
-  const { code, text } = run(plant(ctx, { 'a.test.ts': testOf(`${withProcess} assert.ok(0)`) }))
+  const { code, text } = run(
+    plant(ctx, { 'a.test.ts': testOf(`${withProcess} assert.ok(0)`) }),
+    '--gate',
+  )
   assert.equal([code, text.match(/^(repeating|FLAKY)/gm)], [1, ['repeating']])
 })
 
@@ -146,15 +184,15 @@ runs('repeats no failed safety check, and at most three files', (ctx) => {
     { 'access.test.ts': flaky },
     Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [`${name}.test.ts`, flaky])),
   ]) {
-    const { code, text } = run(plant(ctx, files))
+    const { code, text } = run(plant(ctx, files), '--gate')
     assert.equal(
-      [code, text.includes('short deadline'), text.includes('repeating')],
+      [code, text.includes('first attempt'), text.includes('repeating')],
       [1, true, false],
     )
   }
 })
 
-runs('records the CPU time of a detached process', (ctx) => {
+runs('prints the CPU time of a detached process beside the budget', (ctx) => {
   const work =
     'while (process.cpuUsage().user + process.cpuUsage().system < 1.5e6); console.log(); setInterval(Date, 1e3)'
   const root = plant(ctx, {
@@ -165,6 +203,6 @@ runs('records the CPU time of a detached process', (ctx) => {
       child.stdout.destroy()
       child.unref()`),
   })
-  assert.equal(run(root, '--all', '--record').code, 0)
-  assert.ok(readCosts(root)['test/a.test.ts']!.full!.cpu >= 1.5)
+  const { text } = run(root, '--gate')
+  assert.ok(Number(/^ +(\d+) +550 +node/m.exec(text)?.[1]) >= 1.5, text)
 })

@@ -1,55 +1,46 @@
-// Assigns the selected test files to processes, and orders the processes. Small files of one
+// Assigns the selected test files to processes, and orders the processes. Unit tests of one
 // directory tree share a process, because loading their modules costs more than their tests.
 
 import { dirname } from 'node:path'
-import type { Size } from './costs.ts'
-import { secondsOf, type TestFile } from './files.ts'
-import { isSmall, staticChecks, type Selected } from './tiers.ts'
+import { withImports, type TestFile } from './files.ts'
+import { areaOf, areas, type Area } from './tiers.ts'
 
+/** Only meant to stop hangs, because the duration of a process depends on the machine's load. */
 const limitSecondsDefault = 1_800
 const sharedMax = 16
+const unitDirectories = /^test\/(protocol|attacks|node|cli|docs)\//
 
 /** The work of one process. */
 export interface Batch {
   readonly name: string
-  readonly files: readonly TestFile[]
-  readonly size: Size
+  readonly paths: readonly string[]
+  readonly area: Area
   readonly limitSeconds: number
-  readonly isHeavy: boolean
+  readonly hasCampus: boolean
 }
 
-/** The static checks start first, and then the longest batches. */
-export function planOf(selection: readonly Selected[]): Batch[] {
-  const groups = Map.groupBy(selection, ({ file, size }) =>
-    canShare(file) ? `${size} ${treeOf(file)}` : file.path,
-  )
-  const batches = [...groups.values()].flatMap((group) => {
-    const files = group.map(({ file }) => file).toSorted((a, b) => (a.path < b.path ? -1 : 1))
-    const each = Math.ceil(files.length / Math.ceil(files.length / sharedMax))
-    const parts = Map.groupBy(files, (_, at) => Math.floor(at / each))
-    return [...parts.values()].map((part) => batchOf(part, group[0]!.size))
+export function planOf(root: string, files: readonly TestFile[]): Batch[] {
+  const batches = [...Map.groupBy(files, groupOf)].flatMap(([group, members]) => {
+    const count = members[0]!.group === undefined ? Math.ceil(members.length / sharedMax) : 1
+    const parts = Map.groupBy(members, (_, at) => Math.floor((at * count) / members.length))
+    return [...parts].map(([at, part]) => {
+      const paths = part.map(({ path }) => path)
+      const name = `${group} (${count > 1 ? `part ${at + 1}, ` : ''}${paths.length} files)`
+      return {
+        name: paths.length === 1 ? paths[0]! : name,
+        paths,
+        area: areaOf(paths[0]!),
+        limitSeconds: Math.max(...part.map((file) => file.limitSeconds ?? limitSecondsDefault)),
+        hasCampus: withImports(root, paths).has('test/campus/campus.ts'),
+      }
+    })
   })
-  return batches.toSorted((a, b) => priorityOf(b) - priorityOf(a))
+  return batches.toSorted(
+    (a, b) => areas.indexOf(a.area) - areas.indexOf(b.area) || b.paths.length - a.paths.length,
+  )
 }
 
-export function batchOf(files: readonly TestFile[], size: Size): Batch {
-  const first = files[0]!
-  const name = files.length === 1 ? first.path : `${treeOf(first)}/ (${files.length} files)`
-  const limitSeconds = first.limitSeconds ?? limitSecondsDefault
-  return { name, files, size, limitSeconds, isHeavy: files.some(({ isHeavy }) => isHeavy) }
-}
-
-function canShare(file: TestFile): boolean {
-  const isAlone =
-    file.changesProcess || file.limitSeconds !== undefined || staticChecks.includes(file.path)
-  return isSmall(file) && !isAlone && treeOf(file) !== 'test'
-}
-
-function treeOf({ path }: TestFile): string {
-  return dirname(path).split('/', 3).join('/')
-}
-
-function priorityOf({ name, files, size }: Batch): number {
-  if (staticChecks.includes(name)) return Number.MAX_SAFE_INTEGER
-  return files.reduce((sum, file) => sum + secondsOf(file, size, 'elapsed'), 0)
+function groupOf({ path, group, changesProcess }: TestFile): string {
+  const isShared = unitDirectories.test(path) && !changesProcess
+  return group ?? (isShared ? `${dirname(path).split('/', 3).join('/')}/` : path)
 }

@@ -37,7 +37,7 @@ export interface Report {
   readonly result: FileResult
   readonly output: string
   readonly seconds: number
-  /** Includes the process and all children that it waited for; see also `measures`. */
+  /** Includes all descendants of the process. */
   readonly cpuSeconds: number
   /** The failed run that this one repeats. */
   readonly firstAttempt?: Report
@@ -48,12 +48,14 @@ export interface Place {
   /** A new directory for the exclusive use of this process. */
   readonly folder: string
   readonly env: Readonly<Record<string, string>>
-  /** Whether to count the CPU time of detached descendants too, which itself costs CPU time. */
-  readonly measures: boolean
+  /** The prefix of the command. */
+  readonly within: readonly string[]
+  /** Selects the tests whose name contains this text. */
+  readonly name: string
 }
 
 export async function runBatch(batch: Batch, place: Place): Promise<Report> {
-  const { root, folder, env, measures } = place
+  const { root, folder, env, within, name } = place
   const begin = performance.now()
   // Discards the time of the runner's own commands.
   if (running.size === 0) newlyReaped()
@@ -61,10 +63,11 @@ export async function runBatch(batch: Batch, place: Place): Promise<Report> {
   const progress = join(folder, 'progress')
   const temporary = join(folder, 't')
   mkdirSync(temporary)
-  const paths = batch.files.map(({ path }) => path)
+  const { paths } = batch
   const harness = join(import.meta.dirname, '..', 'harness.ts')
-  const words = paths.length === 1 ? paths : [harness, ...paths]
-  const child = spawn(process.execPath, words, {
+  const words = paths.length === 1 ? [...paths, name] : [harness, `--name=${name}`, ...paths]
+  const [command = '', ...args] = [...within, process.execPath, ...words]
+  const child = spawn(command, args, {
     cwd: root,
     detached: true,
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -72,14 +75,13 @@ export async function runBatch(batch: Batch, place: Place): Promise<Report> {
       ...process.env,
       ...emptyHome(folder),
       ...env,
-      GRIDNODE_TEST_QUICK: batch.size === 'sampled' ? '1' : '',
       TMPDIR: temporary,
       GRIDNODE_TEST_PROGRESS: progress,
     },
   })
   running.set(child, { name: batch.name, folder })
   const output = collect(child)
-  const withDescendants = measures && child.pid ? watchDescendants(child.pid, folder) : undefined
+  const withDescendants = child.pid ? watchDescendants(child.pid, folder) : undefined
   let timedOut = false
   const soft = setTimeout(() => {
     timedOut = true
@@ -103,7 +105,7 @@ export async function runBatch(batch: Batch, place: Place): Promise<Report> {
     failures: [],
     causes: {},
     skipped: [],
-    leftOut: 0,
+    warnings: [],
     complete: false,
     files: [],
   }

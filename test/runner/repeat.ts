@@ -2,41 +2,28 @@
 // load of the machine. A violated safety property is a fault even if it occurs only once, so such
 // a failure is never repeated.
 
-import { measurementsOf } from './outcomes.ts'
-import type { Batch } from './plan.ts'
 import type { Report } from './process.ts'
 
 export const repeatsMax = 3
-const firstWaitSeconds = 120
 /** The paths of files that mainly test safety properties. Other files use `invariant`. */
 const neverRepeated = [
   // Deterministic, although they start processes.
   /^test\/(sim|fuzz|soak|reliability|verifiers)\//,
   // Stored data, ledgers, and the files of jobs.
-  /released\/check|ledger|verify|differential/,
+  /released-data|ledger|verify|differential/,
   // Each task runs once.
   /recovery|e2e\/(failures|restore)|failover|drill|recall|campus\/queue/,
-  // Runs dozens of files, which takes too long to repeat.
-  /released\/behavior/,
   // Access control.
   /access|revocation|accounts?\.|users|tokens|logins|sign-on|private|hostile|secret|sandbox|isolat/,
 ]
 
-export function isRepeatable(report: Report): boolean {
-  const { batch, result } = report
-  const measurements = measurementsOf(report)
-  return batch.files.every(({ path }, at) => {
-    if (measurements.get(path)?.outcome !== 'failed') return true
-    return result.files[at]?.hasProcesses === true && !result.hasViolation && !isStrict(path)
+export function isRepeatable({ batch, result }: Report): boolean {
+  // A failure that belongs to no file counts for all.
+  const isCommon = result.failures.length > result.files.reduce((sum, one) => sum + one.failures, 0)
+  return batch.paths.every((path, at) => {
+    const part = result.files[at]
+    if (!isCommon && part?.failures === 0) return true
+    const isStrict = result.hasViolation ?? neverRepeated.some((pattern) => pattern.test(path))
+    return part?.hasProcesses === true && !isStrict
   })
-}
-
-/** The environment of a first attempt. A large file that gets no second one keeps its deadlines. */
-export function firstWaits({ files }: Batch): Readonly<Record<string, string>> {
-  if (files.some(({ path, tier }) => tier !== undefined && isStrict(path))) return {}
-  return { GRIDNODE_TEST_WAIT_SECONDS: String(firstWaitSeconds) }
-}
-
-function isStrict(path: string): boolean {
-  return neverRepeated.some((pattern) => pattern.test(path))
 }

@@ -1,20 +1,10 @@
 // Parses the runner's arguments, which test/run.ts describes, and selects the files of a run.
 
+import { globSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { readTestFiles, secondsOf, stateOf, type TestFile } from './files.ts'
-import { readFailed } from './outcomes.ts'
-import { packagesFor } from './packages.ts'
-import { atSize, gateTier, quickTier, type Stages } from './tiers.ts'
-
-export type Options = ReturnType<typeof optionsOf>
-
-export interface Selection {
-  readonly stages: Stages
-  /** The files that match the arguments, but are not in the tier. */
-  readonly omitted: readonly TestFile[]
-  readonly hasBudget: boolean
-}
+import { testFileOf, type TestFile } from './files.ts'
+import { tierOf, tiers } from './tiers.ts'
 
 export function optionsOf(args: readonly string[]) {
   const flag = { type: 'boolean', default: false } as const
@@ -23,15 +13,13 @@ export function optionsOf(args: readonly string[]) {
     options: {
       gate: flag,
       all: flag,
-      release: flag,
       outside: flag,
-      failed: flag,
-      sampled: flag,
-      record: flag,
       list: flag,
       packages: flag,
       once: flag,
       jobs: { type: 'string' },
+      minutes: { type: 'string' },
+      name: { type: 'string', default: '' },
       root: { type: 'string', default: join(import.meta.dirname, '../..') },
     },
     allowPositionals: true,
@@ -39,49 +27,23 @@ export function optionsOf(args: readonly string[]) {
   if (values.jobs !== undefined && !/^[1-9]\d?$/.test(values.jobs)) {
     throw new Error(`--jobs: expected a number from 1 to 99, got '${values.jobs}'`)
   }
+  if (values.minutes !== undefined && !/^\d+(\.\d+)?$/.test(values.minutes)) {
+    throw new Error(`--minutes: expected a number, got '${values.minutes}'`)
+  }
   return { ...values, words }
 }
 
-export function select(options: Options): Selection {
-  const { root, words } = options
-  const files = readTestFiles(root, options.outside ? 'test/outside/*.ts' : undefined)
-  const failed = options.failed ? readFailed(root) : undefined
-  const matches = ({ path }: TestFile): boolean =>
-    (words.length === 0 || words.some((word) => path.includes(word))) && (failed?.has(path) ?? true)
-  const tier = tierOf(options)
-  const stages = (tier?.(files) ?? [atSize(files, options.sampled ? 'sampled' : 'full')]).map(
-    (stage) => stage.filter(({ file }) => matches(file)),
-  )
-  const taken = new Set(stages.flat().map(({ file }) => file))
-  const omitted = files.filter((file) => matches(file) && !taken.has(file))
-  return { stages, omitted, hasBudget: tier !== undefined }
-}
-
-/** The output of `--list` or `--packages`. */
-export function describeSelection(selection: Selection, { root, packages }: Options): string {
-  const paths = selection.stages.flat().map(({ file }) => file.path)
-  const lines = packages ? packagesFor(root, paths) : listOf(selection)
-  return lines.map((line) => `${line}\n`).join('')
-}
-
-/** One line for each file: its stage or `omitted`, size, CPU seconds, recorded state and path. */
-function listOf({ stages, omitted }: Selection): string[] {
-  return [...stages, atSize(omitted, 'full')].flatMap((stage, at) =>
-    stage.map(({ file, size }) =>
-      [
-        at < stages.length ? `stage-${at + 1}` : 'omitted',
-        size.padEnd(7),
-        secondsOf(file, size).toFixed(1).padStart(6),
-        stateOf(file).padEnd(9),
-        file.path,
-      ].join('  '),
-    ),
-  )
-}
-
-/** `.ci/run` always passes `--gate`, so the options that select other files override it. */
-function tierOf(options: Options): typeof gateTier | undefined {
-  if (options.all || options.release || options.outside || options.failed) return undefined
-  if (options.words.length > 0) return undefined
-  return options.gate ? gateTier : quickTier
+/** `.ci/run` always passes `--gate`, so the arguments that select other files override it. */
+export function select(options: ReturnType<typeof optionsOf>): TestFile[] {
+  const { root, words, outside } = options
+  const files = globSync(outside ? 'test/outside/*.ts' : 'test/**/*.test.ts', { cwd: root })
+    .toSorted()
+    .map((path) => testFileOf(path, readFileSync(join(root, path), 'utf8')))
+  const matches = ({ path, group }: TestFile, word: string): boolean =>
+    path.includes(word) || group === word
+  const unknown = words.filter((word) => !files.some((file) => matches(file, word)))
+  if (unknown.length > 0) throw new Error(`no test file matches: ${unknown.join(' ')}`)
+  if (words.length > 0) return files.filter((file) => words.some((word) => matches(file, word)))
+  const last = tiers.indexOf(options.all || outside ? 'full' : options.gate ? 'gate' : 'quick')
+  return files.filter(({ path }) => tiers.indexOf(tierOf(path)) <= last)
 }

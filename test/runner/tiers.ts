@@ -1,85 +1,50 @@
-// Selects the files of `npm test` and of the gate. The selection depends only on the test files and
-// costs.json, so all runs of a commit select the same tests. A tier has required files, which must
-// fit its budget, and is filled with others up to a lower target.
+// Assigns each test file, by its directory, to the first command that runs it and to a CPU budget.
 
-import { dirname } from 'node:path'
-import { smallSecondsMax, type Size } from './costs.ts'
-import { secondsOf, stateOf, type TestFile } from './files.ts'
+/** `npm test`, the gate and the full suite. Each includes those before it. */
+export const tiers = ['quick', 'gate', 'full'] as const
+export type Tier = (typeof tiers)[number]
 
-export interface Selected {
-  readonly file: TestFile
-  readonly size: Size
+export interface Area {
+  /** Prefixes of paths below test/. */
+  readonly prefixes: readonly string[]
+  readonly tier: Tier
+  readonly cpuSeconds: number
 }
 
-/** A stage starts only if the previous one has passed. */
-export type Stages = readonly (readonly Selected[])[]
+/** These run first, and in every part of a resumed run, because they read all pages. */
+export const staticChecks = area('gate', 150, 'tidy docs/ runner/')
+/** Also has the files of unlisted directories, so that the gate runs whatever is new. */
+const units = area('gate', 550, 'node/ cli/')
 
-/** CPU seconds. Two cores provide about 100 per minute. */
-export const budgets = {
-  quick: { target: 400, limit: 500 },
-  gate: { target: 1_700, limit: 2_000 },
-} as const
+/** In the order of their start: long processes first, so that short ones fill the end of a run. */
+export const areas: readonly Area[] = [
+  staticChecks,
+  area('full', 600, 'campus/centers/'),
+  area('full', 600, 'campus/overflow/'),
+  area('full', 750, 'campus/'),
+  area('full', 350, 'real/'),
+  area('full', 450, 'released/'),
+  area('full', 950, 'e2e/ wan/'),
+  area('full', 200, 'browser/'),
+  area('gate', 450, 'smoke/'),
+  area('full', 400, 'differential/ reliability/ fuzz/ verifiers/ scale/'),
+  area('gate', 300, 'sim/'),
+  units,
+  area('quick', 250, 'protocol/ attacks/ e2e/walk.'),
+]
 
-export const staticChecks = ['test/tidy.test.ts', 'test/runner/tiers.test.ts']
-const walk = 'test/e2e/walk.test.ts'
+const longestFirst = areas
+  .flatMap((one) => one.prefixes.map((prefix) => [`test/${prefix}`, one] as const))
+  .toSorted(([a], [b]) => b.length - a.length)
 
-/** The static checks, one walk with real daemons, and the cheapest small files of each directory. */
-export function quickTier(files: readonly TestFile[]): Stages {
-  const required = files.filter(({ path }) => staticChecks.includes(path) || path === walk)
-  const small = cheapestFirst(atSize(files.filter(isSmall), 'sampled'))
-  const inTurns = [...Map.groupBy(small, ({ file }) => dirname(file.path)).values()]
-    .flatMap((directory) => directory.map((one, at) => ({ one, share: at / directory.length })))
-    .toSorted((a, b) => a.share - b.share)
-    .map(({ one }) => one)
-  const taken = atSize(required, 'sampled')
-  return [[...taken, ...fill(taken, inTurns, budgets.quick.target)]]
+export function areaOf(path: string): Area {
+  return longestFirst.find(([prefix]) => path.startsWith(prefix))?.[1] ?? units
 }
 
-/**
- * The first stage has the static checks and all small files. The second has the files of the tier
- * `gate`, and as many others as fit: failed files, changed files, then large files without a tier.
- */
-export function gateTier(files: readonly TestFile[]): Stages {
-  const where = (size: Size, matches: (file: TestFile) => boolean): Selected[] =>
-    cheapestFirst(atSize(files.filter(matches), size))
-  const first = where('sampled', (file) => staticChecks.includes(file.path) || isSmall(file))
-  const marked = where('sampled', ({ tier }) => tier === 'gate')
-  const candidates = [
-    ...where('full', (file) => ['failed', 'flaky'].includes(stateOf(file))),
-    ...where('full', (file) => ['changed', 'new'].includes(stateOf(file))),
-    ...where('sampled', ({ tier }) => tier === undefined),
-  ]
-  return [first, [...marked, ...fill([...first, ...marked], candidates, budgets.gate.target)]]
+export function tierOf(path: string): Tier {
+  return path.startsWith('test/outside/') ? 'full' : areaOf(path).tier
 }
 
-export function atSize(files: readonly TestFile[], size: Size): Selected[] {
-  return files.map((file) => ({ file, size }))
-}
-
-export function cpuSecondsOf(selection: readonly Selected[]): number {
-  return selection.reduce((sum, { file, size }) => sum + secondsOf(file, size), 0)
-}
-
-export function isSmall(file: TestFile): boolean {
-  return file.tier === undefined && secondsOf(file, 'sampled') <= smallSecondsMax
-}
-
-function cheapestFirst(selection: readonly Selected[]): Selected[] {
-  return selection.toSorted((a, b) => secondsOf(a.file, a.size) - secondsOf(b.file, b.size))
-}
-
-/** Returns the candidates that fit beside `taken`, with each file at most once. */
-function fill(
-  taken: readonly Selected[],
-  candidates: readonly Selected[],
-  targetSeconds: number,
-): Selected[] {
-  const seen = new Set(taken.map(({ file }) => file))
-  let left = targetSeconds - cpuSecondsOf(taken)
-  return candidates.filter(({ file, size }) => {
-    if (seen.has(file) || secondsOf(file, size) > left) return false
-    seen.add(file)
-    left -= secondsOf(file, size)
-    return true
-  })
+function area(tier: Tier, cpuSeconds: number, prefixes: string): Area {
+  return { tier, cpuSeconds, prefixes: prefixes.split(' ') }
 }
