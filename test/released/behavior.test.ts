@@ -1,131 +1,70 @@
-// Runs the latest release's own end-to-end tests of commands, and the examples of its manual, against
-// the current program. Each file of the release is one test, so a path selects it:
-// `node test/released/behavior.test.ts e2e/job-control`. differences.ts lists what may differ.
+// Runs those of the latest release's own tests that have since been changed or deleted, against the
+// current program. The others run in their current form. A change in a helper or a table of cases
+// selects nothing, so outside/released-behavior.ts runs all of them before a release.
 
-import { execFileSync, spawn } from 'node:child_process'
-import {
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
-import { dirname, join } from 'node:path'
-import { pathToFileURL } from 'node:url'
-import { bundleProgram } from '../../cli/build/bundle.ts'
-import { assert, suite, type Context, type FileResult } from '../harness.ts'
-import { differences } from './differences.ts'
-import { checkout, latest, programOf } from './versions.ts'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { assert, suite } from '../harness.ts'
+import { changedTests, testsIn, withTests } from './changed-tests.ts'
+import { commandTests, git, runOwnTests } from './own-tests.ts'
+import { checkout, latest } from './versions.ts'
 
-const t = suite('tests of the latest release')
-let [root, program] = ['', '']
+const t = suite('changed tests of the latest release')
 
-/** The examples of START, USING, OPERATING and RENTALS. Those of the HTTP API are in `e2e/`. */
-const manuals = ['docs/start', 'docs/user-guide', 'campus/operating', 'campus/rental-peers']
-/** These test the daemon under faults or load, or through the release's internal interfaces. */
-const withoutCommands =
-  /^e2e\/(accounts|allocation|centers\/centers|failures|few-links|hostile|namespaces|public-sites|recovery|slurm-limits)\.test/
-const outputCharactersMax = 20_000
+/** These files run the examples of a manual, and so change when it loses a line. */
+const manuals: Readonly<Record<string, string>> = {
+  'docs/start.test.ts': 'docs/tutorial.md',
+  'e2e/remote/http-api.test.ts': 'docs/reference/http-api.md',
+}
 
-const files = [
-  ...manuals.map((name) => `${name}.test.ts`),
-  ...execFileSync(
-    'git',
-    ['-C', checkout, 'ls-tree', '-r', '--name-only', `${latest.commit}:test`],
-    { encoding: 'utf8' },
-  )
-    .split('\n')
-    .filter((path) => /^e2e\/.*\.test\.ts$/.test(path) && !withoutCommands.test(path)),
-]
+/** In these files, a test needs the state that the earlier ones leave. */
+const ordered = new Set(['e2e/walk.test.ts'])
 
-t.before(async (ctx) => {
-  const installed = dirname(dirname(programOf(ctx, latest)))
-  // Hard links need the file system of the checkout.
-  const folder = mkdtempSync(join(checkout, '.cache', 'behavior-'))
-  ctx.after(() => rmSync(folder, { recursive: true, force: true }))
-  root = join(folder, 'release')
-  execFileSync('chmod', ['755', folder])
-  execFileSync('cp', ['-a', installed, root])
-  linkPackages(installed, root)
-  // The release's tests install older versions from the history.
-  const history = execFileSync('git', ['-C', checkout, 'rev-parse', '--absolute-git-dir'])
-  writeFileSync(join(root, '.git'), `gitdir: ${history.toString()}`)
-  // No test may pass by running the released program.
-  rmSync(join(root, 'cli', 'gridnode'))
-  packageCurrentVersion(join(root, 'test/manual/packages.ts'))
-  for (const { file, was, now } of differences) {
-    const path = join(root, 'test', file)
-    const parts = readFileSync(path, 'utf8').split(was)
-    assert.equal(parts.length, 2, `${file} has this text exactly once: ${was}`)
-    writeFileSync(path, parts.join(now))
+const diff = (...words: string[]): string => git('diff', '--no-renames', latest.commit, ...words)
+const untracked = git('ls-files', '--others', '--exclude-standard', 'test')
+const changedFiles = (diff('--name-only', '--', 'test') + untracked).split('\n')
+const current = changedFiles
+  .map((path) => join(checkout, path))
+  .filter((path) => path.endsWith('.ts') && existsSync(path))
+  .flatMap((path) => testsIn(readFileSync(path, 'utf8')))
+
+for (const file of commandTests()) {
+  const manual = manuals[file]
+  if (manual !== undefined && /^\d+\t[1-9]/m.test(diff('--numstat', '--', manual))) {
+    t(file, (ctx) => runOwnTests(ctx, file))
+  } else if (changedFiles.includes(`test/${file}`)) {
+    const changed = changedTests(git('show', `${latest.commit}:test/${file}`), current)
+    if (changed.length === 0) continue
+    const keeps = (at: number) => (ordered.has(file) ? at <= changed.at(-1)! : changed.includes(at))
+    t(file, (ctx) => runOwnTests(ctx, file, (source) => withTests(source, keeps)))
   }
-  const current = join(folder, 'current')
-  mkdirSync(current)
-  await bundleProgram(checkout, current)
-  // The campus expects a link, and tests that change user can read only the release's tree.
-  linkPackages(checkout, join(root, 'current'))
-  symlinkSync(join(root, 'current', 'node_modules'), join(current, 'node_modules'))
-  program = join(current, 'cli', 'gridnode')
+}
+
+const selection = suite('selection of changed tests')
+const sample = `t.slow('name', async (ctx) => {
+  const site = await openSite(ctx, 2)
+  assert.ok((await run(site, '--all')).code === 0)
+})`
+const afterEdit = (was: string, now: string): number[] =>
+  changedTests(sample, testsIn(sample.replace(was, now)))
+
+selection('ignores names, comments, set-up and additions', () => {
+  assert.equal(afterEdit("t.slow('name'", "t(\n// It's new.\n'other'"), [])
+  assert.equal(afterEdit('openSite(ctx, 2)', 'shared()'), [])
+  assert.equal(afterEdit('assert', "await run(site, 'more')\nassert"), [])
 })
 
-for (const file of files) {
-  t(file, async (ctx) => {
-    const { code, output } = await runFile(ctx, file)
-    const line = /^#test-result (.*)$/m.exec(output)?.[1]
-    assert.ok(line, output.slice(-outputCharactersMax))
-    const { causes, skipped } = JSON.parse(line) as FileResult
-    const failures = Object.entries(causes).map(([name, cause]) => `${name}\n${cause}`)
-    assert.ok(code === 0, failures.join('\n\n') || output.slice(-outputCharactersMax))
-    if (skipped[0]) ctx.skip(`${skipped[0].name}: ${skipped[0].reason}`)
-  })
-}
+selection('finds another option, field, comparison or value, and a deleted test', () => {
+  assert.equal(afterEdit('--all', '--every'), [0])
+  assert.equal(afterEdit('code', 'status'), [0])
+  assert.equal(afterEdit('===', '!=='), [0])
+  assert.equal(afterEdit('0', '1'), [0])
+  assert.equal(afterEdit(sample, ''), [0])
+})
 
-/** Gives the manual's installation commands the packages of the current version. */
-function packageCurrentVersion(builder: string): void {
-  const text = readFileSync(builder, 'utf8')
-    .replaceAll('../../cli/build/', pathToFileURL(join(checkout, 'cli/build/')).href)
-    .replaceAll('stageProgram(checkout', `stageProgram(${JSON.stringify(checkout)}`)
-  writeFileSync(builder, text)
-}
-
-/** A symbolic link would break where a test mounts the tree at another path. */
-function linkPackages(from: string, to: string): void {
-  const packages = join(to, 'node_modules')
-  rmSync(packages, { recursive: true, force: true })
-  mkdirSync(packages, { recursive: true })
-  // Other tests write to the compile cache meanwhile.
-  const script = 'cp -al "$1"/* "$1"/.bin "$1"/.package-lock.json "$2"'
-  execFileSync('sh', ['-c', script, 'sh', realpathSync(join(from, 'node_modules')), packages])
-}
-
-async function runFile(
-  ctx: Context,
-  file: string,
-): Promise<{ code: number | null; output: string }> {
-  const child = spawn(process.execPath, [join(root, 'test', file)], {
-    cwd: root,
-    stdio: ['ignore', 'pipe', 'pipe'],
-    env: {
-      ...process.env,
-      // A sandbox shows only the Node that the program runs on.
-      PATH: `${join(root, 'current/node_modules/.bin')}:${process.env['PATH']}`,
-      GRIDNODE_TEST_PROGRAM: program,
-      GRIDNODE_TEST_QUICK: '',
-      // The release's daemons would call the machine's commands for a cluster of another version.
-      GRIDNODE_TEST_SLURM_PREFIX: undefined,
-    },
-  })
-  let output = ''
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding('utf8').on('data', (text: string) => (output += text))
-  }
-  const closed = new Promise<number | null>((resolve, reject) =>
-    child.once('error', reject).once('close', resolve),
+selection('removes the other tests from a file', () => {
+  assert.equal(
+    withTests(`${sample}\nt('a)', f)\n${sample}`, (at) => at === 1),
+    "void 0\nt('a)', f)\nvoid 0",
   )
-  // On SIGTERM, the release's harness stops its daemons.
-  ctx.after(() => child.kill('SIGTERM') && closed)
-  const code = await closed
-  return { code, output }
-}
+})

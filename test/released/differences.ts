@@ -1,5 +1,5 @@
 // Lists how the current version is expected to differ from the latest release, as edits to that
-// release's tests (behavior.test.ts). An edit changes one expectation, so the rest of its test still
+// release's tests (own-tests.ts). An edit changes one expectation, so the rest of its test still
 // applies. A new release empties the list.
 
 export interface Difference {
