@@ -76,6 +76,8 @@ export interface Centers {
   fillHost(freeCoresPerNode?: number): Promise<() => Promise<void>>
   /** The number of guest jobs that a refusing host has rejected. */
   refusals(): number
+  /** The possible order is `normal`, `unfiltered`, `refusing`. */
+  changeTo(variant: Variant): Promise<void>
 }
 
 const nodes = ['n1', 'n2'].map((name) => ({ name, cpus: centerCores / 2, memoryMib: 65_536 }))
@@ -147,9 +149,12 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
   const overflow = hasDaemons && home.scheduler === 'slurm' ? await setUpOverflow(home) : undefined
   // No job leaves unless the self-test has passed.
   if (variant === 'refusing') await refuseGuests(host)
+  let current = variant
   return {
     campus,
-    variant,
+    get variant() {
+      return current
+    },
     home,
     host,
     overflow,
@@ -157,7 +162,16 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
       fill(home, { freeCores: freeCoresPerNode * nodes.length, minutes: 300 }),
     fillHost: (freeCoresPerNode = 0) =>
       fill(host, { freeCores: freeCoresPerNode * nodes.length, minutes: 120 }),
-    refusals: () => (variant === 'refusing' ? host.user('root').read(refusalLog).length : 0),
+    refusals: () => (current === 'refusing' ? host.user('root').read(refusalLog).length : 0),
+    async changeTo(next) {
+      if (next === current) return
+      if (current === 'normal') await allowModifications(home)
+      if (next === 'refusing') {
+        await refuseGuests(host)
+        await host.user('bob').run('scancel -n after-wide; scancel -n wide; scancel -n long')
+      }
+      current = next
+    },
   }
 }
 
@@ -300,6 +314,11 @@ async function associateJobAccounts(site: CampusSite): Promise<void> {
   const root = site.user('root')
   await root.run('sacctmgr -i add user gridjob1,gridjob2,gridjob3,gridjob4 account=guests')
   await eventually(() => root.run('sudo -u gridjob4 sbatch --test-only -t 1 --wrap true 2>&1'))
+}
+
+/** Slurm loads the filter again when its file has changed. */
+async function allowModifications(site: CampusSite): Promise<void> {
+  await site.user('root').run(`sed -i 's/uid == 0/true/' ${slurmDirectory}/job_submit.lua`)
 }
 
 /** Only a wrapper can tell a test from a submission; a submit filter would prevent the bid. */

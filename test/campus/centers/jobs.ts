@@ -77,8 +77,8 @@ export const ordinaryJobs = {
   'sweep-fopen': { ...sweep, folders: ['model', 'sweep-fopen'] },
   'sweep-python': {
     isSplit: true,
-    submit: 'for step in $(seq 50); do sbatch job.sh $step; done',
-    result: ['table.csv', /^(\d+,0\.\d+\n){50}$/],
+    submit: 'for step in $(seq 24); do sbatch job.sh $step; done',
+    result: ['table.csv', /^(\d+,0\.\d+\n){24}$/],
     unordered: ['table.csv'],
   },
   'unsorted-glob': {

@@ -22,7 +22,6 @@ const usage = `usage: npm run centers -- [OPTION...] [JOB...]
   --north SCHEDULER   north runs ${installedNames.join(' or ')} instead of Slurm
   --north-slurm DIR   runs this Slurm of test/real/install-slurm at north
   --south-slurm DIR   the same at south
-  --quick             runs the jobs under the plain scheduler once instead of twice
   --verbose           prints the diagnosis of every run, not only of wrong ones
   --keep DIR          keeps the centers open, with commands such as DIR/ada@north
 
@@ -38,7 +37,6 @@ const { values, positionals } = parseArgs({
     apptainer: { type: 'boolean' },
     version: { type: 'string' },
     north: { type: 'string' },
-    quick: { type: 'boolean' },
     'north-slurm': { type: 'string' },
     'south-slurm': { type: 'string' },
     verbose: { type: 'boolean' },
@@ -81,7 +79,6 @@ else {
       jobs,
       systems: oneOf(systemChoices, values.systems),
       apptainer: values.apptainer ? apptainerPrefix(ctx) : undefined,
-      isQuick: values.quick,
       northScheduler,
       northSlurm: values['north-slurm'],
       southSlurm: values['south-slurm'],
@@ -91,7 +88,7 @@ else {
     print(`${variant}: ${jobs.length} jobs from ${home.name} to ${host.name}\n\n`)
     const columns = new Map<Way, Verdicts>()
     for (const way of selectedWays) {
-      columns.set(way, await trial.run(way))
+      columns.set(way, await trial.run(way, jobs))
       for (const [name, { outcome, diagnosis }] of columns.get(way)!) {
         if (outcome === 'wrong') process.exitCode = 1
         if (outcome === 'wrong' || values.verbose)

@@ -1,4 +1,4 @@
-// Registers one test for each ordinary job and way, which compares its outcome with the recorded one.
+// Registers one test for each ordinary job and stage, which compares its outcome with the recorded one.
 
 import { assert, suite } from '../../harness.ts'
 import type { InstalledName } from '../installed-schedulers.ts'
@@ -8,39 +8,51 @@ import type { JobName } from './jobs.ts'
 import { formatTable, openTrial, runnable, type Trial, type Verdicts } from './outcomes.ts'
 import { waysOf, type Way } from './rounds.ts'
 
+/** A round of jobs. Its variant and jobs default to those of the suite. */
+interface Stage {
+  readonly way: Way
+  readonly variant?: Variant
+  readonly jobs?: readonly JobName[]
+}
+
 interface Options {
-  readonly testedWays?: readonly Way[]
+  /** Default: one for each way. */
+  readonly stages?: readonly Stage[]
   readonly systems?: Systems
   readonly northScheduler?: InstalledName
 }
 
 export function outcomeSuite(
   title: string,
-  variant: Variant,
+  initial: Variant,
   selected: readonly JobName[],
   {
     northScheduler,
-    testedWays = waysOf({ variant, northScheduler }),
+    stages = waysOf({ variant: initial, northScheduler }).map((way) => ({ way })),
     systems = 'published',
   }: Options = {},
 ): void {
   const t = suite(title)
-  const jobs = runnable(variant, selected)
-  const rounds = new Map<Way, Promise<Verdicts>>()
-  const columns = new Map<Way, Verdicts>()
+  const plan = { variant: initial, jobs: runnable(initial, selected), systems, northScheduler }
   let trial: Trial
-  t.before(
-    async (ctx) => void (trial = await openTrial(ctx, { variant, jobs, systems, northScheduler })),
-  )
-  t.after(() => void (columns.size > 0 && process.stdout.write(`\n${formatTable(columns)}`)))
+  t.before(async (ctx) => void (trial = await openTrial(ctx, plan)))
 
-  for (const way of testedWays) {
+  for (const { way, variant = initial, jobs = plan.jobs } of stages) {
+    const run = async (): Promise<Verdicts> => {
+      const { centers } = trial
+      await centers.changeTo(variant)
+      const refusals = centers.refusals()
+      const verdicts = await trial.run(way, jobs)
+      process.stdout.write(`\n${variant}:\n${formatTable(new Map([[way, verdicts]]))}`)
+      if (variant === 'refusing') assert.ok(centers.refusals() > refusals, 'the host has refused')
+      return verdicts
+    }
+    let round: Promise<Verdicts> | undefined
     for (const name of jobs) {
-      t(`${name}, ${way}`, async () => {
-        // The first test of a way runs all jobs.
-        if (!rounds.has(way)) rounds.set(way, trial.run(way))
-        columns.set(way, await rounds.get(way)!)
-        const { outcome, why, diagnosis } = columns.get(way)!.get(name)!
+      t(`${name}, ${variant}, ${way}`, async () => {
+        // The first test of a stage runs all its jobs.
+        round ??= run()
+        const { outcome, why, diagnosis } = (await round).get(name)!
         const expected = expectedOf({ variant, northScheduler }, name, way)
         const seen = `${outcome}${why && `: ${why}`}\n${diagnosis}`
         const fault = knownFaults[expected ?? '']
@@ -50,7 +62,6 @@ export function outcomeSuite(
             `expected ${expected}, got ${seen}`,
           )
         } else assert.ok(outcome === 'wrong', `expected the known fault that ${fault}, got ${seen}`)
-        if (variant === 'refusing') assert.ok(trial.centers.refusals() > 0, 'the host has refused')
       })
     }
   }

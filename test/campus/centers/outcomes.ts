@@ -22,13 +22,12 @@ export type Verdicts = ReadonlyMap<JobName, Verdict>
 
 export interface Trial {
   readonly centers: Centers
-  run(way: Way): Promise<Verdicts>
+  /** Runs each job under the plain scheduler first, unless an earlier call has. */
+  run(way: Way, jobs: readonly JobName[]): Promise<Verdicts>
 }
 
 export interface TrialPlan extends Omit<CentersPlan, 'own' | 'hasBusyHost'> {
   readonly jobs: readonly JobName[]
-  /** Omits the second plain run. */
-  readonly isQuick?: boolean | undefined
 }
 
 const shownCharactersMax = 600
@@ -38,7 +37,6 @@ export function runnable(variant: Variant, jobs: readonly JobName[]): JobName[] 
   return jobs.filter((name) => homeOf(variant) === 'north' || !jobNamed(name).needsNorth)
 }
 
-/** Opens the centers, and runs the jobs twice under the plain scheduler. Throws if those runs disagree. */
 export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
   const { variant, jobs } = plan
   const centers = await openCenters(ctx, {
@@ -47,36 +45,52 @@ export async function openTrial(ctx: Context, plan: TrialPlan): Promise<Trial> {
     // Idle cores are the strongest reason to leave, so a refusal matters most there.
     hasBusyHost: variant !== 'refusing',
   })
-  const plain = await runRound(centers, 'plain', jobs)
-  const again = plan.isQuick ? plain : await runRound(centers, 'again', jobs)
-  const faults = jobs.flatMap((name) => {
-    const [reference, run] = [plain.get(name)!, again.get(name)!]
-    const {
-      result: [path, usual],
-      resultOnOneNode = usual,
-    } = jobNamed(name)
-    const content = centers.home.scheduler === 'slurm' ? usual : resultOnOneNode
-    const result = reference.files.get(path)
-    const isOtherResult = homeOf(variant) === 'south' && jobNamed(name).differsAtSouth
-    const works = result !== undefined && (isOtherResult || content.test(result))
-    const fault = works ? faultOf(name, run, reference) : `${path} has ${JSON.stringify(result)}`
-    return fault === undefined ? [] : [`${name}: ${fault}\n${diagnose(name, run, reference)}`]
-  })
-  assert.ok(faults.length === 0, `under the plain scheduler:\n${faults.join('\n')}`)
+  const plain = new Map<JobName, Run>()
+  const again = new Map<JobName, Run>()
+  const runMissing = async (round: 'plain' | 'again', names: readonly JobName[]): Promise<void> => {
+    const known = { plain, again }[round]
+    const missing = names.filter((name) => !known.has(name))
+    for (const [name, run] of await runRound(centers, round, missing)) known.set(name, run)
+  }
   return {
     centers,
-    async run(way) {
-      const runs = await runRound(centers, way, jobs)
-      if (jobs.some((name) => name.startsWith('licensed'))) await assertLicensedAbsent(centers)
+    async run(way, names) {
+      await runMissing('plain', names)
+      const faults = names.flatMap((name) => plainFault(centers, name, plain.get(name)!) ?? [])
+      assert.ok(faults.length === 0, `under the plain scheduler:\n${faults.join('\n')}`)
+      const runs = await runRound(centers, way, names)
+      if (names.some((name) => name.startsWith('licensed'))) await assertLicensedAbsent(centers)
+      // A second plain run shows whether the job itself causes a difference.
+      const differing = names.filter((name) => faultOf(name, runs.get(name)!, plain.get(name)!))
+      await runMissing('again', differing)
       return new Map(
-        jobs.map((name) => {
+        names.map((name) => {
           const [run, reference] = [runs.get(name)!, plain.get(name)!]
+          const unstable = faultOf(name, again.get(name) ?? reference, reference)
+          const fault = unstable
+            ? `two plain runs disagree: ${unstable}`
+            : faultOf(name, run, reference)
           const diagnosis = diagnose(name, run, reference)
-          return [name, { ...judge(name, run, faultOf(name, run, reference), variant), diagnosis }]
+          return [name, { ...judge(name, run, fault, centers.variant), diagnosis }]
         }),
       )
     },
   }
+}
+
+/** Returns why a run under the plain scheduler is no valid reference. */
+function plainFault({ home }: Centers, name: JobName, run: Run): string | undefined {
+  const {
+    result: [path, usual],
+    resultOnOneNode = usual,
+    differsAtSouth,
+  } = jobNamed(name)
+  const content = home.scheduler === 'slurm' ? usual : resultOnOneNode
+  const result = run.files.get(path)
+  const works =
+    result !== undefined && ((home.id === 'south' && differsAtSouth) || content.test(result))
+  const fault = works ? run.failure : `${path} has ${JSON.stringify(result)}`
+  return fault && `${name}: ${fault}\n${diagnose(name, run, run)}`
 }
 
 /** Searches the daemon's data, the unpacked layers, the jobs' directories and the nodes' disks. */

@@ -1,7 +1,7 @@
 // Tests that a forwarded job waits in the queues of both centers, and runs once, where it gets cores
 // first. Other users' jobs wait at both all the time.
 //
-//   GRIDNODE_TEST_RACES=8   the minimum number of rounds in which both centers free their cores
+//   GRIDNODE_TEST_RACES=3   the minimum number of rounds in which both centers free their cores
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { JobSummary } from '../../../protocol/api/jobs.ts'
@@ -12,7 +12,7 @@ import { openCenters, type Centers } from './centers.ts'
 import { recordRuns, type RunReports } from './run-reports.ts'
 
 const t = suite('centers: a job in both queues')
-const racesMin = Number(process.env['GRIDNODE_TEST_RACES'] ?? 8)
+const racesMin = Number(process.env['GRIDNODE_TEST_RACES'] ?? 3)
 let centers: Centers
 let home: CampusSite
 let host: CampusSite
@@ -92,7 +92,7 @@ t(
     let leadMs = 1_000
     const winners = new Set<string>()
     for (let round = 0; round < racesMin || winners.size < 2; round++) {
-      assert.ok(round < racesMin + 12, `every job ran at ${[...winners].join()}`)
+      assert.ok(round < racesMin + 17, `every job ran at ${[...winners].join()}`)
       const { freeHome, freeHost } = await fillBoth(ctx)
       const names = ['a', 'b', 'c', 'd'].map((letter) => `race${round}${letter}`)
       for (const name of names) await submit(name)

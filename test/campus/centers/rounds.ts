@@ -18,7 +18,7 @@ import { withModuleNames, type CenterId } from './software.ts'
 
 export const ways = ['overflow', 'batch'] as const
 export type Way = (typeof ways)[number]
-/** `again` is a second run under the plain scheduler. It is also the name of the jobs' parent directory. */
+/** `again` is a second run under the plain scheduler. */
 export type Round = Way | 'plain' | 'again'
 
 export interface Run {
@@ -48,6 +48,8 @@ interface HomeJob extends ListedJob {
 
 /** A wait ends when no further job has left or met its condition for this long. */
 const stallSeconds = Number(process.env['GRIDNODE_TEST_STALL_SECONDS'] ?? 180)
+/** A refused job may wait for another host without a reason to stay, so it never meets the condition. */
+const refusedStallSeconds = 20
 const messagesMax = 8
 
 /** Only a home with Slurm has overflow. */
@@ -76,7 +78,7 @@ async function runTogether(
   const scheduler = schedulerOf(centers.home)
   const isPlain = round === 'plain' || round === 'again'
   const compat = round === 'batch' ? { compat: scheduler.flavour } : {}
-  const directoryOf = (name: JobName): string => `${ada.home}/${round}/${name}`
+  const directoryOf = (name: JobName): string => `${ada.home}/${centers.variant}-${round}/${name}`
   // PBS discards the history of an array's subjobs when the array is deleted.
   const startedAtHome = new Set<string>()
   // A reason that may change is shown only while the job waits.
@@ -95,6 +97,7 @@ async function runTogether(
   const free = isPlain ? undefined : await centers.fillHome(jobNamed(names[0]!).isSplit ? 1 : 0)
   const preamble = round === 'overflow' ? 'sbatch() { command sbatch -p main,grid "$@"; }' : ''
   const resume = isPlain ? await scheduler.pause?.(centers.home) : undefined
+  const refusals = centers.refusals()
   const submissions: Ran[] = []
   for (const name of names) {
     const { submit = 'sbatch job.sh' } = jobNamed(name)
@@ -103,7 +106,7 @@ async function runTogether(
   }
   await resume?.()
   if (free) {
-    for (const job of await untilAll(list, isSettled)) {
+    for (const job of await untilAll(list, isSettled, () => centers.refusals() > refusals)) {
       const reason = reasonToStay(job)
       if (reason) pastReasons.set(job.id, reason)
     }
@@ -189,6 +192,7 @@ async function prepare(centers: Centers, name: JobName, directory: string): Prom
 async function untilAll(
   list: () => Promise<HomeJob[]>,
   isMet: (job: HomeJob, all: readonly HomeJob[]) => boolean,
+  isRefused = (): boolean => false,
 ): Promise<HomeJob[]> {
   const met = new Set<string>()
   let progressMs = performance.now()
@@ -199,8 +203,10 @@ async function untilAll(
       const done = jobs.filter((job) => isMet(job, jobs))
       for (const job of done) met.add(`${job.id} ${isActive(job)}`)
       for (const job of jobs) if (job.known?.native?.away) met.add(`${job.id} has left`)
+      if (isRefused()) met.add('refused')
       if (met.size > before) progressMs = performance.now()
-      const hasStalled = performance.now() - progressMs > stallSeconds * 1_000
+      const limitSeconds = isRefused() ? refusedStallSeconds : stallSeconds
+      const hasStalled = performance.now() - progressMs > limitSeconds * 1_000
       return hasStalled || done.length === jobs.length ? jobs : undefined
     },
     { what: 'the ordinary jobs have ended or stay', timeoutSeconds: 10 * stallSeconds },
