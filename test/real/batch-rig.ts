@@ -12,6 +12,13 @@ import {
 import { join } from 'node:path'
 import type { Submission } from '../../node/scheduler/driver.ts'
 
+/**
+ * Matches the tests of the common suite that run only in accounts/. The others depend on the
+ * privileges of the driver's account, so they also run without a job account.
+ */
+export const coveredByAccounts =
+  /^(?!runs a task and|.*suspend|requeues|signals|starts an additional)/
+
 export interface Bench {
   readonly root: string
   /** Wrappers of the scheduler's commands. Each logs a line before it runs the command. */

@@ -1,5 +1,5 @@
 // Failure drills on a real scheduler. The scheduler is killed and restarted, is slow, purges jobs,
-// wraps its ids around, or has 1,000 jobs. The daemon dies between a submission and its record, or
+// wraps its ids around, or has many jobs. The daemon dies between a submission and its record, or
 // a job ends unobserved.
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs'

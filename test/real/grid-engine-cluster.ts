@@ -93,7 +93,7 @@ export async function startGridEngine(
     return stdout
   }
   const slots = options.slots ?? 4
-  const ends: (() => Promise<void>)[] = []
+  const ends: ((first: NodeJS.Signals) => Promise<void>)[] = []
   const exits = new Map<string, () => string | undefined>()
   const unless = (): string | undefined => [...exits.values()].map((exit) => exit()).find(Boolean)
   const daemon = async (program: string, pidFile: () => string): Promise<() => Promise<void>> => {
@@ -102,11 +102,11 @@ export async function startGridEngine(
     const born = readProcess(pid)?.born
     const gone = (): boolean => readProcess(pid)?.born !== born || born === undefined
     exits.set(program, () => (gone() ? `${program} has exited` : undefined))
-    const end = async (): Promise<void> => {
+    const end = async (first: NodeJS.Signals = 'SIGTERM'): Promise<void> => {
       const signal = (name: NodeJS.Signals): void => {
         if (!gone()) sendSignal(pid, name)
       }
-      signal('SIGTERM')
+      signal(first)
       await eventually(gone, { timeoutSeconds: 60 }).catch(() => signal('SIGKILL'))
       await eventually(gone)
     }
@@ -128,7 +128,8 @@ export async function startGridEngine(
   }
   const stop = async (): Promise<void> => {
     await clear().catch(() => {})
-    for (const end of ends.splice(0).toReversed()) await end()
+    // An orderly shutdown takes seconds, and saves only state that is about to be deleted.
+    for (const end of ends.splice(0).toReversed()) await end('SIGKILL')
   }
   try {
     await prepareRoot(place, directory, options, command)

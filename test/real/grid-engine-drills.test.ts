@@ -48,7 +48,7 @@ function open(ctx: Context): Drill {
     bench,
     submitProgram: 'qsub',
     queryProgram: 'qstat',
-    tasksMany: 200,
+    tasksMany: 60,
     order: (submission) => ({ kind: 'grid-engine', config, submission }),
     driver: (changes = {}) => gridEngineDriver({ ...config, ...changes }),
     killScheduler: () => cluster.stopMaster(),

@@ -1,5 +1,5 @@
-// Runs the common driver suite on a real Grid Engine, and tests behavior that only a real cluster
-// shows.
+// Tests behavior that only a real Grid Engine shows, and the part of the common driver suite that
+// accounts/ does not cover.
 
 import { spawnSync } from 'node:child_process'
 import { chownSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
@@ -15,23 +15,14 @@ import { measuredDriver } from '../../node/scheduler/measured-driver.ts'
 import { run } from '../../node/scheduler/processes/exec.ts'
 import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
 import { openMeasurements } from '../../node/system/measurements.ts'
-import { assert, eventually, suite, type Context } from '../harness.ts'
+import { assert, eventually, type Context } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
-import { readOutput } from './batch-rig.ts'
-import type { GridEngineCluster } from './grid-engine-cluster.ts'
+import { coveredByAccounts, readOutput } from './batch-rig.ts'
 import { openCluster, prepare, type Rig } from './grid-engine-rig.ts'
+import { clusterSuite } from './overlap.ts'
 import { pointedAt } from './pointed.ts'
 
 const never = new AbortController().signal
-let shared: GridEngineCluster | undefined
-
-const common = driverSuite('driver: grid engine', (ctx) => prepare(ctx, shared), { outages: true })
-common.before(async (ctx) => {
-  shared = await openCluster(ctx)
-})
-common.after.each(async () => {
-  await shared?.clear()
-})
 
 pointedAt('GRIDNODE_TEST_GRID_ENGINE', (config) =>
   gridEngineDialect({
@@ -40,17 +31,15 @@ pointedAt('GRIDNODE_TEST_GRID_ENGINE', (config) =>
   }),
 )
 
-const t = suite('grid engine driver on a real cluster')
-let own: GridEngineCluster | undefined
-t.before(async (ctx) => {
-  own = await openCluster(ctx, {
+const { t, borrow } = clusterSuite('grid engine driver on a real cluster', (ctx) =>
+  openCluster(ctx, {
     complexes: ['gpu gpu INT <= YES YES 0 0', 'solver solver INT <= YES JOB 0 0'],
     complexValues: 'gpu=4,solver=1',
-  })
-})
-t.after.each(async () => {
-  await own?.clear()
-})
+  }),
+)
+const openRig = async (ctx: Context): Promise<Rig> => prepare(ctx, await borrow(ctx))
+
+driverSuite(t, openRig, { outages: false, except: coveredByAccounts })
 
 function submissionOf(rig: Rig, tag: string, script: string): Submission {
   return {
@@ -82,7 +71,7 @@ async function until(driver: Driver, kind: TaskStatus['kind']): Promise<TaskStat
 }
 
 t('finds the job of a submission that got no response, instead of resubmitting it', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   rig.bench.replace('qsub', '"$real" "$@" >/dev/null; echo "got send error" >&2; exit 1')
   const submission = submissionOf(rig, '00000000000001aa', 'echo once; sleep 1; exit 4')
@@ -97,7 +86,7 @@ t('finds the job of a submission that got no response, instead of resubmitting i
 })
 
 t('runs a task once even if it was submitted twice', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const script = join(rig.bench.root, 'script')
   rig.bench.replace(
@@ -115,7 +104,7 @@ t('runs a task once even if it was submitted twice', async (ctx) => {
 })
 
 t("shows the job's owner in qstat", async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const owner = { user: 'ada l', home: 'a.example' }
   const submission = { ...submissionOf(rig, '00000000000005aa', 'sleep 8000'), owner }
@@ -125,7 +114,7 @@ t("shows the job's owner in qstat", async (ctx) => {
 })
 
 t("does not interpret a line of a task's command as a directive", async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const command = 'echo ran\n#$ -q nosuchqueue\n#$ -h\nexit 0'
   assert.accepted(await driver.submit(submissionOf(rig, '00000000000003aa', command), never))
@@ -134,7 +123,7 @@ t("does not interpret a line of a task's command as a directive", async (ctx) =>
 })
 
 t('preserves exit codes that have a special meaning in Grid Engine', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const tasks = [0, 1].map((taskIndex) => ({ taskIndex, directory: rig.taskDirectory() }))
   const script = 'exit $((99 + GRIDNODE_TASK_ID))'
@@ -149,7 +138,7 @@ t('preserves exit codes that have a special meaning in Grid Engine', async (ctx)
 })
 
 t('reports a task that an operator deletes with qdel as stopped', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const script = 'echo begun; sleep 4444; echo "never"'
   const submission = submissionOf(rig, '00000000000005aa', script)
@@ -161,7 +150,7 @@ t('reports a task that an operator deletes with qdel as stopped', async (ctx) =>
 })
 
 t('reports a job in an error state as lost, with the reason, and deletes it', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const prolog = join(rig.bench.root, 'prolog')
   writeFileSync(prolog, '#!/bin/sh\nexit 100\n', { mode: 0o755 })
@@ -177,7 +166,7 @@ t('reports a job in an error state as lost, with the reason, and deletes it', as
 
 t('runs, queries and cancels a task under another account', async (ctx) => {
   if (process.getuid?.() !== 0) ctx.skip('only root can submit for others')
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig)
   const nobody = { name: 'nobody', uid: 65_534, gid: 65_534, groups: [65_534], home: '/' }
   const asking = (tag: string, script: string): Submission => {
@@ -213,7 +202,7 @@ t(
     if (spawnSync('bwrap', ['--dev-bind', '/', '/', 'true']).status !== 0) {
       ctx.skip('needs bwrap: apt install bubblewrap')
     }
-    const rig = await prepare(ctx, own)
+    const rig = await openRig(ctx)
     const driver = await open(ctx, rig, { bubblewrap: true })
     const seenAt = '/not/on this/node'
     const script = "trap 'exit 5' USR1; pwd; echo mine >file; while :; do sleep 0.1; done"
@@ -242,7 +231,7 @@ t(
 )
 
 t('detects the local Grid Engine and generates a working config', async (ctx) => {
-  const { cluster } = await prepare(ctx, own)
+  const { cluster } = await openRig(ctx)
   const environment = { ...process.env, ...cluster.env }
   const {
     found: [found],
@@ -260,7 +249,7 @@ t('detects the local Grid Engine and generates a working config', async (ctx) =>
 })
 
 t('requests GPU and license complexes per slot or per job, as configured', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig, {
     gpuComplex: 'gpu',
     licenceComplexes: ['solver'],
@@ -287,7 +276,7 @@ t('requests GPU and license complexes per slot or per job, as configured', async
 })
 
 t('terminates a task that exceeds its requested memory, and reports the reason', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const driver = await open(ctx, rig, { memoryComplex: 'h_vmem' })
   // Each of its processes is within the limit.
   const submission = submissionOf(
@@ -306,7 +295,7 @@ t('terminates a task that exceeds its requested memory, and reports the reason',
 t(
   'requests memory through the mem_free complex, and refuses an amount that no node has',
   async (ctx) => {
-    const rig = await prepare(ctx, own)
+    const rig = await openRig(ctx)
     const driver = await open(ctx, rig, { memoryComplex: 'mem_free' })
     const asking = (tag: string, memoryBytesPerTask: number): Submission => ({
       ...submissionOf(rig, tag, 'exit 0'),
@@ -320,7 +309,7 @@ t(
 )
 
 t('[RUN-19] an array above max_aj_tasks runs in parts', async (ctx) => {
-  const rig = await prepare(ctx, own)
+  const rig = await openRig(ctx)
   const path = join(ctx.tmp(), 'global')
   const before = await rig.cluster.command(['qconf', '-sconf'])
   const configure = async (text: string): Promise<void> => {

@@ -31,8 +31,11 @@ export async function openCluster(
     ctx.skip(`needs ${missing.join(', ')}: apt install ${packages}`)
   }
   if (process.getuid?.() !== 0) ctx.skip('Grid Engine starts jobs only as root')
-  const cluster = await startGridEngine(ctx.tmp(), options)
+  const directory = ctx.tmp()
+  const cluster = await startGridEngine(directory, options)
   ctx.after(() => cluster.stop())
+  // A job's TMPDIR is named by its ID, which concurrent clusters also assign.
+  await cluster.command(['qconf', '-mattr', 'queue', 'tmpdir', directory, 'main'])
   return cluster
 }
 

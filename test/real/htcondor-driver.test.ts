@@ -1,31 +1,18 @@
-// Runs the common driver suite on a real HTCondor pool, and tests behavior that only a real pool
-// shows. HTCondor rejects jobs of root, so as root the file runs again as another user.
+// Tests behavior that only a real HTCondor shows, and the part of the common driver suite that accounts/
+// does not cover. HTCondor rejects jobs of root, so as root the file runs again as another user.
 
 import { existsSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Driver, EndedTask, Submission } from '../../node/scheduler/driver.ts'
 import type { HtcondorConfig } from '../../node/scheduler/htcondor/driver.ts'
 import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
-import { assert, eventually, suite, type Context } from '../harness.ts'
+import { assert, eventually, type Context } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
-import { readOutput } from './batch-rig.ts'
+import { coveredByAccounts, readOutput } from './batch-rig.ts'
 import { allEnded, never, started } from './drills.ts'
-import { htcondorBin, type HtcondorCluster } from './htcondor-cluster.ts'
+import { htcondorBin } from './htcondor-cluster.ts'
 import { asOrdinaryUser, openCluster, prepare, type Rig } from './htcondor-rig.ts'
-
-asOrdinaryUser(import.meta.filename, () => {
-  let shared: HtcondorCluster | undefined
-  const common = driverSuite('driver: htcondor, real', async (ctx) => prepare(ctx, shared), {
-    outages: true,
-  })
-  common.before(async (ctx) => {
-    shared = await openCluster(ctx)
-  })
-  common.after.each(async () => {
-    await shared?.clear()
-  })
-  ownTests()
-})
+import { clusterSuite } from './overlap.ts'
 
 /** Configures a machine that suspends some jobs for its owner, and enforces their memory limit. */
 const configuration = [
@@ -37,21 +24,22 @@ const configuration = [
   'CONTINUE = time() - EnteredCurrentActivity > 5',
 ]
 
-function ownTests(): void {
-  const t = suite('htcondor driver on a real pool')
-  let own: HtcondorCluster | undefined
-  t.before(async (ctx) => {
-    own = await openCluster(ctx, { configuration })
-  })
-  t.after.each(async () => {
-    await own?.clear()
+asOrdinaryUser(import.meta.filename, register)
+
+function register(): void {
+  const { t, borrow } = clusterSuite('htcondor driver on a real pool', (ctx) =>
+    openCluster(ctx, { configuration }),
+  )
+  driverSuite(t, async (ctx) => prepare(ctx, await borrow(ctx)), {
+    outages: false,
+    except: coveredByAccounts,
   })
 
   const open = async (
     ctx: Context,
     changes: Partial<HtcondorConfig> = {},
   ): Promise<{ readonly rig: Rig; readonly driver: Driver }> => {
-    const rig = prepare(ctx, own, { graceSeconds: 1, ...changes })
+    const rig = prepare(ctx, await borrow(ctx), { graceSeconds: 1, ...changes })
     return { rig, driver: await started(ctx, await rig.open()) }
   }
 

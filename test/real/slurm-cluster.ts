@@ -38,6 +38,8 @@ export interface SlurmClusterOptions {
   readonly scheduling?: 'tuned' | 'default'
   /** The number of seconds for which Slurm retains a finished job. Default: 300. */
   readonly minJobAgeSeconds?: number
+  /** The lifetime of a job's credential, for which Slurm delays a requeued job. Default: 120. */
+  readonly credentialSeconds?: number
   /** Uses slurmdbd and MariaDB instead of the job completion log. */
   readonly accounting?: boolean
   /** With `accounting`: the QOS that must exist at startup, because partitions name them. */
@@ -278,7 +280,8 @@ function configurationText(
     `SlurmdUser=${userInfo().username}`,
     'AuthType=auth/munge',
     'CredType=cred/munge',
-    `AuthInfo=socket=${join(directory, 'munge/socket')}`,
+    `AuthInfo=socket=${join(directory, 'munge/socket')}` +
+      (options.credentialSeconds ? `,cred_expire=${options.credentialSeconds}` : ''),
     `StateSaveLocation=${join(directory, 'state')}`,
     `SlurmdSpoolDir=${join(directory, 'spool-%n')}`,
     `SlurmctldPidFile=${join(directory, 'run/slurmctld.pid')}`,

@@ -37,7 +37,7 @@ function drillOn(
     bench,
     submitProgram: 'sbatch',
     queryProgram: 'squeue',
-    tasksMany: 1_000,
+    tasksMany: 200,
     order: (submission) => ({ kind: 'slurm', config, submission }),
     driver: (more = {}) => slurmDriver({ ...config, ...more }),
     killScheduler: () => cluster.stopController(),

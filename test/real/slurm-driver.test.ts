@@ -9,20 +9,13 @@ import { assert, eventually, suite } from '../harness.ts'
 import { allEnded, letGo, make, untilLetGo } from '../suites/driver-rig.ts'
 import { driverSuite } from '../suites/driver.ts'
 import { readOutput } from './batch-rig.ts'
+import { clusterSuite } from './overlap.ts'
 import { pointedAt } from './pointed.ts'
 import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { never, open, openCluster, prepare, submissionOf, until } from './slurm-rig.ts'
 
-/** The suite shares one cluster, because starting and stopping one takes longer than most tests. */
-let shared: SlurmCluster | undefined
-
-const common = driverSuite('driver: slurm', (ctx) => prepare(ctx, shared), { outages: true })
-common.before(async (ctx) => {
-  shared = await openCluster(ctx)
-})
-common.after.each(async () => {
-  await shared?.clear()
-})
+const common = clusterSuite('driver: slurm', openCluster)
+driverSuite(common.t, async (ctx) => prepare(ctx, await common.borrow(ctx)), { outages: true })
 
 pointedAt('GRIDNODE_TEST_SLURM', slurmDialect)
 

@@ -25,15 +25,15 @@ import {
 } from './driver-rig.ts'
 
 /**
- * Registers the suite under `name`. `prepare` is called for each test, and skips it if the
- * scheduler is unavailable. `except` matches the tests that do not apply to the driver.
+ * Adds the tests to a suite, or to a new one of that name. `prepare` is called for each test, and skips
+ * it if the scheduler is unavailable. `except` matches the tests that do not apply to the driver.
  */
 export function driverSuite(
-  name: string,
+  target: string | Suite,
   prepare: (ctx: Context) => Promise<DriverRig>,
   { outages, except }: { readonly outages: boolean; readonly except?: RegExp },
 ): Suite {
-  const t = suite(name)
+  const t = typeof target === 'string' ? suite(target) : target
   const test = (what: string, body: (rig: DriverRig, driver: Driver) => Promise<void>): void => {
     if (except?.test(what)) return
     t(what, async (ctx) => {

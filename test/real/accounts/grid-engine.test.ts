@@ -3,14 +3,9 @@
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
 import { openCluster, prepare } from '../grid-engine-rig.ts'
+import { clusterSuite } from '../overlap.ts'
 
 withGuideAccounts()
 
-let cluster: Awaited<ReturnType<typeof openCluster>> | undefined
-const t = accountSuite('Grid Engine', 'grid-engine', async (ctx) => prepare(ctx, cluster), {
-  outages: true,
-})
-t.before(async (ctx) => {
-  cluster = await openCluster(ctx)
-})
-t.after.each(() => cluster?.clear())
+const { t, borrow } = clusterSuite('Grid Engine, under a job account', openCluster)
+accountSuite(t, 'grid-engine', async (ctx) => prepare(ctx, await borrow(ctx)), { outages: true })

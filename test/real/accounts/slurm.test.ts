@@ -2,13 +2,10 @@
 
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
+import { clusterSuite } from '../overlap.ts'
 import { openCluster, prepare } from '../slurm-rig.ts'
 
 withGuideAccounts()
 
-let cluster: Awaited<ReturnType<typeof openCluster>> | undefined
-const t = accountSuite('Slurm', 'slurm', async (ctx) => prepare(ctx, cluster), { outages: true })
-t.before(async (ctx) => {
-  cluster = await openCluster(ctx)
-})
-t.after.each(() => cluster?.clear())
+const { t, borrow } = clusterSuite('Slurm, under a job account', openCluster)
+accountSuite(t, 'slurm', async (ctx) => prepare(ctx, await borrow(ctx)), { outages: true })

@@ -1,14 +1,12 @@
-// Repeats the tests of the Slurm driver with the machine's own Slurm. The other files use the Slurm
-// that install-slurm unpacks.
+// Checks that the driver reads the output of the machine's own Slurm, and runs tasks there.
+// outside/system-slurm.ts repeats all tests of the driver with that version.
 
 import './use-system-slurm.ts'
-import '../slurm-driver.test.ts'
-import '../slurm-accounting.test.ts'
-import '../slurm-drills.test.ts'
-import '../slurm-packing.test.ts'
-import '../slurm-processes.test.ts'
 import '../slurm-reading.test.ts'
-import '../slurm-routes.test.ts'
-import '../slurm-setups.test.ts'
-import '../rentals/slurm.test.ts'
-import '../../e2e/slurm-limits.test.ts'
+import { driverSuite } from '../../suites/driver.ts'
+import { openCluster, prepare } from '../slurm-rig.ts'
+
+driverSuite("driver: the machine's Slurm", async (ctx) => prepare(ctx, await openCluster(ctx)), {
+  outages: false,
+  except: /^(?!applies a control command|refuses a task)/,
+})

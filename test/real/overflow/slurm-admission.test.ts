@@ -13,11 +13,12 @@ import { enrolledFile } from '../../../node/overflow/service/opt-in.ts'
 import { runLoops } from '../../../node/overflow/service/run.ts'
 import { nameOf, readJobs } from '../../../node/overflow/service/slurm.ts'
 import { readStatus } from '../../../node/overflow/service/status.ts'
-import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { assert, eventually, type Context } from '../../harness.ts'
 import { slurmPath } from '../debian/slurm-installation.ts'
+import { overlappingSuite } from '../overlap.ts'
 import { openCluster } from '../slurm-rig.ts'
 
-const t = suite('admission on Slurm')
+const t = overlappingSuite('admission on Slurm', 4)
 const withLimits = 'AccountingStorageEnforce=limits'
 
 /** Returns a cluster whose only core in `main` is busy. */
@@ -25,6 +26,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const nodes = ['g1', 'g2']
   const cluster = await openCluster(ctx, {
     ...(configuration.includes(withLimits) && { accounting: true }),
+    credentialSeconds: 20,
     omitsMain: true,
     nodes: [
       { name: 'n1', cpus: 1 },

@@ -24,14 +24,15 @@ const variables = { LD_LIBRARY_PATH: '/opt/no such/lib', PERL5LIB: "/opt/it's" }
 
 /** The file must call `withGuideAccounts` first. The driver is created from the rig's `config`. */
 export function accountSuite(
-  name: string,
+  target: string | Suite,
   kind: BatchKind,
   prepare: (ctx: Context) => Promise<ConfiguredRig>,
   options: Parameters<typeof driverSuite>[2],
 ): Suite {
   let daemon: Daemon
   const rigOf = async (ctx: Context) => underAccounts(await prepare(ctx), kind, daemon)
-  const t = driverSuite(`${name}, under a job account`, rigOf, options)
+  const named = typeof target === 'string' ? `${target}, under a job account` : target
+  const t = driverSuite(named, rigOf, options)
   t.before((ctx) => {
     if (process.getuid?.() !== 0) ctx.skip('only root can create accounts')
     daemon = startDaemon(ctx)
