@@ -1,13 +1,15 @@
 // Tests appending to output files. The real Slurm and Grid Engine provide the expected content, and
 // the batch commands must produce the same for a job that runs at the other site.
+// group: job-files
 
 import { assert, suite } from '../../harness.ts'
-import { openCampus } from '../campus.ts'
+import { filesCampus } from './campuses.ts'
 
 const t = suite('campus: appending to output files')
 
 t('a job that appends to its output file preserves the output of earlier runs', async (ctx) => {
-  const campus = await openCampus(ctx, { sites: { slurm: {}, sge: {} } })
+  const campus = await filesCampus()
+  const owner = campus.newUser(ctx)
   const [slurm, sge] = [campus.site('slurm'), campus.site('sge')]
   const logs = await Promise.all(
     [
@@ -20,9 +22,9 @@ t('a job that appends to its output file preserves the output of earlier runs', 
       },
     ].flatMap(({ home, submit, ...federated }) =>
       [{}, federated].map((options, at) => {
-        const ada = home.user('ada')
-        ada.write(`run${at}/job.sh`, '#!/bin/sh\n#$ -S /bin/sh\necho later\n')
-        return ada.run(`echo earlier >run.log && ${submit} -o run.log job.sh && cat run.log`, {
+        const user = home.user(owner)
+        user.write(`run${at}/job.sh`, '#!/bin/sh\n#$ -S /bin/sh\necho later\n')
+        return user.run(`echo earlier >run.log && ${submit} -o run.log job.sh && cat run.log`, {
           cwd: `run${at}`,
           ...options,
         })

@@ -1,5 +1,6 @@
 // Tests jobs from another site at a Slurm site that has Apptainer, but no bubblewrap.
 
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { apptainerPrefix, installSetuid } from '../../real/data/apptainer.ts'
 import { openCampus, type Campus, type CampusSite } from '../campus.ts'
@@ -69,8 +70,8 @@ async function treeAfter(site: CampusSite, name: string): Promise<string> {
 }
 
 const home = () => campus.site('embedded').user('ada')
-const atHost = (script: string) =>
-  home().attempt(`mkdir -p work; cd work; ${script}`, { compat: 'slurm', host })
+const atHost = (script: string, cwd = 'work') =>
+  home().attempt(script, { cwd, compat: 'slurm', host })
 const container = `mkdir -p root/{usr,etc}; ln -sfn usr/bin root/bin; cp -P /lib /lib64 root
   apptainer -s exec --no-home -B /usr root echo nested`
 const submitContainer = (option: string): ReturnType<typeof atHost> => {
@@ -85,24 +86,40 @@ async function checkJobs(mode: string): Promise<void> {
   for (const site of campus.sites) await eventually(() => isOffered(site))
   const probe = await host.user('gridnode').run('gridnode admin probe --job-account gridjob1')
   assert.match(probe, `Apptainer mounts a job's directory (${mode})`)
-  const expected = await treeAfter(host, mode)
+  await Promise.all([checkFiles(mode), checkLookups(mode), checkSession()])
+}
+
+let plainTree: Promise<string> | undefined
+
+async function checkFiles(mode: string): Promise<void> {
+  plainTree ??= treeAfter(host, 'plain')
+  const expected = await plainTree
   assert.match(expected, /sum 6[^]*namespaces <==\n2\n/)
   assert.equal(await treeAfter(campus.site('embedded'), mode), expected)
+}
 
+async function checkLookups(mode: string): Promise<void> {
   // [MISS-1] No scanner sees this path.
   await home().run(`touch .rank1-${mode}`)
   home().write(
-    'work/misses.sh',
+    'lookups/misses.sh',
     `#!/bin/bash\nsrun python3 -c "import os; os.path.exists(chr(46) * 2 + chr(47) + '.rank%s-${mode}' % os.getenv('SLURM_PROCID'))"\n`,
   )
-  await atHost('sbatch -W -t 2 -N 2 -o missed --export=ALL,GRIDNODE_RECORD_LOOKUPS=1 misses.sh')
-  assert.match(home().read('work/missed'), `needed ~/.rank1-${mode}, which was not sent`)
+  await atHost(
+    'sbatch -W -t 2 -N 2 -o missed --export=ALL,GRIDNODE_RECORD_LOOKUPS=1 misses.sh',
+    'lookups',
+  )
+  assert.match(home().read('lookups/missed'), `needed ~/.rank1-${mode}, which was not sent`)
+}
 
+async function checkSession(): Promise<void> {
   home().write(
     'work/waits.sh',
     `#!/bin/bash\ntrap 'echo usr1; exit 3' USR1\nmv waits.sh started\nwhile :; do sleep 0.1; done\n`,
   )
   const job = (await atHost('sbatch --parsable -t 5 -o signaled waits.sh')).out.trim()
+  const { client } = campus.site('embedded')
+  await eventually(async () => (await client.get<JobDetail>(`/v1/jobs/${job}`)).tasks.running)
   const session = `gridnode job exec ${job} -- sh -c 'ls $PWD/started /home/ada/work/started'`
   await eventually(async () => (await home().attempt(session)).code === 0)
   await atHost(`scancel -b -s USR1 ${job}; gridnode wait ${job}`)

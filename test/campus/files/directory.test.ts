@@ -1,34 +1,52 @@
 // Tests the files of a job at a site with different file systems: their timestamps and links, which
 // files are returned by default, and how the owner is notified of the others.
+// group: job-files
 
 import { existsSync, lstatSync, readlinkSync, statSync, watch } from 'node:fs'
-import type { PeerRow } from '../../../protocol/api/jobs.ts'
+import type { JobDetail, PeerRow } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import { hasEnded } from '../native/native-site.ts'
+import { overlapping } from '../native/overlap.ts'
+import { setTemporarily, type SharedCampus } from '../shared.ts'
+import { filesCampus } from './campuses.ts'
 
 const t = suite('campus: transfer of job files')
-let campus: Campus
+const together = overlapping(t)
+let campus: SharedCampus
+let owner: string
 t.before(async (ctx) => {
-  const set = { 'staging.spool_max': '"200MiB"' }
-  campus = await openCampus(ctx, { sites: { sge: { set }, slurm: {}, embedded: { set } } })
+  campus = await filesCampus()
+  owner = campus.newUser(ctx)
 })
 
-/** A directory of ada at the Slurm site, whose batch jobs run at another site. */
-function project(name: string, host: 'embedded' | 'sge' = 'embedded') {
-  const ada = campus.site('slurm').user('ada')
-  ada.write(`${name}/README`, 'a project\n')
+/**
+ * A directory at the Slurm site, whose batch jobs run at another site. Any command of a user may
+ * print the notices of all of that user's jobs, so a test of messages needs its own user.
+ */
+function project(name: string, host: 'embedded' | 'sge' = 'embedded', userName = owner) {
+  const user = campus.site('slurm').user(userName)
+  user.write(`${name}/README`, 'a project\n')
   const options = { cwd: name, compat: 'slurm', host: campus.site(host) } as const
   return {
-    ada,
-    run: (script: string) => ada.run(script, options),
-    attempt: (script: string) => ada.attempt(script, options),
-    write: (path: string, text: string) => ada.write(`${name}/${path}`, text),
-    read: (path: string) => ada.read(`${name}/${path}`),
-    path: (path: string) => ada.path(`${name}/${path}`),
+    user,
+    run: (script: string) => user.run(script, options),
+    attempt: (script: string) => user.attempt(script, options),
+    /** A job disappears from squeue only after its results are in place. */
+    async finish(printed: string) {
+      const ids = printed.trim().split('\n')
+      const { client } = campus.site('slurm')
+      for (const id of ids) {
+        await eventually(async () => hasEnded(await client.get<JobDetail>(`/v1/jobs/${id}`)))
+      }
+      await eventually(async () => (await user.run(`squeue -h -j ${ids.join()}`, options)) === '')
+    },
+    write: (path: string, text: string) => user.write(`${name}/${path}`, text),
+    read: (path: string) => user.read(`${name}/${path}`),
+    path: (path: string) => user.path(`${name}/${path}`),
   }
 }
 
-t(
+together(
   'file mtimes keep their order to and from the host, so make rebuilds only outdated targets',
   async () => {
     const work = project('times', 'sge')
@@ -45,7 +63,7 @@ t(
   },
 )
 
-t('[STAGE-13] the tasks of a job account copy a shared tree when they start', async () => {
+together('[STAGE-13] the tasks of a job account copy a shared tree when they start', async () => {
   const work = project('shared', 'sge')
   await work.run(`mkdir many private; for n in $(seq 80); do echo $n >many/$n; done
   echo key >private/key; chmod 600 private/key; chmod 700 private; ln -s many/7 link; touch gone; touch -d @1000000000 private`)
@@ -57,7 +75,7 @@ t('[STAGE-13] the tasks of a job account copy a shared tree when they start', as
   assert.equal(await campus.site('sge').user('root').run(trees), '1\n')
 })
 
-t('submit --in and fetch preserve modification times, including future ones', async () => {
+together('submit --in and fetch preserve modification times, including future ones', async () => {
   const work = project('submit-times')
   await work.run('touch -d "1 day" z; touch -d "2 days" a; touch -d 2020-01-01 m')
   await work.run(`gridnode submit --sites embedded.example --in . --out '*.txt' --fetch got -- \\
@@ -69,16 +87,12 @@ t('submit --in and fetch preserve modification times, including future ones', as
 
 t(
   '[BULK-1] [BULK-3] large transfers are striped, and obey a bandwidth limit set by a reload',
-  async () => {
+  async (ctx) => {
     const work = project('large')
-    const admin = campus.site('slurm').user('gridnode')
-    const configure = (edit: string) =>
-      admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode admin reload`)
-    await configure('/^\\[network\\]/a bandwidth = "16MiB"')
+    await setTemporarily(ctx, campus.site('slurm'), { 'network.bandwidth': '"16MiB"' })
     await work.run(`head -c 20M /dev/urandom >in
     gridnode submit --sites sge.example --in in --out out --fetch got -- sh -c 'tr a b <in >out'
     tr a b <in | cmp - got/out`)
-    await configure('/^bandwidth/d')
     const peers = JSON.parse(await work.run('gridnode sites peers --json')) as PeerRow[]
     const { sent, received } = peers.find(({ site }) => site === 'sge.example')!
     for (const transfer of [sent, received]) {
@@ -92,55 +106,55 @@ t(
   },
 )
 
-t(
+together(
   'a venv in the job directory works at the host, and internal symlinks are preserved both ways',
-  async () => {
-    const work = project('links')
+  async (ctx) => {
+    const work = project('links', 'embedded', campus.newUser(ctx))
     await work.run('python3 -m venv --without-pip .venv; mkdir run1; ln -s run1 current')
     const { code, err } = await work.attempt(`sbatch -W -t 1 -o out --wrap '. .venv/bin/activate
     python -c "import sys; print(sys.prefix)"; echo 1 >current/a; cat run1/a
     ln -s "$PWD/run1/a" latest'`)
     assert.equal(code, 0, err)
-    assert.match(err, /^gridnode: sharing .*: .*virtual environment \.venv \(.*\)\n$/)
-    assert.equal(work.read('out'), `${work.ada.home}/links/.venv\n1\n`)
+    assert.match(
+      err,
+      /^your key is now registered .*\ngridnode: sharing .*: .*virtual environment \.venv \(.*\)\n$/,
+    )
+    assert.equal(work.read('out'), `${work.user.home}/links/.venv\n1\n`)
     assert.equal(
       [work.read('run1/a'), readlinkSync(work.path('latest'))],
-      ['1\n', `${work.ada.home}/links/run1/a`],
+      ['1\n', `${work.user.home}/links/run1/a`],
     )
     assert.ok(lstatSync(work.path('current')).isSymbolicLink())
   },
 )
 
-t('results written through a symlink to $SCRATCH are copied back to $SCRATCH', async () => {
-  const work = project('linked')
-  await work.run('mkdir -p $SCRATCH/r; ln -s $SCRATCH/r results')
-  const { code, err } = await work.attempt("sbatch -W -t 1 --wrap 'echo 1 >results/r1.txt'")
-  assert.equal(code, 0, err)
-  assert.equal(await work.run('cat $SCRATCH/r/r1.txt; ls -d results*'), '1\nresults\n')
-  assert.match(err, /results also return to \S+\/r\n/)
-})
-
-t('every file that is not copied back is reported, even if no command is waiting', async () => {
-  const work = project('dropped')
-  work.write('.gridnodeignore', 'checkpoints/\n')
-  const id = (
-    await work.run(`sbatch --parsable -t 1 -o out --wrap 'echo 1 >"a\\b"; echo 1 >stdout
+together(
+  'every file that is not copied back is reported, even if no command is waiting',
+  async (ctx) => {
+    const work = project('dropped', 'embedded', campus.newUser(ctx))
+    work.write('.gridnodeignore', 'checkpoints/\n')
+    const id = (
+      await work.run(`sbatch --parsable -t 1 -o out --wrap 'echo 1 >"a\\b"; echo 1 >stdout
     ln -s /etc/hostname h; mkdir checkpoints; echo 1 >checkpoints/last.pt'`)
-  ).trim()
-  const expected = [
-    'a\\b was not returned: its name has a backslash',
-    'h was not returned: it is a symbolic link',
-    'stdout was not returned: its name is reserved',
-    'not copied back because of .gridnodeignore: checkpoints/last.pt',
-  ]
-  await eventually(() => work.ada.exists('dropped/out') && work.read('out').includes(expected[3]!))
-  const { err } = await work.attempt(`sacct -j ${id}`)
-  for (const text of expected) for (const told of [work.read('out'), err]) assert.match(told, text)
-  assert.equal((await work.attempt(`sacct -j ${id}`)).err, '')
-  assert.match(await work.run(`gridnode status ${id}`), /warning: h was not returned/)
-})
+    ).trim()
+    const expected = [
+      'a\\b was not returned: its name has a backslash',
+      'h was not returned: it is a symbolic link',
+      'stdout was not returned: its name is reserved',
+      'not copied back because of .gridnodeignore: checkpoints/last.pt',
+    ]
+    await eventually(
+      () => work.user.exists('dropped/out') && work.read('out').includes(expected[3]!),
+    )
+    const { err } = await work.attempt(`sacct -j ${id}`)
+    for (const text of expected)
+      for (const told of [work.read('out'), err]) assert.match(told, text)
+    assert.equal((await work.attempt(`sacct -j ${id}`)).err, '')
+    assert.match(await work.run(`gridnode status ${id}`), /warning: h was not returned/)
+  },
+)
 
-t('a script with directives returns its new and changed files by default', async () => {
+together('a script with directives returns its new and changed files by default', async () => {
   const work = project('default', 'sge')
   work.write('data/same', '1\n')
   work.write('data/changed', '1\n')
@@ -154,28 +168,7 @@ t('a script with directives returns its new and changed files by default', async
   assert.match(wrong.err, /gc\.csv was not returned: no --out pattern matches it/)
 })
 
-for (const host of ['embedded', 'sge'] as const) {
-  t(
-    `oversized results fail the task without a retry; the error gives size and limit: ${host}`,
-    async () => {
-      const work = project(`large-${host}`)
-      assert.match(await work.run(`gridnode sites ${host}.example`), /results +at most 100 MiB/)
-      const { code, out, err } = await work.attempt(`gridnode submit --sites ${host}.example -q \\
-      --out '*.dat' --fetch got -- sh -c 'echo hello; echo 1 >small.dat; truncate -s 11G big.dat'`)
-      assert.equal(code, 1)
-      const told = err.replaceAll(/\s+/g, ' ')
-      assert.match(told, "results of 11 GiB exceed the host's limit of 100 MiB")
-      assert.equal([work.read('got/stdout'), work.read('got/small.dat')], ['hello\n', '1\n'])
-      const job = JSON.parse(await work.run(`gridnode status --json ${out.trim()}`))
-      assert.equal(
-        [job.taskRows[0].reason, job.contracts.length, job.contracts[0].tasks],
-        ['results_too_large', 1, 1],
-      )
-    },
-  )
-}
-
-t('result files are copied back in the order in which the task wrote them', async () => {
+together('result files are copied back in the order in which the task wrote them', async () => {
   const work = project('order', 'sge')
   await work.run('touch -d 2020-01-01 old')
   const appeared: string[] = []
@@ -188,7 +181,7 @@ t('result files are copied back in the order in which the task wrote them', asyn
   assert.equal([results.length, results[0], results.slice(-3)], [304, 'empty', ['z', 'kept', 'rc']])
 })
 
-t('tasks and jobs that append to one file lose no line', async () => {
+together('tasks and jobs that append to one file lose no line', async () => {
   const work = project('appends')
   work.write('t.csv', 'id\n')
   work.write(
@@ -209,52 +202,57 @@ t('tasks and jobs that append to one file lose no line', async () => {
   assert.match(work.read('last'), /^\d\n$/)
 })
 
-t('file permissions are preserved in inputs and results, also under a job account', async () => {
-  for (const host of ['sge', 'embedded'] as const) {
-    const work = project(`modes-${host}`, host)
-    const script = `stat -c "%a %n" notes open private >seen; echo b >>notes; chmod 640 open
+together(
+  'file permissions are preserved in inputs and results, also under a job account',
+  async () => {
+    for (const host of ['sge', 'embedded'] as const) {
+      const work = project(`modes-${host}`, host)
+      const script = `stat -c "%a %n" notes open private >seen; echo b >>notes; chmod 640 open
       mkdir -m 700 d; mkdir -m 775 d/e; echo k >d/key; chmod 600 d/key; echo x >d/x; chmod 4755 d/x`
-    const modes = 'stat -c %a d d/e d/key d/x | xargs'
-    await work.run(
-      'echo a | tee notes >open; chmod 600 notes; chmod 664 open; mkdir -m 710 private',
-    )
-    await work.run(`gridnode submit --sites ${host}.example --in . --out d/ --out seen \\
-      --fetch ../got-${host} -- sh -c '${script}'`)
-    await work.run(`sbatch -W -t 1 --wrap '${script}'`)
-    for (const directory of ['.', `../got-${host}`]) {
-      assert.equal(
-        await work.run(`cd ${directory}; cat seen; ${modes}`),
-        '600 notes\n664 open\n710 private\n700 775 600 755\n',
+      const modes = 'stat -c %a d d/e d/key d/x | xargs'
+      await work.run(
+        'echo a | tee notes >open; chmod 600 notes; chmod 664 open; mkdir -m 710 private',
       )
+      await work.run(`gridnode submit --sites ${host}.example --in . --out d/ --out seen \\
+      --fetch ../got-${host} -- sh -c '${script}'`)
+      await work.run(`sbatch -W -t 1 --wrap '${script}'`)
+      for (const directory of ['.', `../got-${host}`]) {
+        assert.equal(
+          await work.run(`cd ${directory}; cat seen; ${modes}`),
+          '600 notes\n664 open\n710 private\n700 775 600 755\n',
+        )
+      }
+      assert.equal(await work.run('stat -c %a notes open private | xargs'), '600 640 710\n')
     }
-    assert.equal(await work.run('stat -c %a notes open private | xargs'), '600 640 710\n')
-  }
-})
+  },
+)
 
 /** Blocks a task until the test creates the file at its host. */
 function gate(name: string) {
   const host = campus.site('sge').user('root')
   const path = `/shared/${name}`
-  return { wait: `until [ -e ${path} ]; do sleep 0.1; done`, open: () => host.run(`touch ${path}`) }
+  return { wait: `until [ -e ${path} ]; do sleep 0.5; done`, open: () => host.run(`touch ${path}`) }
 }
 
-t(
+together(
   '[VAR-9] output files grow while the task runs, and a dependent job sees them complete',
   async () => {
     const work = project('live', 'sge')
     const { wait, open } = gate('live')
     work.write('job.sh', `#!/bin/sh\necho 1; echo 2 >&2; echo 3\n${wait}\necho 4 >&2; echo 5\n`)
     await work.run('echo earlier | tee log >out')
-    const ids = await work.run(`sbatch --parsable -t 2 -o out job.sh
-    sbatch --parsable -t 2 -o log -e err --open-mode=append job.sh`)
+    const ids = await work.run(`sbatch --parsable -t 9 -o out job.sh
+    sbatch --parsable -t 9 -o log -e err --open-mode=append job.sh`)
     const inode = statSync(work.path('out')).ino
     const texts = () =>
       ['out', 'log', 'err'].map((name) => existsSync(work.path(name)) && work.read(name)).join('|')
     await eventually(() => texts() === '1\n2\n3\n|earlier\n1\n3\n|2\n')
     const after = ids.trim().replace('\n', ':')
-    await work.run(`sbatch -t 1 -d afterok:${after} -o seen --wrap 'cat out; ls'`)
+    const last = await work.run(
+      `sbatch --parsable -t 1 -d afterok:${after} -o seen --wrap 'cat out; ls'`,
+    )
     await open()
-    await eventually(async () => (await work.run('squeue -h')) === '')
+    await work.finish(last)
     assert.equal(texts(), '1\n2\n3\n4\n5\n|earlier\n1\n3\n5\n|2\n4\n')
     assert.equal(statSync(work.path('out')).ino, inode)
     assert.match(work.read('seen'), /^1\n2\n3\n4\n5\n/)
@@ -262,7 +260,7 @@ t(
   },
 )
 
-t(
+together(
   '[VAR-9] a requeued task overwrites its earlier output, or appends with --open-mode=append',
   async () => {
     const work = project('live-requeue', 'sge')
@@ -273,19 +271,19 @@ t(
     [ -n "$SLURM_RESTART_COUNT" ] || { echo first run; ${first.wait}; scontrol requeue $SLURM_JOB_ID; sleep 60; }
     echo again; ${second.wait}; echo end\n`,
     )
-    await work.run(`touch out log; GRIDNODE_BATCH_OPTIONS+=" --budget=5"
-    sbatch -t 2 -o out job.sh; sbatch -t 2 -o log --open-mode=append job.sh`)
+    const ids = await work.run(`touch out log; GRIDNODE_BATCH_OPTIONS+=" --budget=5"
+    sbatch --parsable -t 9 -o out job.sh; sbatch --parsable -t 9 -o log --open-mode=append job.sh`)
     const texts = () => `${work.read('out')}|${work.read('log')}`
     await eventually(() => texts() === 'first run\n|first run\n')
     await first.open()
     await eventually(() => texts() === 'again\n|first run\nagain\n')
     await second.open()
-    await eventually(async () => (await work.run('squeue -h')) === '')
+    await work.finish(ids)
     assert.equal(texts(), 'again\nend\n|first run\nagain\nend\n')
   },
 )
 
-t(
+together(
   "[VAR-9] a task inherits the submitter's umask and ulimits; a held job's files are sent on release",
   async () => {
     for (const host of ['sge', 'embedded'] as const) {
@@ -294,11 +292,12 @@ t(
       await work.run(`git init -q; echo '[a-z]*' >.git/info/exclude; echo README >>.git/info/exclude
       umask 007; ulimit -Ss unlimited; ulimit -Sn 777
       id=$(sbatch --parsable -H -t 1 -o out --wrap '${script}'); echo $id >id
-      until [ ! -e ~/.local/state/gridnode/batch/late/$(gridnode status --json $id | jq -r .job) ]; do sleep 0.1; done`)
+      job=$(gridnode status --json $id | jq -r .job)
+      until [ ! -e ~/.local/state/gridnode/batch/late/$job ]; do sleep 0.1; done`)
       const release =
         host === 'sge' ? 'scontrol release $(cat id)' : 'gridnode job release $(cat id)'
       await work.run(`echo released >late; ${release}`)
-      await eventually(async () => (await work.run('squeue -h')) === '')
+      await work.finish(work.read('id'))
       assert.equal(work.read('out'), '0007\nunlimited\n777\nreleased\n')
       assert.equal(await work.run('stat -c %a new out'), '660\n660\n')
     }

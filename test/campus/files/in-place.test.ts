@@ -1,23 +1,23 @@
 // Tests PBS scripts that the daemon runs in place at a Slurm site which maps its users to their own
 // accounts. The daemon has no right to read their home directories, and the site has no bubblewrap.
 // The #GRID line keeps qsub from passing the scripts to Slurm itself.
+// group: native-slurm
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import type { Campus } from '../campus.ts'
+import { slurmCampus } from '../native/campuses.ts'
+import { endWork, setTemporarily } from '../shared.ts'
 
 const t = suite('campus: jobs in place under accounts.map')
 let campus: Campus
 t.before(async (ctx) => {
-  const set = { 'scheduler.bubblewrap': 'false' }
-  campus = await openCampus(ctx, {
-    inPlace: true,
-    sites: { slurm: { set }, embedded: {} },
-  })
+  campus = await slurmCampus()
   const site = campus.site('slurm')
-  await site.user('root').run(`set -e; chmod 700 /home/ada /home/bob; usermod -aG ada gridnode
-    sed -i 's/GRIDNODE_JOBS = /&ada, /' /etc/sudoers.d/gridnode
-    sed -i 's/^map = .*/map = ["slurm.example ada * = {user}", "* * * = pool"]/' /srv/gridnode/gridnode.toml`)
-  await site.restart()
+  await site.user('root').run("sed -i 's/GRIDNODE_JOBS = /&ada, /' /etc/sudoers.d/gridnode")
+  await setTemporarily(ctx, site, {
+    'accounts.map': '["slurm.example ada * = {user}", "* * * = pool"]',
+  })
+  for (const name of ['ada', 'bob']) ctx.after(() => endWork(site, name))
 })
 
 const pbs = { compat: 'posix', cwd: 'work' } as const

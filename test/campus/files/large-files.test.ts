@@ -1,14 +1,22 @@
 // Tests large inputs and results at each kind of host: Slurm through sudo, Grid Engine under a root
 // daemon, and the sandbox of the embedded executor. The same commands at the home are the oracle.
+// group: host-storage
 
 import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import { overlapping } from '../native/overlap.ts'
+import type { SharedCampus } from '../shared.ts'
+import { storageCampus } from './campuses.ts'
 
 const t = suite('campus: large files')
-let campus: Campus
+const together = overlapping(t)
+let campus: SharedCampus
+let owner: string
+/** The length of each site's log before these tests. */
+let logged: ReadonlyMap<string, number>
 t.before(async (ctx) => {
-  const slurm = { set: { 'staging.spool_max': '"110MiB"' } }
-  campus = await openCampus(ctx, { sites: { slurm, sge: { accounts: 'root' }, embedded: {} } })
+  campus = await storageCampus()
+  owner = campus.newUser(ctx)
+  logged = new Map(campus.sites.map((site) => [site.id, site.log().length]))
 })
 
 const inputs = `mkdir -p data/deep; for n in 1 2 3 4 5 6; do seq $n 9999999 | head -c 3M >data/$n; done
@@ -23,7 +31,7 @@ for (const [at, from] of [
   ['sge', 'embedded'],
   ['embedded', 'sge'],
 ] as const) {
-  const user = () => campus.site(from).user('ada')
+  const user = () => campus.site(from).user(owner)
   const submit = async (cwd: string, script: string, options = ''): Promise<string> => {
     user().write(`${cwd}/job.sh`, `#!/bin/sh -e\n#SBATCH -t 5 -o slurm-out\n${script}\n`)
     const host = campus.site(at)
@@ -32,11 +40,11 @@ for (const [at, from] of [
       { cwd, compat: 'slurm', host },
     )
     const fallback = /.*(collecting results failed|links are unavailable|copied to the spool).*/
-    assert.equal(fallback.exec(host.log())?.[0], undefined)
+    assert.equal(fallback.exec(host.log().slice(logged.get(at)))?.[0], undefined)
     return printed
   }
 
-  t(`[FILE-3] a job at ${at} changes its large inputs as it would at home`, async () => {
+  together(`[FILE-3] a job at ${at} changes its large inputs as it would at home`, async () => {
     const expected = await user().run(
       `mkdir plain-${at}; cd plain-${at}; ${inputs}; ${changes}; ${listing}`,
     )
@@ -49,7 +57,7 @@ for (const [at, from] of [
     }
   })
 
-  t(`[FILE-5] later jobs at ${at} read the file that the first has written`, async () => {
+  together(`[FILE-5] later jobs at ${at} read the file that the first has written`, async () => {
     const [cwd, show] = [`steps-${at}`, 'stat -c "%i %a %h" result; cksum result']
     const first = await submit(cwd, `seq 9999999 | head -c 20M >result; ${show}`)
     assert.match(first, await user().run('touch result; cksum result', { cwd }))
@@ -57,27 +65,49 @@ for (const [at, from] of [
   })
 }
 
-t('[FILE-3] Slurm replaces the large output of a rank, and git clones large objects', async () => {
-  const [ada, cwd] = [campus.site('embedded').user('ada'), 'untraced']
-  const script = 'srun -o rank.%t echo new; git clone -q repo c; ls c; rm -rf c'
-  ada.write(`${cwd}/job.sh`, `#!/bin/sh -e\n#SBATCH -t 5 -o out\n${script}\n`)
-  await ada.run(
-    `seq 9999999 | head -c 17M >rank.0; git init -q repo; cd repo; seq 999999 >f; git add f
+together(
+  '[FILE-3] Slurm replaces the large output of a rank, and git clones large objects',
+  async () => {
+    const [user, cwd] = [campus.site('embedded').user(owner), 'untraced']
+    const script = 'srun -o rank.%t echo new; git clone -q repo c; ls c; rm -rf c'
+    user.write(`${cwd}/job.sh`, `#!/bin/sh -e\n#SBATCH -t 5 -o out\n${script}\n`)
+    await user.run(
+      `seq 9999999 | head -c 17M >rank.0; git init -q repo; cd repo; seq 999999 >f; git add f
 git -c user.name=a -c user.email=a@a.example commit -qm f`,
-    { cwd },
-  )
-  const options = { cwd, compat: 'slurm', host: campus.site('slurm') } as const
-  assert.equal(
-    await ada.run('sbatch -W job.sh >&2; cat out; head -n 2 rank.0', options),
-    'f\nnew\n',
-  )
-})
+      { cwd },
+    )
+    const options = { cwd, compat: 'slurm', host: campus.site('slurm') } as const
+    assert.equal(
+      await user.run('sbatch -W job.sh >&2; cat out; head -n 2 rank.0', options),
+      'f\nnew\n',
+    )
+  },
+)
 
 t("[SHARE-2] unchanged inputs do not fill their owner's share of results", async () => {
-  const [ada, cwd] = [campus.site('slurm').user('ada'), 'share']
-  ada.write(`${cwd}/job.sh`, '#!/bin/sh\n#SBATCH -t 5\nwc -c <data >size.$1\n')
-  await ada.run('seq 9999999 | head -c 60M >data', { cwd })
+  const [user, cwd] = [campus.site('slurm').user(owner), 'share']
+  user.write(`${cwd}/job.sh`, '#!/bin/sh\n#SBATCH -t 5\nwc -c <data >size.$1\n')
+  await user.run('seq 9999999 | head -c 60M >data', { cwd })
   const options = { cwd, compat: 'slurm', host: campus.site('embedded') } as const
-  const sizes = await ada.run('for n in 1 2; do sbatch -W job.sh $n >&2; done; cat size.*', options)
+  const sizes = await user.run(
+    'for n in 1 2; do sbatch -W job.sh $n >&2; done; cat size.*',
+    options,
+  )
   assert.equal(sizes, '62914560\n'.repeat(2))
+})
+
+t('oversized results fail the task without a retry; the error gives size and limit', async () => {
+  const user = campus.site('embedded').user(owner)
+  assert.match(await user.run('gridnode sites slurm.example'), /results +at most 55 MiB/)
+  const { code, out, err } = await user.attempt(`mkdir oversized; cd oversized
+    gridnode submit --sites slurm.example -q --out '*.dat' --fetch ../got -- \\
+      sh -c 'echo hello; echo 1 >small.dat; truncate -s 11G big.dat'`)
+  assert.equal(code, 1)
+  assert.match(err.replaceAll(/\s+/g, ' '), "results of 11 GiB exceed the host's limit of 55 MiB")
+  assert.equal([user.read('got/stdout'), user.read('got/small.dat')], ['hello\n', '1\n'])
+  const job = JSON.parse(await user.run(`gridnode status --json ${out.trim()}`))
+  assert.equal(
+    [job.taskRows[0].reason, job.contracts.length, job.contracts[0].tasks],
+    ['results_too_large', 1, 1],
+  )
 })

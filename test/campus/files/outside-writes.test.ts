@@ -1,15 +1,17 @@
 // Tests on the campus that writes outside the directory of a job, or above a limit, reach its owner.
+// group: host-storage
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import { overlapping } from '../native/overlap.ts'
+import { endWork, type SharedCampus } from '../shared.ts'
+import { storageCampus } from './campuses.ts'
 
 const t = suite('[ROOT-5] no write of a job vanishes')
-
-let campus: Campus
+const together = overlapping(t)
+let campus: SharedCampus
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, {
-    sites: { embedded: {}, slurm: { set: { 'staging.spool_max': '"40MiB"' } } },
-  })
+  campus = await storageCampus()
+  ctx.after(() => endWork(campus.site('embedded'), 'ada'))
 })
 
 /** Runs commands whose paths the scan cannot see. Returns the results outside the job's directory. */
@@ -40,17 +42,20 @@ async function outsideResults(
 }
 
 for (const host of ['slurm', 'embedded'] as const) {
-  t(`${host} returns files from the parent, a scratch file system and the home`, async () => {
-    const commands = `mv raw ..; mkdir -p /lustre/ada ~/.cache; echo M >/lustre/ada/model
+  together(
+    `${host} returns files from the parent, a scratch file system and the home`,
+    async () => {
+      const commands = `mv raw ..; mkdir -p /lustre/ada ~/.cache; echo M >/lustre/ada/model
       echo H | tee ~/h ~/.cache/c; chmod -R go-rwx .`
-    assert.equal(await outsideResults(host, host, commands), [
-      './gridnode-home/h:H',
-      `./home/ada/${host}/raw:R`,
-      './lustre/ada/model:M',
-    ])
-  })
+      assert.equal(await outsideResults(host, host, commands), [
+        './gridnode-home/h:H',
+        `./home/ada/${host}/raw:R`,
+        './lustre/ada/model:M',
+      ])
+    },
+  )
 
-  t(`${host} returns hidden entries of the home directory of a job with roots`, async () => {
+  together(`${host} returns hidden entries of the home directory of a job with roots`, async () => {
     const commands =
       'mkdir -p ~/.store ~/.cache /lustre; cp raw ~/.cache; cp raw /lustre; mv raw ~/.store'
     assert.equal(await outsideResults(host, `roots-${host}`, commands, 'source ~/.bashrc'), [
@@ -60,7 +65,7 @@ for (const host of ['slurm', 'embedded'] as const) {
   })
 }
 
-t('the steps of a task on two nodes share these files', async () => {
+together('the steps of a task on two nodes share these files', async () => {
   const commands = `echo S >../seed; /usr/bin/srun sh -c 'cp ../seed ../$SLURM_PROCID'; rm ../seed
     echo M >/scratch/$USER/model`
   assert.equal(await outsideResults('slurm', 'steps', commands, '#SBATCH -N 2 -n 4'), [
@@ -69,7 +74,7 @@ t('the steps of a task on two nodes share these files', async () => {
   ])
 })
 
-t('a requeued task continues them', async () => {
+together('a requeued task continues them', async () => {
   const commands = `echo "run \${SLURM_RESTART_COUNT:-0}" >>../log
     [ "$SLURM_RESTART_COUNT" = 1 ] || { scontrol requeue $SLURM_JOB_ID; sleep 300; }`
   const header = '#SBATCH --requeue\ntrue || scontrol requeue $SLURM_JOB_ID'
@@ -83,7 +88,7 @@ t('[RUN-18] only the owner can rescue results above the limit, also after a rest
   const [home, host] = [campus.site('embedded'), campus.site('slurm')]
   const [ada, root] = [home.user('ada'), host.user('root')]
   const commands =
-    'id -un >who; umask 77; mkdir d; head -c 30M /dev/urandom >d/big; md5sum d/big >sum'
+    'id -un >who; umask 77; mkdir d; head -c 60M /dev/urandom >d/big; md5sum d/big >sum'
   ada.write('large/job.sh', `#!/bin/sh\n${commands}\n`)
   await ada.attempt('sbatch -W -t 5 -o log job.sh', { cwd: 'large', compat: 'slurm', host })
   const log = ada.read('large/log').replaceAll(/\s+/g, ' ')
@@ -91,7 +96,7 @@ t('[RUN-18] only the owner can rescue results above the limit, also after a rest
     /until .{16} UTC.*'(gridnode job rescue (\w+) --task \d+)'/.exec(log) ?? []
   assert.ok(command, log)
   assert.match((await ada.run(`gridnode status ${job}`)).replaceAll(/\s+/g, ' '), command)
-  const directory = `/shared/gridnode/${(await root.run('ls /shared/gridnode/kept')).trim().replace('.', '/')}`
+  const directory = `/shared/gridnode/${(await root.run('ls -t /shared/gridnode/kept | head -n 1')).trim().replace('.', '/')}`
   const asAccount = `runuser -u ${ada.read('large/who').trim()} -- ls ${directory}`
   await eventually(async () => (await root.attempt(asAccount)).err.includes('Permission denied'))
   await host.restart()

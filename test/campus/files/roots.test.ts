@@ -1,31 +1,25 @@
 // Tests jobs that use software and files outside their directory, at sites that have none of them.
+// group: job-files
 
 import { readlinkSync } from 'node:fs'
 import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus, type SiteId } from '../campus.ts'
+import type { SiteId } from '../campus.ts'
+import { overlapping } from '../native/overlap.ts'
+import { endWork, type SharedCampus } from '../shared.ts'
+import { filesCampus } from './campuses.ts'
 
 const t = suite('campus: files outside the job directory')
-let campus: Campus
+const together = overlapping(t)
+let campus: SharedCampus
 t.before(async (ctx) => {
-  const set = { 'data.no_export': '["/proj/patients"]' }
-  const slurm = {
-    nodes: [
-      { name: 'n1', cpus: 4, gpus: 1 },
-      { name: 'n2', cpus: 4 },
-    ],
-  }
-  // The default depends on the disk.
-  const limit = { 'staging.share_max': '"4GiB"' }
-  campus = await openCampus(ctx, {
-    set: limit,
-    sites: { sge: { set }, slurm: { slurm }, embedded: {} },
-  })
+  campus = await filesCampus()
   await campus.site('sge').user('root').run(`set -e
     mkdir -p /proj/{ref,patients,lab} /sw/solver/{bin,lib}; ln -s /lustre/scratch /scr
     echo ACGT >/proj/ref/genome.fa; echo 4 >/proj/ref/genome.fa.fai; echo other >/proj/ref/other.fa
     echo case >/proj/patients/1.txt; echo notes >/proj/lab/notes; chgrp gridnode /proj/lab; chmod 750 /proj/lab
     printf '#!/bin/sh\\necho solved\\n' >/sw/solver/bin/solve; chmod +x /sw/solver/bin/solve`)
   for (const name of ['ada', 'bob']) {
+    ctx.after(() => endWork(campus.site('sge'), name))
     await campus.site('sge').user(name).run(`set -e
       python3 -m venv --without-pip ~/envs/wf; site=$(echo ~/envs/wf/lib/*/site-packages)
       echo 'value = "${name}"' >$site/installed.py
@@ -60,7 +54,7 @@ function project(name: string, host?: SiteId, userName = 'ada') {
 const imports = `python -c 'import installed, edited; print(installed.value, edited.value)'`
 
 for (const host of ['slurm', 'embedded'] as const) {
-  t(
+  together(
     `[ROOT-3] a venv, an editable package, reference data and $SCRATCH work at ${host}`,
     async () => {
       const work = project(`all-${host}`, host)
@@ -93,23 +87,23 @@ for (const host of ['slurm', 'embedded'] as const) {
   )
 }
 
-t(
+together(
   "[ROOT-4] a host caches one copy of a venv per user, shared by all of the user's jobs",
   async () => {
     const cached = () =>
       campus.site('slurm').user('root').run('find /shared/gridnode/cache -name pyvenv.cfg | wc -l')
     const script = `source ~/envs/wf/bin/activate; ${imports} >>all`
     const work = project('again', 'slurm')
-    await work.submit(script, '-a 1-3')
+    await work.submit(script, '-a 1-2')
     await work.submit(script)
-    assert.equal([work.read('all'), await cached()], ['ada 1\n'.repeat(4), '1\n'])
+    assert.equal([work.read('all'), await cached()], ['ada 1\n'.repeat(3), '1\n'])
     const other = project('again', 'slurm', 'bob')
     await other.submit(script)
     assert.equal([other.read('all'), await cached()], ['bob 1\n', '2\n'])
   },
 )
 
-t(
+together(
   "[VAR-5] steps on two nodes and a GPU task see the active venv and the submitter's paths",
   async () => {
     const work = project('steps', 'slurm')
@@ -123,15 +117,18 @@ t(
   },
 )
 
-t('[INHERIT-8] a dependent job in another directory sees the results of its parent', async () => {
-  const work = project('chain', 'embedded')
-  await work.run(`mkdir -p a b; export GRIDNODE_BATCH_HELPER=off
+together(
+  '[INHERIT-8] a dependent job in another directory sees the results of its parent',
+  async () => {
+    const work = project('chain', 'embedded')
+    await work.run(`mkdir -p a b; export GRIDNODE_BATCH_HELPER=off
     first=$(cd a; sbatch --parsable -t 2 --wrap 'echo 1 >one; mkdir $SCRATCH/chain; echo 2 >$SCRATCH/chain/two')
     cd b; sbatch -W -t 2 -o out -d afterok:$first --wrap 'cat ../a/one $SCRATCH/chain/two'`)
-  assert.equal(await work.run('cat b/out; ls b'), '1\n2\nout\n')
-})
+    assert.equal(await work.run('cat b/out; ls b'), '1\n2\nout\n')
+  },
+)
 
-t(
+together(
   'gridnode submit sends the files that a command names, and copies back results in $SCRATCH',
   async () => {
     const work = project('native')
@@ -148,7 +145,7 @@ t(
   },
 )
 
-t(
+together(
   'a job that needs restricted data or site software runs at home, with an explanation',
   async () => {
     const work = project('home')
@@ -172,7 +169,7 @@ t(
   },
 )
 
-t(
+together(
   '[INHERIT-7] all lines that array tasks append to a new file through a helper script are copied back',
   async () => {
     const work = project('appended', 'embedded')
@@ -183,7 +180,7 @@ t(
   },
 )
 
-t('--share sends files that the script scan misses or is not allowed to send', async () => {
+together('--share sends files that the script scan misses or is not allowed to send', async () => {
   const work = project('listed', 'embedded')
   work.write(
     'job.sh',

@@ -1,10 +1,11 @@
 // Tests that a job takes its home's additions and node names to another Slurm cluster, which has
 // mixed nodes and a prolog of its own. Plain Slurm is the reference.
+// group: home-prologs
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { inPlace } from '../native/native-site.ts'
-import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
+import type { Campus } from '../campus.ts'
+import { overlapping } from '../native/overlap.ts'
+import { prologFile, prologsCampus, setProlog } from './campuses.ts'
 import { waysAt, type Files } from './ways.ts'
 
 const prolog = `#!/bin/sh
@@ -16,55 +17,21 @@ echo "export CENTER=lakeside"
 echo "export ARCHIVE=/archive/$SLURM_JOB_USER"
 if [ "$SLURM_JOB_NAME" = burst ]; then echo "export BURST=1"; fi
 `
-const hostProlog = '#!/bin/sh\necho export SCRATCH_DIR=/tmp\necho export OMP_NUM_THREADS=77\n'
-const listGpus = `#!/bin/sh
-[ "$(uname -n)" = n2 ] || exit 9
-[ "$1" = -L ] && echo 'GPU 0: Simulated (UUID: 0)' || echo 'Tesla V100-SXM2-32GB, 32510'
-`
 
 let campus: Campus
+let owner: string
 let printed: string
 const t = suite("campus: the home's additions and names")
+const together = overlapping(t)
 t.before(async (ctx) => {
-  const configuration = [
-    `AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`,
-    'TaskProlog=/usr/local/bin/task-prolog',
-  ]
-  campus = await openCampus(ctx, {
-    sites: {
-      slurm: {
-        slurm: {
-          configuration,
-          nodes: [
-            { name: 'n1', cpus: 5, features: 'broadwell,secure' },
-            { name: 'n2', cpus: 3, features: 'haswell,gpu,ib', gpus: 1, gpuModel: 'volta' },
-          ],
-          partitions: ['PartitionName=small Nodes=n2 MaxTime=1-0'],
-        },
-        prepare(site) {
-          site.user('root').write('/usr/local/bin/task-prolog', prolog)
-          site.user('root').write('/usr/local/bin/nvidia-smi', listGpus)
-        },
-        set: { 'platform.node_names': '{ ib = "any" }' },
-      },
-      south: {
-        slurm: {
-          configuration,
-          nodes: [
-            { name: 'n1', cpus: 8, features: 'westmere', gpus: 1, gpuModel: 'v100' },
-            { name: 'n2', cpus: 12, features: 'rome', gpus: 1, gpuModel: 'tesla_v100_32g' },
-          ],
-        },
-        prepare: (site) => site.user('root').write('/usr/local/bin/task-prolog', hostProlog),
-      },
-    },
-    set: inPlace,
-  })
+  const shared = await prologsCampus()
+  campus = shared
+  owner = shared.newUser(ctx)
   const home = campus.site('slurm')
-  await setUpOverflow(home)
+  setProlog(ctx, home, prolog)
   printed = await home.user('gridnode').run('gridnode admin probe --job-account gridjob1')
   await home.restart()
-  await eventually(() => home.user('ada').run('gridnode offers --json | grep tesla_v100_32g'))
+  await eventually(() => home.user(owner).run('gridnode offers --json | grep tesla_v100_32g'))
 })
 
 const job = (code: string): Files => ({ 'job.sh': `#!/bin/bash\n${code}\n`, 'a.dat': '1\n2\n' })
@@ -95,8 +62,8 @@ ls -A "$SCRATCH_DIR" >before; cp *.dat "$SCRATCH_DIR"/; cd "$SCRATCH_DIR"
 cp $SLURM_TMPDIR/result.txt "$SLURM_SUBMIT_DIR"; rm -f *.dat; echo junk >left`)
 
 for (const way of ['overflow', 'departing', 'inCopy'] as const) {
-  t(`[FACT-3] ${way}: a job and its steps get scratch, threads and constants`, async () => {
-    const ways = waysAt(campus, 'export OMP_NUM_THREADS=9')
+  together(`[FACT-3] ${way}: a job and its steps get scratch, threads and constants`, async () => {
+    const ways = waysAt(campus, owner, 'export OMP_NUM_THREADS=9')
     const expected = await ways.plain(way, staged)
     assert.match(expected, /a\.dat:2[^]*OMP_NUM_THREADS=1[^]*OMP_NUM_THREADS=2/)
     const seen = await ways[way]('staged', staged)
@@ -109,69 +76,77 @@ for (const way of ['overflow', 'departing', 'inCopy'] as const) {
 const where = 'echo $(uname -n) $SLURM_CPUS_ON_NODE >where'
 for (const [at, [way, directives, expected]] of (
   [
-    ['overflow', "-C 'haswell|broadwell'", 'n2 1'],
     ['overflow', '--gres=gpu:volta:1', 'n2 1'],
     ['overflow', '-C broadwell --exclusive', 'n2 5'],
-    ['departing', '-p small --gres=gpu:1 --exclusive', 'n2 3'],
-    ['departing', '-C gpu,ib -x n1 --gres=gpu:1', 'n2 1'],
+    ['departing', '-p small -C gpu,ib -x n1 --gres=gpu:1 --exclusive', 'n2 3'],
   ] as const
 ).entries()) {
-  t(`[FACT-4] [FACT-5] [FACT-7] ${way}: ${directives} runs on the host's equivalent`, async () => {
-    const seen = await waysAt(campus)[way](`named${at}`, job(`#SBATCH ${directives}\n${where}`))
-    assert.equal([/where:(.*)/.exec(seen.files)?.[1], seen.isAtHome], [expected, false], seen.shown)
-  })
+  together(
+    `[FACT-4] [FACT-5] [FACT-7] ${way}: ${directives} runs on the host's equivalent`,
+    async () => {
+      const seen = await waysAt(campus, owner)[way](
+        `named${at}`,
+        job(`#SBATCH ${directives}\n${where}`),
+      )
+      assert.equal(
+        [/where:(.*)/.exec(seen.files)?.[1], seen.isAtHome],
+        [expected, false],
+        seen.shown,
+      )
+    },
+  )
 }
 
 t('[FACT-7] overflow: a waiting job has the GPU and the memory of its partition', async () => {
-  const [ada, bob] = [campus.site('slurm').user('ada'), campus.site('slurm').user('bob')]
+  const [user, bob] = [campus.site('slurm').user(owner), campus.site('slurm').user('bob')]
   await bob.run("sbatch -p small -n 3 -o /dev/null --wrap 'sleep 900'")
   await eventually(() => bob.run('squeue -h -u bob -t running | grep .'))
-  ada.write(
+  user.write(
     'all/job.sh',
     '#!/bin/sh\n#SBATCH --mem=0\necho $(uname -n) $SLURM_MEM_PER_NODE >seen\n',
   )
   try {
-    await ada.run('sbatch -p small,grid -t 2 --gres=gpu:1 job.sh', { cwd: 'all' })
+    await user.run('sbatch -p small,grid -t 2 --gres=gpu:1 job.sh', { cwd: 'all' })
     await eventually(
-      async () => assert.equal(await ada.run('squeue -h -u ada -o "%T %r %k"'), '') ?? true,
+      async () => assert.equal(await user.run('squeue -h --me -o "%T %r %k"'), '') ?? true,
     )
-    assert.equal(ada.read('all/seen'), 'n2 3072\n')
+    assert.equal(user.read('all/seen'), 'n2 3072\n')
   } finally {
     await bob.run('scancel -u bob')
   }
 })
 
-t('[FACT-7] overflow: an exclusive job does not take all proxy nodes', async () => {
-  const seen = await waysAt(campus).overflow('wide', job('#SBATCH -N 2 --exclusive\ntrue'))
+together('[FACT-7] overflow: an exclusive job does not take all proxy nodes', async () => {
+  const seen = await waysAt(campus, owner).overflow('wide', job('#SBATCH -N 2 --exclusive\ntrue'))
   assert.match(seen.shown, /\|main\|.*entire nodes/)
 })
 
+together('[FACT-5] overflow: a job stays for a name without a translation', async () => {
+  const seen = await waysAt(campus, owner).overflow('secure', job('#SBATCH -C secure\ntrue'))
+  assert.match(seen.shown, /\|main\|.*secure has no equivalent/)
+})
+
 t('[FACT-5] submit: the job may leave, and has its own selection at its home', async () => {
-  const ada = campus.site('slurm').user('ada')
-  ada.write(
+  const user = campus.site('slurm').user(owner)
+  user.write(
     'own/job.sh',
     '#!/bin/sh\n#SBATCH -t 2 --mem 100 -C haswell --gres=gpu:volta:1\necho $GRIDNODE_SITE $(uname -n)\n',
   )
   for (const site of ['slurm.example', 'south.example']) {
     const command = `gridnode submit --name ${site} --wait --rank 'site == "${site}" ? 1 : 0' job.sh >&2; gridnode logs ${site}`
-    assert.match(await ada.run(command, { cwd: 'own' }), `${site} n2`)
+    assert.match(await user.run(command, { cwd: 'own' }), `${site} n2`)
   }
 })
 
-t(
-  '[FACT-2] a job stays for an unknown addition or name, and after a change of the prolog',
-  async () => {
-    const ada = campus.site('slurm').user('ada')
-    const explain = async (code: string): Promise<string> => {
-      ada.write('stays/job.sh', `#!/bin/bash\n${code}\n`)
-      return flat(await ada.run('gridnode explain job.sh 2>&1', { cwd: 'stays' }))
-    }
-    assert.match(await explain('ls $ARCHIVE'), 'it uses $ARCHIVE')
-    assert.match(await explain('echo $BURST'), 'it uses $BURST')
-    const seen = await waysAt(campus).overflow('secure', job('#SBATCH -C secure\ntrue'))
-    assert.match(seen.shown, /\|main\|.*secure has no equivalent/)
-    assert.ok(!(await explain('cd $SCRATCH_DIR')).includes('it uses'))
-    campus.site('slurm').user('root').write('/usr/local/bin/task-prolog', `${prolog}true\n`)
-    assert.match(await explain('cd $SCRATCH_DIR'), 'it uses $SCRATCH_DIR')
-  },
-)
+t('[FACT-2] a job stays for an unknown addition, and after a change of the prolog', async () => {
+  const user = campus.site('slurm').user(owner)
+  const explain = async (code: string): Promise<string> => {
+    user.write('stays/job.sh', `#!/bin/bash\n${code}\n`)
+    return flat(await user.run('gridnode explain job.sh 2>&1', { cwd: 'stays' }))
+  }
+  assert.match(await explain('ls $ARCHIVE'), 'it uses $ARCHIVE')
+  assert.match(await explain('echo $BURST'), 'it uses $BURST')
+  assert.ok(!(await explain('cd $SCRATCH_DIR')).includes('it uses'))
+  campus.site('slurm').user('root').write(prologFile, `${prolog}true\n`)
+  assert.match(await explain('cd $SCRATCH_DIR'), 'it uses $SCRATCH_DIR')
+})

@@ -1,18 +1,22 @@
 // Tests jobs that use what their home's prologs add. Plain Slurm is the reference.
+// group: home-prologs
 
 import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { inPlace, nativeUser } from '../native/native-site.ts'
-import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
+import type { Campus } from '../campus.ts'
+import { nativeUser } from '../native/native-site.ts'
+import { overlapping } from '../native/overlap.ts'
+import { slurmDirectory } from '../overflow/overflow-site.ts'
+import { prologsCampus, setProlog } from './campuses.ts'
 import { waysAt, type Files } from './ways.ts'
 
 let campus: Campus
+let owner: string
 const t = suite("campus: jobs that use their home's prologs")
+const together = overlapping(t)
 t.before(async (ctx) => {
-  const configuration = [
-    `AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`,
-    'TaskProlog=/apps/task-prolog',
-  ]
+  const shared = await prologsCampus()
+  campus = shared
+  owner = shared.newUser(ctx)
   const prolog = `#!/bin/sh
 mkdir -p /tmp/job.$SLURM_JOB_ID
 echo "export SCRATCH_DIR=/tmp/job.$SLURM_JOB_ID"
@@ -20,17 +24,7 @@ echo export SLURM_TMPDIR=/tmp/job.$SLURM_JOB_ID
 echo "export TMPDIR=/tmp/job.$SLURM_JOB_ID"
 echo "export OMP_NUM_THREADS=\${SLURM_CPUS_PER_TASK:-1}"
 `
-  campus = await openCampus(ctx, {
-    sites: {
-      slurm: {
-        slurm: { configuration },
-        prepare: (site) => site.user('root').write('/apps/task-prolog', prolog),
-      },
-      embedded: {},
-    },
-    set: inPlace,
-  })
-  await setUpOverflow(campus.site('slurm'))
+  setProlog(ctx, campus.site('slurm'), prolog)
 })
 
 const job = (code: string, more: Files = {}): Files => ({
@@ -45,7 +39,10 @@ const python = '#!/usr/bin/python3\nimport os\nprint(os.environ.get("SCRATCH_DIR
 const cases: Readonly<Record<string, readonly [Files, reason: string]>> = {
   quoted: [job(staged('"$SCRATCH_DIR"')), 'line 2: it uses $SCRATCH_DIR'],
   slurm: [job(staged('$SLURM_TMPDIR')), 'it uses $SLURM_TMPDIR'],
-  unquoted: [job(staged('$SCRATCH_DIR')), 'it uses $SCRATCH_DIR'],
+  all: [
+    job(`echo \${TMPDIR%.*} \${SLURM_TMPDIR%.*} $OMP_NUM_THREADS >seen\n${staged('$SCRATCH_DIR')}`),
+    'it uses $',
+  ],
   replaced: [job('echo ${TMPDIR%.*} >result.txt'), 'it uses $TMPDIR'],
   path: [job(staged('/tmp/job.$SLURM_JOB_ID')), 'it uses /tmp/job.JOBID'],
   threads: [job('echo $((OMP_NUM_THREADS * 2)) >result.txt'), 'it uses $OMP_NUM_THREADS'],
@@ -57,12 +54,12 @@ const cases: Readonly<Record<string, readonly [Files, reason: string]>> = {
 }
 
 for (const [way, names] of [
-  ['overflow', Object.keys(cases)],
+  ['overflow', ['quoted', 'replaced']],
   ['departing', ['quoted']],
-  ['inCopy', ['quoted', 'slurm', 'replaced', 'threads']],
+  ['inCopy', ['all']],
 ] as const) {
-  t(`[PLATFORM-10] ${way}: the job stays, and leaves the files of plain Slurm`, async () => {
-    const ways = waysAt(campus, 'export TMPDIR=/tmp')
+  together(`[PLATFORM-10] ${way}: the job stays, and leaves the files of plain Slurm`, async () => {
+    const ways = waysAt(campus, owner, 'export TMPDIR=/tmp')
     const compare = async (name: string): Promise<void> => {
       const [files, reason] = cases[name]!
       const expected = await ways.plain(`${way}-${name}`, files)
@@ -75,39 +72,53 @@ for (const [way, names] of [
     await Promise.all(names.map(compare))
   })
 
-  t(`[PLATFORM-10] ${way}: a job that sets such variables itself leaves`, async () => {
+  together(`[PLATFORM-10] ${way}: a job that sets such variables itself leaves`, async () => {
     const files = job(`export OMP_NUM_THREADS=2
 SCRATCH_DIR=$(mktemp -d)
 echo "$OMP_NUM_THREADS [$UNSET]" >threads
 ${staged('"$SCRATCH_DIR"')}`)
-    const ways = waysAt(campus)
+    const ways = waysAt(campus, owner)
     const seen = await ways[way]('own', files)
     assert.equal([seen.files, seen.isAtHome], [await ways.plain(way, files), false], seen.shown)
   })
 }
 
+together(
+  '[PLATFORM-10] the reason names the variable or path, and the file that uses it',
+  async () => {
+    for (const name of ['slurm', 'path', 'threads', 'helper', 'python']) {
+      const [files, reason] = cases[name]!
+      const shown = await waysAt(campus, owner).preview(name, files)
+      assert.match(shown, 'it stays at this site')
+      assert.match(shown, reason)
+    }
+  },
+)
+
 t("[PLATFORM-10] a job for another scheduler gets the prolog's variables at its home", async () => {
-  const ada = nativeUser(campus, 'slurm', 'posix')
-  await ada.enter('translated')
-  ada.write(
+  const user = nativeUser(campus, 'slurm', 'posix', owner)
+  await user.enter('translated')
+  user.write(
     'job.sh',
     '#!/bin/bash\n#PBS -l walltime=2:00\ncd $PBS_O_WORKDIR\n' +
       'echo ${SCRATCH_DIR%.*} ${SLURM_TMPDIR%.*} >seen\n',
   )
-  await ada.run('qsub -W block=true job.sh')
-  assert.equal(ada.read('seen'), '/tmp/job /tmp/job\n')
+  await user.run('qsub -W block=true job.sh')
+  assert.equal(user.read('seen'), '/tmp/job /tmp/job\n')
 })
 
-t('[PLATFORM-10] with a plugin, a job stays if nothing else defines a variable', async () => {
-  const ada = nativeUser(campus, 'slurm', 'slurm')
-  await ada.enter('plugin')
+t('[PLATFORM-10] with a plugin, a job stays if nothing else defines a variable', async (ctx) => {
+  const user = nativeUser(campus, 'slurm', 'slurm', owner)
+  await user.enter('plugin')
   const explain = async (code: string): Promise<string> => {
-    ada.write('job.sh', `#!/bin/bash\n${code}\n`)
-    const { out, err } = await ada.attempt('GIVEN=1 gridnode explain job.sh')
+    user.write('job.sh', `#!/bin/bash\n${code}\n`)
+    const { out, err } = await user.attempt('GIVEN=1 gridnode explain job.sh')
     return /it uses \S+, which [^;]*/.exec((out + err).replaceAll(/\s+/g, ' '))?.[0] ?? ''
   }
   assert.equal(await explain('cd $JOBFS'), '')
-  campus.site('slurm').user('root').write(`${slurmDirectory}/plugstack.conf`, 'optional jobfs.so\n')
+  const root = campus.site('slurm').user('root')
+  ctx.after(() => root.write(`${slurmDirectory}/plugstack.conf`, ''))
+  root.write(`${slurmDirectory}/plugstack.conf`, 'optional jobfs.so\n')
   assert.equal(
     await explain('cd $JOBFS'),
     'it uses $JOBFS, which a prolog or plugin of this cluster may set',

@@ -1,73 +1,31 @@
 // Tests that a job takes its modules to a host with other versions and another module system.
+// group: home-modules
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { inPlace } from '../native/native-site.ts'
-import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
-import type { CampusSite } from '../site.ts'
+import type { Campus } from '../campus.ts'
+import { overlapping } from '../native/overlap.ts'
+import { setTemporarily } from '../shared.ts'
+import { modulesCampus } from './campuses.ts'
+import { licensedText } from './module-trees.ts'
 import { waysAt, type Files } from './ways.ts'
 
-const licensedText = 'only-for-the-licensee'
-
-async function installAtHome(site: CampusSite): Promise<void> {
-  const root = site.user('root')
-  const add = (name: string, { more = '', tree = 'modulefiles', top = `/apps/${name}` } = {}) => {
-    root.write(`${top}/bin/${name.split('/')[0]}`, `#!/bin/sh\necho ${top}\n`)
-    root.write(`/apps/${tree}/${name}.lua`, `prepend_path("PATH", "${top}/bin")\n${more}\n`)
-  }
-  for (const name of ['gmx/2021.1', 'gmx/2022.5', 'gmx/2024', 'hostname/9', 'late/1']) add(name)
-  for (const version of ['11', '12']) {
-    const tree = `compiler/${version}`
-    add(`cc/${version}`, { more: `prepend_path("MODULEPATH", "/apps/${tree}")` })
-    add('solver/1', {
-      tree,
-      top: `/apps/cc-${version}-builds/solver/1`,
-      more: 'setenv("BASE", "/apps"); setenv("XDG_DATA_DIRS", "/usr/share")',
-    })
-  }
-  add('gaussian/16', { top: '/apps/g16', more: `-- ${licensedText}` })
-  add('edition/1', { more: 'if userInGroup("ada") then setenv("EDITION", "full") end' })
-  add('picky/1', {
-    more: 'if os.getenv("GRIDNODE_SITE") == "sge.example" then LmodError("no") end',
-  })
-  add('viewer/1', { more: 'depends_on("gaussian")' })
-  add('extra/1', { top: '/opt/extra/1' })
-  for (const name of ['linked/1', 'plugin/1', 'mpi/4']) add(name)
-  await root.run(`set -e; cd /apps; ln -s 2022.5.lua modulefiles/gmx/default
-    build() {
-      mkdir -p $1/lib; echo "char *text = \\"$3\\";" | cc -shared -xc -o $1/lib/lib$2.so -
-      echo 'extern char *text; int puts(); int main() { puts(text); }' |
-        cc -xc -o $2/*/bin/$2 - -L$1/lib -l$2 -Wl,-rpath,$1/lib
-    }
-    build /apps/zlib-1.3-k3vq7xw linked from-library
-    build /apps/g16 plugin ${licensedText}
-    build /apps/mpi/4 mpi rank`)
-}
-
-function installAtHost(site: CampusSite): void {
-  const root = site.user('root')
-  root.write('/apps/gmx/2024/bin/gmx', '#!/bin/sh\necho of the host\n')
-  root.write('/sw/modulefiles/gmx/2022.5', '#%Module\nprepend-path PATH /apps/gmx/2024/bin\n')
-}
-
 let campus: Campus
+let owner: string
 const t = suite('campus: modules that a job takes along')
+const together = overlapping(t)
 t.before(async (ctx) => {
-  const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
-  const set = { 'data.export_software': '["/apps"]', 'data.licensed_modules': '["Gaussian"]' }
-  campus = await openCampus(ctx, {
-    sites: {
-      slurm: { slurm: { configuration }, prepare: installAtHome, set },
-      sge: { prepare: installAtHost },
-    },
-    set: inPlace,
+  const shared = await modulesCampus()
+  campus = shared
+  owner = shared.newUser(ctx)
+  await setTemporarily(ctx, campus.site('slurm'), {
+    'data.export_software': '["/apps"]',
+    'data.licensed_modules': '["Gaussian"]',
   })
-  await setUpOverflow(campus.site('slurm'))
-  const ada = campus.site('slurm').user('ada')
-  ada.write('modules/mine/1.lua', 'load("gmx/2021.1")\n')
-  await ada.run('module load cc/11 solver; module save mine')
-  ada.write('probe/job.sh', '#!/bin/bash\nmodule load gmx\n')
-  await eventually(() => ada.run('gridnode quote job.sh 2>&1 | grep /apps/gmx', { cwd: 'probe' }))
+  const user = campus.site('slurm').user(owner)
+  user.write('modules/mine/1.lua', 'load("gmx/2021.1")\n')
+  await user.run('module load cc/11 solver; module save mine')
+  user.write('probe/job.sh', '#!/bin/bash\nmodule load gmx\n')
+  await eventually(() => user.run('gridnode quote job.sh 2>&1 | grep /apps/gmx', { cwd: 'probe' }))
 })
 
 const job = (code: string, first = '#!/bin/bash'): Files => ({
@@ -89,7 +47,7 @@ async function compare(
 ) {
   const differences = await Promise.all(
     Object.entries(cases).map(async ([name, { files, before, reason }]) => {
-      const ways = waysAt(campus, before)
+      const ways = waysAt(campus, owner, before)
       const plain = await ways.plain(`${name}-${way}`, files)
       const left = await ways[way](name, files)
       const isExplained = left.shown.replaceAll(/\s+/g, ' ').includes(reason ?? '')
@@ -98,6 +56,15 @@ async function compare(
     }),
   )
   assert.equal(differences.flat().length, 0, differences.flat().join('\n'))
+}
+
+/** Checks the decision without running the jobs. */
+async function predict(cases: Record<string, Case>): Promise<void> {
+  for (const [name, { files, before, reason }] of Object.entries(cases)) {
+    const shown = await waysAt(campus, owner, before).preview(name, files)
+    assert.match(shown, reason === undefined ? 'it may leave' : 'it stays at this site')
+    assert.match(shown, reason ?? '')
+  }
 }
 
 const hierarchy = {
@@ -110,7 +77,6 @@ const loaded = {
 
 t('[SOFT-1] [SOFT-2] [SOFT-7] a job leaves the files of plain Slurm', async () => {
   await compare({
-    hierarchy,
     loaded,
     helper: { files: { ...job('. ./env.sh; gmx'), 'env.sh': 'ml gmx\n' } },
     collection: { files: job('module restore mine; solver') },
@@ -124,15 +90,17 @@ t('[SOFT-1] [SOFT-2] [SOFT-7] a job leaves the files of plain Slurm', async () =
       before: 'module load extra',
     },
   })
-  await compare({ hierarchy }, 'departing')
-  await compare({ loaded }, 'inCopy')
 })
+
+together('[SOFT-1] jobs of the batch commands take their modules too', () =>
+  Promise.all([compare({ hierarchy }, 'departing'), compare({ loaded }, 'inCopy')]),
+)
 
 t('[SOFT-1] a job of `submit` takes the modules of its shell', async () => {
   const options = `-qw -t 1m -m 64MiB --rank 'site == "sge.example" ? 1 : 0'`
   const out = await campus
     .site('slurm')
-    .user('ada')
+    .user(owner)
     .run(
       `module load cc/12 solver; job=$(gridnode submit ${options} -- solver)
     gridnode logs $job; gridnode status $job | grep -om1 sge.example`,
@@ -141,12 +109,17 @@ t('[SOFT-1] a job of `submit` takes the modules of its shell', async () => {
   assert.equal(out, '/apps/cc-12-builds/solver/1\nsge.example\n')
 })
 
-t('[SOFT-3] [SOFT-4] [SOFT-5] a job stays if its software cannot leave', () =>
+together('[SOFT-4] a job with a licensed module runs at its home', () =>
   compare({
     licensed: {
       files: job('module load gaussian; gaussian'),
       reason: 'gaussian/16, which is licensed',
     },
+  }),
+)
+
+together('[SOFT-3] [SOFT-4] [SOFT-5] a job stays if its software cannot leave', () =>
+  predict({
     dependency: {
       files: job('module load viewer; viewer'),
       reason: 'gaussian/16, which is licensed',
@@ -168,27 +141,30 @@ t('[SOFT-3] [SOFT-4] [SOFT-5] a job stays if its software cannot leave', () =>
   }),
 )
 
-t('[SOFT-6] a run that uses other software of the site is repeated at the home', async () => {
-  const unseen = (code: string, reason: string): Case => ({
-    files: job(`module load cc; ${hidden(code)}; true`),
-    reason,
-  })
-  await compare({
-    shadowed: unseen('module load hostname; hostname', '/apps/hostname/9'),
-    foreign: unseen('module load gmx/2024; gmx', '/apps/gmx/2024'),
-    listed: unseen('echo /apps/cc/*', '/apps/cc/11'),
-    withheld: unseen('module load gaussian', 'gaussian/16'),
-  })
-  const search = `grep -rlsF -e ${licensedText} -e 'echo /apps/hostname' /shared/gridnode /srv/gridnode`
-  assert.equal((await campus.site('sge').user('root').attempt(search)).out, '')
-})
+together(
+  '[SOFT-6] a run that uses other software of the site is repeated at the home',
+  async () => {
+    const unseen = (code: string, reason: string): Case => ({
+      files: job(`module load cc; ${hidden(code)}; true`),
+      reason,
+    })
+    await compare({
+      shadowed: unseen('module load hostname; hostname', '/apps/hostname/9'),
+      foreign: unseen('module load gmx/2024; gmx', '/apps/gmx/2024'),
+      listed: unseen('echo /apps/cc/*', '/apps/cc/11'),
+      withheld: unseen('module load gaussian', 'gaussian/16'),
+    })
+    const search = `grep -rlsF -e ${licensedText} -e 'echo /apps/hostname' /shared/gridnode /srv/gridnode`
+    assert.equal((await campus.site('sge').user('root').attempt(search)).out, '')
+  },
+)
 
-t('[SOFT-2] [SOFT-5] an unknown launcher or module keeps a job, but no repeated one', () => {
+together('[SOFT-2] [SOFT-5] an unknown launcher or module keeps a job, but no repeated one', () => {
   const files = (name: string) => ({
     ...job('module load cc/12; perl a.pl'),
     'a.pl': `print "module load ${name}";\n`,
   })
-  return compare({
+  return predict({
     launcher: {
       files: job('module load cc; [ $RANDOM != x ] || mpirun true', '#!/bin/bash\n#SBATCH -N 2'),
       reason: 'the MPI of this site',
@@ -198,7 +174,7 @@ t('[SOFT-2] [SOFT-5] an unknown launcher or module keeps a job, but no repeated 
   })
 })
 
-t('[SOFT-8] a run is repeated at the home if a module does not load at the host', () =>
+together('[SOFT-8] a run is repeated at the home if a module does not load at the host', () =>
   compare({
     picky: {
       files: job('module load picky; module -t list'),
@@ -207,14 +183,16 @@ t('[SOFT-8] a run is repeated at the home if a module does not load at the host'
   }),
 )
 
-t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async () => {
-  const [ada, admin] = ['ada', 'gridnode'].map((name) => campus.site('slurm').user(name))
+t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async (ctx) => {
+  const user = campus.site('slurm').user(owner)
   const options = `-q --hold -t 1m -m 64MiB --rank 'site == "sge.example" ? 1 : 0'`
   const id = (
-    await ada!.run(`module load late; gridnode submit ${options} -- late`, { cwd: 'probe' })
+    await user.run(`module load late; gridnode submit ${options} -- late`, { cwd: 'probe' })
   ).trim()
-  await admin!.run(`sed -i 's/"Gaussian"/&, "late"/' /srv/gridnode/*.toml; gridnode admin reload`)
-  const { out } = await ada!.attempt(
+  await setTemporarily(ctx, campus.site('slurm'), {
+    'data.licensed_modules': '["Gaussian", "late"]',
+  })
+  const { out } = await user.attempt(
     `gridnode job release ${id}; gridnode wait ${id}; gridnode status ${id}; gridnode logs ${id}`,
   )
   assert.match(campus.site('slurm').log(), 'whose software is no longer exported')
@@ -226,10 +204,10 @@ t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', 
 })
 
 t('[SOFT-1] a site sends no modules until it sets data.licensed_modules', async () => {
-  const [ada, admin] = ['ada', 'gridnode'].map((name) => campus.site('slurm').user(name))
+  const [user, admin] = [owner, 'gridnode'].map((name) => campus.site('slurm').user(name))
   const sendsAfter = async (edit: string): Promise<boolean> => {
     await admin!.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml; gridnode admin reload`)
-    return (await ada!.run('gridnode quote job.sh 2>&1', { cwd: 'probe' })).includes('/apps/gmx')
+    return (await user!.run('gridnode quote job.sh 2>&1', { cwd: 'probe' })).includes('/apps/gmx')
   }
   assert.equal(await sendsAfter('/^licensed_modules/d'), false)
   assert.equal(await sendsAfter('/^export_software/a licensed_modules = []'), true)

@@ -2,7 +2,8 @@
 
 import { eventually } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
-import { hasEnded, nativeUser } from '../native/native-site.ts'
+import { hasEnded, workAt } from '../native/native-site.ts'
+import { shellWait } from '../native/overlap.ts'
 
 export type Files = Readonly<Record<string, string>>
 
@@ -17,58 +18,67 @@ export interface Outcome {
 const options = '--parsable -t 2 --mem 100 -o /dev/null'
 
 /** @param before commands of the submitting shell */
-export function waysAt(campus: Campus, before = ':') {
+export function waysAt(campus: Campus, owner: string, before = ':') {
   const site = campus.site('slurm')
   const enter = async (name: string, files: Files) => {
-    const ada = nativeUser(campus, 'slurm', 'slurm')
-    await ada.enter(name)
-    for (const [path, text] of Object.entries(files)) ada.write(path, text)
-    return { ...ada, files: () => ada.plain('grep -r "" . | sort') }
+    const user = await workAt({ campus, owner }, 'slurm', name)
+    for (const [path, text] of Object.entries(files)) user.write(path, text)
+    return { ...user, files: () => user.plain('grep -r "" . | sort') }
   }
   return {
     async plain(name: string, files: Files): Promise<string> {
-      const ada = await enter(`${name}-plain`, files)
-      await ada.plain(`${before}; sbatch -W -p main ${options} job.sh`)
-      return ada.files()
+      const user = await enter(`${name}-plain`, files)
+      await user.plain(`${before}; sbatch -W -p main ${options} job.sh`)
+      return user.files()
+    },
+
+    /** Returns what `gridnode quote` predicts for sbatch, in one line. It submits nothing. */
+    async preview(name: string, files: Files): Promise<string> {
+      const user = await enter(`${name}-preview`, files)
+      return eventually(async () => {
+        const { out, err } = await user.attempt(`${before}; gridnode quote --all job.sh`)
+        const text = (out + err).replaceAll(/\s+/g, ' ').replace(/with gridnode submit.*/, '')
+        return text.includes('no preview yet') ? undefined : text
+      })
     },
 
     async overflow(name: string, files: Files): Promise<Outcome> {
-      const ada = await enter(`${name}-overflow`, files)
-      const id = await ada.plain(`${before}; sbatch -p grid ${options} job.sh`)
-      const show = () => ada.plain(`squeue -h -t all -j ${id} -O State:\\|,Partition:\\|,Comment:`)
-      await eventually(async () => /^(COMPLETED|FAILED)/.test(await show()))
-      const shown = await show()
-      return { files: await ada.files(), shown, isAtHome: shown.includes('|main|') }
+      const user = await enter(`${name}-overflow`, files)
+      const id = await user.plain(`${before}; sbatch -p grid ${options} job.sh`)
+      const show = `squeue -h -t all -j ${id} -O State:\\|,Partition:\\|,Comment:`
+      const shown = await user.waitFor(`${show} | grep -E '^(COMPLETED|FAILED)'`)
+      return { files: await user.files(), shown, isAtHome: shown.includes('|main|') }
     },
 
     /** Keeps the home full until the job has left, or has a reason to stay. */
     async departing(name: string, files: Files): Promise<Outcome> {
-      const ada = await enter(`${name}-departing`, files)
+      const user = await enter(`${name}-departing`, files)
       const bob = site.user('bob')
-      await bob.run("sbatch -p main -n 8 -o /dev/null --wrap 'sleep 900'")
-      await eventually(() => bob.run('squeue -h -u bob -t running | grep .'))
-      const id = await ada.run(`${before}; sbatch ${options} job.sh`)
+      const filler =
+        await bob.run(`id=$(sbatch --parsable -p main -n 8 -o full.%j --wrap 'echo; exec sleep 900')
+        ${shellWait('[ -s full.$id ]')}; echo $id`)
+      const id = await user.run(`${before}; sbatch ${options} job.sh`)
       let shown: string
       try {
-        await ada.until(id, (job) => hasEnded(job) || job.native?.staysBecause)
-        shown = await ada.run(`gridnode status ${id}`)
+        await user.until(id, (job) => hasEnded(job) || job.native?.staysBecause)
+        shown = await user.run(`gridnode status ${id}`)
       } finally {
-        await bob.run('scancel -u bob')
+        await bob.run(`scancel ${filler}`)
       }
-      const { taskRows } = await ada.until(id, hasEnded)
-      await ada.run(`gridnode wait ${id}`)
-      return { files: await ada.files(), shown, isAtHome: taskRows[0]!.site === site.name }
+      const { taskRows } = await user.until(id, hasEnded)
+      await user.run(`gridnode wait ${id}`)
+      return { files: await user.files(), shown, isAtHome: taskRows[0]!.site === site.name }
     },
 
     /** An option that only gridnode applies makes the job run in a copy. This one prefers the host. */
     async inCopy(name: string, files: Files): Promise<Outcome> {
-      const ada = await enter(`${name}-copy`, files)
-      const { out, err } = await ada.attempt(
+      const user = await enter(`${name}-copy`, files)
+      const { out, err } = await user.attempt(
         `${before}; GRIDNODE_BATCH_OPTIONS='--require cores_total>0 --rank=site!="${site.name}"?1:0' sbatch -W ${options} job.sh`,
       )
       if (!/^\d+\n$/.test(out)) throw new Error(err)
-      const { taskRows } = await ada.status(out.trim())
-      return { files: await ada.files(), shown: err, isAtHome: taskRows[0]!.site === site.name }
+      const { taskRows } = await user.status(out.trim())
+      return { files: await user.files(), shown: err, isAtHome: taskRows[0]!.site === site.name }
     },
   }
 }

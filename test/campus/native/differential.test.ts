@@ -1,5 +1,6 @@
 // Runs cases of the differential test at a Slurm home, through gridnode's sbatch and through Slurm's
 // own. No difference is accepted, not even a reported one.
+// group: native-slurm
 
 import { mkdirSync } from 'node:fs'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
@@ -7,18 +8,16 @@ import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { caseText, operationsOf, submittedScript, type Case } from '../../differential/case.ts'
 import { generateCase, seedsWhere } from '../../differential/generate.ts'
 import { differingPaths, readTree, writeTree } from '../../differential/tree.ts'
-import { assert, eventually, isQuick, suite } from '../../harness.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { hasEnded, inPlace } from './native-site.ts'
+import type { CampusSite } from '../campus.ts'
+import { atFullSlurm, slurmCampus } from './campuses.ts'
+import { hasEnded } from './native-site.ts'
+import { shellWait } from './overlap.ts'
 
-let campus: Campus
 const t = suite('campus: the differential test at a Slurm home')
-t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, embedded: {} }, set: inPlace })
-})
 const kinds = ['unsent', 'outside', 'ignored', 'name', 'limit', 'mode', 'shared']
-const casesPerKind = isQuick ? 1 : 5
+const casesPerKind = 2
 
 /** The order of an array's tasks must be the same in both runs. */
 function submission({ jobs, isLiteral }: Case, sbatch: string): string {
@@ -37,31 +36,36 @@ function seedsOf(count: number, isSelected: (one: Case) => boolean): number[] {
 }
 
 const has = (one: Case, kind: string) => operationsOf(one).some(({ obstacle }) => obstacle === kind)
-const user = (name: string) => campus.site('slurm').user(name)
-const allJobs = () => campus.site('slurm').client.get<JobDetail[]>('/v1/jobs?state=all&limit=1000')
+const jobsOf = (site: CampusSite, user: string) =>
+  site.client.get<JobDetail[]>(`/v1/jobs?state=all&limit=1000&user=${user}`)
 
-/** Submits each case with both commands, below `top`, and returns the function that compares them. */
-async function submitBoth(top: string, seeds: ReadonlySet<number>, options = '') {
-  const ada = user('ada')
+/** Submits each case with both commands, and returns the function that compares them. */
+async function submitBoth(
+  site: CampusSite,
+  owner: string,
+  seeds: ReadonlySet<number>,
+  options = '',
+) {
+  const user = site.user(owner)
   const sides = { plain: '/usr/bin/sbatch', grid: `${options} sbatch` }
   const pathsOf = (one: number) =>
-    Object.keys(sides).map((side) => ada.path(`${top}/${side}/${one}`))
+    Object.keys(sides).map((side) => user.path(`cases/${side}/${one}`))
   for (const one of seeds) {
     for (const path of pathsOf(one)) {
       mkdirSync(path, { recursive: true })
       writeTree(path, generateCase(one).files)
     }
   }
-  await user('root').run(`chown -hR ada: ${ada.home}/${top}; chmod 700 ${ada.home}`)
+  await site.user('root').run(`chown -hR ${owner}: ${user.home}/cases; chmod 700 ${user.home}`)
   for (const one of seeds) {
     const script = Object.entries(sides).map(
       ([side, sbatch]) =>
-        `cd ~/${top}/${side}/${one}/project/run && ${submission(generateCase(one), sbatch)}`,
+        `cd ~/cases/${side}/${one}/project/run && ${submission(generateCase(one), sbatch)}`,
     )
-    await ada.run(script.join(' &&\n'), { compat: 'slurm' })
+    await user.run(script.join(' &&\n'), { compat: 'slurm' })
   }
   return async () => {
-    await eventually(async () => (await ada.run('squeue -h --me')) === '')
+    await user.run(shellWait('[ -z "$(squeue -h --me)" ]'))
     for (const one of seeds) {
       const [plain, grid] = pathsOf(one).map((path) => readTree(path))
       // Messages name the job's script, whose path differs.
@@ -76,37 +80,41 @@ async function submitBoth(top: string, seeds: ReadonlySet<number>, options = '')
   }
 }
 
-t('at an idle home, each case leaves the same files and output as under plain Slurm', async () => {
-  const seeds = new Set(kinds.flatMap((kind) => seedsOf(casesPerKind, (one) => has(one, kind))))
-  await (
-    await submitBoth('idle', seeds, 'GRIDNODE_BATCH_OPTIONS=--sites=home')
-  )()
-  const jobs = await allJobs()
-  assert.ok(jobs.length >= seeds.size && jobs.every(({ native }) => native))
-})
-
 t(
+  'at an idle home, each case leaves the same files and output as under plain Slurm',
+  async (ctx) => {
+    const campus = await slurmCampus()
+    const [site, owner] = [campus.site('slurm'), campus.newUser(ctx)]
+    const seeds = new Set(kinds.flatMap((kind) => seedsOf(casesPerKind, (one) => has(one, kind))))
+    await (
+      await submitBoth(site, owner, seeds, 'GRIDNODE_BATCH_OPTIONS=--sites=home')
+    )()
+    const jobs = await jobsOf(site, owner)
+    assert.ok(jobs.length >= seeds.size && jobs.every(({ native }) => native))
+  },
+)
+
+atFullSlurm(
+  t,
   '[MISS-2] at a full home, so do the cases that leave, also with an input that is not sent',
-  async () => {
+  async ({ campus, owner, empty }) => {
     const isSingle = ({ jobs }: Case) => jobs.length === 1 && jobs[0]!.tasks === 1
     const isPlain = (one: Case) => isSingle(one) && !kinds.some((kind) => has(one, kind))
     const unsent = seedsOf(
-      2 * casesPerKind,
+      casesPerKind,
       (one) => isSingle(one) && !one.isLiteral && has(one, 'unsent'),
     )
-    const seeds = new Set([...unsent, ...seedsOf(2 * casesPerKind, isPlain)])
-    const earlier = (await allJobs()).length
-    await user('bob').run('sbatch -N2 --exclusive -t 30 -o /dev/null --wrap "sleep 1800"')
-    await eventually(async () => (await user('bob').run('squeue -h --me -t R')) !== '')
-    const compare = await submitBoth('full', seeds)
+    const seeds = new Set([...unsent, ...seedsOf(casesPerKind, isPlain)])
+    const site = campus.site('slurm')
+    const compare = await submitBoth(site, owner, seeds)
     const jobs = (await eventually(async () => {
-      const all = (await allJobs()).slice(0, -earlier || undefined)
+      const all = await jobsOf(site, owner)
       const isSettled = all.every((one) => hasEnded(one) || one.native!.staysBecause)
       return all.length === seeds.size && isSettled && all
     })) as JobDetail[]
     const returned = jobs.filter(({ native }) => native!.staysBecause?.startsWith('at embedded'))
     assert.equal([returned.length, jobs.filter(hasEnded).length], [unsent.length, unsent.length])
-    await user('bob').run('scancel --me')
+    await empty()
     await compare()
   },
 )

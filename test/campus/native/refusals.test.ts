@@ -1,31 +1,31 @@
 // Tests that jobs end as under plain Slurm while the only other site refuses to start them.
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { setUpOverflow, slurmDirectory } from '../overflow/overflow-site.ts'
-import { fill, free } from '../placement/full-clusters.ts'
-import type { SiteOptions } from '../site.ts'
-import { hasEnded, inPlace, nativeUser, type NativeUser } from './native-site.ts'
+import { setUpOverflow } from '../overflow/overflow-site.ts'
+import { promptRequeue } from '../overflow/slurm-host.ts'
+import { sharedCampus } from '../shared.ts'
+import { whileFull, type FullHome } from './full-home.ts'
+import { hasEnded, inPlace, workAt, type NativeUser } from './native-site.ts'
 
-let campus: Campus
-let ada: NativeUser
 const t = suite('campus: refusals')
-
-t.before(async (ctx) => {
-  // Slurm delays a requeued job until its credential has expired.
-  const configuration = [`AuthInfo=socket=${slurmDirectory}/munge/socket,cred_expire=10`]
-  // The host passes its own check, but cannot unpack the environment that the jobs bring.
-  const embedded: SiteOptions = {
-    prepare: (site) =>
-      site
-        .user('root')
-        .write('/usr/bin/tar', '#!/bin/sh\necho tar is broken >&2; [ "$1" = --version ]\n'),
-  }
-  const slurm = { slurm: { configuration } }
-  campus = await openCampus(ctx, { sites: { slurm, embedded }, set: inPlace })
-  ada = nativeUser(campus, 'slurm', 'slurm')
-  await ada.plain('mkdir results; python3 -m venv --without-pip env')
+const open = sharedCampus({
+  set: inPlace,
+  sites: {
+    slurm: {
+      slurm: { configuration: [promptRequeue] },
+      set: { 'scheduler.capacity_interval': '"3s"' },
+    },
+    // The host passes its own check, but cannot unpack the environment that the jobs bring.
+    embedded: {
+      prepare: (site) =>
+        site
+          .user('root')
+          .write('/usr/bin/tar', '#!/bin/sh\necho tar is broken >&2; [ "$1" = --version ]\n'),
+    },
+  },
 })
+const atFullHome = whileFull(open, 'slurm')
+t.before(async () => setUpOverflow((await open()).site('slurm'), { skipsSelfTest: true }))
 
 const script = `#!/bin/bash
 #SBATCH -t 2 --mem 100
@@ -36,71 +36,73 @@ exit $2
 `
 
 /** Submits a single job, an array and their dependents to a full cluster, and returns the first two. */
-async function submitAll(directory: string, submit: (args: string) => Promise<string>) {
-  await ada.enter(directory)
-  ada.write('job.sh', script)
-  await fill(campus.site('slurm'))
+async function submitAll({ ctx, campus }: FullHome, sbatch: string) {
+  const user = await workAt({ campus, owner: campus.newUser(ctx) }, 'slurm', 'work')
+  await user.plain('mkdir ~/results; python3 -m venv --without-pip ~/env')
+  user.write('job.sh', script)
+  const submit = (args: string) =>
+    (sbatch.startsWith('/') ? user.plain : user.run)(`${sbatch} --parsable ${args}`)
   const [single, array] = [await submit('job.sh single 3'), await submit('-a 1-3 job.sh task 0')]
   await submit(`-d afternotok:${single} job.sh notok 0`)
   await submit(`-d afterok:${array} job.sh ok 0`)
-  return { single, array }
+  return { user, single, array }
 }
 
-async function requireOneRunEach(): Promise<void> {
-  await eventually(async () => /^notok$/m.test(ada.read('log')) && /^ok$/m.test(ada.read('log')))
-  assert.equal(await ada.plain('sort log | xargs'), 'notok ok single task1 task2 task3')
-  assert.match(await ada.plain('cat ~/results/host'), /^n[12]$/)
+async function requireOneRunEach(user: NativeUser): Promise<void> {
+  await eventually(async () => /^notok$/m.test(user.read('log')) && /^ok$/m.test(user.read('log')))
+  assert.equal(await user.plain('sort log | xargs'), 'notok ok single task1 task2 task3')
+  assert.match(await user.plain('cat ~/results/host'), /^n[12]$/)
 }
 
-const exitOf = (job: string) =>
-  ada.plain(`scontrol show job ${job} | grep -oP '\\b(JobState|ExitCode)=\\K\\S+' | xargs`)
+const exitOf = (user: NativeUser, job: string) =>
+  user.plain(`scontrol show job ${job} | grep -oP '\\b(JobState|ExitCode)=\\K\\S+' | xargs`)
 
-async function untilRefused(job: string): Promise<void> {
-  const { givenBack } = await ada.until(job, (detail) => detail.givenBack)
+async function untilRefused(user: NativeUser, job: string): Promise<void> {
+  const { givenBack } = await user.until(job, (detail) => detail.givenBack)
   assert.match(givenBack![0]!.words, 'tar is broken')
 }
 
-t('[TRANCHE-10] jobs keep their place in the scheduler, and run there', async () => {
-  const { single, array } = await submitAll('native', (args) =>
-    ada.run(`sbatch --parsable ${args}`),
-  )
-  for (const job of [single, array]) await untilRefused(job)
-  assert.equal(await ada.plain(`squeue -h -j ${single},${array} -o %r | grep -c Held || :`), '0')
-  assert.match(await ada.run(`gridnode status ${single}`), 'embedded.example could not run it')
-  await free(campus.site('slurm'))
-  await requireOneRunEach()
-  assert.equal(await exitOf(single), 'FAILED 3:0')
-  assert.equal((await ada.until(array, hasEnded)).state, 'done')
-})
+atFullHome(
+  t,
+  '[TRANCHE-10] jobs keep their place in the scheduler, and run there',
+  async (home) => {
+    const { user, single, array } = await submitAll(home, 'sbatch')
+    for (const job of [single, array]) await untilRefused(user, job)
+    assert.equal(await user.plain(`squeue -h -j ${single},${array} -o %r | grep -c Held || :`), '0')
+    assert.match(await user.run(`gridnode status ${single}`), 'embedded.example could not run it')
+    await home.empty()
+    await requireOneRunEach(user)
+    assert.equal(await exitOf(user, single), 'FAILED 3:0')
+    assert.equal((await user.until(array, hasEnded)).state, 'done')
+  },
+)
 
-t('[TRANCHE-10] jobs of a home that runs them in copies run there', async () => {
-  const site = campus.site('slurm')
-  await site
-    .user('gridnode')
-    .run("sed -i 's/^in_place = true/in_place = false/' /srv/gridnode/gridnode.toml")
-  await site.restart()
-  const submit = (args: string) => ada.run(`sbatch --parsable ${args}`)
-  const { single, array } = await submitAll('copies', submit)
-  for (const job of [single, array]) await untilRefused(job)
-  await free(campus.site('slurm'))
-  await requireOneRunEach()
-  const { native, taskRows } = await ada.until(single, hasEnded)
+atFullHome(t, '[TRANCHE-10] jobs that run in a copy run at their home', async (home) => {
+  // An option that only gridnode applies makes the jobs run in a copy.
+  const sbatch = "GRIDNODE_BATCH_OPTIONS='--require cores_total>0' sbatch"
+  const { user, single, array } = await submitAll(home, sbatch)
+  for (const job of [single, array]) await untilRefused(user, job)
+  await home.empty()
+  await requireOneRunEach(user)
+  const { native, taskRows } = await user.until(single, hasEnded)
   assert.equal([native, taskRows[0]?.exitCode], [undefined, 3])
 })
 
-t('[TRANCHE-10] forwarded jobs return to their own partition, and run there', async () => {
-  await setUpOverflow(campus.site('slurm'))
-  const submit = (args: string) => ada.plain(`/usr/bin/sbatch --parsable -p main,grid ${args}`)
-  const { single, array } = await submitAll('forwarded', submit)
-  const places = () => ada.plain(`squeue -h -r -j ${single},${array} -o '%T %P %k'`)
-  await eventually(async () => {
-    assert.match(
-      await places(),
-      /^(PENDING (grid,main|main,grid) .*returned: .*did not start the task.*\n?){4}$/,
-    )
-    return true
-  })
-  await free(campus.site('slurm'))
-  await requireOneRunEach()
-  assert.equal(await exitOf(single), 'FAILED 3:0')
-})
+atFullHome(
+  t,
+  '[TRANCHE-10] forwarded jobs return to their own partition, and run there',
+  async (home) => {
+    const { user, single, array } = await submitAll(home, '/usr/bin/sbatch -p main,grid')
+    const places = () => user.plain(`squeue -h -r -j ${single},${array} -o '%T %P %k'`)
+    await eventually(async () => {
+      assert.match(
+        await places(),
+        /^(PENDING (grid,main|main,grid) .*returned: .*did not start the task.*\n?){4}$/,
+      )
+      return true
+    })
+    await home.empty()
+    await requireOneRunEach(user)
+    assert.equal(await exitOf(user, single), 'FAILED 3:0')
+  },
+)

@@ -1,23 +1,32 @@
 // Tests scripts of another dialect than their home's: #PBS in Slurm, and #SBATCH in Grid Engine.
+// group: native-grid-engine
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { hasEnded, inPlace, nativeUser } from './native-site.ts'
+import type { Campus } from '../campus.ts'
+import { fill, free } from '../placement/full-clusters.ts'
+import { endWork } from '../shared.ts'
+import { clustersCampus } from './campuses.ts'
+import { hasEnded, nativeUser } from './native-site.ts'
+import { overlapping } from './overlap.ts'
 
 let campus: Campus
 const t = suite('campus: translated jobs in the scheduler of their home')
+const together = overlapping(t)
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, sge: {} }, set: inPlace })
+  campus = await clustersCampus()
+  for (const site of campus.sites) ctx.after(() => endWork(site, 'ada'))
 })
 
 const numberIn = (text: string) => /\d+/.exec(text)![0]
 
-t('[NATIVE-11] a PBS array runs in place in Slurm, and a dependent job follows', async () => {
-  const ada = nativeUser(campus, 'slurm', 'posix')
-  await ada.enter('pbs')
-  ada.write(
-    'job.sh',
-    `#!/bin/bash
+together(
+  '[NATIVE-11] a PBS array runs in place in Slurm, and a dependent job follows',
+  async () => {
+    const ada = nativeUser(campus, 'slurm', 'posix')
+    await ada.enter('pbs')
+    ada.write(
+      'job.sh',
+      `#!/bin/bash
 #PBS -N 1st -l select=1:ncpus=2:mem=100mb -l walltime=2:00 -J 2-6:2 -v GIVEN -m ae
 cd $PBS_O_WORKDIR
 module load seqtool/2.1
@@ -27,38 +36,39 @@ echo error >&2
 until [ -e go ]; do sleep 0.2; done
 echo $PBS_ARRAY_INDEX >>done
 `,
-  )
-  const printed = await ada.run("GIVEN='a b' OTHER=x qsub job.sh")
-  const job = numberIn(printed)
-  assert.equal(printed, `${job}[].slurm.example`)
-  const after = (kind: string, script: string) =>
-    ada.run(`echo '${script}' | qsub -W depend=${kind}:${printed}`).then(numberIn)
-  const [next, never] = [
-    await after('afterok', 'sort done; exit 3'),
-    await after('afternotok', ':'),
-  ]
-  assert.equal(await ada.plain(`squeue -h -j ${job} -o '%u %j %C' | sort -u`), 'ada job1st 2')
-  assert.match(await ada.run('qstat'), new RegExp(`^${job}\\[\\].* 1st +ada`, 'm'))
-  await ada.run('touch go')
-  const { state, native, taskRows } = await ada.until(job, hasEnded)
-  assert.equal([state, native?.id, native?.isTranslated], ['done', job, true])
-  assert.equal(
-    taskRows.map(({ task, inPlace: isInPlace }) => isInPlace && task),
-    [2, 4, 6],
-  )
-  assert.equal(ada.read(`1st.o${job}.4`), `ada ${job}[4] 2 1 a b unset unset\n`)
-  assert.equal(ada.read(`1st.e${job}.4`), 'error\n')
-  assert.equal((await ada.until(next, hasEnded)).taskRows[0]?.exitCode, 3)
-  assert.equal(await ada.run(`gridnode logs ${next}`), '2\n4\n6')
-  assert.equal((await ada.until(never, hasEnded)).state, 'cancelled')
+    )
+    const printed = await ada.run("GIVEN='a b' OTHER=x qsub job.sh")
+    const job = numberIn(printed)
+    assert.equal(printed, `${job}[].slurm.example`)
+    const after = (kind: string, script: string) =>
+      ada.run(`echo '${script}' | qsub -W depend=${kind}:${printed}`).then(numberIn)
+    const [next, never] = [
+      await after('afterok', 'sort done; exit 3'),
+      await after('afternotok', ':'),
+    ]
+    assert.equal(await ada.plain(`squeue -h -j ${job} -o '%u %j %C' | sort -u`), 'ada job1st 2')
+    assert.match(await ada.run('qstat'), new RegExp(`^${job}\\[\\].* 1st +ada`, 'm'))
+    await ada.run('touch go')
+    const { state, native, taskRows } = await ada.until(job, hasEnded)
+    assert.equal([state, native?.id, native?.isTranslated], ['done', job, true])
+    assert.equal(
+      taskRows.map(({ task, inPlace: isInPlace }) => isInPlace && task),
+      [2, 4, 6],
+    )
+    assert.equal(ada.read(`1st.o${job}.4`), `ada ${job}[4] 2 1 a b unset unset\n`)
+    assert.equal(ada.read(`1st.e${job}.4`), 'error\n')
+    assert.equal((await ada.until(next, hasEnded)).taskRows[0]?.exitCode, 3)
+    assert.equal(await ada.run(`gridnode logs ${next}`), '2\n4\n6')
+    assert.equal((await ada.until(never, hasEnded)).state, 'cancelled')
 
-  const slow = numberIn(await ada.run(`echo 'touch began; sleep 500' | qsub`))
-  await eventually(() => ada.exists('began'))
-  await ada.run(`qdel ${slow}`)
-  assert.equal((await ada.until(slow, hasEnded)).state, 'cancelled')
-})
+    const slow = numberIn(await ada.run(`echo 'touch began; sleep 500' | qsub`))
+    await eventually(() => ada.exists('began'))
+    await ada.run(`qdel ${slow}`)
+    assert.equal((await ada.until(slow, hasEnded)).state, 'cancelled')
+  },
+)
 
-t('[NATIVE-11] a Slurm script runs in place in Grid Engine, or else in a copy', async () => {
+together('[NATIVE-11] a Slurm script runs in place in Grid Engine, or else in a copy', async () => {
   const ada = nativeUser(campus, 'sge', 'slurm')
   await ada.enter('slurm')
   ada.write(
@@ -91,7 +101,7 @@ exit 99
   assert.equal(ada.read('b'), '1\n1\n')
 })
 
-t('[NATIVE-11] Grid Engine runs a Slurm array from 0, after its begin time', async () => {
+together('[NATIVE-11] Grid Engine runs a Slurm array from 0, after its begin time', async () => {
   const ada = nativeUser(campus, 'sge', 'slurm')
   await ada.enter('array')
   const script = 'echo $(id -un) $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID $SLURM_JOB_ID'
@@ -133,15 +143,13 @@ srun sh -c 'echo $(hostname) $(id -un) $PBS_JOBID $PWD' | sort
   assert.equal(ada.read(`wide.o${job}`), `n1 n1 n2 n2\nn1 ${step}\nn2 ${step}\n`)
 })
 
-t('[NATIVE-11] [NATIVE-4] a translated job leaves a full cluster', async () => {
+t('[NATIVE-11] [NATIVE-4] a translated job leaves a full cluster', async (ctx) => {
   const ada = nativeUser(campus, 'slurm', 'posix')
   await ada.enter('full')
-  const bob = campus.site('slurm').user('bob')
-  await bob.run("sbatch -a 1-8 --mem 10 -o /dev/null --wrap 'sleep 900'")
-  await eventually(async () => (await bob.run('squeue -h -u bob -t R | wc -l')).trim() === '8')
+  ctx.after(() => free(campus.site('slurm')))
+  await fill(campus.site('slurm'))
   const script = 'echo $GRIDNODE_SITE $PBS_JOBID'
   const job = numberIn(await ada.run(`echo '${script}' | qsub -W block=true -l walltime=2:00`))
   assert.equal(ada.read(`STDIN.o${job}`), `sge.example ${job}\n`)
   assert.equal((await ada.status(job)).native?.away, '0')
-  await bob.run('scancel -u bob')
 })

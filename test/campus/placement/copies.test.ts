@@ -1,33 +1,37 @@
 // Tests a job that is queued in a full Slurm and a full Grid Engine, under job accounts.
+// group: native-copies
 
 import type { JobDetail, OfferRow } from '../../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../../protocol/api/ledger.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus, type CampusSite } from '../campus.ts'
+import type { Campus, CampusSite } from '../campus.ts'
+import { clustersCampus } from '../native/campuses.ts'
+import { setTemporarily } from '../shared.ts'
 import { fill, free, untilJobs } from './full-clusters.ts'
 
 const t = suite('campus: copies')
 const price = 1_000_000n
 let campus: Campus
+let owner: string
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, {
-    sites: { slurm: {}, sge: {} },
-    set: {
-      'scheduler.capacity_interval': '"3s"',
+  const shared = await clustersCampus()
+  campus = shared
+  owner = shared.newUser(ctx)
+  for (const site of campus.sites) {
+    await setTemporarily(ctx, site, {
       'tariff.task': '"1 cr"',
       'tariff.core_hour': '"0 cr"',
       'tariff.load_factor_max': '1',
-    },
-  })
-  for (const site of campus.sites) {
+    })
+    ctx.after(() => free(site))
     // A path in the job's own script would be sent as an input.
     const root = site.user('root')
     await root.run('install -m 666 /dev/null /shared/starts')
     await root.run('cat >/usr/bin/note-start && chmod 755 /usr/bin/note-start', {
       input: '#!/bin/sh\necho "$1" >>/shared/starts\n',
     })
-    site.user('ada').write('work/task.sh', '#!/bin/sh\nnote-start "$1"\n')
+    site.user(owner).write('work/task.sh', '#!/bin/sh\nnote-start "$1"\n')
   }
 })
 
@@ -58,7 +62,7 @@ for (const [from, to] of [
         { what: 'both sites offer no free core' },
       )
       const submit = `gridnode submit -q -t 10m -m 64MiB task.sh ${name}`
-      const job = (await home.user('ada').run(submit, { cwd: 'work' })).trim()
+      const job = (await home.user(owner).run(submit, { cwd: 'work' })).trim()
       for (const site of campus.sites) await untilJobs(site, 1)
       await free(campus.site(first))
       const detail = () => home.client.get<JobDetail>(`/v1/jobs/${job}`)

@@ -2,10 +2,13 @@
 
 import { eventually } from '../../harness.ts'
 import type { CampusSite } from '../campus.ts'
+import { shellWait } from '../native/overlap.ts'
 
 const commands = {
   slurm: {
-    fill: 'sbatch -N2 --exclusive -t 30 -o /dev/null --wrap "sleep 1700"',
+    // A script that is being launched can miss SIGTERM, and would keep its cores until KillWait.
+    fill: `rm -f full; sbatch -N2 --exclusive -t 30 -o /dev/null --wrap ': >full; exec sleep 1700'
+      ${shellWait('[ -e full ]')}`,
     running: 'squeue -h -u bob -t R',
     free: 'scancel -u bob',
     list: 'squeue -h -o "%i %j"',
@@ -13,7 +16,8 @@ const commands = {
   sge: {
     fill: 'qsub -b y -pe smp 8 -l h_rt=1800 -j y -o /dev/null sleep 1700',
     running: 'qstat -u bob -s r',
-    free: 'qdel -u bob',
+    // A deleted job is listed as running for a moment.
+    free: `qdel -u bob; ${shellWait('[ -z "$(qstat)" ]')}`,
     list: 'qstat -u "*"',
   },
 }
