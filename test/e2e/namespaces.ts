@@ -7,7 +7,7 @@
 // those of a killed run.
 
 import { spawnSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
 import type { Context } from '../harness.ts'
 
 export interface Star {
@@ -30,7 +30,8 @@ export interface Star {
   mendAll(): void
 }
 
-const prefix = 'gridnode-test-'
+/** A process id means nothing in another PID namespace, so the names also identify that. */
+const prefix = `gridnode-test-ns${statSync('/proc/self/ns/pid').ino}-`
 const port = 7700
 const commandMs = 300_000
 /** From the benchmarking range (RFC 2544), which is not routed. */
@@ -136,7 +137,7 @@ function removeNamespace(name: string): void {
   ip('netns', 'delete', name)
 }
 
-/** Removes the namespaces that a killed run left behind. */
+/** Removes the namespaces that a killed run in this PID namespace left behind. */
 function removeLeftovers(): void {
   for (const line of ip('netns', 'list').split('\n')) {
     const [name = ''] = line.split(' ')
