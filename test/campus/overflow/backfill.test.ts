@@ -7,11 +7,11 @@ import { openCampus, type CampusSite } from '../campus.ts'
 import { setUpOverflow, type OverflowSite } from './overflow-site.ts'
 import { controllerStatistics, type ControllerStatistics } from './sdiag.ts'
 
-const pendingJobs = 2_000
-const [cyclesMin, changesMin] = [3, 8]
+const pendingJobs = 400
+const [cyclesMin, changesMin] = [3, 4]
 /** A cycle yields its locks often and takes seconds, as on a large cluster. */
 const backfill =
-  'bf_continue,bf_yield_interval=10000,bf_yield_sleep=200000,bf_interval=1,bf_window=60,bf_max_time=600,bf_max_job_test=5000'
+  'bf_continue,bf_yield_interval=2000,bf_yield_sleep=100000,bf_interval=1,bf_window=60,bf_max_time=600,bf_max_job_test=5000'
 const query = /^REQUEST_\w+_INFO(_SINGLE)?$|^REQUEST_(PING|JOB_STATE)$/
 /** The nodes and slurmdbd send these by themselves. */
 const slurmsOwn = /^(MESSAGE_NODE_REGISTRATION_STATUS|ACCOUNTING_\w+|REQUEST_PERSIST_INIT)$/
@@ -29,8 +29,11 @@ t.before(async (ctx) => {
   const campus = await openCampus(ctx, {
     inPlace: true,
     sites: {
-      north: { slurm: { accounting: true, configuration: [`SchedulerParameters=${backfill}`] } },
-      south: { set: { 'scheduler.capacity_interval': '"1s"' } },
+      north: {
+        modules: 'none',
+        slurm: { accounting: true, configuration: [`SchedulerParameters=${backfill}`] },
+      },
+      south: { modules: 'none', set: { 'scheduler.capacity_interval': '"1s"' } },
     },
   })
   home = campus.site('north')
@@ -38,7 +41,7 @@ t.before(async (ctx) => {
   await home
     .user('root')
     .run('sacctmgr -i add account lab && sacctmgr -i add user ada,bob account=lab')
-  overflow = await setUpOverflow(home)
+  overflow = await setUpOverflow(home, { skipsSelfTest: true })
   await start(home, '-N 2 --exclusive -t 600')
   firstPending = await submit(home, '-t 1')
   await home

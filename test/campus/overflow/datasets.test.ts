@@ -1,50 +1,42 @@
 // Tests that the large read-only inputs of Slurm's own jobs reach a cluster whose tasks have a job account.
+// group: overflow-to-slurm
 
-import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { setUpOverflow } from './overflow-site.ts'
+import { assert, eventually } from '../../harness.ts'
+import { slurmGroup as group } from './groups.ts'
+import { jobShows } from './queue-view.ts'
 
-let campus: Campus
-const t = suite('campus: read-only data of forwarded jobs')
-t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, sge: {} } })
-  await setUpOverflow(campus.site('slurm'))
-})
+const t = group.suite('campus: read-only data of forwarded jobs')
 
-const run = (line: string) => campus.site('slurm').user('ada').run(`mkdir -p job; cd job; ${line}`)
+const run = (line: string) => group.home().user('ada').run(`mkdir -p job; cd job; ${line}`)
 
 async function submit(script: string, expected: RegExp): Promise<string> {
   const id = (await run(`sbatch --parsable -p grid -t 10 --mem 100 --wrap '${script}'`)).trim()
-  await eventually(async () => {
-    const line = await run(`squeue -h -t all -j ${id} -o '%T %P %k'`)
-    assert.match(line, expected)
-    return line
-  })
+  await jobShows(group.home(), id, expected)
   return id
 }
 
-t(
+t.waiting(
   '[ROOT-7] [ROOT-8] a job gets a data set from its host, and other data from its home',
   async () => {
     for (const [name, path] of [
       ['slurm', '/srv/db/blast'],
-      ['sge', '/srv/mirror'],
+      ['south', '/data/mirror'],
     ] as const) {
-      const site = campus.site(name)
+      const site = group.campus().site(name)
       await site.user('root').run(`mkdir -p ${path}; echo ${name} >${path}/nt`)
       const section = `[dataset.blast]\npath = "${path}"\nversion = "5"\nmirrored = true`
       await site
         .user('gridnode')
         .run(`echo '${section}' >>/srv/gridnode/gridnode.toml; gridnode admin reload`)
     }
-    const root = campus.site('slurm').user('root')
+    const root = group.home().user('root')
     await root.run('cd /srv/db; echo nr >blast/nr; mkdir ref; truncate -s 20M ref/genome')
-    await eventually(() => run(`gridnode offers ${campus.site('sge').name} | grep blast`))
+    await eventually(() => run(`gridnode offers ${group.host().name} | grep blast`))
     const id = await submit(
       'cat /srv/db/blast/nt; ls /srv/db/ref; wc -c </srv/db/ref/genome',
       /^COMPLETED .*ran at/,
     )
-    assert.equal(await run(`xargs <slurm-${id}.out`), 'sge genome 20971520\n')
+    assert.equal(await run(`xargs <slurm-${id}.out`), 'south genome 20971520\n')
     const outputOf = async (script: string) =>
       run(`cat slurm-${await submit(script, /^COMPLETED .*ran at/)}.out`)
     const inode = await outputOf('stat -c %i /srv/db/ref/genome')

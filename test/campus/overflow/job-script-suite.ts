@@ -1,30 +1,27 @@
 // Submits the researchers' job scripts to the proxy partition. Each changes the same files as in the
 // native partition, at the other site or after it has returned.
 
-import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus, type CampusPlan } from '../campus.ts'
+import { assert } from '../../harness.ts'
+import { type Campus } from '../campus.ts'
 import { jobScripts, type JobScript } from '../job-scripts/scripts.ts'
-import { faultOf, installSolver, observe, runPlain } from '../job-scripts/trials.ts'
-import { setUpOverflow } from './overflow-site.ts'
-import { promptRequeue } from './slurm-host.ts'
+import { faultOf, observe, runPlain } from '../job-scripts/trials.ts'
+import type { SharedCampus } from './shared-campus.ts'
 
 /** The later jobs of `resubmit` outlive its submission, so its files are not final. */
 const scripts = jobScripts.filter(
   ({ flavour, name }) => flavour !== 'grid_engine' && name !== 'resubmit',
 )
 
-/** Registers a test for each script. `host` has the other site. */
-export function testJobScripts(name: string, host: CampusPlan['sites']): void {
-  let campus: Campus
-  const t = suite(name)
-  t.before(async (ctx) => {
-    const slurm = { slurm: { configuration: [promptRequeue] }, prepare: installSolver }
-    campus = await openCampus(ctx, { sites: { slurm, ...host } })
-    await setUpOverflow(campus.site('slurm'))
-  })
-
-  for (const script of scripts) {
-    t(script.name, async () => {
+/** Registers a test for each of the named scripts, or for all. */
+export function testJobScripts(
+  title: string,
+  group: SharedCampus,
+  names?: readonly string[],
+): void {
+  const t = group.suite(title)
+  for (const script of names?.map((name) => scripts.find((one) => one.name === name)!) ?? scripts) {
+    t.together(script.name, async () => {
+      const campus = group.campus()
       const submit = script.plain ?? script.submit ?? 'sbatch $WAIT job.sh'
       const [reference, outcome] = await Promise.all([
         runPlain(campus, script, submit),

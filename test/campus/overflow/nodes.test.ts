@@ -6,12 +6,14 @@ import { slurmMajorVersion } from '../../real/debian/slurm-installation.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import type { User } from '../site.ts'
 import {
+  assertSelfTested,
   setUpOverflow,
   slurmDirectory,
   withSlurmDaemons,
   type OverflowSite,
   servicePid,
 } from './overflow-site.ts'
+import { jobShows } from './queue-view.ts'
 
 const t = suite('campus: proxy nodes')
 const conf = `${slurmDirectory}/slurm.conf`
@@ -28,11 +30,8 @@ let ada: User
 const run = async (script: string) => (await ada.run(script, { cwd: 'work' })).trim()
 const submit = (options: string) => run(`sbatch --parsable -t 10 ${options}`)
 const marks = () => root.run('find /dev/shm -name "ran.*"')
-const until = (job: string, pattern: RegExp) =>
-  eventually(async () => {
-    assert.match(await run(`squeue -h -t all -j ${job} -o '%T %P %k'`), pattern)
-    return true
-  })
+const until = (job: string, pattern: RegExp) => jobShows(campus.site('slurm'), job, pattern)
+const requeued = (job: string) => jobShows(campus.site('slurm'), job, /^1$/, ['RestartCnt'])
 
 async function forwarded(options = ''): Promise<string> {
   const job = await submit(`-p grid ${options} --wrap 'sleep 600'`)
@@ -59,6 +58,7 @@ t.before(async (ctx) => {
   campus = await openCampus(ctx, {
     sites: {
       slurm: {
+        modules: 'none',
         slurm: {
           nodes: ['n1', 'n2', 'n3'].map((name) => ({
             name,
@@ -119,6 +119,10 @@ t('the printed lines suffice, and a second setup changes nothing', async () => {
   assert.match((await root.attempt('gridnode overflow serve')).err, /already running/)
 })
 
+t('[PROXY-11] the self-test has passed, and left nothing behind', async () => {
+  await assertSelfTested(campus.site('slurm'), overflow)
+})
+
 t('sbatch accepts what either the offers or the home partition provide', async () => {
   const blocker = await submit("-N3 --wrap 'sleep 600'")
   await until(blocker, /^RUNNING main/)
@@ -172,17 +176,15 @@ t("the job's variables, login files and container run nothing there", async () =
     `${slurmDirectory}/oci.conf`,
     'RunTimeRun=/home/ada/work/mark\nRunTimeKill=true\nRunTimeDelete=true\nRunTimeQuery=true\n',
   )
-  for (const options of [
-    '--export=ALL,LD_PRELOAD=$PWD/preload.so,BASH_ENV=$PWD/mark,ENV=$PWD/mark',
-    '--get-user-env',
-    '--container=$PWD',
-  ]) {
-    const outcome = options.startsWith('--container')
-      ? /returned: .*container/
-      : /gridnode: (ran at|returned)/
-    await until(await submit(`-p grid ${options} mark`), outcome)
-  }
+  const hooks = '--export=ALL,LD_PRELOAD=$PWD/preload.so,BASH_ENV=$PWD/mark,ENV=$PWD/mark'
+  const others = [
+    await submit(`-p grid ${hooks} mark`),
+    await submit('-p grid --get-user-env mark'),
+  ]
+  const inContainer = await submit('-p grid --container=$PWD mark')
   const job = await forwarded('--export=NONE')
+  for (const other of others) await until(other, /gridnode: (ran at|returned)/)
+  await until(inContainer, /returned: .*container/)
   const variables = ada.read(`/run/gridnode-overflow/users/${ada.uid}/${job}/environment`)
   assert.match(variables, /\0SITE_TOOLS=\/home\/ada\/tools\0/)
   assert.equal(await marks(), '')
@@ -194,7 +196,7 @@ t('without its hook a node starts nothing, and the service restores the hook', a
   for (const name of ['hook.so', 'plugstack.conf']) {
     await root.run(`kill -STOP ${servicePid}; rm ${files}/${name}`)
     const job = await submit('-p grid-proxy -w grid1 mark')
-    await eventually(async () => /Restarts=1/.test(await run(`scontrol show job ${job}`)))
+    await requeued(job)
     assert.equal(await marks(), '')
     await clear()
     await restartsNodes(() => root.run(`kill -CONT ${servicePid}`))
@@ -226,7 +228,7 @@ t('a proxy that is killed while slurmctld is down is requeued alone', async () =
   // The last task has the ID of the array.
   await run(`kill -KILL ${await proxyOf(job)}`)
   await overflow.startController()
-  await eventually(async () => /Restarts=1/.test(await run(`scontrol show job ${job}_2`)))
+  await requeued(`${job}_2`)
   assert.match(await run(`scontrol -o show job ${job}_1`), /JobState=RUNNING .*Restarts=0/)
   await clear()
 })
@@ -252,7 +254,7 @@ t('a job whose proxy cannot start is requeued', async () => {
   const job = await submit('-H -p grid-proxy mark')
   await root.run(`chmod 700 /bin/bash; scontrol release ${job}`)
   try {
-    await eventually(async () => /Restarts=1/.test(await root.run(`scontrol show job ${job}`)))
+    await requeued(job)
   } finally {
     await root.run('chmod 755 /bin/bash')
   }

@@ -1,7 +1,7 @@
 // Sets up overflow at the campus's Slurm site as an administrator does: with the real command, its
 // printed lines and a restart of slurmctld. The campus has no systemd, so this also runs the service.
 
-import { eventually } from '../../harness.ts'
+import { assert, eventually } from '../../harness.ts'
 import { slurmPrefix } from '../../real/debian/slurm-installation.ts'
 import type { CampusSite } from '../site.ts'
 
@@ -38,12 +38,14 @@ interface Options {
   readonly args?: string | readonly string[]
   /** If false, the self-test has not run yet, and uses the owner of the first job. */
   readonly hasTestUser?: boolean
+  /** Records the self-test as passed instead of running its jobs. */
+  readonly skipsSelfTest?: boolean
 }
 
 /** Resolves when jobs may leave. The self-test's jobs belong to the user `tester`. */
 export async function setUpOverflow(
   site: CampusSite,
-  { args = [], hasTestUser = true }: Options = {},
+  { args = [], skipsSelfTest = false, hasTestUser = !skipsSelfTest }: Options = {},
 ): Promise<OverflowSite> {
   const root = site.user('root')
   const withDaemons = `PATH=${site.slurmPrefix}/sbin:$PATH`
@@ -101,9 +103,35 @@ export async function setUpOverflow(
     },
   }
   await overflow.applyLines(printed)
+  if (skipsSelfTest) {
+    const slurmVersion = await versionOfSlurm(site)
+    root.write(
+      verdictFile,
+      JSON.stringify({ state: 'passed', slurmVersion, detail: '', notes: [] }),
+    )
+  }
   await overflow.start()
   if (isTested) await overflow.tested()
   return overflow
+}
+
+async function versionOfSlurm(site: CampusSite): Promise<string> {
+  return /[\d.]+$/m.exec(await site.user('root').run('sinfo -V'))![0]
+}
+
+/** Checks that the self-test of `setUpOverflow` has passed without notes, and has left nothing. */
+export async function assertSelfTested(site: CampusSite, overflow: OverflowSite): Promise<void> {
+  const root = site.user('root')
+  assert.notMatch(overflow.printed, /StateSaveLocation/)
+  const printed = await root.run('gridnode overflow setup')
+  assert.match(printed, `the self-test passed with Slurm ${await versionOfSlurm(site)}\n`)
+  assert.notMatch(printed, /StateSaveLocation|did not complete/)
+  assert.match(
+    await root.run("squeue -h -t all -u tester -S i -o '%P %k'"),
+    /^grid-proxy gridnode: ran at .*\nmain \(null\)\nmain gridnode: returned: the self-test/,
+  )
+  assert.notMatch((await root.attempt('gridnode health')).out, /overflow_(self|se|nodes)/)
+  assert.equal(await root.run('squeue -h -u tester; ls ~tester'), '')
 }
 
 /** Returns the arguments of `setup` that select it. */

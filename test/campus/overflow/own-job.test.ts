@@ -1,21 +1,16 @@
 // Tests what scontrol and squeue report inside a job at another site. Plain Slurm is the reference.
+// group: overflow-to-slurm
 
-import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { setUpOverflow } from './overflow-site.ts'
-import { homeFrom, runScript } from './slurm-host.ts'
+import { assert } from '../../harness.ts'
+import { slurmGroup as group } from './groups.ts'
+import { runScript } from './slurm-host.ts'
 
-let campus: Campus
-const t = suite("campus: a job's record at another site")
-t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { north: homeFrom(7_001), south: {} } })
-  await setUpOverflow(campus.site('north'))
-})
+const t = group.suite("campus: a job's record at another site")
 
-const sites = () => ({ home: campus.site('north'), host: campus.site('south') })
+const sites = () => ({ home: group.home(), host: group.host() })
 
-t('[VAR-12] a script finds its paths, and the files in its own directory', async () => {
-  campus.site('north').user('ada').write('scripts/par.txt', 'parameters\n')
+t.together('[VAR-12] a script finds its paths, and the files in its own directory', async () => {
+  group.home().user('ada').write('scripts/par.txt', 'parameters\n')
   const script = String.raw`echo "$GRIDNODE_SITE"
 scontrol show job $SLURM_JOB_ID | grep -E '^ *(Command|WorkDir|StdOut|StdErr)='
 squeue -h -j $SLURM_JOB_ID -o '%o %Z'
@@ -40,9 +35,9 @@ cat "$(dirname "$(scontrol show job $SLURM_JOB_ID | awk -F= '/Command=/{print $2
   }
 })
 
-t('[VAR-12] a forwarded array task is known by its index', async () => {
+t.together('[VAR-12] a forwarded array task is known by its index', async () => {
   const { out } = await runScript(
-    { ...sites(), way: 'overflow', cwd: 'array', args: '-a 77 job.sh' },
+    { ...sites(), way: 'overflow', cwd: 'task', args: '-a 77 job.sh' },
     'squeue -h -j ${SLURM_ARRAY_JOB_ID}_77 -o "%F %K %P $GRIDNODE_SITE"',
   )
   assert.equal(out, 'ID 77 grid south.example\n')

@@ -1,83 +1,83 @@
 // Tests that overflow follows Slurm on who may see a job, whose job an ID means, and which jobs leave.
+// group: overflow-service
 
-import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import { assert, eventually, type Context } from '../../harness.ts'
+import { plainGroup as group } from './groups.ts'
 import { occupyMain } from './native-jobs.ts'
-import {
-  setUpOverflow,
-  slurmDirectory,
-  withSlurmDaemons,
-  type OverflowSite,
-} from './overflow-site.ts'
+import { slurmDirectory, withSlurmDaemons } from './overflow-site.ts'
+import { jobShows } from './queue-view.ts'
 
-let campus: Campus
-let overflow: OverflowSite
-const t = suite('campus: consent and privacy under overflow')
-t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, embedded: {} }, inPlace: true })
-  overflow = await setUpOverflow(campus.site('slurm'))
-  await occupyMain(campus.site('slurm'))
-})
+const t = group.suite('campus: consent and privacy under overflow')
 
-const user = (name: string) => campus.site('slurm').user(name)
+const user = (name: string) => group.home().user(name)
 const run = async (name: string, line: string) =>
-  (await user(name).run(`mkdir -p work; cd work; ${line}`)).trim()
+  (await user(name).run(`mkdir -p privacy; cd privacy; ${line}`)).trim()
 const submit = (options: string) =>
   run('ada', `sbatch --parsable -t 5 --mem 100 ${options} --wrap true`)
-const runsElsewhere = (id: string) =>
-  eventually(async () => {
-    assert.match(await run('ada', `squeue -h -t all -j ${id} -o '%T %k'`), /^COMPLETED .*ran at/)
-    return true
-  })
+const runsElsewhere = (id: string) => jobShows(group.home(), id, /^COMPLETED .*ran at/)
 
-async function configure(line: string): Promise<void> {
-  await overflow.stopController()
-  await run('root', `echo ${line} >>${slurmDirectory}/slurm.conf`)
-  await overflow.startController()
+/** Sets a key of slurm.conf until the end of the test. */
+async function configure(ctx: Context, line: string): Promise<void> {
+  const file = `${slurmDirectory}/slurm.conf`
+  const load = async (text: string) => {
+    await group.overflow().stopController()
+    user('root').write(file, text)
+    await group.overflow().startController()
+  }
+  const before = user('root').read(file)
+  await load(`${before.replace(new RegExp(`^${line.split('=')[0]}=.*\n`, 'm'), '')}${line}\n`)
+  ctx.after(() => load(before))
 }
 
-/** Has bob's batch command register a job, with an `sbatch` that only prints the ID. */
-async function registerAsBob(id: string): Promise<void> {
-  user('bob').write('bin/sbatch', `#!/bin/sh\necho ${id}\n`)
-  await user('bob').run('PATH=${PATH%%:*}:$HOME/bin:$PATH sbatch --parsable -J other --wrap true', {
+/** Has eve's batch command register a job, with an `sbatch` that only prints the ID. */
+async function registerAsEve(id: string): Promise<void> {
+  user('eve').write('bin/sbatch', `#!/bin/sh\necho ${id}\n`)
+  await user('eve').run('PATH=${PATH%%:*}:$HOME/bin:$PATH sbatch --parsable -J other --wrap true', {
     compat: 'slurm',
   })
-  assert.equal(await ownerOf(id, 'bob'), 'bob')
+  assert.equal(await ownerOf(id, 'eve'), 'eve')
 }
 
 const ownerOf = async (id: string, reader: string) =>
   JSON.parse(await run(reader, `gridnode status ${id} --json`)).user
 
-t("[JOB-20] another user's registration does not hide a job from its owner", async () => {
-  const id = await submit('-p grid')
-  await runsElsewhere(id)
-  await registerAsBob(id)
-  assert.equal(await ownerOf(id, 'ada'), 'ada')
-})
+t.alone(
+  "[ADMIT-7] another user's registration does not keep a job from automatic overflow",
+  async () => {
+    await occupyMain(group.home())
+    const id = await submit('-p main')
+    await registerAsEve(id)
+    await run('ada', 'gridnode overflow on')
+    await runsElsewhere(id)
+    await run('ada', 'gridnode overflow off')
+  },
+)
 
-t("[ADMIT-7] another user's registration does not keep a job from automatic overflow", async () => {
-  const id = await submit('-p main')
-  await registerAsBob(id)
-  await run('ada', 'gridnode overflow on')
-  await runsElsewhere(id)
-  await run('ada', 'gridnode overflow off')
-})
+t.alone(
+  '[NAME-7] [JOB-20] PrivateData hides a job from others, and nobody hides it from its owner',
+  async (ctx) => {
+    const [id, claimed] = [await submit('-p grid -J secret'), await submit('-p grid')]
+    for (const one of [id, claimed]) await runsElsewhere(one)
+    await registerAsEve(claimed)
+    assert.equal(await ownerOf(claimed, 'ada'), 'ada')
+    assert.equal(await ownerOf(id, 'eve'), 'ada')
+    ctx.after(() => group.home().restart())
+    await configure(ctx, 'PrivateData=jobs,usage')
+    await group.home().restart()
+    const { code, err } = await user('eve').attempt(`gridnode status ${id}`)
+    assert.equal([code, /not found/.test(err)], [1, true], err)
+    assert.equal([await ownerOf(id, 'ada'), await ownerOf(id, 'gridnode')], ['ada', 'ada'])
+    await runsElsewhere(await submit('-p grid'))
+  },
+)
 
-t("[NAME-7] with PrivateData, users see none of each other's jobs", async () => {
-  const id = await submit('-p grid -J secret')
-  await runsElsewhere(id)
-  assert.equal(await ownerOf(id, 'bob'), 'ada')
-  await configure('PrivateData=jobs,usage')
-  await campus.site('slurm').restart()
-  const { code, err } = await user('bob').attempt(`gridnode status ${id}`)
-  assert.equal([code, /not found/.test(err)], [1, true], err)
-  assert.equal([await ownerOf(id, 'ada'), await ownerOf(id, 'gridnode')], ['ada', 'ada'])
-  await runsElsewhere(await submit('-p grid'))
-})
-
-t('[PROXY-7] no job leaves while Slurm adds every partition to it', async () => {
-  await configure('JobSubmitPlugins=all_partitions')
-  await eventually(() => overflow.log().includes('plugin all_partitions selects grid'))
+t.alone('[PROXY-7] no job leaves while Slurm adds every partition to it', async (ctx) => {
+  ctx.after(async () => {
+    await group.overflow().stop()
+    await group.overflow().start()
+  })
+  await configure(ctx, 'JobSubmitPlugins=all_partitions')
+  await eventually(() => group.overflow().log().includes('plugin all_partitions selects grid'))
   assert.equal((await user('root').attempt('pgrep -f "^[^ ]*slurmd -D -N grid"')).out, '')
   assert.match((await user('root').attempt('gridnode health')).out, /all_partitions/)
   const setup = await user('root').attempt(`${withSlurmDaemons} gridnode overflow setup`)

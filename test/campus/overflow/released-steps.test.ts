@@ -6,10 +6,11 @@ import { suite } from '../../harness.ts'
 import { readableTree } from '../../readable-tree.ts'
 import { named, programOf } from '../../released/versions.ts'
 import { openCampus, type Campus, type CampusSite } from '../campus.ts'
-import { setUpOverflow } from './overflow-site.ts'
+import { assertSelfTested, setUpOverflow, type OverflowSite } from './overflow-site.ts'
 import { assertSteps, homeFrom } from './slurm-host.ts'
 
 let campus: Campus
+let overflow: OverflowSite
 const t = suite('campus: steps at a Slurm cluster of another version')
 t.before(async (ctx) => {
   const mounts: Record<string, string> = {}
@@ -22,12 +23,17 @@ t.before(async (ctx) => {
     return { prepare: (site: CampusSite) => site.user('root').run(link) }
   }
   const sites = {
-    north: homeFrom(7_001),
+    north: { ...homeFrom(7_001), slurmPrefix: '/usr' },
     south: { ...homeFrom(8_001), ...running('5') },
     slurm: running('4'),
   }
   campus = await openCampus(ctx, { sites, mounts, inPlace: true })
-  for (const id of ['north', 'south'] as const) await setUpOverflow(campus.site(id))
+  await setUpOverflow(campus.site('south'))
+  overflow = await setUpOverflow(campus.site('north'))
+})
+
+t("[PROXY-11] the self-test passes with the system's Slurm and older hosts", async () => {
+  await assertSelfTested(campus.site('north'), overflow)
 })
 
 /** Version 0.4.0 has no recorder. */

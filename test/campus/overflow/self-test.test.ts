@@ -1,40 +1,21 @@
-// [PROXY-11] [PROXY-12] Tests the self-test of overflow on the system's and the selected Slurm, and at a
-// site where it fails.
+// [PROXY-11] [PROXY-12] Tests the self-test of overflow as the owner of a job, and at a site where it
+// fails. nodes.test.ts and released-steps.test.ts run it with a test user, on two releases of Slurm.
 
-import { existsSync } from 'node:fs'
 import { assert, eventually, suite } from '../../harness.ts'
-import { slurmPrefix as selectedPrefix } from '../../real/debian/slurm-installation.ts'
 import { openCampus } from '../campus.ts'
 import { setUpOverflow, slurmDirectory, verdictFile, withSlurmDaemons } from './overflow-site.ts'
 
 const t = suite('campus: self-test of overflow')
 
-for (const slurmPrefix of new Set(['/usr', selectedPrefix ?? '/usr'])) {
-  t(`it passes with the Slurm in ${slurmPrefix}, and leaves nothing behind`, async (ctx) => {
-    if (!existsSync(`${slurmPrefix}/sbin/slurmd`)) ctx.skip('needs test/real/install-slurm')
-    const campus = await openCampus(ctx, { sites: { slurm: { slurmPrefix }, embedded: {} } })
-    assert.notMatch((await setUpOverflow(campus.site('slurm'))).printed, /StateSaveLocation/)
-    const root = campus.site('slurm').user('root')
-    const version = /[\d.]+$/m.exec(await root.run('sinfo -V'))![0]
-    const printed = await root.run('gridnode overflow setup')
-    assert.match(printed, `the self-test passed with Slurm ${version}\n`)
-    assert.notMatch(printed, /StateSaveLocation|did not complete/)
-    assert.match(
-      await root.run("squeue -h -t all -S i -o '%u %P %k'"),
-      /^tester grid-proxy gridnode: ran at embedded.*\ntester main \(null\)\ntester main gridnode: returned: the self-test/,
-    )
-    assert.notMatch((await root.attempt('gridnode health')).out, /overflow_(self|se|nodes)/)
-    assert.equal(await root.run('squeue -h; ls ~tester'), '')
-  })
-}
-
 t(
   'it passes without StateSaveLocation, for a user who has opted in, in another partition',
   async (ctx) => {
     const slurm = { partitions: ['PartitionName=side Nodes=n1,n2'] }
-    const site = (await openCampus(ctx, { sites: { slurm: { slurm }, embedded: {} } })).site(
-      'slurm',
-    )
+    const site = (
+      await openCampus(ctx, {
+        sites: { slurm: { slurm, modules: 'none' }, embedded: { modules: 'none' } },
+      })
+    ).site('slurm')
     const [root, ada] = [site.user('root'), site.user('ada')]
     // This comes first in root's PATH.
     root.write(
@@ -69,7 +50,7 @@ t(
   "as the first job's owner, it keeps jobs at home until it passes for this version",
   async (ctx) => {
     const campus = await openCampus(ctx, {
-      sites: { slurm: { slurm: { submitFilter } }, embedded: {} },
+      sites: { slurm: { slurm: { submitFilter }, modules: 'none' }, embedded: { modules: 'none' } },
     })
     const site = campus.site('slurm')
     const [root, ada, bob] = [site.user('root'), site.user('ada'), site.user('bob')]
@@ -91,6 +72,7 @@ t(
     await shows('gridnode health', /overflow_self_test\s+no job leaves before[^]*first job/)
 
     const first = await submit()
+    await eventually(() => root.read(verdictFile).includes('"failed"'))
     await shows('gridnode health', /warning overflow_self_test[^]*as ada, root cannot change/)
     await shows(first, /^PENDING main,grid \(null\)/)
     assert.equal(root.exists(`/run/gridnode-overflow/listed/${ada.uid}`), false)

@@ -1,41 +1,31 @@
 // Tests job steps and MPI in jobs that a Slurm cluster sends to one with an older release and another
 // MpiDefault.
+// group: overflow-to-slurm
 
-import { existsSync } from 'node:fs'
-import { assert, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { softwarePrefix } from '../centers/software.ts'
+import { assert } from '../../harness.ts'
 import { checkoutMount } from '../software.ts'
-import { setUpOverflow } from './overflow-site.ts'
-import { assertSteps, homeFrom, runScript, type Trial } from './slurm-host.ts'
+import { slurmGroup as group } from './groups.ts'
+import { assertSteps, runScript, type Trial } from './slurm-host.ts'
 
-const mpich = `${softwarePrefix}/mpich`
-let campus: Campus
-const t = suite('campus: steps at another Slurm cluster')
-t.before(async (ctx) => {
-  if (!existsSync(mpich)) ctx.skip('needs test/campus/centers/install-software basic')
-  const north = homeFrom(7_001, 'MpiDefault=pmi2')
-  campus = await openCampus(ctx, {
-    sites: { north, south: { slurmPrefix: '/usr' } },
-    mounts: { '/opt/mpich': mpich },
-  })
-  await setUpOverflow(campus.site('north'))
-})
+const t = group.suite('campus: steps at another Slurm cluster')
 
 const trial = (way: Trial['way'], cwd: string, more: Partial<Trial> = {}): Trial => ({
-  home: campus.site('north'),
-  host: campus.site('south'),
+  home: group.home(),
+  host: group.host(),
   way,
   cwd,
   ...more,
 })
 const ranAtHost = /^gridnode: ran at south/
 
-t("[VAR-10] srun and mpirun use the host's allocation, and the script has its own ID", async () => {
-  await assertSteps(trial('overflow', 'steps'))
-})
+t.together(
+  "[VAR-10] srun and mpirun use the host's allocation, and the script has its own ID",
+  async () => {
+    await assertSteps(trial('overflow', 'steps'))
+  },
+)
 
-t("[VAR-10] a job's own variables select no other job or cluster", async () => {
+t.together("[VAR-10] a job's own variables select no other job or cluster", async () => {
   const args = '--export=ALL,SLURM_JOB_ID=1,SLURM_CONF=/missing,SLURM_CLUSTERS=missing job.sh'
   const script = "srun sh -c 'echo $SLURM_JOB_ID $GRIDNODE_SITE'"
   assert.equal(
@@ -44,17 +34,20 @@ t("[VAR-10] a job's own variables select no other job or cluster", async () => {
   )
 })
 
-t("[VAR-10] a forwarded array task's steps have its IDs and the owner's defaults", async () => {
-  const { out, comment } = await runScript(
-    trial('overflow', 'array', { args: '-a 77 job.sh', env: { SLURM_LABELIO: '1' } }),
-    `srun sh -c 'echo $SLURM_JOB_ID $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID'`,
-  )
-  assert.equal(out, '0: ID ID 77\n')
-  assert.match(comment, ranAtHost)
-})
+t.together(
+  "[VAR-10] a forwarded array task's steps have its IDs and the owner's defaults",
+  async () => {
+    const { out, comment } = await runScript(
+      trial('overflow', 'array', { args: '-a 77 job.sh', env: { SLURM_LABELIO: '1' } }),
+      `srun sh -c 'echo $SLURM_JOB_ID $SLURM_ARRAY_JOB_ID $SLURM_ARRAY_TASK_ID'`,
+    )
+    assert.equal(out, '0: ID ID 77\n')
+    assert.match(comment, ranAtHost)
+  },
+)
 
-t("[VAR-11] the user's own MPI runs on two nodes with the home's MpiDefault", async () => {
-  await campus.site('north').user('root').run(`set -e; mkdir ~ada/mpi; cd ~ada/mpi
+t.together("[VAR-11] the user's own MPI runs on two nodes with the home's MpiDefault", async () => {
+  await group.home().user('root').run(`set -e; mkdir ~ada/mpi; cd ~ada/mpi
     cp -r /opt/mpich/lib .
     cc -I /opt/mpich/include ${checkoutMount}/test/fixtures/ordinary-jobs/mpi/sum.c -o sum \\
       -L lib -lmpich -Wl,--disable-new-dtags,-rpath,"$PWD/lib"
@@ -68,18 +61,21 @@ t("[VAR-11] the user's own MPI runs on two nodes with the home's MpiDefault", as
   }
 })
 
-t("[VAR-11] the owner's plugin takes precedence, also if the script sources it", async () => {
-  const show = "srun sh -c 'echo ${PMI_FD:+pmi2} $GRIDNODE_SITE'"
-  const env = { SLURM_MPI_TYPE: 'none' }
-  const inShell = await runScript(trial('overflow', 'own', { env }), show)
-  assert.equal(inShell.out, 'south.example\n')
-  campus.site('north').user('ada').write('own/settings', 'export SLURM_MPI_TYPE=none\n')
-  const sourced = await runScript(trial('overflow', 'own'), `${show}\n. ./settings\n${show}`)
-  assert.equal(sourced.out, 'pmi2 south.example\nsouth.example\n')
-})
+t.together(
+  "[VAR-11] the owner's plugin takes precedence, also if the script sources it",
+  async () => {
+    const show = "srun sh -c 'echo ${PMI_FD:+pmi2} $GRIDNODE_SITE'"
+    const env = { SLURM_MPI_TYPE: 'none' }
+    const inShell = await runScript(trial('overflow', 'own', { env }), show)
+    assert.equal(inShell.out, 'south.example\n')
+    group.home().user('ada').write('own/settings', 'export SLURM_MPI_TYPE=none\n')
+    const sourced = await runScript(trial('overflow', 'own'), `${show}\n. ./settings\n${show}`)
+    assert.equal(sourced.out, 'pmi2 south.example\nsouth.example\n')
+  },
+)
 
-t('[VAR-11] only a job with one core runs at a host that lacks the plugin', async () => {
-  const south = campus.site('south').user('root')
+t.alone('[VAR-11] only a job with one core runs at a host that lacks the plugin', async () => {
+  const south = group.host().user('root')
   await south.run('cd /usr/lib/*/slurm-wlm && mv mpi_pmi2.so hidden')
   try {
     const script = `srun sh -c 'echo "at $GRIDNODE_SITE"'`

@@ -10,6 +10,7 @@ import { named, programOf } from '../../released/versions.ts'
 import { openCampus, type Campus, type CampusSite } from '../campus.ts'
 import type { User } from '../site.ts'
 import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
+import { jobShows } from './queue-view.ts'
 
 const t = suite('campus: upgrade and downgrade of overflow')
 const installed = '/opt/installed/gridnode'
@@ -26,17 +27,16 @@ const submit = async (options: string) =>
   (await ada.run(`sbatch --parsable -t 60 --mem 100 ${options}`, { cwd: 'work' })).trim()
 const shows = (command: string, pattern: RegExp) =>
   eventually(async () => {
-    assert.match((await root.attempt(`sleep 1; ${command}`)).out, pattern)
+    assert.match((await root.attempt(command)).out, pattern)
     return true
   })
-const until = (job: string, pattern: RegExp) =>
-  shows(`squeue -h -t all -j ${job} -o '%T %P %k'`, pattern)
+const until = (job: string, pattern: RegExp) => jobShows(campus.site('slurm'), job, pattern)
 const reservations = "scontrol -o show reservation | cut -d ' ' -f 1,2"
 
 /** Returns the function that lets the job end, and checks that it has run once. */
 async function startForwarded(): Promise<() => Promise<void>> {
   const job = await submit('-p grid wait.sh')
-  await shows(`cd ~ada; cat work/slurm-${job}.out`, /^started$/m)
+  await eventually(() => /^started$/m.test(ada.read(`work/slurm-${job}.out`)))
   return async () => {
     await ada.run(`scancel -b -s USR1 ${job}`)
     await until(job, /^COMPLETED grid.* ran at embedded/)
@@ -54,7 +54,7 @@ async function startBatch(home: CampusSite, host: CampusSite, name: string) {
   const sbatch = 'sbatch --parsable -t 60 --mem 100 -o out job.sh'
   // At the Slurm site, the job first waits in the scheduler.
   const job = (await user.run(sbatch, { ...options, ...(home.id !== 'slurm' && { host }) })).trim()
-  await eventually(() => user.run('sleep 1; grep started out', options))
+  await eventually(() => user.read(`${name}/out`).includes('started'))
   return async () => {
     await user.run(`scancel -b -s USR1 ${job} && gridnode wait ${job}`, options)
     assert.equal(await eventually(() => user.read(`${name}/result`)), `${host.name}\n`)
@@ -127,8 +127,7 @@ t('a forwarded job survives the upgrade, and the old lines keep forwarding', asy
   await shows(reservations, /^ReservationName=gridnode-overflow-\d+x\d+ \S+\n$/)
   const standing = await root.run(reservations)
   await until(await submit('-p grid --wrap true'), /^COMPLETED grid gridnode: ran at/)
-  await finish()
-  await finishBatch()
+  await Promise.all([finish(), finishBatch()])
   assert.equal(await root.run(reservations), standing)
   await shows('gridnode health', /partition grid has the line of gridnode 0\.5\.0/)
 })

@@ -1,30 +1,22 @@
 // Tests that Slurm shows a forwarded job as completed only if its results are right and in place.
+// group: overflow-jobs
 
-import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
-import { setUpOverflow } from './overflow-site.ts'
+import { assert, eventually } from '../../harness.ts'
+import { jobsGroup as group } from './groups.ts'
+import { jobShows } from './queue-view.ts'
 
-let campus: Campus
-const t = suite('campus: validation of forwarded jobs')
-t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { slurm: {}, embedded: {} } })
-  await setUpOverflow(campus.site('slurm'))
-})
+const t = group.suite('campus: validation of forwarded jobs')
 
 /** At the host, a job waits here for `release`, so that the test decides what overlaps. */
 const pause =
   '[ -z "$GRIDNODE_SITE" ] || { echo paused; until rm go 2>/dev/null; do sleep 0.2; done; }'
 
 function inDirectory(name: string) {
-  const user = campus.site('slurm').user('ada')
+  const user = group.home().user('ada')
   const run = async (line: string) =>
     (await user.run(`mkdir -p ${name}; cd ${name}; ${line}`)).trim()
   const shows = (id: string, expected: RegExp) =>
-    eventually(async () => {
-      const line = await run(`squeue -h -t all -j ${id} -o '%T %P %r %k'`)
-      assert.match(line, expected)
-      return line
-    })
+    jobShows(group.home(), id, expected, ['State', 'Partition', 'Reason', 'Comment'])
   const submit = (options: string, script: string) =>
     run(`sbatch --parsable ${options} -t 10 --mem 100 --wrap '${script}'`)
   return {
@@ -33,20 +25,20 @@ function inDirectory(name: string) {
     submit,
     async start(script: string, options = '') {
       const id = await submit(`-p grid ${options}`, `${script}; ${pause}`)
-      await eventually(() => run(`grep paused slurm-${id}.out`))
+      await eventually(() => user.read(`${name}/slurm-${id}.out`).includes('paused'))
       return id
     },
     release: (id: string) => run(`gridnode job exec ${id} -- touch go`),
   }
 }
 
-t(
+t.together(
   '[COMMIT-1] [COMMIT-2] of two jobs that claim one item, the second runs again at home',
   async () => {
     const { run, shows, start, release } = inDirectory('claims')
     const script =
       'set -C; for i in A B; do if true >$i.claim; then echo $i >>taken; break; fi; done'
-    const [first, second] = [await start(script), await start(script)]
+    const [first, second] = await Promise.all([start(script), start(script)])
     await release(first)
     await shows(first, /^COMPLETED .*ran at/)
     await release(second)
@@ -55,7 +47,7 @@ t(
   },
 )
 
-t(
+t.together(
   '[COMMIT-3] a lost update fails a job that cannot be requeued, and stops its dependents',
   async () => {
     const { run, shows, submit, start, release } = inDirectory('counter')
@@ -73,7 +65,7 @@ t(
   },
 )
 
-t(
+t.together(
   '[COMMIT-2] a job whose result cannot be applied runs at home before its dependents',
   async () => {
     const { run, shows, submit } = inDirectory('outside/job')
@@ -87,16 +79,40 @@ t(
   },
 )
 
-t('[VALID-3] an edited input, a common log and an open file cause no second run', async () => {
-  const { run, shows, submit, start, release } = inDirectory('valid')
-  await run('echo old >input; printf "b\\na\\n" >table')
-  const local = await submit('-p main', '(until [ -e end ]; do sleep 0.2; done; echo c) >>table')
-  await shows(local, /^RUNNING/)
-  const id = await start('cat input >log; sort -o table table')
-  await run('echo new >input; echo other >log')
-  await release(id)
-  await shows(id, /^COMPLETED .*ran at/)
-  await run('touch end')
-  await shows(local, /^COMPLETED/)
-  assert.equal(await run(`cat log log.gridnode-${id} table`), 'old\nother\na\nb\nc')
-})
+t.together(
+  '[VALID-3] an edited input, a common log and an open file cause no second run',
+  async () => {
+    const { run, shows, submit, start, release } = inDirectory('valid')
+    await run('echo old >input; printf "b\\na\\n" >table')
+    const local = await submit('-p main', '(until [ -e end ]; do sleep 0.2; done; echo c) >>table')
+    await shows(local, /^RUNNING/)
+    const id = await start('cat input >log; sort -o table table')
+    await run('echo new >input; echo other >log')
+    await release(id)
+    await shows(id, /^COMPLETED .*ran at/)
+    await run('touch end')
+    await shows(local, /^COMPLETED/)
+    assert.equal(await run(`cat log log.gridnode-${id} table`), 'old\nother\na\nb\nc')
+  },
+)
+
+t.together(
+  'a job at home keeps its lines in a table to which a forwarded job appends',
+  async () => {
+    const { run, shows, submit } = inDirectory('sweep')
+    await run('echo head >table')
+    const local = await submit(
+      '-p main -o /dev/null',
+      '(until [ -e go ]; do sleep 0.2; done; echo A) >>table',
+    )
+    await shows(local, /^RUNNING/)
+    const remote = await submit(
+      '-p grid -o /dev/null',
+      'echo B | dd of=table oflag=append conv=notrunc',
+    )
+    await shows(remote, /^COMPLETED .*ran at/)
+    await run('touch go')
+    await shows(local, /^COMPLETED/)
+    assert.equal(await run('cat table'), 'head\nB\nA')
+  },
+)
