@@ -143,3 +143,10 @@ t(
     assert.equal([problemCount, changes?.complete], [5, false])
   },
 )
+
+t('[STAGE-11] a tree with exactly the maximum of entries keeps its change set', async (ctx) => {
+  const builder = openTreeBuilder({ store: await openSpool(ctx), bytesMax: MiB })
+  for (let at = 0; at < limits.filesPerManifest; at++) builder.emptyDirectory(`d${at}`)
+  const { manifest, problemCount } = builder.finish({ complete: true, deleted: ['old'] })
+  assert.equal([manifest.changes, problemCount], [{ complete: false, deleted: ['old'] }, 1])
+})

@@ -1,24 +1,22 @@
 // Tests how the wrappers divide a command between a fixture daemon and the scheduler, for native
 // jobs with tasks at other sites. The scheduler's commands are scripts that record their arguments.
-//
 
 import { execFile } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { Flavor } from '../../../../cli/compat/batch/version-help.ts'
 import { wrapperText } from '../../../../cli/compat/coexist/wrapper.ts'
 import { commandSets } from '../../../../cli/compat/command-set.ts'
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
 import { singleQuoted } from '../../../../protocol/base/shell-word.ts'
+import { program as gridnode } from '../../../e2e/site.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureNode, type Ran } from '../../fixture-node.ts'
 import { counts } from '../../fixtures.ts'
 import { rows } from '../batch/rows.ts'
 
 const t = suite('batch commands beside the native ones')
-const gridnode = fileURLToPath(new URL('../../../../cli/gridnode', import.meta.url))
 const schedulers = {
   slurm: 'slurm',
   posix: 'pbs',
@@ -226,4 +224,13 @@ t('in a native job, the wrapper itself runs the command if gridnode cannot', asy
   assert.equal((await run('qsub job.sh', inJob)).real, ['qsub job.sh'])
   assert.equal((await run('qsub job.sh')).real, [])
   assert.equal((await run('qsub job.sh', { ...inJob, GRIDNODE_CONTRACT: 'c' })).real, [])
+})
+
+t('a job of Slurm cannot depend on one that has left and has no placeholder', async (ctx) => {
+  const run = await cluster(ctx, 'slurm')
+  const refused = await run('scontrol update job=5 Dependency=afterok:6')
+  assert.equal([refused.code, refused.real], [1, []])
+  assert.match(refused.err, 'Slurm does not have job 6')
+  const line = 'scontrol update job=8 Dependency=afterok:5'
+  assert.equal((await run(line)).real, [line])
 })

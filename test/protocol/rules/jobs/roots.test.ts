@@ -136,3 +136,12 @@ t(
     )
   },
 )
+
+t('[INHERIT-7] inherited deletions keep their absolute paths', () => {
+  const changes = { complete: true, deleted: ['a', '.gridnode-roots/lustre/ada/b'] }
+  const child = { seen_at: '/lustre/ada', roots: { directories: ['/home/ada'] } }
+  assert.equal(rebased({ files: [], directories: [], changes }, withRoots, child).changes, {
+    complete: true,
+    deleted: ['.gridnode-roots/home/ada/run/a', 'b'],
+  })
+})

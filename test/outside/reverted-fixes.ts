@@ -1,0 +1,58 @@
+// Shows that the tests still find past faults. In a clone of HEAD, each test of test/reverts/fixes.ts
+// must pass, and must fail an assertion once the product part of its fix is reverted. Needs root and
+// the whole Git history. Uncommitted changes are not tested.
+// time limit: 3600 s
+
+import { execFile, execFileSync, spawnSync } from 'node:child_process'
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { assert, suite, type Context } from '../harness.ts'
+import { fixes } from '../reverts/fixes.ts'
+
+const t = suite('reverted fixes')
+const root = join(import.meta.dirname, '../..')
+let clone: string
+
+const git = (...args: string[]): Buffer => execFileSync('git', args, { cwd: clone })
+
+t.before((ctx) => {
+  clone = ctx.tmp()
+  git('clone', '--quiet', '--shared', root, '.')
+  symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'))
+})
+
+function runTest({ signal }: Context, path: string, name: string) {
+  const args = ['test/run.ts', '--once', path, '--name', name]
+  const options = { cwd: clone, env: { ...process.env, CI: 'true' }, signal }
+  return new Promise<{ hasPassed: boolean; output: string }>((resolve) => {
+    execFile(process.execPath, args, options, (error, out, err) =>
+      resolve({ hasPassed: !error, output: out + err }),
+    )
+  })
+}
+
+for (const { commit, area, path, name } of fixes) {
+  t(`${area}: ${commit} is detected by ${path}`, async (ctx) => {
+    git('reset', '--quiet', '--hard')
+    const fixed = await runTest(ctx, path, name)
+    assert.ok(fixed.hasPassed, `the test fails even with the fix:\n${fixed.output}`)
+
+    const input = git('diff-tree', '-p', commit, '--', 'cli', 'node', 'protocol', ':!*.md')
+    const { status, stderr } = spawnSync('git', ['apply', '--reverse', '--3way'], {
+      cwd: clone,
+      input,
+      encoding: 'utf8',
+    })
+    assert.ok(
+      status === 0,
+      `${commit} no longer reverts cleanly; replace it with a later fix of its area:\n${stderr}`,
+    )
+
+    const { hasPassed, output } = await runTest(ctx, path, name)
+    assert.ok(!hasPassed, 'the test also passes without the fix')
+    // A failed build, import or hook shows nothing about the test.
+    const failure = /^ +FAIL .* › (?!after$).*\n +AssertionFailure: (.*)/m.exec(output)
+    assert.ok(failure, `without the fix, the test fails, but not in an assertion:\n${output}`)
+    console.log(`${commit}: ${failure[1]}`)
+  })
+}
