@@ -21,11 +21,13 @@ t.before((ctx) => {
   symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'))
 })
 
+/** The harness enters a network namespace. test/run.ts would also build the program each time. */
 function runTest({ signal }: Context, path: string, name: string) {
-  const args = ['test/run.ts', '--once', path, '--name', name]
-  const options = { cwd: clone, env: { ...process.env, CI: 'true' }, signal }
+  // The program that was built for this run has every fix.
+  const { GRIDNODE_TEST_PROGRAM: _, ...env } = process.env
+  const options = { cwd: clone, env, signal }
   return new Promise<{ hasPassed: boolean; output: string }>((resolve) => {
-    execFile(process.execPath, args, options, (error, out, err) =>
+    execFile(process.execPath, [path, name], options, (error, out, err) =>
       resolve({ hasPassed: !error, output: out + err }),
     )
   })
@@ -49,7 +51,7 @@ for (const { commit, area, path, name } of fixes) {
     )
 
     const { hasPassed, output } = await runTest(ctx, path, name)
-    assert.ok(!hasPassed, 'the test also passes without the fix')
+    assert.ok(!hasPassed, `without the fix, the test passes or is skipped:\n${output}`)
     // A failed build, import or hook shows nothing about the test.
     const failure = /^ +FAIL .* › (?!after$).*\n +AssertionFailure: (.*)/m.exec(output)
     assert.ok(failure, `without the fix, the test fails, but not in an assertion:\n${output}`)
