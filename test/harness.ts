@@ -28,8 +28,6 @@ export interface Context {
   after(cleanup: () => unknown): void
   /** Skips the test, or in `before` the whole suite. With CI=true, a skip is a failure. */
   skip(reason: string): never
-  /** Reports something at the end of the run, without failing the test. */
-  warn(text: string): void
   /** Aborted when the test times out or ends. */
   readonly signal: AbortSignal
 }
@@ -74,17 +72,6 @@ export interface FilePart {
   failures: number
   /** Whether a test started a process that ran concurrently with it. */
   hasProcesses: boolean
-}
-
-/**
- * True in a sampled run: plain `npm test`, and most files of the gate. The full suite, and a file
- * that is named or run directly, run every case.
- */
-export const isQuick = process.env['GRIDNODE_TEST_QUICK'] === '1'
-
-/** All of `cases` in the full suite, and every `step`-th in a sampled run. */
-export function sampled<Case>(cases: readonly Case[], step: number): readonly Case[] {
-  return isQuick ? cases.filter((_, at) => at % step === 0) : cases
 }
 
 /** Only meant to stop hangs, because the duration of a test depends on the machine's load. */
@@ -179,6 +166,11 @@ export function isSelected(suiteName: string, caseName: string): boolean {
   return `${loading && `${loading}: `}${suiteName} › ${caseName}`.includes(selection)
 }
 
+/** Has the runner print `text` at the end of the run, without failing a test. */
+export function warn(text: string): void {
+  result.warnings.push(text)
+}
+
 function hook(once: Timed[], each: Timed[]): Hook {
   return Object.assign((body: Body, limits?: Limits) => void once.push(timed(body, limits)), {
     each: (body: Body, limits?: Limits) => void each.push(timed(body, limits)),
@@ -220,7 +212,6 @@ function openScope(): Scope {
       scope.skipReason = why
       throw new Skipped(why)
     },
-    warn: (text) => void result.warnings.push(text),
     signal: abort.signal,
   }
   const expire = (): void => abort.abort(new Error('the test is over'))

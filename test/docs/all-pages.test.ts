@@ -4,7 +4,7 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname, join, normalize } from 'node:path'
 import { requiredPrograms } from '../../node/host/probe/script.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, suite, warn } from '../harness.ts'
 import { anchorOf, documents, filesBelow, read, readGuide, root, same, sourcesBelow } from './pages.ts'
 
 const t = suite('all documentation pages')
@@ -64,7 +64,7 @@ t('the first screen of the README explains how to install, run and test', () => 
   assert.equal(screen.filter((line) => line.length > 100), [], 'lines that are too long')
 })
 
-t.after(({ warn }) => {
+t.after(() => {
   for (const path of ['README.md', ...guidePages]) {
     const wordsMax = path === 'README.md' ? 900 : 2500
     const words = read(path).trim().split(/\s+/).length

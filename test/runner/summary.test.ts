@@ -13,7 +13,7 @@ const report = (result: Partial<FileResult>, output = ''): Parameters<typeof sum
     failures: [],
     causes: {},
     skipped: [],
-    leftOut: 0,
+    warnings: [],
     complete: true,
     files: [],
     ...result,
