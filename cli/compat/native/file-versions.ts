@@ -102,7 +102,7 @@ export function compareFiles(
 
 /** A selection lists a directory only while it is empty, but its first entry does not remove it. */
 function withParents(versions: FileVersions['versions']): (path: string) => string | undefined {
-  const parents = withDirectoriesAbove(versions.keys().map(dirname))
+  const parents = withDirectoriesAbove(Array.from(versions.keys(), dirname))
   return (path) => versions.get(path) ?? (parents.has(path) ? 'directory' : undefined)
 }
 
