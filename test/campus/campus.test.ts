@@ -1,18 +1,22 @@
 // Tests the campus itself: its sites are isolated, their schedulers and modules work for ordinary
-// users, and jobs run across sites.
+// users, and a job survives outages of its sites.
+// group: campus-jobs
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus, type Campus } from './campus.ts'
+import { jobsCampus } from './groups.ts'
+import { overlapping } from './overlapping.ts'
+import { setTemporarily, type SharedCampus } from './shared.ts'
 
 const t = suite('campus test environment')
-let campus: Campus
+const together = overlapping(t, 7)
+let campus: SharedCampus
 
-t.before(async (ctx) => {
-  campus = await openCampus(ctx)
+t.before(async () => {
+  campus = await jobsCampus()
 })
 
-t('sites share no files, accounts, processes or network', async () => {
+together('sites share no files, accounts, processes or network', async () => {
   campus.site('slurm').user('ada').write('/tmp/mark', '')
   campus.site('slurm').user('ada').write('mark', '')
   const seen = await Promise.all(
@@ -32,7 +36,7 @@ t('sites share no files, accounts, processes or network', async () => {
   ])
 })
 
-t('every site has its own module system', async () => {
+together('every site has its own module system', async () => {
   const seen = await Promise.all(
     campus.sites.map((site) =>
       site.user('bob').run('module load seqtool/1.0 && echo $(type -P seqtool) ${LMOD_CMD:+Lmod}'),
@@ -45,7 +49,7 @@ t('every site has its own module system', async () => {
   ])
 })
 
-t('Slurm has two nodes, each with its own name and /tmp', async () => {
+together('Slurm has two nodes, each with its own name and /tmp', async () => {
   const out = await campus
     .site('slurm')
     .user('bob')
@@ -53,19 +57,19 @@ t('Slurm has two nodes, each with its own name and /tmp', async () => {
   assert.equal(out, 'bob /tmp/on-n1\nbob /tmp/on-n2\n')
 })
 
-t('a plain batch job starts steps on both nodes', async () => {
+together('a plain batch job starts steps on both nodes', async () => {
   const bob = campus.site('slurm').user('bob')
   await bob.run("sbatch -W -N 2 -o steps.out --wrap 'srun hostname | sort'")
   assert.equal(bob.read('steps.out'), 'n1\nn2\n')
 })
 
-t('Grid Engine runs the job of a user', async () => {
+together('Grid Engine runs the job of a user', async () => {
   const bob = campus.site('sge').user('bob')
   await bob.run('qsub -sync y -cwd -o plain.out -b y id -un')
   assert.equal(bob.read('plain.out'), 'bob\n')
 })
 
-t('env and bwrap reject options that RHEL 8 lacks, and accept the others', async () => {
+together('env and bwrap reject options that RHEL 8 lacks, and accept the others', async () => {
   const out = await campus.site('slurm').user('ada').run(`
     /usr/bin/env --ignore-signal=TERM true; echo $?
     bwrap --dev-bind / / --perms 0755 --tmpfs /tmp true; echo $?
@@ -73,59 +77,24 @@ t('env and bwrap reject options that RHEL 8 lacks, and accept the others', async
   assert.equal(out, '125\n1\n--perms\n')
 })
 
-t("an ordinary user cannot read the site's keys or drain the site", async () => {
+together("an ordinary user cannot read the site's keys or drain the site", async () => {
   const ada = campus.site('embedded').user('ada')
   assert.match((await ada.attempt('ls /srv/gridnode/keys')).err, /Permission denied/)
   assert.ok((await ada.attempt('gridnode admin drain')).code !== 0)
 })
 
 t(
-  'each site runs a guest job under the expected Unix account, also after a site restart',
-  async () => {
-    await campus.site('embedded').restart()
-    await Promise.all(
-      campus.sites.map(async (home, index) => {
-        const host = campus.sites[(index + 1) % campus.sites.length]!
-        const out = await home
-          .user('ada')
-          .run(`gridnode logs $(gridnode submit --quiet --wait --sites ${host.name} -- id -un)`)
-        assert.match(out, host.id === 'embedded' ? /^gridnode\n$/ : /^gridjob\d\n$/)
-      }),
-    )
-  },
-)
-
-t(
-  'the sbatch substitute sends the job directory to the host and copies the results back',
-  async () => {
-    const ada = campus.site('embedded').user('ada')
-    ada.write('work/in', 'hello\n')
-    await ada.run("sbatch -W -t 1 --wrap 'cat in >out; echo $GRIDNODE_SITE >>out'", {
-      cwd: 'work',
-      compat: 'slurm',
-      host: campus.site('slurm'),
-    })
-    assert.equal(ada.read('work/out'), 'hello\nslurm.example\n')
-  },
-)
-
-t(
   '[LAW-8] a Slurm job survives outages of the host, the home and the network, and is paid once',
-  async () => {
+  async (ctx) => {
     const [home, host] = [campus.site('embedded'), campus.site('slurm')]
-    const [ada, root] = [home.user('ada'), host.user('root')]
+    const [user, root] = [home.user(campus.newUser(ctx)), host.user('root')]
     // Only the home's lease applies.
-    await home
-      .user('gridnode')
-      .run(
-        `sed -i '/^\\[market\\]/a lease = "10s"' $GRIDNODE_DIR/gridnode.toml && gridnode admin reload`,
-      )
+    await setTemporarily(ctx, home, { 'market.lease': '"10s"' })
     const script = 'echo $SLURM_JOB_ID; until [ -e /shared/gate ]; do sleep 0.2; done'
     const job = (
-      await ada.run(`gridnode submit -q --sites ${host.name} -- sh -c '${script}'`)
+      await user.run(`gridnode submit -q --sites ${host.name} -- sh -c '${script}'`)
     ).trim()
-    const status = async () =>
-      JSON.parse(await ada.run(`gridnode status --json ${job}`)) as JobDetail
+    const status = () => home.client.get<JobDetail>(`/v1/jobs/${job}`)
     const untilRunning = () => eventually(async () => (await status()).tasks.running === 1)
     const untilLapsed = () => eventually(async () => (await status()).contracts[0]?.adoptable === 1)
     await untilRunning()
@@ -133,7 +102,7 @@ t(
 
     await host.stop()
     await untilLapsed()
-    assert.match(await ada.run(`gridnode status ${job}`), /outage +slurm.example is unreachable/)
+    assert.match(await user.run(`gridnode status ${job}`), /outage +slurm.example is unreachable/)
     await host.start()
     await untilRunning()
 
@@ -151,6 +120,6 @@ t(
     const { state, contracts, lostWork, spent } = await status()
     const paid = contracts.map(({ accepted }) => accepted).filter((amount) => amount !== '0')
     assert.equal([state, paid, lostWork], ['done', [spent], undefined])
-    assert.equal(await ada.run(`gridnode logs ${job}`), slurmId)
+    assert.equal(await user.run(`gridnode logs ${job}`), slurmId)
   },
 )

@@ -1,16 +1,18 @@
 // Runs a job with an image, a URL, a data set, one S3 object per task and outputs to S3, on a real
 // Slurm under job accounts. The home has none of the software or data.
+// group: campus-services
 
 import { createHash } from 'node:crypto'
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../harness.ts'
 import { transcribe } from '../manual/terminal.ts'
 import { startFileServer, type FileServer } from '../real/data/file-server.ts'
 import { busyboxRoot, startRegistry } from '../real/data/registry.ts'
 import { startS3, type S3Server } from '../real/data/s3-server.ts'
-import { openCampus, type Campus } from './campus.ts'
+import { servicesCampus } from './groups.ts'
 import { relayPorts } from './relay.ts'
+import { setTemporarily, type SharedCampus } from './shared.ts'
 
 const t = suite('campus: container images and remote data')
 
@@ -24,7 +26,8 @@ for path in ref.fa index/hg38.idx /bin/bwa; do
 done
 `
 
-let campus: Campus
+let campus: SharedCampus
+let login: string
 let files: FileServer
 let s3: S3Server
 let image: string
@@ -40,41 +43,37 @@ t.before(async (ctx) => {
 
   const origins = [files.origin, registry.origin, s3.origin]
   const certificate = '/etc/ssl/certs/data.pem'
-  const trust = (site: Campus['sites'][number]): void =>
+  campus = await servicesCampus()
+  login = campus.newUser(ctx)
+  for (const site of campus.sites)
     site.user('root').write(certificate, readFileSync(files.certificate, 'utf8'))
-  campus = await openCampus(ctx, {
-    sites: {
-      embedded: { prepare: trust },
-      slurm: {
-        prepare: trust,
-        env: { NODE_EXTRA_CA_CERTS: certificate },
-        set: { 'data.from': JSON.stringify(origins) },
-      },
-    },
-  })
   const ports = origins.map((origin) => new URL(origin).port)
   for (const { id } of campus.sites) await relayPorts(ctx, campus.network.within(id), ports)
 
   const host = campus.site('slurm')
   host.user('root').write('/db/genomes/hg38/hg38.idx', 'index of hg38\n')
-  const dataset = '\n[dataset.genomes]\npath = "/db/genomes"\nversion = "2026.09"\n'
-  appendFileSync(host.user('gridnode').path('/srv/gridnode/gridnode.toml'), dataset)
-  await host.user('gridnode').run('gridnode admin reload')
-  const ada = campus.site('embedded').user('ada')
-  await eventually(async () => (await ada.run('gridnode sites slurm.example')).includes('genomes'))
-  ada.write('work/align.sh', script)
+  await setTemporarily(ctx, host, {
+    'data.from': JSON.stringify(origins),
+    'dataset.genomes.path': '"/db/genomes"',
+    'dataset.genomes.version': '"2026.09"',
+  })
+  await host.stop()
+  await host.start({ NODE_EXTRA_CA_CERTS: certificate })
+  const user = campus.site('embedded').user(login)
+  await eventually(async () => (await user.run('gridnode sites slurm.example')).includes('genomes'))
+  user.write('work/align.sh', script)
 })
 
 t('an array runs in an image, reads its data in place and uploads its outputs', async () => {
-  const ada = campus.site('embedded').user('ada')
+  const user = campus.site('embedded').user(login)
   const env = { ...s3.env, NODE_EXTRA_CA_CERTS: '/etc/ssl/certs/data.pem' }
   const sha256 = createHash('sha256').update(reference).digest('hex')
   const command =
     `gridnode submit --wait --image ${image} --in ${files.origin}/ref.fa,sha256=${sha256} ` +
     "--in data:genomes/hg38=index --each 's3://lab/run7/*.fq' --out '*.bam' " +
     '--out-to s3://lab/aligned/ align.sh'
-  const { code, out, err } = await ada.attempt(command, { cwd: 'work', env })
-  transcribe(`ada@embedded$ ${command}\n${err}${out}`)
+  const { code, out, err } = await user.attempt(command, { cwd: 'work', env })
+  transcribe(`${login}@embedded$ ${command}\n${err}${out}`)
   assert.equal(code, 0, err + out + campus.site('slurm').log().slice(-3_000))
   assert.match(err + out, /bio\/bwa:0\.7 is sha256:/)
   const job = /job ([0-9a-f]{12}) submitted/.exec(out)![1]!
@@ -83,12 +82,12 @@ t('an array runs in an image, reads its data in place and uploads its outputs', 
   for (const [task, name] of samples.entries()) {
     const uploaded = await s3.request('GET', `lab/aligned/${task}/${name}.bam`)
     assert.equal(await uploaded.text(), `index of hg38\n${reference}@read-${name}\n`)
-    const log = await ada.run(`gridnode logs '${job}[${task}]'`)
+    const log = await user.run(`gridnode logs '${job}[${task}]'`)
     const [, uid] = /^aligned \S+\.fq as uid (\d+) at slurm\.example\n$/.exec(log) ?? []
     assert.match(accounts, `:x:${uid}:`, log)
   }
-  const why = await ada.run(`gridnode why ${job}`)
-  transcribe(`ada@embedded$ gridnode why ${job}\n${why}`)
+  const why = await user.run(`gridnode why ${job}`)
+  transcribe(`${login}@embedded$ gridnode why ${job}\n${why}`)
   assert.match(why, /embedded\.example .*missing_feature/)
 
   const found = await campus

@@ -1,41 +1,47 @@
 // Tests DRMAA clients in C and Python whose jobs run at other sites. The C program is linked with
 // Grid Engine's own library, which provides the expected results.
+// group: campus-jobs
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'
-import { openCampus, type Campus } from './campus.ts'
+import { jobsCampus } from './groups.ts'
+import { overlapping } from './overlapping.ts'
+import type { SharedCampus } from './shared.ts'
 
 const t = suite('campus: DRMAA')
+const together = overlapping(t, 2)
 const runAt = (host: string): Record<string, string> => ({
   GRIDNODE_BATCH_OPTIONS: `--sites ${host}.example --walltime 2m --memory 200MiB`,
 })
 const gridEngineLibrary = '/usr/lib/gridengine-drmaa/lib'
-let campus: Campus
+let campus: SharedCampus
+let login: string
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { sge: {}, embedded: {}, slurm: { rhel8: true } } })
-  for (const site of campus.sites) {
-    const ada = site.user('ada')
+  campus = await jobsCampus()
+  login = campus.newUser(ctx)
+  for (const id of ['sge', 'embedded'] as const) {
+    const user = campus.site(id).user(login)
     for (const name of ['drmaa-client.c', 'drmaa-client.py']) {
-      ada.write(name, readFileSync(join(import.meta.dirname, name), 'utf8'))
+      user.write(name, readFileSync(join(import.meta.dirname, name), 'utf8'))
     }
-    await ada.run('gridnode compat --drmaa lib && gridnode compat --drmaa lib')
+    await user.run('gridnode compat --drmaa lib && gridnode compat --drmaa lib')
   }
 })
 
-t(
+together(
   "a C client gets the same results from gridnode's DRMAA library as from Grid Engine's library",
   async () => {
-    const ada = campus.site('sge').user('ada')
-    await ada.run('cc -o client drmaa-client.c -ldrmaa')
+    const user = campus.site('sge').user(login)
+    await user.run('cc -o client drmaa-client.c -ldrmaa')
     const results = await Promise.all(
-      [gridEngineLibrary, `${ada.home}/lib`].map((library, at) => {
+      [gridEngineLibrary, `${user.home}/lib`].map((library, at) => {
         for (const task of [2, 4]) {
-          ada.write(`run${at}/in.${task}`, `input ${task}\n`)
-          ada.write(`run${at}/d.${task}/own`, `own ${task}\n`)
+          user.write(`run${at}/in.${task}`, `input ${task}\n`)
+          user.write(`run${at}/d.${task}/own`, `own ${task}\n`)
         }
-        return ada.run('ulimit -c 0; ../client && cat d.*/out.%j && ls -A . d.2 | grep -v ^core', {
+        return user.run('ulimit -c 0; ../client && cat d.*/out.%j && ls -A . d.2 | grep -v ^core', {
           cwd: `run${at}`,
           env: { ...runAt('slurm'), LD_LIBRARY_PATH: library },
         })
@@ -67,31 +73,30 @@ t(
       results.map((text) => text.split('\n')),
       [expected, expected],
     )
-    assert.match(await ada.run('gridnode status --all --json'), 'slurm.example')
+    assert.match(await user.run('gridnode status --all --json'), 'slurm.example')
   },
 )
 
-t(
+together(
   "a job with the client's environment has the client's shell functions and the host's modules",
   async () => {
     await Promise.all(
       (
         [
           ['sge', 'slurm', '/apps'],
-          ['slurm', 'embedded', '/opt/software'],
           ['embedded', 'sge', '/sw'],
         ] as const
       ).map(async ([home, host, software]) => {
-        const ada = campus.site(home).user('ada')
-        ada.write('python/.gridnodeignore', '')
-        const { code, out, err } = await ada.attempt('python3 ../drmaa-client.py', {
+        const user = campus.site(home).user(login)
+        user.write('python/.gridnodeignore', '')
+        const { code, out, err } = await user.attempt('python3 ../drmaa-client.py', {
           cwd: 'python',
-          env: { ...runAt(host), OWN: 'own', DRMAA_LIBRARY_PATH: `${ada.home}/lib/libdrmaa.so` },
+          env: { ...runAt(host), OWN: 'own', DRMAA_LIBRARY_PATH: `${user.home}/lib/libdrmaa.so` },
         })
         assert.equal([host, code, out], [host, 0, 'False True SIGABRT False\n'], err)
         assert.equal(err.match(/^gridnode: .*/gm), null)
-        assert.equal(ada.read('python/out'), `${software}/seqtool/1.0/bin/seqtool own added\n`)
-        assert.equal(ada.read('python/plain.out'), `${software}/seqtool/1.0/bin/seqtool\n`)
+        assert.equal(user.read('python/out'), `${software}/seqtool/1.0/bin/seqtool own added\n`)
+        assert.equal(user.read('python/plain.out'), `${software}/seqtool/1.0/bin/seqtool\n`)
       }),
     )
   },

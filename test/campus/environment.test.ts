@@ -1,14 +1,18 @@
 // Tests the variables and the modules of a task at each kind of host.
+// group: campus-jobs
 
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus, type Campus } from './campus.ts'
+import { jobsCampus } from './groups.ts'
+import { overlapping } from './overlapping.ts'
+import { setTemporarily, type SharedCampus } from './shared.ts'
 
 const t = suite('campus: job environment at a host')
-let campus: Campus
+const together = overlapping(t, 4)
+let campus: SharedCampus
+let login: string
 t.before(async (ctx) => {
-  const slurm = { slurm: { nodes: [{ name: 'n1', cpus: 4, gpus: 2, features: 'ib,SVE2' }] } }
-  const sge = { set: { 'platform.libc': '"2.17"', 'platform.cpu_features': '["avx"]' } }
-  campus = await openCampus(ctx, { sites: { embedded: { rhel8: true }, slurm, sge } })
+  campus = await jobsCampus()
+  login = campus.newUser(ctx)
 })
 
 const hosts = [
@@ -20,12 +24,12 @@ const hosts = [
 for (const [home, id, software, scratch] of hosts) {
   const host = () => campus.site(id)
 
-  t(
+  together(
     `[VAR-7] [VAR-8] a job from ${home} at ${id} has its modules and variables, but no secrets`,
     async () => {
-      const ada = campus.site(home).user('ada')
-      ada.write(`${id}/bin/seqtool-own`, '#!/bin/sh\necho own\n')
-      ada.write(
+      const user = campus.site(home).user(login)
+      user.write(`${id}/bin/seqtool-own`, '#!/bin/sh\necho own\n')
+      user.write(
         `${id}/job.sh`,
         `#!/bin/bash -e
 #SBATCH -t 1
@@ -36,7 +40,7 @@ echo "$TOKENIZER $V600 $limit $root [$HF_TOKEN] [$CUDA_VISIBLE_DEVICES]"
 srun bash -c 'greet $task'
 `,
       )
-      const { err } = await ada.attempt(
+      const { err } = await user.attempt(
         `module load seqtool/1.0; PATH=$PWD/bin:$PATH
       greet() { echo "hello $1"; }; export -f greet
       for n in $(seq 600); do export V$n=$n; done
@@ -44,7 +48,7 @@ srun bash -c 'greet $task'
       sbatch -W -o log job.sh`,
         { cwd: id, compat: 'slurm', host: host() },
       )
-      const [first = '', ...lines] = ada.read(`${id}/log`).trim().split('\n')
+      const [first = '', ...lines] = user.read(`${id}/log`).trim().split('\n')
       assert.equal(
         [first, ...lines].slice(1),
         [
@@ -62,16 +66,18 @@ srun bash -c 'greet $task'
     },
   )
 
-  t(`[VAR-8] module load works in sh, zsh and csh scripts at ${id}`, async () => {
-    const ada = campus.site(home).user('ada')
+  together(`[VAR-8] module load works in shells other than bash at ${id}`, async () => {
+    const user = campus.site(home).user(login)
     const code = 'module load seqtool/2.1\nseqtool --version\n'
+    // The two clusters cover each shell with both module systems.
     const shells = ['sh', 'zsh', 'csh']
-    for (const shell of shells) ada.write(`${id}-${shell}`, `#!/bin/${shell}\n${code}`)
-    const commands = [...shells.map((shell) => `${id}-${shell}`), `-- sh -c '${code}'`]
+    for (const shell of shells) user.write(`${id}-${shell}`, `#!/bin/${shell}\n${code}`)
+    const commands =
+      id === 'embedded' ? [`-- sh -c '${code}'`] : shells.map((shell) => `${id}-${shell}`)
     const ran = await Promise.all(
       commands.map((command) =>
-        ada.attempt(
-          `job=$(gridnode submit -qw -t 1m -m 64MiB --sites ${host().name} ${command})
+        user.attempt(
+          `job=$(gridnode submit -qw -t 1m -m 64MiB --sites ${host().name} ${command}) ||
       gridnode status $job >&2; gridnode logs $job`,
         ),
       ),
@@ -80,39 +86,39 @@ srun bash -c 'greet $task'
   })
 }
 
-t(
+together(
   "[VAR-7] a variable in --export overrides the host's value; a missing module is reported",
   async () => {
-    const ada = campus.site('sge').user('ada')
-    ada.write('gpu/job.sh', '#!/bin/sh\necho "$SLURM_JOB_GPUS $SCRATCH"\n')
-    await ada.run(
+    const user = campus.site('sge').user(login)
+    user.write('gpu/job.sh', '#!/bin/sh\necho "$SLURM_JOB_GPUS $SCRATCH"\n')
+    await user.run(
       `LOADEDMODULES=bwa/0.7 sbatch -W -t 1 --gpus 1 -o out -e err \\
     --export=ALL,SCRATCH=/mine job.sh`,
       { cwd: 'gpu', compat: 'slurm', host: campus.site('slurm') },
     )
-    assert.equal(ada.read('gpu/out'), '0 /mine\n')
-    assert.match(ada.read('gpu/err'), 'module bwa/0.7 was loaded at submission, but slurm.example')
+    assert.equal(user.read('gpu/out'), '0 /mine\n')
+    assert.match(user.read('gpu/err'), 'module bwa/0.7 was loaded at submission, but slurm.example')
   },
 )
 
-t('[VAR-2] the srun substitute finds a program in the job directory', async () => {
-  const ada = campus.site('slurm').user('ada')
-  ada.write('here/tool.sh', '#!/bin/sh\necho found\n')
-  await ada.run("sbatch -W -t 1 -o log --wrap 'srun tool.sh'", {
+together('[VAR-2] the srun substitute finds a program in the job directory', async () => {
+  const user = campus.site('slurm').user(login)
+  user.write('here/tool.sh', '#!/bin/sh\necho found\n')
+  await user.run("sbatch -W -t 1 -o log --wrap 'srun tool.sh'", {
     cwd: 'here',
     compat: 'slurm',
     host: campus.site('embedded'),
   })
-  assert.equal(ada.read('here/log'), 'found\n')
+  assert.equal(user.read('here/log'), 'found\n')
 })
 
 /** Submits a script from the embedded site, and returns the notes and the job's id. */
 async function submit(name: string, code: string, options = '') {
-  const ada = campus.site('embedded').user('ada')
-  ada.write(`${name}/job.sh`, `#!/bin/bash\n${code}\n`)
+  const user = campus.site('embedded').user(login)
+  user.write(`${name}/job.sh`, `#!/bin/bash\n${code}\n`)
   const command = `gridnode submit -q -t 1m -m 64MiB ${options} job.sh`
-  const { out, err } = await ada.attempt(command, { cwd: name })
-  return { job: out.trim(), err, ada }
+  const { out, err } = await user.attempt(command, { cwd: name })
+  return { job: out.trim(), err, user }
 }
 
 t(
@@ -129,9 +135,9 @@ t(
     slurm.write('/apps/modulefiles/chain/1.lua', 'depends_on("intel/21")\n')
     slurm.write('/apps/by-intel/fftw/3.3.lua', '\n')
     const matches = async (id: 'slurm' | 'sge', modules: string): Promise<boolean> => {
-      const ada = campus.site('embedded').user('ada')
-      ada.write('probe.sh', `#!/bin/bash\nmodule load ${modules}\n`)
-      const { out, err } = await ada.attempt(
+      const user = campus.site('embedded').user(login)
+      user.write('probe.sh', `#!/bin/bash\nmodule load ${modules}\n`)
+      const { out, err } = await user.attempt(
         `gridnode explain --sites embedded.example,${id}.example probe.sh`,
       )
       return !(out + err).includes('the job runs here')
@@ -162,11 +168,11 @@ t(
 t(
   '[PLATFORM-5] a job whose module no other site has runs at home, with an explanation',
   async () => {
-    const { job, err, ada } = await submit('stays', 'module load gcc/8\necho $GRIDNODE_SITE', '-w')
+    const { job, err, user } = await submit('stays', 'module load gcc/8\necho $GRIDNODE_SITE', '-w')
     assert.match(err, /the job runs here, .*: the site lacks the module gcc\/8/)
-    assert.equal(await ada.run(`gridnode logs ${job}`), 'embedded.example\n')
+    assert.equal(await user.run(`gridnode logs ${job}`), 'embedded.example\n')
     assert.match(
-      await ada.run(`gridnode why ${job}`),
+      await user.run(`gridnode why ${job}`),
       /sge.example .*the site lacks the module gcc\/8/,
     )
   },
@@ -174,13 +180,20 @@ t(
 
 t(
   '[PLATFORM-4] a CPU feature selects the site, and Slurm receives it as a constraint',
-  async () => {
+  async (ctx) => {
+    await setTemporarily(ctx, campus.site('sge'), {
+      'platform.libc': '"2.17"',
+      'platform.cpu_features': '["avx"]',
+    })
+    const listOld = `gridnode sites --where 'libc < "2.28" && "perl" in programs'`
+    const old = await eventually(async () =>
+      (await campus.site('embedded').user(login).run(listOld)).match(/\w+\.example/g),
+    )
+    assert.equal(old.join(), 'sge.example')
     const code = '#SBATCH -C sve2\n/usr/bin/squeue -h -t running -o %f'
-    const { job, err, ada } = await submit('features', code, '-w')
-    assert.equal(await ada.run(`gridnode logs ${job}`), 'SVE2\n', err)
-    assert.match(await ada.run(`gridnode why ${job}`), /sge.example .*lacks the CPU feature sve2/)
-    const old = await ada.run(`gridnode sites --where 'libc < "2.28" && "perl" in programs'`)
-    assert.equal(old.match(/\w+\.example/g)?.join(), 'sge.example')
+    const { job, err, user } = await submit('features', code, '-w')
+    assert.equal(await user.run(`gridnode logs ${job}`), 'SVE2\n', err)
+    assert.match(await user.run(`gridnode why ${job}`), /sge.example .*lacks the CPU feature sve2/)
   },
 )
 
@@ -188,10 +201,10 @@ t(
   '[PLATFORM-6] a job that selects nodes runs at its home site, whose scheduler applies the selection',
   async () => {
     const run = async (id: 'slurm' | 'sge', name: string, lines: string, command: string) => {
-      const ada = campus.site(id).user('ada')
-      ada.write(`${name}/job.sh`, `#!/bin/bash\n${lines}\n~/selection-tools/hello\n`)
-      ada.write('selection-tools/hello', '#!/bin/sh\necho hello\n')
-      const { code, err } = await ada.attempt(
+      const user = campus.site(id).user(login)
+      user.write(`${name}/job.sh`, `#!/bin/bash\n${lines}\n~/selection-tools/hello\n`)
+      user.write('selection-tools/hello', '#!/bin/sh\necho hello\n')
+      const { code, err } = await user.attempt(
         `chmod 700 ~/selection-tools{,/hello}; ${command} -o log job.sh`,
         {
           cwd: name,
@@ -199,7 +212,7 @@ t(
         },
       )
       assert.equal(code, 0, err)
-      return err + ada.read(`${name}/log`)
+      return err + user.read(`${name}/log`)
     }
     const slurm = '#SBATCH -t 1 --constraint="SVE2|ib" -w n1\u200b\n'
     const [features, complexes, unapplied] = await Promise.all([
@@ -232,14 +245,14 @@ t("the site's program in the inherited PATH is not sent, and its module is requi
     )
   }
   install('slurm', '/apps')
-  const ada = campus.site('slurm').user('ada')
-  ada.write('licensed/job.sh', '#!/bin/bash\nlicensed\n')
+  const user = campus.site('slurm').user(login)
+  user.write('licensed/job.sh', '#!/bin/bash\nlicensed\n')
   const [load, options] = ['module load licensed/6', { cwd: 'licensed', compat: 'slurm' } as const]
   for (const [setup, reason] of [
     [load, 'lacks the module licensed/6'],
     ['PATH=$PATH:/apps/licensed/6/run', 'licensed is software of this site'],
   ] as const) {
-    const { out, err } = await ada.attempt(
+    const { out, err } = await user.attempt(
       `${setup}; sbatch -W -t 1 -o log job.sh >&2; cat log`,
       options,
     )
@@ -249,9 +262,9 @@ t("the site's program in the inherited PATH is not sent, and its module is requi
   install('sge', '/sw')
   await campus.site('sge').user('gridnode').run('gridnode admin reload')
   await eventually(async () => {
-    const { out, err } = await ada.attempt(`${load}; gridnode explain job.sh`, options)
+    const { out, err } = await user.attempt(`${load}; gridnode explain job.sh`, options)
     return !(out + err).includes('the job runs here')
   })
   const command = 'gridnode logs $(gridnode submit -qw -t 1m -m 64MiB --sites sge.example job.sh)'
-  assert.equal(await ada.run(`${load}; ${command}`, options), 'sge at sge.example\n')
+  assert.equal(await user.run(`${load}; ${command}`, options), 'sge at sge.example\n')
 })

@@ -1,12 +1,16 @@
 // Tests what a task can access at a site that `gridnode init` has set up: on Slurm through sudo, on
 // Grid Engine under a root daemon, and in the sandbox of the embedded executor.
+// group: campus-setups
 
 import type { AccountHistory, GuestsResponse } from '../../protocol/api/guests.ts'
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { openCampus, type Campus, type SiteId, type User } from './campus.ts'
+import { overlapping } from './overlapping.ts'
+import { setTemporarily } from './shared.ts'
 
 const t = suite('campus: Unix accounts for jobs')
+const [access, strayJobs] = [overlapping(t, 6), overlapping(t, 2)]
 let campus: Campus
 t.before(async (ctx) => {
   const slurm = { slurm: { configuration: ['PrivateData=jobs'] } }
@@ -31,7 +35,7 @@ for (const [host, home] of [
   ['sge', 'slurm'],
   ['embedded', 'slurm'],
 ] as const) {
-  t(`a guest at ${host} cannot access keys, sockets, backups or other tasks`, async () => {
+  access(`a guest at ${host} cannot access keys, sockets, backups or other tasks`, async () => {
     const site = campus.site(host)
     const admin = site.user('gridnode')
     await site.user('root').run(`install -d -o ${admin.name} -m 755 /backup`)
@@ -88,24 +92,27 @@ for (const [host, home] of [
     )
   })
 
-  t(`a guest at ${host} reads its shared inputs, but cannot change them or the cache`, async () => {
-    const [ada, cwd] = [campus.site(home).user('ada'), `data-${host}`]
-    ada.write(`${cwd}/table`, 'x'.repeat(2 ** 20))
-    for (const name of ['a', 'b']) ada.write(`${cwd}/reads/${name}`, `${name}\n`)
-    ada.write(
-      `${cwd}/job.sh`,
-      `#!/bin/sh
+  access(
+    `a guest at ${host} reads its shared inputs, but cannot change them or the cache`,
+    async () => {
+      const [ada, cwd] = [campus.site(home).user('ada'), `data-${host}`]
+      ada.write(`${cwd}/table`, 'x'.repeat(2 ** 20))
+      for (const name of ['a', 'b']) ada.write(`${cwd}/reads/${name}`, `${name}\n`)
+      ada.write(
+        `${cwd}/job.sh`,
+        `#!/bin/sh
 #SBATCH -t 5
       exec 2>/dev/null
       shared=$(readlink table)
       chmod u+w table || echo x >>table || rm -f "$shared" || ls "\${shared%/*.data/*}/cache/files"
       wc -c <table; cat reads/* "$GRIDNODE_INPUT"; ls -d db/misc`,
-    )
-    const inputs = "--in table,readonly --in data:system=db --each 'reads/*'"
-    await ada.run(`${submit(host)} ${inputs} --fetch got job.sh`, { cwd })
-    const got = await ada.run('cat $(find got -type f | sort); find got -type l', { cwd })
-    assert.equal(got, '1048576\na\na\ndb/misc\n1048576\nb\nb\ndb/misc\n')
-  })
+      )
+      const inputs = "--in table,readonly --in data:system=db --each 'reads/*'"
+      await ada.run(`${submit(host)} ${inputs} --fetch got job.sh`, { cwd })
+      const got = await ada.run('cat $(find got -type f | sort); find got -type l', { cwd })
+      assert.equal(got, '1048576\na\na\ndb/misc\n1048576\nb\nb\ndb/misc\n')
+    },
+  )
 }
 
 async function reconfigure(id: SiteId, edit: string): Promise<void> {
@@ -129,7 +136,7 @@ for (const [host, home, stray, list] of [
   ],
   ['sge', 'slurm', '/usr/bin/qsub -terse -o /dev/null -j y -wd / -b y sleep 500', "qstat -u '*'"],
 ] as const) {
-  t(
+  strayJobs(
     `[ACCOUNT-6] [ACCOUNT-7] ${host} cancels a job that a guest submits directly to the scheduler, and reports who`,
     async () => {
       const site = campus.site(host)
@@ -340,3 +347,18 @@ t(
     })
   },
 )
+
+t('Grid Engine with a root daemon and the embedded executor pass the probe', async (ctx) => {
+  await setTemporarily(ctx, campus.site('sge'), { 'scheduler.bubblewrap': 'false' })
+  const sge = await campus
+    .site('sge')
+    .user('gridnode')
+    .run('gridnode admin probe --job-account gridjob2')
+  assert.match(
+    sge,
+    /^PASSED: sge\.example passed 1 test job\n[^]*runs as gridjob2[^]*offered modules/,
+  )
+  assert.match(sge, /note bubblewrap[^]*→ set scheduler\.bubblewrap = true/)
+  const embedded = await campus.site('embedded').user('gridnode').run('gridnode admin probe')
+  assert.match(embedded, /^PASSED[^]*in a sandbox[^]*offered modules/)
+})

@@ -1,13 +1,20 @@
 // A task queries, requeues and cancels its own job at a foreign site, finds its checkpoint in its
 // next run, and cannot submit jobs to the host's scheduler.
+// group: campus-jobs
 
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus, type Campus, type UserRunOptions } from './campus.ts'
+import type { UserRunOptions } from './campus.ts'
+import { jobsCampus } from './groups.ts'
+import { overlapping } from './overlapping.ts'
+import type { SharedCampus } from './shared.ts'
 
 const t = suite('campus: a task controls its own job')
-let campus: Campus
+const together = overlapping(t, 5)
+let campus: SharedCampus
+let login: string
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, {})
+  campus = await jobsCampus()
+  login = campus.newUser(ctx)
 })
 
 type Id = 'slurm' | 'sge' | 'embedded'
@@ -17,64 +24,72 @@ timeout 30 qstat -f -explain aE -u '*'; timeout 30 qstat -j '*' | tail -n 20
 tail -n 10 $SGE_ROOT/spool/qmaster/messages $SGE_ROOT/spool/execd/*/messages`
 
 function project(name: string, host: Id, compat: UserRunOptions['compat'] = 'slurm') {
-  const ada = campus.site(host === 'embedded' ? 'sge' : 'embedded').user('ada')
+  const user = campus.site(host === 'embedded' ? 'sge' : 'embedded').user(login)
   const options = { cwd: name, compat: compat!, host: campus.site(host) }
   return {
     run: (script: string) =>
-      ada.run(script, options).catch(async (error: Error & { details?: string }) => {
+      user.run(script, options).catch(async (error: Error & { details?: string }) => {
         // The user's output does not show why a task stays queued.
         const state =
           host === 'sge' ? await options.host.user('root').attempt(gridEngineState) : undefined
         error.details = `${error.details}\n${state?.out ?? ''}${options.host.log().slice(-3_000)}`
         throw error
       }),
-    attempt: (script: string) => ada.attempt(script, options),
+    attempt: (script: string) => user.attempt(script, options),
     write: (path: string, ...lines: string[]) =>
-      ada.write(`${name}/${path}`, `${lines.join('\n')}\n`),
-    read: (path: string) => ada.read(`${name}/${path}`),
+      user.write(`${name}/${path}`, `${lines.join('\n')}\n`),
+    read: (path: string) => user.read(`${name}/${path}`),
   }
 }
 
 for (const host of ['slurm', 'sge', 'embedded'] as const) {
-  t(`a script requeues itself twice and continues from its checkpoint: ${host}`, async () => {
-    const work = project(`requeue-${host}`, host)
+  together(
+    `a script requeues itself twice and continues from its checkpoint: ${host}`,
+    async () => {
+      const work = project(`requeue-${host}`, host)
+      work.write(
+        'job.sh',
+        '#!/bin/bash',
+        '#SBATCH -t 5 -o out --requeue',
+        'echo "run ${SLURM_RESTART_COUNT:-0}" | tee -a runs; touch "of-${SLURM_RESTART_COUNT:-0}"',
+        'if [ "$(wc -l <runs)" -lt 3 ]; then scontrol requeue $SLURM_JOB_ID; sleep 600; fi',
+        'squeue -h -j $SLURM_JOB_ID -o "%T %l %L" >state; scontrol show job $SLURM_JOB_ID >shown',
+      )
+      await work.run('sbatch -W job.sh')
+      assert.equal([work.read('runs'), work.read('out')], ['run 0\nrun 1\nrun 2\n', 'run 2\n'])
+      assert.equal(await work.run('ls of-*'), 'of-0\nof-1\nof-2\n')
+      assert.match(work.read('state'), /^RUNNING 5:00 \d:\d\d\n$/)
+      assert.match(work.read('shown'), /Restarts=2 [^]*TimeLimit=00:05:00/)
+    },
+  )
+}
+
+together(
+  'a checkpoint file survives scontrol requeue by the user, and a subsequent scancel',
+  async () => {
+    const work = project('outside', 'slurm')
     work.write(
       'job.sh',
       '#!/bin/bash',
-      '#SBATCH -t 5 -o out --requeue',
-      'echo "run ${SLURM_RESTART_COUNT:-0}" | tee -a runs; touch "of-${SLURM_RESTART_COUNT:-0}"',
-      'if [ "$(wc -l <runs)" -lt 3 ]; then scontrol requeue $SLURM_JOB_ID; sleep 600; fi',
-      'squeue -h -j $SLURM_JOB_ID -o "%T %l %L" >state; scontrol show job $SLURM_JOB_ID >shown',
+      '#SBATCH -t 10 -o out --open-mode=append',
+      'echo x >>checkpoint; echo "run ${SLURM_RESTART_COUNT:-0}"; sleep 600',
     )
-    await work.run('sbatch -W job.sh')
-    assert.equal([work.read('runs'), work.read('out')], ['run 0\nrun 1\nrun 2\n', 'run 2\n'])
-    assert.equal(await work.run('ls of-*'), 'of-0\nof-1\nof-2\n')
-    assert.match(work.read('state'), /^RUNNING 5:00 \d:\d\d\n$/)
-    assert.match(work.read('shown'), /Restarts=2 [^]*TimeLimit=00:05:00/)
-  })
-}
+    const id = (await work.run('sbatch --parsable job.sh')).trim()
+    const prints = (text: string) =>
+      eventually(async () => (await work.attempt(`gridnode logs ${id}`)).out.includes(text))
+    await prints('run 0')
+    await work.run(`scontrol requeue ${id}`)
+    await prints('run 1')
+    await work.run(`scancel ${id}`)
+    await eventually(async () =>
+      (await work.run(`sacct -n -X -j ${id} -o state`)).includes('CANCEL'),
+    )
+    assert.equal(work.read('checkpoint'), 'x\nx\n')
+    assert.match(work.read('out'), /^run 0\n[^]*run 1\n/)
+  },
+)
 
-t('a checkpoint file survives scontrol requeue by the user, and a subsequent scancel', async () => {
-  const work = project('outside', 'slurm')
-  work.write(
-    'job.sh',
-    '#!/bin/bash',
-    '#SBATCH -t 10 -o out --open-mode=append',
-    'echo x >>checkpoint; echo "run ${SLURM_RESTART_COUNT:-0}"; sleep 600',
-  )
-  const id = (await work.run('sbatch --parsable job.sh')).trim()
-  const prints = (text: string) =>
-    eventually(async () => (await work.attempt(`gridnode logs ${id}`)).out.includes(text))
-  await prints('run 0')
-  await work.run(`scontrol requeue ${id}`)
-  await prints('run 1')
-  await work.run(`scancel ${id}`)
-  await eventually(async () => (await work.run(`sacct -n -X -j ${id} -o state`)).includes('CANCEL'))
-  assert.equal(work.read('checkpoint'), 'x\nx\n')
-  assert.match(work.read('out'), /^run 0\n[^]*run 1\n/)
-})
-
-t('each task of an array has its own checkpoint', async () => {
+together('each task of an array has its own checkpoint', async () => {
   const work = project('array', 'embedded')
   work.write(
     'job.sh',
@@ -90,7 +105,7 @@ t('each task of an array has its own checkpoint', async () => {
   )
 })
 
-t(
+together(
   'Grid Engine, PBS and LSF scripts requeue themselves with exit 99, qrerun and brequeue',
   async () => {
     const scripts = [
@@ -115,7 +130,7 @@ t(
   },
 )
 
-t('gridnode submit returns the files of all runs of a requeued script', async () => {
+together('gridnode submit returns the files of all runs of a requeued script', async () => {
   const work = project('submit', 'sge')
   work.write('data/in', '1')
   work.write(
@@ -128,7 +143,7 @@ t('gridnode submit returns the files of all runs of a requeued script', async ()
   assert.equal(await work.run('ls got'), 'first\nlog\nsecond\n')
 })
 
-t(
+together(
   'a task can cancel its own job, but by default cannot submit jobs or control other jobs',
   async () => {
     const work = project('refused', 'slurm')

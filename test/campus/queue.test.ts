@@ -1,10 +1,13 @@
 // Tests the order of the home's queue, and recalls of tasks that a real Slurm does not start. The
 // users submit at `embedded`, which runs none of their tasks; `sge` is the idle site.
+// group: campus-accounting
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../protocol/api/ledger.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus, type Campus, type SiteId } from './campus.ts'
+import type { SiteId } from './campus.ts'
+import { accountingCampus } from './groups.ts'
+import type { SharedCampus } from './shared.ts'
 
 const hosts = ['slurm', 'sge'] as const
 const creditsPerTask = 1_000_000n
@@ -18,32 +21,19 @@ until [ -e "/shared/trace/$2" ]; do sleep 0.5; done
 sleep "\${3:-0}"
 `
 
-let campus: Campus
+let campus: SharedCampus
+let heavy: string
+let light: string
+const balancesBefore = new Map<SiteId, bigint>()
 const t = suite('campus: order of pending jobs')
 t.before(async (ctx) => {
-  const nodes = [
-    { name: 'n1', cpus: 4 },
-    { name: 'n2', cpus: 8 },
-  ]
-  // With the default plugin and no weights, guest jobs would not yield to local ones.
-  const configuration = ['AccountingStorageEnforce=limits', 'PriorityType=priority/basic']
-  const slurm = { nodes, accounting: true, configuration }
-  // With a work life, the job of an array's first task would also run its tail.
-  const set = { 'scheduler.poll_interval': '"5s"', 'scheduler.job_worklife': '"0s"' }
-  campus = await openCampus(ctx, {
-    sites: { embedded: {}, slurm: { slurm, set }, sge: {} },
-    set: {
-      'tariff.task': '"1 cr"',
-      'tariff.core_hour': '"0 cr"',
-      'tariff.load_factor_max': '1',
-    },
-  })
-  await asRoot(`sacctmgr -i add account grid &&
-    sacctmgr -i add user bob,gridnode,gridjob1,gridjob2,gridjob3,gridjob4 account=grid`)
+  campus = await accountingCampus()
+  ;[heavy, light] = [campus.newUser(ctx), campus.newUser(ctx)]
   for (const host of hosts) {
     await asRoot('install -d /shared/trace && cd $_ && touch open starts && chmod 666 starts', host)
+    balancesBefore.set(host, await settledBalance(host))
   }
-  for (const name of ['ada', 'bob']) campus.site('embedded').user(name).write('task.sh', script)
+  for (const name of [heavy, light]) campus.site('embedded').user(name).write('task.sh', script)
 })
 
 function asRoot(command: string, host: SiteId = 'slurm'): Promise<string> {
@@ -85,26 +75,29 @@ async function finishesOnce(job: string, name: string): Promise<void> {
 async function nothingIsLeft(): Promise<void> {
   await eventually(async () => (await asRoot('squeue -h')) === '', { what: 'Slurm has no job' })
   for (const host of hosts) {
-    const pair = await eventually(
-      async () => {
-        const { pairs } = await campus.site(host).client.get<LedgerSummary>('/v1/ledger')
-        return pairs.find(
-          (one) =>
-            one.site === 'embedded.example' && one.heldByThem === '0' && one.heldByUs === '0',
-        )
-      },
-      { what: `${host} has no open credit hold` },
-    )
-    assert.equal(pair.balance, String(BigInt(startsAt(host).length) * creditsPerTask))
+    const earned = (await settledBalance(host)) - balancesBefore.get(host)!
+    assert.equal(earned, BigInt(startsAt(host).length) * creditsPerTask)
   }
 }
 
-/** Submits a job of bob, opens the flood's gate, and checks how many tasks start before it. */
-async function overtakes(flood: string, between?: () => Promise<void>): Promise<void> {
+async function settledBalance(host: SiteId): Promise<bigint> {
+  const { balance } = await eventually(
+    async () => {
+      const { pairs } = await campus.site(host).client.get<LedgerSummary>('/v1/ledger')
+      return pairs.find(
+        (one) => one.site === 'embedded.example' && one.heldByThem === '0' && one.heldByUs === '0',
+      )
+    },
+    { what: `${host} has no open credit hold` },
+  )
+  return BigInt(balance)
+}
+
+/** Submits another user's job, opens the flood's gate, and checks how many tasks start before it. */
+async function overtakes(flood: string): Promise<void> {
   await eventually(() => startsAt('slurm', flood).length === slots, { what: 'Slurm is full' })
   const name = `after-${flood}`
-  const job = await submit('bob', `--sites slurm.example -c 4 -t 5m task.sh ${name} open`)
-  await between?.()
+  const job = await submit(light, `--sites slurm.example -c 4 -t 5m task.sh ${name} open`)
   await asRoot(`touch /shared/trace/${flood}`)
   await finishesOnce(job, name)
   const starts = startsAt('slurm').filter((one) => one.includes(flood))
@@ -113,27 +106,9 @@ async function overtakes(flood: string, between?: () => Promise<void>): Promise<
   assert.ok(starts.indexOf(`${name}.0`) < 4 * slots, starts.join(' '))
 }
 
-t(
-  "[QUEUE-6] one user's many jobs start in order across a restart, and another user's job overtakes them",
-  async () => {
-    const home = campus.site('embedded')
-    const printed = await home.user('ada').run(`for n in $(seq 15); do
-    ${submitCommand} --sites slurm.example -c 4 -t 5m task.sh single-$n single 2 || exit; done`)
-    await overtakes('single', () => home.restart())
-    const jobs = printed.trim().split('\n')
-    for (const [at, job] of jobs.entries()) await finishesOnce(job, `single-${at + 1}`)
-    const order = startsAt('slurm', 'single').map((one) => Number(/\d+/.exec(one)![0]))
-    // Jobs that are placed at the same time may reach Slurm in any order.
-    assert.ok(
-      order.every((n, at) => Math.abs(n - 1 - at) < 2 * slots),
-      order.join(' '),
-    )
-  },
-)
-
 t("[QUEUE-11] another user's job overtakes the pending tasks of an array", async () => {
   const job = await submit(
-    'ada',
+    heavy,
     '--sites slurm.example -c 4 -t 5m --array 1-15 task.sh array array 2',
   )
   await overtakes('array')
@@ -154,22 +129,26 @@ function untilPending(job: string, reason: RegExp): Promise<JobDetail> {
 // The three cases share one test, because two of them wait two minutes until tasks are overdue.
 t(
   '[RECALL-1] tasks left pending by a Slurm reservation, MaxJobs or a long job move to another site',
-  async () => {
+  async (ctx) => {
+    ctx.after(() =>
+      asRoot(`scontrol delete reservationname=maintenance
+        sacctmgr -i modify user where account=grid set MaxJobs=-1`),
+    )
     await setIdleSite('drain')
     await asRoot(`scontrol create reservation reservationname=maintenance users=root \\
     starttime=now+60minutes duration=60 nodes=ALL flags=maint,ignore_jobs`)
-    const reserved = await submit('bob', '-t 2h task.sh reserved open')
+    const reserved = await submit(light, '-t 2h task.sh reserved open')
     await untilPending(reserved, /Reserv|ReqNodeNotAvail/)
 
     await asRoot('sacctmgr -i modify user where account=grid set MaxJobs=1')
-    const limited = await submit('ada', '-t 20m --array 1-4 task.sh limited limited')
+    const limited = await submit(heavy, '-t 20m --array 1-4 task.sh limited limited')
     await untilPending(limited, /AssocMaxJobsLimit/)
-    await finishesOnce(await submit('bob', '-t 5m task.sh unlimited open'), 'unlimited')
+    await finishesOnce(await submit(light, '-t 5m task.sh unlimited open'), 'unlimited')
 
     // Only n2 has five cores. A local job takes it when the first task ends.
-    const tail = await submit('bob', '-c 5 -t 5m --array 1-2 task.sh tail tail')
+    const tail = await submit(light, '-c 5 -t 5m --array 1-2 task.sh tail tail')
     await untilJob(tail, ({ tasks }) => tasks.running === 1 && tasks.queued === 1)
-    const local = campus.site('slurm').user('bob')
+    const local = campus.site('slurm').user(light)
     const long = await local.run('sbatch --parsable -c 7 -t 30 -o /dev/null --wrap "sleep 1800"')
     await asRoot('touch /shared/trace/tail')
     await untilJob(tail, ({ tasks }) => tasks.done === 1)

@@ -1,16 +1,18 @@
 // Measures the calls to the Slurm controller for one long task, as counted by sdiag.
+// group: campus-services
 
 import { clock } from '../../node/system/clock.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openCampus } from './campus.ts'
+import { servicesCampus } from './groups.ts'
 
 const t = suite('campus: calls to the scheduler')
 
 t('one running task causes at most one scheduler call every two seconds', async (ctx) => {
-  const site = (await openCampus(ctx, { sites: { slurm: {} } })).site('slurm')
-  const [ada, root] = [site.user('ada'), site.user('root')]
-  const job = (await ada.run('gridnode submit -q -t 1h -- sleep 3000')).trim()
-  await eventually(async () => /1 running/.test(await ada.run(`gridnode status ${job}`)))
+  const campus = await servicesCampus()
+  const site = campus.site('slurm')
+  const [user, root] = [site.user(campus.newUser(ctx)), site.user('root')]
+  const job = (await user.run('gridnode submit -q --place home -t 1h -- sleep 3000')).trim()
+  await eventually(async () => /1 running/.test(await user.run(`gridnode status ${job}`)))
   await root.run('sdiag --reset')
   const sinceMs = clock.monotonicMs()
   // A slow machine only lowers the rate, and a daemon that polls too often never meets the limit.

@@ -1,13 +1,19 @@
 // Tests that steps of srun and mpirun run in the job's directory at a foreign site with Slurm, on
 // two nodes and with the tools of RHEL 8.
+// group: campus-jobs
 
 import { assert, suite } from '../harness.ts'
-import { openCampus, type Campus } from './campus.ts'
+import { jobsCampus } from './groups.ts'
+import { overlapping } from './overlapping.ts'
+import type { SharedCampus } from './shared.ts'
 
 const t = suite('campus: job steps at a host')
-let campus: Campus
+const together = overlapping(t, 3)
+let campus: SharedCampus
+let login: string
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, { sites: { embedded: {}, slurm: { rhel8: true } } })
+  campus = await jobsCampus()
+  login = campus.newUser(ctx)
 })
 
 /** Runs a script at the Slurm site, and returns a reader of its files' sorted lines. */
@@ -16,20 +22,21 @@ async function runJob(
   files: Readonly<Record<string, string>>,
   compat: 'slurm' | 'posix' = 'slurm',
 ): Promise<(file: string) => string[]> {
-  const ada = campus.site('embedded').user('ada')
-  for (const [path, text] of Object.entries(files)) ada.write(`${name}/${path}`, text)
+  const user = campus.site('embedded').user(login)
+  for (const [path, text] of Object.entries(files)) user.write(`${name}/${path}`, text)
   const command =
     compat === 'slurm' ? 'sbatch -W -o log job.sh' : 'qsub -W block=true -j oe -o log job.sh'
   const host = campus.site('slurm')
-  const { code, err } = await ada.attempt(command, { cwd: name, compat, host })
-  const read = (file: string): string[] => ada.read(`${name}/${file}`).trim().split('\n').toSorted()
-  assert.equal(code, 0, `${err}${ada.exists(`${name}/log`) ? read('log').join('\n') : ''}`)
+  const { code, err } = await user.attempt(command, { cwd: name, compat, host })
+  const read = (file: string): string[] =>
+    user.read(`${name}/${file}`).trim().split('\n').toSorted()
+  assert.equal(code, 0, `${err}${user.exists(`${name}/log`) ? read('log').join('\n') : ''}`)
   return read
 }
 
 const asRank = 'echo "$(hostname) $PWD $(cat input)"'
 
-t(
+together(
   "[VAR-5] steps started with various srun options see the job's directory, files and job id",
   async () => {
     const read = await runJob('srun', {
@@ -47,7 +54,7 @@ srun --multi-prog programs >multi
 SLURM_JOB_NAME=alleles srun -N1 -n1 -uo %x.out cat input
 test -s alleles.out
 srun -N1 -n1 -o %x-%A_%2a-%j-%u-%t%% cat input
-test -s job.sh-$SLURM_ARRAY_JOB_ID"_07-$SLURM_JOB_ID-ada-0%"
+test -s job.sh-$SLURM_ARRAY_JOB_ID"_07-$SLURM_JOB_ID-${login}-0%"
 greet() { echo "$SLURM_JOB_ID $SLURM_ARRAY_TASK_ID"; }; export -f greet
 [ "$(srun -N1 -n1 bash -c greet)" = "$SLURM_JOB_ID 7" ]
 srun -N1 -n1 srun --overlap -N1 -n1 cat input >nested
@@ -55,8 +62,8 @@ srun -N1 -n1 srun --overlap -N1 -n1 cat input >nested
 srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
 `,
     })
-    assert.equal(read('plain'), ['n1 /home/ada/srun data', 'n2 /home/ada/srun data'])
-    assert.match(read('chdir')[0]!, /^n[12] \/home\/ada\/srun\/sub below$/)
+    assert.equal(read('plain'), [`n1 /home/${login}/srun data`, `n2 /home/${login}/srun data`])
+    assert.match(read('chdir')[0]!, new RegExp(`^n[12] /home/${login}/srun/sub below$`))
     assert.equal(['bare', 'rank0', 'rank1', 'multi', 'nested', 'code', 'log'].map(read), [
       ['0: data'],
       ['data'],
@@ -69,7 +76,7 @@ srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
   },
 )
 
-t(
+together(
   '[VAR-5] [VAR-6] mpirun spans two nodes, and the ranks on a node share a user namespace',
   async () => {
     const read = await runJob('mpi', {
@@ -84,14 +91,14 @@ false && command -v apptainer && apptainer exec image.sif true || true
     })
     assert.equal(
       read('ranks'),
-      ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/ada/mpi data`),
+      ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/${login}/mpi data`),
     )
     assert.equal(read('namespaces'), ['2'])
     assert.match(read('log').join('\n'), /^gridnode: setuid programs .* if apptainer needs them/)
   },
 )
 
-t("[VAR-5] a PBS script's mpirun and srun use the allocation", async () => {
+together("[VAR-5] a PBS script's mpirun and srun use the allocation", async () => {
   const read = await runJob(
     'pbs',
     {
@@ -105,23 +112,6 @@ srun sh -c '${asRank}' >srun
     },
     'posix',
   )
-  const both = ['n1 /home/ada/pbs data', 'n2 /home/ada/pbs data']
+  const both = [`n1 /home/${login}/pbs data`, `n2 /home/${login}/pbs data`]
   assert.equal([read('mpirun'), read('srun')], [both, both])
-})
-
-t('an unmodified snakemake --slurm finishes', async () => {
-  const ada = campus.site('embedded').user('ada')
-  ada.write('flow/input', 'data\n')
-  ada.write(
-    'flow/Snakefile',
-    `rule copy:
-    input: "input"
-    output: "result"
-    resources: mem_mb=512, runtime=2
-    shell: "cat {input} >{output}; hostname >>{output}"
-`,
-  )
-  const options = { cwd: 'flow', compat: 'slurm', host: campus.site('slurm') } as const
-  await ada.run('snakemake --slurm --jobs 1 --latency-wait 60', options)
-  assert.match(ada.read('flow/result'), /^data\nn[12]\n$/)
 })

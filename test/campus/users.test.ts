@@ -1,5 +1,6 @@
 // Several users at one site with real accounts: private jobs, names from a directory service,
 // the removal of a user, and parallel uploads.
+// group: campus-setups
 
 import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
@@ -13,7 +14,9 @@ let site: CampusSite
 let ada: User, bob: User, admin: User, root: User
 
 t.before(async (ctx) => {
-  const campus = await openCampus(ctx, { sites: { embedded: { set: { 'people.own_work': '1' } } } })
+  const campus = await openCampus(ctx, {
+    sites: { embedded: { users: ['ada', 'bob', 'dan', 'eve'], set: { 'people.own_work': '1' } } },
+  })
   site = campus.site('embedded')
   ;[ada, bob, admin, root] = [
     site.user('ada'),
@@ -90,6 +93,16 @@ t(
   },
 )
 
+t('[GATE-6] parallel submissions of a large new input all succeed', async () => {
+  const submit = async (user: string, count: number): Promise<void> => {
+    const { out, err } = await site.user(user).attempt(`seq -f '${user} %099.0f' 320000 >input
+      for _ in $(seq ${count}); do gridnode submit -q --hold --in input -- true & done
+      wait`)
+    assert.equal(new Set(out.match(/^[0-9a-f]{12}$/gm)).size, count, err)
+  }
+  await Promise.all([submit('dan', 10), submit('eve', 2)])
+})
+
 t(
   "[NAME-8] a user's jobs are held on leaving a project, and an administrator can cancel and erase them",
   async () => {
@@ -156,17 +169,3 @@ t('account keys add rejects a huge file without reading it', async () => {
   const { err } = await ada.attempt('truncate -s 3G big; gridnode account keys add big')
   assert.match(err, 'big is not a key')
 })
-
-suite('campus: parallel uploads')(
-  '[GATE-6] parallel submissions of a large new input all succeed',
-  async (ctx) => {
-    const site = (await openCampus(ctx, { sites: { embedded: {} } })).site('embedded')
-    const submit = async (user: string, count: number): Promise<void> => {
-      const { out, err } = await site.user(user).attempt(`seq -f '${user} %099.0f' 320000 >input
-      for _ in $(seq ${count}); do gridnode submit -q --hold --in input -- true & done
-      wait`)
-      assert.equal(new Set(out.match(/^[0-9a-f]{12}$/gm)).size, count, err)
-    }
-    await Promise.all([submit('ada', 10), submit('bob', 2)])
-  },
-)

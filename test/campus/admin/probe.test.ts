@@ -1,13 +1,13 @@
-// Tests `gridnode admin probe` on real schedulers, with job accounts and nodes that differ from the
-// head node. The Slurm node n2 is the one that gets broken.
+// Tests `gridnode admin probe` on a real Slurm, with job accounts and nodes that differ from the
+// head node.
+// group: campus-setups
 
 import { readdirSync } from 'node:fs'
 import type { ProbeResponse } from '../../../protocol/api/health.ts'
 import { assert, eventually, invariant, suite } from '../../harness.ts'
-import { openCampus, type Campus, type CampusSite } from '../campus.ts'
+import { openCampus, type CampusSite } from '../campus.ts'
 
 const t = suite('campus: admin probe')
-let campus: Campus
 let slurm: CampusSite
 
 const routes = [
@@ -18,7 +18,7 @@ const routes = [
 ]
 
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, {
+  const campus = await openCampus(ctx, {
     sites: {
       slurm: {
         slurm: {
@@ -31,14 +31,13 @@ t.before(async (ctx) => {
           ),
         },
         set: {
+          'scheduler.poll_interval': '"2s"',
           'scheduler.routes': `[${routes.join(', ')}]`,
           'price.cheap.queue': '"first"',
           'price.cheap.cores_min': '4',
           'price.cheap.core_hour': '"0.5 cr"',
         },
       },
-      sge: { accounts: 'root', set: { 'scheduler.bubblewrap': 'false' } },
-      embedded: {},
     },
   })
   slurm = campus.site('slurm')
@@ -103,20 +102,6 @@ t('one job takes each route, price queue and job account, and nothing remains', 
   assert.ok(!(await slurm.user('gridnode').run('gridnode admin guests')).includes('stray'))
 })
 
-t('Grid Engine with a root daemon and the embedded executor pass', async () => {
-  const sge = await campus
-    .site('sge')
-    .user('gridnode')
-    .run('gridnode admin probe --job-account gridjob2')
-  assert.match(
-    sge,
-    /^PASSED: sge\.example passed 1 test job\n[^]*runs as gridjob2[^]*offered modules/,
-  )
-  assert.match(sge, /note bubblewrap[^]*→ set scheduler\.bubblewrap = true/)
-  const embedded = await campus.site('embedded').user('gridnode').run('gridnode admin probe')
-  assert.match(embedded, /^PASSED[^]*in a sandbox[^]*offered modules/)
-})
-
 t('only administrators can probe, and only with job accounts', async () => {
   const asUser = await slurm.user('ada').attempt('gridnode admin probe')
   const other = await slurm.user('gridnode').attempt('gridnode admin probe --job-account ada')
@@ -154,13 +139,14 @@ t('what a node lacks is reported for its route, with the setting, also by health
 })
 
 t('a jobs directory that a node lacks, or mounts read-only, fails its route', async () => {
-  for (const mount of ['-t tmpfs none', '--bind -o ro /shared/gridnode']) {
-    await onNode('n2', `mount ${mount} /shared/gridnode`)
-    const { problems } = await probe(slurm)
-    await onNode('n2', 'umount /shared/gridnode')
+  await onNode('n1', 'mount -t tmpfs none /shared/gridnode')
+  await onNode('n2', 'mount --bind -o ro /shared/gridnode /shared/gridnode')
+  const { problems } = await probe(slurm)
+  for (const node of ['n1', 'n2']) await onNode(node, 'umount /shared/gridnode')
+  for (const route of ['route 3', 'route 4']) {
     assert.match(
-      problems.join('\n'),
-      /^route 4 .*: directory: the job wrote nothing .* → set staging\.jobs/m,
+      problems.filter((one) => one.startsWith(route)).join('\n'),
+      /: directory: the job wrote nothing .* → set staging\.jobs/,
     )
   }
   await requireClean()

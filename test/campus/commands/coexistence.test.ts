@@ -1,19 +1,22 @@
 // Tests that the commands of `gridnode compat` leave users their own Slurm and Grid Engine, and
 // cover the jobs of both the scheduler and gridnode.
+// group: campus-accounting
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import { accountingCampus } from '../groups.ts'
+import type { SharedCampus } from '../shared.ts'
 
-let campus: Campus
+let campus: SharedCampus
+let login: string
+let other: string
 const t = suite('campus: batch commands beside the native ones')
 t.before(async (ctx) => {
-  campus = await openCampus(ctx, {
-    sites: { slurm: { slurm: { accounting: true } }, sge: {}, embedded: {} },
-  })
+  campus = await accountingCampus()
+  ;[login, other] = [campus.newUser(ctx), campus.newUser(ctx)]
 })
 
 /** Returns a shell in which gridnode's jobs run at `embedded`, and /usr/bin has the real commands. */
-function shell(site: 'slurm' | 'sge' | 'embedded', name = 'ada') {
+function shell(site: 'slurm' | 'sge' | 'embedded', name = login) {
   const user = campus.site(site).user(name)
   const options = {
     compat: site === 'sge' ? 'grid_engine' : 'slurm',
@@ -75,20 +78,20 @@ t('a native job reaches the real commands on a node without gridnode', async () 
 })
 
 t('the Slurm listings and scancel -u cover both kinds of job, each once', async () => {
-  const { run, attempt } = shell('slurm', 'bob')
+  const { run, attempt } = shell('slurm', other)
   const native = await run('/usr/bin/sbatch --parsable -J native -H job.sh')
   const own = await run('sbatch --parsable -J own -H job.sh')
   const both = `${native} native\n${own} own`
   assert.equal(await run('squeue --me -o "%i %j"'), `JOBID NAME\n${both}`)
   assert.equal(await run(`squeue -h -j ${own},${native} -o "%i %j"`), both)
   assert.equal(await run(`squeue -h -j ${own},9999 -o %j`), 'own')
-  assert.equal(await run('squeue -h -u bob -M all -O Name:0'), 'native\nown')
+  assert.equal(await run('squeue -h -u $USER -M all -O Name:0'), 'native\nown')
   assert.equal(await run('squeue -h --me -p gridnode -o %j'), 'own')
   assert.equal(await run('squeue -h --me -p main -o %j'), 'native')
   const table = (await run('squeue --me; echo .')).split('\n').slice(1, -1)
   assert.equal(new Set(table.map((line) => line.indexOf(' PD '))).size, 1, 'aligned')
   assert.match(await run('squeue --me -l'), /^\w{3} .*\n +JOBID .*\n.* native .*\n.* own .*$/)
-  assert.equal(await run('scontrol -o show job | grep -c UserId=bob'), '2')
+  assert.equal(await run('scontrol -o show job | grep -c UserId=$USER'), '2')
   const omitted = await attempt('squeue -h --me --licenses none')
   assert.match(omitted.err, "gridnode's jobs are omitted")
 
@@ -100,12 +103,12 @@ t('the Slurm listings and scancel -u cover both kinds of job, each once', async 
     assert.equal(lines.length, 4, command)
     assert.equal(lines.slice(0, 3).join('\n').trim(), await run(`/usr/bin/${command}`), command)
   }
-  await run('scancel -u bob')
+  await run('scancel -u $USER')
   await eventually(async () => (await run('squeue -h --me')) === '')
 })
 
 t("the daemon's own Slurm job is not listed beside the job that it runs", async () => {
-  const user = campus.site('slurm').user('bob')
+  const user = campus.site('slurm').user(other)
   const options = { compat: 'slurm' } as const
   const job = (
     await user.run('gridnode submit --quiet --place home --name inner --memory 100MiB work/job.sh')
@@ -136,23 +139,24 @@ print(*[one.text for one in E.parse(sys.stdin).findall("job_info/job_list/JB_job
   }
   await run(`qalter -N pair ${native} ${own} && qrls pair`)
   await eventually(async () => (await listed()).every((line) => line.endsWith(' r')))
-  await run('qdel -u ada')
+  await run('qdel -u $USER')
   await eventually(async () => (await run('qstat')) === '')
   await eventually(async () => (await attempt('qacct -j pair | grep -c ^jobnumber')).out === '2\n')
-  await run('qsub -h job.sh && qdel -u ada')
+  await run('qsub -h job.sh && qdel -u $USER')
 })
 
 t('an installed client without a cluster is not used', async () => {
   const { run, attempt } = shell('embedded')
-  assert.equal(await attempt('squeue -h -u ada -t PD'), { code: 0, out: '', err: '' })
+  assert.equal(await attempt('squeue -h -u $USER -t PD'), { code: 0, out: '', err: '' })
   assert.match(await run('sinfo'), 'gridnode*')
   assert.match((await attempt('srun true')).err, 'interactive jobs are not supported')
 })
 
-t('without the daemon, queries reach Slurm with a notice', async () => {
+t('without the daemon, queries reach Slurm with a notice', async (ctx) => {
   const { run, attempt } = shell('slurm')
   const own = await run('sbatch --parsable -H job.sh')
   await campus.site('slurm').stop('TERM')
+  ctx.after(() => campus.site('slurm').start())
   const nodes = await attempt('sinfo -h -o %P')
   assert.equal([nodes.code, nodes.out], [0, 'main*\n'])
   assert.match(nodes.err, /^sinfo: warning: gridnode's jobs are omitted/)

@@ -1,15 +1,25 @@
 // Tests the Slurm commands on native jobs whose tasks have partly or entirely left for another site.
+// group: campus-accounting
 
 import { assert, eventually, suite } from '../../harness.ts'
-import { openCampus, type Campus } from '../campus.ts'
+import { accountingCampus } from '../groups.ts'
 import { hasEnded, inPlace, nativeUser, type NativeUser } from '../native/native-site.ts'
+import { endWork, setTemporarily, type SharedCampus } from '../shared.ts'
 
-let campus: Campus
+let campus: SharedCampus
 let ada: NativeUser
 const t = suite('campus: batch commands and placeholders')
 t.before(async (ctx) => {
-  const slurm = { slurm: { accounting: true, nodes: [{ name: 'n1', cpus: 2 }] } }
-  campus = await openCampus(ctx, { sites: { slurm, embedded: {} }, set: inPlace })
+  campus = await accountingCampus()
+  const [slurm, idle] = [campus.site('slurm'), campus.site('sge').user('gridnode')]
+  await setTemporarily(ctx, slurm, inPlace)
+  ctx.after(() => Promise.all(['ada', 'bob'].map((name) => endWork(slurm, name))))
+  // Two cores of n1 remain, and one other site.
+  await slurm.user('bob').run(`for size in '-w n1 -c 2' '-w n2 -c 8'; do
+    sbatch $size -o /dev/null --wrap 'sleep 900'; done`)
+  await idle.run('gridnode drain')
+  ctx.after(() => idle.run('gridnode undrain'))
+  await eventually(async () => (await slurm.user('bob').run('squeue -h -t PD')) === '')
   ada = nativeUser(campus, 'slurm', 'slurm')
   await ada.enter('work')
 })

@@ -1,8 +1,8 @@
 // Runs one list of commands against Slurm and against its replacements, and compares the output.
 // The replacements run at the Slurm site, for jobs that gridnode runs, and without Slurm at another.
 // They imitate Slurm 22.05, so that version is the reference.
+// group: campus-setups
 
-import '../../real/debian/use-system-slurm.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'
 import type { User, UserRunOptions } from '../site.ts'
@@ -69,12 +69,16 @@ async function outputs(user: User, options: UserRunOptions): Promise<readonly st
 t('the replacements answer as Slurm does', async (ctx) => {
   // Other numbers in the output must differ from Slurm's job ids.
   const slurm = { accounting: true, configuration: ['FirstJobId=7001'] }
-  const campus = await openCampus(ctx, { sites: { slurm: { slurm }, embedded: {} } })
+  const campus = await openCampus(ctx, {
+    sites: { slurm: { slurm, slurmPrefix: '/usr' }, embedded: {} },
+  })
   const host = campus.site('embedded')
-  const expected = await outputs(campus.site('slurm').user('ada'), { cwd: 'real' })
-  for (const site of campus.sites) {
-    const actual = await outputs(site.user('bob'), { cwd: 'own', compat: 'slurm', host })
-    for (const [at, text] of actual.entries()) {
+  const [expected, ...replaced] = await Promise.all([
+    outputs(campus.site('slurm').user('ada'), { cwd: 'real' }),
+    ...campus.sites.map((site) => outputs(site.user('bob'), { cwd: 'own', compat: 'slurm', host })),
+  ])
+  for (const [index, site] of campus.sites.entries()) {
+    for (const [at, text] of replaced[index]!.entries()) {
       assert.equal(text.replaceAll('bob', 'ada'), expected[at], site.name)
     }
   }

@@ -7,7 +7,7 @@ export interface JobScript {
   readonly name: string
   /** Its folder among the fixtures; `name` by default. */
   readonly folder?: string
-  /** Where it is submitted through gridnode. It runs at each of the two other sites. */
+  /** Where it is submitted through gridnode, unless that site is the host. */
   readonly home: SiteId
   /** `slurm` by default. */
   readonly flavour?: Flavour
