@@ -1,7 +1,7 @@
 // Runs independent tests at the same time, because a test on the campus mostly waits for schedulers.
 // The first test of a batch runs all bodies to their end, and each test reports its own outcome.
 
-import { isSelected, type Context, type Suite } from '../harness.ts'
+import { isSelected, type Context, type Suite } from '../../harness.ts'
 
 type Adder<Body> = (t: Suite, name: string, body: Body) => void
 
