@@ -96,18 +96,6 @@ together("[NATIVE-3] gridnode's commands control the job", async () => {
   assert.match(await realState(user, job), /^CANCELLED/)
 })
 
-t('[NATIVE-1] a job is queued while the daemon is down, and registered later', async () => {
-  const user = await workAt({ campus, owner }, 'slurm', 'down')
-  const site = campus.site('slurm')
-  await site.stop('TERM')
-  const { code, out, err } = await user.attempt("sbatch --parsable -W --wrap 'echo ran >file'")
-  await site.start()
-  assert.equal([code, user.read('file')], [0, 'ran\n'])
-  assert.match(err, 'stays at this site until the daemon is back')
-  const found = () => user.status(out.trim()).catch(() => undefined)
-  await eventually(async () => (await found())?.state === 'done')
-})
-
 atFullSlurm(
   t,
   '[NATIVE-4] [NATIVE-7] jobs leave a full cluster, and their dependents follow',

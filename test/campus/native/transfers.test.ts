@@ -26,11 +26,12 @@ t('[NATIVE-12] the home starts a job whose inputs are still on a slow line', asy
     Number(await host.user('bob').run('id=$(qsub -terse -h -b y true); qdel $id >&2; echo $id'))
   ctx.after(() => free(home))
   await fill(home)
-  const lastId = await probeId()
   user.write('job.sh', script('echo "at $GRIDNODE_SITE" >ran; wc -c in.bin'))
   await user.plain('head -c 300M /dev/urandom >in.bin')
   const job = await submit(user, 'job.sh')
   await user.until(job, ({ note }) => note.includes('sge.example'))
+  const lastId = await probeId()
+  assert.notMatch(await host.user('bob').run("qstat -u '*'"), /gridjob/)
   const age = await shown(job, 'AccrueTime')
   assert.match(await shown(job, 'Reason'), /^(Priority|Resources)$/)
   // Its twin shows when Slurm gets to a job that gridnode has never touched.
