@@ -16,7 +16,7 @@ import {
 import type { Task } from '../merge-state.ts'
 import { expiredJobs, type Records } from '../records.ts'
 import { sentEntries } from '../tree-entries.ts'
-import { adoptCopies, keptCopyNotes, revealBackups } from './final-names.ts'
+import { adoptCopies, keptCopyNotes, removeParts, revealBackups } from './final-names.ts'
 import { removeProvisional } from './provisional-files.ts'
 
 /**
@@ -36,6 +36,7 @@ export async function closeCopies(
   if (provisional) removeProvisional(terminal, provisional)
   const state = readEarlyState(terminal, { job, task })
   if (!state) return undefined
+  removeParts(state)
   const notes = [...state.notes, ...revealBackups(state.files, record)]
   if (state.tranche === merged) return writeEarlyState(terminal, { ...state, notes }).notes
   await adoptCopies({ context, share: record, job, task, sent: sentEntries(sent, { links: [] }) })
@@ -68,6 +69,7 @@ export async function closeOutdated(
     const state = readEarlyState(terminal, outdated)
     if (state?.isProvisional) removeProvisional(terminal, state)
     if (!state || state.isProvisional) continue
+    removeParts(state)
     const notes = [
       ...revealBackups(state.files, record ?? state),
       ...(record?.brought.includes(state.task) ? [] : [...state.notes, ...keptCopyNotes(state)]),

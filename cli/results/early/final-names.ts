@@ -3,11 +3,12 @@
 //
 // Invariant: no such file is removed or reverted, except by the results of the run that wrote it.
 
-import { renameSync } from 'node:fs'
+import { renameSync, unlinkSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { conflictCopyNames } from '../../../protocol/rules/jobs/inherit.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { revalidate } from '../../base/shared-files.ts'
-import { isOwn } from '../../submit/local-paths.ts'
+import { attempt, isOwn } from '../../submit/local-paths.ts'
 import {
   earlyBytesMax,
   examine,
@@ -15,6 +16,7 @@ import {
   type EarlyFile,
   type EarlyState,
 } from '../../submit/share/early-copies.ts'
+import { partPrefix } from '../../submit/share/select-files.ts'
 import { isLocked } from '../files-in-use.ts'
 import type { Merge } from '../merge-state.ts'
 import type { JobRecord } from '../records.ts'
@@ -125,6 +127,16 @@ export async function adoptCopies(run: Run): Promise<Map<string, Entry>> {
   }
   if (displaced.length > 0) openUndoLog(run).add(displaced)
   return entries
+}
+
+/** The temporary file from which a copy is renamed to `location`. */
+export function partOf({ job, task }: EarlyState, location: string): string {
+  return join(dirname(location), `${partPrefix}${job}-${task}.early`)
+}
+
+/** Removes the temporary files that interrupted writes have left. */
+export function removeParts(state: EarlyState): void {
+  for (const { location } of state.files) attempt(() => unlinkSync(partOf(state, location)))
 }
 
 /** Returns the message about the copies of a run whose results are not applied. */

@@ -27,14 +27,13 @@ import {
   type EarlyKey,
   type EarlyState,
 } from '../../submit/share/early-copies.ts'
-import { partPrefix } from '../../submit/share/select-files.ts'
 import { tryPath } from '../merge-state.ts'
 import { rowsOf } from '../open-jobs.ts'
 import type { Records } from '../records.ts'
 import { requireUnchanged, type Entries } from '../tree-entries.ts'
 import type { BatchTask } from '../write-streams.ts'
 import { isClosed, isCurrent } from './close-copies.ts'
-import { firstFinal, newFileMode, type FirstCopy } from './final-names.ts'
+import { firstFinal, newFileMode, partOf, type FirstCopy } from './final-names.ts'
 import { removeProvisional, taskDirectory } from './provisional-files.ts'
 
 export interface Run extends BatchTask {
@@ -171,7 +170,7 @@ async function write(writer: Writer, { path, content, follows }: Update): Promis
     if (isProvisional && status?.isDirectory()) rmSync(location, { recursive: true })
     store({ ...file, pending: version })
     mkdirSync(dirname(location), { recursive: true, mode: directories.at(-1)?.mode })
-    const part = join(dirname(location), `${partPrefix}${own.job}-${own.task}.early`)
+    const part = partOf(own, location)
     rmSync(part, { force: true })
     writeFileSync(part, content, { mode: file.mode, flag: 'wx' })
     if (status?.isFile()) setGroup(part, status.gid)

@@ -197,6 +197,17 @@ t('[EARLY-4] files under final names stay if their run is lost', async (ctx) => 
   assert.equal(sh(rig.work, 'cat state'), 'start\n')
 })
 
+t('[EARLY-4] the temporary file of an interrupted copy is removed with its run', async (ctx) => {
+  for (const ending of ['merge', 'discard'] as const) {
+    const rig = await openEarlyRig(ctx.tmp(), ':', finalNames)
+    await rig.run('mkdir d; echo 1 >d/f')
+    await rig.visit(2)
+    sh(rig.work, `echo >d/.gridnode-part-${job}-0.early`)
+    await rig[ending]()
+    assert.equal(sh(rig.work, 'ls -A d'), 'f\n')
+  }
+})
+
 /** Leaves the copies and the state that version 0.5.0 leaves for a running task. */
 async function withReleasedCopies(base: string) {
   const record = { earlyNames: undefined, earlyCopies: { redirections: '' } } as object
