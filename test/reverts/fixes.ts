@@ -37,7 +37,7 @@ const rows: readonly Row[] = [
   ['472c03e3c', 'access', false, 'node/monitoring/site-health', 'shows in the next response'],
   ['993cd73ef', 'access', false, 'node/host/spool-space', 'count against the cache'],
   ['73f2129fc', 'drivers', false, 'node/scheduler/lsf/volclava', 'known while bhist fails'],
-  ['c61eff241', 'drivers', false, 'node/scheduler/slurm/calls', 'is reset as its owner'],
+  ['e980d779e', 'drivers', false, 'node/scheduler/pbs/output', 'sums the nodes of a queue'],
   ['9c7d20ecf', 'drivers', true, 'node/scheduler/embedded/driver', 'the clock was behind'],
   ['2b48f13e2', 'drivers', false, 'node/scheduler/slurm/calls', 'obtains the predicted start'],
   ['070ec2b6d', 'upgrades', false, 'node/host/upgraded-recorder', 'receives a shell'],
