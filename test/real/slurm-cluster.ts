@@ -38,8 +38,6 @@ export interface SlurmClusterOptions {
   readonly scheduling?: 'tuned' | 'default'
   /** The number of seconds for which Slurm retains a finished job. Default: 300. */
   readonly minJobAgeSeconds?: number
-  /** The lifetime of a job's credential, for which Slurm delays a requeued job. Default: 120. */
-  readonly credentialSeconds?: number
   /** Uses slurmdbd and MariaDB instead of the job completion log. */
   readonly accounting?: boolean
   /** With `accounting`: the QOS that must exist at startup, because partitions name them. */
@@ -182,7 +180,8 @@ export async function startSlurmCluster(
     return { end, signal }
   }
   const clear = async (): Promise<void> => {
-    await command(['scancel', `--user=${userInfo().username}`])
+    const users = (await command(['squeue', '--all', '-h', '-o', '%U'])).match(/\d+/g)
+    for (const uid of new Set(users)) await command(['scancel', `--user=${uid}`])
     await eventually(async () => (await command(['squeue', '-h'])).trim() === '')
   }
   const stop = async (): Promise<void> => {
@@ -280,8 +279,7 @@ function configurationText(
     `SlurmdUser=${userInfo().username}`,
     'AuthType=auth/munge',
     'CredType=cred/munge',
-    `AuthInfo=socket=${join(directory, 'munge/socket')}` +
-      (options.credentialSeconds ? `,cred_expire=${options.credentialSeconds}` : ''),
+    `AuthInfo=socket=${join(directory, 'munge/socket')}`,
     `StateSaveLocation=${join(directory, 'state')}`,
     `SlurmdSpoolDir=${join(directory, 'spool-%n')}`,
     `SlurmctldPidFile=${join(directory, 'run/slurmctld.pid')}`,

@@ -26,7 +26,6 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const nodes = ['g1', 'g2']
   const cluster = await openCluster(ctx, {
     ...(configuration.includes(withLimits) && { accounting: true }),
-    credentialSeconds: 20,
     omitsMain: true,
     nodes: [
       { name: 'n1', cpus: 1 },
