@@ -1,4 +1,5 @@
 // Tests jobs from another site at a Slurm site that has Apptainer, but no bubblewrap.
+// group: own-campuses
 
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'

@@ -1,11 +1,11 @@
 // Tests that a job takes its home's additions and node names to another Slurm cluster, which has
 // mixed nodes and a prolog of its own. Plain Slurm is the reference.
-// group: home-prologs
+// group: home-campus
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
 import { overlapping } from '../native/overlap.ts'
-import { prologFile, prologsCampus, setProlog } from './campuses.ts'
+import { prologFile, homeCampus, setProlog } from './home-campus.ts'
 import { waysAt, type Files } from './ways.ts'
 
 const prolog = `#!/bin/sh
@@ -24,7 +24,7 @@ let printed: string
 const t = suite("campus: the home's additions and names")
 const together = overlapping(t)
 t.before(async (ctx) => {
-  const shared = await prologsCampus()
+  const shared = await homeCampus()
   campus = shared
   owner = shared.newUser(ctx)
   const home = campus.site('slurm')

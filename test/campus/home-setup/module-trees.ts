@@ -11,10 +11,10 @@ export async function installAtHome(site: CampusSite): Promise<void> {
 
 export function installAtHost(site: CampusSite): void {
   const names = 'nwchem/2021.1 nwchem/2022.5 nwchem/2022.6 nwchem/2024 lmp/2.0 siesta orca/5'
-  install(site, '/sw', names, '2021.1')
+  install(site, '/spack', names, '2021.1')
   const root = site.user('root')
   root.write('/apps/gmx/2024/bin/gmx', '#!/bin/sh\necho of the host\n')
-  root.write('/sw/modulefiles/gmx/2022.5', '#%Module\nprepend-path PATH /apps/gmx/2024/bin\n')
+  root.write('/spack/modulefiles/gmx/2022.5', '#%Module\nprepend-path PATH /apps/gmx/2024/bin\n')
 }
 
 /** Each module provides a program of its name, which prints the module's full name. */
@@ -49,7 +49,7 @@ async function installExported(site: CampusSite): Promise<void> {
   add('gaussian/16', { top: '/apps/g16', more: `-- ${licensedText}` })
   add('edition/1', { more: 'if userInGroup("gridnode") then setenv("EDITION", "full") end' })
   add('picky/1', {
-    more: 'if os.getenv("GRIDNODE_SITE") == "sge.example" then LmodError("no") end',
+    more: 'if os.getenv("GRIDNODE_SITE") == "south.example" then LmodError("no") end',
   })
   add('viewer/1', { more: 'depends_on("gaussian")' })
   add('extra/1', { top: '/opt/extra/1' })

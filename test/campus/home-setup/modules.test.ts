@@ -1,11 +1,11 @@
 // Tests that a job uses the module versions of its home at any site, or stays.
-// group: home-modules
+// group: home-campus
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
 import { nativeUser } from '../native/native-site.ts'
 import { overlapping } from '../native/overlap.ts'
-import { modulesCampus } from './campuses.ts'
+import { homeCampus } from './home-campus.ts'
 import { waysAt, type Files } from './ways.ts'
 
 let campus: Campus
@@ -13,10 +13,10 @@ let owner: string
 const t = suite('campus: module versions of the home')
 const together = overlapping(t)
 t.before(async (ctx) => {
-  const shared = await modulesCampus()
+  const shared = await homeCampus()
   campus = shared
   owner = shared.newUser(ctx)
-  for (const id of ['slurm', 'sge'] as const) {
+  for (const id of ['slurm', 'south'] as const) {
     const user = campus.site(id).user(owner)
     user.write('probe/job.sh', '#!/bin/bash\nmodule load nwchem/2024\n')
     await eventually(async () => {
@@ -106,13 +106,13 @@ together(
     const run = (code: string, variables = '') =>
       user.run(`${variables} sbatch -W -t 2 --mem 100 -o log --wrap '${code}' >&2; cat log`)
     assert.equal(await run('module load orca lmp; orca; lmp'), 'orca/5\nlmp/2.0')
-    const sites = 'GRIDNODE_BATCH_OPTIONS=--sites=sge.example'
+    const sites = 'GRIDNODE_BATCH_OPTIONS=--sites=south.example'
     assert.equal(await run('module load nwchem; nwchem', sites), 'nwchem/2021.1')
   },
 )
 
 t('[PLATFORM-9] a home with Environment Modules resolves names as its jobs do', async () => {
-  const user = campus.site('sge').user(owner)
+  const user = campus.site('south').user(owner)
   user.write('resolved/job.sh', '#!/bin/bash\nmodule load nwchem\nnwchem\n')
   for (const before of [':', 'module load nwchem/2024']) {
     const options = `-qw -t 1m -m 64MiB --rank 'site == "slurm.example" ? 1 : 0'`
@@ -126,18 +126,3 @@ t('[PLATFORM-9] a home with Environment Modules resolves names as its jobs do', 
     assert.equal([elsewhere, where], [atHome, 'slurm.example'])
   }
 })
-
-t(
-  "[PLATFORM-10] a job stays if it uses a variable of Grid Engine's starter method",
-  async (ctx) => {
-    const [root, user] = ['root', owner].map((name) => campus.site('sge').user(name))
-    root!.write('/sw/starter', '#!/bin/sh\nexport NODE_DISK=/tmp\nexec "$@"\n')
-    user!.write('starter/job.sh', '#!/bin/bash\ncd "$NODE_DISK"\n')
-    const explain = () =>
-      user!.run('gridnode explain job.sh 2>&1 | tr -s " \\n" " "', { cwd: 'starter' })
-    assert.equal((await explain()).includes('it uses'), false)
-    ctx.after(() => root!.run('qconf -mattr queue starter_method NONE main'))
-    await root!.run('qconf -mattr queue starter_method /sw/starter main')
-    assert.match(await explain(), 'it uses $NODE_DISK, which this cluster sets')
-  },
-)

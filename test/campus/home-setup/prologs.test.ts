@@ -1,12 +1,12 @@
 // Tests jobs that use what their home's prologs add. Plain Slurm is the reference.
-// group: home-prologs
+// group: home-campus
 
 import { assert, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
 import { nativeUser } from '../native/native-site.ts'
 import { overlapping } from '../native/overlap.ts'
 import { slurmDirectory } from '../overflow/overflow-site.ts'
-import { prologsCampus, setProlog } from './campuses.ts'
+import { homeCampus, setProlog } from './home-campus.ts'
 import { waysAt, type Files } from './ways.ts'
 
 let campus: Campus
@@ -14,7 +14,7 @@ let owner: string
 const t = suite("campus: jobs that use their home's prologs")
 const together = overlapping(t)
 t.before(async (ctx) => {
-  const shared = await prologsCampus()
+  const shared = await homeCampus()
   campus = shared
   owner = shared.newUser(ctx)
   const prolog = `#!/bin/sh

@@ -1,11 +1,11 @@
 // Tests that a job takes its modules to a host with other versions and another module system.
-// group: home-modules
+// group: home-campus
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
 import { overlapping } from '../native/overlap.ts'
 import { setTemporarily } from '../shared.ts'
-import { modulesCampus } from './campuses.ts'
+import { homeCampus } from './home-campus.ts'
 import { licensedText } from './module-trees.ts'
 import { waysAt, type Files } from './ways.ts'
 
@@ -14,7 +14,7 @@ let owner: string
 const t = suite('campus: modules that a job takes along')
 const together = overlapping(t)
 t.before(async (ctx) => {
-  const shared = await modulesCampus()
+  const shared = await homeCampus()
   campus = shared
   owner = shared.newUser(ctx)
   await setTemporarily(ctx, campus.site('slurm'), {
@@ -97,13 +97,13 @@ together('[SOFT-1] jobs of the batch commands take their modules too', () =>
 )
 
 t('[SOFT-1] a job of `submit` takes the modules of its shell', async () => {
-  const options = `-qw -t 1m -m 64MiB --rank 'site == "sge.example" ? 1 : 0'`
+  const options = `-qw -t 1m -m 64MiB --rank 'site == "south.example" ? 1 : 0'`
   const out = await campus
     .site('slurm')
     .user(owner)
     .run(
       `module load cc/12 solver; job=$(gridnode submit ${options} -- solver)
-    gridnode logs $job; gridnode status $job | grep -om1 sge.example`,
+    gridnode logs $job; gridnode status $job | grep -om1 south.example`,
       { cwd: 'probe' },
     )
   assert.equal(out, '/apps/cc-12-builds/solver/1\nsge.example\n')
@@ -155,7 +155,7 @@ together(
       withheld: unseen('module load gaussian', 'gaussian/16'),
     })
     const search = `grep -rlsF -e ${licensedText} -e 'echo /apps/hostname' /shared/gridnode /srv/gridnode`
-    assert.equal((await campus.site('sge').user('root').attempt(search)).out, '')
+    assert.equal((await campus.site('south').user('root').attempt(search)).out, '')
   },
 )
 
@@ -185,7 +185,7 @@ together('[SOFT-8] a run is repeated at the home if a module does not load at th
 
 t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async (ctx) => {
   const user = campus.site('slurm').user(owner)
-  const options = `-q --hold -t 1m -m 64MiB --rank 'site == "sge.example" ? 1 : 0'`
+  const options = `-q --hold -t 1m -m 64MiB --rank 'site == "south.example" ? 1 : 0'`
   const id = (
     await user.run(`module load late; gridnode submit ${options} -- late`, { cwd: 'probe' })
   ).trim()
@@ -197,7 +197,7 @@ t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', 
   )
   assert.match(campus.site('slurm').log(), 'whose software is no longer exported')
   assert.equal(
-    await campus.site('sge').user('root').run('find /shared/gridnode -name late -type f'),
+    await campus.site('south').user('root').run('find /shared/gridnode -name late -type f'),
     '',
   )
   assert.match(out, /^\/apps\/late\/1$/m)

@@ -1,5 +1,6 @@
 // Tests that jobs take their home's system from Debian 13 to a Debian 12 with Apptainer, and to the
 // embedded executor. test/outside/older-system.ts tests the other direction.
+// group: own-campuses
 
 import type { SystemLayerResponse } from '../../../protocol/api/system-layer.ts'
 import { assert, suite } from '../../harness.ts'

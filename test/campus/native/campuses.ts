@@ -36,7 +36,7 @@ export const slurmCampus = sharedCampus({
   },
 })
 
-/** For the groups `native-grid-engine` and `native-copies`. */
+/** For the group `native-clusters`. */
 export const clustersCampus = sharedCampus({
   set: { ...inPlace, ...promptOffers, 'scheduler.poll_interval': '"5s"' },
   sites: {

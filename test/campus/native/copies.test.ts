@@ -1,6 +1,6 @@
 // Tests jobs that wait in their home's scheduler while Slurm and Grid Engine are both full of other
 // users' jobs: each starts at the cluster that frees first.
-// group: native-copies
+// group: native-clusters
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { fill, free } from '../placement/full-clusters.ts'

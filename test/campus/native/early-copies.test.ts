@@ -1,5 +1,5 @@
 // Tests that a job at another site can be watched and steered through files.
-// group: native-grid-engine
+// group: native-clusters
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { atFullGridEngine, clustersCampus } from './campuses.ts'

@@ -1,6 +1,6 @@
 // Tests jobs that gridnode's qsub passes to the real Grid Engine of their home: they run as their
 // owner in the real directories, and leave for Slurm when the cluster is full.
-// group: native-grid-engine
+// group: native-clusters
 
 import { assert, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
@@ -91,5 +91,20 @@ atFullGridEngine(
     const user = await workAt(home, 'sge', 'synced')
     const { code } = await user.attempt("echo 'exit 7' | qsub -sync y -r n -cwd -l h_rt=120")
     assert.equal(code, 7)
+  },
+)
+
+t(
+  "[PLATFORM-10] a job stays if it uses a variable of Grid Engine's starter method",
+  async (ctx) => {
+    const [root, user] = ['root', owner].map((name) => campus.site('sge').user(name))
+    root!.write('/sw/starter', '#!/bin/sh\nexport NODE_DISK=/tmp\nexec "$@"\n')
+    user!.write('starter/job.sh', '#!/bin/bash\ncd "$NODE_DISK"\n')
+    const explain = () =>
+      user!.run('gridnode explain job.sh 2>&1 | tr -s " \\n" " "', { cwd: 'starter' })
+    assert.equal((await explain()).includes('it uses'), false)
+    ctx.after(() => root!.run('qconf -mattr queue starter_method NONE main'))
+    await root!.run('qconf -mattr queue starter_method /sw/starter main')
+    assert.match(await explain(), 'it uses $NODE_DISK, which this cluster sets')
   },
 )

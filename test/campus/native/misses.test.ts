@@ -1,5 +1,5 @@
 // Tests jobs that leave a full cluster, and need files that their scripts do not name.
-// group: native-grid-engine
+// group: native-clusters
 
 import { assert, suite } from '../../harness.ts'
 import { atFullGridEngine } from './campuses.ts'

@@ -1,17 +1,20 @@
 // Tests that jobs end as under plain Slurm while the only other site refuses to start them.
+// group: own-campuses
 
 import { assert, eventually, suite } from '../../harness.ts'
+import { openCampus, type Campus, type CampusPlan } from '../campus.ts'
 import { setUpOverflow } from '../overflow/overflow-site.ts'
 import { promptRequeue } from '../overflow/slurm-host.ts'
-import { sharedCampus } from '../shared.ts'
 import { whileFull, type FullHome } from './full-home.ts'
 import { hasEnded, inPlace, workAt, type NativeUser } from './native-site.ts'
 
 const t = suite('campus: refusals')
-const open = sharedCampus({
+const users = ['ada', 'eve', 'ivy', 'joe']
+const plan: CampusPlan = {
   set: inPlace,
   sites: {
     slurm: {
+      users: [...users, 'bob'],
       slurm: { configuration: [promptRequeue] },
       set: { 'scheduler.capacity_interval': '"3s"' },
     },
@@ -23,9 +26,13 @@ const open = sharedCampus({
           .write('/usr/bin/tar', '#!/bin/sh\necho tar is broken >&2; [ "$1" = --version ]\n'),
     },
   },
+}
+let campus: Campus
+const atFullHome = whileFull(async () => ({ ...campus, newUser: () => users.pop()! }), 'slurm')
+t.before(async (ctx) => {
+  campus = await openCampus(ctx, plan)
+  await setUpOverflow(campus.site('slurm'), { skipsSelfTest: true })
 })
-const atFullHome = whileFull(open, 'slurm')
-t.before(async () => setUpOverflow((await open()).site('slurm'), { skipsSelfTest: true }))
 
 const script = `#!/bin/bash
 #SBATCH -t 2 --mem 100
@@ -36,8 +43,8 @@ exit $2
 `
 
 /** Submits a single job, an array and their dependents to a full cluster, and returns the first two. */
-async function submitAll({ ctx, campus }: FullHome, sbatch: string) {
-  const user = await workAt({ campus, owner: campus.newUser(ctx) }, 'slurm', 'work')
+async function submitAll(home: FullHome, sbatch: string) {
+  const user = await workAt({ campus, owner: home.campus.newUser(home.ctx) }, 'slurm', 'work')
   await user.plain('mkdir ~/results; python3 -m venv --without-pip ~/env')
   user.write('job.sh', script)
   const submit = (args: string) =>

@@ -1,6 +1,6 @@
 // Tests that a job's place at home does not depend on its transfer, and that a task counts only with
 // its current files and at a site where it works.
-// group: native-copies
+// group: native-clusters
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { fill, free } from '../placement/full-clusters.ts'

@@ -1,5 +1,5 @@
 // Tests scripts of another dialect than their home's: #PBS in Slurm, and #SBATCH in Grid Engine.
-// group: native-grid-engine
+// group: native-clusters
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'

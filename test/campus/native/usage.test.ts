@@ -1,5 +1,6 @@
 // Tests that a finished job of the home's own scheduler is in the usage reports and in the console,
 // and that the scheduler's ID of an array task finds that task.
+// group: own-campuses
 
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'

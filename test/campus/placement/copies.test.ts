@@ -1,5 +1,5 @@
 // Tests a job that is queued in a full Slurm and a full Grid Engine, under job accounts.
-// group: native-copies
+// group: native-clusters
 
 import type { JobDetail, OfferRow } from '../../../protocol/api/jobs.ts'
 import type { LedgerSummary } from '../../../protocol/api/ledger.ts'

@@ -1,5 +1,5 @@
 // Tests that a guest job overtakes later local jobs in a real Slurm and a real Grid Engine.
-// group: native-copies
+// group: native-clusters
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'

@@ -1,29 +1,13 @@
-// The campuses that the tests of a home's modules and prologs share. Their Slurm home has overflow.
+// The campus of the group `home-campus`. The home has overflow and Lmod. The host has Environment
+// Modules, mixed nodes and a prolog of its own.
 
 import { sharedFixture, type Context } from '../../harness.ts'
-import type { CampusPlan, CampusSite } from '../campus.ts'
+import type { CampusSite } from '../campus.ts'
 import { inPlace } from '../native/native-site.ts'
 import { setUpOverflow } from '../overflow/overflow-site.ts'
 import { promptRequeue } from '../overflow/slurm-host.ts'
 import { sharedCampus } from '../shared.ts'
 import { installAtHome, installAtHost } from './module-trees.ts'
-
-function withOverflow(plan: CampusPlan) {
-  const open = sharedCampus({ ...plan, set: { ...inPlace, 'scheduler.capacity_interval': '"3s"' } })
-  return sharedFixture(async () => {
-    const campus = await open()
-    await setUpOverflow(campus.site('slurm'), { skipsSelfTest: true })
-    return campus
-  })
-}
-
-/** For the group `home-modules`. */
-export const modulesCampus = withOverflow({
-  sites: {
-    slurm: { slurm: { configuration: [promptRequeue] }, prepare: installAtHome },
-    sge: { gridEngine: { slots: 16 }, prepare: installAtHost },
-  },
-})
 
 export const prologFile = '/usr/local/bin/task-prolog'
 const configuration = [promptRequeue, `TaskProlog=${prologFile}`]
@@ -33,8 +17,8 @@ const listGpus = `#!/bin/sh
 [ "$1" = -L ] && echo 'GPU 0: Simulated (UUID: 0)' || echo 'Tesla V100-SXM2-32GB, 32510'
 `
 
-/** For the group `home-prologs`. The host has mixed nodes and a prolog of its own. */
-export const prologsCampus = withOverflow({
+const open = sharedCampus({
+  set: { ...inPlace, 'scheduler.capacity_interval': '"3s"' },
   sites: {
     slurm: {
       slurm: {
@@ -48,6 +32,7 @@ export const prologsCampus = withOverflow({
       prepare(site) {
         site.user('root').write(prologFile, '#!/bin/sh\n')
         site.user('root').write('/usr/local/bin/nvidia-smi', listGpus)
+        return installAtHome(site)
       },
       set: { 'platform.node_names': '{ ib = "any" }' },
     },
@@ -59,9 +44,19 @@ export const prologsCampus = withOverflow({
           { name: 'n2', cpus: 12, features: 'rome', gpus: 1, gpuModel: 'tesla_v100_32g' },
         ],
       },
-      prepare: (site) => site.user('root').write(prologFile, hostProlog),
+      modules: 'environment-modules',
+      prepare(site) {
+        site.user('root').write(prologFile, hostProlog)
+        installAtHost(site)
+      },
     },
   },
+})
+
+export const homeCampus = sharedFixture(async () => {
+  const campus = await open()
+  await setUpOverflow(campus.site('slurm'), { skipsSelfTest: true })
+  return campus
 })
 
 /** Replaces the task prolog until `ctx` ends. */
