@@ -24,7 +24,7 @@ t.before((ctx) => {
 /** The harness enters a network namespace. test/run.ts would also build the program each time. */
 function runTest({ signal }: Context, path: string, name: string) {
   // The program that was built for this run has every fix.
-  const { GRIDNODE_TEST_PROGRAM: _, ...env } = process.env
+  const { GRIDNODE_TEST_PROGRAM: _program, GRIDNODE_TEST_PROGRESS: _progress, ...env } = process.env
   const options = { cwd: clone, env, signal }
   return new Promise<{ hasPassed: boolean; output: string }>((resolve) => {
     execFile(process.execPath, [path, name], options, (error, out, err) =>
