@@ -1,5 +1,6 @@
 // Tests the merge of a run that has overwritten a file after another program changed it at the home.
 
+import { join } from 'node:path'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -9,7 +10,7 @@ const t = suite('results that supersede a local version')
 
 async function afterEdit(ctx: Context, edit: string) {
   const base = ctx.tmp()
-  const uses = fileUsesOf(parseLookups(`written ${base}/work/table\n`))
+  const uses = fileUsesOf(parseLookups(`written ${join(base, 'work', 'table')}\n`))
   const rig = openMergeRig(base, { uses, supersedes: () => true })
   rig.send('echo sent >table')
   sh(rig.work, edit)
