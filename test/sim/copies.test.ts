@@ -82,7 +82,7 @@ t(
 )
 
 t('[RACE-4] one placement runs, whenever the original gets its cores', () => {
-  const passed = [0, ...sampled(upTo(10), 5), 30].map((step) => race(step * 200).finish().passed)
+  const passed = [...upTo(10), 30].map((step) => race(step * 200).finish().passed)
   assert.equal([passed[0], passed.at(-1)], [0, 1])
 })
 

@@ -12,6 +12,7 @@ import { torque } from '../../fakes/pbs-commands/torque.ts'
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import type { BatchKind } from '../../suites/accounts/driver-process.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
+import { overlappingSuite } from '../overlap.ts'
 
 withGuideAccounts()
 
@@ -33,7 +34,7 @@ const fakes = {
 
 for (const [kind, fake] of Object.entries(fakes)) {
   accountSuite(
-    `fake ${kind}`,
+    overlappingSuite(`fake ${kind}, under a job account`, 3),
     kind as BatchKind,
     async (ctx) => {
       const rig = await fakeRig(ctx, { ...fake, machine })

@@ -1,5 +1,5 @@
 // Runs the common driver suite with the fake commands of volclava. Those of IBM's product run it under
-// a job account, in ../batch/job-accounts.test.ts.
+// a job account, in test/real/accounts/fake-schedulers.test.ts.
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -7,6 +7,7 @@ import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
 import type { Context } from '../../../harness.ts'
+import { overlappingSuite } from '../../../real/overlap.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
@@ -24,6 +25,6 @@ async function rigOf(ctx: Context) {
   })
 }
 
-driverSuite('driver: lsf', rigOf, { outages: true })
+driverSuite(overlappingSuite('driver: lsf', 3), rigOf, { outages: true })
 
 pointedAt('GRIDNODE_TEST_LSF', lsfDialect)

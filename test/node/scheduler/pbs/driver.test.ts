@@ -6,6 +6,7 @@ import { pbsDialect } from '../../../../node/scheduler/pbs/driver.ts'
 import { fakeRig, type FakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { openPbs } from '../../../fakes/pbs-commands/openpbs.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
+import { overlappingSuite } from '../../../real/overlap.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { allEnded, endedAtWalltime, make } from '../../../suites/driver-rig.ts'
 import { driverSuite } from '../../../suites/driver.ts'
@@ -107,8 +108,8 @@ t(
   },
 )
 
-driverSuite('driver: openpbs', (ctx) => prepare(ctx, true), { outages: true })
-driverSuite('driver: openpbs without history', (ctx) => prepare(ctx, false), {
+driverSuite(overlappingSuite('driver: openpbs', 3), (ctx) => prepare(ctx, true), { outages: true })
+driverSuite(overlappingSuite('driver: openpbs without history', 3), (ctx) => prepare(ctx, false), {
   outages: true,
 })
 

@@ -3,11 +3,12 @@
 import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { torque } from '../../../fakes/pbs-commands/torque.ts'
+import { overlappingSuite } from '../../../real/overlap.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 
 driverSuite(
-  'driver: torque',
+  overlappingSuite('driver: torque', 3),
   (ctx) =>
     fakeRig(ctx, {
       dialect: (machine) => torque(machine, { operator: true }),
