@@ -108,8 +108,8 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['smol-toml', ['node/config/']],
   ['valibot', ['node/', 'test/fuzz/']],
   ['preact', ['node/console/page/']],
-  ['playwright-core', ['test/node/console/', 'test/browser/']],
-  ['axe-core', ['test/node/console/']],
+  ['playwright-core', ['test/browser/']],
+  ['axe-core', ['test/browser/']],
   ['uvu', ['test/harness.ts']],
   ['fast-check', ['test/property.ts']],
   [

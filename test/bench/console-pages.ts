@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ageMaxMs, restMs } from '../../node/console/page/shared/while-visible.ts'
 import type { ChangesResponse } from '../../protocol/api/console.ts'
+import type { Page } from '../browser/rig/browser.ts'
 import type { Site } from '../e2e/site.ts'
-import type { Page } from '../node/console/rig/browser.ts'
 
 export interface Questions {
   /** The headers of the page's session. */

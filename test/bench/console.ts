@@ -9,14 +9,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Terminal } from '../../cli/base/terminal.ts'
 import { openUser } from '../../cli/base/user-key.ts'
 import type { JobSummary } from '../../protocol/api/jobs.ts'
+import { openChromium, type Page } from '../browser/rig/browser.ts'
+import { fillSite } from '../browser/rig/filled-site.ts'
+import { measureFirstPage, weigh } from '../browser/rig/first-page.ts'
+import { openConsole } from '../browser/rig/open-console.ts'
 import { openFederation } from '../e2e/federation.ts'
 import { submit, tester, type User } from '../e2e/jobs.ts'
 import type { Site } from '../e2e/site.ts'
 import { eventually } from '../harness.ts'
-import { openChromium, type Page } from '../node/console/rig/browser.ts'
-import { fillSite } from '../node/console/rig/filled-site.ts'
-import { measureFirstPage, weigh } from '../node/console/rig/first-page.ts'
-import { openConsole } from '../node/console/rig/open-console.ts'
 import {
   allBytes,
   askEach,

@@ -13,10 +13,10 @@ import { gridnodeAs, run } from '../e2e/command.ts'
 import { openFederation } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
-import { controlNames } from '../node/console/rig/browser.ts'
-import { openFirefox, type Firefox } from '../node/console/rig/firefox.ts'
-import { openAccount, openSshServer, type Account } from '../node/console/rig/ssh-server.ts'
-import { answers, openWebServer } from '../node/console/rig/web-server.ts'
+import { controlNames } from './rig/browser.ts'
+import { openFirefox, type Firefox } from './rig/firefox.ts'
+import { openAccount, openSshServer, type Account } from './rig/ssh-server.ts'
+import { answers, openWebServer } from './rig/web-server.ts'
 
 const t = suite('console behind a proxy or ssh')
 

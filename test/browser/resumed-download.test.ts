@@ -4,8 +4,8 @@ import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { gridnodeAs } from '../e2e/command.ts'
 import { openFederation } from '../e2e/federation.ts'
 import { assert, suite } from '../harness.ts'
-import { openChromium } from '../node/console/rig/browser.ts'
-import { openConsole } from '../node/console/rig/open-console.ts'
+import { openChromium } from './rig/browser.ts'
+import { openConsole } from './rig/open-console.ts'
 
 const t = suite('resumed downloads')
 

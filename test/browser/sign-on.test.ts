@@ -12,10 +12,10 @@ import { gridnodeAs, run } from '../e2e/command.ts'
 import { jobOf, openFederation } from '../e2e/federation.ts'
 import type { Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
-import { openChromium, type Page } from '../node/console/rig/browser.ts'
-import { hasNoFaults } from '../node/console/rig/open-console.ts'
-import { openSignOn } from '../node/console/rig/sign-on.ts'
 import { freePort } from '../real/free-ports.ts'
+import { openChromium, type Page } from './rig/browser.ts'
+import { hasNoFaults } from './rig/open-console.ts'
+import { openSignOn } from './rig/sign-on.ts'
 
 const t = suite('sign-on in a browser')
 let site: Site

@@ -2,8 +2,8 @@
 
 import { openFederation } from '../e2e/federation.ts'
 import { assert, suite } from '../harness.ts'
-import { openChromium } from '../node/console/rig/browser.ts'
-import { hasNoFaults, openConsole } from '../node/console/rig/open-console.ts'
+import { openChromium } from './rig/browser.ts'
+import { hasNoFaults, openConsole } from './rig/open-console.ts'
 
 const t = suite('the console: why jobs stay')
 

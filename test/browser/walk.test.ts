@@ -18,13 +18,13 @@ import {
 } from '../e2e/federation.ts'
 import { newUser, takeSnapshot } from '../e2e/jobs.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { isForEverybody } from '../node/console/rig/accessibility.ts'
-import { chooseAction, drop, openChromium, tabTo } from '../node/console/rig/browser.ts'
-import { fillSite } from '../node/console/rig/filled-site.ts'
-import { measureFirstPage, weigh } from '../node/console/rig/first-page.ts'
-import { findsPlantedFaults, hasNoFaults, openConsole } from '../node/console/rig/open-console.ts'
-import { isClosedToOthers, staysEnded } from '../node/console/rig/other-browsers.ts'
 import { randomBytes } from '../seed.ts'
+import { isForEverybody } from './rig/accessibility.ts'
+import { chooseAction, drop, openChromium, tabTo } from './rig/browser.ts'
+import { fillSite } from './rig/filled-site.ts'
+import { measureFirstPage, weigh } from './rig/first-page.ts'
+import { findsPlantedFaults, hasNoFaults, openConsole } from './rig/open-console.ts'
+import { isClosedToOthers, staysEnded } from './rig/other-browsers.ts'
 
 const t = suite('the console in a browser')
 

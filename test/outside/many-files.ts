@@ -4,12 +4,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { limits } from '../../protocol/base/limits.ts'
+import { drop, openChromium } from '../browser/rig/browser.ts'
+import { openConsole } from '../browser/rig/open-console.ts'
 import { gridnodeAs } from '../e2e/command.ts'
 import { ended, openFederation } from '../e2e/federation.ts'
 import { logOf } from '../e2e/jobs.ts'
 import { assert, suite } from '../harness.ts'
-import { drop, openChromium } from '../node/console/rig/browser.ts'
-import { openConsole } from '../node/console/rig/open-console.ts'
 
 const t = suite('many files in a browser')
 const files = limits.filesPerManifest

@@ -1,12 +1,12 @@
 // Tests who is reported as a voter, on real daemons of which one runs 0.5.0, with a vote in Chromium.
 
 import type { HealthResponse } from '../../protocol/api/health.ts'
+import { openChromium } from '../browser/rig/browser.ts'
+import { hasNoFaults, openConsole } from '../browser/rig/open-console.ts'
 import { run } from '../e2e/command.ts'
 import { waitForLinks } from '../e2e/federation.ts'
 import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { openChromium } from '../node/console/rig/browser.ts'
-import { hasNoFaults, openConsole } from '../node/console/rig/open-console.ts'
 import { addSite, bothVerify } from './pair.ts'
 import { named, programOf } from './versions.ts'
 

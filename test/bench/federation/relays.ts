@@ -4,11 +4,11 @@
 
 import { execFileSync } from 'node:child_process'
 import { join } from 'node:path'
+import { openWebServer } from '../../browser/rig/web-server.ts'
 import { ended, waitForLinks } from '../../e2e/federation.ts'
 import { counterOf, largeResultJob, peerOf, relayBetween } from '../../e2e/remote/relays.ts'
 import type { Site } from '../../e2e/site.ts'
 import { eventually, type Context } from '../../harness.ts'
-import { openWebServer } from '../../node/console/rig/web-server.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { paired, rateFigure, seconds, timeFigure, type Figure } from '../results.ts'
 import { command, openSites } from './sites.ts'

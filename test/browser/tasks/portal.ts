@@ -8,8 +8,8 @@ import { openCampus, type Campus } from '../../campus/campus.ts'
 import { relayPorts } from '../../campus/relay.ts'
 import { setKey } from '../../e2e/site.ts'
 import { assert, type Context } from '../../harness.ts'
-import { openChromium, type Page } from '../../node/console/rig/browser.ts'
-import { openSignOnServers } from '../../node/console/rig/sign-on.ts'
+import { openChromium, type Page } from '../rig/browser.ts'
+import { openSignOnServers } from '../rig/sign-on.ts'
 
 export interface Portal {
   /** The console belongs to the site `embedded`. The other site runs Slurm. */

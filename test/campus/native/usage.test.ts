@@ -5,10 +5,10 @@
 import { copyFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ReportResponse } from '../../../protocol/api/report.ts'
+import { openChromium } from '../../browser/rig/browser.ts'
+import { hasNoFaults, openConsole } from '../../browser/rig/open-console.ts'
 import { program } from '../../e2e/site.ts'
 import { assert, suite } from '../../harness.ts'
-import { openChromium } from '../../node/console/rig/browser.ts'
-import { hasNoFaults, openConsole } from '../../node/console/rig/open-console.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import { hasEnded, inPlace, nativeUser, type NativeUser } from './native-site.ts'
 

@@ -6,8 +6,8 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { documentedLocation } from '../../browser/rig/web-server.ts'
 import type { Context } from '../../harness.ts'
-import { documentedLocation } from '../../node/console/rig/web-server.ts'
 import type { Account } from '../machine.ts'
 
 export const perimeterPrograms = ['nft', 'nginx', 'tinyproxy', 'openssl']

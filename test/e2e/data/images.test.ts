@@ -4,9 +4,9 @@
 
 import { copyFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { drop, openChromium } from '../../browser/rig/browser.ts'
+import { hasNoFaults, openConsole } from '../../browser/rig/open-console.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { drop, openChromium } from '../../node/console/rig/browser.ts'
-import { hasNoFaults, openConsole } from '../../node/console/rig/open-console.ts'
 import { startFileServer, type FileServer } from '../../real/data/file-server.ts'
 import { busyboxRoot, startRegistry, type Registry } from '../../real/data/registry.ts'
 import { runProgram } from '../../real/data/service.ts'

@@ -3,13 +3,13 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { directoryFiles } from '../../../../cli/verify/log-files.ts'
-import { verifyLogs } from '../../../../cli/verify/verify.ts'
-import { reportJson } from '../../../../protocol/accounting/verify/report.ts'
-import { assert } from '../../../harness.ts'
-import type { VectorCase } from '../../../vectors/ledger/vector-case.ts'
+import { directoryFiles } from '../../../cli/verify/log-files.ts'
+import { verifyLogs } from '../../../cli/verify/verify.ts'
+import { reportJson } from '../../../protocol/accounting/verify/report.ts'
+import { assert } from '../../harness.ts'
+import type { VectorCase } from '../../vectors/ledger/vector-case.ts'
 
-const vectors = join(import.meta.dirname, '../../../vectors/ledger/log.json')
+const vectors = join(import.meta.dirname, '../../vectors/ledger/log.json')
 
 /** Writes each ledger of the test vectors, valid or forged, to its own directory. */
 function writeVectors(folder: string): readonly string[] {

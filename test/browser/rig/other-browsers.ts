@@ -3,10 +3,10 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { AccountResponse } from '../../../../protocol/api/users.ts'
-import { gridnodeAs } from '../../../e2e/command.ts'
-import type { Site } from '../../../e2e/site.ts'
-import { assert, type Context } from '../../../harness.ts'
+import type { AccountResponse } from '../../../protocol/api/users.ts'
+import { gridnodeAs } from '../../e2e/command.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert, type Context } from '../../harness.ts'
 import type { Page } from './browser.ts'
 
 /** A page from another port of this machine can neither read from the console nor embed it. */

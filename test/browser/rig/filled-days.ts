@@ -3,9 +3,9 @@
 
 import { appendFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { historyName, openHistory } from '../../../../node/views/site/history.ts'
-import { newUser, submit } from '../../../e2e/jobs.ts'
-import type { Site } from '../../../e2e/site.ts'
+import { historyName, openHistory } from '../../../node/views/site/history.ts'
+import { newUser, submit } from '../../e2e/jobs.ts'
+import type { Site } from '../../e2e/site.ts'
 
 const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000] as const
 const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'] as const

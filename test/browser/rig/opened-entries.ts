@@ -4,9 +4,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { gridnode } from '../../../e2e/command.ts'
-import type { Site } from '../../../e2e/site.ts'
-import { assert } from '../../../harness.ts'
+import { gridnode } from '../../e2e/command.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert } from '../../harness.ts'
 import { drop } from './browser.ts'
 import { hasNoFaults } from './open-console.ts'
 

@@ -4,28 +4,28 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { viewOf } from '../../../../node/loop/tables.ts'
-import { readKeys } from '../../../../node/site/identity.ts'
-import { openStore, type Store } from '../../../../node/store/level.ts'
-import type { OpenRow } from '../../../../protocol/api/ledger.ts'
-import type { SiteName } from '../../../../protocol/base/ids.ts'
-import { microcredits } from '../../../../protocol/base/units.ts'
-import { evidenceKey } from '../../../../protocol/machine/ledger/evidence.ts'
-import type { HomeTranche } from '../../../../protocol/machine/model/home-records.ts'
+import { viewOf } from '../../../node/loop/tables.ts'
+import { readKeys } from '../../../node/site/identity.ts'
+import { openStore, type Store } from '../../../node/store/level.ts'
+import type { OpenRow } from '../../../protocol/api/ledger.ts'
+import type { SiteName } from '../../../protocol/base/ids.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
+import { evidenceKey } from '../../../protocol/machine/ledger/evidence.ts'
+import type { HomeTranche } from '../../../protocol/machine/model/home-records.ts'
 import {
   checkEvidence,
   encodeEvidence,
   evidenceContext,
-} from '../../../../protocol/rules/ledger/evidence.ts'
+} from '../../../protocol/rules/ledger/evidence.ts'
 import {
   parseStatement,
   sealStatement,
   statementSigner,
-} from '../../../../protocol/rules/ledger/statement.ts'
-import { untilJob } from '../../../e2e/federation.ts'
-import { submit } from '../../../e2e/jobs.ts'
-import type { Site } from '../../../e2e/site.ts'
-import { assert, eventually, type Context } from '../../../harness.ts'
+} from '../../../protocol/rules/ledger/statement.ts'
+import { untilJob } from '../../e2e/federation.ts'
+import { submit } from '../../e2e/jobs.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert, eventually, type Context } from '../../harness.ts'
 
 /** @param liar a member whose keys are available; without it, no evidence is created */
 export async function giveTrouble(

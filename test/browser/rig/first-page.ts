@@ -3,7 +3,7 @@
 // times are only printed, because they depend on the machine's load.
 
 import type { Page } from 'playwright-core'
-import { assert } from '../../../harness.ts'
+import { assert } from '../../harness.ts'
 
 const [requestsMax, bytesMax] = [30, 80_000]
 

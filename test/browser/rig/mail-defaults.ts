@@ -4,9 +4,9 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { gridnodeAs, type As } from '../../../e2e/command.ts'
-import type { Site } from '../../../e2e/site.ts'
-import { assert, eventually, type Context } from '../../../harness.ts'
+import { gridnodeAs, type As } from '../../e2e/command.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert, eventually, type Context } from '../../harness.ts'
 import { hasNoFaults } from './open-console.ts'
 
 /**

@@ -5,9 +5,9 @@ import { once } from 'node:events'
 import { chownSync, copyFileSync, writeFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { join } from 'node:path'
-import { assert, type Context } from '../../../harness.ts'
-import { withReadableCheckout } from '../../../readable-tree.ts'
-import { freePort } from '../../../real/free-ports.ts'
+import { assert, type Context } from '../../harness.ts'
+import { withReadableCheckout } from '../../readable-tree.ts'
+import { freePort } from '../../real/free-ports.ts'
 import { answers } from './web-server.ts'
 
 export interface Account {

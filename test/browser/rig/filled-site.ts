@@ -2,12 +2,12 @@
 // jobs, and copies them repeatedly in the database while the daemon is down.
 
 import { join } from 'node:path'
-import { openStore } from '../../../../node/store/level.ts'
-import type { Write } from '../../../../protocol/base/tables.ts'
-import type { HomeTask, Job } from '../../../../protocol/machine/model/home-records.ts'
-import { taskKey, type CoreTables } from '../../../../protocol/machine/model/tables.ts'
-import { submit, type User } from '../../../e2e/jobs.ts'
-import type { Site } from '../../../e2e/site.ts'
+import { openStore } from '../../../node/store/level.ts'
+import type { Write } from '../../../protocol/base/tables.ts'
+import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
+import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
+import { submit, type User } from '../../e2e/jobs.ts'
+import type { Site } from '../../e2e/site.ts'
 
 const script = '#!/bin/sh\ntrue\n'
 const kinds = ['done', 'done', 'done', 'done', 'failed', 'cancelled', 'expired'] as const

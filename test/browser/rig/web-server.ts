@@ -6,9 +6,9 @@ import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { read } from '../../../docs/pages.ts'
-import { eventually, exitOf, type Context } from '../../../harness.ts'
-import { freePort } from '../../../real/free-ports.ts'
+import { read } from '../../docs/pages.ts'
+import { eventually, exitOf, type Context } from '../../harness.ts'
+import { freePort } from '../../real/free-ports.ts'
 
 /** Returns the `location /grid/` block of docs/deploy. */
 export function documentedLocation(): string {

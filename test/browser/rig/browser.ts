@@ -3,8 +3,8 @@
 
 import { spawnSync } from 'node:child_process'
 import { chromium, type BrowserContext, type Page } from 'playwright-core'
-import { assert, eventually, type Context } from '../../../harness.ts'
-import { waitSeconds } from '../../../waiting.ts'
+import { assert, eventually, type Context } from '../../harness.ts'
+import { waitSeconds } from '../../waiting.ts'
 
 export type { Page }
 

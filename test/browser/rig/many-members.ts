@@ -4,9 +4,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { openStore } from '../../../../node/store/level.ts'
-import type { Site } from '../../../e2e/site.ts'
-import { assert } from '../../../harness.ts'
+import { openStore } from '../../../node/store/level.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert } from '../../harness.ts'
 import { tabTo } from './browser.ts'
 import { hasNoFaults } from './open-console.ts'
 

@@ -5,11 +5,11 @@ import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import type { Site } from '../../../e2e/site.ts'
-import { assert, type Context } from '../../../harness.ts'
+import type { Site } from '../../e2e/site.ts'
+import { assert, type Context } from '../../harness.ts'
 
 const axe = readFileSync(
-  join(import.meta.dirname, '../../../../node_modules/axe-core/axe.min.js'),
+  join(import.meta.dirname, '../../../node_modules/axe-core/axe.min.js'),
   'utf8',
 )
 

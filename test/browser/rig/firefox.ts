@@ -10,7 +10,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { createServer, type AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import type { Context } from '../../../harness.ts'
+import type { Context } from '../../harness.ts'
 
 export interface Firefox {
   /** The download directory. */

@@ -1,7 +1,7 @@
 // Checks a page at 200 % zoom, with reduced motion, in high contrast, and in print.
 
 import type { Page } from 'playwright-core'
-import { assert } from '../../../harness.ts'
+import { assert } from '../../harness.ts'
 import { hasNoFaults } from './open-console.ts'
 
 const moving = `[...document.querySelectorAll('*')].filter((one) => {
