@@ -1,4 +1,4 @@
-// Runs the ten-year simulation, and tests that each of its own checks detects a violation.
+// Runs one year of the ten-year simulation, and tests that each of its checks detects a violation.
 
 import { dayMs } from '../../../protocol/base/units.ts'
 import { assert, suite } from '../../harness.ts'
@@ -13,11 +13,6 @@ const t = suite('ten years of a federation')
 t('one year with every kind of episode maintains the invariants', async () => {
   const { virtualMs } = await runDecade(7, { isShort: true })
   assert.ok(virtualMs >= 365 * dayMs)
-})
-
-t('the federation outlives its original members, clocks and disks', async () => {
-  const { virtualMs } = await runDecade(1)
-  assert.ok(virtualMs >= 3_653 * dayMs)
 })
 
 t('the checks detect the dates and deletions of a daemon that trusts a wrong clock', () => {

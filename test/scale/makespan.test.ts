@@ -2,7 +2,7 @@
 // speed.
 
 import { assert, suite } from '../harness.ts'
-import { imageTasks, runImage } from './image.ts'
+import { imageTasks, runImage } from '../sim/image.ts'
 
 const t = suite('simulated array of 1,500 equal tasks on two sites')
 

@@ -4,12 +4,12 @@
 import { applyWrites } from '../../protocol/base/tables.ts'
 import { encodeJoinResponse } from '../../protocol/rules/ledger/membership.ts'
 import { assert, suite } from '../harness.ts'
-import { Layered } from './scale/layered.ts'
-import { measureScale } from './scale/measure.ts'
-import { admitAll, recordsOf } from './scale/members.ts'
-import { tableOf } from './scale/table.ts'
-import { runWideArray } from './scale/wide-array.ts'
-import { genesisOf, identityOf, join } from './site/identity.ts'
+import { Layered } from '../sim/scale/layered.ts'
+import { measureScale } from '../sim/scale/measure.ts'
+import { admitAll, recordsOf } from '../sim/scale/members.ts'
+import { tableOf } from '../sim/scale/table.ts'
+import { runWideArray } from '../sim/scale/wide-array.ts'
+import { genesisOf, identityOf, join } from '../sim/site/identity.ts'
 
 const t = suite('simulation of large federations')
 const at = 1_750_000_000_000

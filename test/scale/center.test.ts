@@ -1,12 +1,12 @@
 // The workload of a center and its ideal scheduler, at a small size.
 
-import { assert, suite } from '../../harness.ts'
-import { atRest, requireConserved } from '../swf/federation.ts'
-import type { TraceJob } from '../swf/workload.ts'
-import { runCenter } from './center.ts'
-import { runFairShare } from './fair-share.ts'
-import { hourMs } from './new-sites.ts'
-import { centerJobs, isHeavy } from './workload.ts'
+import { assert, suite } from '../harness.ts'
+import { runCenter } from '../sim/center/center.ts'
+import { runFairShare } from '../sim/center/fair-share.ts'
+import { hourMs } from '../sim/center/new-sites.ts'
+import { centerJobs, isHeavy } from '../sim/center/workload.ts'
+import { atRest, requireConserved } from '../sim/swf/federation.ts'
+import type { TraceJob } from '../sim/swf/workload.ts'
 
 const t = suite('simulated workload of an HPC center')
 
