@@ -106,7 +106,7 @@ t('[SOFT-1] a job of `submit` takes the modules of its shell', async () => {
     gridnode logs $job; gridnode status $job | grep -om1 south.example`,
       { cwd: 'probe' },
     )
-  assert.equal(out, '/apps/cc-12-builds/solver/1\nsge.example\n')
+  assert.equal(out, '/apps/cc-12-builds/solver/1\nsouth.example\n')
 })
 
 together('[SOFT-4] a job with a licensed module runs at its home', () =>
