@@ -59,9 +59,8 @@ export async function openAllReleases(
     options: [...embedded(4 * allReleased.length), ...settings(...set.today)],
     sponsor: founder,
   })
-  const sites = [founder]
-  for (const plan of later) sites.push(await addSite(ctx, folder, { ...plan, sponsor: today }))
-  sites.push(today)
+  const others = later.map((plan) => addSite(ctx, folder, { ...plan, sponsor: today }))
+  const sites = [founder, ...(await Promise.all(others)), today]
   await waitForLinks({ sites })
   const programs = sites.map((site) => site.program)
   const siteOf = (version: Released): Site => sites[allReleased.indexOf(version)]!

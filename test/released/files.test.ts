@@ -75,17 +75,8 @@ t(
       // [RUN-14] The earlier host starts from a checkpoint of the current host, even if it ignores
       // the patterns. Since version 3, it also keeps the earlier output.
       const script = `[ $GRIDNODE_SITE = ${today.name} ] || exec cat state; echo 7 >state; echo saved; exec sleep 600`
-      const options = [
-        '-q',
-        '--checkpoint',
-        'state',
-        '--sites',
-        today.name,
-        '-t',
-        '2m',
-        '--mem',
-        '64M',
-      ]
+      const limits = ['-t', '5m', '--budget', '1000', '--mem', '64M']
+      const options = ['-q', '--checkpoint', 'state', '--sites', today.name, ...limits]
       const job = (
         await gridnodeAs(today, ['submit', ...options, '--', 'sh', '-c', script], as)
       ).out.trim()
@@ -103,7 +94,7 @@ t(
       const env = {
         GRIDNODE_USER: user,
         GRIDNODE_USER_KEY: join(folder, user),
-        GRIDNODE_BATCH_OPTIONS: `--sites=${earlier.name}`,
+        GRIDNODE_BATCH_OPTIONS: `--budget=1000 --sites=${earlier.name}`,
         GRIDNODE_BATCH_HELPER: 'off',
         XDG_STATE_HOME: join(folder, 'state'),
       }
@@ -174,7 +165,7 @@ t(
   '[ROOT-5] a home of version 3 or later can fetch a file that a job moved to its parent',
   async () => {
     const { withEach } = await allReleases()
-    await withEach(since('3'), async ({ user, folder, earlier, today }) => {
+    await withEach(since('3'), async ({ version, user, folder, earlier, today }) => {
       const cwd = join(folder, 'work')
       mkdirSync(cwd)
       writeFileSync(join(cwd, 'raw'), 'R\n')
@@ -182,18 +173,17 @@ t(
         GRIDNODE_DIR: earlier.directory,
         GRIDNODE_USER: user,
         GRIDNODE_USER_KEY: join(folder, user),
-        GRIDNODE_BATCH_OPTIONS: `--sites=${today.name}`,
+        GRIDNODE_BATCH_OPTIONS: `--budget=1000 --sites=${today.name}`,
         GRIDNODE_BATCH_HELPER: 'off',
         XDG_STATE_HOME: join(folder, 'state'),
       }
       const wrapped = 'mv raw "$(echo xx | tr x .)"'
-      for (const args of [
-        ['compat', '--as', 'slurm/sbatch', '--', '-W', '-t', '2', '-J', 'moved', '--wrap', wrapped],
-        ['fetch', 'moved', 'got'],
-      ]) {
-        const { code, err } = await run(earlier.program, args, { env, cwd })
-        assert.equal(code, 0, err)
-      }
+      const sbatch = 'compat --as slurm/sbatch -- -W -t 2 -J moved --wrap'.split(' ')
+      const ran = await run(earlier.program, [...sbatch, wrapped], { env, cwd })
+      // Since version 6, a job fails if some of its results are not copied back.
+      assert.equal(ran.code, predates(version, '6') ? 0 : 79, ran.err)
+      const fetched = await run(earlier.program, ['fetch', 'moved', 'got'], { env, cwd })
+      assert.equal(fetched.code, 0, fetched.err)
       assert.equal(readFileSync(join(cwd, 'got/.gridnode-roots', folder, 'raw'), 'utf8'), 'R\n')
     })
   },
@@ -213,7 +203,7 @@ t(
           HOME,
           GRIDNODE_USER: as.user,
           GRIDNODE_SHARE: `${data},readonly`,
-          GRIDNODE_BATCH_OPTIONS: `--sites ${host.name}`,
+          GRIDNODE_BATCH_OPTIONS: `--budget=1000 --sites ${host.name}`,
         }
         for (const name of ['first', 'second']) {
           rmSync(join(data, 'first'), { force: true })

@@ -1,6 +1,7 @@
 // Starts a federation of two sites: one of a released version, and one of the current version.
 
 import { join } from 'node:path'
+import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { run } from '../e2e/command.ts'
 import {
   ended,
@@ -119,13 +120,20 @@ export async function allVerify(
   sites: readonly Site[],
   programs: readonly string[],
 ): Promise<void> {
-  for (const own of programs) {
-    const { logs } = await untilExportsHold(
-      { sites, directory: folder },
-      async (directory) => JSON.parse(await done(own, 'verify', '--json', directory)) as never,
+  await untilExportsHold({ sites, directory: folder }, async (directory) => {
+    const outputs = await Promise.all(
+      programs.map((own) => done(own, 'verify', '--json', directory)),
     )
-    assert.equal(logs.length, sites.length)
-  }
+    const reports = outputs.map((output) => JSON.parse(output) as VerifyReport)
+    for (const [at, { verdict, findings, openHolds, logs }] of reports.entries()) {
+      assert.equal(
+        [verdict, findings, openHolds, logs.length],
+        ['holds', [], [], sites.length],
+        programs[at],
+      )
+    }
+    return reports[0]!
+  })
   for (const site of sites) {
     const evidence = await done(site.program, 'evidence', '--json', '--dir', site.directory)
     assert.equal(JSON.parse(evidence), [], site.name)

@@ -25,7 +25,8 @@ async function withToken(folder: string, home: Site, { scope = 'all', user = 'ad
       env: { GRIDNODE_USER: user, GRIDNODE_USER_KEY: join(folder, key) },
       cwd: folder,
     })
-  const added = await as('own', home, 'token', 'add', 'portal', '--may', scope)
+  const budget = scope === 'all' ? ['--budget', '1000'] : []
+  const added = await as('own', home, 'token', 'add', 'portal', '--may', scope, ...budget)
   const { seed } = assert.accepted(decodeToken(added.out.trim()))
   writeFileSync(join(folder, 'token'), toHex(seed), { mode: 0o600 })
   return as
@@ -50,7 +51,7 @@ t(
     const { withEach } = await allReleases()
     await withEach([lastBefore('3')], async ({ user, folder, earlier, today }) => {
       const as = await withToken(folder, today, { user })
-      const options = ['-q', '-t', '5m', '--sites', earlier.name]
+      const options = ['-q', '-t', '5m', '--budget', '500', '--sites', earlier.name]
       const job = (await as('token', today, 'submit', ...options, '--', 'sleep', '300')).out.trim()
       await untilJob(today, job, ({ taskRows }) => taskRows[0]?.state === 'running')
       assert.equal((await as('token', today, 'exec', job, '--', 'echo', 'inside')).out, 'inside\n')
@@ -85,7 +86,7 @@ t(
     await withEach(since('3'), async (one) => {
       for (const [home, host] of bothWays(one)) {
         const as = await withToken(ctx.tmp(), home, one)
-        const options = ['-q', '-t', '5m', '--sites', host.name]
+        const options = ['-q', '-t', '5m', '--budget', '500', '--sites', host.name]
         const job = (await as('token', home, 'submit', ...options, '--', 'sleep', '300')).out.trim()
         await untilJob(home, job, ({ taskRows }) => taskRows[0]?.state === 'running')
         for (const key of ['token', 'own'] as const) {
