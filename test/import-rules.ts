@@ -119,7 +119,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/console/page-build.ts',
       'test/sim/mutants/bundle.ts',
       'test/released/install.ts',
-      'test/cli/results/merge-faults.test.ts',
+      'test/cli/results/merge-case.ts',
     ],
   ],
   ['node:test', []],
