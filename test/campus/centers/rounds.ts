@@ -97,6 +97,9 @@ async function runTogether(
   const free = isPlain ? undefined : await centers.fillHome(jobNamed(names[0]!).isSplit ? 1 : 0)
   const preamble = round === 'overflow' ? 'sbatch() { command sbatch -p main,grid "$@"; }' : ''
   const resume = isPlain ? await scheduler.pause?.(centers.home) : undefined
+  // [RUN-10] A host pauses after three refusals, until its config is reloaded.
+  if (!isPlain && centers.refusals() > 0)
+    await centers.host.user('gridnode').run('gridnode admin reload')
   const refusals = centers.refusals()
   const submissions: Ran[] = []
   for (const name of names) {
