@@ -273,6 +273,8 @@ function callsOf(method: string, path: string, user: string): Call[] {
 async function routesRevealing(door: Door, user: string, needle = secret): Promise<string[]> {
   const found = new Set<string>()
   for (const { method, path } of endpoints) {
+    // It reports only on native jobs, which this site lacks, and would wait 20 s for one.
+    if (path === '/v1/native-jobs/reads') continue
     for (const call of callsOf(method, path, user)) {
       const { status, text } = await send(door, call)
       const { ticket, bytes = '' } = /^\{"(ticket|kind":"bytes)/.test(text)

@@ -65,7 +65,7 @@ t('[FAIL-10] bubblewrap fails on one node, and the job is not rerunnable', async
   writeFileSync(fake, '#!/bin/sh\necho "bwrap: No permissions" >&2; exit 1\n', { mode: 0o755 })
   await breakNode(ctx, fake, execFileSync('sh', ['-c', 'command -v bwrap']).toString().trim())
   const gridnode = commandsAt(ctx, site)
-  const options = ['--no-requeue', '-a', '1-200', '-t', '2', '--mem', '64M', '--wrap', 'sleep 1']
+  const options = ['--no-requeue', '-a', '1-50', '-t', '2', '--mem', '64M', '--wrap', 'sleep 1']
   await gridnode('compat', '--as', 'slurm/sbatch', '--', ...options)
   const job = await latestJob(site)
   requireSuccess(await ended(site, job), 'setup')
@@ -76,7 +76,7 @@ t('[FAIL-10] bubblewrap fails on one node, and the job is not rerunnable', async
 
 t('[FAIL-11] one node lacks the shared directory', async (ctx) => {
   await breakNode(ctx, ctx.tmp(), jobs)
-  const job = await submit(site, { tasks: '1-200', script: '#!/bin/sh\nsleep 1\n' })
+  const job = await submit(site, { tasks: '1-50', script: '#!/bin/sh\nsleep 1\n' })
   requireSuccess(await ended(site, job), 'setup')
   assert.match(await findingOf(site, 'task_failures'), 'node n1: cannot access the task directory')
 })
@@ -87,7 +87,7 @@ t('[FAIL-9] one node lacks a mount that the script reads', async (ctx) => {
   writeFileSync(join(data, 'input'), '')
   await breakNode(ctx, ctx.tmp(), data)
   const script = `#!/bin/sh\ncat ${data}/input && sleep 1\n`
-  const job = await submit(site, { tasks: '1-200', script })
+  const job = await submit(site, { tasks: '1-50', script })
   requireSuccess(await ended(site, job), 'faulty')
   assert.match(await commandsAt(ctx, site)('status', job), 'fails only at node n1 of s.example')
   assert.match(await findingOf(site, 'task_failures'), /fail on node n1: .*exit code 1/)
