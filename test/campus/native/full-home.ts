@@ -25,12 +25,16 @@ export function whileFull(open: () => Promise<SharedCampus>, id: 'slurm' | 'sge'
     await fill(campus.site(id))
     const ready = tests.map(() => Promise.withResolvers<void>())
     const freed = Promise.all(ready.map(({ promise }) => promise)).then(() => free(campus.site(id)))
-    return tests.map(([t, body], at) => {
+    return tests.map(async ([t, body], at) => {
       const empty = (): Promise<void> => {
         ready[at]!.resolve()
         return freed
       }
-      return body({ ctx, campus, owner: owners.get(t)!, empty }).finally(empty)
+      try {
+        await body({ ctx, campus, owner: owners.get(t)!, empty })
+      } finally {
+        await empty()
+      }
     })
   })
   return (t: Suite, name: string, body: Body): void => add(t, name, [t, body])
