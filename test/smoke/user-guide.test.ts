@@ -1,10 +1,10 @@
 // Runs the examples of docs/user/ at a site that shares no files with the home. The conda
 // example is in test/outside/environments.ts.
 
-import { read } from './pages.ts'
-import { guideExample } from './user-guide.ts'
-import { assert, suite } from '../harness.ts'
 import { openCampus, type Campus } from '../campus/campus.ts'
+import { read } from '../docs/pages.ts'
+import { guideExample } from '../docs/user-guide.ts'
+import { assert, suite } from '../harness.ts'
 
 const t = suite('campus: examples of the user guide')
 let campus: Campus
