@@ -417,8 +417,11 @@ async function main(files: readonly string[], words: string): Promise<void> {
     fail('the harness could not run the tests', error)
   }
   const ran = result.passed + result.failures.length + result.skipped.length
-  if (ran === 0) {
-    fail(words ? `no test is called '${words}'` : 'this file has no tests', 'nothing ran')
+  // The runner decides whether a name has matched in any of its processes.
+  if (ran === 0 && words && isTestFile) fail(`no test is called '${words}'`, 'nothing ran')
+  for (const [at, file] of files.entries()) {
+    const hasTests = suites.some(({ part, cases }) => part === result.files[at] && cases.length > 0)
+    if (!hasTests) fail('this file has no tests', file)
   }
   result.complete = true
   phase = 'done'
@@ -476,7 +479,8 @@ function report(code: number): void {
 
 const [, entry = '', ...others] = process.argv
 const isTestFile = /(\.test|\/test\/outside\/[^/]+)\.ts$/.test(entry)
-if (entry.endsWith('.test.ts') || import.meta.main) enterOwnNetwork()
+if ((import.meta.main ? others : [entry]).some((path) => path.endsWith('.test.ts')))
+  enterOwnNetwork()
 if (isTestFile) void main([realpathSync(entry)], others[0] ?? '')
 else if (import.meta.main) {
   const { values, positionals } = parseArgs({

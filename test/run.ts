@@ -24,7 +24,7 @@ import { ownNetwork } from './runner/network.ts'
 import { packagesFor } from './runner/packages.ts'
 import { planOf, type Batch } from './runner/plan.ts'
 import { describeRunning, endAll, runBatch, type Report } from './runner/process.ts'
-import { isRepeatable, repeatsMax } from './runner/repeat.ts'
+import { hasSafetyFailure, isRepeatable, repeatsMax } from './runner/repeat.ts'
 import { budgetLines, closingLines, hasFailed, processLines } from './runner/report.ts'
 import { optionsOf, select } from './runner/selection.ts'
 import { staticChecks } from './runner/tiers.ts'
@@ -48,7 +48,7 @@ const earlier = options.all ? (journal?.earlier ?? []) : []
 const resumed: Entry[] = []
 const batches = planOf(root, selected).filter((batch) => {
   const last = earlier.findLast(({ paths }) => paths.join() === batch.paths.join())
-  if (!last?.hasPassed || batch.area === staticChecks) return true
+  if (last?.outcome !== 'passed' || batch.area === staticChecks) return true
   resumed.push(last)
   return false
 })
@@ -67,7 +67,11 @@ chmodSync(scratch, 0o711)
 // The tests of test/outside install programs from package registries.
 const within = outside ? [] : ownNetwork()
 const reports: Report[] = []
-const broken = new Set<string>()
+const broken = new Set(
+  earlier.flatMap((entry) =>
+    entry.outcome === 'unsafe' ? `${entry.name} has failed a safety check on this tree` : [],
+  ),
+)
 let started = 0
 
 process.on('exit', () => {
@@ -98,6 +102,8 @@ installReleasesFor(files)
 const shared: Readonly<Record<string, string>> = {
   // Saves a quarter of a second of CPU time for each process.
   NODE_COMPILE_CACHE: compileCache,
+  // Without a namespace, this at least stops DNS queries.
+  ...(!outside && within.length === 0 && { RES_OPTIONS: 'attempts:0' }),
   ...(process.stdout.isTTY ? { FORCE_COLOR: '1' } : {}),
   ...(await buildProgram(root, join(root, '.cache', `program-${process.pid}`))),
 }
@@ -117,7 +123,9 @@ function readArguments() {
     const parsed = optionsOf(process.argv.slice(2))
     return [parsed, select(parsed)] as const
   } catch (error) {
-    process.stderr.write(`${String(error)}\n\n0 passed, 1 failed\n`)
+    process.stderr.write(
+      `${(error as Error).message}\ntest/run.ts lists the arguments.\n\n0 passed, 1 failed\n`,
+    )
     return process.exit(1)
   }
 }
@@ -179,12 +187,12 @@ async function attempt(batch: Batch, lane: number): Promise<Report> {
   const env = { ...shared, GRIDNODE_TEST_PORTS: `${port}-${port + portsEachLane - 1}` }
   const folder = join(scratch, String((started += 1)))
   const report = await runBatch(batch, { root, folder, env, within, name })
+  if (journal?.record(entryOf(report)) === false && options.all) {
+    broken.add('the tree changed during the run, so the later results were not recorded')
+  }
   const { failures, skipped } = report.result
   for (const test of inCi ? skipped.splice(0) : []) {
     failures.push(`skipped, which CI does not allow: ${test.name}: ${test.reason}`)
-  }
-  if (journal?.record(entryOf(report)) === false && options.all) {
-    broken.add('the tree changed during the run, so the later results were not recorded')
   }
   if (batches.length === 1 && !hasFailed(report)) print([report.output])
   print(processLines(report))
@@ -192,23 +200,26 @@ async function attempt(batch: Batch, lane: number): Promise<Report> {
   return report
 }
 
-function entryOf({ batch, result, cpuSeconds }: Report): Entry {
-  const hasPassed = result.failures.length + result.skipped.length === 0
-  return { name: batch.name, paths: batch.paths, hasPassed, cpuSeconds: +cpuSeconds.toFixed(1) }
+function entryOf(report: Report): Entry {
+  const { batch, result } = report
+  let outcome: Entry['outcome'] = result.skipped.length > 0 ? 'skipped' : 'passed'
+  if (hasFailed(report)) outcome = hasSafetyFailure(report) ? 'unsafe' : 'failed'
+  const cpuSeconds = Number(report.cpuSeconds.toFixed(1))
+  return { name: batch.name, paths: batch.paths, outcome, testsPassed: result.passed, cpuSeconds }
 }
 
 function finish(): void {
   const entries = [...resumed, ...reports.map(entryOf)]
-  const passed = new Set(entries.flatMap((entry) => (entry.hasPassed ? entry.name : [])))
+  const passed = new Set(entries.flatMap((entry) => (entry.outcome === 'passed' ? entry.name : [])))
   const remaining = batches.filter((batch) => !passed.has(batch.name))
   const notes = outside ? [] : budgetLines(entries)
   if (!outside && within.length === 0) {
     notes.push("note: without root and iproute2, the tests share the machine's network namespace")
   }
   if (isTier && options.all) {
-    const retried = earlier.filter((entry) => !entry.hasPassed && passed.has(entry.name))
+    const retried = earlier.filter((entry) => entry.outcome === 'failed' && passed.has(entry.name))
     notes.push(
-      ...retried.map((entry) => `FLAKY ${entry.name}: did not pass in an earlier part`),
+      ...retried.map((entry) => `FLAKY ${entry.name}: failed in an earlier part`),
       ...remaining.map((batch) => `remaining: ${batch.name}`),
       `full suite${journal ? ` on tree ${journal.hash}` : ''}: ${passed.size} processes passed ` +
         `(${resumed.length} in earlier parts), ${remaining.length} remain`,
@@ -219,9 +230,12 @@ function finish(): void {
   else if (reports.length < batches.length) {
     notes.push(`not run: ${batches.length - reports.length} processes`)
   }
-  print(closingLines(reports, notes, [...broken]))
-  const hasRun = resumed.length > 0 || reports.some(({ result }) => result.passed > 0)
-  if (broken.size > 0 || reports.some(hasFailed) || !hasRun) process.exitCode = 1
+  const testsPassed = entries.reduce((sum, entry) => sum + entry.testsPassed, 0)
+  if (name !== '' && entries.every((entry) => entry.outcome === 'passed' && !entry.testsPassed)) {
+    broken.add(`no test is called '${name}'`)
+  }
+  print(closingLines(reports, notes, [...broken], testsPassed))
+  if (broken.size > 0 || reports.some(hasFailed) || testsPassed === 0) process.exitCode = 1
 }
 
 function print(lines: readonly string[]): void {

@@ -16,7 +16,9 @@ const unreadPages = [
 export interface Entry {
   readonly name: string
   readonly paths: readonly string[]
-  readonly hasPassed: boolean
+  /** `unsafe` is a failed safety check, which no later pass on the same tree cancels. */
+  readonly outcome: 'passed' | 'skipped' | 'failed' | 'unsafe'
+  readonly testsPassed: number
   readonly cpuSeconds: number
 }
 

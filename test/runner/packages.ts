@@ -13,7 +13,7 @@ const mentions: Readonly<Record<string, RegExp>> = {
   'firefox-esr': /firefox/,
   'jupyter-notebook python3-ipykernel': /jupyter/,
   'python3-distributed': /\bdask\b|(from|import) distributed/,
-  chromium: /playwright-core/,
+  chromium: /(from |import\()'playwright-core/,
   htcondor: /GRIDNODE_TEST_HTCONDOR_PREFIX/,
   'data-tools': /GRIDNODE_TEST_DATA_TOOLS_PREFIX/,
   'center-basics': /GRIDNODE_TEST_CENTERS_PREFIX/,

@@ -151,6 +151,25 @@ runs('resumes the full suite on the same tree, and passes only if nothing remain
   assert.equal(remaining(), 'test/e2e/b.test.ts\ntest/node/a.test.ts\n')
 })
 
+runs('does not let a resumed run cancel a failed safety check', (ctx) => {
+  const root = plant(ctx, { 'a.test.ts': testOf(`invariant(() => ${failsFirst})`) })
+  assert.equal(run(root, '--gate').code, 1)
+  const { code, text } = run(root, '--all')
+  assert.equal(code, 1)
+  assert.match(text, 'FAILED test/a.test.ts has failed a safety check on this tree')
+})
+
+runs('needs a test of the given name in one process, and tests in every file', (ctx) => {
+  const root = plant(ctx, {
+    'e2e/a.test.ts': testOf(''),
+    'e2e/b.test.ts': testOf('').replace("('t'", "('wanted'"),
+    'node/c.test.ts': testOf(''),
+    'node/d.test.ts': '',
+  })
+  const codes = ['wanted', 'absent'].map((name) => run(root, 'e2e/', '--name', name).code)
+  assert.equal([...codes, run(root, 'node/').code], [0, 1, 1])
+})
+
 runs('counts neither a skipped test nor a result on a changed tree as a pass', (ctx) => {
   for (const body of ["ctx.skip('absent')", "fs.writeFileSync('new.ts', '')"]) {
     const root = plant(ctx, { 'a.test.ts': testOf(body) })

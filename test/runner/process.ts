@@ -65,7 +65,7 @@ export async function runBatch(batch: Batch, place: Place): Promise<Report> {
   mkdirSync(temporary)
   const { paths } = batch
   const harness = join(import.meta.dirname, '..', 'harness.ts')
-  const words = paths.length === 1 ? [...paths, name] : [harness, `--name=${name}`, ...paths]
+  const words = paths.length === 1 && name === '' ? paths : [harness, `--name=${name}`, ...paths]
   const [command = '', ...args] = [...within, process.execPath, ...words]
   const child = spawn(command, args, {
     cwd: root,

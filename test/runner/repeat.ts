@@ -14,16 +14,24 @@ const neverRepeated = [
   // Each task runs once.
   /recovery|e2e\/(failures|restore)|failover|drill|recall|campus\/queue/,
   // Access control.
-  /access|revocation|accounts?\.|users|tokens|logins|sign-on|private|hostile|secret|sandbox|isolat/,
+  /access|revocation|accounts?\.|users|tokens|logins|sign-on|priva(te|cy)|hostile|secret|sandbox|isolat/,
 ]
 
-export function isRepeatable({ batch, result }: Report): boolean {
-  // A failure that belongs to no file counts for all.
+export function isRepeatable(report: Report): boolean {
+  return !hasSafetyFailure(report) && failedFiles(report).every(({ part }) => part?.hasProcesses)
+}
+
+export function hasSafetyFailure(report: Report): boolean {
+  return (
+    report.result.hasViolation ??
+    failedFiles(report).some(({ path }) => neverRepeated.some((pattern) => pattern.test(path)))
+  )
+}
+
+/** A failure that belongs to no file counts for all. */
+function failedFiles({ batch, result }: Report) {
   const isCommon = result.failures.length > result.files.reduce((sum, one) => sum + one.failures, 0)
-  return batch.paths.every((path, at) => {
-    const part = result.files[at]
-    if (!isCommon && part?.failures === 0) return true
-    const isStrict = result.hasViolation ?? neverRepeated.some((pattern) => pattern.test(path))
-    return part?.hasProcesses === true && !isStrict
-  })
+  return batch.paths
+    .map((path, at) => ({ path, part: result.files[at] }))
+    .filter(({ part }) => isCommon || part?.failures)
 }

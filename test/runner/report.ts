@@ -1,6 +1,5 @@
 // Formats what the runner prints: a line for each process, and the end of a run.
 
-import type { FileResult } from '../harness.ts'
 import type { Entry } from './journal.ts'
 import type { Report } from './process.ts'
 import { summaryOf } from './summary.ts'
@@ -63,12 +62,11 @@ export function closingLines(
   reports: readonly Report[],
   notes: readonly string[],
   broken: readonly string[],
+  testsPassed: number,
 ): string[] {
   const flaky = reports.flatMap((report) => (hasFailed(report) ? [] : (report.firstAttempt ?? [])))
-  const sum = (count: (result: FileResult) => number): number =>
-    reports.reduce((total, report) => total + count(report.result), 0)
   const skipped = reports.flatMap((report) => report.result.skipped)
-  const failedCount = sum((result) => result.failures.length) + broken.length
+  const failedCount = reports.flatMap(({ result }) => result.failures).length + broken.length
   const tail = skipped.length > 0 ? `, ${skipped.length} skipped` : ''
   return [
     ...[...flaky, ...reports.filter(hasFailed)].flatMap(({ name, result, output }) => [
@@ -87,6 +85,6 @@ export function closingLines(
     ),
     ...flaky.flatMap(({ name, result }) => result.failures.map((one) => `FLAKY ${name}: ${one}`)),
     ...summaryOf(reports, broken),
-    `\n${sum((result) => result.passed)} passed, ${failedCount} failed${tail}`,
+    `\n${testsPassed} passed, ${failedCount} failed${tail}`,
   ]
 }
