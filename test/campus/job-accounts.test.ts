@@ -1,6 +1,5 @@
 // Tests what a task can access at a site that `gridnode init` has set up: on Slurm through sudo, on
 // Grid Engine under a root daemon, and in the sandbox of the embedded executor.
-// group: campus-setups
 
 import type { AccountHistory, GuestsResponse } from '../../protocol/api/guests.ts'
 import type { HealthResponse } from '../../protocol/api/health.ts'

@@ -126,7 +126,7 @@ function untilPending(job: string, reason: RegExp): Promise<JobDetail> {
   )
 }
 
-// The three cases share one test, because two of them wait two minutes until tasks are overdue.
+// The three cases share one test, because two of them wait until tasks are overdue.
 t(
   '[RECALL-1] tasks left pending by a Slurm reservation, MaxJobs or a long job move to another site',
   async (ctx) => {

@@ -1,6 +1,5 @@
 // Several users at one site with real accounts: private jobs, names from a directory service,
 // the removal of a user, and parallel uploads.
-// group: campus-setups
 
 import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'

@@ -1,6 +1,5 @@
 // Tests `gridnode admin probe` on a real Slurm, with job accounts and nodes that differ from the
 // head node.
-// group: campus-setups
 
 import { readdirSync } from 'node:fs'
 import type { ProbeResponse } from '../../../protocol/api/health.ts'

@@ -34,7 +34,14 @@ function shell(site: 'slurm' | 'sge' | 'embedded', name = login) {
 async function assertUnchanged(site: 'slurm' | 'sge', commands: readonly string[]): Promise<void> {
   const { attempt } = shell(site)
   for (const command of commands) {
-    assert.equal(await attempt(command), await attempt(`/usr/bin/${command}`), command)
+    // Loads and times may change between the two calls.
+    await eventually(
+      async () => {
+        assert.equal(await attempt(command), await attempt(`/usr/bin/${command}`), command)
+        return true
+      },
+      { what: `${command} answers as the real command does`, timeoutSeconds: 60 },
+    )
   }
 }
 

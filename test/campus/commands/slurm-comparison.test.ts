@@ -1,7 +1,6 @@
 // Runs one list of commands against Slurm and against its replacements, and compares the output.
 // The replacements run at the Slurm site, for jobs that gridnode runs, and without Slurm at another.
 // They imitate Slurm 22.05, so that version is the reference.
-// group: campus-setups
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'

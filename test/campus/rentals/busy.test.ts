@@ -1,6 +1,5 @@
 // Rents machines at a Slurm and a Grid Engine site that are full of another user's running and
 // pending jobs, and have reservations.
-// group: campus-setups
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'
