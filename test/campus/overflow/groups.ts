@@ -85,7 +85,7 @@ function slurm_job_modify(request, job, partitions, uid)
 end
 `
 
-/** The groups `overflow-service` and `overflow-outages`: both sites have eight cores. */
+/** The group `overflow-service`: both sites have eight cores. */
 export const plainGroup = shareCampus(async (ctx) => {
   const slurm = { submitFilter: lenientFilter, minJobAgeSeconds, configuration: [promptRequeue] }
   const prepare = (site: CampusSite) =>

@@ -1,5 +1,5 @@
 // Tests forwarded jobs while the controller, the home's daemon or the host is down.
-// group: overflow-outages
+// group: overflow-service
 
 import { assert, eventually } from '../../harness.ts'
 import { plainGroup as group } from './groups.ts'

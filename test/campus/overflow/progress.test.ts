@@ -51,6 +51,6 @@ t.alone('[PROGRESS-2] the agent reports how far it has read the inputs', async (
     kill -STOP $agent; sleep 0.9; kill -CONT $agent; sleep 0.1; done`
   await Promise.all([
     run(brake),
-    shows(id, 'reading files').finally(() => run(`scancel ${id}; touch seen`)),
+    shows(id, 'reading files').then(() => run(`scancel ${id}; touch seen`)),
   ])
 })

@@ -1,5 +1,5 @@
 // Tests that the files of a cancelled forwarded job do not disturb those of a later job at its home.
-// group: overflow-outages
+// group: overflow-service
 
 import { assert, eventually } from '../../harness.ts'
 import { plainGroup as group } from './groups.ts'
