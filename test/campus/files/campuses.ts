@@ -18,7 +18,7 @@ export const filesCampus = sharedCampus({
   },
 })
 
-/** For the group `host-storage`. Slurm returns at most 55 MiB of a task. */
+/** For `storage/`, whose files run last in their group. Slurm returns at most 55 MiB of a task. */
 export const storageCampus = sharedCampus({
   sites: {
     slurm: { set: { 'staging.spool_max': '"110MiB"' }, modules: 'none' },

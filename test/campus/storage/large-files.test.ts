@@ -1,11 +1,11 @@
 // Tests large inputs and results at each kind of host: Slurm through sudo, Grid Engine under a root
 // daemon, and the sandbox of the embedded executor. The same commands at the home are the oracle.
-// group: host-storage
+// group: own-campuses
 
 import { assert, suite } from '../../harness.ts'
+import { storageCampus } from '../files/campuses.ts'
 import { overlapping } from '../native/overlap.ts'
 import type { SharedCampus } from '../shared.ts'
-import { storageCampus } from './campuses.ts'
 
 const t = suite('campus: large files')
 const together = overlapping(t)

@@ -1,9 +1,9 @@
 // Tests a scratch cleaner at a host with real Slurm and job accounts, before and during a run.
-// group: host-storage
+// group: own-campuses
 
 import { assert, suite } from '../../harness.ts'
+import { storageCampus } from '../files/campuses.ts'
 import { shellWait } from '../native/overlap.ts'
-import { storageCampus } from './campuses.ts'
 
 const t = suite('campus: scratch cleaners')
 

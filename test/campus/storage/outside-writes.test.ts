@@ -1,10 +1,10 @@
 // Tests on the campus that writes outside the directory of a job, or above a limit, reach its owner.
-// group: host-storage
+// group: own-campuses
 
 import { assert, eventually, suite } from '../../harness.ts'
+import { storageCampus } from '../files/campuses.ts'
 import { overlapping } from '../native/overlap.ts'
 import { endWork, type SharedCampus } from '../shared.ts'
-import { storageCampus } from './campuses.ts'
 
 const t = suite('[ROOT-5] no write of a job vanishes')
 const together = overlapping(t)
