@@ -33,7 +33,8 @@ let admin: As
 
 t.before(async (ctx) => {
   const set = ['scheduler.sandbox=none']
-  all = await openAllReleases(ctx, { earlier: () => set, today: set })
+  // A home ignores a bid that expires within its window, and one test needs short-lived bids.
+  all = await openAllReleases(ctx, { earlier: () => [...set, 'market.window=4s'], today: set })
   today = all.today
   another = await all.add('another', [...embedded(2 * allReleased.length), ...settings(...set)])
   admin = { user: 'admin', folder: ctx.tmp() }
