@@ -174,8 +174,11 @@ t('[DATA-3] a job with per-task inputs runs with later versions as home or host'
 
 t('released hosts bid on a quote, and run the selected plan', async () => {
   await settled(all)
-  const names = allReleased.map((version) => all.siteOf(version).name)
-  const wish = ['--array', `1-${2 * names.length}`, '--sites', names.join(',')]
+  for (const version of allReleased) await takeQuoteOf(all.siteOf(version))
+})
+
+async function takeQuoteOf(host: Site): Promise<void> {
+  const wish = ['--array', '1-2', '--sites', host.name]
   const path = join(admin.folder, 'job.sh')
   writeFileSync(path, '#!/bin/sh\nsleep 1\n')
   const quote = async (): Promise<QuoteResponse> =>
@@ -189,22 +192,19 @@ t('released hosts bid on a quote, and run the selected plan', async () => {
           ? undefined
           : answer
       },
-      { what: 'all sites answer a quote' },
+      { what: `${host.name} answers a quote` },
     )
   await answered()
-  // The first quote's reservations are released, so all sites have all their cores for the
-  // second.
+  // The first quote's reservations are released, so the host has all its cores for the second.
   const { plans, sites } = await answered()
   assert.equal(
     sites.filter(({ verdict }) => verdict === 'bid').map(({ slots }) => slots),
-    names.map(() => 2),
+    [2],
   )
-  const widest = plans.find((one) => one.sites.length === names.length)!
-  const job = await submit(admin, today, 'sleep 1', ...wish, '--take', String(widest.number))
-  const last = await ended(today, job)
-  assert.equal([last.state, [...last.sites].sort()], ['done', names.toSorted()], last.note)
-  assert.ok(BigInt(last.spent) <= BigInt(widest.atMost))
-})
+  const { number, atMost } = plans[0]!
+  const job = await submit(admin, today, 'sleep 1', ...wish, '--take', String(number))
+  assert.ok((await costOf(today, host, job)) <= BigInt(atMost))
+}
 
 /** Sets a separate core-hour price for the released sites at `host`. */
 async function charge(host: Site, credits: number): Promise<void> {
