@@ -231,7 +231,7 @@ t(
     await charge(today, 1_800)
     // Short tasks would all be committed before the change, and would keep their price.
     const gate = join(admin.folder, 'cheaper')
-    const script = `[ $GRIDNODE_TASK_ID -lt 5 ] || until [ -e ${gate} ]; do sleep 1; done; sleep 1`
+    const script = `[ $GRIDNODE_TASK_ID -lt 5 ] || until [ -e ${gate} ]; do sleep 1; done; sleep 3`
     const jobs = new Map<Site, string>()
     await all.withEach(allReleased, async (one) => {
       const job = await submit(one, one.earlier, script, '--array', '1-20%4', '--sites', today.name)
