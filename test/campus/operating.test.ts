@@ -1,7 +1,6 @@
 // Runs the commands of docs/admin/ verbatim on three machines. b.example has Slurm and the
 // current DEB. a.example runs the archive of release 0.3.0, and is upgraded to the DEB. c.example
 // uses the current archive. test/manual/systemctl applies the shipped unit.
-// group: campus-installations
 
 import { realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'

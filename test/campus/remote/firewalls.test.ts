@@ -1,6 +1,5 @@
 // Two sites that accept no connections trade through a relay, one of them only through an HTTP
 // proxy and nginx. Users submit from a login node that cannot see the daemon's sockets.
-// group: campus-installations
 
 import { execFileSync } from 'node:child_process'
 import type { HealthResponse } from '../../../protocol/api/health.ts'

@@ -1,6 +1,5 @@
 // Tests personal sites that have their own installation, and a cluster that is added to them. The
 // three clusters accept only ssh, and can open no connections. The user's name at beta is bob.
-// group: campus-installations
 
 import { realpathSync } from 'node:fs'
 import { dirname, join } from 'node:path'
