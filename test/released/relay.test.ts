@@ -66,7 +66,7 @@ t('sites without a listening port exchange jobs through a relay of version 3 or 
     const closed = { options: current, sponsor: hub, listen: 'none' } as const
     const earlier = await addSite(ctx, folder, { name: 'earlier', program: old, ...closed })
     const today = await addSite(ctx, folder, { name: 'today', program, ...closed })
-    await tradeThrough(hub, [today, earlier], folder)
+    await tradeThrough(hub, [today, earlier], ctx.tmp())
   }),
 )
 
