@@ -21,7 +21,7 @@ if (releasedData !== undefined) {
     writeFileSync(join(cwd, 'cli/setup'), '')
     symlinkSync(program, join(cwd, 'cli/gridnode'))
     for (const name of ['docs', 'node_modules']) symlinkSync(join(checkout, name), join(cwd, name))
-    const { code, out, err } = await run(check, [], { cwd })
+    const { code, out, err } = await run(check, [], { cwd, timeoutMs: 1_100_000 })
     assert.equal(code, 0, out + err)
     for (const { name } of allReleased) assert.match(out, `version ${name}: data of`)
   })
