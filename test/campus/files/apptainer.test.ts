@@ -94,7 +94,7 @@ let plainTree: Promise<string> | undefined
 
 async function checkFiles(mode: string): Promise<void> {
   plainTree ??= treeAfter(host, 'plain')
-  const expected = await plainTree
+  const expected = (await plainTree).replaceAll('/plain/', `/${mode}/`)
   assert.match(expected, /sum 6[^]*namespaces <==\n2\n/)
   assert.equal(await treeAfter(campus.site('embedded'), mode), expected)
 }
