@@ -3,7 +3,7 @@
 // group: campus-jobs
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
-import { assert, eventually, suite } from '../harness.ts'
+import { assert, eventually, invariant, suite } from '../harness.ts'
 import { jobsCampus } from './groups.ts'
 import { overlapping } from './overlapping.ts'
 import { setTemporarily, type SharedCampus } from './shared.ts'
@@ -119,7 +119,7 @@ t(
     await eventually(async () => (await status()).held === '0')
     const { state, contracts, lostWork, spent } = await status()
     const paid = contracts.map(({ accepted }) => accepted).filter((amount) => amount !== '0')
-    assert.equal([state, paid, lostWork], ['done', [spent], undefined])
+    invariant(() => assert.equal([state, paid, lostWork], ['done', [spent], undefined]))
     assert.equal(await user.run(`gridnode logs ${job}`), slurmId)
   },
 )

@@ -1,6 +1,6 @@
 // Registers one test for each ordinary job and stage, which compares its outcome with the recorded one.
 
-import { assert, suite } from '../../harness.ts'
+import { assert, invariant, suite } from '../../harness.ts'
 import type { InstalledName } from '../installed-schedulers.ts'
 import type { Systems, Variant } from './centers.ts'
 import { expectedOf, knownFaults } from './expected.ts'
@@ -57,10 +57,9 @@ export function outcomeSuite(
         const seen = `${outcome}${why && `: ${why}`}\n${diagnosis}`
         const fault = knownFaults[expected ?? '']
         if (fault === undefined) {
-          assert.ok(
-            (outcome === expected || expected === '?') && outcome !== 'wrong',
-            `expected ${expected}, got ${seen}`,
-          )
+          const message = `expected ${expected}, got ${seen}`
+          invariant(() => assert.ok(outcome !== 'wrong', message))
+          assert.ok(outcome === expected || expected === '?', message)
         } else assert.ok(outcome === 'wrong', `expected the known fault that ${fault}, got ${seen}`)
       })
     }

@@ -4,7 +4,7 @@
 import { openKey } from '../../../cli/base/user-key.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
-import { assert, eventually } from '../../harness.ts'
+import { assert, eventually, invariant } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { fullPartition, jobsGroup as group } from './groups.ts'
 import { jobDirectory, waits } from './job-directory.ts'
@@ -127,12 +127,12 @@ t.together(
     await free()
     for (const [at, one] of all.entries()) {
       await one.until(ids[at]!, /^COMPLETED (main|side)/)
-      assert.equal([one.read('ran'), one.read('out')], ['at \n', '7\n'])
+      invariant(() => assert.equal([one.read('ran'), one.read('out')], ['at \n', '7\n']))
     }
     assert.equal(await all[1]!.run(`squeue -h -t all -j ${ids[1]} -O Requeue:/,RestartCnt:`), '0/0')
     // [MISS-9]
     await group.home().user('ada').run(`gridnode job apply ${ids[0]}`)
-    assert.equal(all[0]!.read('ran'), 'at \nat embedded.example\n')
+    invariant(() => assert.equal(all[0]!.read('ran'), 'at \nat embedded.example\n'))
   },
 )
 
@@ -150,10 +150,10 @@ t.waiting('[FORWARD-8] a killed proxy reattaches, and a finished job can run aga
   await one.untilReattached(id)
   await one.run(`kill -9 $(cat ${one.spool}/agent); scancel -b -s USR1 ${id}`)
   await one.until(id, /^COMPLETED/)
-  assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\nended\n'])
+  invariant(() => assert.equal([one.read('ran'), one.read('out')], ['run\n', 'started\nended\n']))
   await one.run(`scontrol requeue ${id}`)
   await one.until(id, /^COMPLETED/)
-  assert.equal(one.read('ran'), 'run\nrun\n')
+  invariant(() => assert.equal(one.read('ran'), 'run\nrun\n'))
 })
 
 t.waiting('[FORWARD-7] the daemon cancels a job whose proxy and agent are gone', async () => {
@@ -209,7 +209,7 @@ t.together(
     await one.untilReattached(id)
     await one.run(`echo other >>out; scancel -b -s USR1 ${id}`)
     await one.until(id, /^COMPLETED grid-proxy gridnode: ran at/)
-    assert.equal(one.read('ran'), 'run\n')
+    invariant(() => assert.equal(one.read('ran'), 'run\n'))
     assert.match(one.read('out'), /^other\n.*entire output follows\nstarted\nended\n$/s)
   },
 )

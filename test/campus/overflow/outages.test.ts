@@ -1,7 +1,7 @@
 // Tests forwarded jobs while the controller, the home's daemon or the host is down.
 // group: overflow-service
 
-import { assert, eventually } from '../../harness.ts'
+import { assert, eventually, invariant } from '../../harness.ts'
 import { plainGroup as group } from './groups.ts'
 import { jobDirectory, waits } from './job-directory.ts'
 import { occupyMain } from './native-jobs.ts'
@@ -61,9 +61,9 @@ t.alone(
     await requeued.untilReattached(requeuedId)
     await requeued.run(`scancel -b -s USR1 ${requeuedId}`)
     await requeued.until(requeuedId, /^COMPLETED/)
-    assert.equal(requeued.read('ran'), 'run\n')
+    invariant(() => assert.equal(requeued.read('ran'), 'run\n'))
     await ended.until(endedId, /^COMPLETED 1 0$/, ['State', 'RestartCnt', 'Requeue'])
-    assert.equal([ended.read('ran'), ended.read('out')], ['run\n', 'started\n'])
+    invariant(() => assert.equal([ended.read('ran'), ended.read('out')], ['run\n', 'started\n']))
     await returned.until(returnedId, /^COMPLETED main/)
     assert.equal(returned.read('out'), '7\n')
   },
