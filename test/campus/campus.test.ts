@@ -4,8 +4,8 @@
 
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { assert, eventually, invariant, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import { jobsCampus } from './groups.ts'
-import { overlapping } from './overlapping.ts'
 import { setTemporarily, type SharedCampus } from './shared.ts'
 
 const t = suite('campus test environment')

@@ -5,8 +5,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import { jobsCampus } from './groups.ts'
-import { overlapping } from './overlapping.ts'
 import type { SharedCampus } from './shared.ts'
 
 const t = suite('campus: DRMAA')

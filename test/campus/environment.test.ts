@@ -2,8 +2,8 @@
 // group: campus-jobs
 
 import { assert, eventually, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import { jobsCampus } from './groups.ts'
-import { overlapping } from './overlapping.ts'
 import { setTemporarily, type SharedCampus } from './shared.ts'
 
 const t = suite('campus: job environment at a host')

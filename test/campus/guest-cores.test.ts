@@ -2,8 +2,8 @@
 // group: campus-services
 
 import { assert, eventually, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import { servicesCampus } from './groups.ts'
-import { overlapping } from './overlapping.ts'
 import type { SharedCampus } from './shared.ts'
 
 const t = suite('campus: core limit for guest jobs')

@@ -4,8 +4,8 @@
 import type { AccountHistory, GuestsResponse } from '../../protocol/api/guests.ts'
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import { assert, eventually, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import { openCampus, type Campus, type SiteId, type User } from './campus.ts'
-import { overlapping } from './overlapping.ts'
 import { setTemporarily } from './shared.ts'
 
 const t = suite('campus: Unix accounts for jobs')

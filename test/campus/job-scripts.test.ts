@@ -4,6 +4,7 @@
 // group: campus-jobs
 
 import { assert, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import type { Campus, SiteId } from './campus.ts'
 import { jobsCampus } from './groups.ts'
 import { jobScripts, type JobScript } from './job-scripts/scripts.ts'
@@ -15,7 +16,6 @@ import {
   waitOptions,
   type Outcome,
 } from './job-scripts/trials.ts'
-import { overlapping } from './overlapping.ts'
 import { endWork } from './shared.ts'
 
 const t = suite('campus: job scripts')

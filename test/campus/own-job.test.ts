@@ -3,9 +3,9 @@
 // group: campus-jobs
 
 import { assert, eventually, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import type { UserRunOptions } from './campus.ts'
 import { jobsCampus } from './groups.ts'
-import { overlapping } from './overlapping.ts'
 import type { SharedCampus } from './shared.ts'
 
 const t = suite('campus: a task controls its own job')

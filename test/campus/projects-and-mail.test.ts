@@ -2,8 +2,8 @@
 // group: campus-services
 
 import { assert, eventually, suite } from '../harness.ts'
+import { overlapping } from '../overlap.ts'
 import { servicesCampus } from './groups.ts'
-import { overlapping } from './overlapping.ts'
 import { setTemporarily, type SharedCampus } from './shared.ts'
 import type { CampusSite, User } from './site.ts'
 

@@ -18,8 +18,8 @@ import { openMeasurements } from '../../node/system/measurements.ts'
 import { assert, eventually, type Context } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
 import { coveredByAccounts, readOutput } from './batch-rig.ts'
+import { clusterSuite } from './cluster-suite.ts'
 import { openCluster, prepare, type Rig } from './grid-engine-rig.ts'
-import { clusterSuite } from './overlap.ts'
 import { pointedAt } from './pointed.ts'
 
 const never = new AbortController().signal

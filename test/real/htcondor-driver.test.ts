@@ -9,10 +9,10 @@ import { detectSchedulers } from '../../node/site/detect-scheduler.ts'
 import { assert, eventually, type Context } from '../harness.ts'
 import { driverSuite } from '../suites/driver.ts'
 import { coveredByAccounts, readOutput } from './batch-rig.ts'
+import { clusterSuite } from './cluster-suite.ts'
 import { allEnded, never, started } from './drills.ts'
 import { htcondorBin } from './htcondor-cluster.ts'
 import { asOrdinaryUser, openCluster, prepare, type Rig } from './htcondor-rig.ts'
-import { clusterSuite } from './overlap.ts'
 
 /** Configures a machine that suspends some jobs for its owner, and enforces their memory limit. */
 const configuration = [

@@ -5,13 +5,13 @@
 import { existsSync, lstatSync, readlinkSync, statSync, watch } from 'node:fs'
 import type { JobDetail, PeerRow } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { hasEnded } from '../native/native-site.ts'
-import { overlapping } from '../native/overlap.ts'
 import { setTemporarily, type SharedCampus } from '../shared.ts'
 import { filesCampus } from './campuses.ts'
 
 const t = suite('campus: transfer of job files')
-const together = overlapping(t)
+const together = inOneBatch(t)
 let campus: SharedCampus
 let owner: string
 t.before(async (ctx) => {

@@ -4,12 +4,12 @@
 import { readlinkSync } from 'node:fs'
 import { assert, suite } from '../../harness.ts'
 import type { SiteId } from '../campus.ts'
-import { overlapping } from '../native/overlap.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { endWork, type SharedCampus } from '../shared.ts'
 import { filesCampus } from './campuses.ts'
 
 const t = suite('campus: files outside the job directory')
-const together = overlapping(t)
+const together = inOneBatch(t)
 let campus: SharedCampus
 t.before(async (ctx) => {
   campus = await filesCampus()

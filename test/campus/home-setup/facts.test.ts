@@ -4,7 +4,7 @@
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
-import { overlapping } from '../native/overlap.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { prologFile, homeCampus, setProlog } from './home-campus.ts'
 import { waysAt, type Files } from './ways.ts'
 
@@ -22,7 +22,7 @@ let campus: Campus
 let owner: string
 let printed: string
 const t = suite("campus: the home's additions and names")
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   const shared = await homeCampus()
   campus = shared

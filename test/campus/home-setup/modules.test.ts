@@ -3,15 +3,15 @@
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { nativeUser } from '../native/native-site.ts'
-import { overlapping } from '../native/overlap.ts'
 import { homeCampus } from './home-campus.ts'
 import { waysAt, type Files } from './ways.ts'
 
 let campus: Campus
 let owner: string
 const t = suite('campus: module versions of the home')
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   const shared = await homeCampus()
   campus = shared

@@ -3,8 +3,8 @@
 
 import { assert, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { nativeUser } from '../native/native-site.ts'
-import { overlapping } from '../native/overlap.ts'
 import { slurmDirectory } from '../overflow/overflow-site.ts'
 import { homeCampus, setProlog } from './home-campus.ts'
 import { waysAt, type Files } from './ways.ts'
@@ -12,7 +12,7 @@ import { waysAt, type Files } from './ways.ts'
 let campus: Campus
 let owner: string
 const t = suite("campus: jobs that use their home's prologs")
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   const shared = await homeCampus()
   campus = shared

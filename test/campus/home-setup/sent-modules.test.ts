@@ -3,7 +3,7 @@
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
-import { overlapping } from '../native/overlap.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { setTemporarily } from '../shared.ts'
 import { homeCampus } from './home-campus.ts'
 import { licensedText } from './module-trees.ts'
@@ -12,7 +12,7 @@ import { waysAt, type Files } from './ways.ts'
 let campus: Campus
 let owner: string
 const t = suite('campus: modules that a job takes along')
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   const shared = await homeCampus()
   campus = shared

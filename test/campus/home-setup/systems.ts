@@ -8,7 +8,7 @@ import { assert, eventually, type Context, type Suite } from '../../harness.ts'
 import { apptainerPrefix } from '../../real/data/apptainer.ts'
 import { openCampus, type Campus } from '../campus.ts'
 import { softwarePrefix } from '../centers/software.ts'
-import { overlapping } from '../native/overlap.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { setUpOverflow } from '../overflow/overflow-site.ts'
 import { homeFrom, runScript } from '../overflow/slurm-host.ts'
 import { checkoutMount } from '../software.ts'
@@ -73,7 +73,7 @@ export function testSystemAt(
   from: Center,
   hosts: readonly (Center | 'embedded')[],
 ): void {
-  const together = overlapping(t)
+  const together = inOneBatch(t)
   for (const to of hosts) {
     const release = releases[from]
     const run = async (cwd: string, script: string): Promise<string> => {

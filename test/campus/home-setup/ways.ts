@@ -2,8 +2,8 @@
 
 import { eventually } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
+import { shellWait } from '../native/batches.ts'
 import { hasEnded, workAt } from '../native/native-site.ts'
-import { shellWait } from '../native/overlap.ts'
 
 export type Files = Readonly<Record<string, string>>
 

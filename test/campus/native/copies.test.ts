@@ -5,10 +5,10 @@
 import { assert, eventually, suite } from '../../harness.ts'
 import { fill, free } from '../placement/full-clusters.ts'
 import { setTemporarily, type SharedCampus } from '../shared.ts'
+import { shellWait } from './batches.ts'
 import { clustersCampus } from './campuses.ts'
 import { whileFull } from './full-home.ts'
 import { hasEnded, isSettled, workAt } from './native-site.ts'
-import { shellWait } from './overlap.ts'
 
 type Cluster = 'slurm' | 'sge'
 

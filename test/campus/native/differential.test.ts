@@ -11,9 +11,9 @@ import { differingPaths, readTree, writeTree } from '../../differential/tree.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { seed } from '../../seed.ts'
 import type { CampusSite } from '../campus.ts'
+import { shellWait } from './batches.ts'
 import { atFullSlurm, slurmCampus } from './campuses.ts'
 import { hasEnded } from './native-site.ts'
-import { shellWait } from './overlap.ts'
 
 const t = suite('campus: the differential test at a Slurm home')
 const kinds = ['unsent', 'outside', 'ignored', 'name', 'limit', 'mode', 'shared']

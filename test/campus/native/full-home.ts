@@ -3,7 +3,7 @@
 import type { Context, Suite } from '../../harness.ts'
 import { fill, free } from '../placement/full-clusters.ts'
 import type { SharedCampus } from '../shared.ts'
-import { testBatch } from './overlap.ts'
+import { testBatch } from './batches.ts'
 
 export interface FullHome {
   readonly ctx: Context

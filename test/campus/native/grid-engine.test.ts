@@ -4,14 +4,14 @@
 
 import { assert, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
+import { inOneBatch } from './batches.ts'
 import { atFullGridEngine, clustersCampus } from './campuses.ts'
 import { hasEnded, workAt, type NativeUser } from './native-site.ts'
-import { overlapping } from './overlap.ts'
 
 let campus: Campus
 let owner: string
 const t = suite('campus: jobs in the Grid Engine of their home')
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   const shared = await clustersCampus()
   campus = shared

@@ -4,7 +4,7 @@ import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually } from '../../harness.ts'
 import type { Campus, SiteId } from '../campus.ts'
 import type { UserRunOptions } from '../site.ts'
-import { shellWait } from './overlap.ts'
+import { shellWait } from './batches.ts'
 
 export const inPlace = { 'accounts.in_place': 'true' }
 

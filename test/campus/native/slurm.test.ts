@@ -4,14 +4,14 @@
 
 import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
+import { inOneBatch, shellWait } from './batches.ts'
 import { atFullSlurm, slurmCampus } from './campuses.ts'
 import { hasEnded, workAt, type NativeUser } from './native-site.ts'
-import { overlapping, shellWait } from './overlap.ts'
 
 let campus: Campus
 let owner: string
 const t = suite('campus: jobs in the Slurm of their home')
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   const shared = await slurmCampus()
   campus = shared

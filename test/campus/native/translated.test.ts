@@ -5,13 +5,13 @@ import { assert, eventually, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
 import { fill, free } from '../placement/full-clusters.ts'
 import { endWork } from '../shared.ts'
+import { inOneBatch } from './batches.ts'
 import { clustersCampus } from './campuses.ts'
 import { hasEnded, nativeUser } from './native-site.ts'
-import { overlapping } from './overlap.ts'
 
 let campus: Campus
 const t = suite('campus: translated jobs in the scheduler of their home')
-const together = overlapping(t)
+const together = inOneBatch(t)
 t.before(async (ctx) => {
   campus = await clustersCampus()
   for (const site of campus.sites) ctx.after(() => endWork(site, 'ada'))

@@ -2,7 +2,7 @@
 
 import { eventually } from '../../harness.ts'
 import type { CampusSite } from '../campus.ts'
-import { shellWait } from '../native/overlap.ts'
+import { shellWait } from '../native/batches.ts'
 
 const commands = {
   slurm: {

@@ -3,7 +3,7 @@
 
 import { assert, suite } from '../../harness.ts'
 import { storageCampus } from '../files/campuses.ts'
-import { shellWait } from '../native/overlap.ts'
+import { shellWait } from '../native/batches.ts'
 
 const t = suite('campus: scratch cleaners')
 

@@ -4,11 +4,11 @@
 
 import { assert, suite } from '../../harness.ts'
 import { storageCampus } from '../files/campuses.ts'
-import { overlapping } from '../native/overlap.ts'
+import { inOneBatch } from '../native/batches.ts'
 import type { SharedCampus } from '../shared.ts'
 
 const t = suite('campus: large files')
-const together = overlapping(t)
+const together = inOneBatch(t)
 let campus: SharedCampus
 let owner: string
 /** The length of each site's log before these tests. */

@@ -3,11 +3,11 @@
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { storageCampus } from '../files/campuses.ts'
-import { overlapping } from '../native/overlap.ts'
+import { inOneBatch } from '../native/batches.ts'
 import { endWork, type SharedCampus } from '../shared.ts'
 
 const t = suite('[ROOT-5] no write of a job vanishes')
-const together = overlapping(t)
+const together = inOneBatch(t)
 let campus: SharedCampus
 t.before(async (ctx) => {
   campus = await storageCampus()

@@ -9,10 +9,10 @@ import { fakeRig } from '../../fakes/batch-commands/rig.ts'
 import { lsf } from '../../fakes/lsf-commands/lsf.ts'
 import { openPbs } from '../../fakes/pbs-commands/openpbs.ts'
 import { torque } from '../../fakes/pbs-commands/torque.ts'
+import { overlappingSuite } from '../../overlap.ts'
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import type { BatchKind } from '../../suites/accounts/driver-process.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
-import { overlappingSuite } from '../overlap.ts'
 
 withGuideAccounts()
 

@@ -2,8 +2,8 @@
 
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
+import { clusterSuite } from '../cluster-suite.ts'
 import { openCluster, prepare } from '../htcondor-rig.ts'
-import { clusterSuite } from '../overlap.ts'
 
 withGuideAccounts()
 

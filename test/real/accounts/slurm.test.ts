@@ -2,7 +2,7 @@
 
 import { accountSuite } from '../../suites/accounts/account-suite.ts'
 import { withGuideAccounts } from '../../suites/accounts/guide-accounts.ts'
-import { clusterSuite } from '../overlap.ts'
+import { clusterSuite } from '../cluster-suite.ts'
 import { openCluster, prepare } from '../slurm-rig.ts'
 
 withGuideAccounts()

@@ -14,8 +14,8 @@ import { runLoops } from '../../../node/overflow/service/run.ts'
 import { nameOf, readJobs } from '../../../node/overflow/service/slurm.ts'
 import { readStatus } from '../../../node/overflow/service/status.ts'
 import { assert, eventually, type Context } from '../../harness.ts'
+import { overlappingSuite } from '../../overlap.ts'
 import { slurmPath } from '../debian/slurm-installation.ts'
-import { overlappingSuite } from '../overlap.ts'
 import { openCluster } from '../slurm-rig.ts'
 
 const t = overlappingSuite('admission on Slurm', 4)

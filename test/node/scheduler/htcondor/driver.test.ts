@@ -4,7 +4,7 @@ import { htcondorDialect, submitFile } from '../../../../node/scheduler/htcondor
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { condor } from '../../../fakes/condor-commands/condor.ts'
 import { assert, suite } from '../../../harness.ts'
-import { overlappingSuite } from '../../../real/overlap.ts'
+import { overlappingSuite } from '../../../overlap.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 

@@ -7,7 +7,7 @@ import { lsfDialect } from '../../../../node/scheduler/lsf/driver.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { lsf } from '../../../fakes/lsf-commands/lsf.ts'
 import type { Context } from '../../../harness.ts'
-import { overlappingSuite } from '../../../real/overlap.ts'
+import { overlappingSuite } from '../../../overlap.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 

@@ -3,7 +3,7 @@
 import { torqueDialect } from '../../../../node/scheduler/pbs/torque.ts'
 import { fakeRig } from '../../../fakes/batch-commands/rig.ts'
 import { torque } from '../../../fakes/pbs-commands/torque.ts'
-import { overlappingSuite } from '../../../real/overlap.ts'
+import { overlappingSuite } from '../../../overlap.ts'
 import { pointedAt } from '../../../real/pointed.ts'
 import { driverSuite } from '../../../suites/driver.ts'
 

@@ -1,4 +1,4 @@
-// Runs independent tests at the same time, because a test on the campus mostly waits for schedulers.
+// Runs tests in batches that share one state of the campus, such as a full home.
 // The first test of a batch runs all bodies to their end, and each test reports its own outcome.
 
 import { isSelected, type Context, type Suite } from '../../harness.ts'
@@ -33,7 +33,7 @@ export function testBatch<Body>(
 }
 
 /** Returns a function that adds tests to `t` as one batch. */
-export function overlapping(t: Suite) {
+export function inOneBatch(t: Suite) {
   type Body = (ctx: Context) => Promise<unknown>
   const add = testBatch<Body>(async (ctx, bodies) => bodies.map((body) => body(ctx)))
   return (name: string, body: Body): void => add(t, name, body)
