@@ -15,7 +15,9 @@ async function openOldHome(ctx: Context) {
   const [old, folder] = [programOf(ctx, named('5')), ctx.tmp()]
   const installed = join(ctx.tmp(), 'installed')
   writeFileSync(installed, old)
-  const within = ['sh', '-c', `shift; exec "$(cat ${installed})" "$@"`, 'sh']
+  // The current `init` creates the sites, but that of 0.5.0 writes no automatic sizes.
+  const asReleased = `sed -i '/_max = "auto"/d' "$3/init-defaults.toml"`
+  const within = ['sh', '-c', `shift; ${asReleased}; exec "$(cat ${installed})" "$@"`, 'sh']
   const host = { name: 'other.example', set: { 'scheduler.sandbox': '"bubblewrap"' } }
   const { machine, federation, site, userIn } = await openPbsHome(ctx, [host], within)
   const [after, before] = [await userIn(folder, {}), await userIn(folder, {}, old)]
