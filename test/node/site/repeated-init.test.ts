@@ -30,6 +30,7 @@ import { restore } from '../../../node/site/restore.ts'
 import { openStore } from '../../../node/store/level.ts'
 import { program } from '../../e2e/site.ts'
 import { assert, suite } from '../../harness.ts'
+import { withReadableCheckout } from '../../readable-tree.ts'
 import { deployConfig, minimalConfig } from '../config/deployed.ts'
 import { listen, startSponsor } from './sponsor.ts'
 
@@ -233,10 +234,15 @@ t(
     const [directory, nobody] = [ctx.tmp(), 65_534]
     const { main } = deployConfig(ctx, { 'a.toml': 'scheduler.kind = "none"' })
     chownSync(directory, nobody, nobody)
+    const [command, ...args] = [...withReadableCheckout(ctx), program]
     const run = () =>
-      spawnSync(program, ['init', '--dir', directory, '--config', main, '--found', 'grid'], {
-        encoding: 'utf8',
-      })
+      spawnSync(
+        command,
+        [...args, 'init', '--dir', directory, '--config', main, '--found', 'grid'],
+        {
+          encoding: 'utf8',
+        },
+      )
     assert.match(run().stderr, /permission\s+denied\s+for\s+user\s+65534/)
     assert.equal(readdirSync(directory), [])
     chmodSync(dirname(main), 0o755)
