@@ -73,7 +73,12 @@ t(
     assertAscending(after.map(({ age }) => age).toReversed())
     assertAscending(after.map(({ total }) => total).toReversed())
     assert.equal(await numbers('AccrueTime'), accruedSince)
-    assert.match(await field(home, ids[1]!, 'Reason'), /^(Priority|Resources)$/)
+    // Slurm may show no reason until its next scheduling cycle.
+    const reason = await eventually(async () => {
+      const shown = await field(home, ids[1]!, 'Reason')
+      return shown === 'None' ? undefined : shown
+    })
+    assert.match(reason, /^(Priority|Resources)$/)
     assert.equal(await field(host, sibling!, 'JobState'), 'PENDING')
 
     await freeHome()
