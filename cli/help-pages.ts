@@ -87,6 +87,7 @@ const exitCodesPage = `Exit codes
     1  the request was rejected or failed; for 'audit', verification failed
     2  invalid usage; nothing was changed
     3  the daemon is not running or does not respond
+    4  'audit verify --until' lacks evidence for the period
   124  'wait' reached its --timeout; the jobs keep running
   130  interrupted by Ctrl-C; a job being waited for keeps running
 

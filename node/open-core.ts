@@ -4,6 +4,7 @@
 import { join, resolve } from 'node:path'
 import type { Write } from '../protocol/base/tables.ts'
 import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
+import { exportMoment } from '../protocol/machine/ledger/export-moment.ts'
 import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
@@ -173,7 +174,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.stop(),
   )
   const { onServed, openProgress } = progressOf(loop, watchers)
-  const liveLog = await openLog(parts)
+  const liveLog = await openLog(parts, loop)
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
   const kept = new KeptTasks({
@@ -464,7 +465,8 @@ function openLoop(
   })
 }
 
-function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Promise<LiveLog> {
+function openLog(parts: CoreParts, loop: Loop): Promise<LiveLog> {
+  const { directory, keys, store, tables, snapshots, time } = parts
   const markPath = join(directory, markName)
   // A database that is behind its high-water mark has already been rejected.
   return openLiveLog({
@@ -476,6 +478,8 @@ function openLog({ directory, keys, store, tables, snapshots }: CoreParts): Prom
       const why = whyNoUrgentStatements({ view: viewOf(tables), now: clock.now() })
       return why?.reason === 'not_heard'
     },
+    moment: () =>
+      exportMoment({ view: viewOf(tables), now: loop.now(), doubt: time.siteClock.doubt() }),
     cosignatures: ({ size, text }) => cosignaturesOf(tables, { size, text }),
     snapshots,
   })

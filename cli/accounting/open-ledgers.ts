@@ -13,12 +13,17 @@ import {
 } from '../../protocol/accounting/history.ts'
 import { bundlesOf } from '../../protocol/accounting/verify/bundles.ts'
 import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
+import { findingText } from '../../protocol/accounting/verify/report.ts'
 import type { LogReport, VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import { fromHex, sameBytes } from '../../protocol/base/crypto.ts'
 import { parseSiteName, type SiteName } from '../../protocol/base/ids.ts'
 import { append, emptyFrontier, root } from '../../protocol/base/merkle.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
-import { parseStatement, type ParsedStatement } from '../../protocol/rules/ledger/statement.ts'
+import {
+  everybody,
+  parseStatement,
+  type ParsedStatement,
+} from '../../protocol/rules/ledger/statement.ts'
 import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
@@ -46,13 +51,18 @@ export interface LedgerSources {
   readonly origin: 'exports' | 'node'
 }
 
-/** Opens the exports in the given directories or, if there are none, the local daemon's ledger. */
+/**
+ * Opens the exports in the given directories or, if there are none, the local daemon's ledger.
+ *
+ * @param partner the only site whose statements matter, if there is one
+ */
 export async function openLedgers(
   context: Context,
   directories: readonly string[],
+  partner?: SiteName,
 ): Promise<LedgerSources> {
   return directories.length > 0
-    ? { ledgers: await exportedLedgers(context, directories), origin: 'exports' }
+    ? { ledgers: await exportedLedgers(context, directories, partner), origin: 'exports' }
     : { ledgers: [await liveLedger(context)], origin: 'node' }
 }
 
@@ -166,6 +176,7 @@ export async function walkLedger(
 async function exportedLedgers(
   context: Context,
   directories: readonly string[],
+  partner: SiteName | undefined,
 ): Promise<LedgerSource[]> {
   const { terminal } = context
   const inputs = await findLogs(directories.map((arg) => resolve(terminal.cwd, arg)))
@@ -182,21 +193,46 @@ async function exportedLedgers(
     return report.logs
       .filter(({ role }) => role === 'newest')
       .toSorted((a, b) => (a.site < b.site ? -1 : 1))
-      .map((log) => ({
-        ...exportedLedger(log, inputs.find(({ name }) => name === log.path) as LogFiles),
-        exportEndEpochMs: log.endEpochMs,
-      }))
+      .map((log) => {
+        const earlier = report.logs.filter(
+          ({ site, role }) => site === log.site && role === 'prefix',
+        )
+        const copies = [log, ...earlier].map(({ path }) =>
+          inputs.find(({ name }) => name === path)!,
+        )
+        // Another export may show that earlier statements had not arrived yet.
+        const gaps = report.missing
+          .filter(({ site, to }) => site === log.site && to !== everybody)
+          .filter(({ holder }) => partner === undefined || holder === partner)
+        return {
+          ...exportedLedger(log, combined(copies)),
+          exportEndEpochMs: Math.min(log.endEpochMs, ...gaps.map((gap) => gap.sinceEpochMs)),
+        }
+      })
   } finally {
     line.clear()
+  }
+}
+
+/** Earlier exports of a ledger supply the entries that it has pruned. */
+function combined(copies: readonly LogFiles[]): LogFiles {
+  return {
+    name: copies[0]!.name,
+    async read(path, bytesMax) {
+      for (const files of copies) {
+        const bytes = await files.read(path, bytesMax)
+        if (bytes) return bytes
+      }
+      return undefined
+    },
   }
 }
 
 function unverified(report: VerifyReport, directories: readonly string[]): CommandFailure {
   const [finding] = report.findings
   const [unusable] = report.unusable
-  const where = finding?.index === undefined ? '' : ` entry ${finding.index}`
   const what = finding
-    ? `${finding.site}${where} [${finding.rule}] ${finding.detail} (${finding.path})`
+    ? findingText(finding)
     : unusable
       ? `${unusable.path} is not a ledger: ${unusable.detail}`
       : 'no ledger found'

@@ -1,6 +1,7 @@
 // Parses the period of an invoice or report: a month or an inclusive range of days, in UTC.
 
 import type { Period } from '../../protocol/accounting/invoice.ts'
+import { monthAfter, monthOf } from '../../protocol/base/months.ts'
 import { dayMs } from '../../protocol/base/units.ts'
 import { usageFailure } from '../base/failure.ts'
 import { day } from '../base/output.ts'
@@ -39,6 +40,20 @@ export function parsePeriod(text: string | undefined): NamedPeriod {
   throw usageFailure(
     '--period: expected a month such as 2026-03 or a range such as 2026-03-01..2026-03-14, got ' +
       `'${text}'`,
+  )
+}
+
+/** Parses the value of --until, and returns the first moment after the period. */
+export function parsePeriodEnd(text: string, nowEpochMs: number): number {
+  const month = text === 'last-month' ? monthAfter(monthOf(nowEpochMs), -1) : text
+  if (parseDay(`${month}-01`) !== undefined) return parsePeriod(month).untilEpochMs
+  const [, date, time, zone = 'Z'] =
+    /^(\S{10})(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?)(Z|[+-]\d\d:\d\d)?)?$/.exec(text) ?? []
+  const start = parseDay(date) ?? Number.NaN
+  const end = time === undefined ? start + dayMs : Date.parse(`${date}T${time}${zone}`)
+  if (!Number.isNaN(start) && !Number.isNaN(end)) return end
+  throw usageFailure(
+    `--until: expected a month, day or time such as 2026-03, 2026-03-14 or 2026-03-14T12:00:00Z, got '${text}'`,
   )
 }
 

@@ -1,4 +1,4 @@
-// Reads files of private documents and reports those that no ledger commits to.
+// Reads files of private documents.
 //
 // Invariant: the number of documents is bounded.
 
@@ -8,8 +8,7 @@ import {
   documentLines,
   type DocumentLine,
 } from '../../protocol/accounting/verify/document-lines.ts'
-import type { DocumentFiles } from '../../protocol/accounting/verify/verify.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
+import type { DocumentFiles } from '../../protocol/accounting/verify/unmatched-documents.ts'
 import { openDocuments } from '../../protocol/rules/audit/documents.ts'
 import { usageFailure } from '../base/failure.ts'
 
@@ -35,21 +34,7 @@ export async function readDocumentFiles(
   return {
     documents: openDocuments(readable),
     count: readable.length,
-    findings: (opened) =>
-      lines.flatMap((line) => {
-        const { read, path, number } = line
-        const detail =
-          'detail' in read
-            ? `invalid document: ${read.detail}`
-            : opened.has(read.hash)
-              ? undefined
-              : `no entry in these ledgers commits to this ${read.kind} document; it was changed, or the exports are older than it, pruned or of other sites`
-        if (detail === undefined) return []
-        const text = `line ${number}: ${detail}`
-        return [
-          { path, site: '' as SiteName, index: undefined, rule: 'I13' as const, detail: text },
-        ]
-      }),
+    lines,
   }
 }
 

@@ -29,6 +29,7 @@ import {
 import { verifyNote } from '../../protocol/base/note.ts'
 import { tileWidth } from '../../protocol/base/tiles.ts'
 import { parseTlogProof, verifyTlogProof } from '../../protocol/base/tlog-proof.ts'
+import { comparePositions } from '../../protocol/rules/audit/common-point.ts'
 import { parseStatement, type PlacedStatement } from '../../protocol/rules/ledger/statement.ts'
 import { directionKey } from '../../protocol/rules/ledger/tables.ts'
 
@@ -91,6 +92,8 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
     ...more,
   })
   const ours = await ownSince(parts)
+  // A receipt that arrives later may be for an entry beyond the head.
+  const proofs = await receiptsOf(parts, ours.since)
   const result = await readHead(files)
   if (result.kind !== 'head') {
     findings.push(result.detail)
@@ -98,17 +101,33 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
   }
   const { head } = result
   const { size } = head.checkpoint
+  if (epochOf(head.checkpoint.origin) > epochOf(pair.origin)) {
+    findings.push('it has started a ledger epoch that this site does not know yet; try again later')
+    return report({ verdict: 'unusable', size })
+  }
   const tree = openTreeFiles(files, size)
   const linked = await checkHead(pair, head, tree, findings)
   if (findings.length > 0) return report({ size })
-  const theirs = await peerSince(parts, { head, tree, offer: ours.offer }, findings)
+  const theirs = await peerSince(parts, { head, tree, marks: ours.marks }, findings)
   if (theirs.isPruned) return report({ verdict: 'unusable', size, read: theirs.read, linked })
   if (findings.length > 0) return report({ size, read: theirs.read, linked })
   // Local statements that were recorded while the other ledger was being read.
   const newer = await placedOf(parts, ours.next)
   const compared = compare(pair, { ours, newer, theirs: theirs.since }, findings)
-  const receipts = await checkReceipts(parts, ours.since, theirs.since, findings)
+  const receipts = checkReceipts(pair, proofs, theirs.since, findings)
   return report({ size, read: theirs.read, linked, receipts, ...compared })
+}
+
+function epochOf(origin: string): number {
+  return Number(origin.slice(origin.lastIndexOf('/e') + 2))
+}
+
+/** A restored ledger has the two sequences in another order, so an entry's index does not decide. */
+function isAfter(marks: readonly Placed[], { statement: { from, e, n } }: Placed): boolean {
+  const mark = marks.find(({ statement }) => statement.from === from)?.statement
+  if (!mark) return true
+  const order = comparePositions({ e, n }, mark)
+  return order > 0 || (order === 0 && mark === marks[1]?.statement)
 }
 
 /** Verifies that the head is signed and is consistent with the one that this site cosigned. */
@@ -156,8 +175,8 @@ async function checkHead(
 interface OwnSince {
   /** The statements after the reconciliation offer. */
   readonly since: readonly Placed[]
-  /** The sid of that offer, or '' to start at the first entry. */
-  readonly offer: string
+  /** That offer and the agreement to it, or nothing to start at the first entry. */
+  readonly marks: readonly Placed[]
   readonly next: number
 }
 
@@ -167,7 +186,7 @@ async function ownSince(parts: LightParts): Promise<OwnSince> {
   const { reconciled } = parts.pair
   if (!reconciled) {
     const since = await placedOf(parts, 0)
-    return { since, offer: '', next: (since.at(-1)?.index ?? -1) + 1 }
+    return { since, marks: [], next: (since.at(-1)?.index ?? -1) + 1 }
   }
   for (let back = step; ; back *= 2) {
     const from = Math.max(0, reconciled.index - back)
@@ -177,7 +196,8 @@ async function ownSince(parts: LightParts): Promise<OwnSince> {
     const at = all.findIndex(({ sid }) => sid === offer)
     if (at < 0 && from > 0) continue
     const next = (all.at(-1)?.index ?? reconciled.index) + 1
-    return { since: all.slice(at + 1), offer: at < 0 ? '' : offer, next }
+    const marks = at < 0 ? [] : all.filter(({ sid }) => sid === offer || sid === reconciled.sid)
+    return { since: all.filter((one) => isAfter(marks, one)), marks, next }
   }
 }
 
@@ -209,17 +229,20 @@ async function peerSince(
   {
     head,
     tree,
-    offer,
+    marks,
   }: {
     readonly head: LogHead
     readonly tree: TreeFiles
-    readonly offer: string
+    readonly marks: readonly Placed[]
   },
   findings: Findings,
 ): Promise<{ readonly since: readonly Placed[]; readonly read: number; readonly isPruned?: true }> {
   const { size } = head.checkpoint
   const found: Placed[] = []
   let read = 0
+  let hasOffer = marks.length === 0
+  /** The sequences in which the reading has not reached the reconciliation yet. */
+  let unread = marks
   const last = size - 1 - ((size - 1) % tileWidth)
   for (let first = last; first >= 0; first -= tileWidth) {
     const { value: bundle } = await bundlesOf(files, size, first).next()
@@ -245,16 +268,26 @@ async function peerSince(
       const one = placedIn(pair, first + at, Buffer.from(entry).toString('utf8'))
       return one ? [one] : []
     })
-    const at = offer === '' ? -1 : placed.findIndex(({ sid }) => sid === offer)
-    found.unshift(...placed.slice(at + 1))
-    if (at >= 0) return { since: found, read }
+    found.unshift(...placed.filter((one) => isAfter(marks, one)))
+    hasOffer ||= placed.some(({ sid }) => sid === marks[0]?.sid)
+    unread = unread.filter(({ statement: mark }) =>
+      placed.every(
+        ({ statement }) => statement.from !== mark.from || comparePositions(statement, mark) > 0,
+      ),
+    )
+    if (marks.length > 0 && unread.length === 0) break
   }
-  if (findings.length === 0 && offer !== '') {
+  if (findings.length === 0 && !hasOffer && !isRecovering(pair, pair.site)) {
     findings.push(
-      `its ledger lacks reconciliation ${offer.slice(0, 16)}, which is in the local ledger`,
+      `its ledger lacks reconciliation ${marks[0]!.sid.slice(0, 16)}, which is in the local ledger`,
     )
   }
   return { since: found, read }
+}
+
+/** [AUDIT-3] A restored site recovers the statements of its earlier epochs gradually. */
+function isRecovering({ recovering = [] }: KnownPair, site: SiteName): boolean {
+  return recovering.includes(site)
 }
 
 /**
@@ -289,7 +322,7 @@ function numberOf({ from, to, e, n }: PlacedStatement): string {
 }
 
 function compare(
-  { own, site }: KnownPair,
+  pair: KnownPair,
   {
     ours,
     newer,
@@ -301,10 +334,13 @@ function compare(
   },
   findings: Findings,
 ): Pick<LightReport, 'compared' | 'underWay'> {
+  const { own, site } = pair
+  const arrived = new Set(newer)
   const there = new Map(theirs.map((one) => [numberOf(one.statement), one]))
   const here = new Map([...ours.since, ...newer].map((one) => [numberOf(one.statement), one]))
   let [compared, underWay] = [0, 0]
-  for (const [number, { sid, statement }] of here) {
+  for (const [number, placed] of here) {
+    const { sid, statement } = placed
     const other = there.get(number)
     if (other?.sid === sid) compared += 1
     else if (other) {
@@ -312,7 +348,8 @@ function compare(
         `statement ${statement.n} of ${statement.from} is ${other.sid.slice(0, 16)} in its ` +
           `ledger (entry ${other.index}), but ${sid.slice(0, 16)} in the local ledger`,
       )
-    } else if (statement.from === own || newer.some((one) => one.sid === sid)) underWay += 1
+    } else if (statement.from === own || arrived.has(placed) || isRecovering(pair, site))
+      underWay += 1
     else {
       findings.push(
         `its ledger lacks its own statement ${statement.n} to ${own}, ${statement.kind}`,
@@ -321,7 +358,7 @@ function compare(
   }
   for (const [number, { statement, index }] of there) {
     if (here.has(number)) continue
-    if (statement.from === site) underWay += 1
+    if (statement.from === site || isRecovering(pair, own)) underWay += 1
     else {
       findings.push(
         `its entry ${index} is statement ${statement.n} of ${own}, which is not in the local ` +
@@ -332,20 +369,31 @@ function compare(
   return { compared, underWay }
 }
 
-/** Verifies that the local receipts match the positions of the statements in the other ledger. */
-async function checkReceipts(
+async function receiptsOf(
   { pair, receipt }: LightParts,
   ours: readonly Placed[],
+): Promise<Map<Placed, string>> {
+  const proofs = new Map<Placed, string>()
+  for (const one of ours) {
+    const text = one.statement.from === pair.own ? await receipt(one.sid) : undefined
+    if (text !== undefined) proofs.set(one, text)
+  }
+  return proofs
+}
+
+/** Verifies that the local receipts match the positions of the statements in the other ledger. */
+function checkReceipts(
+  pair: KnownPair,
+  proofs: ReadonlyMap<Placed, string>,
   theirs: readonly Placed[],
   findings: Findings,
-): Promise<number> {
+): number {
   const there = new Map(theirs.map((one) => [one.sid, one.index]))
   const log = { name: pair.origin, publicKey: fromHex(pair.logKey) ?? new Uint8Array() }
   let count = 0
-  for (const { sid, note, statement } of ours) {
-    const text = statement.from === pair.own ? await receipt(sid) : undefined
-    const proof = text === undefined ? undefined : parseTlogProof(text)
-    if (!proof?.ok) continue
+  for (const [{ sid, note, statement }, text] of proofs) {
+    const proof = parseTlogProof(text)
+    if (!proof.ok) continue
     const proven = verifyTlogProof(proof.value, { leaf: Buffer.from(note), log })
     if (!proven.ok || there.get(sid) === proven.value.index) {
       count += proven.ok ? 1 : 0

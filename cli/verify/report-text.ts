@@ -1,6 +1,7 @@
 // Formats a verification report: ledgers, pairs, errors with their root causes, open credit holds,
 // and the verdict.
 
+import type { Gap } from '../../protocol/accounting/verify/gaps.ts'
 import { decisionText } from '../../protocol/accounting/verify/governance.ts'
 import { countsText, type JobReport } from '../../protocol/accounting/verify/job-documents.ts'
 import { findingText, firstCauses, gapText } from '../../protocol/accounting/verify/report.ts'
@@ -25,6 +26,12 @@ export function reportText(context: Context, report: VerifyReport, all: boolean)
   const findings = findingLines(report, all)
   const lines = [
     ...(report.federationId === '' ? [] : [`federation ID ${report.federationId}`]),
+    ...report.logs
+      .filter(
+        ({ role, endEpochMs }) =>
+          role === 'newest' && endEpochMs < (report.period?.untilEpochMs ?? 0),
+      )
+      .map(({ site, endEpochMs }) => `the newest export of ${site} ends at ${instant(endEpochMs)}`),
     ...report.logs
       .filter(({ role }) => role === 'prefix')
       .map(
@@ -105,7 +112,7 @@ function findingLines({ findings, findingsMore }: VerifyReport, all: boolean): s
   return lines
 }
 
-function holdLines({ openHolds, asOfEpochMs }: VerifyReport, all: boolean): string[] {
+function holdLines({ openHolds, asOfEpochMs, missing }: VerifyReport, all: boolean): string[] {
   const max = all ? openHolds.length : shownMax
   const lines = openHolds.slice(0, max).map((hold) => {
     const what = hold.state === 'asked' ? 'was asked to reserve' : 'reserves'
@@ -121,7 +128,9 @@ function holdLines({ openHolds, asOfEpochMs }: VerifyReport, all: boolean): stri
   })
   const left = openHolds.length - lines.length
   if (left > 0) lines.push(`and ${plural(left, 'more open credit hold')}; use --all to list them`)
-  if (openHolds.length > 0) lines.push(`ages are as of ${instant(asOfEpochMs)}, the newest entry`)
+  const earlier = missing.length > 0 ? ', or as of the common point of two exports' : ''
+  if (openHolds.length > 0)
+    lines.push(`ages are as of ${instant(asOfEpochMs)}, the newest entry${earlier}`)
   return lines
 }
 
@@ -137,6 +146,9 @@ function pairsText(context: Context, report: VerifyReport): string {
       ? pairsTable(context, report, (ms) => `${instant(ms).slice(5, 16)}Z`)
       : text) +
     'agreed: accepted and not settled, less the debt in the other direction\n' +
+    (report.pairs.some(({ underWay }) => underWay > 0)
+      ? 'amounts include only the statements that both ledgers contain\n'
+      : '') +
     (report.pairs.some(({ settled }) => settled > 0n)
       ? 'settled: confirmed payments, credit notes and forgiven debt\n'
       : '')
@@ -179,7 +191,12 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
   const { style } = context
   const errors = report.findings.length + report.findingsMore
   const logs = report.logs.filter(({ role }) => role === 'newest')
-  const gaps = report.incomplete.map((gap) => hanging(printable(`incomplete: ${gapText(gap)}`), 80))
+  const gapLines = (label: string, all: readonly Gap[] = []): string[] =>
+    all.map((gap) => hanging(printable(`${label}: ${gapText(gap)}`), 80))
+  const gaps = gapLines('incomplete', report.incomplete)
+  const { period } = report
+  const until = instant(period?.untilEpochMs ?? 0)
+  const except = period?.departed.length ? `, except that of ${period.departed.join(', ')}` : ''
   const entries = logs.reduce((sum, log) => sum + log.entries, 0)
   const checked =
     `${plural(logs.length, 'ledger')}, ` +
@@ -196,7 +213,13 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
           report.completeUntilEpochMs === 0
             ? ''
             : `${gaps.length === 0 ? 'complete' : 'these ledgers agree'} up to ${instant(report.completeUntilEpochMs)} by the sites' own clocks\n`
-        }`
+        }` +
+        (period ? `all evidence up to ${until} is present${except}\n` : '')
+      )
+    case 'incomplete':
+      return (
+        `${style.red('not verified')} up to ${until}: no rule is violated, but evidence is missing\n` +
+        gapLines('missing', period?.incomplete).join('')
       )
     case 'broken':
       return (

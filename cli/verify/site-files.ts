@@ -8,6 +8,7 @@ import { hasCode } from '../base/failure.ts'
 export function siteFiles(client: Client, site: string, signal: AbortSignal): LogFiles {
   return {
     name: `${site} (live)`,
+    isLive: true,
     async read(path, bytesMax) {
       const parts: Uint8Array[] = []
       let size = 0

@@ -11,23 +11,26 @@ import { readFile, stat } from 'node:fs/promises'
 import { assert } from '../../protocol/base/assert.ts'
 import { formatCheckpoint, parseCheckpoint } from '../../protocol/base/checkpoint.ts'
 import { withSignatureLines } from '../../protocol/base/cosignature.ts'
-import type { KeyPair } from '../../protocol/base/crypto.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
+import { toHex, type KeyPair } from '../../protocol/base/crypto.ts'
+import type { Hash, SiteName } from '../../protocol/base/ids.ts'
 import { consistencyProof, frontierAt, inclusionProof, root } from '../../protocol/base/merkle.ts'
 import { parseNote, signNote, verifyNote, type OpenNote } from '../../protocol/base/note.ts'
 import { parseTilePath, tileWidth, type Tile } from '../../protocol/base/tiles.ts'
 import { formatTlogProof } from '../../protocol/base/tlog-proof.ts'
+import type { ExportMoment } from '../../protocol/machine/ledger/export-moment.ts'
 import { decisionsHeadName, sealDecisionsHead } from '../../protocol/rules/ledger/decisions-head.ts'
 import { decisionsName, decisionsText } from '../../protocol/rules/ledger/decisions.ts'
+import { sealExportTime } from '../../protocol/rules/ledger/export-time.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import { entryKey, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { markOf, raiseMarkTo, readMark } from '../store/high-water-mark.ts'
-import { prunedName, snapshotsName } from '../store/ledger-export.ts'
+import { prunedName, snapshotsName, type ExportHead } from '../store/ledger-export.ts'
 import type { Store } from '../store/level.ts'
 import { cachingNodes, prunedBelow, readTile, withNodes } from '../store/log-tiles.ts'
 import type { SnapshotFiles } from '../store/snapshot-files.ts'
 import { StoreError } from '../store/store-error.ts'
 import { storedDecisions } from '../store/stored-decisions.ts'
+import { clock } from '../system/clock.ts'
 import { Failure } from '../system/failure.ts'
 
 export interface LiveLogParts {
@@ -41,6 +44,8 @@ export interface LiveLogParts {
   quarantined(): string | undefined
   /** Whether the daemon has yet to confirm that its database is current [DELIVER-8]. */
   early?(): boolean
+  /** Without it, exports are not dated. */
+  moment?(): ExportMoment
   /** Returns the witnesses' signature lines for the checkpoint with this size and text. */
   cosignatures?(head: { readonly size: number; readonly text: string }): readonly string[]
   readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'pathOf'>
@@ -66,6 +71,8 @@ export interface LiveLog {
   readonly origin: string
   /** Raises the high-water mark to the newest head and signs it. */
   checkpoint(): Promise<SignedHead>
+  /** [AUDIT-2] Like `checkpoint`, with the signed time until which the head is complete. */
+  exportHead(): Promise<ExportHead>
   /** Returns the size of the newest signed head, up to which other sites may know the log. */
   sizeShown(): number
   /** Returns a leaf, which is a signed note; undefined if it is beyond the end or was pruned. */
@@ -91,6 +98,8 @@ export interface LiveLog {
   receipt(index: number, under?: string): Promise<string | undefined>
 }
 
+const commitMsMax = 60_000
+const commitPollMs = 10
 const checkpointBytesMax = 16 * 1024
 /** The largest file that a peer accepts. */
 export const textBytesMax = 4 * 1024 * 1024
@@ -110,6 +119,22 @@ export async function openLiveLog(parts: LiveLogParts): Promise<LiveLog> {
     self: first.site,
     origin,
     checkpoint: () => signing.newest(),
+    async exportHead() {
+      const moment = parts.moment?.()
+      const deadline = clock.deadline(commitMsMax)
+      let signed = await signing.newest()
+      if (!moment) return signed
+      // Statements with earlier dates may still be awaiting their commit.
+      while (signed.head.frontier.size < moment.entries) {
+        if (deadline.aborted)
+          throw new StoreError('STORE_FAILED', 'timed out waiting for a write to the database')
+        await clock.sleep(commitPollMs)
+        signed = await signing.newest()
+      }
+      const { frontier } = signed.head
+      const time = { ...moment, entries: frontier.size, root: toHex(root(frontier)) as Hash }
+      return { ...signed, time: sealExportTime(time, { name: origin, key: parts.logKey }) }
+    },
     sizeShown: () => signing.sizeShown(),
     async entry(index) {
       const note = await store.get('ledgerEntries', entryKey(index))

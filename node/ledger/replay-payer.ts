@@ -16,7 +16,7 @@ import {
   findUnclosedPeer,
   whyUnderstated,
   type KnownSpending,
-} from '../../protocol/rules/audit/pairs.ts'
+} from '../../protocol/rules/audit/allocations.ts'
 import type { Records } from '../../protocol/rules/audit/replay-tables.ts'
 import { openReplay, readLeaf, type Replay } from '../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../protocol/rules/ledger/entry.ts'

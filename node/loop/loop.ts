@@ -52,6 +52,8 @@ export interface Loop {
   configure(next: Self): void
   /** Read-only outside the loop. */
   readonly tables: Tables
+  /** Returns the state machine's time. No later step has an earlier one. */
+  now(): number
   /** True when nothing is queued or being written. */
   idle(): boolean
   stop(): void
@@ -253,6 +255,7 @@ export function createLoop(first: Self, tables: Tables, ports: LoopPorts): Loop 
       push({ kind: 'configured' })
     },
     tables,
+    now: at,
     idle: () => queue.length === 0 && !writing,
     stop() {
       stopped = true

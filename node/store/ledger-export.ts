@@ -2,7 +2,7 @@
 // key), `tile/<level>/…` and `tile/entries/…`.
 //
 // Invariants: a new directory appears atomically. An older export of the same log is extended, and
-// stays valid throughout because its checkpoint is replaced last. Only one tile is in memory at a
+// stays valid throughout because its checkpoint follows the tiles. Only one tile is in memory at a
 // time. The head is read once, and entries below its size never change.
 
 import {
@@ -23,6 +23,7 @@ import { headBounds, parseNote, signNote, verifyNote } from '../../protocol/base
 import { tilePath, tilesFor, tileWidth } from '../../protocol/base/tiles.ts'
 import { decisionsHeadName, sealDecisionsHead } from '../../protocol/rules/ledger/decisions-head.ts'
 import { decisionsName, decisionsText } from '../../protocol/rules/ledger/decisions.ts'
+import { exportTimeName } from '../../protocol/rules/ledger/export-time.ts'
 import { logOrigin } from '../../protocol/rules/ledger/statement.ts'
 import type { LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { syncDirectory, writeSynced } from '../system/files.ts'
@@ -39,12 +40,20 @@ export interface Exported {
   readonly files: number
 }
 
+export interface ExportHead {
+  readonly head: LedgerHead
+  /** The signed checkpoint. */
+  readonly note: string
+  /** The signed time of the export. */
+  readonly time?: string
+}
+
 interface ExportOptions {
   /**
    * The head to export and its signed checkpoint. The default is the newest head, signed with the
    * log key.
    */
-  readonly signed?: { readonly head: LedgerHead; readonly note: string }
+  readonly signed?: ExportHead
   readonly signal?: AbortSignal
   /** Snapshots of this log. */
   readonly snapshots?: Pick<SnapshotFiles, 'sizes' | 'pathOf'>
@@ -164,13 +173,15 @@ async function existingSize(
   return size
 }
 
-/** Writes the files that an export of `from` entries lacks, and the checkpoint last. */
+/** Writes the files that an export of `from` entries lacks, and then the checkpoint and its time. */
 async function writeFiles(
   { store, origin, head, note, logKey, options }: Job,
   directory: string,
   from: number,
 ): Promise<Exported> {
   const { size } = head.frontier
+  // A later decision might need keys that the head does not cover.
+  const decisions = await storedDecisions(store)
   const tiles = tilesFor({ from, size })
   const of = tiles.length + 1
   const directories = new Set<string>()
@@ -185,7 +196,6 @@ async function writeFiles(
     options.onFile?.({ files: files + 1, of })
   }
   await writePruned(store, directory)
-  const decisions = await storedDecisions(store)
   if (decisions.length > 0)
     writeAtomically(join(directory, decisionsName), Buffer.from(decisionsText(decisions)))
   const decided = sealDecisionsHead(decisions, size, { name: origin, key: logKey })
@@ -195,6 +205,11 @@ async function writeFiles(
   syncDirectory(directory)
   writeAtomically(join(directory, checkpointName), Buffer.from(note))
   syncDirectory(directory)
+  // Beside the previous checkpoint, this file would show the export as truncated.
+  if (options.signed?.time !== undefined) {
+    writeAtomically(join(directory, exportTimeName), Buffer.from(options.signed.time))
+    syncDirectory(directory)
+  }
   options.onFile?.({ files: of, of })
   return { origin, size, files: of }
 }

@@ -5,7 +5,6 @@
 // from the other site by then must be in that site's ledger. Statements that the other site
 // received from this one may be newer than the local head, so their absence is not an error.
 
-import { withoutNewer } from '../../../protocol/accounting/verify/live.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
@@ -19,7 +18,7 @@ export const audit: Command = {
   about:
     "Downloads the current ledger of SITE and verifies it like 'gridnode audit verify', together " +
     'with the local ledger. Every statement exchanged between the two sites must appear in ' +
-    'both ledgers.',
+    'both ledgers, unless it is in transit or was issued during the audit.',
   options: {
     alone: { kind: 'flag', help: 'do not compare with the local ledger' },
     light: {
@@ -58,12 +57,8 @@ async function runAudit(context: Context): Promise<number> {
     return runLightAudit(context, { own: own as SiteName, site: site as SiteName })
   }
   const sites = args.flag('alone') || site === own ? [site] : [own, site]
-  return checkLogs(
-    context,
-    (signal) => Promise.resolve(sites.map((each) => siteFiles(client, each, signal))),
-    {
-      adjust: (report) => (sites.length > 1 ? withoutNewer(report, (one) => one === own) : report),
-    },
+  return checkLogs(context, (signal) =>
+    Promise.resolve(sites.map((each) => siteFiles(client, each, signal))),
   )
 }
 

@@ -91,7 +91,11 @@ async function runInvoice(context: Context): Promise<number> {
   const period = parsePeriod(named === 'last-month' ? lastMonth : named)
   const format = formatOf(context)
   const directories = fromDirectories(args)
-  const sources = await openLedgers(context, directories)
+  const sources = await openLedgers(
+    context,
+    directories,
+    args.flag('allocations') ? undefined : them,
+  )
   const ledger = selectLedger(sources, { as: args.value('as'), other: them })
   if (ledger.site === them) {
     throw usageFailure(`${them} cannot invoice itself; specify another site`)

@@ -1,6 +1,7 @@
 // `gridnode audit verify`: verifies exported ledgers offline. The checks are in cli/verify/.
 
 import { resolve } from 'node:path'
+import type { AuditedPeriod } from '../../../protocol/accounting/verify/gaps.ts'
 import type { LogFiles } from '../../../protocol/accounting/verify/log-files.ts'
 import {
   verifyExitCode,
@@ -8,6 +9,8 @@ import {
   type VerifyReport,
 } from '../../../protocol/accounting/verify/verify.ts'
 import { formatDuration } from '../../../protocol/base/units.ts'
+import { parsePeriodEnd } from '../../accounting/period.ts'
+import { siteArgument } from '../../base/argument-values.ts'
 import { printResult, type Command, type Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { bar, liveLine } from '../../base/progress.ts'
@@ -21,13 +24,24 @@ export const verify: Command = {
   usage: ['[options] DIR...'],
   about:
     "Verifies ledgers written by 'gridnode billing ledger export'. It checks every signature, sequence " +
-    'number, balance and hash in each ledger, and compares the ledgers with each other. DIR is ' +
+    'number, balance and hash in each ledger, and compares the ledgers with each other. Exports from ' +
+    'different times are verified up to their common point. DIR is ' +
     'a ledger or a directory with ledgers up to four levels below it.',
   options: {
     documents: {
       kind: 'list',
       value: 'FILE',
       help: 'private documents to check against their hashes in the ledgers',
+    },
+    until: {
+      kind: 'value',
+      value: 'TIME',
+      help: 'require all evidence up to the end of a month (2026-03, last-month) or day (2026-03-14), or up to a time (2026-03-14T12:00:00Z), in UTC',
+    },
+    departed: {
+      kind: 'list',
+      value: 'SITE',
+      help: 'with --until: a site that has shut down, and cannot supply a newer export',
     },
     all: {
       kind: 'flag',
@@ -37,11 +51,16 @@ export const verify: Command = {
   examples: [
     ['gridnode audit verify a-ledger b-ledger', 'verify two ledgers against each other'],
     ['gridnode audit verify ledgers/', 'verify all ledgers in a directory'],
+    [
+      'gridnode audit verify ledgers/ --until 2026-03',
+      'fail unless the ledgers cover all of March',
+    ],
     ['gridnode audit verify ledgers/ --documents job.jsonl', 'also check the documents of a job'],
   ],
   notes:
     'Exit codes: 0 verification passed, even if the verdict says that evidence is incomplete, 1 ' +
-    'verification failed, 2 an input is not a ledger, or a file of documents is empty or unreadable.',
+    'verification failed, 2 an input is not a ledger, or a file of documents is empty or unreadable, ' +
+    '4 evidence that --until requires is missing.',
   run: runVerify,
 }
 
@@ -57,7 +76,24 @@ async function runVerify(context: Context): Promise<number> {
     findLogs(paths, (path) => skipped.push(`skipped ${path}: no unpacked export found`))
   const adjust = (report: VerifyReport) => ({ ...report, notes: [...skipped, ...report.notes] })
   const documents = args.list('documents').map((path) => resolve(terminal.cwd, path))
-  return checkLogs(context, find, { adjust, all: args.flag('all'), documents })
+  return checkLogs(context, find, {
+    adjust,
+    all: args.flag('all'),
+    documents,
+    period: periodOf(context),
+  })
+}
+
+function periodOf({ args, terminal }: Context): AuditedPeriod | undefined {
+  const until = args.value('until')
+  const departed = args
+    .list('departed')
+    .flatMap((list) => list.split(','))
+    .map((name) => siteArgument(name))
+  if (until !== undefined)
+    return { untilEpochMs: parsePeriodEnd(until, terminal.nowEpochMs()), departed }
+  if (departed.length > 0) throw usageFailure('--departed requires --until')
+  return undefined
 }
 
 /**
@@ -70,12 +106,13 @@ export async function checkLogs(
   options: {
     readonly adjust?: (report: VerifyReport) => VerifyReport
     readonly all?: boolean
+    readonly period?: AuditedPeriod | undefined
     /** Paths of files with private documents. */
     readonly documents?: readonly string[]
   } = {},
 ): Promise<number> {
   const { terminal } = context
-  const { adjust = (report) => report, all = false, documents = [] } = options
+  const { adjust = (report) => report, all = false, documents = [], period } = options
   const line = liveLine(terminal)
   using interrupt = openInterrupt(terminal)
   const sinceEpochMs = terminal.nowEpochMs()
@@ -84,6 +121,7 @@ export async function checkLogs(
     const report = adjust(
       await verifyLogs(inputs, {
         signal: interrupt.signal,
+        ...(period && { period }),
         findingsMax: all ? findingsMaxWithAll : findingsMax,
         ...(documents.length > 0 && {
           documents: await readDocumentFiles(documents, interrupt.signal),

@@ -225,7 +225,7 @@ export const ledgerEndpoints = [
     json(record({ directory })),
     async ({ liveLog, store, logKey, snapshots }, params) => {
       try {
-        const signed = await liveLog.checkpoint()
+        const signed = await liveLog.exportHead()
         const exported = await exportLedger(store, logKey, params.directory, { signed, snapshots })
         const rootHash = toHex(root(signed.head.frontier))
         return ok({ ...params, entries: exported.size, rootHash })

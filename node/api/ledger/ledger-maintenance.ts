@@ -13,6 +13,7 @@ import { parseHash, type SiteName } from '../../../protocol/base/ids.ts'
 import { append, emptyFrontier, inclusionProof, root } from '../../../protocol/base/merkle.ts'
 import { ok, type Outcome } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
+import { awaitsOurClose, isRecovering } from '../../../protocol/machine/links/readiness.ts'
 import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import {
   dayKey,
@@ -215,12 +216,17 @@ export function pairOf(
   const origin = logOrigin(site, federation, member.epoch)
   const head = view.get('heads', origin)
   const agreed = view.get('ledgerReconciled', pairKey(own, site))
+  const recovering = [
+    ...(isRecovering(view, site) ? [own] : []),
+    ...(awaitsOurClose(view, site) ? [site] : []),
+  ]
   return ok({
     site,
     origin,
     logKey: member.keys.log,
     ...(head && { head: { size: head.size, root: head.root } }),
     ...(agreed && { reconciled: { sid: agreed.sid, index: agreed.index } }),
+    ...(recovering.length > 0 && { recovering }),
     entries: frontier.size,
   })
 }

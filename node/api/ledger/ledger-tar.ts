@@ -4,11 +4,10 @@
 // Invariant: the head is signed first, and all other files describe the log up to that head.
 
 import { open } from 'node:fs/promises'
-import { parseCheckpoint } from '../../../protocol/base/checkpoint.ts'
-import { headBounds, parseNote } from '../../../protocol/base/note.ts'
 import { tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
 import { decisionsHeadName } from '../../../protocol/rules/ledger/decisions-head.ts'
 import { decisionsName } from '../../../protocol/rules/ledger/decisions.ts'
+import { exportTimeName } from '../../../protocol/rules/ledger/export-time.ts'
 import type { LiveLog } from '../../ledger/live-log.ts'
 import { tarEnd, tarHead, tarPadding } from '../../packing/tar.ts'
 import { prunedName, snapshotsName } from '../../store/ledger-export.ts'
@@ -20,16 +19,16 @@ export async function* ledgerTar({
   liveLog,
   snapshots,
 }: {
-  readonly liveLog: Pick<LiveLog, 'self' | 'file'>
+  readonly liveLog: Pick<LiveLog, 'self' | 'file' | 'exportHead'>
   readonly snapshots: Pick<SnapshotFiles, 'sizes' | 'pathOf'>
 }): AsyncGenerator<Uint8Array, void, undefined> {
-  const head = await ownLogFile(liveLog, 'checkpoint')
-  const note = head && parseNote(Buffer.from(head.bytes).toString(), headBounds)
-  const checkpoint = note?.ok ? parseCheckpoint(note.value.text) : undefined
-  if (!head || !checkpoint?.ok) throw new Error('this ledger has no signed head yet')
-  const { size } = checkpoint.value
+  // Waits until a daemon that has just started may publish its head.
+  await ownLogFile(liveLog, 'checkpoint')
+  const { head, note, time } = await liveLog.exportHead()
+  const { size } = head.frontier
   const now = clock.now()
-  yield* entry('checkpoint', head.bytes)
+  yield* entry('checkpoint', Buffer.from(note))
+  if (time !== undefined) yield* entry(exportTimeName, Buffer.from(time))
   for (const path of [decisionsHeadName, decisionsName]) {
     const file = await liveLog.file(path)
     if (file) yield* entry(path, file.bytes)

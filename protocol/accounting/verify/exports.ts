@@ -1,7 +1,6 @@
 // Selects the export that represents each site, and rejects those of another federation or key.
 
 import { compareBytes } from '../../base/ids.ts'
-import { checkFederation } from '../../rules/audit/pairs.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import type { LogResult } from './verify-log.ts'
 
@@ -18,11 +17,13 @@ export function selectExports(results: readonly LogResult[]): Selection {
   const all = results
     .filter((one): one is Summarized => one.summary !== undefined)
     .toSorted(
-      ({ summary: a }, { summary: b }) =>
+      ({ summary: a, exported: first }, { summary: b, exported: second }) =>
         compareBytes(a.site, b.site) ||
         b.epoch - a.epoch ||
         b.size - a.size ||
-        b.decisions.length - a.decisions.length,
+        b.decisions.length - a.decisions.length ||
+        (second?.at ?? 0) - (first?.at ?? 0) ||
+        a.from - b.from,
     )
   const federations = [...Map.groupBy(all, ({ summary }) => summary.federation).values()]
   const reference = federations.toSorted((a, b) => b.length - a.length)[0]?.[0]
@@ -38,6 +39,14 @@ export function selectExports(results: readonly LogResult[]): Selection {
   return { newest, foreign }
 }
 
+function checkFederation(log: LogSummary, other: LogSummary): Finding | undefined {
+  if (log.federation === other.federation) return undefined
+  const detail =
+    `it belongs to federation ${log.federation.slice(0, 16)}, but ${other.site} ` +
+    `belongs to ${other.federation.slice(0, 16)}`
+  return { site: log.site, index: undefined, rule: 'I9', detail }
+}
+
 /** A site keeps its root key in every epoch, and that key signs all its other keys. */
 function checkRootKey({ summary }: Summarized, newer: Summarized): Finding | undefined {
   const { site, members } = summary
@@ -49,4 +58,9 @@ function checkRootKey({ summary }: Summarized, newer: Summarized): Finding | und
 /** Checks that the files match their hashes and signatures. */
 export function isIntact({ findings }: LogResult): boolean {
   return !findings.some(({ rule }) => rule === 'I1')
+}
+
+/** Checks that the export by itself violates no rule, whatever its documents say. */
+export function isValid({ findings }: LogResult): boolean {
+  return findings.every(({ rule }) => rule === 'I13')
 }

@@ -2,19 +2,14 @@
 
 import { fromHex } from '../../base/crypto.ts'
 import { compareBytes, type Hash, type SiteName } from '../../base/ids.ts'
-import type { LogSummary } from '../../rules/audit/replay.ts'
+import type { AuditedLog } from '../../rules/audit/audited-log.ts'
+import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import {
-  decisionsHeadBytesMax,
   decisionsHeadName,
   readDecisionsHead,
   whyIncomplete,
 } from '../../rules/ledger/decisions-head.ts'
-import {
-  decisionsBytesMax,
-  decisionsName,
-  readDecisions,
-  unrecordedVotes,
-} from '../../rules/ledger/decisions.ts'
+import { readDecisions, unrecordedVotes } from '../../rules/ledger/decisions.ts'
 import { votesText } from '../../rules/ledger/motion-text.ts'
 import {
   governorsOf,
@@ -25,7 +20,7 @@ import {
 } from '../../rules/ledger/motion.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
-import type { LogFiles } from './log-files.ts'
+import type { OpenLog } from './open-logs.ts'
 
 export interface DecisionReport {
   readonly id: Hash
@@ -41,15 +36,13 @@ export interface DecisionReport {
 }
 
 /** Reads an export's decisions for the replay of its log, whose result `check` then examines. */
-export async function openDecisions(
-  files: LogFiles,
+export function openDecisions(
+  { decided: note, decisions: file }: OpenLog,
   fault: (detail: string) => void,
-): Promise<{
+): {
   readonly ballots: readonly Ballot[]
-  check(log: LogSummary): 'complete' | 'broken' | 'unproven'
-}> {
-  const note = await files.read(decisionsHeadName, decisionsHeadBytesMax)
-  const file = await files.read(decisionsName, decisionsBytesMax)
+  check(log: AuditedLog): 'complete' | 'broken' | 'unproven'
+} {
   const parsed = readDecisions(Buffer.from(file ?? []).toString('utf8'))
   const broken = (detail: string): 'broken' => {
     fault(detail)
@@ -57,11 +50,19 @@ export async function openDecisions(
   }
   return {
     ballots: parsed.ok ? parsed.value : [],
-    check({ site, federation, epoch, logKey, size, decisions }) {
+    check({ site, federation, epoch, logKey, size, decisions, recordedDecisions, exported }) {
       if (!parsed.ok) return broken(`invalid decisions: ${parsed.refusal.detail}`)
       if (decisions.length < parsed.value.length)
         return broken(`decision ${decisions.length + 1} is invalid or lacks the required votes`)
-      if (!note) return 'unproven'
+      for (const { number, id } of recordedDecisions.values()) {
+        if (decisions[number - 1]?.id === id) continue
+        return broken(
+          `decisions are missing: the ledger records ${shortId(id)} as decision ${number}, but the export lacks it`,
+        )
+      }
+      // Every version that dates its exports also writes this file.
+      if (!note)
+        return exported ? broken(`the file \`${decisionsHeadName}\` is missing`) : 'unproven'
       const head = readDecisionsHead(Buffer.from(note).toString('utf8'), {
         name: logOrigin(site, federation, epoch),
         publicKey: fromHex(logKey) ?? new Uint8Array(),
@@ -74,6 +75,22 @@ export async function openDecisions(
       return isRewritten || head.entries < size ? 'unproven' : 'complete'
     },
   }
+}
+
+/** [GOVERN-12] A site loses no decision within an epoch. */
+export function checkDecisionHistory(
+  newest: readonly AuditedLog[],
+  earlier: readonly AuditedLog[],
+): Finding[] {
+  return newest.flatMap(({ site, epoch, size, decisions }): Finding[] => {
+    const lost = earlier
+      .filter((old) => old.site === site && old.epoch === epoch && old.size < size)
+      .flatMap((old) => old.decisions)
+      .find(({ id, index }) => decisions[index]?.id !== id)
+    if (!lost) return []
+    const detail = `decisions are missing: an earlier export has decision ${shortId(lost.id)}`
+    return [{ site, index: undefined, rule: 'I14', detail }]
+  })
 }
 
 /** Returns each decision once, oldest first. */
@@ -142,7 +159,7 @@ export function governanceNotes(logs: readonly LogSummary[]): string[] {
   for (const { site, limits } of logs) {
     if (barred.has(site)) continue
     if (!latest.adoptedBy.includes(site))
-      notes.push(`${site} has not adopted decision ${shortId(latest.id)}`)
+      notes.push(`${site} has not adopted decision ${shortId(latest.id)} as of its export`)
     for (const debtor of barred) {
       if ((limits.get(directionKey(site, debtor)) ?? 0n) === 0n) continue
       notes.push(`${site} still grants credit to ${debtor}, which is expelled or excluded`)

@@ -11,7 +11,7 @@ import type { ContractOffer, UsageFields } from '../../rules/ledger/statement.ts
 import { openCharges } from '../charges.ts'
 import { bundlesOf } from './bundles.ts'
 import type { Summarized } from './exports.ts'
-import type { Spill } from './verify-log.ts'
+import type { RereadOptions } from './reread.ts'
 
 const kinds = ['job', 'bid', 'tranche', 'meter'] as const
 export type DocumentCounts = Readonly<Record<(typeof kinds)[number], number>>
@@ -39,18 +39,16 @@ interface JobHold {
   steps: number
 }
 
-interface Options {
-  readonly openSpill?: () => Spill
-  readonly signal?: AbortSignal
-}
+/** The hashes of a credit hold's documents. `meter` is undefined until the final claim. */
+export type Commitments = Readonly<Record<(typeof kinds)[number], Hash | undefined>>
 
 export async function reportJobs(
   logs: readonly Summarized[],
   opened: ReadonlySet<Hash>,
-  options: Options,
-): Promise<JobReport[]> {
+  options: RereadOptions,
+): Promise<{ readonly jobs: JobReport[]; readonly commitments: Commitments[] }> {
   const jobs = new Set(logs.flatMap(({ summary }) => [...summary.openedJobs]))
-  if (jobs.size === 0) return []
+  if (jobs.size === 0) return { jobs: [], commitments: [] }
   const all = new Map<Sid, JobHold>()
   for (const log of logs) {
     for (const [sid, hold] of await holdsOf(jobs, log, options)) {
@@ -59,9 +57,9 @@ export async function reportJobs(
     }
   }
   const byJob = Map.groupBy(all.values(), ({ terms }) => terms.job)
-  return [...jobs].map((job) => {
+  const reports = [...jobs].map((job) => {
     const holds = byJob.get(job) ?? []
-    const claimed = holds.filter(({ usage }) => usage && (usage.amount > 0n || usage.tasks > 0))
+    const claimed = holds.filter(isClaimed)
     return {
       job: jobIdOf(job as Sid),
       holds: holds.length,
@@ -71,6 +69,17 @@ export async function reportJobs(
       credited: holds.reduce((sum, { credited }) => sum + credited, 0n),
     }
   })
+  const commitments = [...all.values()].filter(isClaimed).map(({ terms, doc, usage }) => ({
+    job: terms.job,
+    bid: terms.bid,
+    tranche: doc,
+    meter: usage?.final === 1 ? usage.meter : undefined,
+  }))
+  return { jobs: reports, commitments }
+}
+
+function isClaimed({ usage }: JobHold): boolean {
+  return usage !== undefined && (usage.amount > 0n || usage.tasks > 0)
 }
 
 /** Formats counts as `1 job, 2 meter`; '' if all are zero. */
@@ -95,7 +104,7 @@ function countDocuments(
 async function holdsOf(
   jobs: ReadonlySet<Hash>,
   { files, summary: { site, from, size } }: Summarized,
-  { openSpill, signal }: Options,
+  { openSpill, signal }: RereadOptions,
 ): Promise<Map<Sid, JobHold>> {
   const contracts = new Map<Sid, ContractOffer>()
   const holds = new Map<Sid, JobHold>()

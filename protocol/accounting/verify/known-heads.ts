@@ -1,10 +1,11 @@
 // Verifies that a log is consistent with every head that was ever published for it (I9): the
 // checkpoints of its other exports, and the heads that other sites recorded in their own logs.
 //
-// The log of a later epoch continues the earlier one up to its genesis. Heads of the earlier epoch
-// beyond that point were lost in a restore. They are reported as notes, not as findings.
+// A restore loses entries and recovers them in another order, so a head of an earlier epoch that
+// does not match is only a note. The statements themselves are compared elsewhere.
 
 import { fromHex, sameBytes } from '../../base/crypto.ts'
+import { conflict } from '../../rules/audit/audited-log.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
 import type { LogFiles } from './log-files.ts'
@@ -19,12 +20,12 @@ interface KnownHead {
   readonly by: { readonly log: LogSummary; readonly index: number } | undefined
 }
 
-interface AuditedLog {
+interface VerifiedLog {
   readonly files: LogFiles
   readonly summary: LogSummary
 }
 
-interface HeadsReport {
+export interface HeadsReport {
   readonly findings: readonly Finding[]
   readonly notes: readonly string[]
   /** The number of heads that were compared. */
@@ -35,7 +36,7 @@ interface HeadsReport {
 
 /** `logs` contains the newest export of each site; `heads` contains the heads of all exports. */
 export async function checkKnownHeads(
-  logs: readonly AuditedLog[],
+  logs: readonly VerifiedLog[],
   heads: readonly LogHead[],
   signal?: AbortSignal,
 ): Promise<HeadsReport> {
@@ -56,43 +57,32 @@ export async function checkKnownHeads(
   let compared = 0
   for (const { files, summary } of logs) {
     const tree = openTreeFiles(files, summary.size)
+    const { site, federation, epoch } = summary
+    const origins = Array.from({ length: epoch }, (_, at) => logOrigin(site, federation, at + 1))
+    let newest: KnownHead | undefined
     for (const head of known) {
-      const sharedSize = sizeUnder(head.origin, summary)
-      if (sharedSize === undefined || head.size === 0) continue
+      if (!origins.includes(head.origin) || head.size === 0) continue
       signal?.throwIfAborted()
-      if (head.size > sharedSize) {
-        notes.add(beyond(head, summary))
-        continue
-      }
-      const root = await tree.rootAt(head.size)
-      if (!root) continue
-      compared += 1
-      if (sameBytes(root, head.root)) matching.add(head)
-      else findings.push(fork(head, summary))
+      const root = head.size > summary.size ? undefined : await tree.rootAt(head.size)
+      if (root) compared += 1
+      if (root && sameBytes(root, head.root)) matching.add(head)
+      else if (head.origin !== origins.at(-1)) notes.add(restoredNote(head))
+      else if (root) findings.push(fork(head, summary))
+      else if (head.size > (newest ?? summary).size) newest = head
     }
+    if (newest)
+      notes.add(`${sourceOf(newest)} a newer head of ${site}, with ${newest.size} entries`)
   }
   const confirmed = new Set(heads.filter((_, at) => matching.has(known[at]!)))
   return { findings, notes: [...notes], compared, confirmed }
 }
 
-/**
- * Returns the size up to which the log named `origin` is a prefix of this log, or undefined if it
- * is an unrelated log.
- */
-function sizeUnder(origin: string, log: LogSummary): number | undefined {
-  for (let epoch = 1; epoch <= log.epoch; epoch++) {
-    if (origin !== logOrigin(log.site, log.federation, epoch)) continue
-    return epoch === log.epoch ? log.size : log.epochsFrom.get(epoch + 1)
-  }
-  return undefined
+function sourceOf({ by }: KnownHead): string {
+  return by ? `${by.log.site} has seen` : 'another export has'
 }
 
-function beyond({ origin, size, by }: KnownHead, log: LogSummary): string {
-  const source = by ? `${by.log.site} has seen` : 'another export has'
-  return origin === logOrigin(log.site, log.federation, log.epoch)
-    ? `${source} a newer head of ${log.site}, with ${size} entries; export that ledger again`
-    : `${source} a head of ${origin} with ${size} entries; the entries beyond the next epoch's ` +
-        'genesis were lost in a restore'
+function restoredNote(head: KnownHead): string {
+  return `${sourceOf(head)} a head of ${head.origin} whose last entries were lost in a restore`
 }
 
 function fork({ origin, size, by }: KnownHead, log: LogSummary): Finding {
@@ -100,8 +90,7 @@ function fork({ origin, size, by }: KnownHead, log: LogSummary): Finding {
     const detail = `fork detected: another signed checkpoint of ${size} entries has a different root`
     return { site: log.site, index: undefined, rule: 'I9', detail }
   }
-  const detail =
-    `records a head of ${origin} with ${size} entries that does not match that log; the signed ` +
-    'checkpoint shows which of the two sites is wrong'
-  return { site: by.log.site, index: by.index, rule: 'I9', detail }
+  // A recorded head has no signature of the log that it describes.
+  const what = `entry ${by.index} of ${by.log.site} records a head of ${origin} with ${size} entries that does not match that log`
+  return conflict('I9', [by.log.site, log.site], what)
 }

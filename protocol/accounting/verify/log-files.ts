@@ -3,6 +3,8 @@
 export interface LogFiles {
   /** The display name. */
   readonly name: string
+  /** Whether the site's daemon serves the files, so that each read returns its current head. */
+  readonly isLive?: boolean | undefined
   /** The reason why nothing can be read, if known. */
   readonly absence?: string
   /**

@@ -1,7 +1,7 @@
 // Formats a verification report for users: its root causes, and the complete report as JSON.
 
-import { isMissingStatement } from './live.ts'
-import type { Gap, ReportedFinding, VerifyReport } from './verify.ts'
+import type { Gap } from './gaps.ts'
+import type { ReportedFinding, VerifyReport } from './verify.ts'
 
 export interface FirstCause {
   readonly finding: ReportedFinding
@@ -12,7 +12,7 @@ export interface FirstCause {
 export function firstCauses({ findings }: Pick<VerifyReport, 'findings'>): readonly FirstCause[] {
   // All statements that an export lacks have one cause: it ends too early.
   const groups = Map.groupBy(findings, (one) => {
-    const cause = one.cause ?? one.index ?? (isMissingStatement(one) ? 'end' : undefined)
+    const cause = one.cause ?? one.index ?? (one.rule === 'I3' && !one.between ? 'end' : undefined)
     return cause === undefined ? one : `${one.path} ${cause}`
   })
   return [...groups.values()].map((group) => ({ finding: group[0]!, following: group.length - 1 }))
@@ -20,11 +20,15 @@ export function firstCauses({ findings }: Pick<VerifyReport, 'findings'>): reado
 
 const gapTexts: Readonly<Record<Gap['code'], string>> = {
   ledgers: 'no ledger of',
+  outdated: 'the period ends after the export of',
+  statements: 'other ledgers have statements that are not in the export of',
+  lost: 'earlier statements were lost or are withheld by',
   pruned: 'old entries were pruned by',
   history: 'the newest export is not proven to continue',
   decisions: 'no proof that all decisions are listed by',
   votes: 'votes are not recorded for decision',
   documents: 'documents are missing for job',
+  commitments: 'the exports do not cover all documents in',
 }
 
 export function gapText({ code, subjects }: Gap): string {
@@ -34,7 +38,7 @@ export function gapText({ code, subjects }: Gap): string {
 /** Formats a finding as `SITE entry N [RULE] DETAIL (PATH)`. */
 export function findingText({ site, index, rule, detail, path }: ReportedFinding): string {
   const location = `${site}${index === undefined ? '' : ` entry ${index}`}`.trim()
-  return `${location === '' ? '' : `${location} `}[${rule}] ${detail} (${path})`
+  return `${location === '' ? '' : `${location} `}[${rule}] ${detail}${path === '' ? '' : ` (${path})`}`
 }
 
 /** Formats the report as JSON. Amounts are decimal strings of microcredits. */

@@ -5,11 +5,10 @@
 // Invariant: only a few entry bundles and the accounts are in memory, regardless of the log size.
 
 import { fromHex, sameBytes, toHex } from '../../base/crypto.ts'
+import { fromUtf8 } from '../../base/encoding.ts'
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { verifyNote } from '../../base/note.ts'
-import { tileWidth } from '../../base/tiles.ts'
 import type { Documents } from '../../rules/audit/documents.ts'
-import type { Lookup } from '../../rules/audit/pairs.ts'
 import type { Records } from '../../rules/audit/replay-tables.ts'
 import {
   openReplay,
@@ -19,20 +18,19 @@ import {
   type Replay,
 } from '../../rules/audit/replay.ts'
 import { checkNow } from '../../rules/ledger/entry.ts'
-import { logOrigin, parseStatement } from '../../rules/ledger/statement.ts'
-import { directionKey } from '../../rules/ledger/tables.ts'
+import { exportTimeName, readExportTime, type ExportTime } from '../../rules/ledger/export-time.ts'
+import { logOrigin } from '../../rules/ledger/statement.ts'
 import { bundlesOf, type Bundle } from './bundles.ts'
 import { creditedHold, creditNoteFindings } from './credit-notes.ts'
 import { openDecisions } from './governance.ts'
 import type { LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
+import type { OpenLog } from './open-logs.ts'
 import { findStart } from './pruned-log.ts'
 import type { ReadEntry, SignaturesAhead } from './signatures-ahead.ts'
 import { openTileCheck } from './tile-check.ts'
 
-export interface LogResult {
-  readonly files: LogFiles
-  readonly head: LogHead
+export interface LogResult extends OpenLog {
   readonly findings: readonly Finding[]
   /** The number of findings beyond `findingsMax`. */
   readonly findingsMore: number
@@ -40,6 +38,7 @@ export interface LogResult {
   readonly summary: LogSummary | undefined
   /** The site has not signed which decisions it had at this checkpoint. */
   readonly mayOmitDecisions?: boolean
+  readonly exported?: ExportTime | undefined
 }
 
 /** Storage for the records of a replay. */
@@ -64,11 +63,8 @@ interface LogOptions {
 
 const defaultFindingsMax = 1_000
 
-export async function verifyLog(
-  files: LogFiles,
-  head: LogHead,
-  options: LogOptions,
-): Promise<LogResult> {
+export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogResult> {
+  const { files, head } = log
   const { site, checkpoint } = head
   const { findingsMax = defaultFindingsMax } = options
   const findings: Finding[] = []
@@ -96,11 +92,11 @@ export async function verifyLog(
   if (start.kind === 'snapshot') {
     for (const { rule, index, detail } of start.faults) fault(rule, index, detail)
     if (start.book.records.length === 0) {
-      return { files, head, findings, findingsMore: more, summary: undefined }
+      return { ...log, findings, findingsMore: more, summary: undefined }
     }
     options.signatures.learn(start.book)
   }
-  const decisions = await openDecisions(files, (detail) => fault('I14', undefined, detail))
+  const decisions = openDecisions(log, (detail) => fault('I14', undefined, detail))
   const spill = options.openSpill?.()
   try {
     let entry: ReadEntry | undefined
@@ -136,12 +132,13 @@ export async function verifyLog(
     await compareTiles({ end: true })
     const summary = replay.summary()
     checkHead(head, replay, summary, fault)
-    const mayOmitDecisions = !!summary && decisions.check(summary) === 'unproven'
+    const exported = summary && checkExportTime(log, summary, fault)
+    const mayOmitDecisions = !!summary && decisions.check({ ...summary, exported }) === 'unproven'
     if (summary && holds.size > 0 && findings.length === 0) {
       const search = { holds, terms: spill?.recordsOf('terms', () => true), signal: options.signal }
       for await (const finding of creditNoteFindings(files, summary, search)) found(finding)
     }
-    return { files, head, findings, findingsMore: more, summary, mayOmitDecisions }
+    return { ...log, findings, findingsMore: more, summary, mayOmitDecisions, exported }
   } finally {
     spill?.close()
   }
@@ -211,30 +208,32 @@ function checkHead(
   }
 }
 
-/** Looks up statement sids by sequence position, by rereading a log that was already verified. */
-export async function sidsIn(
-  files: LogFiles,
-  { from, size }: Pick<LogSummary, 'from' | 'size'>,
-  lookups: readonly Lookup[],
-): Promise<Map<string, Sid>> {
-  const open = new Set(lookups.map(lookupKey))
-  const found = new Map<string, Sid>()
-  const first = from - (from % tileWidth)
-  for await (const bundle of bundlesOf(files, size, first)) {
-    if (bundle.kind === 'unreadable' || found.size === open.size) break
-    for (const entry of bundle.entries) {
-      const parsed = parseStatement(Buffer.from(entry).toString('utf8'))
-      if (!parsed.ok || parsed.value.statement.kind === 'federation') continue
-      const { from, to, e, n } = parsed.value.statement
-      const key = lookupKey({ direction: directionKey(from, to), e, n })
-      if (open.has(key)) found.set(key, parsed.value.sid)
-    }
+/** [AUDIT-2] An older version that extends an export leaves an outdated file, which is ignored. */
+function checkExportTime(
+  { exportTime, head: { checkpoint } }: OpenLog,
+  { logKey }: LogSummary,
+  fault: Fault,
+): ExportTime | undefined {
+  if (!exportTime) return undefined
+  const { origin, size, rootHash } = checkpoint
+  const publicKey = fromHex(logKey) ?? new Uint8Array()
+  const time = readExportTime(fromUtf8(exportTime) ?? '', { name: origin, publicKey })
+  if (!time) fault('I1', undefined, `the file \`${exportTimeName}\` is not signed with the log key`)
+  else if (time.entries > size) {
+    fault(
+      'I3',
+      undefined,
+      `the export is truncated: it has ${size} of the ${time.entries} entries that the site signed`,
+    )
+  } else if (time.entries === size) {
+    if (time.root === toHex(rootHash)) return time
+    fault(
+      'I9',
+      undefined,
+      `fork detected: the file \`${exportTimeName}\` has a different root for ${size} entries`,
+    )
   }
-  return found
-}
-
-export function lookupKey({ direction, e, n }: Omit<Lookup, 'site'>): string {
-  return `${direction} ${e} ${n}`
+  return undefined
 }
 
 /** Creates a finding for a log whose head could not be read. */

@@ -14,6 +14,7 @@ import { snapshotKey } from '../model/log-records.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { answer, change, count, setTimer, type Turn } from '../model/turn.ts'
 import { scheduleReconcile } from './quiet.ts'
+import { repeatDecisions } from './record-decisions.ts'
 
 const snapshotsRetained = 24
 /** A public statement that is logged during the pause invalidates the text. */
@@ -80,7 +81,8 @@ export function finishSnapshot(
 }
 
 /** `state` is that of the ledger just before this statement. */
-function issueSnapshot({ view, self, now, doubt }: Turn, state: Hash): MachineResponse {
+function issueSnapshot(turn: Turn, state: Hash): MachineResponse {
+  const { view, self, now, doubt } = turn
   const { size } = openHead(view).frontier
   const input = {
     kind: 'snapshot',
@@ -95,6 +97,7 @@ function issueSnapshot({ view, self, now, doubt }: Turn, state: Hash): MachineRe
   view.put('snapshots', snapshotKey(size), { sid, index, state, epochMs: now })
   const keys = [...view.entries('snapshots')].map(([key]) => key).sort(compareBytes)
   for (const key of keys.slice(0, -snapshotsRetained)) view.remove('snapshots', key)
+  repeatDecisions(turn)
   return { kind: 'snapshot', sid, size, state }
 }
 

@@ -5,7 +5,7 @@
 import type { ContractId, JobId, Sid, SiteName, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
-import type { KnownSpending } from '../../rules/audit/pairs.ts'
+import type { KnownSpending } from '../../rules/audit/allocations.ts'
 import type { Obstacle } from '../../rules/jobs/wait-reason.ts'
 import type { GuestLoss } from './host-records.ts'
 import type { ReceiptNumber } from './log-records.ts'

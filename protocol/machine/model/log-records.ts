@@ -196,7 +196,10 @@ export interface LogTables {
   usageErasures: UsageErasure
   /** By `topupKey`: one-time additions to an allowance. */
   topups: Microcredits
-  /** By kind of daily statement: the last day for which it was issued. */
+  /**
+   * By kind of daily statement: the last day for which it was issued. By `decisions/<epoch>`: the
+   * number of decisions that the log records since its last snapshot.
+   */
   daysSaid: number
   /** By `documentsKey`: when the document lines were stored. */
   documentsKept: number

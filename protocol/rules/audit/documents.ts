@@ -27,6 +27,7 @@ import {
   unshape,
   type Shaped,
 } from '../../base/shape.ts'
+import { dayMs } from '../../base/units.ts'
 import { jobNoteBytesMax, readJob, type JobDocument } from '../jobs/job.ts'
 import {
   chargeable,
@@ -67,6 +68,8 @@ export type PrivateDocument = Shaped<typeof privateDocumentShape>
 export interface ReadDocument {
   readonly kind: PrivateDocument['kind']
   readonly hash: Hash
+  /** The latest time that it describes, if it has one. */
+  readonly epochMs?: number | undefined
   /** Describes how the document contradicts the statement that commits to it, if it does. */
   readonly mismatch: (statement: Statement, before: UsageTotal | undefined) => string | undefined
 }
@@ -118,6 +121,8 @@ function readKind(document: PrivateDocument): Outcome<ReadDocument, Malformed> {
       return ok({
         kind: 'meter',
         hash: meterCommitment(salt, reports),
+        epochMs:
+          reports.reduce((at, one) => Math.max(at, one.started_ms, one.ended_ms), 0) || undefined,
         mismatch: (statement, before) =>
           statement.kind === 'usage' ? meterMismatch(statement, reports, before) : undefined,
       })
@@ -157,6 +162,8 @@ function readDigest({
   return ok({
     kind: 'digest',
     hash: root,
+    // A day's digest is issued during the next day.
+    epochMs: (day + 2) * dayMs,
     mismatch: (statement) =>
       statement.kind === 'digest' && (statement.day !== day || statement.count !== of)
         ? `it is for day ${day} with ${of} records, but the digest is for day ${statement.day} with ` +

@@ -18,7 +18,6 @@ import { decisionsOf, excludedBy, replayConsents, replayDecisions } from '../led
 import { logFederation, logPlaced, type SignatureCheck } from '../ledger/entry.ts'
 import type { Ballot } from '../ledger/motion.ts'
 import { describeLedgerRefusal, type LedgerRefusal } from '../ledger/refusal.ts'
-import { holdsWhere, isOpen } from '../ledger/retention.ts'
 import {
   everybody,
   parseStatement,
@@ -33,17 +32,15 @@ import {
   ledgerHead,
   openHead,
   putHead,
-  type Account,
   type Decision,
   type Direction,
-  type GrantRecord,
-  type HoldRecord,
   type LedgerTables,
   type MemberKeys,
-  type Proposal,
 } from '../ledger/tables.ts'
+import { balancesOf, type Balances } from './balances.ts'
 import { openCauses } from './causes.ts'
 import type { Documents } from './documents.ts'
+import { openObserver, type Observations } from './observations.ts'
 import { openReplayTables, type ReplayTables, type TableOptions } from './replay-tables.ts'
 
 /** The invariants of docs/internals/ledger.md that an audit verifies. */
@@ -73,15 +70,8 @@ export interface Finding {
   readonly detail: string
   /** The earlier entry of the same log that caused this finding. */
   readonly cause?: number
-}
-
-/** A head of another log, as recorded by a `heads` statement in this log. */
-interface RecordedHead {
-  readonly index: number
-  readonly origin: string
-  readonly size: number
-  /** Hexadecimal. */
-  readonly root: string
+  /** The sites of which at least one is at fault, if the files do not show which; `site` is then ''. */
+  readonly between?: readonly SiteName[]
 }
 
 /** Position of a public statement, by any site, in this log. */
@@ -93,7 +83,7 @@ interface PublicNumber {
 }
 
 /** The result of a replay, with everything that other logs must agree with. */
-export interface LogSummary {
+export interface LogSummary extends Balances, Observations {
   readonly site: SiteName
   readonly federation: FederationId
   readonly federationName: string
@@ -108,12 +98,6 @@ export interface LogSummary {
   /** Key `from>to`. */
   readonly directions: ReadonlyMap<string, Direction>
   readonly publics: readonly PublicNumber[]
-  readonly accounts: readonly Account[]
-  /** Key `creditor>debtor`. */
-  readonly limits: ReadonlyMap<string, bigint>
-  readonly openHolds: readonly HoldRecord[]
-  readonly proposals: readonly Proposal[]
-  readonly grants: readonly GrantRecord[]
   /** The decisions that were proven, and the members that the last one excludes [GOVERN-5]. */
   readonly decisions: readonly Decision[]
   readonly excluded: readonly SiteName[]
@@ -121,19 +105,7 @@ export interface LogSummary {
   readonly opened: ReadonlySet<Hash>
   /** The jobs that these commitments belong to. */
   readonly openedJobs: ReadonlySet<Hash>
-  /** The newest recorded heads of other logs, at most `recordedHeadsMax`. */
-  readonly headsSaid: readonly RecordedHead[]
-  /**
-   * Index of each of the site's genesis entries, by epoch. An older log is identical up to there.
-   */
-  readonly epochsFrom: ReadonlyMap<number, number>
-  /** The newest time in any statement, epoch ms. */
-  readonly newestEpochMs: number
-  /** The newest time in a statement issued by the site itself, epoch ms. */
-  readonly saidUntilEpochMs: number
 }
-
-const recordedHeadsMax = 4_096
 
 /** A parsed leaf that awaits replay: its statement, or the parse error. */
 export type ReadLeaf = ParsedStatement | LedgerRefusal
@@ -172,7 +144,7 @@ export function openReplay(
   const { view } = tables
   const from = ledgerHead(view)?.frontier.size ?? 0
   const causes = openCauses()
-  const seen = openSeen(self)
+  const seen = openObserver(self, new Map(view.entries('ledgerDirections')))
   const [opened, openedJobs] = [new Set<Hash>(), new Set<Hash>()]
   const openAll = (statement: Statement, index: number, before: Usage | undefined): Finding[] =>
     (options.documents?.open(statement, before) ?? []).flatMap(({ hash, kind, mismatch }) => {
@@ -206,7 +178,7 @@ export function openReplay(
           ? replayFirst(view, self, read, check)
           : replayLater(view, self, read, { check, index })
     if ((ledgerHead(view)?.frontier.size ?? 0) === index) refuseLeaf(view, self, bytes)
-    if (parsed) seen.entry(parsed.statement, { index, isSound: refusals.length === 0 })
+    if (parsed) seen.entry(parsed, { index, isSound: refusals.length === 0 })
     const findings = refusals.map((refusal): Finding => {
       const cause = causes.causeOf(parsed?.statement, refusal)
       const detail = describeLedgerRefusal(refusal)
@@ -263,36 +235,6 @@ function isSnapshotOf(self: SiteName, statement: Statement, view: View<LedgerTab
     statement.e === head.epoch &&
     statement.size === head.frontier.size
   )
-}
-
-type Seen = Pick<LogSummary, 'headsSaid' | 'epochsFrom' | 'newestEpochMs' | 'saidUntilEpochMs'>
-
-/** Collects information from statements that does not affect the accounts. */
-function openSeen(self: SiteName): {
-  entry(statement: Statement, at: { readonly index: number; readonly isSound: boolean }): void
-  summary(): Seen
-} {
-  const epochsFrom = new Map<number, number>()
-  let headsSaid: RecordedHead[] = []
-  let newestEpochMs = 0
-  let saidUntilEpochMs = 0
-  return {
-    entry(statement, { index, isSound }) {
-      newestEpochMs = Math.max(newestEpochMs, statement.at)
-      if (!isSound || statement.kind === 'federation' || statement.from !== self) return
-      saidUntilEpochMs = Math.max(saidUntilEpochMs, statement.at)
-      if (statement.kind === 'genesis') epochsFrom.set(statement.e, index)
-      if (statement.kind !== 'heads') return
-      for (const head of statement.heads) headsSaid.push({ index, ...head })
-      if (headsSaid.length > 2 * recordedHeadsMax) headsSaid = headsSaid.slice(-recordedHeadsMax)
-    },
-    summary: () => ({
-      headsSaid: headsSaid.slice(-recordedHeadsMax),
-      epochsFrom,
-      newestEpochMs,
-      saidUntilEpochMs,
-    }),
-  }
 }
 
 /** Parses the statement in a leaf. Rejects non-canonical encodings. */
@@ -433,7 +375,7 @@ function invariantOf(refusal: LedgerRefusal): Invariant {
 function summarize(
   view: View<LedgerTables>,
   self: SiteName,
-  seen: Seen & Pick<LogSummary, 'opened' | 'openedJobs' | 'from'>,
+  seen: Observations & Pick<LogSummary, 'opened' | 'openedJobs' | 'from'>,
 ): LogSummary | undefined {
   const own = view.get('ledgerMembers', self)
   if (!own) return undefined
@@ -455,11 +397,7 @@ function summarize(
     members: new Map(view.entries('ledgerMembers')) as Map<SiteName, MemberKeys>,
     directions: new Map(view.entries('ledgerDirections')),
     publics: publics.toSorted((a, b) => compareBytes(a.site, b.site) || a.e - b.e || a.n - b.n),
-    accounts: [...view.entries('ledgerAccounts')].map(([, account]) => account),
-    limits: new Map([...view.entries('ledgerCredits')].map(([key, { limit }]) => [key, limit])),
-    openHolds: holdsWhere(view, isOpen).toSorted((a, b) => a.index - b.index),
-    proposals: [...view.entries('ledgerProposals')].map(([, proposal]) => proposal),
-    grants: [...view.entries('ledgerGrants')].map(([, grant]) => grant),
+    ...balancesOf(view),
     decisions,
     excluded: excludedBy(view, decisions.at(-1)?.motion ?? { expelled: [] }),
     ...seen,

@@ -30,6 +30,8 @@ type Ledger = View<LedgerTables>
 /** The file of an export that lists the decisions. */
 export const decisionsName = 'decisions'
 export const decisionsBytesMax = 64 * 1024 * 1024
+/** [GOVERN-12] Marks an item of a `heads` statement as a decision. No log has this origin. */
+export const decisionOrigin = 'gridnode/v1/decision'
 
 export interface Electorate {
   readonly voters: readonly SiteName[]

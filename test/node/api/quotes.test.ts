@@ -47,6 +47,7 @@ function quotes(
       })
     },
     configure: () => undefined,
+    now: () => 0,
     tables: new Map(),
     idle: () => true,
     stop: () => undefined,

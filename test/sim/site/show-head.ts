@@ -17,7 +17,7 @@ import type { Effect, Included } from '../../../protocol/machine/model/effects.t
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
 import type { StoredReceipt } from '../../../protocol/machine/model/log-records.ts'
 import { receiptsPerMessage, type MessageOf } from '../../../protocol/machine/model/messages.ts'
-import { findUnclosedPeer, whyUnderstated } from '../../../protocol/rules/audit/pairs.ts'
+import { findUnclosedPeer, whyUnderstated } from '../../../protocol/rules/audit/allocations.ts'
 import { openReplay } from '../../../protocol/rules/audit/replay.ts'
 import { loadLedger } from '../../../protocol/rules/ledger/snapshot.ts'
 import { logOrigin } from '../../../protocol/rules/ledger/statement.ts'

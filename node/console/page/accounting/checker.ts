@@ -78,7 +78,7 @@ export function openChecker(): Checker {
     selfTest: selfTest.promise,
     check(given, listener) {
       ;[inputs, onProgress, running] = [given, listener, Promise.withResolvers<VerifyReport>()]
-      post({ kind: 'check', names: given.map(({ name }) => name) })
+      post({ kind: 'check', inputs: given.map(({ name, isLive }) => ({ name, isLive })) })
       return running.promise
     },
     stop() {

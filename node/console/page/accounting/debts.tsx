@@ -4,6 +4,7 @@ import type { VerifyReport } from '../../../../protocol/accounting/verify/verify
 import { Money, Table, type Column } from '../shared/components.tsx'
 import type { Rendered } from '../shared/html.ts'
 import { Card } from '../shared/layout.tsx'
+import { instant } from './entry-fields.ts'
 
 type Pair = VerifyReport['pairs'][number]
 
@@ -34,4 +35,8 @@ const columns: readonly Column<Pair>[] = [
     cell: (pair) => <Money amount={pair[name]} />,
   })),
   { title: 'Seen by', cell: ({ seen }) => (seen === 'both' ? 'Both' : seen) },
+  {
+    title: 'Complete up to',
+    cell: ({ completeUntilEpochMs: at }) => (at === 0 ? '' : instant(at)),
+  },
 ]

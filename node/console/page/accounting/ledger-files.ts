@@ -9,6 +9,7 @@ import { call, Refused } from '../shared/session.ts'
 export function siteFiles(site: string): LogFiles {
   return {
     name: `${site} (live)`,
+    isLive: true,
     async read(path, bytesMax) {
       const bytes = await call('GET /v1/sites/:site/log', { site, query: { path } }).catch(
         (error: unknown) => {

@@ -3,7 +3,6 @@
 
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { decisionText } from '../../../../protocol/accounting/verify/governance.ts'
-import { verifyLive } from '../../../../protocol/accounting/verify/live.ts'
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
 import {
   findingText,
@@ -95,7 +94,7 @@ export function Verify(): Rendered {
       const reachable = await Promise.all(
         pairs.map(async ({ site: other }) => ((await isReachable(other)) ? [other] : [])),
       )
-      return verifyLive([site, ...reachable.flat()], (sites) => verify(sites.map(siteFiles)))
+      return verify([site, ...reachable.flat()].map(siteFiles))
     })
   const checkFiles = (files: Found | Promise<Found>): void => {
     setMembers([])

@@ -6,7 +6,7 @@ import type { Progress, VerifyReport } from '../../../../protocol/accounting/ver
 import { messageOf } from '../../../system/failure.ts'
 import { checkLedgers, runSelfTest, type SelfTestResult } from './ledger-check.ts'
 
-/** A file read request. `input` is an index into `names`. */
+/** A file read request. `input` is an index into `inputs`. */
 interface Read {
   readonly id: number
   readonly input: number
@@ -14,8 +14,10 @@ interface Read {
   readonly bytesMax: number
 }
 
+type Input = Pick<LogFiles, 'name' | 'isLive'>
+
 export type FromPage =
-  | { readonly kind: 'check'; readonly names: readonly string[] }
+  | { readonly kind: 'check'; readonly inputs: readonly Input[] }
   | { readonly kind: 'read'; readonly id: number; readonly bytes: Uint8Array | undefined }
   | { readonly kind: 'unread'; readonly id: number; readonly problem: string }
 
@@ -34,9 +36,9 @@ const page = self as unknown as {
 const reads = new Map<number, PromiseWithResolvers<Uint8Array | undefined>>()
 let lastRead = 0
 
-function filesOfPage(name: string, input: number): LogFiles {
+function filesOfPage(files: Input, input: number): LogFiles {
   return {
-    name,
+    ...files,
     read(path, bytesMax) {
       const response = Promise.withResolvers<Uint8Array | undefined>()
       const id = ++lastRead
@@ -49,7 +51,7 @@ function filesOfPage(name: string, input: number): LogFiles {
 
 page.onmessage = ({ data }) => {
   if (data.kind === 'check') {
-    checkLedgers(data.names.map(filesOfPage), {
+    checkLedgers(data.inputs.map(filesOfPage), {
       onProgress: (at) => page.postMessage({ kind: 'progress', at }),
     }).then(
       (report) => page.postMessage({ kind: 'done', report }),

@@ -24,6 +24,7 @@ import {
   type Motion,
 } from '../../../rules/ledger/motion.ts'
 import { councilOf, type Decision } from '../../../rules/ledger/tables.ts'
+import { recordDecisions } from '../../ledger/record-decisions.ts'
 import { isNear, reach } from '../../links/reach.ts'
 import type { MessageOf } from '../../model/messages.ts'
 import { count, send, type Turn } from '../../model/turn.ts'
@@ -79,10 +80,11 @@ function currentTerm(view: View): Decision[] {
   return all.slice(all.findLastIndex(({ motion }) => motion.after === ''))
 }
 
-/** Runs `work`, and sends the neighbors any votes and decisions that result from it. */
+/** Runs `work`, records any resulting decisions, and sends them and new votes to the neighbors. */
 export function publishing(turn: Turn, work: () => void): void {
   const before = positionOf(turn.view)
   work()
+  recordDecisions(turn)
   const after = positionOf(turn.view)
   if (before.decision === after.decision && before.votes === after.votes) return
   for (const [peer] of turn.view.entries('links')) {

@@ -1,0 +1,150 @@
+// Lists the evidence that an audit lacks, and the part of it that concerns an audited period.
+
+import { compareBytes, type SiteName } from '../../base/ids.ts'
+import { formatCredits, plural } from '../../base/units.ts'
+import { endOf, isProven, timeText, type AuditedLog } from '../../rules/audit/audited-log.ts'
+import type { CrossCheck } from '../../rules/audit/cross-check.ts'
+import type { MissingStatements } from '../../rules/audit/sequences.ts'
+import { shortId } from '../../rules/ledger/motion.ts'
+import { everybody } from '../../rules/ledger/statement.ts'
+import type { DecisionReport } from './governance.ts'
+import { countsText, type JobReport } from './job-documents.ts'
+
+/** Evidence that the audit lacks. The subjects are sites, paths, decisions or jobs. */
+export interface Gap {
+  readonly code:
+    | 'ledgers'
+    | 'outdated'
+    | 'statements'
+    | 'lost'
+    | 'pruned'
+    | 'history'
+    | 'decisions'
+    | 'votes'
+    | 'documents'
+    | 'commitments'
+  readonly subjects: readonly string[]
+}
+
+export interface AuditedPeriod {
+  /** The first moment after the period. */
+  readonly untilEpochMs: number
+  /** The sites that can supply no further export, as stated by the auditor. */
+  readonly departed: readonly string[]
+}
+
+export interface Evidence {
+  /** The newest export of each site. */
+  readonly logs: readonly AuditedLog[]
+  readonly cross: CrossCheck
+  readonly absent: readonly SiteName[]
+  /** The paths of exports that their site's newest one does not continue. */
+  readonly discontinued: readonly string[]
+  readonly mayOmitDecisions: readonly SiteName[]
+  readonly decisions: readonly DecisionReport[]
+  readonly jobs: readonly JobReport[]
+  /** The paths of files with documents that may be newer than the exports. */
+  readonly unmatched: readonly string[]
+}
+
+export function gapsIn(evidence: Evidence): Gap[] {
+  const { logs, cross, decisions } = evidence
+  const unvoted = decisions.filter(({ votesUnrecorded }) => votesUnrecorded > 0)
+  return nonempty([
+    { code: 'ledgers', subjects: evidence.absent },
+    { code: 'statements', subjects: sitesOf(cross.missing) },
+    { code: 'lost', subjects: sitesOf(lostStatements(evidence)) },
+    { code: 'pruned', subjects: sitesOf(logs.filter((log) => !isProven(log))) },
+    { code: 'history', subjects: evidence.discontinued },
+    { code: 'decisions', subjects: evidence.mayOmitDecisions },
+    { code: 'votes', subjects: unvoted.map(({ id }) => shortId(id)) },
+    ...documentGaps(evidence),
+  ])
+}
+
+/** [AUDIT-8] Returns what must be supplied before the period counts as verified. */
+export function gapsUntil(evidence: Evidence, { untilEpochMs, departed }: AuditedPeriod): Gap[] {
+  const { logs, cross, mayOmitDecisions } = evidence
+  const remaining = (sites: readonly SiteName[]) => sites.filter((site) => !departed.includes(site))
+  const lacking = (all: readonly MissingStatements[]): SiteName[] =>
+    remaining(sitesOf(all.filter(({ sinceEpochMs }) => sinceEpochMs < untilEpochMs)))
+  const outdated = sitesOf(logs.filter((log) => endOf(log) < untilEpochMs))
+  // What a departed site issued last may never have arrived.
+  const deliverable = cross.missing.filter(({ from }) => !departed.includes(from))
+  // All sites adopt the same decisions, and 0.5.0 cannot prove its list.
+  const hasDecisions = remaining(sitesOf(logs)).some((site) => !mayOmitDecisions.includes(site))
+  return nonempty([
+    { code: 'ledgers', subjects: remaining(evidence.absent) },
+    { code: 'outdated', subjects: remaining(outdated) },
+    { code: 'statements', subjects: lacking(deliverable) },
+    { code: 'lost', subjects: lacking(lostStatements(evidence)) },
+    { code: 'pruned', subjects: cross.unconfirmed },
+    { code: 'decisions', subjects: hasDecisions ? [] : mayOmitDecisions },
+    ...documentGaps(evidence),
+  ])
+}
+
+/** Returns the statements that a site once had, although their absence proves no violation. */
+function lostStatements({ logs, cross }: Evidence): MissingStatements[] {
+  const ends = new Map(logs.map((log) => [log.site, endOf(log)]))
+  const wasIssued = ({ site, from, sinceEpochMs, isDated }: MissingStatements): boolean =>
+    from === site && isDated && sinceEpochMs < (ends.get(site) ?? 0)
+  return [...cross.missing.filter(wasIssued), ...cross.lost]
+}
+
+function documentGaps({ jobs, unmatched }: Evidence): Gap[] {
+  const undocumented = jobs.filter(({ missing }) => countsText(missing) !== '')
+  return [
+    { code: 'documents', subjects: undocumented.map(({ job }) => job) },
+    { code: 'commitments', subjects: unmatched },
+  ]
+}
+
+function sitesOf(all: readonly { readonly site: SiteName }[]): SiteName[] {
+  return [...new Set(all.map(({ site }) => site))].sort(compareBytes)
+}
+
+function nonempty(gaps: readonly Gap[]): Gap[] {
+  return gaps.filter(({ subjects }) => subjects.length > 0)
+}
+
+/** Gives the details of the gaps in ledgers. */
+export function gapNotes({ logs, cross }: Evidence): string[] {
+  const pruned = logs
+    .filter(({ from }) => from > 0)
+    .map((log) => {
+      const basis = isProven(log)
+        ? 'and another export proves the earlier state'
+        : cross.unconfirmed.includes(log.site)
+          ? "but the earlier state is taken from its author's snapshot"
+          : "and its partners' ledgers confirm the accounts in its author's snapshot"
+      return `the ledger of ${log.site} is verified from entry ${log.from} onward: its tree is complete, ${basis}`
+    })
+  const groups = Map.groupBy(
+    [...cross.missing, ...cross.lost],
+    ({ site, holder }) => `${site} ${holder}`,
+  )
+  return [...pruned, ...Array.from(groups.values(), (group) => missingNote(group, cross))]
+}
+
+function missingNote(group: readonly MissingStatements[], { pairs }: CrossCheck): string {
+  const { site, holder } = group[0]!
+  const count = plural(
+    group.reduce((sum, one) => sum + one.count, 0),
+    'statement',
+  )
+  const since = timeText(Math.min(...group.map(({ sinceEpochMs }) => sinceEpochMs)))
+  if (site === holder)
+    return `the newest export of ${site} lacks ${count} since ${since} that an earlier one has`
+  const sites = [site, holder].sort(compareBytes)
+  const what = group.every(({ to }) => to === everybody)
+    ? `from ${site} to all sites`
+    : `between ${sites.join(' and ')}`
+  const debts = pairs
+    .filter(({ creditor, debtor }) => sites.includes(creditor) && sites.includes(debtor))
+    .flatMap(({ creditor, debtor, agreed, agreedAtEnd }) => {
+      const later = agreedAtEnd[holder === creditor ? 'creditor' : 'debtor'] ?? agreed
+      return later === agreed ? [] : `; there, ${debtor} owes ${creditor} ${formatCredits(later)}`
+    })
+  return `${count} ${what} found in only one of the two ledgers: that of ${holder}, since ${since}${debts.join('')}`
+}

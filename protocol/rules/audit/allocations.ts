@@ -1,0 +1,110 @@
+// Checks the use of allocations against the logs of their hosts (I7).
+//
+// Invariant: credit holds from different moments are never added, because the same credits may have
+// been released and reserved again in between.
+
+import { compareBytes, type SiteName } from '../../base/ids.ts'
+import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
+import { directionKey, type GrantRecord } from '../ledger/tables.ts'
+import { conflict, isProven, type AuditedLog } from './audited-log.ts'
+import type { Balances } from './balances.ts'
+import { commonBalances, wholeCommonBalances } from './pairs.ts'
+import type { Finding, LogSummary } from './replay.ts'
+import type { Comparison } from './sequences.ts'
+
+interface Copy {
+  readonly log: AuditedLog
+  readonly grant: GrantRecord
+}
+
+function copiesOf({ newest }: Comparison): Copy[][] {
+  const all = [...newest.values()].flatMap((log) => log.grants.map((grant) => ({ log, grant })))
+  return [...Map.groupBy(all, ({ grant }) => grant.sid).values()]
+}
+
+function isReliable({ log }: Copy): boolean {
+  return isProven(log) && !log.isFaulty
+}
+
+/** [AUDIT-7] Checks that no allocation is overdrawn, and that no snapshot hides its use. */
+export function checkAllocations(comparison: Comparison): Finding[] {
+  return copiesOf(comparison).flatMap((copies) => {
+    const { grant } = copies.find(isReliable) ?? copies[0]!
+    const { grantee } = grant
+    const root = comparison.newest.get(grantee)?.members.get(grantee)?.root
+    const hosts = copies.filter(
+      ({ log }) => log.site !== grantee && (!root || log.members.get(grantee)?.root === root),
+    )
+    const detail = whyViolated(grant, hosts.filter(isReliable), comparison)
+    if (detail) return { site: grantee, index: undefined, rule: 'I7', detail }
+    // A snapshot has only its author's word for the terms and the amounts.
+    const doubt = whyViolated(grant, hosts, comparison)
+    const unproven = hosts.filter((one) => !isReliable(one)).map(({ log }) => log.site)
+    return doubt ? conflict('I7', [grantee, ...unproven], `for ${grantee}, ${doubt}`) : []
+  })
+}
+
+function whyViolated(
+  { sid, grantee, name, amount }: GrantRecord,
+  hosts: readonly Copy[],
+  comparison: Comparison,
+): string | undefined {
+  const spent = hosts.reduce((sum, { grant }) => sum + grant.spent, 0n)
+  if (spent > amount) {
+    return `allocation ${name} is ${formatCredits(amount)}, but the logs of its hosts show ${formatCredits(spent)} spent`
+  }
+  const own = comparison.newest.get(grantee)
+  if (!own || isProven(own)) return undefined
+  let usedMin = 0n
+  for (const { log } of hosts) {
+    usedMin +=
+      commonBalances(log, own, comparison)?.grants.find((one) => one.sid === sid)?.spent ?? 0n
+  }
+  // The grantee has every statement that was counted, so none of that amount can still be held.
+  const grants = own.grants.map((one) => ({ ...one, held: zeroMicrocredits }))
+  const understated = usedMin > 0n && whyUnderstated({ grants }, { sid, name, amount, usedMin })
+  return understated ? `its snapshot ${understated}` : undefined
+}
+
+/** Returns each allocation from its grantee's log, or else from the log that shows the most use. */
+export function reportAllocations(comparison: Comparison): GrantRecord[] {
+  const useOf = ({ grant }: Copy): bigint => grant.held + grant.spent
+  return copiesOf(comparison)
+    .map((copies) => {
+      const most = copies.reduce((a, b) => (useOf(b) > useOf(a) ? b : a))
+      const own = copies.find(({ log, grant }) => log.site === grant.grantee)
+      if (!own || useOf(most) === 0n) return (own ?? most).grant
+      const common = wholeCommonBalances(own.log, comparison)
+      return common?.grants.find(({ sid }) => sid === own.grant.sid) ?? own.grant
+    })
+    .toSorted((a, b) => compareBytes(a.sid, b.sid))
+}
+
+/** An allocation, and how much of it is held or spent according to the logs of hosts. */
+export interface KnownSpending extends Pick<GrantRecord, 'sid' | 'name' | 'amount'> {
+  readonly usedMin: bigint
+}
+
+/** [GRANT-7] Compares a grantee's log, replayed from a snapshot, with what its hosts know. */
+export function whyUnderstated(
+  log: Pick<Balances, 'grants'> | undefined,
+  { sid, name, amount, usedMin }: KnownSpending,
+): string | undefined {
+  const grant = log?.grants.find((one) => one.sid === sid)
+  if (grant?.amount !== amount) return `misstates the amount of allocation ${name}`
+  const hidden = usedMin - grant.held - grant.spent
+  if (hidden > 0n) return `omits ${formatCredits(hidden)} that was spent of allocation ${name}`
+  // `held` may include restored holds whose responses are missing.
+  return grant.spent > amount || usedMin > amount ? `overdraws allocation ${name}` : undefined
+}
+
+/**
+ * Returns one of `sites` that has not closed the old sequence of the log's author. Statements that
+ * were issued to it before the database was lost may be missing.
+ */
+export function findUnclosedPeer(
+  { site, directions }: LogSummary,
+  { epoch, sites }: { readonly epoch: number; readonly sites: readonly SiteName[] },
+): SiteName | undefined {
+  return sites.find((one) => (directions.get(directionKey(site, one))?.e ?? 1) < epoch)
+}

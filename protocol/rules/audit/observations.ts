@@ -1,0 +1,97 @@
+// Collects what an audit needs from a log's statements besides their effect on the accounts.
+
+import type { Hash, SiteName } from '../../base/ids.ts'
+import { offerLagMs } from '../ledger/billing-time.ts'
+import { decisionOrigin } from '../ledger/decisions.ts'
+import {
+  everybody,
+  type ParsedStatement,
+  type PlacedStatement,
+  type StatementOf,
+} from '../ledger/statement.ts'
+import { directionKey, type Direction } from '../ledger/tables.ts'
+
+/** A head of another log, as recorded by a `heads` statement in this log. */
+interface RecordedHead {
+  readonly index: number
+  readonly origin: string
+  readonly size: number
+  /** Hexadecimal. */
+  readonly root: string
+}
+
+export interface Observations {
+  /** The newest recorded heads of other logs, at most `recordedHeadsMax`. */
+  readonly headsSaid: readonly RecordedHead[]
+  /** [GOVERN-12] The decisions that the site has recorded in its current epoch, by id and number. */
+  readonly recordedDecisions: ReadonlyMap<string, { readonly number: number; readonly id: Hash }>
+  /** Key `from>to`. The sequences in the initial snapshot. */
+  readonly starts: ReadonlyMap<string, Direction>
+  /** Key `from>to`. The last statement of each epoch of a sequence, oldest first. */
+  readonly ends: ReadonlyMap<string, readonly Direction[]>
+  /** The date of the first replayed entry. */
+  readonly fromEpochMs: number
+  /** The newest time in any statement. */
+  readonly newestEpochMs: number
+  /** [AUDIT-2] The last date in the log that the site has read from its clock. */
+  readonly saidUntilEpochMs: number
+}
+
+interface Observer {
+  entry(read: ParsedStatement, at: { readonly index: number; readonly isSound: boolean }): void
+  summary(): Observations
+}
+
+const recordedHeadsMax = 4_096
+
+export function openObserver(self: SiteName, starts: Observations['starts']): Observer {
+  const ends = new Map(Array.from(starts, ([key, start]) => [key, [start]]))
+  const recordedDecisions = new Map<string, { number: number; id: Hash }>()
+  let headsSaid: RecordedHead[] = []
+  let fromEpochMs: number | undefined
+  let newestEpochMs = 0
+  let saidUntilEpochMs = 0
+  let epoch = starts.get(directionKey(self, everybody))?.e ?? 1
+  const lastDate = (from: string, to: string): number =>
+    ends.get(directionKey(from as SiteName, to))?.at(-1)?.at ?? 0
+  /** [CLOCK-7] A date may have been raised to suit an earlier statement. */
+  const isClockReading = ({ kind, to, at }: PlacedStatement): boolean =>
+    at > lastDate(self, to) && (kind !== 'contract' || at !== lastDate(to, self) - offerLagMs)
+  const noteHeads = ({ heads, e }: StatementOf<'heads'>, index: number): void => {
+    for (const { origin, size, root } of heads) {
+      if (origin !== decisionOrigin) headsSaid.push({ index, origin, size, root })
+      else if (e === epoch) recordedDecisions.set(`${root} ${size}`, { number: size, id: root })
+    }
+    if (headsSaid.length > 2 * recordedHeadsMax) headsSaid = headsSaid.slice(-recordedHeadsMax)
+  }
+  return {
+    entry({ statement, sid }, { index, isSound }) {
+      fromEpochMs ??= statement.at
+      newestEpochMs = Math.max(newestEpochMs, statement.at)
+      if (!isSound || statement.kind === 'federation') return
+      const { from, to, e, n, at } = statement
+      if (from === self && statement.kind === 'genesis') {
+        epoch = e
+        recordedDecisions.clear()
+      }
+      if (from === self && statement.kind === 'heads') noteHeads(statement, index)
+      const isIssued = from === self && e === epoch
+      if (isIssued && isClockReading(statement)) saidUntilEpochMs = at
+      if (to === everybody && !isIssued) return
+      const key = directionKey(from, to)
+      const epochs = ends.get(key) ?? []
+      if (epochs.at(-1)?.e === e) epochs.pop()
+      else ends.set(key, epochs)
+      epochs.push({ e, n, sid, at })
+    },
+    summary: () => ({
+      headsSaid: headsSaid.slice(-recordedHeadsMax),
+      recordedDecisions: new Map(recordedDecisions),
+      starts,
+      ends: new Map(Array.from(ends, ([key, epochs]) => [key, [...epochs]])),
+      fromEpochMs: fromEpochMs ?? 0,
+      newestEpochMs,
+      saidUntilEpochMs,
+    }),
+  }
+}
