@@ -6,7 +6,7 @@ import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { unpack } from '../../../protocol/base/record.ts'
 import type { draft } from '../../../protocol/base/tables.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
-import { crossCheck, lookupsFor } from '../../../protocol/rules/audit/pairs.ts'
+import { crossCheck } from '../../../protocol/rules/audit/cross-check.ts'
 import { openReplay, type LogSummary } from '../../../protocol/rules/audit/replay.ts'
 import { ballotOf, decisionsOf } from '../../../protocol/rules/ledger/decisions.ts'
 import { checkNow } from '../../../protocol/rules/ledger/entry.ts'
@@ -30,11 +30,18 @@ export function checkBooks(world: World): void {
   }
   if (world.profile.name === 'calm') checkCalm(world)
   const logs = machines.map(replayed)
-  const findings = crossCheck(logs, ({ site, direction, n }) => {
-    throw new Error(`law 3: after the healing, ${site} lacks statement ${n} of ${direction}`)
+  // Only logs that end at different statements are read again.
+  const { findings, missing } = crossCheck(logs, {
+    statementAt: () => undefined,
+    balancesAt: () => undefined,
   })
   requireThat(
-    findings.length === 0 && lookupsFor(logs).length === 0,
+    missing.length === 0,
+    'law 3',
+    () => `after the healing, statements are missing: ${JSON.stringify(missing)}`,
+  )
+  requireThat(
+    findings.length === 0,
     'law 3',
     () =>
       `the ledgers do not agree: ${findings
