@@ -36,7 +36,7 @@ t('the independent verifiers embed the field table of the ledger specification',
   const table = /<!-- formats: statements -->\n+```\n([^]*?)```/.exec(read('docs/internals/ledger.md'))?.[1]
   const lines = table?.replaceAll(/\n +(?=\|)/g, '').replaceAll(/\n +/g, ' ')
   assert.ok(lines)
-  for (const path of ['test/verifiers/go/statement.go', 'test/verifiers/python/verify.py']) {
+  for (const path of ['test/verifiers/go/statement.go', 'test/verifiers/python/statement.py']) {
     assert.ok(read(path).includes(`\n${lines}`), `${path} has the fields of LEDGER`)
   }
 })

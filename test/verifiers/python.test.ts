@@ -18,7 +18,7 @@ verifierSuite(t, async (ctx) => {
 t('the Python and Go verifiers use the same table of statement fields', () => {
   const read = (path: string): string => readFileSync(join(import.meta.dirname, path), 'utf8')
   const table = /^@place [^`']*/m
-  const [go, python] = ['go/statement.go', 'python/verify.py'].map(
+  const [go, python] = ['go/statement.go', 'python/statement.py'].map(
     (path) => table.exec(read(path))?.[0],
   )
   assert.ok(go !== undefined && go.length > 2_000)

@@ -26,7 +26,7 @@ import {
 type Case = readonly [name: string, why: string, text: string]
 type Voter = TestSite & { readonly vote?: Partial<Vote> }
 
-function line(motion: Motion, ...voters: readonly Voter[]): string {
+export function line(motion: Motion, ...voters: readonly Voter[]): string {
   const votes = voters.map(
     ({ name: site, signer, vote }) =>
       sealVote(
@@ -37,7 +37,7 @@ function line(motion: Motion, ...voters: readonly Voter[]): string {
   return `${encode(unshape({ motion, votes }))}\n`
 }
 
-function governors(...sites: readonly TestSite[]): Motion['governors'] {
+export function governors(...sites: readonly TestSite[]): Motion['governors'] {
   return sites.map(({ name, signer }) => ({
     site: name,
     key: toHex(signer.statement.key.publicKey),

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"sort"
 
 	"golang.org/x/mod/sumdb/note"
 )
@@ -16,6 +17,7 @@ type book struct {
 	members    map[string]*member
 	sequences  map[sequence]position
 	publics    map[publics]map[int64]public
+	history
 }
 
 type admission struct{ root, genesis string }
@@ -56,6 +58,7 @@ func newBook(self string) *book {
 	return &book{
 		self: self, admitted: map[string]admission{}, members: map[string]*member{},
 		sequences: map[sequence]position{}, publics: map[publics]map[int64]public{},
+		history: newHistory(),
 	}
 }
 
@@ -93,10 +96,18 @@ func (b *book) take(index int64, s *statement) (note.Verifiers, error) {
 	if err != nil {
 		return nil, err
 	}
+	if own && s.kind == "snapshot" {
+		b.snapshots[index] = b.fingerprint()
+	}
+	previous := b.last(sequence{s.from, s.to})
 	if err := b.place(s); err != nil {
 		return nil, err
 	}
-	return known, b.remember(s)
+	if err := b.remember(s); err != nil {
+		return nil, err
+	}
+	b.observe(s, previous.at)
+	return known, nil
 }
 
 func (b *book) isMember(site string) bool {
@@ -115,10 +126,10 @@ func (b *book) keyFor(s *statement) (note.Verifiers, error) {
 		return nil, fmt.Errorf("[I1] %s is no member", s.to)
 	}
 	author := b.members[s.from]
+	if len(author.keys[s.epoch]) == 0 {
+		return nil, fmt.Errorf("[I1] of epoch %d, which this log does not know", s.epoch)
+	}
 	if s.kind == "key" {
-		if s.epoch != author.epoch {
-			return nil, errors.New("[I1] new keys in an epoch that is over")
-		}
 		keys := map[string]string{}
 		for use, key := range author.current {
 			keys[use] = key
@@ -129,17 +140,38 @@ func (b *book) keyFor(s *statement) (note.Verifiers, error) {
 		}
 		return verifiersFor(s.signerName(), unhex(author.root))
 	}
-	keys := author.keys[s.epoch]
-	if len(keys) == 0 {
-		return nil, fmt.Errorf("[I1] of epoch %d, which this log does not know", s.epoch)
-	}
-	for i, following := range keys[1:] {
-		if s.to == "*" && s.number < following.number ||
-			s.to != "*" && s.number <= following.last[s.to] {
-			return keys[i].known, nil
+	return author.keyAt(s.to, s.epoch, s.number).known, nil
+}
+
+// keyAt returns the statement key for a position, or the zero value in an unknown epoch.
+func (m *member) keyAt(to string, epoch, number int64) (key statementKey) {
+	for i, next := range m.keys[epoch] {
+		if i > 0 && (to == "*" && number < next.number || to != "*" && number <= next.last[to]) {
+			break
 		}
+		key = next
 	}
-	return keys[len(keys)-1].known, nil
+	return key
+}
+
+func newMember() *member {
+	return &member{used: map[string]bool{}, keys: map[int64][]statementKey{}, logKeys: map[int64][]byte{}}
+}
+
+// addKey keeps the keys in the order of their numbers, because a `key` statement may arrive late.
+func (m *member) addKey(site string, epoch, number int64, last value, key string) error {
+	known, err := verifiersFor(fmt.Sprintf("%s/gridnode/s%d", site, epoch), unhex(key))
+	if err != nil {
+		return err
+	}
+	numbers := map[string]int64{}
+	for _, each := range last.members {
+		numbers[each.get("site").text] = each.get("n").number
+	}
+	keys := append(m.keys[epoch], statementKey{number, numbers, known, key})
+	sort.SliceStable(keys, func(i, j int) bool { return keys[i].number < keys[j].number })
+	m.keys[epoch], m.used[key] = keys, true
+	return nil
 }
 
 func (b *book) keyForGenesis(s *statement) (note.Verifiers, error) {
@@ -166,7 +198,7 @@ func (b *book) keyForGenesis(s *statement) (note.Verifiers, error) {
 		(admitted.genesis != "" && admitted.genesis != s.sid))) {
 		return nil, fmt.Errorf("[I5] %s was admitted with another genesis", s.from)
 	}
-	keys := keysOf(s)
+	keys := keysOf(s.body)
 	if before.used[keys["statement"]] || before.used[keys["log"]] || !mayServe(keys) {
 		return nil, errKeys
 	}
@@ -175,10 +207,10 @@ func (b *book) keyForGenesis(s *statement) (note.Verifiers, error) {
 
 var errKeys = errors.New("[I1] keys that must not sign")
 
-// keysOf has the five keys of a genesis by their use.
-func keysOf(genesis *statement) map[string]string {
-	keys := map[string]string{"root": genesis.body.get("root").text}
-	named := genesis.body.get("keys")
+// keysOf has the five keys of a genesis or a member record by their use.
+func keysOf(record value) map[string]string {
+	keys := map[string]string{"root": record.get("root").text}
+	named := record.get("keys")
 	for i, use := range named.names {
 		keys[use] = named.members[i].text
 	}
@@ -201,38 +233,22 @@ func (b *book) remember(s *statement) error {
 	switch s.kind {
 	case "genesis":
 		keys := s.body.get("keys")
-		name := fmt.Sprintf("%s/gridnode/s%d", s.from, s.epoch)
-		known, err := verifiersFor(name, unhex(keys.get("statement").text))
-		if err != nil {
-			return err
-		}
 		of := b.members[s.from]
 		if of == nil {
-			of = &member{
-				used: map[string]bool{}, keys: map[int64][]statementKey{}, logKeys: map[int64][]byte{},
-			}
+			of = newMember()
 			b.members[s.from] = of
 		}
 		of.root, of.genesis, of.epoch = s.body.get("root").text, s.sid, s.epoch
-		of.keys[s.epoch] = []statementKey{{number: 1, known: known, hex: keys.get("statement").text}}
 		of.logKeys[s.epoch] = unhex(keys.get("log").text)
-		of.current = keysOf(s)
-		of.used[keys.get("log").text], of.used[keys.get("statement").text] = true, true
+		of.current = keysOf(s.body)
+		of.used[keys.get("log").text] = true
+		return of.addKey(s.from, s.epoch, 1, value{}, keys.get("statement").text)
 	case "key":
-		name := fmt.Sprintf("%s/gridnode/s%d", s.from, s.epoch)
-		known, err := verifiersFor(name, unhex(s.body.get("statement").text))
-		if err != nil {
-			return err
+		of, key := b.members[s.from], s.body.get("statement").text
+		if s.epoch == of.epoch {
+			of.current["statement"], of.current["witness"] = key, s.body.get("witness").text
 		}
-		last := map[string]int64{}
-		for _, each := range s.body.get("last").members {
-			last[each.get("site").text] = each.get("n").number
-		}
-		of := b.members[s.from]
-		of.current["statement"], of.current["witness"] =
-			s.body.get("statement").text, s.body.get("witness").text
-		of.used[of.current["statement"]] = true
-		of.keys[s.epoch] = append(of.keys[s.epoch], statementKey{s.number, last, known, of.current["statement"]})
+		return of.addKey(s.from, s.epoch, s.number, s.body.get("last"), key)
 	case "policy":
 		if s.body.get("about").text != "admit" {
 			return nil

@@ -1,54 +1,76 @@
 package main
 
-// Verifies the file `decisions` of an export (I14) with the keys that the log declares.
+// Verifies the files `decisions` and `decided` of an export (I14) with the keys that the log declares.
 
 import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 )
-
-const decisionFields = `
-@governor site:site key:hash
-@former site:site e:tally n:tally
-@expelled site:site kept:[site;10000]
-@motion fed:hash term:tally after:hash? version:1..1099511627776 governors:[@governor;15] threshold:1..15 witnesses:[site;15] quorum:0..15 authorities:[site;15] former:[@former;10000] expelled:[@expelled;10000]
-@decision motion:@motion votes:[t512;45]
-@vote motion:hash site:site round:tally step:=support|commit
-`
-
-func init() {
-	for _, line := range strings.Split(strings.TrimSpace(decisionFields), "\n") {
-		words := strings.Split(line, " ")
-		records[words[0]] = readFields(words[1:])
-	}
-}
 
 type decision struct {
 	id string // empty before the first decision
 	value
+	consents map[string]bool
 }
 
-func (l *ledger) checkDecisions() {
-	data, err := os.ReadFile(filepath.Join(l.directory, "decisions"))
-	if errors.Is(err, os.ErrNotExist) {
-		return
-	}
+func (l *ledger) checkDecisions() error {
+	data, err := l.read("decisions")
 	lines := strings.Split(string(data), "\n")
-	if err != nil || lines[len(lines)-1] != "" {
-		l.fault(-1, errors.New("[I14] the decisions are unreadable or truncated"))
-		return
+	if err != nil && l.has("decisions") || lines[len(lines)-1] != "" {
+		return errors.New("[I14] the decisions are unreadable or truncated")
 	}
 	var last decision
 	for i, line := range lines[:len(lines)-1] {
 		if last, err = l.book.adopt(last, line); err != nil {
-			l.fault(-1, fmt.Errorf("[I14] decision %d: %w", i+1, err))
-			return
+			return fmt.Errorf("[I14] decision %d: %w", i+1, err)
+		}
+		l.decisions = append(l.decisions, last)
+	}
+	for _, each := range l.book.heads {
+		if each.origin == "gridnode/v1/decision" && each.epoch == l.head.epoch &&
+			(each.size > int64(len(l.decisions)) || l.decisions[each.size-1].id != each.root) {
+			return fmt.Errorf("[I14] decision %d is not the one that the log records", each.size)
 		}
 	}
+	if l.has("decided") {
+		return l.checkTotals()
+	}
+	if l.confirmed != nil {
+		return errors.New("[I14] the export is dated, but lacks the file decided")
+	}
+	return nil
+}
+
+// checkTotals applies GOVERN-11.
+func (l *ledger) checkTotals() error {
+	totals, err := l.signedFile("decided", "I14")
+	if err != nil {
+		return err
+	}
+	count, signed, consents := totals.get("count").number, totals.get("consents").number, int64(0)
+	if count > int64(len(l.decisions)) ||
+		fmt.Sprintf("%x", sha256.Sum256([]byte(idsOf(l.decisions[:count])))) != totals.get("ids").text {
+		return errors.New("[I14] the decisions are not those that the site signed")
+	}
+	for _, each := range l.decisions[:count] {
+		consents += int64(len(each.consents))
+	}
+	// A downgrade drops all consents.
+	if 0 < consents && consents < signed {
+		return errors.New("[I14] consents are missing")
+	}
+	l.listsAllDecisions = totals.get("entries").number >= l.size && consents >= signed
+	return nil
+}
+
+func idsOf(decisions []decision) string {
+	var ids strings.Builder
+	for _, each := range decisions {
+		ids.WriteString(each.id)
+	}
+	return ids.String()
 }
 
 // adopt applies GOVERN-2 to the next line.
@@ -58,7 +80,7 @@ func (b *book) adopt(last decision, line string) (decision, error) {
 		return last, errors.New("malformed")
 	}
 	text := "gridnode/v1/motion\n" + line[len(`{"motion":`):strings.Index(line, `,"votes":`)] + "\n"
-	next := decision{fmt.Sprintf("%x", sha256.Sum256([]byte(text))), body.get("motion")}
+	next := decision{fmt.Sprintf("%x", sha256.Sum256([]byte(text))), body.get("motion"), map[string]bool{}}
 	if len(text) > 256*1024 || next.get("fed").text != b.federation || !isValidMotion(next.value) {
 		return last, errors.New("invalid motion")
 	}
@@ -80,7 +102,11 @@ func (b *book) adopt(last decision, line string) (decision, error) {
 	}
 	rounds, hasQuorum, hasConsent := map[int64]map[string]bool{}, false, !isRecovery
 	for _, note := range body.get("votes").members {
-		vote := b.openVote(note.text, governors)
+		consent := b.openVote(note.text, "consent", governors)
+		if site := consent.get("site").text; consent.get("motion").text == next.id && voters[site] {
+			next.consents[site] = true
+		}
+		vote := b.openVote(note.text, "vote", governors)
 		if vote.get("motion").text != next.id || vote.get("step").text != "commit" {
 			continue
 		}
@@ -129,15 +155,11 @@ func isValidMotion(motion value) bool {
 		quorum <= witnesses && (witnesses == 0 || 3*quorum > 2*witnesses)
 }
 
-// openVote returns the body of an authentic vote [GOVERN-3], and otherwise the zero value.
-func (b *book) openVote(note string, governors value) value {
-	lines := strings.Split(note, "\n")
-	if len(lines) != 5 || lines[0] != "gridnode/v1/vote" || lines[2] != "" {
-		return value{}
-	}
-	vote, err := canonicalJSON(lines[1])
+// openVote returns the body of an authentic vote or consent [GOVERN-3], and otherwise the zero value.
+func (b *book) openVote(note, kind string, governors value) value {
+	vote := recordIn(note, kind)
 	voter := b.members[vote.get("site").text]
-	if err != nil || !has(vote, records["@vote"]) || voter == nil {
+	if voter == nil {
 		return value{}
 	}
 	oldest := ""

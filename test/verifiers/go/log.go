@@ -22,12 +22,22 @@ import (
 const tileHeight, tileWidth = 8, 256
 
 // ledger is one exported log under verification. Memory is that of some bundles, of the keys and
-// of the sequences.
+// of the sequences, unless it keeps copies for an audit.
 type ledger struct {
-	directory string
-	site      string
-	size      int64
-	book      *book
+	directory   string
+	site        string
+	size        int64
+	book        *book
+	head        head
+	keepsCopies bool
+
+	kept, start       int64           // of a pruned log: the first remaining entry, and the snapshot
+	replayed          bool            // the head, the tiles and the entries are valid
+	proven            bool            // AUDIT-6
+	end               int64           // AUDIT-2
+	confirmed         map[string]bool // nil if the export is undated
+	decisions         []decision
+	listsAllDecisions bool
 
 	mutex  sync.Mutex
 	faults []fault
@@ -84,6 +94,11 @@ func (l *ledger) read(path string) ([]byte, error) {
 	return data, nil
 }
 
+func (l *ledger) has(path string) bool {
+	_, err := os.Stat(filepath.Join(l.directory, path))
+	return err == nil
+}
+
 // entry is one leaf on its way: parsed by a worker, placed in order, its signature checked by a
 // worker again.
 type entry struct {
@@ -113,6 +128,18 @@ func (l *ledger) verify() {
 		return
 	}
 	l.site, l.size, l.book = head.site, head.size, newBook(head.site)
+	l.head, l.book.keepsCopies = head, l.keepsCopies
+	derived, half := &tree{full: l.compareTile}, head.size/2
+	var halfRoot tlog.Hash
+	add := func(leaf tlog.Hash) {
+		if derived.add(leaf); derived.size == half {
+			halfRoot = derived.root()
+		}
+	}
+	if err := l.skipPruned(add); err != nil {
+		l.fault(l.start, err)
+		return
+	}
 
 	jobs, ordered := make(chan func(), 4*runtime.NumCPU()), make(chan *bundle, 2*runtime.NumCPU())
 	var workers, signatures sync.WaitGroup
@@ -128,8 +155,6 @@ func (l *ledger) verify() {
 	stop := make(chan struct{})
 	go l.readBundles(jobs, ordered, stop)
 
-	derived, half := &tree{full: l.compareTile}, head.size/2
-	var halfRoot tlog.Hash
 	for each := range ordered {
 		<-each.parsed
 		if each.err != nil {
@@ -140,9 +165,9 @@ func (l *ledger) verify() {
 		for i := range each.entries {
 			e := &each.entries[i]
 			index := each.first + int64(i)
-			derived.add(e.leaf)
-			if index+1 == half {
-				halfRoot = derived.root()
+			add(e.leaf)
+			if index < l.start {
+				continue
 			}
 			if e.err == nil {
 				e.known, e.err = l.book.take(index, e.statement)
@@ -158,6 +183,9 @@ func (l *ledger) verify() {
 			l.checkSignatures(done)
 		}
 	}
+	// The reader must have stopped before its channel of jobs is closed.
+	for range ordered {
+	}
 	signatures.Wait()
 	close(jobs)
 	workers.Wait()
@@ -169,14 +197,21 @@ func (l *ledger) verify() {
 		l.fault(-1, errors.New("the root of the entries is not that of the checkpoint"))
 	}
 	l.checkHead(message, head)
-	l.checkDecisions()
 	l.checkProofs(head, derived, half, halfRoot)
+	if l.replayed = len(l.faults) == 0; !l.replayed {
+		return
+	}
+	for _, err := range []error{l.checkTime(), l.checkDecisions()} {
+		if err != nil {
+			l.fault(-1, err)
+		}
+	}
 }
 
 // readBundles hands bundles out in their order, and to the workers as they are read.
 func (l *ledger) readBundles(jobs chan<- func(), ordered chan<- *bundle, stop <-chan struct{}) {
 	defer close(ordered)
-	for first := int64(0); first < l.size; first += tileWidth {
+	for first := l.kept; first < l.size; first += tileWidth {
 		each := &bundle{first: first, parsed: make(chan struct{})}
 		select {
 		case ordered <- each:
@@ -227,7 +262,7 @@ var errSignature = errors.New("[I1] the signature does not hold")
 func (l *ledger) checkSignatures(b *bundle) {
 	for i := range b.entries {
 		e := &b.entries[i]
-		if e.err != nil {
+		if e.err != nil || e.known == nil {
 			continue
 		}
 		opened, err := openNote(e.note, e.known)
@@ -310,8 +345,8 @@ func (l *ledger) checkHead(message []byte, h head) {
 
 // checkProofs has Go's own reader of tiles prove entries and an older head from the files.
 func (l *ledger) checkProofs(h head, derived *tree, half int64, halfRoot tlog.Hash) {
-	reader := tlog.TileHashReader(tlog.Tree{N: h.size, Hash: h.root}, tileFiles{l})
-	for _, index := range []int64{0, half, h.size - 1} {
+	reader := l.hashes()
+	for _, index := range []int64{l.kept, (l.kept + h.size) / 2, h.size - 1} {
 		leaf, err := l.leafAt(index)
 		if err != nil {
 			l.fault(-1, err)
@@ -335,6 +370,19 @@ func (l *ledger) checkProofs(h head, derived *tree, half int64, halfRoot tlog.Ha
 	if err != nil {
 		l.fault(-1, fmt.Errorf("consistency from %d: %v", half, err))
 	}
+}
+
+func (l *ledger) hashes() tlog.HashReader {
+	return tlog.TileHashReader(tlog.Tree{N: l.size, Hash: l.head.root}, tileFiles{l})
+}
+
+// rootAt returns the root of the first entries in hexadecimal, or "" if the tiles are invalid.
+func (l *ledger) rootAt(size int64) string {
+	root, err := tlog.TreeHash(size, l.hashes())
+	if err != nil {
+		return ""
+	}
+	return hex.EncodeToString(root[:])
 }
 
 func (l *ledger) leafAt(index int64) (tlog.Hash, error) {

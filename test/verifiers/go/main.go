@@ -2,11 +2,13 @@
 // of golang.org/x/mod (docs/internals/ledger.md). It shares no code with gridnode, and it does not replay the
 // accounts.
 //
-//	verifier log [-time] DIR...    exported ledgers: signed head, proofs, every tile, every entry
+//	verifier log [-time] DIR...    each export alone: signed head, proofs, tiles, entries, decisions
+//	verifier audit [--until END] [--departed SITE]... DIR...
+//	                               also compares all exports in and below these directories
 //	verifier vectors FILE...       the cases of test/vectors/ledger
 //
 // Each fault is a line that names site, entry and rule. Exit code 0: all holds; 1: something does
-// not; 2: an input is no ledger.
+// not; 2: an input is no ledger; 4: the period lacks evidence.
 package main
 
 import (
@@ -14,6 +16,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -25,12 +28,15 @@ func main() {
 	if len(os.Args) < 3 {
 		usage()
 	}
+	if os.Args[1] == "audit" {
+		os.Exit(runAudit(os.Args[2:]))
+	}
 	flags.Parse(os.Args[2:])
 	code := 0
 	switch os.Args[1] {
 	case "log":
 		for _, directory := range flags.Args() {
-			code = worse(code, verifyDirectory(directory, *timed))
+			code = worse(code, verifyExport(openLog(directory), *timed))
 		}
 	case "vectors":
 		for _, path := range flags.Args() {
@@ -44,6 +50,7 @@ func main() {
 
 func usage() {
 	fmt.Fprintln(os.Stderr, "usage: verifier log [-time] DIR... | verifier vectors FILE...")
+	fmt.Fprintln(os.Stderr, "       verifier audit [--until END] [--departed SITE]... DIR...")
 	os.Exit(2)
 }
 
@@ -54,13 +61,87 @@ func worse(a, b int) int {
 	return a
 }
 
-func verifyDirectory(directory string, timed bool) int {
-	if _, err := os.Stat(filepath.Join(directory, "checkpoint")); err != nil {
-		fmt.Printf("%s: there is no checkpoint, so this is no exported ledger\n", directory)
+func runAudit(words []string) int {
+	flags := flag.NewFlagSet("verifier audit", flag.ExitOnError)
+	var until *time.Time
+	departed := map[string]bool{}
+	flags.Func("until", "the period's last month or day in UTC, or its end as in RFC 3339", func(text string) error {
+		end, err := periodEnd(text)
+		until = &end
+		return err
+	})
+	flags.Func("departed", "a site that cannot export again", func(site string) error {
+		departed[site] = true
+		return nil
+	})
+	if flags.Parse(words); flags.NArg() == 0 {
+		usage()
+	}
+	code, logs := 0, []*ledger{}
+	for _, path := range flags.Args() {
+		found := exportsIn(path, 8)
+		if len(found) == 0 {
+			found = []string{path}
+		}
+		for _, directory := range found {
+			log := openLog(directory)
+			log.keepsCopies = true
+			code, logs = worse(code, verifyExport(log, false)), append(logs, log)
+		}
+	}
+	if code == 2 {
+		return code
+	}
+	a := compare(logs)
+	if printAll("", a.findings()) || code != 0 {
+		return 1
+	}
+	a.printExtent()
+	if until != nil && printAll("missing: ", a.missingEvidence(until.UnixMilli(), departed)) {
+		return 4
+	}
+	return 0
+}
+
+func periodEnd(text string) (time.Time, error) {
+	if month, err := time.Parse("2006-01", text); err == nil {
+		return month.AddDate(0, 1, 0), nil
+	}
+	if day, err := time.Parse("2006-01-02", text); err == nil {
+		return day.AddDate(0, 0, 1), nil
+	}
+	return time.Parse(time.RFC3339, text)
+}
+
+// exportsIn also returns a directory that has only tiles, so that a lost checkpoint is reported.
+func exportsIn(path string, depth int) (found []string) {
+	names, err := os.ReadDir(path)
+	if err != nil || depth == 0 {
+		return nil
+	}
+	if log := openLog(path); log.has("checkpoint") || log.has("tile") {
+		return []string{path}
+	}
+	for _, each := range names {
+		found = append(found, exportsIn(filepath.Join(path, each.Name()), depth-1)...)
+	}
+	return found
+}
+
+// printAll reports whether there were any lines.
+func printAll(prefix string, lines map[string]bool) bool {
+	for _, line := range sortedKeys(lines) {
+		fmt.Println(prefix + line)
+	}
+	return len(lines) > 0
+}
+
+func verifyExport(log *ledger, timed bool) int {
+	if !log.has("checkpoint") {
+		fmt.Printf("%s: there is no checkpoint, so this is no exported ledger\n", log.directory)
 		return 2
 	}
 	start := time.Now()
-	log := openLog(directory)
 	log.verify()
 	seconds := time.Since(start).Seconds()
 	faults := log.lines()
@@ -68,6 +149,13 @@ func verifyDirectory(directory string, timed bool) int {
 		if i < faultsShown {
 			fmt.Println(each)
 		}
+	}
+	for _, each := range log.decisions {
+		voters := strings.Join(sortedKeys(each.consents), ", ")
+		if voters == "" {
+			voters = "(not recorded)"
+		}
+		fmt.Printf("%s: decision %s, voted for by %s\n", log.site, each.id[:16], voters)
 	}
 	fmt.Printf("%s: %d entries, %d faults\n", log.site, log.size, len(faults))
 	if timed {

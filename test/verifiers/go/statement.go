@@ -246,7 +246,7 @@ var (
 )
 
 func init() {
-	for _, line := range strings.Split(strings.TrimSpace(fields), "\n") {
+	for _, line := range strings.Split(strings.TrimSpace(fields+otherFields[1:]), "\n") {
 		words := strings.Split(line, " ")
 		if words[0][0] == '@' {
 			records[words[0]] = readFields(words[1:])
