@@ -15,7 +15,7 @@ import { changeKeys, logPublic, sealKeys } from '../../protocol/rules/ledger/led
 import { parseStatement, rootSigner } from '../../protocol/rules/ledger/statement.ts'
 import { appendEntry, openHead, putHead } from '../../protocol/rules/ledger/tables.ts'
 import { assert, suite, type Context } from '../harness.ts'
-import { exportOf, memoryFiles } from '../protocol/rules/ledger/exports.ts'
+import { dated, exportOf, memoryFiles } from '../protocol/rules/ledger/exports.ts'
 import {
   acceptInput,
   agreedDeal,
@@ -109,7 +109,11 @@ t(
       home,
       leavesOf(home).filter((leaf) => leaf !== accept),
     )
-    broken(await verified(ctx, cut, host), 'home.example I3')
+    const files = [
+      dated(await exportOf(cut, ctx.tmp()), cut, start + 1, [host.name]),
+      await exportOf(host, ctx.tmp()),
+    ]
+    broken(await verifyLogs(files.map((one) => memoryFiles('log', one))), 'home.example I3')
   },
 )
 

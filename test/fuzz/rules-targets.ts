@@ -1,7 +1,7 @@
 // Fuzzes the parsers of protocol/rules: statements, jobs and their options, market messages, trees,
 // membership, evidence, private documents and ledger state.
 
-import { fromHex } from '../../protocol/base/crypto.ts'
+import { fromHex, sha256Hex } from '../../protocol/base/crypto.ts'
 import { decode, encode } from '../../protocol/base/encoding.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
@@ -55,6 +55,7 @@ import {
   evidenceContext,
   readEvidence,
 } from '../../protocol/rules/ledger/evidence.ts'
+import { readExportTime, sealExportTime } from '../../protocol/rules/ledger/export-time.ts'
 import {
   encodeJoinRequest,
   encodeJoinResponse,
@@ -549,6 +550,20 @@ const members = (corpus: Corpus): Target[] => [
         publicKey: decisions.site.log.publicKey,
       })
       if (head) same(`${head.entries} ${head.count}`, '7 0')
+    },
+  },
+  {
+    name: 'times of exports',
+    cost: 10,
+    seeds: () => [
+      sealExportTime(
+        { entries: 7, root: sha256Hex('root'), at: 9, confirmed: ['*'] },
+        { name: 'log', key: decisions.site.log },
+      ),
+    ],
+    check(input) {
+      const time = readExportTime(input, { name: 'log', publicKey: decisions.site.log.publicKey })
+      if (time) same(`${time.entries} ${time.at} ${time.confirmed.join()}`, '7 9 *')
     },
   },
   {

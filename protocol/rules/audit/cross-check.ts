@@ -93,7 +93,14 @@ export function crossCheck(
     pairs: accounts
       .flatMap((one) => one.pairs)
       .sort((a, b) => compareBytes(a.creditor, b.creditor) || compareBytes(a.debtor, b.debtor)),
-    openHolds: accounts.flatMap(({ openHolds }) => openHolds),
+    openHolds: [
+      ...accounts.flatMap(({ openHolds }) => openHolds),
+      ...logs.flatMap(({ site, openHolds }) =>
+        openHolds
+          .filter(({ home, host }) => home === host)
+          .map((hold) => ({ ...hold, seenBy: site })),
+      ),
+    ],
     proposals: accounts.flatMap(({ proposals }) => proposals),
     grants: reportAllocations(comparison),
     missing: [...pairs.flatMap(({ missing }) => missing), ...publics.missing],

@@ -242,6 +242,20 @@ t(
       Promise.resolve(sid === said.sid ? proof : undefined)
     const good = await lightAudit(parts(files, { receipt }))
     assert.equal([...held(good), good.receipts], ['holds', [], 1])
+    let hasArrived = false
+    const racing = await lightAudit(
+      parts(before, {
+        receipt: async (sid) => (hasArrived ? receipt(sid) : undefined),
+        files: {
+          name: 'peer',
+          async read(path) {
+            hasArrived = true
+            return before.get(path)
+          },
+        },
+      }),
+    )
+    assert.equal(held(racing), ['holds', []], 'a receipt that is newer than the head')
     const hidden = await lightAudit(parts(before, { receipt }))
     assert.equal(hidden.verdict, 'broken')
     assert.match(hidden.findings[0]!, /issued a receipt .* the statement is not in its ledger/)
@@ -257,4 +271,19 @@ t('a site that has pruned the last reconciliation is not reported as broken', as
   assert.equal((await lightAudit(parts(files))).verdict, 'broken')
   files.set('pruned', Buffer.from('256\n'))
   assert.equal((await lightAudit(parts(files))).verdict, 'unusable')
+})
+
+t('a site that is still recovering from a restore may lack statements', async (ctx) => {
+  const { own, peer, parts } = world()
+  const [peerBackup, ownBackup] = [await exportOf(peer, ctx.tmp()), parts(new Map())]
+  reconcile(own, peer)
+  const files = memoryFiles('peer', await exportOf(peer, ctx.tmp()))
+  for (const [restored, given] of [
+    [peer, parts(peerBackup)],
+    [own, { ...ownBackup, files }],
+  ] as const) {
+    assert.equal((await lightAudit(given)).verdict, 'broken')
+    const pair = { ...given.pair, recovering: [restored.name] }
+    assert.equal(held(await lightAudit({ ...given, pair })), ['holds', []])
+  }
 })

@@ -11,6 +11,7 @@ import { openEpoch, sealGenesis } from '../../../protocol/rules/ledger/ledger.ts
 import { rootSigner, type StatementInput } from '../../../protocol/rules/ledger/statement.ts'
 import { trancheCommitment } from '../../../protocol/rules/market/contract.ts'
 import { assert, suite, type Context } from '../../harness.ts'
+import { dated } from '../../protocol/rules/ledger/exports.ts'
 import {
   credits,
   federation,
@@ -20,6 +21,7 @@ import {
   keyFor,
   must,
   offerInput,
+  say,
   start,
   step,
   tell,
@@ -108,12 +110,25 @@ t('the verdict names missing evidence, and the report unconfirmed payments', asy
   ])
 })
 
-t('an outdated export is one cause, counted in its row, and yields no balances', async (ctx) => {
+t('a truncated export is one cause, counted in its row, and yields no balances', async (ctx) => {
   const { a, b, c } = threeSites()
   const old = await folderOf(ctx, a)
+  const time = dated(new Map(), a, start + 2 * dayMs).get('exported')!
   for (const to of [b, c])
     tell(a, to, { kind: 'credit', to: to.name, at: start + dayMs, limit: credits(1) })
-  const out = await verify(ctx, 1, old, await folderOf(ctx, b, c))
+  const others = await folderOf(ctx, b, c)
+  assert.match(
+    await verify(ctx, 0, old, others),
+    'statements that are not in the export of a.example',
+  )
+  const refused = await verify(ctx, 4, old, others, '--until', '2025-06-16')
+  assert.match(
+    refused,
+    /\nnot verified up to 2025-06-17 00:00:00Z.*\nmissing: the period ends after/,
+  )
+  assert.ok(!refused.includes('all holds'))
+  writeFileSync(join(old, a.name, 'exported'), time)
+  const out = await verify(ctx, 1, old, others)
   assert.match(out, /^a\.example +24 +2 [^]*\[I3\].*causes 1 more error\nbalances are omitted/m)
   assert.ok(!out.includes('DEBTOR'))
 })
@@ -175,6 +190,22 @@ t('billing commands warn of an export that ends too early', async (ctx) => {
   const { code, out, err } = await run(ctx, [...invoice, '--from', await folderOf(ctx, a)])
   assert.equal([code, err, out.includes('provisional')], [0, '', false])
 })
+
+t(
+  "an invoice is provisional if the partner's export has further statements of its period",
+  async (ctx) => {
+    const { a, b, c } = threeSites()
+    say(b, { kind: 'credit', to: a.name, at: start + dayMs, limit: credits(1) })
+    tell(a, c, { kind: 'credit', to: c.name, at: start + 20 * dayMs, limit: credits(1) })
+    const args = ['--as', a.name, '-p', '2025-06', '--from', await folderOf(ctx, a, b, c)]
+    assert.match(
+      (await run(ctx, ['invoice', b.name, ...args])).out,
+      '(provisional: the export ends on 2025-06-16)',
+    )
+    const { code, out } = await run(ctx, ['invoice', c.name, ...args])
+    assert.equal([code, out.includes('provisional')], [0, false])
+  },
+)
 
 t('an invoice can be for last-month', async (ctx) => {
   const folder = await folderOf(ctx, threeSites().a)

@@ -17,6 +17,7 @@ import {
 import { parseNote, verifyNote } from '../../../protocol/base/note.ts'
 import { decodeBundle, decodeTile, tilePath, tilesFor } from '../../../protocol/base/tiles.ts'
 import { parseTlogProof, verifyTlogProof } from '../../../protocol/base/tlog-proof.ts'
+import { readExportTime } from '../../../protocol/rules/ledger/export-time.ts'
 import type { LedgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { readingStore } from '../../protocol/rules/ledger/exports.ts'
@@ -271,4 +272,17 @@ t('a batch of receipts reads each Merkle tree node once, with concurrent reads',
   )
   assert.equal(nodes.length, new Set(nodes).size)
   assert.ok(reads > 256 && turns < 10, `${reads} reads in ${turns} turns`)
+})
+
+t('[AUDIT-2] a dated head includes the statements that were awaiting their commit', async (ctx) => {
+  const at = founder(3)
+  const live = await open(at, ctx.tmp(), {
+    moment: () => ({ entries: 4, at: start, confirmed: [] }),
+  })
+  const pending = live.exportHead()
+  assert.equal((await live.checkpoint()).head.frontier.size, 3)
+  grow(at, 2)
+  const { head, time } = await pending
+  const signed = readExportTime(time!, logKeyOf(at, live))
+  assert.equal([head.frontier.size, signed?.entries, signed?.at], [5, 5, start])
 })

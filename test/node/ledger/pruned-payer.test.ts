@@ -5,12 +5,13 @@ import { openPayerReplays, payerBounds } from '../../../node/ledger/replay-payer
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { root } from '../../../protocol/base/merkle.ts'
 import { encodeBundle, parseTilePath, tileWidth } from '../../../protocol/base/tiles.ts'
-import { crossCheck } from '../../../protocol/rules/audit/pairs.ts'
+import { crossCheck } from '../../../protocol/rules/audit/cross-check.ts'
 import { openReplay } from '../../../protocol/rules/audit/replay.ts'
 import { logPublic } from '../../../protocol/rules/ledger/ledger.ts'
 import { ledgerState, ledgerText, loadLedger } from '../../../protocol/rules/ledger/snapshot.ts'
 import { entryKey, openHead, type GrantRecord } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../harness.ts'
+import { entriesOf } from '../../protocol/rules/audit/entries.ts'
 import {
   acceptInput,
   agreedDeal,
@@ -174,7 +175,7 @@ for (const [change, expected] of [
         }
         return replay.summary()!
       })
-      const found = crossCheck(logs, () => undefined)
+      const found = crossCheck(logs, entriesOf([host])).findings
       assert.equal(
         found.map(({ site, rule }) => [site, rule]),
         [[home.name, 'I7']],

@@ -78,7 +78,10 @@ t('passes for two honest sites', async (ctx) => {
   assert.match(ran.out, /Verified: 2 ledgers/)
   assert.match(ran.out, /^home\.example +host\.example .* \d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ$/m)
   const order = asked.filter(({ query }) => query['path'] === 'checkpoint').map(({ path }) => path)
-  assert.equal(order, ['/v1/sites/home.example/log', '/v1/sites/host.example/log'])
+  assert.equal(
+    order,
+    ['home', 'host', 'home'].map((name) => `/v1/sites/${name}.example/log`),
+  )
   const narrow = await run(ctx, ['audit', '--dir', directory, 'host.example'], { columns: 84 })
   assert.match(narrow.out, /^home\.example +host\.example .* \d\d-\d\d \d\d:\d\dZ$/m)
   const alone = await run(ctx, ['audit', '--alone', '--json', '--dir', directory, 'host.example'])
@@ -101,7 +104,11 @@ t(
     tell(host, home, { kind: 'credit', to: home.name, at: start, limit: credits(10) })
     const newer = { home: await exportOf(home, ctx.tmp()), host: await exportOf(host, ctx.tmp()) }
     const audited = async (files: { readonly home: Files; readonly host: Files }) => {
-      const logs = { home: fromFiles(files.home), host: fromFiles(files.host) }
+      // The local ledger grows after its head was read.
+      const heads = [files.home, newer.home].map((one) => one.get('checkpoint'))
+      const own: Read = async (path) =>
+        path === 'checkpoint' ? heads.shift() : files.home.get(path)
+      const logs = { home: own, host: fromFiles(files.host) }
       const { directory } = await fixtureNode(ctx, routes(both, logs))
       const ran = await run(ctx, ['audit', '--json', '--dir', directory, 'host.example'])
       const { verdict, findings, notes } = JSON.parse(ran.out) as {
@@ -113,7 +120,7 @@ t(
     }
     const later = await audited({ home: older.home, host: newer.host })
     assert.equal([later.code, later.verdict, later.findings], [0, 'holds', []])
-    assert.match(later.notes, /comparisons? skipped: the other ledger was read slightly later/)
+    assert.match(later.notes, 'found in only one of the two ledgers: that of host.example')
     const hiding = await audited({ home: newer.home, host: older.host })
     assert.equal([hiding.code, hiding.verdict], [1, 'broken'])
     assert.ok(hiding.findings.length > 0)

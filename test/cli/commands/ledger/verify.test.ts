@@ -24,6 +24,7 @@ import { appendEntry, nodeKey } from '../../../../protocol/rules/ledger/tables.t
 import { trancheCommitment } from '../../../../protocol/rules/market/contract.ts'
 import { assert, suite } from '../../../harness.ts'
 import {
+  dated,
   exportOf,
   memoryFiles,
   readingStore,
@@ -105,6 +106,7 @@ t('two honest ledgers pass, and the report shows their balances', async (ctx) =>
       creditor: host.name,
       debtor: home.name,
       agreed: 500_000n,
+      agreedAtEnd: { creditor: 500_000n, debtor: 500_000n },
       claimed: 0n,
       disputed: 0n,
       byClause: 0n,
@@ -261,7 +263,7 @@ t(
   "statements in transit cause only a note, but one missing from its issuer's log is a violation",
   async (ctx) => {
     const { home, host } = world()
-    const older = await exportOf(home, ctx.tmp())
+    const older = dated(await exportOf(home, ctx.tmp()), home, start + 1)
     const said = say(home, { kind: 'credit', to: host.name, at: start, limit: credits(1) })
     const newer = await exportOf(home, ctx.tmp())
     const hostBefore = await exportOf(host, ctx.tmp())
@@ -274,7 +276,10 @@ t(
       hidden.findings.map(({ site, rule }) => [site, rule]),
       [['home.example', 'I3']],
     )
-    assert.match(text(hidden), /host\.example has 5 of its statements, but its own log has only 4/)
+    assert.match(
+      text(hidden),
+      /lacks its own statement 5 to host\.example, dated .* signed that the export is complete/,
+    )
   },
 )
 
@@ -292,7 +297,7 @@ t(
     const forked = await verifyFiles(newer, await exportOf(branch, ctx.tmp()))
     assert.equal(
       forked.findings.map(({ rule }) => rule),
-      ['I9'],
+      ['I9', 'I2'],
     )
   },
 )
@@ -321,9 +326,10 @@ t("detects a log head, recorded by another site, that is not in the log's histor
   })
   const found = await verifyFiles(...(await files()))
   assert.equal(
-    found.findings.map(({ site, index, rule }) => [site, index, rule]),
-    [[home.name, lie.index, 'I9']],
+    found.findings.map(({ site, between, rule }) => [site, between, rule]),
+    [['', [home.name, host.name], 'I9']],
   )
+  assert.match(text(found), `entry ${lie.index} of home.example records a head`)
 })
 
 t(
@@ -345,10 +351,7 @@ t(
     const bad = await report()
     assert.equal([bad.verdict, bad.documents], ['broken', { given: 2, opened: 1 }])
     assert.match(text(bad), /log I13: line 2: invalid document: not JSON/)
-    assert.match(
-      text(bad),
-      /log I13: line 3: no entry in these ledgers commits to this tranche document/,
-    )
+    assert.equal(bad.incomplete.at(-1), { code: 'commitments', subjects: [path] })
   },
 )
 

@@ -14,7 +14,7 @@ import {
   sealVote,
   type Motion,
 } from '../../../../protocol/rules/ledger/motion.ts'
-import { ledgerState } from '../../../../protocol/rules/ledger/snapshot.ts'
+import { parseStatement } from '../../../../protocol/rules/ledger/statement.ts'
 import { councilOf, policyOf } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
@@ -121,11 +121,10 @@ function forge(world: World, signers: Site[], to: Site, motion: Motion): void {
   tell(world, signers[0]!, to, { kind: 'ballots', decided: [{ motion, votes }] })
 }
 
-t('[GOVERN-2] a majority changes the policy and the governors, without a ledger entry', () => {
+t('[GOVERN-2] a majority changes the policy and the governors', () => {
   const [world, a, b, c, d] = governed()
   assert.match(decide(world, [a], { governors: names(a) }), /^refused: only /)
   leave(world, a)
-  const book = ledgerState(view(d))
   const change = { governors: names(c, d), witnesses: names(d) }
   assert.match(decide(world, [b, b], change), 'needs 1 more vote')
   assert.equal(policyOf(view(d)).witnesses, [])
@@ -134,7 +133,25 @@ t('[GOVERN-2] a majority changes the policy and the governors, without a ledger 
   assert.match(decide(world, [d], change), 'is adopted as policy 2')
   assert.match(decide(world, [b], { witnesses: [] }), /^refused: only /)
   assert.match(decide(world, [c], { threshold: 1 }), 'must be a majority')
-  assert.equal(ledgerState(view(d)), book)
+})
+
+t('[GOVERN-12] the log records each decision once, and again after a snapshot', () => {
+  const [world, , b, c, d] = governed()
+  const recorded = () =>
+    [...d.cold]
+      .filter(([key]) => key.startsWith('ledgerEntries/'))
+      .map(([, note]) => must(parseStatement(note as string)).statement)
+      .flatMap((one) => (one.kind === 'heads' ? one.heads : []))
+      .map(({ size, root }) => [size, root])
+  restart(world, d)
+  meet(world, d, c)
+  decide(world, [b, c], { witnesses: names(d) })
+  const both = decisionsOf(view(d)).map(({ index, id }) => [index + 1, id])
+  assert.equal([both.length, recorded()], [2, both.slice(0, 1)])
+  pass(world, 2 * untilHeardMs)
+  assert.equal(recorded(), both)
+  dispatch(world, d, { kind: 'snapshotRequested', request: 's' })
+  assert.equal(recorded(), [...both, ...both])
 })
 
 t('neither the former founder nor one governor can impose a decision', () => {

@@ -2,7 +2,7 @@
 // far two logs cover each other, and double spending of allocations.
 
 import type { Sid } from '../../../../protocol/base/ids.ts'
-import { crossCheck, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
+import { crossCheck } from '../../../../protocol/rules/audit/cross-check.ts'
 import {
   openReplay,
   type Finding,
@@ -36,6 +36,7 @@ import {
   type Deal,
   type TestSite,
 } from '../ledger/sites.ts'
+import { entriesOf } from './entries.ts'
 
 const t = suite('audit across site ledgers')
 
@@ -52,8 +53,11 @@ function replayed(
   return { findings, summary: replay.summary() as LogSummary }
 }
 
-function summaries(...sites: readonly TestSite[]): LogSummary[] {
-  return sites.map((each) => replayed(each).summary)
+function compared(...sites: readonly TestSite[]) {
+  return crossCheck(
+    sites.map((each) => replayed(each).summary),
+    entriesOf(sites),
+  )
 }
 
 /** Creates a granted hold, and returns the sid of its final usage if there is a claim. */
@@ -94,7 +98,7 @@ t('the report separates agreed, unaccepted and disputed charges, and deducts for
     amount: credits(900),
     reference: 'r',
   })
-  const [report, ...more] = reportPairs(summaries(home, host))
+  const [report, ...more] = compared(home, host).pairs
   assert.equal(more, [])
   assert.equal(
     [report?.agreed, report?.claimed, report?.disputed, report?.settled],
@@ -103,26 +107,26 @@ t('the report separates agreed, unaccepted and disputed charges, and deducts for
 })
 
 t(
-  'a report on two ledgers is complete only up to the older of the last statements received from each site',
+  'a report on two ledgers is complete up to the earlier export, or the first statement that one lacks',
   () => {
     const deal = pair()
     const { home, host } = deal
     const credit = { kind: 'credit', limit: credits(1) } as const
     tell(home, host, { ...credit, to: host.name, at: start + 10 })
     tell(host, home, { ...credit, to: home.name, at: start + 30 })
-    const until = () => reportPairs(summaries(home, host))[0]?.completeUntilEpochMs
+    const until = () => compared(home, host).pairs[0]?.completeUntilEpochMs
     assert.equal(until(), start + 10)
     const root = hashOf('nothing')
     say(home, { kind: 'digest', to: '*', at: start + 20, day: 1, count: 0, root })
     assert.equal(until(), start + 20)
-    // Still in transit: the host's copy of the home's sequence ends at the last statement received.
+    say(home, { ...credit, to: host.name, at: start + 25 })
     say(home, { ...credit, to: host.name, at: start + 40 })
-    assert.equal(until(), start + 10)
+    assert.equal(until(), start + 24)
   },
 )
 
 t(
-  'an overspent allocation is detected across the ledgers of two hosts, and blamed on the spending site',
+  '[AUDIT-7] an overspent allocation is detected across the ledgers of two hosts, and blamed on the spending site',
   () => {
     const sites = federation('home.example', 'host-a.example', 'host-b.example') as [
       TestSite,
@@ -162,19 +166,26 @@ t(
         holdInput({ ...deal, home: branch }, 700, { grant: grant.sid }),
       ).sid
       tell(deal.host, branch, heldInput(deal, hold))
-      return branch
+      return { deal: { ...deal, home: branch }, hold }
     })
-    assert.equal(branches.length, 2)
-    const found = crossCheck(summaries(a, b), () => undefined)
+    // The first hold may have been released before the second was requested.
+    assert.equal(compared(a, b).findings, [])
+    for (const { deal, hold } of branches) {
+      const claim = { amount: 700, final: 1 } as const
+      const usage = tell(
+        deal.host,
+        deal.home,
+        usageInput(deal, hold, { ...claim, core_s: 3_600 }),
+      ).sid
+      tell(deal.home, deal.host, acceptInput(deal, hold, { ...claim, usage }))
+    }
+    const found = compared(a, b).findings
     assert.equal(
       found.map(({ site, rule }) => [site, rule]),
       [[home.name, 'I7']],
     )
     assert.match(found[0]?.detail ?? '', /allocation project is 0\.001 cr.*0\.0014 cr/)
-    assert.equal(
-      crossCheck(summaries(a), () => undefined),
-      [],
-    )
+    assert.equal(compared(a).findings, [])
   },
 )
 

@@ -3,7 +3,7 @@
 
 import { sameBytes } from '../../../../protocol/base/crypto.ts'
 import { append, emptyFrontier, root } from '../../../../protocol/base/merkle.ts'
-import { crossCheck, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
+import { crossCheck } from '../../../../protocol/rules/audit/cross-check.ts'
 import {
   openReplay,
   type Finding,
@@ -35,6 +35,7 @@ import {
   type Deal,
   type TestSite,
 } from '../ledger/sites.ts'
+import { entriesOf } from './entries.ts'
 
 const t = suite('ledger audit by replay')
 
@@ -84,11 +85,12 @@ t("an honest ledger passes, and the audit summary matches the ledger's state", (
   assert.equal([...(summary?.members.keys() ?? [])], [host.name, home.name])
   assert.equal(summary?.logKey, host.keys.log)
   assert.equal(summary?.directions.get('home.example>host.example')?.n, 2)
-  assert.equal(reportPairs([summary as LogSummary]), [
+  assert.equal(crossCheck([summary as LogSummary], entriesOf([])).pairs, [
     {
       creditor: host.name,
       debtor: home.name,
       agreed: 0n,
+      agreedAtEnd: { creditor: 0n },
       claimed: 0n,
       disputed: 0n,
       byClause: 0n,
@@ -200,32 +202,36 @@ t('a statement with an earlier timestamp than its predecessor is reported', () =
   assert.equal(brief(findings), [[notes.length - 1, 'I8']])
 })
 
-t('logs of different federations or with conflicting public statements are reported', () => {
+t('conflicting and hidden public statements are reported', () => {
   const [home, host] = federation('home.example', 'host.example') as [TestSite, TestSite]
   const tariff = tell(host, home, tariffInput({ task: 1, core: 1, gib: 1 }))
   const summaryOf = (at: TestSite, notes = leaves(at)) => replayed(at, notes).summary as LogSummary
-  assert.equal(
-    crossCheck([summaryOf(home), summaryOf(host)], () => undefined),
-    [],
-  )
+  assert.equal(crossCheck([summaryOf(home), summaryOf(host)], entriesOf([home, host])).findings, [])
   const other = resigned(host, tariff.note, { speed_permille: 7 })
   const forked = [...leaves(host).slice(0, -1), other]
-  const found = crossCheck([summaryOf(home), summaryOf(host, forked)], () => undefined)
+  const found = crossCheck(
+    [summaryOf(home), summaryOf(host, forked)],
+    entriesOf([home, host]),
+  ).findings
   assert.equal(
     found.map(({ site, rule }) => [site, rule]),
     [[host.name, 'I2']],
   )
   const short = summaryOf(host, leaves(host).slice(0, -1))
-  const hidden = crossCheck([summaryOf(home), short], () => undefined)
+  assert.equal(crossCheck([summaryOf(home), short], entriesOf([home, host])).findings, [])
+  const exported = {
+    entries: short.size,
+    root: tariff.sid,
+    at: start + 1,
+    confirmed: ['*', home.name],
+  }
+  const hidden = crossCheck(
+    [summaryOf(home), { ...short, exported }],
+    entriesOf([home, host]),
+  ).findings
   assert.equal(
     hidden.map(({ site, rule }) => [site, rule]),
     [[host.name, 'I3']],
-  )
-  const [alone] = federation('alone.example') as [TestSite]
-  const strangers = crossCheck([summaryOf(home), summaryOf(alone)], () => undefined)
-  assert.equal(
-    strangers.map(({ site, rule }) => [site, rule]),
-    [[alone.name, 'I9']],
   )
 })
 
@@ -243,7 +249,11 @@ t('debts of two sites to each other are reported as one net amount', () => {
   }
   const summaries = [a, b].map((at) => replayed(at, leaves(at)).summary as LogSummary)
   assert.equal(
-    reportPairs(summaries).map(({ creditor, debtor, agreed }) => [creditor, debtor, agreed]),
+    crossCheck(summaries, entriesOf([])).pairs.map(({ creditor, debtor, agreed }) => [
+      creditor,
+      debtor,
+      agreed,
+    ]),
     [
       [a.name, b.name, 0n],
       [b.name, a.name, 500n],

@@ -4,7 +4,7 @@
 
 import { compareBytes, type Sid } from '../../../../protocol/base/ids.ts'
 import { microcreditsMax } from '../../../../protocol/base/units.ts'
-import { crossCheck } from '../../../../protocol/rules/audit/pairs.ts'
+import { crossCheck } from '../../../../protocol/rules/audit/cross-check.ts'
 import { openReplay } from '../../../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
 import { chargeFor, clauseMax } from '../../../../protocol/rules/ledger/holds.ts'
@@ -19,6 +19,7 @@ import {
 } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
+import { entriesOf } from '../audit/entries.ts'
 import {
   credits,
   federation,
@@ -496,10 +497,7 @@ function walk(seed: number, steps: number): Pair {
     if (!summary) throw new Error('an honest log opens')
     return summary
   })
-  assert.equal(
-    crossCheck(summaries, () => undefined),
-    [],
-  )
+  assert.equal(crossCheck(summaries, entriesOf([a, b])).findings, [])
   return pair
 }
 

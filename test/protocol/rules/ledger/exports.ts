@@ -6,7 +6,13 @@ import { join, relative } from 'node:path'
 import { exportLedger } from '../../../../node/store/ledger-export.ts'
 import type { Store } from '../../../../node/store/level.ts'
 import type { LogFiles } from '../../../../protocol/accounting/verify/log-files.ts'
-import type { TestSite } from './sites.ts'
+import { toHex } from '../../../../protocol/base/crypto.ts'
+import type { Hash } from '../../../../protocol/base/ids.ts'
+import { root } from '../../../../protocol/base/merkle.ts'
+import { exportTimeName, sealExportTime } from '../../../../protocol/rules/ledger/export-time.ts'
+import { logOrigin } from '../../../../protocol/rules/ledger/statement.ts'
+import { openHead } from '../../../../protocol/rules/ledger/tables.ts'
+import { view, type TestSite } from './sites.ts'
 
 export type Files = Map<string, Uint8Array>
 
@@ -34,6 +40,28 @@ export async function exportOf(at: TestSite, folder: string): Promise<Files> {
     files.set(relative(directory, path), Uint8Array.from(readFileSync(path)))
   }
   return files
+}
+
+/** Adds the signed time to an export of the site's whole log. By default, all peers are confirmed. */
+export function dated(
+  files: Files,
+  site: TestSite,
+  at: number,
+  confirmed?: readonly string[],
+): Files {
+  const { federation, epoch, frontier } = openHead(view(site))
+  const members = Array.from(view(site).entries('ledgerMembers'), ([name]) => name)
+  const time = {
+    entries: frontier.size,
+    root: toHex(root(frontier)) as Hash,
+    at,
+    confirmed: confirmed ?? ['*', ...members],
+  }
+  const note = sealExportTime(time, {
+    name: logOrigin(site.name, federation, epoch),
+    key: site.log,
+  })
+  return new Map([...files, [exportTimeName, Buffer.from(note)]])
 }
 
 export function memoryFiles(name: string, files: Files): LogFiles {

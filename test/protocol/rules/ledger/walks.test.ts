@@ -2,7 +2,7 @@
 // duplicate and reorder. Checks invariants at every step and after everything is delivered.
 
 import type { Sid, SiteName } from '../../../../protocol/base/ids.ts'
-import { crossCheck, lookupsFor, reportPairs } from '../../../../protocol/rules/audit/pairs.ts'
+import { crossCheck } from '../../../../protocol/rules/audit/cross-check.ts'
 import { openReplay, type LogSummary } from '../../../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
 import { chargeFor } from '../../../../protocol/rules/ledger/holds.ts'
@@ -11,6 +11,7 @@ import { parseStatement, type StatementInput } from '../../../../protocol/rules/
 import { numberKey, type HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
+import { entriesOf } from '../audit/entries.ts'
 import {
   acceptInput,
   agreedDeal,
@@ -239,15 +240,12 @@ function walkThrough(all: readonly Step[]): Record<'said' | 'refused' | 'done', 
   const walk = begin()
   for (const step of all) take(walk, step)
   for (const each of walk.sites) checkSums(each)
-  assert.equal(crossCheck(walk.sites.map(audit), sidAtIn(walk)), [])
+  assert.equal(crossCheck(walk.sites.map(audit), entriesOf(walk.sites)).findings, [])
   drain(walk)
   const summaries = walk.sites.map(audit)
-  assert.equal(lookupsFor(summaries), [])
-  assert.equal(
-    crossCheck(summaries, () => undefined),
-    [],
-  )
-  for (const pair of reportPairs(summaries)) assert.equal([pair.seen, pair.underWay], ['both', 0])
+  const { findings, missing, pairs } = crossCheck(summaries, entriesOf(walk.sites))
+  assert.equal([findings, missing], [[], []])
+  for (const pair of pairs) assert.equal([pair.seen, pair.underWay], ['both', 0])
   for (const { home, host } of walk.deals) {
     const [there, here] = [view(host), view(home)]
     const owed = balanceOf(there, host.name, home.name)
@@ -257,17 +255,4 @@ function walkThrough(all: readonly Step[]): Record<'said' | 'refused' | 'done', 
   const holds = walk.sites.flatMap((at) => [...view(at).entries('ledgerHolds')])
   const done = holds.filter(([, { state }]) => state === 'done').length
   return { said: walk.said, refused: walk.refused, done }
-}
-
-/** Looks statements up in the logs themselves. */
-function sidAtIn(walk: Walk): Parameters<typeof crossCheck>[1] {
-  return ({ site, direction, n }) => {
-    const at = walk.sites.find(({ name }) => name === site) as TestSite
-    const [from, to] = direction.split('>')
-    const number = numberKey(from as SiteName, to ?? '', { e: 1, n })
-    const index = view(at).get('ledgerNumbers', number) ?? -1
-    const note = view(at).get('ledgerEntries', String(index).padStart(12, '0')) ?? ''
-    const parsed = parseStatement(note)
-    return parsed.ok ? parsed.value.sid : undefined
-  }
 }
