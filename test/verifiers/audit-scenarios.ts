@@ -79,7 +79,7 @@ export const scenarios: Record<string, Scenario> = {
     send(a, b, 10)
     say(a, limit(c, 11))
     send(b, a, 30 * dayMs)
-    tell(a, b, offerInput(b, deal.tariff, { at: start + dayMs }))
+    tell(a, b, { ...offerInput(b, deal.tariff), at: start + dayMs })
     const mixed = (files: Files, from: Files): Files =>
       new Map(files).set('exported', from.get('exported')!)
     return {
