@@ -4,8 +4,6 @@
 import { join, resolve } from 'node:path'
 import type { Write } from '../protocol/base/tables.ts'
 import { submittedGuestCores } from '../protocol/machine/host/guest-capacity.ts'
-import { exportMoment } from '../protocol/machine/ledger/export-moment.ts'
-import { whyNoUrgentStatements } from '../protocol/machine/links/readiness.ts'
 import type { Effect } from '../protocol/machine/model/effects.ts'
 import { isTicketRequest } from '../protocol/rules/jobs/data/tickets.ts'
 import { isMetricsRequest } from '../protocol/rules/jobs/metrics/metrics-request.ts'
@@ -48,8 +46,8 @@ import { withJobAccounts } from './host/sudo-workspace.ts'
 import { openTaskAccess, type TaskAccess } from './host/task-access.ts'
 import { openTicketClient } from './host/ticket-client.ts'
 import { watchCapacity } from './host/watch-capacity.ts'
-import { cosignaturesOf } from './ledger/cosignatures.ts'
-import { openLiveLog, type LiveLog } from './ledger/live-log.ts'
+import type { LiveLog } from './ledger/live-log.ts'
+import { openOwnLog } from './ledger/own-log.ts'
 import { openPeerLog } from './ledger/peer-log.ts'
 import { openPayerReplays, payerBounds } from './ledger/replay-payer.ts'
 import { openLanes, type Lanes } from './loop/lanes.ts'
@@ -174,7 +172,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     (one) => one.stop(),
   )
   const { onServed, openProgress } = progressOf(loop, watchers)
-  const liveLog = await openLog(parts, loop)
+  const liveLog = await openOwnLog(parts, loop)
   const log = openPeerLog(liveLog)
   const serving = openServing({ loop, store: chunks, workspace, log, onServed })
   const kept = new KeptTasks({
@@ -462,26 +460,6 @@ function openLoop(
       })
       options.onFatal?.(error)
     },
-  })
-}
-
-function openLog(parts: CoreParts, loop: Loop): Promise<LiveLog> {
-  const { directory, keys, store, tables, snapshots, time } = parts
-  const markPath = join(directory, markName)
-  // A database that is behind its high-water mark has already been rejected.
-  return openLiveLog({
-    store,
-    logKey: keys.log,
-    markPath,
-    quarantined: () => get(tables, 'quarantine', 'own')?.detail,
-    early: () => {
-      const why = whyNoUrgentStatements({ view: viewOf(tables), now: clock.now() })
-      return why?.reason === 'not_heard'
-    },
-    moment: () =>
-      exportMoment({ view: viewOf(tables), now: loop.now(), doubt: time.siteClock.doubt() }),
-    cosignatures: ({ size, text }) => cosignaturesOf(tables, { size, text }),
-    snapshots,
   })
 }
 

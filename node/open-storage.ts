@@ -3,6 +3,7 @@
 
 import { join, resolve } from 'node:path'
 import type { Tables } from '../protocol/base/tables.ts'
+import { notBeforeExport } from '../protocol/machine/ledger/export-moment.ts'
 import type { Self } from '../protocol/machine/model/tables.ts'
 import type { Config } from './config/config.ts'
 import { placeJobData } from './host/job-data-place.ts'
@@ -18,6 +19,7 @@ import { openChunkStore, type ChunkStore } from './staging/chunk-store.ts'
 import { keepHeadroom } from './staging/space/headroom.ts'
 import { checkedReads } from './store/damage/checked-reads.ts'
 import { checkMark, markName } from './store/high-water-mark.ts'
+import { readLastExport } from './store/last-export.ts'
 import type { Store } from './store/level.ts'
 import {
   openSnapshotFiles,
@@ -72,10 +74,12 @@ export function openStorage(
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))
     const named = get(tables, 'ledgerMembers', config.site.name)?.keys
     const keys = named ? readNamedKeys(directory, named) : readKeys(directory, runningKeyUses)
-    const self = selfOf(config, keys, tables)
+    const identity = selfOf(config, keys, tables)
     const time = opened.add(watchClock({ directory, tables, logger, onClockSetBack }), (one) =>
       one.stop(),
     )
+    const lastExport = { exportedEpochMs: readLastExport(directory), now: time.siteClock.now() }
+    const self = { ...identity, signer: notBeforeExport(identity.signer, lastExport) }
     const snapshots = openSnapshotFiles(join(directory, snapshotsDirectory))
     const damageWatch = new DamageWatch({ directory, store: database, tables, logger })
     damageWatch.open()

@@ -92,6 +92,10 @@ export async function lightAudit(parts: LightParts): Promise<LightReport> {
     ...more,
   })
   const ours = await ownSince(parts)
+  if (!ours) {
+    findings.push('this site has pruned the last reconciliation; run the audit without --light')
+    return report({ verdict: 'unusable' })
+  }
   // A receipt that arrives later may be for an entry beyond the head.
   const proofs = await receiptsOf(parts, ours.since)
   const result = await readHead(files)
@@ -182,19 +186,21 @@ interface OwnSince {
 
 const step = 1_024
 
-async function ownSince(parts: LightParts): Promise<OwnSince> {
-  const { reconciled } = parts.pair
+/** Returns undefined if the reconciliation was pruned. */
+async function ownSince(parts: LightParts): Promise<OwnSince | undefined> {
+  const { reconciled, prunedBelow = 0 } = parts.pair
   if (!reconciled) {
-    const since = await placedOf(parts, 0)
-    return { since, marks: [], next: (since.at(-1)?.index ?? -1) + 1 }
+    const since = await placedOf(parts, prunedBelow)
+    return { since, marks: [], next: (since.at(-1)?.index ?? prunedBelow - 1) + 1 }
   }
   for (let back = step; ; back *= 2) {
-    const from = Math.max(0, reconciled.index - back)
+    const from = Math.max(prunedBelow, reconciled.index - back)
     const all = await placedOf(parts, from)
     const agree = all.find(({ sid }) => sid === reconciled.sid)?.statement
     const offer = agree?.kind === 'reconcile' && agree.side === 'agree' ? agree.reconcile : ''
     const at = all.findIndex(({ sid }) => sid === offer)
-    if (at < 0 && from > 0) continue
+    if (at < 0 && from > prunedBelow) continue
+    if (at < 0 && from > 0) return undefined
     const next = (all.at(-1)?.index ?? reconciled.index) + 1
     const marks = at < 0 ? [] : all.filter(({ sid }) => sid === offer || sid === reconciled.sid)
     return { since: all.filter((one) => isAfter(marks, one)), marks, next }

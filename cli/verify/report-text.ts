@@ -1,6 +1,7 @@
 // Formats a verification report: ledgers, pairs, errors with their root causes, open credit holds,
 // and the verdict.
 
+import { relative } from 'node:path'
 import type { Gap } from '../../protocol/accounting/verify/gaps.ts'
 import { decisionText } from '../../protocol/accounting/verify/governance.ts'
 import { countsText, type JobReport } from '../../protocol/accounting/verify/job-documents.ts'
@@ -93,6 +94,11 @@ function logsText(context: Context, report: VerifyReport): string {
     { title: 'ERRORS', align: 'right', cell: (log) => String(log.findings) },
     { title: 'NEWEST ENTRY', cell: ({ newestEpochMs: at }) => (at === 0 ? '' : instant(at)) },
     { title: 'ROOT HASH', shrinkTo: 12, cell: (log) => log.root },
+    report.logs.some(({ role }) => role !== 'newest') && {
+      title: 'EXPORT',
+      shrinkTo: 8,
+      cell: (log) => relative(context.terminal.cwd, log.path),
+    },
   ])
 }
 

@@ -164,6 +164,8 @@ export interface PairResponse {
   readonly head?: { readonly size: number; readonly root: string }
   /** The newest reconciliation, with the index of its agreement in the local log. */
   readonly reconciled?: { readonly sid: string; readonly index: number }
+  /** The first entry of the local log, if it is pruned. */
+  readonly prunedBelow?: number
   /** Those of the two sites that have not yet recovered the pair's statements after a restore. */
   readonly recovering?: readonly string[]
   /** Number of entries in the local log. */

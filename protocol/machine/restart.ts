@@ -37,6 +37,7 @@ import { resumeTranche, returnAfterTakeover } from './host/tranches.ts'
 import { onStarted as startDays } from './ledger/daily.ts'
 import { grantCredit } from './ledger/delivery.ts'
 import { showHeadsOwed } from './ledger/heads.ts'
+import { recordDecisions } from './ledger/record-decisions.ts'
 import { countSpending } from './ledger/spending.ts'
 import { alarmText } from './links/quarantine.ts'
 import { noteStart, publicFrom, whyNoPublicStatements } from './links/readiness.ts'
@@ -114,6 +115,7 @@ export function onPublicDue(turn: Turn): void {
   const notReady = whyNoPublicStatements(turn)
   if (!notReady) showHeadsOwed(turn)
   else if (notReady.reason === 'not_heard') setTimer(turn, 'speak/own', publicFrom(turn))
+  recordDecisions(turn)
   wakeAll(turn)
 }
 

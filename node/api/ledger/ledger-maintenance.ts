@@ -216,6 +216,7 @@ export function pairOf(
   const origin = logOrigin(site, federation, member.epoch)
   const head = view.get('heads', origin)
   const agreed = view.get('ledgerReconciled', pairKey(own, site))
+  const pruned = view.get('pruned', 'own')
   const recovering = [
     ...(isRecovering(view, site) ? [own] : []),
     ...(awaitsOurClose(view, site) ? [site] : []),
@@ -226,6 +227,7 @@ export function pairOf(
     logKey: member.keys.log,
     ...(head && { head: { size: head.size, root: head.root } }),
     ...(agreed && { reconciled: { sid: agreed.sid, index: agreed.index } }),
+    ...(pruned && { prunedBelow: pruned.below }),
     ...(recovering.length > 0 && { recovering }),
     entries: frontier.size,
   })

@@ -1,6 +1,7 @@
 // Selects the export that represents each site, and rejects those of another federation or key.
 
 import { compareBytes } from '../../base/ids.ts'
+import { conflict } from '../../rules/audit/audited-log.ts'
 import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import type { LogResult } from './verify-log.ts'
 
@@ -42,17 +43,20 @@ export function selectExports(results: readonly LogResult[]): Selection {
 function checkFederation(log: LogSummary, other: LogSummary): Finding | undefined {
   if (log.federation === other.federation) return undefined
   const detail =
-    `it belongs to federation ${log.federation.slice(0, 16)}, but ${other.site} ` +
+    `${log.site} belongs to federation ${log.federation.slice(0, 16)}, but ${other.site} ` +
     `belongs to ${other.federation.slice(0, 16)}`
-  return { site: log.site, index: undefined, rule: 'I9', detail }
+  return conflict('I9', [log.site, other.site], detail)
 }
 
 /** A site keeps its root key in every epoch, and that key signs all its other keys. */
 function checkRootKey({ summary }: Summarized, newer: Summarized): Finding | undefined {
   const { site, members } = summary
   if (members.get(site)?.root === newer.summary.members.get(site)?.root) return undefined
-  const detail = `its root key differs from the one in ${newer.files.name}`
-  return { site, index: undefined, rule: 'I9', detail }
+  return conflict(
+    'I9',
+    [site],
+    `the root key of ${site} differs from the one in ${newer.files.name}`,
+  )
 }
 
 /** Checks that the files match their hashes and signatures. */

@@ -17,6 +17,7 @@ export interface Gap {
     | 'outdated'
     | 'statements'
     | 'lost'
+    | 'recovering'
     | 'pruned'
     | 'history'
     | 'decisions'
@@ -54,6 +55,7 @@ export function gapsIn(evidence: Evidence): Gap[] {
     { code: 'ledgers', subjects: evidence.absent },
     { code: 'statements', subjects: sitesOf(cross.missing) },
     { code: 'lost', subjects: sitesOf(lostStatements(evidence)) },
+    { code: 'recovering', subjects: sitesOf(cross.recoveries) },
     { code: 'pruned', subjects: sitesOf(logs.filter((log) => !isProven(log))) },
     { code: 'history', subjects: evidence.discontinued },
     { code: 'decisions', subjects: evidence.mayOmitDecisions },
@@ -66,7 +68,7 @@ export function gapsIn(evidence: Evidence): Gap[] {
 export function gapsUntil(evidence: Evidence, { untilEpochMs, departed }: AuditedPeriod): Gap[] {
   const { logs, cross, mayOmitDecisions } = evidence
   const remaining = (sites: readonly SiteName[]) => sites.filter((site) => !departed.includes(site))
-  const lacking = (all: readonly MissingStatements[]): SiteName[] =>
+  const lacking = (all: readonly Pick<MissingStatements, 'site' | 'sinceEpochMs'>[]): SiteName[] =>
     remaining(sitesOf(all.filter(({ sinceEpochMs }) => sinceEpochMs < untilEpochMs)))
   const outdated = sitesOf(logs.filter((log) => endOf(log) < untilEpochMs))
   // What a departed site issued last may never have arrived.
@@ -78,6 +80,10 @@ export function gapsUntil(evidence: Evidence, { untilEpochMs, departed }: Audite
     { code: 'outdated', subjects: remaining(outdated) },
     { code: 'statements', subjects: lacking(deliverable) },
     { code: 'lost', subjects: lacking(lostStatements(evidence)) },
+    {
+      code: 'recovering',
+      subjects: lacking(cross.recoveries.filter(({ peer }) => !departed.includes(peer))),
+    },
     { code: 'pruned', subjects: cross.unconfirmed },
     { code: 'decisions', subjects: hasDecisions ? [] : mayOmitDecisions },
     ...documentGaps(evidence),
@@ -86,7 +92,7 @@ export function gapsUntil(evidence: Evidence, { untilEpochMs, departed }: Audite
 
 /** Returns the statements that a site once had, although their absence proves no violation. */
 function lostStatements({ logs, cross }: Evidence): MissingStatements[] {
-  const ends = new Map(logs.map((log) => [log.site, endOf(log)]))
+  const ends = new Map(logs.map((log) => [log.site, Math.max(endOf(log), log.saidUntilEpochMs)]))
   const wasIssued = ({ site, from, sinceEpochMs, isDated }: MissingStatements): boolean =>
     from === site && isDated && sinceEpochMs < (ends.get(site) ?? 0)
   return [...cross.missing.filter(wasIssued), ...cross.lost]

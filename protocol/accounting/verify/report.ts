@@ -23,6 +23,7 @@ const gapTexts: Readonly<Record<Gap['code'], string>> = {
   outdated: 'the period ends after the export of',
   statements: 'other ledgers have statements that are not in the export of',
   lost: 'earlier statements were lost or are withheld by',
+  recovering: 'the recovery from a backup is not finished in the export of',
   pruned: 'old entries were pruned by',
   history: 'the newest export is not proven to continue',
   decisions: 'no proof that all decisions are listed by',

@@ -52,7 +52,9 @@ export function endOf({ exported, saidUntilEpochMs }: AuditedLog): number {
 /** [AUDIT-5] Reports a contradiction that the files do not attribute to one of the sites. */
 export function conflict(rule: Invariant, sites: readonly SiteName[], what: string): Finding {
   const between = [...new Set(sites)].sort()
-  const detail = `${what}; the files do not show whether ${between.join(' or ')} is at fault`
+  const open =
+    between.length > 1 ? `whether ${between.join(' or ')} is at fault` : 'which export is genuine'
+  const detail = `${what}; the files do not show ${open}`
   return { site: '' as SiteName, index: undefined, rule, detail, between }
 }
 

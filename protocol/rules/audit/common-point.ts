@@ -34,8 +34,14 @@ export function lengthOf(log: AuditedLog, sequence: Sequence, epoch: number): nu
 }
 
 export function commonPoint(left: AuditedLog, right: AuditedLog, sequence: Sequence): Position {
-  const e = Math.min(lastOf(left, sequence).e, lastOf(right, sequence).e)
-  return { e, n: Math.min(lengthOf(left, sequence, e), lengthOf(right, sequence, e)) }
+  const last = Math.min(lastOf(left, sequence).e, lastOf(right, sequence).e)
+  const lengths = (e: number): number[] => [left, right].map((log) => lengthOf(log, sequence, e))
+  // If both sites were restored, an old export may have statements of a closed epoch that both lost.
+  const differing = [...endsOf(left, sequence), ...endsOf(right, sequence)]
+    .map(({ e }) => e)
+    .filter((e) => new Set(lengths(e).filter(Number.isFinite)).size > 1)
+  const e = Math.min(last, ...differing)
+  return { e, n: Math.min(...lengths(e)) }
 }
 
 /** Returns the statements of `log` after the common point, or undefined if there are none. */

@@ -18,6 +18,7 @@ import {
 import { checkAllocations, reportAllocations } from './allocations.ts'
 import { endOf, isProven, type AuditedLog, type CrossFinding, type Entries } from './audited-log.ts'
 import type { Balances } from './balances.ts'
+import { lastOf } from './common-point.ts'
 import { agreedIn, amountsIn, compareAccounts, type PairReport, type Parties } from './pairs.ts'
 import {
   comparePublics,
@@ -26,6 +27,13 @@ import {
   type Comparison,
   type MissingStatements,
 } from './sequences.ts'
+
+/** A restored site that may have lost statements to `peer`, which has not closed the sequence. */
+interface Recovery {
+  readonly site: SiteName
+  readonly peer: SiteName
+  readonly sinceEpochMs: number
+}
 
 export interface CrossCheck {
   readonly findings: readonly CrossFinding[]
@@ -39,6 +47,7 @@ export interface CrossCheck {
   readonly missing: readonly MissingStatements[]
   /** What the newest export of a site lacks, and an earlier one had received. */
   readonly lost: readonly MissingStatements[]
+  readonly recoveries: readonly Recovery[]
   /** [AUDIT-6] The sites whose snapshots are neither proven nor confirmed by all their partners. */
   readonly unconfirmed: readonly SiteName[]
 }
@@ -46,6 +55,7 @@ export interface CrossCheck {
 interface Pair extends Pick<PairReport, 'underWay' | 'completeUntilEpochMs'> {
   readonly findings: readonly CrossFinding[]
   readonly missing: readonly MissingStatements[]
+  readonly recoveries: readonly Recovery[]
   readonly balances: Balances | undefined
   readonly isCompared: boolean
 }
@@ -107,6 +117,7 @@ export function crossCheck(
     lost: earlier
       .flatMap((old) => missingStatements(newest.get(old.site) ?? old, old, comparison))
       .filter(({ from, site }) => from !== site),
+    recoveries: pairs.flatMap(({ recoveries }) => recoveries),
     unconfirmed: logs.filter((log) => !isProven(log) && !isConfirmed(log)).map(({ site }) => site),
   }
 }
@@ -135,16 +146,28 @@ function comparePair(left: AuditedLog, right: AuditedLog, comparison: Comparison
     ...missingStatements(left, right, comparison),
     ...missingStatements(right, left, comparison),
   ]
-  const ends = [endOf(left), endOf(right), ...missing.map(({ sinceEpochMs }) => sinceEpochMs - 1)]
+  const recoveries = [...recoveryOf(left, right.site), ...recoveryOf(right, left.site)]
+  const ends = [
+    endOf(left),
+    endOf(right),
+    ...recoveries.map(({ sinceEpochMs }) => sinceEpochMs),
+    ...missing.map(({ sinceEpochMs }) => sinceEpochMs - 1),
+  ]
   return {
     findings: [...findings, ...(accounts?.findings ?? [])],
     missing,
+    recoveries,
     balances: accounts?.balances,
     isCompared: accounts?.isCompared ?? false,
     underWay: missing.reduce((sum, { count }) => sum + count, 0),
     completeUntilEpochMs:
       result === 'same' && accounts?.balances ? Math.max(0, Math.min(...ends)) : 0,
   }
+}
+
+function recoveryOf(log: AuditedLog, peer: SiteName): Recovery[] {
+  const { e, at } = lastOf(log, { from: log.site, to: peer })
+  return e < log.epoch ? [{ site: log.site, peer, sinceEpochMs: at }] : []
 }
 
 /** Without a common point, the creditor's log is preferred. */

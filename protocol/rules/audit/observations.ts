@@ -54,9 +54,12 @@ export function openObserver(self: SiteName, starts: Observations['starts']): Ob
   let epoch = starts.get(directionKey(self, everybody))?.e ?? 1
   const lastDate = (from: string, to: string): number =>
     ends.get(directionKey(from as SiteName, to))?.at(-1)?.at ?? 0
-  /** [CLOCK-7] A date may have been raised to suit an earlier statement. */
+  /** Keys are declared offline, and a date may have been raised to suit another [CLOCK-7]. */
   const isClockReading = ({ kind, to, at }: PlacedStatement): boolean =>
-    at > lastDate(self, to) && (kind !== 'contract' || at !== lastDate(to, self) - offerLagMs)
+    kind !== 'genesis' &&
+    kind !== 'key' &&
+    at > lastDate(self, to) &&
+    (kind !== 'contract' || at !== lastDate(to, self) - offerLagMs)
   const noteHeads = ({ heads, e }: StatementOf<'heads'>, index: number): void => {
     for (const { origin, size, root } of heads) {
       if (origin !== decisionOrigin) headsSaid.push({ index, origin, size, root })

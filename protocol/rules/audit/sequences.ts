@@ -7,7 +7,7 @@
 import { fromHex } from '../../base/crypto.ts'
 import { verifySealed } from '../../base/envelope.ts'
 import type { SiteName } from '../../base/ids.ts'
-import { plural } from '../../base/units.ts'
+import { minuteMs, plural } from '../../base/units.ts'
 import { erasOf, keysAt } from '../ledger/keys.ts'
 import { everybody, signerNameOf } from '../ledger/statement.ts'
 import { publicKey } from '../ledger/tables.ts'
@@ -23,6 +23,7 @@ import {
   type Sequence,
 } from './audited-log.ts'
 import {
+  commonPoint,
   comparePositions,
   endsOf,
   excessOf,
@@ -68,7 +69,7 @@ export function compareSequences(
   let isKnown = true
   for (const sequence of sharedSequences(left, right)) {
     const epochs = [...endsOf(left, sequence), ...endsOf(right, sequence)].map(({ e }) => e)
-    const commonEpoch = Math.min(lastOf(left, sequence).e, lastOf(right, sequence).e)
+    const commonEpoch = commonPoint(left, right, sequence).e
     for (const e of new Set(epochs)) {
       const n = Math.min(lengthOf(left, sequence, e), lengthOf(right, sequence, e))
       if (n === 0) continue
@@ -148,6 +149,9 @@ function isSigned(
   return isProven(holder) && !isRevoked && verifies(key)
 }
 
+/** [CLOCK-2] A restart may set a site's time back by this much, but not past a dated export. */
+const setBackMsMax = 15 * minuteMs
+
 type Roles = Readonly<Record<'author' | 'holder', AuditedLog>>
 
 /** A restored site may lack statements of earlier epochs, so only the current one is checked. */
@@ -175,7 +179,8 @@ function omission(
   const isReadLater = (author.reads?.last ?? -1) > (holder.reads?.first ?? Infinity)
   const needed = [to, holder.site === author.site ? everybody : holder.site]
   const isCurrent = needed.every((one) => author.exported?.confirmed.includes(one) ?? true)
-  if (!isReadLater && !(isCurrent && at < endOf(author))) return []
+  const isEarlier = at < endOf(author) - (author.exported ? 0 : setBackMsMax)
+  if (!isReadLater && !(isCurrent && isEarlier)) return []
   const what =
     `lacks its own ${placeText(missing)}, dated ${timeText(at)}, which ` +
     `${holder.site === author.site ? 'another of its exports' : holder.site} has` +
@@ -241,9 +246,10 @@ export function comparePublics(
         const [first] = later
         if (!first) continue
         const place = { ...sequence, e: first.e, n: first.n }
-        const at = comparison.entries.statementAt(holder, place)?.statement.at
+        const statement = comparison.entries.statementAt(holder, place)?.statement
+        const at = statement?.kind === 'key' ? undefined : statement?.at
         const count = later.length
-        // The genesis of a restore may have the date of the backup.
+        // Keys are declared offline, and the genesis of a restore may have the date of the backup.
         const isDated = at !== undefined && first.e === author.epoch
         if (isDated) {
           findings.push(...omission({ ...place, at, count }, { author, holder }, comparison))

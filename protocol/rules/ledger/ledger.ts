@@ -49,6 +49,8 @@ export interface LedgerSigner {
   readonly site: SiteName
   readonly epoch: number
   readonly statement: Signer
+  /** The earliest date of a new statement [AUDIT-2]. */
+  readonly notBeforeEpochMs?: number
 }
 
 /** An entry that was just appended. */
@@ -322,7 +324,7 @@ export function issueStatement(
       n: opens ? 1 : last.n + 1,
       prev: opens ? '' : last.sid,
       // Timestamps in a sequence must not decrease, even if the clock was set back.
-      at: Math.max(input.at, last.at),
+      at: Math.max(input.at, last.at, signer.notBeforeEpochMs ?? 0),
     },
     signer.statement,
   )

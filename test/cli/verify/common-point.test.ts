@@ -6,12 +6,14 @@ import { join } from 'node:path'
 import { parsePeriodEnd } from '../../../cli/accounting/period.ts'
 import { readDocumentFiles } from '../../../cli/verify/document-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
+import { readLastExport, writeLastExport } from '../../../node/store/last-export.ts'
 import {
   verifyExitCode,
   type VerifyOptions,
   type VerifyReport,
 } from '../../../protocol/accounting/verify/verify.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
+import { notBeforeExport } from '../../../protocol/machine/ledger/export-moment.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import { meterCommitment } from '../../../protocol/rules/jobs/run.ts'
 import { decisionOrigin } from '../../../protocol/rules/ledger/decisions.ts'
@@ -184,9 +186,26 @@ t('[AUDIT-2] an undated export ends at its last clock reading', async (ctx) => {
   tell(a, b, limit(b, 2))
   const other = await exportOn(b, 3)
   assert.equal(await named(await exportOf(cut, ctx.tmp()), other), [])
-  say(cut, later(tariffInput({ task: 1, core: 1, gib: 1 }), 3 * dayMs))
+  say(cut, later(tariffInput({ task: 1, core: 1, gib: 1 }), 2 * dayMs + 900_000))
+  assert.equal(await named(await exportOf(cut, ctx.tmp()), other), [], 'a permitted step back')
+  say(cut, later(tariffInput({ task: 1, core: 1, gib: 1 }), 2 * dayMs + 900_001))
   assert.equal(await named(await exportOf(cut, ctx.tmp()), other), ['a.example I3'])
 })
+
+t(
+  '[AUDIT-2] a site that restarts with an earlier clock does not contradict its export',
+  async (ctx) => {
+    const { a, b, exportOn } = world(ctx)
+    const [files, directory] = [await exportOn(a, 2), ctx.tmp()]
+    writeLastExport(directory, day(2))
+    const signerAt = (now: number) =>
+      notBeforeExport(a.signer, { exportedEpochMs: readLastExport(directory), now })
+    const now = day(2) - 600_000
+    tell({ ...a, signer: signerAt(now) }, b, { ...limit(b, 0), at: now })
+    assert.equal(await named(files, await exportOn(b, 3)), [])
+    assert.equal(signerAt(day(1)), a.signer, 'a wrong time binds no dates')
+  },
+)
 
 t('[AUDIT-2] the time of an export counts only for its own checkpoint', async (ctx) => {
   const { a, b, exportOn } = world(ctx)

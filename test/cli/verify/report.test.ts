@@ -58,7 +58,7 @@ t('confirms earlier exports, and rejects one of another federation', async (ctx)
   assert.match(out, /^Verified: 3 ledgers, \d+ entries, federation test\ncomplete up to/m)
   const foreign = await folderOf(ctx, ...federation('b.example'))
   const mixed = await verify(ctx, 1, foreign, all)
-  assert.match(mixed, /^b\.example \[I9\] it belongs to federation[^]*failed: 1 error/m)
+  assert.match(mixed, /^\[I9\] b\.example belongs to federation[^]*failed: 1 error/m)
   assert.match(mixed, `(${foreign}/b.example)`)
 })
 
@@ -233,7 +233,7 @@ t('billing reads the latest epoch, even if an earlier export is longer', async (
   assert.match(await verify(ctx, 0, before, after), `not proven to continue ${before}`)
   const { out } = await run(ctx, ['balance', '--json', '--from', before, '--from', after])
   const balance = JSON.parse(out) as { total: { net: string }; exportEndEpochMs: number }
-  assert.equal([balance.total.net, balance.exportEndEpochMs], ['-150000', start + 2 * dayMs])
+  assert.equal([balance.total.net, balance.exportEndEpochMs], ['-150000', start + dayMs / 8])
 })
 
 t('the help of an advanced subcommand describes it', async (ctx) => {
