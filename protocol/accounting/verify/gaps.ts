@@ -1,8 +1,9 @@
 // Lists the evidence that an audit lacks, and the part of it that concerns an audited period.
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
+import { timeText } from '../../base/iso-time.ts'
 import { formatCredits, plural } from '../../base/units.ts'
-import { endOf, isProven, timeText, type AuditedLog } from '../../rules/audit/audited-log.ts'
+import { endOf, isProven, type AuditedLog } from '../../rules/audit/audited-log.ts'
 import type { CrossCheck } from '../../rules/audit/cross-check.ts'
 import type { MissingStatements } from '../../rules/audit/sequences.ts'
 import { shortId } from '../../rules/ledger/motion.ts'

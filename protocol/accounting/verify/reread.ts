@@ -24,7 +24,7 @@ interface Cache {
 }
 
 /**
- * Repeats `work` until all that it requests has been read, so that one pass over a log serves many
+ * Repeats `work` until all that it requests has been read, so that one scan of a log serves many
  * requests. It must request the balances of a log for only one set of positions.
  */
 export async function withEntries<T>(

@@ -1,6 +1,6 @@
 // Defines the input and output of a comparison of logs.
 
-import type { SiteName } from '../../base/ids.ts'
+import { compareBytes, type SiteName } from '../../base/ids.ts'
 import type { ExportTime } from '../ledger/export-time.ts'
 import type { ParsedStatement } from '../ledger/statement.ts'
 import type { Balances } from './balances.ts'
@@ -51,13 +51,9 @@ export function endOf({ exported, saidUntilEpochMs }: AuditedLog): number {
 
 /** [AUDIT-5] Reports a contradiction that the files do not attribute to one of the sites. */
 export function conflict(rule: Invariant, sites: readonly SiteName[], what: string): Finding {
-  const between = [...new Set(sites)].sort()
+  const between = [...new Set(sites)].sort(compareBytes)
   const open =
     between.length > 1 ? `whether ${between.join(' or ')} is at fault` : 'which export is genuine'
   const detail = `${what}; the files do not show ${open}`
   return { site: '' as SiteName, index: undefined, rule, detail, between }
-}
-
-export function timeText(epochMs: number): string {
-  return new Date(epochMs).toISOString().replace('T', ' ')
 }

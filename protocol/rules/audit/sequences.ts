@@ -7,6 +7,7 @@
 import { fromHex } from '../../base/crypto.ts'
 import { verifySealed } from '../../base/envelope.ts'
 import type { SiteName } from '../../base/ids.ts'
+import { timeText } from '../../base/iso-time.ts'
 import { minuteMs, plural } from '../../base/units.ts'
 import { erasOf, keysAt } from '../ledger/keys.ts'
 import { everybody, signerNameOf } from '../ledger/statement.ts'
@@ -15,7 +16,6 @@ import {
   conflict,
   endOf,
   isProven,
-  timeText,
   type AuditedLog,
   type CrossFinding,
   type Entries,
@@ -243,23 +243,39 @@ export function comparePublics(
       for (const author of bySite.get(from) ?? []) {
         const last = lastOf(author, sequence)
         const later = publics.filter((one) => comparePositions(one, last) > 0)
-        const [first] = later
-        if (!first) continue
-        const place = { ...sequence, e: first.e, n: first.n }
-        const statement = comparison.entries.statementAt(holder, place)?.statement
-        const at = statement?.kind === 'key' ? undefined : statement?.at
         const count = later.length
-        // Keys are declared offline, and the genesis of a restore may have the date of the backup.
-        const isDated = at !== undefined && first.e === author.epoch
-        if (isDated) {
-          findings.push(...omission({ ...place, at, count }, { author, holder }, comparison))
-        }
+        if (count === 0) continue
+        const places = later
+          .filter(({ e }) => e === author.epoch)
+          .map(({ e, n }) => ({ ...sequence, e, n }))
+        const first = firstDated(holder, places, comparison)
+        if (first) findings.push(...omission({ ...first, count }, { author, holder }, comparison))
         if (comparison.newest.get(from) !== author || comparison.newest.get(holder.site) !== holder)
           continue
-        const sinceEpochMs = isDated ? at : endOf(author)
-        missing.push({ ...sequence, site: from, holder: holder.site, count, sinceEpochMs, isDated })
+        const sinceEpochMs = first?.at ?? endOf(author)
+        missing.push({
+          ...sequence,
+          site: from,
+          holder: holder.site,
+          count,
+          sinceEpochMs,
+          isDated: !!first,
+        })
       }
     }
   }
   return { findings, missing }
+}
+
+/** A pruned statement has no date, and keys are declared offline, by another clock. */
+function firstDated(
+  holder: AuditedLog,
+  places: readonly Place[],
+  { entries }: Comparison,
+): (Place & { readonly at: number }) | undefined {
+  for (const place of places) {
+    const statement = entries.statementAt(holder, place)?.statement
+    if (statement && statement.kind !== 'key') return { ...place, at: statement.at }
+  }
+  return undefined
 }

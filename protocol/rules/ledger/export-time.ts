@@ -22,7 +22,7 @@ export const exportTimeBytesMax = 1024 * 1024
 const exportTimeShape = record({
   entries: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
   root: hash(),
-  at: integer({ min: 0, max: 8.64e15 }),
+  at: integer({ min: 0, max: 8_640_000_000_000_000 }),
   /** The addressees for which the site knows that its database is not an old copy. */
   confirmed: list(text({ bytesMax: 63 }), { max: limits.sitesMax }),
 })

@@ -1,14 +1,14 @@
 // Random walks in which three sites exchange valid and invalid statements over links that delay,
 // duplicate and reorder. Checks invariants at every step and after everything is delivered.
 
-import type { Sid, SiteName } from '../../../../protocol/base/ids.ts'
+import type { Sid } from '../../../../protocol/base/ids.ts'
 import { crossCheck } from '../../../../protocol/rules/audit/cross-check.ts'
 import { openReplay, type LogSummary } from '../../../../protocol/rules/audit/replay.ts'
 import { checkNow } from '../../../../protocol/rules/ledger/entry.ts'
 import { chargeFor } from '../../../../protocol/rules/ledger/holds.ts'
 import { balanceOf, creditLimit, exposure } from '../../../../protocol/rules/ledger/ledger.ts'
-import { parseStatement, type StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
-import { numberKey, type HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
+import type { StatementInput } from '../../../../protocol/rules/ledger/statement.ts'
+import type { HoldRecord } from '../../../../protocol/rules/ledger/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { always, fc } from '../../../property.ts'
 import { entriesOf } from '../audit/entries.ts'
