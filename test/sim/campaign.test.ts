@@ -57,9 +57,9 @@ t(
 
 t(
   'a failing run is reduced to the fewest jobs, sites and faults that violate the same invariant',
-  () => {
+  async () => {
     const said: string[] = []
-    const shrunk = shrink(
+    const shrunk = await shrink(
       3,
       { kind: 'all', jobs: 8, sites: 5 },
       {
@@ -81,9 +81,9 @@ t(
   },
 )
 
-t('a passing run is not minimized', () => {
+t('a passing run is not minimized', async () => {
   const options = { secondsMax: 1, say: () => undefined, attempt: () => undefined }
-  assert.equal(shrink(1, {}, options), undefined)
+  assert.equal(await shrink(1, {}, options), undefined)
 })
 
 t('the name of the violated invariant is parsed from the error message', () => {

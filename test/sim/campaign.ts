@@ -4,7 +4,7 @@
 import { runDecade } from './decade/run.ts'
 import { runHandOvers } from './native/hand-overs.ts'
 import { commandFor, profileOf, type Overrides } from './profile.ts'
-import { run } from './run.ts'
+import { campaignAuditRounds, runAudited } from './run.ts'
 
 export interface Campaign {
   readonly first: number
@@ -26,6 +26,7 @@ export interface Counts {
   seconds: number
   /** Sums over the runs with rentals or interruptible jobs, and over decades. */
   outcomes: Record<string, number>
+  audits: Record<string, number>
 }
 
 /** Prints a line for each seed, and the error of each seed that fails. */
@@ -45,6 +46,7 @@ export async function campaign(
     virtualHours: 0,
     seconds: 0,
     outcomes: {},
+    audits: {},
   }
   for (let seed = first; seed <= last; seed++) {
     if (secondsMax !== undefined && seconds() >= secondsMax) break
@@ -52,16 +54,15 @@ export async function campaign(
     counts.seeds++
     try {
       const options = trace ? { trace } : {}
-      const { name, sites, jobs, commits, crashes, messages, hash, virtualMs, outcomes } =
+      const { name, sites, jobs, commits, crashes, messages, hash, virtualMs, outcomes, audits } =
         await runSeed(seed, overrides, options)
       counts.jobs += jobs
       counts.crashes += crashes
       counts.commits += commits
       counts.messages += messages
       counts.virtualHours += virtualMs / 3_600_000
-      for (const [outcome, count] of Object.entries(outcomes ?? {})) {
-        counts.outcomes[outcome] = (counts.outcomes[outcome] ?? 0) + count
-      }
+      addCounts(counts.outcomes, outcomes ?? {})
+      addCounts(counts.audits, audits)
       say(
         `seed ${seed} ${name}: ${sites} sites, ${jobs} jobs, ` +
           `${crashes} crashes, ${commits} commits, ${Math.round(virtualMs / 1_000)} s virtual, ` +
@@ -75,11 +76,23 @@ export async function campaign(
   return { ...counts, seconds: seconds() }
 }
 
+export function addCounts(
+  sums: Record<string, number>,
+  counts: Readonly<Record<string, number>>,
+): void {
+  for (const [name, count] of Object.entries(counts)) sums[name] = (sums[name] ?? 0) + count
+}
+
 async function runSeed(seed: number, overrides: Overrides, options: Pick<Campaign, 'trace'>) {
   const { kind } = overrides
-  if (kind === 'hand-over') return { name: kind, ...runHandOvers(seed, options) }
+  if (kind === 'hand-over') return { name: kind, audits: {}, ...runHandOvers(seed, options) }
   const { world, ...result } =
-    kind === 'decade' ? await runDecade(seed, options) : run(profileOf(seed, overrides), options)
+    kind === 'decade'
+      ? await runDecade(seed, options)
+      : await runAudited(profileOf(seed, overrides), {
+          ...options,
+          auditRounds: campaignAuditRounds,
+        })
   const { name, sites } = world.profile
   return { ...result, ...world.counts(), name, sites: sites.length, jobs: world.jobs.size }
 }
@@ -88,9 +101,13 @@ async function runSeed(seed: number, overrides: Overrides, options: Pick<Campaig
 export function summed(counts: Counts, { overrides }: Campaign): string[] {
   const { seeds, failed, jobs, crashes, commits, messages, virtualHours, seconds } = counts
   const outcomes = Object.entries(counts.outcomes).map(([name, count]) => `${count} ${name}`)
+  const audits = Object.keys(counts.audits)
+    .sort()
+    .map((name) => `${counts.audits[name]} ${name}`)
   return [
     ...failed.map((seed) => `failed: ${commandFor(seed, overrides)}`),
     ...(outcomes.length > 0 ? [`outcomes: ${outcomes.join(', ')}`] : []),
+    ...(audits.length > 0 ? [`exports: ${audits.join(', ')}`] : []),
     `${seeds} seeds: ${jobs} jobs, ${crashes} crashes, ${commits} commits, ` +
       `${messages} messages, ${virtualHours.toFixed(1)} h virtual`,
     `${failed.length} failed, ${seconds.toFixed(1)} s`,

@@ -8,7 +8,7 @@ import { checkBooks } from './checks/accounting.ts'
 import { watchCopies, type CopyOutcomes } from './checks/copies.ts'
 import { cutBetween } from './faults.ts'
 import { noFaults, profileOf } from './profile.ts'
-import { enrolledMs, jobAt, rest, run } from './run.ts'
+import { enrolledMs, jobAt, rest, runAudited } from './run.ts'
 import { gateMs } from './site/gates.ts'
 import type { Machine } from './site/machine.ts'
 import { createWorld } from './world.ts'
@@ -59,12 +59,15 @@ function race(laterMs: number) {
 
 const upTo = (length: number): number[] => Array.from({ length }, (_, at) => at)
 
-t('[RACE-4] tasks that get cores at several sites during faults run once and are paid once', () => {
-  const all = [7, 19].map(
-    (seed) => run(profileOf(seed, { kind: 'copies' })).outcomes as CopyOutcomes,
-  )
-  assert.ok(all.some(({ passed }) => passed > 0) && all.some(({ cancelled }) => cancelled > 0))
-})
+t(
+  '[RACE-4] tasks that get cores at several sites during faults run once and are paid once',
+  async () => {
+    const all: CopyOutcomes[] = []
+    for (const seed of [7, 19])
+      all.push((await runAudited(profileOf(seed, { kind: 'copies' }))).outcomes as CopyOutcomes)
+    assert.ok(all.some(({ passed }) => passed > 0) && all.some(({ cancelled }) => cancelled > 0))
+  },
+)
 
 t(
   '[COPY-2] the original starts while all hosts are unreachable, and the copies release their cores',

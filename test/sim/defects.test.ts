@@ -14,7 +14,7 @@ import { checkBooks } from './checks/accounting.ts'
 import { checkDefects, runsOf } from './checks/defects.ts'
 import { checkRefusals } from './checks/refusals.ts'
 import { noFaults, profileOf, type SiteProfile } from './profile.ts'
-import { enrolledMs, jobAt, rest, run } from './run.ts'
+import { enrolledMs, jobAt, rest, runAudited } from './run.ts'
 import { faultyName, partlyFaultyName, type Cluster } from './site/defects.ts'
 import { crash } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
@@ -324,6 +324,6 @@ t('the check detects a healthy site that is blamed', () => {
   assert.throws(() => checkDefects(world), /FAIL-3/)
 })
 
-t('random runs with a defective host maintain the invariants', () => {
-  for (const seed of [1, 2]) run(profileOf(seed, { kind: 'defects' }))
+t('random runs with a defective host maintain the invariants', async () => {
+  for (const seed of [1, 2]) await runAudited(profileOf(seed, { kind: 'defects' }))
 })

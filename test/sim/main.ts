@@ -177,7 +177,7 @@ if (values.image === true) {
   throw new Error(`expected options only, got '${positionals.join(' ')}'; logs come after --swf`)
 } else if (values.shrink === true) {
   const budget = { secondsMax: secondsMax ?? shrinkSecondsDefault, say }
-  const shrunk = shrink(first, overrides, budget)
+  const shrunk = await shrink(first, overrides, budget)
   say(
     shrunk
       ? `${shrunk.law} in ${shrunk.lines} lines, after ${shrunk.tries} tries: ` +

@@ -20,6 +20,8 @@ import { checkSources } from './actors/sources.ts'
 import { withToken } from './actors/tokens.ts'
 import { drawJob, parentJob } from './actors/users.ts'
 import { checkSpent } from './allowances.ts'
+import { auditExports, type AuditCounts } from './audit/audits.ts'
+import { startExports, type Exports } from './audit/exports.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkReports } from './checks/check-reports.ts'
 import { watchCopies } from './checks/copies.ts'
@@ -41,14 +43,35 @@ import { createWorld, startEpochMs, type WorldOptions } from './world.ts'
 
 /** Called after enrollment, before the first fault. */
 export const enrolledMs = 10_000
+/** The number of audit rounds in a campaign. */
+export const campaignAuditRounds = 4
 const restMinutesMax = 240
 const stepMs = 5_000
+const exportEveryMs = 30_000
 
 export interface Run {
   readonly world: World
   readonly hash: string
   readonly virtualMs: number
   readonly outcomes: Readonly<Record<string, number>> | undefined
+  readonly exports: Exports
+}
+
+export interface AuditedRun extends Run {
+  readonly audits: AuditCounts
+}
+
+/** Like `run`, followed by audits of the exports, for which the verifier must be awaited. */
+export async function runAudited(
+  profile: Profile,
+  { auditRounds = 1, ...options }: WorldOptions & { readonly auditRounds?: number } = {},
+): Promise<AuditedRun> {
+  const result = run(profile, options)
+  try {
+    return { ...result, audits: await auditExports(result.world, result.exports, auditRounds) }
+  } catch (error) {
+    throw explained(result.world, error)
+  }
 }
 
 /**
@@ -56,6 +79,7 @@ export interface Run {
  */
 export function run(profile: Profile, options: WorldOptions = {}): Run {
   const world = createWorld(profile, options)
+  const exports = startExports(world, exportEveryMs)
   let outcomes: Run['outcomes']
   try {
     world.enrol()
@@ -106,7 +130,13 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
   } catch (error) {
     throw explained(world, error)
   }
-  return { world, hash: world.hash(), virtualMs: world.time.now() - startEpochMs, outcomes }
+  return {
+    world,
+    hash: world.hash(),
+    virtualMs: world.time.now() - startEpochMs,
+    outcomes,
+    exports,
+  }
 }
 
 export function explained(world: World, error: unknown): Error {

@@ -3,7 +3,7 @@
 // different course.
 
 import { leavable, profileOf, type Overrides, type Profile } from './profile.ts'
-import { run } from './run.ts'
+import { campaignAuditRounds, runAudited } from './run.ts'
 
 export interface Shrunk {
   readonly overrides: Overrides
@@ -29,10 +29,10 @@ export interface Failure {
   readonly lines: number
 }
 
-function failureOf(profile: Profile): Failure | undefined {
+async function failureOf(profile: Profile): Promise<Failure | undefined> {
   let lines = 0
   try {
-    run(profile, { trace: () => void lines++ })
+    await runAudited(profile, { auditRounds: campaignAuditRounds, trace: () => void lines++ })
     return undefined
   } catch (error) {
     return { law: lawOf(error), lines }
@@ -40,7 +40,7 @@ function failureOf(profile: Profile): Failure | undefined {
 }
 
 /** Returns undefined if the seed does not fail. */
-export function shrink(
+export async function shrink(
   seed: number,
   overrides: Overrides,
   {
@@ -50,10 +50,10 @@ export function shrink(
   }: {
     readonly secondsMax: number
     readonly say: (line: string) => void
-    readonly attempt?: (profile: Profile) => Failure | undefined
+    readonly attempt?: (profile: Profile) => Promise<Failure | undefined> | Failure | undefined
   },
-): Shrunk | undefined {
-  const first = attempt(profileOf(seed, overrides))
+): Promise<Shrunk | undefined> {
+  const first = await attempt(profileOf(seed, overrides))
   if (!first) return undefined
   const started = performance.now()
   let best: Shrunk = { overrides, ...first, tries: 0 }
@@ -63,7 +63,7 @@ export function shrink(
     for (const smaller of smallerThan(profileOf(seed, best.overrides), best.overrides)) {
       if (performance.now() - started > secondsMax * 1_000) return { ...best, tries }
       tries++
-      const failure = attempt(profileOf(seed, smaller))
+      const failure = await attempt(profileOf(seed, smaller))
       if (failure?.law !== best.law) continue
       best = { overrides: smaller, ...failure, tries }
       say(`${failure.law} still, in ${failure.lines} lines: ${said(smaller)}`)

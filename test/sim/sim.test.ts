@@ -9,10 +9,11 @@ import { assert, suite } from '../harness.ts'
 import { seed as firstSeed } from '../seed.ts'
 import { replayEverything } from './actors/hostile.ts'
 import { jobWith } from './actors/users.ts'
+import { addCounts } from './campaign.ts'
 import { cutBetween } from './faults.ts'
 import { profileOfFind, readFinds } from './mutants/finds.ts'
 import { profileOf, type Profile } from './profile.ts'
-import { enrolledMs, jobAt, rest, run } from './run.ts'
+import { enrolledMs, jobAt, rest, run, runAudited, type AuditedRun } from './run.ts'
 import { crash, type Machine } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
@@ -54,114 +55,131 @@ function numbers(first: number, last: number): number[] {
 const done = new Set<string>()
 
 /** Removes duplicates, because the lists overlap. */
-function runAll(profiles: readonly Profile[]): void {
+async function runAll(profiles: readonly Profile[]): Promise<Record<string, number>> {
+  const counts = {}
   for (const profile of profiles) {
     const name = `${profile.seed} ${profile.name}`
-    if (!done.has(name)) run(profile)
+    if (!done.has(name)) addCounts(counts, (await runAudited(profile)).audits)
     done.add(name)
   }
+  return counts
 }
 
 const t = suite('the simulator')
 
-t('the runs that detect injected bugs pass when no bug is injected', () => {
-  runAll([...readFinds().values()].map(profileOfFind))
+t('the runs that detect injected bugs pass when no bug is injected', async () => {
+  await runAll([...readFinds().values()].map(profileOfFind))
 })
 
 t(
   '[ACCOUNT-3] [ACCOUNT-5] a pool account has one user at a time, and its cleanup kills no task',
-  () => {
-    for (const seed of [firstSeed, firstSeed + 3]) run({ ...profileOf(seed), poolAccounts: 2 })
+  async () => {
+    for (const seed of [firstSeed, firstSeed + 3])
+      await runAudited({ ...profileOf(seed), poolAccounts: 2 })
   },
 )
 
 // More seeds detect no more injected bugs. `npm run soak` tries new seeds.
-t('seeds 1 to 8 maintain the invariants', () => {
-  runAll(numbers(1, 8).map((seed) => profileOf(seed)))
+t('seeds 1 to 8 maintain the invariants', async () => {
+  await runAll(numbers(1, 8).map((seed) => profileOf(seed)))
 })
 
-t('seeds that once found a bug maintain the invariants', () => {
-  runAll(regressions)
-  run(profileOf(4, { kind: 'liars', liar: 'overcharges', sites: 3, jobs: 6 }))
+t('seeds that once found a bug maintain the invariants', async () => {
+  await runAll(regressions)
+  await runAudited(profileOf(4, { kind: 'liars', liar: 'overcharges', sites: 3, jobs: 6 }))
 })
 
 t(
   '[AWARD-6] [LATE-1] [LATE-2] tasks meet their deadline, or are ended once they cannot meet it',
-  () => {
-    runAll([23, 6, 13, 22].map((seed) => profileOf(seed, { kind: 'deadlines' })))
+  async () => {
+    await runAll([23, 6, 13, 22].map((seed) => profileOf(seed, { kind: 'deadlines' })))
   },
 )
 
-t("[ALLOW-2] [ALLOW-3] users' spending stays within allocations and matches the ledger", () => {
-  runAll([19, 6, 31, 498].map((seed) => profileOf(seed, { kind: 'allowances' })))
-})
+t(
+  "[ALLOW-2] [ALLOW-3] users' spending stays within allocations and matches the ledger",
+  async () => {
+    await runAll([19, 6, 31, 498].map((seed) => profileOf(seed, { kind: 'allowances' })))
+  },
+)
 
-t('[TOKEN-3] the jobs of a token stay within its budget', () => {
-  runAll([1, 269, 19, 24].map((seed) => profileOf(seed, { kind: 'tokens' })))
-})
-
-t('[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has its modules', () => {
-  // With the first seed, a site bids before a restarted home has its offer. With the second, a site
-  // that the job names does so. With the third, a site bids while the home writes a snapshot.
-  const seeds = [221_817_409, 833_594_942, 391_850_658, 1, 2]
-  runAll(seeds.map((seed) => profileOf(seed, { kind: 'platforms' })))
+t('[TOKEN-3] the jobs of a token stay within its budget', async () => {
+  await runAll([1, 269, 19, 24].map((seed) => profileOf(seed, { kind: 'tokens' })))
 })
 
 t(
-  '[DATA-4] [DATA-6] a task fails because of a remote input only if that input cannot be fetched',
-  () => {
-    runAll([1, 2].map((seed) => profileOf(seed, { kind: 'sources' })))
+  '[PLATFORM-3] [PLATFORM-5] a job runs at a remote site only if that site has its modules',
+  async () => {
+    // With the first seed, a site bids before a restarted home has its offer. With the second, a site
+    // that the job names does so. With the third, a site bids while the home writes a snapshot.
+    const seeds = [221_817_409, 833_594_942, 391_850_658, 1, 2]
+    await runAll(seeds.map((seed) => profileOf(seed, { kind: 'platforms' })))
   },
 )
 
-t('[FAILOVER-10] failovers to a standby daemon maintain the invariants', () => {
-  const { world } = run(profileOf(9, { kind: 'takeovers' }), { keep: true })
+t(
+  '[DATA-4] [DATA-6] a task fails because of a remote input only if that input cannot be fetched',
+  async () => {
+    await runAll([1, 2].map((seed) => profileOf(seed, { kind: 'sources' })))
+  },
+)
+
+t('[FAILOVER-10] failovers to a standby daemon maintain the invariants', async () => {
+  const { world } = await runAudited(profileOf(9, { kind: 'takeovers' }), { keep: true })
   assert.ok(world.lines.some((line) => line.includes('a standby took over')))
 })
 
 t(
   '[QUEUE-8] [AWARD-4] jobs stay in queue order when an array fills a host or an award moves to the next bid',
-  () => {
+  async () => {
     for (const seed of [98_869_838, 98_879_839, 281_046_486])
-      run(profileOf(seed, { kind: 'queues' }))
+      await runAudited(profileOf(seed, { kind: 'queues' }))
   },
 )
 
-t('[RACE-4] an original that is held before its submission uses no attempt', () => {
-  run(profileOf(244_859_444))
+t('[RACE-4] an original that is held before its submission uses no attempt', async () => {
+  await runAudited(profileOf(244_859_444))
 })
 
-t('[EXPOSURE-2] running tasks survive the end of a partition', () => {
-  run(profileOf(18_264_550, { kind: 'copies' }))
+t('[EXPOSURE-2] running tasks survive the end of a partition', async () => {
+  await runAudited(profileOf(18_264_550, { kind: 'copies' }))
 })
 
-t('[RECOVER-4] only the jobs of a restored home wait for its operator', () => {
-  run(profileOf(513_490_928, { kind: 'queues' }))
+t('[RECOVER-4] only the jobs of a restored home wait for its operator', async () => {
+  await runAudited(profileOf(513_490_928, { kind: 'queues' }))
 })
 
-t('[TRANCHE-9] a lapsed tranche whose claim is disputed settles when the operator accepts', () => {
-  run(profileOf(66_065_128, { kind: 'copies' }))
+t(
+  '[TRANCHE-9] a lapsed tranche whose claim is disputed settles when the operator accepts',
+  async () => {
+    await runAudited(profileOf(66_065_128, { kind: 'copies' }))
+  },
+)
+
+t(
+  "[QUEUE-8] an array does not fill a host's queue during the round of an earlier job",
+  async () => {
+    await runAudited(profileOf(1_009, { kind: 'queues' }))
+  },
+)
+
+t('[LAW-9] [QUEUE-13] every job starts beside a continuous stream of narrow jobs', async () => {
+  assert.equal((await runAudited(profileOf(12, { kind: 'queues' }))).outcomes?.['streams'], 1)
 })
 
-t("[QUEUE-8] an array does not fill a host's queue during the round of an earlier job", () => {
-  run(profileOf(1_009, { kind: 'queues' }))
-})
-
-t('[LAW-9] [QUEUE-13] every job starts beside a continuous stream of narrow jobs', () => {
-  assert.equal(run(profileOf(12, { kind: 'queues' })).outcomes?.['streams'], 1)
-})
-
-t('[QUEUE-6] users are served in the order of their fair shares', () => {
+t('[QUEUE-6] users are served in the order of their fair shares', async () => {
   const profile = profileOf(6, { kind: 'queues' })
   assert.ok(profile.queues!.fairPoints > 0)
-  run(profile)
+  await runAudited(profile)
 })
 
 t(
   "[LAW-9] busy sites run three users' jobs in queue order, and tasks are recalled from a site in maintenance",
-  () => {
-    const counters = [2, 7].flatMap((seed) =>
-      run(profileOf(seed, { kind: 'queues' })).world.machines.flatMap(({ process }) => [
+  async () => {
+    const runs: AuditedRun[] = []
+    for (const seed of [2, 7]) runs.push(await runAudited(profileOf(seed, { kind: 'queues' })))
+    const counters = runs.flatMap(({ world }) =>
+      world.machines.flatMap(({ process }) => [
         ...(process?.loop.tables.get('counters')?.keys() ?? []),
       ]),
     )
@@ -171,15 +189,28 @@ t(
 
 t(
   "[LAW-8] an outage longer than a task's lease does not kill the task unless it was rescheduled elsewhere",
-  () => {
-    const { world } = run(profileOf(1, { kind: 'silences' }))
+  async () => {
+    const { world } = await runAudited(profileOf(1, { kind: 'silences' }))
     const counters = world.machines.map(({ process }) => process!.loop.tables.get('counters'))
     assert.ok(counters.some((one) => one?.has('tasks_adopted')))
   },
 )
 
-t('after any disk restore, no statement number is reused and all ledgers converge', () => {
-  runAll(restored)
+t('after any disk restore, no statement number is reused and all ledgers converge', async () => {
+  const counts = await runAll(restored)
+  const cases = [
+    'differing exports',
+    'earlier exports',
+    'undated exports',
+    'a restarted site',
+    'a disconnected site',
+    'a recovering site',
+    'a stale disk',
+    'a verified period',
+    'allocations',
+  ]
+  for (const name of cases) assert.ok(counts[`audits with ${name}`], `no audit had ${name}`)
+  assert.ok(counts['balances that differ from an export'])
 })
 
 t('the same seed produces a byte-identical transcript', () => {

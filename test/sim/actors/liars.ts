@@ -127,7 +127,7 @@ function statementsBy(change: (note: string, to: SiteName) => readonly string[])
 }
 
 /** Returns the same statement with different content, signed with the same key. */
-function signedAgain(
+export function signedAgain(
   machine: Machine,
   note: string,
   change: (said: Exclude<Statement, { kind: 'federation' }>) => {

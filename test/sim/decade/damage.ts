@@ -81,6 +81,7 @@ export async function damage(federation: Federation, machine: Machine): Promise<
       records: [...intact.get('ledgerNodes')!].slice(-20),
     },
   ]
+  federation.exports.damaged.add(machine)
   for (const { event, table, sources, records } of cases) {
     const [key, text] = random.pick(records)
     const before = unpack(text)
@@ -106,5 +107,6 @@ export async function damage(federation: Federation, machine: Machine): Promise<
     )
     record(federation, event, machine)
   }
+  federation.exports.damaged.delete(machine)
   settle(federation)
 }

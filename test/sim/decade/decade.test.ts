@@ -11,8 +11,16 @@ import { trade } from './trade.ts'
 const t = suite('ten years of a federation')
 
 t('one year with every kind of episode maintains the invariants', async () => {
-  const { virtualMs } = await runDecade(7, { isShort: true })
+  const { virtualMs, audits } = await runDecade(7, { isShort: true })
   assert.ok(virtualMs >= 365 * dayMs)
+  for (const name of [
+    'differing exports',
+    'decisions',
+    'allocations',
+    'a departed site',
+    'a restored site',
+  ])
+    assert.ok(audits[`audits with ${name}`], `no audit had ${name}`)
 })
 
 t('the checks detect the dates and deletions of a daemon that trusts a wrong clock', () => {

@@ -9,6 +9,7 @@ import { hourMs } from '../../../protocol/base/units.ts'
 import type { MachineResponse } from '../../../protocol/machine/model/effects.ts'
 import type { OperatorRequest } from '../../../protocol/machine/model/operator-requests.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
+import type { Exports } from '../audit/exports.ts'
 import { requireThat } from '../checks/oracle.ts'
 import type { Random } from '../random.ts'
 import { openAt } from '../run.ts'
@@ -20,6 +21,7 @@ import type { World } from '../world-state.ts'
 export interface Federation {
   readonly world: World
   readonly random: Random
+  readonly exports: Exports
   /** How often each kind of event has taken effect. */
   readonly events: Record<string, number>
   /** Pairs that can never connect, in both directions. A site is in at most one. */

@@ -2,10 +2,12 @@
 // fixed set of episodes, and selects their sites and sizes.
 
 import { dayMs, microcredits } from '../../../protocol/base/units.ts'
+import { auditExports, type AuditCounts } from '../audit/audits.ts'
+import { startExports } from '../audit/exports.ts'
 import { requireThat } from '../checks/oracle.ts'
 import { commandFor, noFaults, profileOf, type Profile } from '../profile.ts'
 import { seededRandom, type Random } from '../random.ts'
-import { enrolledMs, explained, type Run } from '../run.ts'
+import { enrolledMs, explained, type AuditedRun } from '../run.ts'
 import type { Machine } from '../site/machine.ts'
 import { createWorld, startEpochMs, type WorldOptions } from '../world.ts'
 import { audit } from './audit.ts'
@@ -26,7 +28,7 @@ import {
 } from './federation.ts'
 import { awaitAgreement, changePolicy, setFirstPolicy } from './governance.ts'
 import { expel, join, leave, retireDeparted, separate, stopOutcasts, vanish } from './membership.ts'
-import { backUp, prune, rejoin, restore } from './storage.ts'
+import { backUp, prune, rejoin, restore, rotate } from './storage.ts'
 import { pairWith, refund, spendAllocation, trade, workLocally, type Pair } from './trade.ts'
 
 export interface DecadeOptions extends WorldOptions {
@@ -38,6 +40,8 @@ type Episode = (federation: Federation, machine: Machine) => unknown
 
 const decadeMs = 3_653 * dayMs
 const outageDaysMin = 60
+/** Skipped time does not count, so a site's exports are weeks apart. */
+const exportEveryMs = 300_000
 const originals = 4
 const skipMsMax = 14 * dayMs
 
@@ -56,6 +60,7 @@ const requiredEvents = [
   'restores',
   'imports from departed sites',
   'prunings',
+  'key rotations',
   'entries repaired from peers',
   'entries repaired from backups',
   'tree nodes recomputed',
@@ -65,9 +70,10 @@ const requiredEvents = [
 export async function runDecade(
   seed: number,
   options: DecadeOptions = {},
-): Promise<Omit<Run, 'outcomes'> & { readonly outcomes: Federation['events'] }> {
+): Promise<Omit<AuditedRun, 'outcomes'> & { readonly outcomes: Federation['events'] }> {
   const federation = createFederation(seed, options)
-  const { world, random } = federation
+  const { world, random, exports } = federation
+  let audits: AuditCounts
   try {
     found(federation)
     const lengthMs = options.isShort ? decadeMs / 10 : decadeMs
@@ -80,6 +86,7 @@ export async function runDecade(
     conclude(federation)
     checkCoverage(federation)
     await audit(federation)
+    audits = await auditExports(world, exports, options.isShort ? 4 : 24)
   } catch (error) {
     throw explained(world, error)
   }
@@ -88,6 +95,8 @@ export async function runDecade(
     hash: world.hash(),
     virtualMs: world.time.now() - startEpochMs,
     outcomes: federation.events,
+    exports,
+    audits,
   }
 }
 
@@ -132,6 +141,7 @@ function createFederation(seed: number, options: WorldOptions = {}): Federation 
   const federation: Federation = {
     world,
     random: seededRandom(seed, 'decade'),
+    exports: startExports(world, exportEveryMs),
     events: {},
     firewalls: new Map(),
     backups: new Map(),
@@ -254,7 +264,7 @@ function idleUntil(federation: Federation, endEpochMs: number): void {
   }
 }
 
-/** The last members change the policy, and every pair of them trades in both directions. */
+/** The last members change the policy, one rotates its keys, and every pair trades in both directions. */
 function conclude(federation: Federation): void {
   const { world, firewalls, outage } = federation
   if (outage) endOutage(federation, outage.machine)
@@ -263,6 +273,7 @@ function conclude(federation: Federation): void {
   stopOutcasts(federation)
   settle(federation)
   changePolicy(federation)
+  rotate(federation, members(federation)[0]!)
   for (const home of members(federation)) {
     for (const host of peersOf(federation, home)) trade(federation, { home, host })
   }

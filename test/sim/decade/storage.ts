@@ -1,4 +1,4 @@
-// Backs up, restores and prunes the databases of a ten-year run.
+// Backs up, restores and prunes the databases of a ten-year run, and rotates their keys.
 
 import { tileWidth } from '../../../protocol/base/tiles.ts'
 import { hourMs } from '../../../protocol/base/units.ts'
@@ -10,7 +10,7 @@ import { requireThat } from '../checks/oracle.ts'
 import { must } from '../site/identity.ts'
 import type { Machine } from '../site/machine.ts'
 import { startMachine } from '../site/process.ts'
-import { recoverMachine } from '../site/restoring.ts'
+import { loseMark, recoverMachine, rotateKeys } from '../site/restoring.ts'
 import {
   boot,
   insist,
@@ -44,7 +44,7 @@ export function restore(federation: Federation, machine: Machine): void {
   machine.restored = 'known'
   machine.restores++
   if (random.bernoulli(500)) {
-    machine.mark = undefined
+    loseMark(machine)
     machine.systemClock!.record = undefined
   }
   const prunedBelow =
@@ -62,6 +62,14 @@ export function restore(federation: Federation, machine: Machine): void {
   backUp(federation, machine)
   trade(federation, pairWith(federation, machine))
   record(federation, 'restores', machine)
+}
+
+export function rotate(federation: Federation, machine: Machine): void {
+  stop(machine)
+  rotateKeys(machine)
+  startMachine(machine)
+  settle(federation)
+  record(federation, 'key rotations', machine)
 }
 
 /** Starts a site whose database is months old. It needs an export if it knows none of its peers. */

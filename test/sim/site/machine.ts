@@ -81,6 +81,8 @@ export interface Machine {
    * epochs.
    */
   mark: Mark | undefined
+  /** The end of the latest export. It is stored and lost with the mark. */
+  exportedEpochMs: number
   /**
    * Whether the disk was restored. With `known`, the operator or the commit count beside the
    * database reveals it, so no process starts. With `unnoticed`, the count is lost and the operator
@@ -92,6 +94,10 @@ export interface Machine {
   /** The next process is a standby that takes over from a failed leader [FAILOVER-10]. */
   isTakenOver: boolean
   readonly renewals: string[]
+  /** For each start of the daemon: the true time, the site's time, and what it found on disk. */
+  readonly starts: Readonly<
+    Record<'epochMs' | 'siteEpochMs' | 'exportedEpochMs' | 'entries', number>
+  >[]
   federation: FederationId | undefined
   /** Transforms the site's effects; undefined for an honest site. */
   lie: ((effect: Effect) => readonly Effect[]) | undefined
@@ -151,10 +157,12 @@ export function openMachine(world: Surroundings, at: number): Machine {
     creditLimit: own.creditLimit,
     people: peopleOf(profile, at, { isOpen: false }),
     mark: undefined,
+    exportedEpochMs: 0,
     restored: 'no',
     restores: 0,
     isTakenOver: false,
     renewals: [],
+    starts: [],
     federation: undefined,
     lie: undefined,
     process: undefined,

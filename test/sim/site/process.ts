@@ -8,6 +8,7 @@ import { parseNote } from '../../../protocol/base/note.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { judgeGossip } from '../../../protocol/machine/federation/gossip.ts'
 import { isCutOff } from '../../../protocol/machine/ledger/credit-limits.ts'
+import { notBeforeExport } from '../../../protocol/machine/ledger/export-moment.ts'
 import { historyFor } from '../../../protocol/machine/ledger/history.ts'
 import { isNear } from '../../../protocol/machine/links/reach.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
@@ -49,7 +50,6 @@ export function startMachine(machine: Machine): void {
   }
   repairIfNeeded(machine)
   const { time, network } = world
-  const self = selfOf(machine, federation)
   const tables = disk.load()
   const overview = openOverview(tables, identity.site)
   let bug: Error | undefined
@@ -59,6 +59,16 @@ export function startMachine(machine: Machine): void {
     crash(machine, longOutage)
     startMachine(machine)
   })
+  const { site, epoch, statement } = machine.identity.signer
+  const lastExport = {
+    exportedEpochMs: machine.exportedEpochMs,
+    now: clock?.now() ?? timeAt(machine),
+  }
+  machine.identity = {
+    ...machine.identity,
+    signer: notBeforeExport({ site, epoch, statement }, lastExport),
+  }
+  const self = selfOf(machine, federation)
   const process: Process = {
     clock,
     alive: true,
@@ -105,6 +115,12 @@ export function startMachine(machine: Machine): void {
     endpoint: endpointOf(machine, self, () => process),
   }
   machine.process = process
+  machine.starts.push({
+    epochMs: time.now(),
+    siteEpochMs: lastExport.now,
+    exportedEpochMs: machine.exportedEpochMs,
+    entries: machine.mirror.size + disk.records('ledgerEntries').size,
+  })
   world.log(machine, 'starts')
   process.look = startWatch(machine, process)
   const { isTakenOver } = machine

@@ -7,7 +7,12 @@ import { append, emptyFrontier, root as rootOf } from '../../../protocol/base/me
 import { unpack } from '../../../protocol/base/record.ts'
 import { draft } from '../../../protocol/base/tables.ts'
 import { importStatements } from '../../../protocol/machine/federation/import-statements.ts'
-import { endWork, logRenewal, sealEpoch } from '../../../protocol/machine/federation/restore.ts'
+import {
+  endWork,
+  logRenewal,
+  sealEpoch,
+  sealRotation,
+} from '../../../protocol/machine/federation/restore.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { signingTime } from '../../../protocol/machine/model/time-doubt.ts'
 import {
@@ -35,10 +40,15 @@ export function raiseMark(machine: Machine): void {
   machine.mark = { epoch, size: frontier.size, root: toHex(rootOf(frontier)) }
 }
 
+export function loseMark(machine: Machine): void {
+  machine.mark = undefined
+  machine.exportedEpochMs = 0
+}
+
 /** Returns why startup is refused, if the disk does not match the published head. */
-export function behindMark({ mark, disk, renewals }: Machine): string | undefined {
+export function behindMark({ mark, disk, identity }: Machine): string | undefined {
   const head = disk.get('ledgerHead', 'head') as CoreTables['ledgerHead'] | undefined
-  if (head && head.epoch <= renewals.length) return 'its keys are of a later epoch'
+  if (head && head.epoch < identity.signer.epoch) return 'its keys are of a later epoch'
   if (!mark || !head) return undefined
   if (head.epoch !== mark.epoch) return `it is of epoch ${head.epoch}, the mark of ${mark.epoch}`
   if (head.frontier.size < mark.size) {
@@ -107,6 +117,30 @@ export function recoverMachine(machine: Machine, exported: readonly string[] = [
   world.log(machine, `is recovered: epoch ${epoch}, ${ended.jobs} jobs ended`)
 }
 
+/** Replaces the statement and witness keys of a stopped machine within its epoch. */
+export function rotateKeys(machine: Machine): void {
+  const { disk, identity, renewals } = machine
+  const { site, signer } = identity
+  const view = draft<CoreTables>(disk.load())
+  const statement = keyFor(`${site} renewal ${renewals.length}`, 'statement')
+  const witness = keyFor(`${site} renewal ${renewals.length}`, 'witness')
+  const keys = { statement: toHex(statement.publicKey), witness: toHex(witness.publicKey) }
+  const { note } = must(
+    sealRotation(view, rootSigner(site, identity.root), { ...keys, at: timeAt(machine) }),
+  )
+  renewals.push(note)
+  must(logRenewal(view, note))
+  machine.world.writing?.(machine, view.writes())
+  disk.install(view.writes())
+  machine.identity = {
+    ...identity,
+    keys: { ...identity.keys, ...keys },
+    witness: { ...identity.witness, key: witness },
+    signer: { ...signer, statement: statementSigner(site, signer.epoch, statement) },
+  }
+  raiseMark(machine)
+}
+
 interface Backup {
   readonly takenMs: number
   readonly copy: DiskCopy
@@ -168,7 +202,7 @@ export function planRestores(world: RestoreWorld): RestorePlan {
     machine.disk.putBack(backup.copy)
     if (machine.restored !== 'known') machine.restored = how
     machine.restores++
-    if (!keepsMark) machine.mark = undefined
+    if (!keepsMark) loseMark(machine)
     backups.set(
       machine,
       backups.get(machine)!.filter(({ takenMs }) => takenMs <= backup.takenMs),
