@@ -16,7 +16,7 @@ import { showsManyMembers } from './rig/many-members.ts'
 import { hasNoFaults, openConsole } from './rig/open-console.ts'
 import { opensHashes } from './rig/opened-entries.ts'
 import { giveTrouble } from './rig/troubled-site.ts'
-import { saysWhatTheCommandSays } from './rig/verify-in-browser.ts'
+import { saysWhatTheCommandSays, verifiesBothLedgers } from './rig/verify-in-browser.ts'
 
 const t = suite('accounting in a browser')
 
@@ -168,7 +168,7 @@ t('the administrator and an auditor see the cost of a job at another site', asyn
   await page.waitForSelector('text=Every signature')
   await page.unroute(ledgers)
   await page.click('text=Verify the federation')
-  await page.waitForSelector('text=/Verified 2 ledgers/')
+  await verifiesBothLedgers(page)
   await page.waitForSelector('text="Balances"')
   await hasNoFaults(page)
 

@@ -7,6 +7,7 @@ import { join as joinPath } from 'node:path'
 import { directoryFiles } from '../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import { init, join } from '../../node/site/enroll.ts'
+import { findingText } from '../../protocol/accounting/verify/report.ts'
 import type { VerifyReport } from '../../protocol/accounting/verify/verify.ts'
 import type { JobDetail, OfferRow, PeerRow, WhyResponse } from '../../protocol/api/jobs.ts'
 import type { ExportResponse, LedgerEntryRow, LedgerSummary } from '../../protocol/api/ledger.ts'
@@ -244,13 +245,15 @@ export async function verifyLedgers(federation: Federation): Promise<VerifyRepor
 let exports = 0
 
 /**
- * Exports every ledger into a directory and runs `verify` on it, until it passes. If a statement is
- * delivered between the exports of two sites, all exports are repeated.
+ * Exports every ledger into a directory and runs `verify` on it, until no hold is open and each
+ * export has all statements of its site. A finding of the current verifier fails at once. Released
+ * verifiers also report a statement that was issued between two exports, so they get new exports.
  */
 export async function untilExportsHold(
   federation: Pick<Federation, 'sites' | 'directory'>,
   verify: (directory: string) => Promise<VerifyReport>,
 ): Promise<VerifyReport> {
+  let violation: string | undefined
   return await invariant(() =>
     eventually(
       async () => {
@@ -262,12 +265,15 @@ export async function untilExportsHold(
           })
         }
         const report = await verify(directory)
-        assert.equal([report.verdict, report.findings], ['holds', []])
+        const { missing } = report as Partial<VerifyReport>
+        if (missing && report.findings[0]) violation = findingText(report.findings[0])
+        assert.equal([violation, report.verdict, report.findings], [undefined, 'holds', []])
+        assert.equal(missing?.filter(({ site, from }) => site === from) ?? [], [])
         assert.equal(report.openHolds, [], 'no hold is open')
         await balancesAgree(federation)
         return report
       },
-      { what: 'all ledgers hold' },
+      { what: 'all ledgers hold', unless: () => violation },
     ),
   )
 }

@@ -23,4 +23,12 @@ export interface Difference {
   readonly reason: string
 }
 
-export const differences: readonly Difference[] = []
+export const differences: readonly Difference[] = [
+  {
+    file: 'e2e/failures/departed-partner.test.ts',
+    was: "'I3'",
+    now: "'earlier statements were lost or are withheld by'",
+    kind: 'wrong_result',
+    reason: 'Statements that a site lost in a restore are incomplete evidence, not a violation.',
+  },
+]

@@ -1,4 +1,4 @@
-// Checks that ledger verification in the browser gives the same result as `gridnode audit verify --json`.
+// Checks ledger verification in the browser: of live sites, and against `gridnode audit verify --json`.
 
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -22,6 +22,23 @@ function writeVectors(folder: string): readonly string[] {
     }
     return name
   })
+}
+
+/**
+ * Waits for the started verification of two sites to pass. Even idle sites reconcile [RECONCILE-1],
+ * so it is repeated if, and only if, statements were in transit.
+ */
+export async function verifiesBothLedgers(page: Page): Promise<void> {
+  const verdict = page.locator('.verdict')
+  for (let repeats = 0; repeats < 5; repeats++) {
+    const shown = await verdict.elementHandle()
+    const text = await verdict.innerText()
+    if (!/Incomplete\s+No errors in .* Other ledgers have statements/.test(text)) break
+    await page.getByRole('button', { name: /^Verify the federation/ }).click()
+    await shown?.waitForElementState('hidden')
+  }
+  assert.match(await verdict.innerText(), /Verified\s+2 ledgers/)
+  await page.getByRole('columnheader', { name: 'Complete up to' }).waitFor()
 }
 
 /** `page` shows the Verify page. */

@@ -10,6 +10,7 @@ import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { drop, type Page } from '../rig/browser.ts'
 import { hasNoFaults } from '../rig/open-console.ts'
+import { verifiesBothLedgers } from '../rig/verify-in-browser.ts'
 import { means, writeAnalysis } from './analysis.ts'
 import { openPortal, type Portal } from './portal.ts'
 
@@ -194,11 +195,12 @@ t('an auditor verifies the ledgers', async () => {
   }
   await portal.signIn('eve')
   await button(/^Verify the federation/).click()
-  await page.getByText('Verified 2 ledgers').waitFor()
+  await page.locator('.verdict').waitFor()
+  await portal.finish('verify the ledgers', 3)
+  await verifiesBothLedgers(page)
   assert.equal(await page.getByRole('row').filter({ hasText: 'No errors' }).count(), 2)
   assert.match(
     await page.getByRole('table', { name: 'debts' }).innerText(),
     /embedded\.example\s+slurm\.example/,
   )
-  await portal.finish('verify the ledgers', 3)
 })

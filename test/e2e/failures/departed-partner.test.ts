@@ -2,6 +2,7 @@
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
+import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import { assert, suite } from '../../harness.ts'
 import { gridnode } from '../command.ts'
 import { ended, ledgerOf, openFederation, settled, waitForLinks } from '../federation.ts'
@@ -10,7 +11,7 @@ import { submit } from '../jobs.ts'
 const t = suite('restore after a partner has left')
 
 t(
-  "recover --from restores the debt from the partner's export, and the audit passes",
+  "recover --from restores the debt from the partner's export, which completes the audit",
   async (ctx) => {
     const federation = await openFederation(ctx, {
       sites: [
@@ -30,7 +31,13 @@ t(
     }
     const audit = async (name: string) => {
       await host.client.post('/v1/ledger/export', { directory: join(folder, name) })
-      return await gridnode('audit', 'verify', theirs, join(folder, name))
+      const { code, out } = await gridnode('audit', 'verify', '--json', theirs, join(folder, name))
+      assert.equal(code, 0, out)
+      const { incomplete, pairs } = JSON.parse(out) as VerifyReport
+      return {
+        lost: incomplete.find((gap) => gap.code === 'lost')?.subjects ?? [],
+        agreed: BigInt(pairs.find(({ creditor }) => creditor === host.name)?.agreed ?? 0),
+      }
     }
     await host.stop()
     cpSync(database, backup, { recursive: true })
@@ -51,12 +58,11 @@ t(
     cpSync(backup, database, { recursive: true })
     await recover()
     assert.equal(await balance(), 0n)
-    assert.match((await audit('incomplete')).out, 'I3')
+    assert.equal(await audit('incomplete'), { lost: [host.name], agreed: 0n })
 
     await host.stop()
     await recover('--from', theirs)
     assert.equal(await balance(), owed)
-    const { code, out } = await audit('complete')
-    assert.equal(code, 0, out)
+    assert.equal(await audit('complete'), { lost: [], agreed: owed })
   },
 )
