@@ -96,7 +96,9 @@ export const scenarios: Record<string, Scenario> = {
     tell(a, c, tariff(10))
     const [ofB, ofC, truncated] = [await out(b, 30), await out(c, 30), await out(cut, 11)]
     const omitting = copyOf(cut)
-    say(omitting, limit(c, 20))
+    say(omitting, limit(c, 900_010))
+    const tolerated = await out(omitting)
+    say(omitting, limit(c, 900_011))
     return {
       truncated: ['1; a I3', [truncated, ofB]],
       public: ['1; a I3', [truncated, ofC]],
@@ -105,6 +107,7 @@ export const scenarios: Record<string, Scenario> = {
       unconfirmed: ['4; a+b 9', [await out(cut, 30, ['*']), ofB], 20],
       'unconfirmed, after the period': ['0; a+b 9', [await out(cut, 30, []), ofB], 10],
       'public and unconfirmed': ['4', [await out(cut, 30, ['*']), ofC], 20, ['b']],
+      'undated, within a clock step': ['4; a+b 9', [tolerated, ofB], 20],
       'omitted and undated': ['1; a I3', [await out(omitting), ofB]],
     }
   },
@@ -163,7 +166,8 @@ export const scenarios: Record<string, Scenario> = {
     const [after, late] = [await out(restored, 70), await out(b, 80)]
     return {
       'old epoch': ['0; a+b 14', [before, late]],
-      recovering: ['4; a+b 9', [recovering, late], 20],
+      recovering: ['4; a+b 0', [recovering, late], 5],
+      'recovering from a departed site': ['0; a+b 0', [recovering, late], 5, ['b', 'c']],
       lost: ['4', [before, recovering], 20, ['b', 'c']],
       recovered: ['0; a+b 70', [before, recovering, after, late], 70],
       'partner before the close': ['0; a+b 49', [after, early], 50],
@@ -175,6 +179,30 @@ export const scenarios: Record<string, Scenario> = {
       'old epoch, departed': ['0; a+b 14', [before, late], 80, ['a', 'c']],
       'pruned, with the old epoch': ['0; a+b 70', [prune(after), after, before, late], 70],
       truncated: ['1; a I3', [await out(cut, 70), late]],
+    }
+  },
+
+  async '[AUDIT-1] statements that were lost in a closed epoch'({ a, b, out }) {
+    const backup = copyOf(b)
+    send(a, b, 10)
+    const restored = restore(a, 20)
+    must(hear(restored, b, close(b, restored, 30)))
+    const partner = restore(backup, 50)
+    close(partner, restored, 60)
+    return { lost: ['4; a+b 9', [await out(restored, 40), await out(partner, 70)], 20] }
+  },
+
+  async '[AUDIT-2] [AUDIT-3] the date of a key statement proves nothing'({ a, b, out }) {
+    send(a, b, 5)
+    const before = await out(a, 20)
+    const [rotated, note] = rotate(a, b, 10)
+    publish(note, b)
+    const [undated, other] = [await out(a), await out(b, 30)]
+    tell(rotated, b, tariff(15))
+    return {
+      'as a clock reading': ['0; a+b 5', [undated, other]],
+      missing: ['0; a+b 20', [before, other], 20],
+      'missing with its successor': ['1; a I3', [before, await out(b, 30)]],
     }
   },
 

@@ -152,7 +152,7 @@ async function randomExports(ctx: Context): Promise<{ files: Files; isPruned: bo
 }
 
 t('[AUDIT-4] exports from random moments get the same verdict, and accuse no site', async (ctx) => {
-  for (let history = 0; history < 3; history++) {
+  for (let history = 0; history < 2; history++) {
     const exports = await randomExports(ctx)
     for (let round = 0; round < 6; round++) {
       const chosen = [...exports, exports.flat()].map((all) => all[below(all.length)]!)

@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+const clockStepMs = 15 * 60_000
+
 type audit struct {
 	logs   []*ledger
 	newest map[string]*ledger
@@ -167,7 +169,10 @@ func (a *audit) compareCopies(one, other *ledger, withNewest bool) {
 
 // findHidden applies AUDIT-3.
 func (a *audit) findHidden(own, other *ledger) {
-	witness := other.site
+	witness, end := other.site, own.end
+	if own.confirmed == nil {
+		end -= clockStepMs
+	}
 	if witness == own.site {
 		witness = "*"
 	}
@@ -178,12 +183,11 @@ func (a *audit) findHidden(own, other *ledger) {
 		}
 		first, reached := never, own.book.last(r.sequence)
 		for number, each := range copies {
-			// A snapshot has no dates of public statements.
-			if reached.isBefore(r.epoch, number) && (each.key != "" || r.to != "*") {
+			if reached.isBefore(r.epoch, number) && each.at != never {
 				first = least(first, number)
 			}
 		}
-		if first != never && copies[first].at < own.end {
+		if first != never && copies[first].at < end {
 			a.blame(r.from, own, other, a.counts(other, r, first),
 				fmt.Sprintf("[I3] %s lacks statement %d/%d from %s to %s", own.directory, r.epoch, first, r.from, r.to))
 		}

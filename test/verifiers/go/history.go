@@ -20,7 +20,7 @@ type run struct {
 // logged is one log's copy of a statement.
 type logged struct {
 	sid string
-	at  int64
+	at  int64  // never, if the statement counts as undated [AUDIT-3]
 	key string // that verified the signature; empty if only a snapshot lists the statement
 }
 
@@ -66,10 +66,15 @@ func (h *history) keep(r run, number int64, each logged) {
 func (b *book) observe(s *statement, previousAt int64) {
 	author := b.members[s.from]
 	key := author.root
-	if s.kind != "genesis" && s.kind != "key" {
+	offline := s.kind == "genesis" || s.kind == "key"
+	if !offline {
 		key = author.keyAt(s.to, s.epoch, s.number).hex
 	}
-	b.keep(run{sequence{s.from, s.to}, s.epoch}, s.number, logged{s.sid, s.at, key})
+	date := s.at
+	if s.kind == "key" {
+		date = never
+	}
+	b.keep(run{sequence{s.from, s.to}, s.epoch}, s.number, logged{s.sid, date, key})
 	if s.from != b.self {
 		return
 	}
@@ -78,7 +83,7 @@ func (b *book) observe(s *statement, previousAt int64) {
 			listedHead{s.epoch, each.get("size").number, each.get("origin").text, each.get("root").text})
 	}
 	backdated := s.kind == "contract" && s.at == b.last(sequence{s.to, s.from}).at-backdatedMs
-	if s.epoch == author.epoch && s.at > previousAt && !backdated {
+	if s.epoch == author.epoch && s.at > previousAt && !backdated && !offline {
 		b.reading = s.at
 	}
 }

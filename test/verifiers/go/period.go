@@ -24,19 +24,29 @@ func (l *ledger) lacksPruned(other *ledger, s sequence) bool {
 	return l.book.last(s).isBefore(pruned.epoch, pruned.number)
 }
 
-// lacksSince returns the date of the first statement of a sequence that other has beyond l.
-func (l *ledger) lacksSince(other *ledger, s sequence) int64 {
-	reached, since := l.book.last(s), never
-	if l.lacksPruned(other, s) {
-		return reached.at
+// commonPoint applies AUDIT-1. A log does not know the length of an epoch before that of its snapshot.
+func commonPoint(one, other *book, s sequence) position {
+	point := one.last(s)
+	if other.last(s).isBefore(point.epoch, point.number) {
+		point = other.last(s)
 	}
-	if epoch := other.book.last(s).epoch; epoch < reached.epoch {
-		// The log has closed that epoch, and has its final position unless it is pruned.
-		if l.book.pruned[s].epoch > epoch {
-			return never
+	for _, each := range []*book{one, other} {
+		for r := range each.highest {
+			if r.sequence == s && r.epoch <= point.epoch && one.highest[r] != other.highest[r] &&
+				r.epoch >= one.pruned[s].epoch && r.epoch >= other.pruned[s].epoch {
+				point = position{epoch: r.epoch, number: least(one.highest[r], other.highest[r])}
+			}
 		}
-		reached = position{epoch: epoch, number: l.book.highest[run{s, epoch}]}
 	}
+	return point
+}
+
+// lacksSince returns the date of the first statement that other has after the common point.
+func (l *ledger) lacksSince(other *ledger, s sequence) int64 {
+	if l.lacksPruned(other, s) {
+		return l.book.last(s).at
+	}
+	reached, since := commonPoint(l.book, other.book, s), never
 	for r, copies := range other.book.copies {
 		if r.sequence != s {
 			continue
@@ -53,26 +63,42 @@ func (l *ledger) lacksSince(other *ledger, s sequence) int64 {
 func (l *ledger) lacksPublicSince(other *ledger) int64 {
 	r, since := run{sequence{l.site, "*"}, l.head.epoch}, never
 	for number, each := range other.book.copies[r] {
-		if number > l.book.last(r.sequence).number && each.key != "" {
+		if number > l.book.last(r.sequence).number {
 			since = least(since, each.at)
 		}
 	}
 	return since
 }
 
+func arePartners(one, other *ledger) bool {
+	for _, s := range []sequence{{one.site, other.site}, {other.site, one.site}} {
+		if one.book.sequences[s].epoch > 0 || other.book.sequences[s].epoch > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// recoveringSince returns the date after which a restored site may still get statements back.
+func (l *ledger) recoveringSince(other *ledger) int64 {
+	if last := l.book.last(sequence{l.site, other.site}); last.epoch < l.head.epoch && arePartners(l, other) {
+		return last.at
+	}
+	return never
+}
+
 // completeUntil returns 0 if the sites have exchanged no statement, or no time is established.
 func completeUntil(one, other *ledger) int64 {
-	until, trade := least(one.end, other.end), false
+	until := least(one.end, other.end, one.recoveringSince(other), other.recoveringSince(one))
 	for _, s := range []sequence{{one.site, other.site}, {other.site, one.site}} {
 		for log, ahead := range map[*ledger]*ledger{one: other, other: one} {
 			if log.lacksPruned(ahead, s) && !ahead.proven {
 				return 0
 			}
-			_, known := log.book.sequences[s]
-			until, trade = least(until, log.lacksSince(ahead, s)-1), trade || known
+			until = least(until, log.lacksSince(ahead, s)-1)
 		}
 	}
-	if !trade {
+	if !arePartners(one, other) {
 		return 0
 	}
 	return until
@@ -127,6 +153,7 @@ func (a *audit) missingEvidence(until int64, departed map[string]bool) map[strin
 				since = least(log.lacksSince(other, sequence{site, other.site}), log.lacksPublicSince(other))
 				if !departed[other.site] {
 					since = least(since, log.lacksSince(other, sequence{other.site, site}))
+					need(log.recoveringSince(other) >= until, "%s has not recovered its statements from %s", site, other.site)
 				}
 			}
 			need(since >= until, "the export of %s lacks statements of %s", site, other.directory)

@@ -125,7 +125,7 @@ func (l *ledger) loadRecord(table, key string, record value) error {
 			b.publics[of] = map[int64]public{}
 		}
 		b.publics[of][n] = public{sid, record.get("prev").text}
-		b.keep(run{sequence{of.from, "*"}, of.epoch}, n, logged{sid: sid})
+		b.keep(run{sequence{of.from, "*"}, of.epoch}, n, logged{sid: sid, at: never})
 	}
 	return nil
 }

@@ -1,6 +1,8 @@
 """Compares exports from different times (AUDIT-1 to 6, GOVERN-12, I9)."""
 from itertools import combinations
 
+CLOCK_STEP_MS = 15 * 60_000
+
 
 def rank(log):
     return log.epoch, log.size, len(log.decisions), -1 if log.confirmed is None else log.end, -log.start
@@ -98,10 +100,9 @@ class Audit:
                     or own.confirmed is not None and not {to, witness} <= own.confirmed:
                 continue
             reached = own.book.position(author, to)[:2]
-            # A snapshot has no dates of public statements.
             number = min((number for number, copy in copies.items()
-                          if (epoch, number) > reached and (copy.key or to != '*')), default=0)
-            if number and copies[number].at < own.end:
+                          if (epoch, number) > reached and copy.at is not None), default=0)
+            if number and copies[number].at < own.end - (CLOCK_STEP_MS if own.confirmed is None else 0):
                 self.blame(author, own, other, self.counts(other, sequence, number), 'I3',
                            f'{own.directory} lacks statement {epoch}/{number} from {author} to {to}')
 

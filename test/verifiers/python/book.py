@@ -3,6 +3,7 @@ from collections import namedtuple
 from notes import Fault, need, sha, sound_key
 
 # A statement in one log. `key` verified its signature, and is None if only a snapshot lists it.
+# `at` is None if the statement counts as undated [AUDIT-3].
 Copy = namedtuple('Copy', 'sid at key')
 START = (1, 0, '', 0)
 BACKDATED_MS = 29 * 86_400_000
@@ -36,12 +37,14 @@ class Book:
         body = statement.body
         author, to, epoch, at = (body[name] for name in ('from', 'to', 'e', 'at'))
         own = author == self.site
+        offline = statement.kind in ('genesis', 'key')
         if self.keeps_copies:
-            self.copies.setdefault((author, to, epoch), {})[body['n']] = Copy(statement.sid, at, key)
+            date = None if statement.kind == 'key' else at
+            self.copies.setdefault((author, to, epoch), {})[body['n']] = Copy(statement.sid, date, key)
         if own and statement.kind == 'heads':
             self.heads.update((epoch, each['origin'], each['size'], each['root']) for each in body['heads'])
         backdated = statement.kind == 'contract' and at == self.position(to, author)[3] - BACKDATED_MS
-        if own and epoch == self.genesis[author][0] and at > previous_at and not backdated:
+        if own and epoch == self.genesis[author][0] and at > previous_at and not backdated and not offline:
             self.reading = at
 
     def check(self, index, statement):

@@ -7,36 +7,54 @@ def lacks_pruned(log, other, author, to):
     return other.book.pruned.get((author, to), (0, 0)) > log.book.position(author, to)[:2]
 
 
+def common_point(one, other, author, to):
+    """Applies AUDIT-1. A log does not know the length of an epoch before that of its snapshot."""
+    books = (one.book, other.book)
+    point = min(book.position(author, to)[:2] for book in books)
+    known = max(book.pruned.get((author, to), (1, 0))[0] for book in books)
+    for run in one.book.copies.keys() | other.book.copies.keys():
+        if run[:2] == (author, to) and run[2] >= known:
+            lengths = {max(book.copies.get(run, [0])) for book in books}
+            if len(lengths) > 1:
+                point = min(point, (run[2], min(lengths)))
+    return point
+
+
 def lacks_since(log, other, author, to):
-    """The date of the first statement of a sequence that `other` has beyond `log`, or infinity."""
-    epoch, number, _, at = log.book.position(author, to)
+    """The date of the first statement of a sequence that `other` has after the common point."""
     if lacks_pruned(log, other, author, to):
-        return at
-    other_epoch = other.book.position(author, to)[0]
-    if other_epoch < epoch:
-        # The log has closed that epoch, and has its final position unless it is pruned.
-        epoch = other_epoch
-        closed = log.book.pruned.get((author, to), (0, 0))[0] > epoch
-        number = math.inf if closed else max(log.book.copies.get((author, to, epoch), [0]))
-    return min((copy.at for sequence, copies in other.book.copies.items() if sequence[:2] == (author, to)
-                for n, copy in copies.items() if (sequence[2], n) > (epoch, number)), default=math.inf)
+        return log.book.position(author, to)[3]
+    point = common_point(log, other, author, to)
+    return min((copy.at for run, copies in other.book.copies.items() if run[:2] == (author, to)
+                for n, copy in copies.items() if (run[2], n) > point), default=math.inf)
+
+
+def are_partners(one, other):
+    return any(sequence in log.book.sequences for log in (one, other)
+               for sequence in ((one.site, other.site), (other.site, one.site)))
+
+
+def recovering_since(log, other):
+    """Until the partner's close, a restored site may get back statements after this date."""
+    epoch, _, _, at = log.book.position(log.site, other.site)
+    return at if epoch < log.epoch and are_partners(log, other) else math.inf
 
 
 def lacks_public_since(log, other):
     number = log.book.position(log.site, '*')[1]
     copies = other.book.copies.get((log.site, '*', log.epoch), {})
-    return min((copy.at for n, copy in copies.items() if n > number and copy.key), default=math.inf)
+    return min((copy.at for n, copy in copies.items() if n > number and copy.at is not None), default=math.inf)
 
 
 def complete_pairs(audit):
     """Yields each two sites that have exchanged statements, and the time up to which they agree."""
     for one, other in combinations(audit.newest.values(), 2):
         both = [(one.site, other.site), (other.site, one.site)]
-        if any(sequence in log.book.sequences for sequence in both for log in (one, other)):
+        if are_partners(one, other):
             first = min(0 if lacks_pruned(log, ahead, *sequence) and not ahead.proven
                         else lacks_since(log, ahead, *sequence)
                         for sequence in both for log, ahead in ((one, other), (other, one)))
-            until = min(one.end, other.end, first - 1)
+            until = min(one.end, other.end, first - 1, recovering_since(one, other), recovering_since(other, one))
             if until > 0:
                 yield one.site, other.site, until
 
@@ -59,6 +77,8 @@ def missing_evidence(audit, until, departed):
                 dates = [lacks_since(log, other, site, other.site), lacks_public_since(log, other)]
                 if other.site not in departed:
                     dates.append(lacks_since(log, other, other.site, site))
+                    if recovering_since(log, other) < until:
+                        yield f'{site} has not recovered its statements from {other.site}'
             if any(at < until for at in dates):
                 yield f'the export of {site} lacks statements of {other.directory}'
     if not any(log.lists_all_decisions for site, log in audit.newest.items() if site not in departed):

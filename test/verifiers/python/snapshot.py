@@ -39,7 +39,7 @@ def load_snapshot(book, data, statement, size, peaks):
             need(match, 'I10', 'the book is malformed')
             author, epoch, number = match[1], int(match[2]), int(match[3])
             book.publics.setdefault((author, epoch), {})[number] = (record['sid'], record['prev'])
-            book.copies.setdefault((author, '*', epoch), {})[number] = Copy(record['sid'], 0, None)
+            book.copies.setdefault((author, '*', epoch), {})[number] = Copy(record['sid'], None, None)
     need(book.federation and book.log_keys, 'I10', 'the book lacks its head or its site')
 
 
