@@ -5,7 +5,7 @@ import { isProven, type AuditedLog, type CrossFinding } from '../../rules/audit/
 import { crossCheck, type CrossCheck } from '../../rules/audit/cross-check.ts'
 import { isIntact, isValid, type Summarized } from './exports.ts'
 import { checkDecisionHistory } from './governance.ts'
-import { checkKnownHeads, type HeadsReport } from './known-heads.ts'
+import { checkKnownHeads, checkPastEpochs, type HeadsReport } from './known-heads.ts'
 import { withEntries, type RereadOptions } from './reread.ts'
 import { openTreeFiles } from './tree-files.ts'
 import type { LogResult } from './verify-log.ts'
@@ -32,6 +32,7 @@ export async function compareExports(
     const cross = await withEntries(files, (entries) => crossCheck(logs, entries, earlier), options)
     const findings: CrossFinding[] = [
       ...heads.findings,
+      ...(await checkPastEpochs(all.filter(isIncluded), newest)),
       ...cross.findings,
       ...checkDecisionHistory(logs, earlier),
     ]

@@ -10,6 +10,7 @@ import type { Finding, LogSummary } from '../../rules/audit/replay.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
 import type { LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
+import type { OpenLog } from './open-logs.ts'
 import { openTreeFiles } from './tree-files.ts'
 
 interface KnownHead {
@@ -77,6 +78,29 @@ export async function checkKnownHeads(
   return { findings, notes: [...notes], compared, confirmed }
 }
 
+/** A new epoch does not excuse two exports of an earlier one that contradict each other. */
+export async function checkPastEpochs(
+  all: readonly OpenLog[],
+  newest: readonly OpenLog[],
+): Promise<Finding[]> {
+  const findings: Finding[] = []
+  const byOrigin = Map.groupBy(all, ({ head }) => head.checkpoint.origin)
+  for (const { head } of newest) byOrigin.delete(head.checkpoint.origin)
+  for (const logs of byOrigin.values()) {
+    const [longest, ...others] = logs.toSorted(
+      (a, b) => b.head.checkpoint.size - a.head.checkpoint.size,
+    )
+    const tree = openTreeFiles(longest!.files, longest!.head.checkpoint.size)
+    for (const { head } of others) {
+      const { origin, size, rootHash } = head.checkpoint
+      const root = await tree.rootAt(size)
+      if (root && !sameBytes(root, rootHash))
+        findings.push(fork({ origin, size, root, by: undefined }, head))
+    }
+  }
+  return findings
+}
+
 function sourceOf({ by }: KnownHead): string {
   return by ? `${by.log.site} has seen` : 'another export has'
 }
@@ -85,7 +109,7 @@ function restoredNote(head: KnownHead): string {
   return `${sourceOf(head)} a head of ${head.origin} whose last entries were lost in a restore`
 }
 
-function fork({ origin, size, by }: KnownHead, log: LogSummary): Finding {
+function fork({ origin, size, by }: KnownHead, log: Pick<LogSummary, 'site'>): Finding {
   if (!by) {
     const detail = `fork detected: another signed checkpoint of ${size} entries has a different root`
     return { site: log.site, index: undefined, rule: 'I9', detail }

@@ -19,13 +19,14 @@ interface Cache {
   readonly files: LogFiles
   readonly statements: Map<string, ParsedStatement | undefined>
   readonly wanted: Set<string>
-  points?: ReadonlyMap<string, Position>
-  replayed?: { readonly balances: Balances | undefined }
+  /** The results and the pending requests of partial replays, by their positions. */
+  readonly balances: Map<string, Balances | undefined>
+  readonly replays: Map<string, ReadonlyMap<string, Position>>
 }
 
 /**
  * Repeats `work` until all that it requests has been read, so that one scan of a log serves many
- * requests. It must request the balances of a log for only one set of positions.
+ * requests.
  */
 export async function withEntries<T>(
   logs: ReadonlyMap<AuditedLog, LogFiles>,
@@ -34,7 +35,13 @@ export async function withEntries<T>(
 ): Promise<T> {
   const caches = new Map<AuditedLog, Cache>()
   for (const [log, files] of logs)
-    caches.set(log, { files, statements: new Map(), wanted: new Set() })
+    caches.set(log, {
+      files,
+      statements: new Map(),
+      wanted: new Set(),
+      balances: new Map(),
+      replays: new Map(),
+    })
   const entries: Entries = {
     statementAt(log, place) {
       const { statements, wanted } = caches.get(log)!
@@ -42,21 +49,22 @@ export async function withEntries<T>(
       return statements.get(keyOf(place))
     },
     balancesAt(log, points) {
-      const cache = caches.get(log)!
-      cache.points = points
-      return cache.replayed?.balances
+      const { balances, replays } = caches.get(log)!
+      const key = JSON.stringify([...points])
+      if (!balances.has(key)) replays.set(key, points)
+      return balances.get(key)
     },
   }
   for (;;) {
     const result = work(entries)
-    const due = [...caches].filter(
-      ([, one]) => one.wanted.size > 0 || (one.points && !one.replayed),
-    )
+    const due = [...caches].filter(([, one]) => one.wanted.size > 0 || one.replays.size > 0)
     if (due.length === 0) return result
     for (const [log, cache] of due) {
       await findStatements(log, cache, options)
-      const { files, points } = cache
-      if (points) cache.replayed ??= { balances: await replayTo(log, files, points, options) }
+      const { files, balances, replays } = cache
+      for (const [key, points] of replays)
+        balances.set(key, await replayTo(log, files, points, options))
+      replays.clear()
     }
   }
 }

@@ -8,7 +8,7 @@ import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
 import { directionKey, type GrantRecord } from '../ledger/tables.ts'
 import { conflict, isProven, type AuditedLog } from './audited-log.ts'
 import type { Balances } from './balances.ts'
-import { commonBalances, wholeCommonBalances } from './pairs.ts'
+import { balancesWith, commonBalances, exportFor } from './pairs.ts'
 import type { Finding, LogSummary } from './replay.ts'
 import type { Comparison } from './sequences.ts'
 
@@ -29,7 +29,10 @@ function isReliable({ log }: Copy): boolean {
 /** [AUDIT-7] Checks that no allocation is overdrawn, and that no snapshot hides its use. */
 export function checkAllocations(comparison: Comparison): Finding[] {
   return copiesOf(comparison).flatMap((copies) => {
-    const { grant } = copies.find(isReliable) ?? copies[0]!
+    const signed = copies.find(isReliable)?.grant
+    const misstated = copies.flatMap((copy) => checkRecord(copy, signed))
+    if (misstated.length > 0) return misstated
+    const grant = signed ?? copies[0]!.grant
     const { grantee } = grant
     const root = comparison.newest.get(grantee)?.members.get(grantee)?.root
     const hosts = copies.filter(
@@ -42,6 +45,29 @@ export function checkAllocations(comparison: Comparison): Finding[] {
     const unproven = hosts.filter((one) => !isReliable(one)).map(({ log }) => log.site)
     return doubt ? conflict('I7', [grantee, ...unproven], `for ${grantee}, ${doubt}`) : []
   })
+}
+
+const terms = {
+  amount: 'amount',
+  grantee: 'grantee',
+  authority: 'authority',
+  name: 'name',
+  startsEpochMs: 'start',
+  untilEpochMs: 'end',
+} as const
+
+/** Checks a snapshot's record against the signed grant, and against the log's own credit holds. */
+function checkRecord({ log, grant }: Copy, signed = grant): Finding[] {
+  if (isProven(log)) return []
+  const held = log.openHolds
+    .filter((hold) => hold.grant === grant.sid)
+    .reduce((sum, { amount, accepted }) => sum + amount - accepted, 0n)
+  const term = (Object.keys(terms) as (keyof typeof terms)[]).find(
+    (key) => grant[key] !== signed[key],
+  )
+  if (!term && held === grant.held) return []
+  const detail = `its snapshot misstates the ${term ? terms[term] : 'reserved part'} of allocation ${signed.name}`
+  return [{ site: log.site, index: undefined, rule: 'I7', detail }]
 }
 
 function whyViolated(
@@ -58,7 +84,9 @@ function whyViolated(
   let usedMin = 0n
   for (const { log } of hosts) {
     usedMin +=
-      commonBalances(log, own, comparison)?.grants.find((one) => one.sid === sid)?.spent ?? 0n
+      commonBalances(exportFor(log, own, comparison), own, comparison)?.grants.find(
+        (one) => one.sid === sid,
+      )?.spent ?? 0n
   }
   // The grantee has every statement that was counted, so none of that amount can still be held.
   const grants = own.grants.map((one) => ({ ...one, held: zeroMicrocredits }))
@@ -74,7 +102,7 @@ export function reportAllocations(comparison: Comparison): GrantRecord[] {
       const most = copies.reduce((a, b) => (useOf(b) > useOf(a) ? b : a))
       const own = copies.find(({ log, grant }) => log.site === grant.grantee)
       if (!own || useOf(most) === 0n) return (own ?? most).grant
-      const common = wholeCommonBalances(own.log, comparison)
+      const common = balancesWith(own.log, comparison.newest.values(), comparison.entries)
       return common?.grants.find(({ sid }) => sid === own.grant.sid) ?? own.grant
     })
     .toSorted((a, b) => compareBytes(a.sid, b.sid))

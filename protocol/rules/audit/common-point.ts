@@ -65,10 +65,9 @@ export function sharedSequences(left: AuditedLog, right: AuditedLog): Sequence[]
   const peers =
     site === right.site ? [...left.members.keys(), ...right.members.keys()] : [right.site]
   return [...new Set(peers)]
-    .filter((peer) => peer !== site)
     .flatMap((peer) => [
       { from: site, to: peer },
-      { from: peer, to: site },
+      ...(peer === site ? [] : [{ from: peer, to: site }]),
     ])
     .filter(({ from, to }) =>
       [left, right].some((log) => log.directions.has(directionKey(from, to))),

@@ -19,9 +19,16 @@ import { checkAllocations, reportAllocations } from './allocations.ts'
 import { endOf, isProven, type AuditedLog, type CrossFinding, type Entries } from './audited-log.ts'
 import type { Balances } from './balances.ts'
 import { lastOf } from './common-point.ts'
-import { agreedIn, amountsIn, compareAccounts, type PairReport, type Parties } from './pairs.ts'
 import {
-  comparePublics,
+  agreedIn,
+  amountsIn,
+  compareAccounts,
+  exportFor,
+  type PairReport,
+  type Parties,
+} from './pairs.ts'
+import { comparePublics } from './publics.ts'
+import {
   compareSequences,
   missingStatements,
   type Comparison,
@@ -45,7 +52,7 @@ export interface CrossCheck {
   readonly grants: readonly GrantRecord[]
   /** What the newest export of a site lacks, and that of another site has. */
   readonly missing: readonly MissingStatements[]
-  /** What the newest export of a site lacks, and an earlier one had received. */
+  /** What the newest export of a site lacks, and an earlier one has. */
   readonly lost: readonly MissingStatements[]
   readonly recoveries: readonly Recovery[]
   /** [AUDIT-6] The sites whose snapshots are neither proven nor confirmed by all their partners. */
@@ -57,7 +64,7 @@ interface Pair extends Pick<PairReport, 'underWay' | 'completeUntilEpochMs'> {
   readonly missing: readonly MissingStatements[]
   readonly recoveries: readonly Recovery[]
   readonly balances: Balances | undefined
-  readonly isCompared: boolean
+  readonly confirmed: AuditedLog | undefined
 }
 
 /**
@@ -70,14 +77,14 @@ export function crossCheck(
   earlier: readonly AuditedLog[] = [],
 ): CrossCheck {
   const newest = new Map(logs.map((log) => [log.site, log]))
-  const comparison = { newest, entries }
+  const comparison = { newest, earlier: Map.groupBy(earlier, ({ site }) => site), entries }
   const related = relatedSites(logs)
   const compared = new Map<string, Pair>()
   for (const [key, sites] of related) {
     const [left, right] = sites.map((site) => newest.get(site))
     if (left && right) compared.set(key, comparePair(left, right, comparison))
   }
-  const publics = comparePublics([...logs, ...earlier], comparison)
+  const publics = comparePublics(comparison)
   const pairs = [...compared.values()]
   const accounts = [...related].flatMap(([key, [one, two]]) =>
     [
@@ -85,18 +92,14 @@ export function crossCheck(
       { creditor: two, debtor: one },
     ].map((parties) => reportAccount(parties, compared.get(key), comparison)),
   )
-  const isConfirmed = ({ site }: AuditedLog): boolean =>
-    [...related].every(([key, sites]) => {
-      if (!sites.includes(site)) return true
-      const partner = newest.get(sites[0] === site ? sites[1] : sites[0])
-      return partner && isProven(partner) && compared.get(key)?.isCompared
-    })
+  const isConfirmed = (log: AuditedLog): boolean =>
+    [...related].every(
+      ([key, sites]) => !sites.includes(log.site) || compared.get(key)?.confirmed === log,
+    )
   return {
     findings: [
       ...pairs.flatMap(({ findings }) => findings),
-      ...earlier.flatMap((old) =>
-        logs.flatMap((log) => compareSequences(old, log, comparison).findings),
-      ),
+      ...checkEarlier(earlier, comparison),
       ...publics.findings,
       ...checkAllocations(comparison),
     ],
@@ -114,9 +117,7 @@ export function crossCheck(
     proposals: accounts.flatMap(({ proposals }) => proposals),
     grants: reportAllocations(comparison),
     missing: [...pairs.flatMap(({ missing }) => missing), ...publics.missing],
-    lost: earlier
-      .flatMap((old) => missingStatements(newest.get(old.site) ?? old, old, comparison))
-      .filter(({ from, site }) => from !== site),
+    lost: earlier.flatMap((old) => lostSince(old, comparison)),
     recoveries: pairs.flatMap(({ recoveries }) => recoveries),
     unconfirmed: logs.filter((log) => !isProven(log) && !isConfirmed(log)).map(({ site }) => site),
   }
@@ -141,7 +142,8 @@ function relatedSites(logs: readonly AuditedLog[]): Map<string, readonly [SiteNa
 
 function comparePair(left: AuditedLog, right: AuditedLog, comparison: Comparison): Pair {
   const { findings, result } = compareSequences(left, right, comparison)
-  const accounts = result === 'different' ? undefined : compareAccounts(left, right, comparison)
+  const accounts =
+    result === 'different' ? undefined : compareCommonAccounts(left, right, comparison)
   const missing = [
     ...missingStatements(left, right, comparison),
     ...missingStatements(right, left, comparison),
@@ -158,11 +160,49 @@ function comparePair(left: AuditedLog, right: AuditedLog, comparison: Comparison
     missing,
     recoveries,
     balances: accounts?.balances,
-    isCompared: accounts?.isCompared ?? false,
+    confirmed: accounts?.confirmed,
     underWay: missing.reduce((sum, { count }) => sum + count, 0),
     completeUntilEpochMs:
       result === 'same' && accounts?.balances ? Math.max(0, Math.min(...ends)) : 0,
   }
+}
+
+function compareCommonAccounts(
+  left: AuditedLog,
+  right: AuditedLog,
+  comparison: Comparison,
+): ReturnType<typeof compareAccounts> {
+  return compareAccounts(
+    exportFor(left, right, comparison),
+    exportFor(right, left, comparison),
+    comparison,
+  )
+}
+
+/** Compares earlier exports with the newest ones, and the accounts once for each unproven snapshot. */
+function checkEarlier(earlier: readonly AuditedLog[], comparison: Comparison): CrossFinding[] {
+  const logs = [...comparison.newest.values()]
+  const snapshotOf = ({ site, epoch, from }: AuditedLog): string => `${site} ${epoch} ${from}`
+  const checked = new Set(logs.map(snapshotOf))
+  return earlier.flatMap((old) => {
+    const isUnchecked = !isProven(old) && !checked.has(snapshotOf(old))
+    checked.add(snapshotOf(old))
+    return logs.flatMap((log) => {
+      const { findings, result } = compareSequences(old, log, comparison)
+      if (!isUnchecked || log.site === old.site || result !== 'same') return findings
+      return [...findings, ...compareCommonAccounts(old, log, comparison).findings]
+    })
+  })
+}
+
+/** A site's own statement is not lost if its addressee has closed the sequence without it. */
+function lostSince(old: AuditedLog, comparison: Comparison): MissingStatements[] {
+  const { newest } = comparison
+  return missingStatements(newest.get(old.site) ?? old, old, comparison).filter((one) => {
+    if (one.from === one.to) return false
+    const addressee = one.from === old.site && newest.get(one.to as SiteName)
+    return !addressee || lastOf(addressee, one).e <= lastOf(old, one).e
+  })
 }
 
 function recoveryOf(log: AuditedLog, peer: SiteName): Recovery[] {

@@ -5,7 +5,14 @@ import type { SiteName } from '../../base/ids.ts'
 import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
 import { netOf } from '../ledger/accounts.ts'
 import { directionKey, type Account, type HoldRecord } from '../ledger/tables.ts'
-import { conflict, isProven, type AuditedLog, type Position } from './audited-log.ts'
+import {
+  conflict,
+  isProven,
+  type AuditedLog,
+  type CrossFinding,
+  type Entries,
+  type Position,
+} from './audited-log.ts'
 import type { Balances } from './balances.ts'
 import {
   commonPoint,
@@ -14,8 +21,7 @@ import {
   sharedSequences,
   startOf,
 } from './common-point.ts'
-import type { Finding } from './replay.ts'
-import type { Comparison } from './sequences.ts'
+import { compareSequences, type Comparison } from './sequences.ts'
 
 /** The balance between two sites at the common point of their logs, or in the only available log. */
 export interface PairReport {
@@ -44,7 +50,7 @@ export interface PairReport {
   readonly completeUntilEpochMs: number
 }
 
-export function isAhead(log: AuditedLog, other: AuditedLog): boolean {
+function isAhead(log: AuditedLog, other: AuditedLog): boolean {
   return sharedSequences(log, other).some((sequence) => excessOf(log, other, sequence))
 }
 
@@ -62,17 +68,21 @@ export function commonBalances(
   comparison: Comparison,
 ): Balances | undefined {
   if (!reachesCommonPoint(log, other)) return undefined
-  return isAhead(log, other) ? wholeCommonBalances(log, comparison) : log
+  if (!isAhead(log, other)) return log
+  // One replay serves the comparisons with all newest exports.
+  const { newest, entries } = comparison
+  return balancesWith(log, newest.get(other.site) === other ? newest.values() : [other], entries)
 }
 
-/** Returns the balances of `log` at all common points that its replay can reach. */
-export function wholeCommonBalances(
+/** Returns the balances of `log` at those common points with `others` that its replay can reach. */
+export function balancesWith(
   log: AuditedLog,
-  { newest, entries }: Comparison,
+  others: Iterable<AuditedLog>,
+  entries: Entries,
 ): Balances | undefined {
   const points = new Map<string, Position>()
-  for (const other of newest.values()) {
-    if (other === log || !isAhead(log, other) || !reachesCommonPoint(log, other)) continue
+  for (const other of others) {
+    if (other.site === log.site || !isAhead(log, other) || !reachesCommonPoint(log, other)) continue
     for (const sequence of sharedSequences(log, other)) {
       points.set(directionKey(sequence.from, sequence.to), commonPoint(log, other, sequence))
     }
@@ -81,12 +91,25 @@ export function wholeCommonBalances(
   return log.isFaulty ? undefined : entries.balancesAt(log, points)
 }
 
+/** Returns `log`, or an earlier export of its site if only that reaches their common point. */
+export function exportFor(log: AuditedLog, other: AuditedLog, comparison: Comparison): AuditedLog {
+  if (reachesCommonPoint(log, other)) return log
+  const hasSamePoint = (old: AuditedLog): boolean =>
+    sharedSequences(log, other).every(
+      (one) => comparePositions(commonPoint(old, other, one), commonPoint(log, other, one)) === 0,
+    )
+  const found = (comparison.earlier.get(log.site) ?? [])
+    .filter((old) => isProven(old) && !old.isFaulty)
+    .find((old) => reachesCommonPoint(old, other) && hasSamePoint(old))
+  return found && compareSequences(found, other, comparison).result === 'same' ? found : log
+}
+
 interface CommonAccounts {
   /** Undefined if neither replay reaches the common point. */
   readonly balances: Balances | undefined
-  /** Whether the balances were computed from both logs. */
-  readonly isCompared: boolean
-  readonly findings: readonly Finding[]
+  /** The export whose snapshot the other one confirms. */
+  readonly confirmed?: AuditedLog
+  readonly findings: readonly CrossFinding[]
 }
 
 /** The logs must have the same statements up to their common point. */
@@ -97,25 +120,29 @@ export function compareAccounts(
 ): CommonAccounts {
   // The same statements yield the same accounts, so a second replay is needed only for a snapshot.
   if (isProven(left) && isProven(right) && isAhead(left, right) !== isAhead(right, left)) {
-    return { balances: isAhead(left, right) ? right : left, isCompared: false, findings: [] }
+    return { balances: isAhead(left, right) ? right : left, findings: [] }
   }
   const here = commonBalances(left, right, comparison)
   const there = commonBalances(right, left, comparison)
-  if (!here || !there) return { balances: here ?? there, isCompared: false, findings: [] }
+  if (!here || !there) return { balances: here ?? there, findings: [] }
   const sites = [left.site, right.site] as const
   const [ours, theirs] = [itemsOf(here, sites), itemsOf(there, sites)]
   const item = [...ours.keys(), ...theirs.keys()].find((key) => ours.get(key) !== theirs.get(key))
-  const result = { balances: isProven(left) ? here : there, isCompared: true }
-  if (item === undefined) return { ...result, findings: [] }
+  const balances = isProven(left) ? here : there
+  const [reference, pruned] = isProven(left) ? [left, right] : [right, left]
+  if (item === undefined)
+    return { balances, ...(isProven(reference) && { confirmed: pruned }), findings: [] }
   const what =
     `after the same statements, ${item} is ${ours.get(item) ?? 'absent'} in the ledger of ` +
     `${left.site}, but ${theirs.get(item) ?? 'absent'} in that of ${right.site}`
-  const [reference, pruned] = isProven(left) ? [left, right] : [right, left]
   if (isProven(pruned) || !isProven(reference) || reference.isFaulty) {
-    return { ...result, findings: [conflict('I4', sites, what)] }
+    return { balances, findings: [conflict('I4', sites, what)] }
   }
   const detail = `its snapshot at entry ${pruned.from} is false: ${what}`
-  return { ...result, findings: [{ site: pruned.site, index: undefined, rule: 'I4', detail }] }
+  return {
+    balances,
+    findings: [{ site: pruned.site, index: undefined, rule: 'I4', detail, log: pruned }],
+  }
 }
 
 /** Describes each part of the state of a pair. */
@@ -138,6 +165,7 @@ function itemsOf(
     for (const hold of balances.openHolds) {
       if (hold.host !== creditor || hold.home !== debtor) continue
       items.set(`credit hold ${hold.sid}`, hold.state)
+      items.set(`the allocation of credit hold ${hold.sid}`, hold.grant || 'none')
       for (const field of ['amount', 'claimed', 'accepted', 'asks', 'clause'] as const) {
         items.set(`the field ${field} of credit hold ${hold.sid}`, formatCredits(hold[field]))
       }

@@ -11,7 +11,6 @@ import { timeText } from '../../base/iso-time.ts'
 import { minuteMs, plural } from '../../base/units.ts'
 import { erasOf, keysAt } from '../ledger/keys.ts'
 import { everybody, signerNameOf } from '../ledger/statement.ts'
-import { publicKey } from '../ledger/tables.ts'
 import {
   conflict,
   endOf,
@@ -33,11 +32,13 @@ import {
   startOf,
 } from './common-point.ts'
 
-type Place = Sequence & Position
+export type Place = Sequence & Position
 
 export interface Comparison {
   /** The newest export of each site. */
   readonly newest: ReadonlyMap<SiteName, AuditedLog>
+  /** The other exports of each site. */
+  readonly earlier: ReadonlyMap<SiteName, readonly AuditedLog[]>
   readonly entries: Entries
 }
 
@@ -96,7 +97,7 @@ function sidAt(log: AuditedLog, place: Place, { entries }: Comparison): string |
   )?.sid
 }
 
-function fork(
+export function fork(
   place: Place,
   logs: readonly [AuditedLog, AuditedLog],
   comparison: Comparison,
@@ -170,7 +171,7 @@ function checkIssued(sequence: Sequence, roles: Roles, comparison: Comparison): 
 }
 
 /** [AUDIT-3] Judges a statement that `holder` has, and that the export of its author lacks. */
-function omission(
+export function omission(
   missing: Place & Readonly<Record<'at' | 'count', number>>,
   { author, holder }: Roles,
   comparison: Comparison,
@@ -201,12 +202,16 @@ function omission(
 export function missingStatements(
   log: AuditedLog,
   holder: AuditedLog,
-  { entries }: Comparison,
+  { entries, earlier }: Comparison,
 ): MissingStatements[] {
   return sharedSequences(log, holder).flatMap((sequence) => {
     const excess = excessOf(holder, log, sequence)
     if (!excess) return []
-    const first = entries.statementAt(holder, { ...sequence, ...excess.first })
+    const place = { ...sequence, ...excess.first }
+    const hasReplayed = (one: AuditedLog): boolean =>
+      comparePositions(startOf(one, place), place) < 0 && place.n <= lengthOf(one, place, place.e)
+    const source = [holder, ...(earlier.get(holder.site) ?? [])].find(hasReplayed) ?? holder
+    const first = entries.statementAt(source, place)
     const sinceEpochMs = (first?.statement ?? lastOf(log, sequence)).at
     return {
       ...sequence,
@@ -217,65 +222,4 @@ export function missingStatements(
       isDated: first !== undefined,
     }
   })
-}
-
-/** Compares the public statements in all exports, whether or not their authors' are among them. */
-export function comparePublics(
-  logs: readonly AuditedLog[],
-  comparison: Comparison,
-): { readonly findings: CrossFinding[]; readonly missing: MissingStatements[] } {
-  const findings: CrossFinding[] = []
-  const missing: MissingStatements[] = []
-  const copies = new Map<string, { readonly log: AuditedLog; readonly sid: string }>()
-  const bySite = Map.groupBy(logs, ({ site }) => site)
-  for (const holder of logs) {
-    for (const [from, publics] of Map.groupBy(holder.publics, ({ site }) => site)) {
-      const sequence = { from, to: everybody }
-      let hasFork = false
-      for (const { e, n, sid } of publics) {
-        const copy = copies.get(publicKey(from, e, n))
-        if (!copy) copies.set(publicKey(from, e, n), { log: holder, sid })
-        else if (copy.sid !== sid && !hasFork) {
-          findings.push(fork({ ...sequence, e, n }, [copy.log, holder], comparison))
-          hasFork = true
-        }
-      }
-      for (const author of bySite.get(from) ?? []) {
-        const last = lastOf(author, sequence)
-        const later = publics.filter((one) => comparePositions(one, last) > 0)
-        const count = later.length
-        if (count === 0) continue
-        const places = later
-          .filter(({ e }) => e === author.epoch)
-          .map(({ e, n }) => ({ ...sequence, e, n }))
-        const first = firstDated(holder, places, comparison)
-        if (first) findings.push(...omission({ ...first, count }, { author, holder }, comparison))
-        if (comparison.newest.get(from) !== author || comparison.newest.get(holder.site) !== holder)
-          continue
-        const sinceEpochMs = first?.at ?? endOf(author)
-        missing.push({
-          ...sequence,
-          site: from,
-          holder: holder.site,
-          count,
-          sinceEpochMs,
-          isDated: !!first,
-        })
-      }
-    }
-  }
-  return { findings, missing }
-}
-
-/** A pruned statement has no date, and keys are declared offline, by another clock. */
-function firstDated(
-  holder: AuditedLog,
-  places: readonly Place[],
-  { entries }: Comparison,
-): (Place & { readonly at: number }) | undefined {
-  for (const place of places) {
-    const statement = entries.statementAt(holder, place)?.statement
-    if (statement && statement.kind !== 'key') return { ...place, at: statement.at }
-  }
-  return undefined
 }
