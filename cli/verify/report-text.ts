@@ -1,7 +1,7 @@
 // Formats a verification report: ledgers, pairs, errors with their root causes, open credit holds,
 // and the verdict.
 
-import { relative } from 'node:path'
+import { dirname, relative } from 'node:path'
 import type { Gap } from '../../protocol/accounting/verify/gaps.ts'
 import { decisionText } from '../../protocol/accounting/verify/governance.ts'
 import { countsText, type JobReport } from '../../protocol/accounting/verify/job-documents.ts'
@@ -88,6 +88,9 @@ function jobText({ job, holds, matched, missing, charged, credited }: JobReport)
 }
 
 function logsText(context: Context, report: VerifyReport): string {
+  let top = report.logs[0]!.path
+  while (top !== dirname(top) && !report.logs.every(({ path }) => path.startsWith(`${top}/`)))
+    top = dirname(top)
   return itemTable(context, report.logs, [
     { title: 'LEDGER OF', shrinkTo: 10, cell: (log) => log.site },
     { title: 'ENTRIES', align: 'right', cell: (log) => String(log.entries) },
@@ -97,7 +100,7 @@ function logsText(context: Context, report: VerifyReport): string {
     report.logs.some(({ role }) => role !== 'newest') && {
       title: 'EXPORT',
       shrinkTo: 8,
-      cell: (log) => relative(context.terminal.cwd, log.path),
+      cell: (log) => relative(top, log.path),
     },
   ])
 }

@@ -130,6 +130,7 @@ export async function checkLogs(
       }),
     )
     line.clear()
+    requireDepartedMembers(report)
     await printResult(context, report, () => reportText(context, report, all))
     return verifyExitCode(report)
   } catch (error) {
@@ -137,6 +138,17 @@ export async function checkLogs(
     if (interrupt.signal.aborted) return exitCodes.interrupted
     throw error
   }
+}
+
+function requireDepartedMembers({ verdict, period, logs, incomplete }: VerifyReport): void {
+  if (verdict === 'broken' || verdict === 'unusable') return
+  const absent = incomplete.find(({ code }) => code === 'ledgers')?.subjects ?? []
+  const members = new Set([...logs.map(({ site }) => site), ...absent])
+  const unknown = period?.departed.find((site) => !members.has(site))
+  if (unknown)
+    throw usageFailure(
+      `--departed: the ledgers have no site ${unknown}; members: ${[...members].join(', ')}`,
+    )
 }
 
 /** Returns a progress line such as `[###---] 1200 of 4000 entries, 9500/s, 3s left  path`. */

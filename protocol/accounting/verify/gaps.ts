@@ -6,6 +6,7 @@ import { formatCredits, plural } from '../../base/units.ts'
 import { endOf, isProven, type AuditedLog } from '../../rules/audit/audited-log.ts'
 import type { CrossCheck } from '../../rules/audit/cross-check.ts'
 import type { MissingStatements } from '../../rules/audit/sequences.ts'
+import { exportTimeName } from '../../rules/ledger/export-time.ts'
 import { shortId } from '../../rules/ledger/motion.ts'
 import { everybody } from '../../rules/ledger/statement.ts'
 import type { DecisionReport } from './governance.ts'
@@ -66,8 +67,11 @@ export function gapsIn(evidence: Evidence): Gap[] {
 }
 
 /** [AUDIT-8] Returns what must be supplied before the period counts as verified. */
-export function gapsUntil(evidence: Evidence, { untilEpochMs, departed }: AuditedPeriod): Gap[] {
+export function gapsUntil(evidence: Evidence, period: AuditedPeriod): Gap[] {
   const { logs, cross, mayOmitDecisions } = evidence
+  const { untilEpochMs } = period
+  // At least one ledger must cover the period.
+  const departed = logs.every(({ site }) => period.departed.includes(site)) ? [] : period.departed
   const remaining = (sites: readonly SiteName[]) => sites.filter((site) => !departed.includes(site))
   const lacking = (all: readonly Pick<MissingStatements, 'site' | 'sinceEpochMs'>[]): SiteName[] =>
     remaining(sitesOf(all.filter(({ sinceEpochMs }) => sinceEpochMs < untilEpochMs)))
@@ -116,7 +120,8 @@ function nonempty(gaps: readonly Gap[]): Gap[] {
 }
 
 /** Gives the details of the gaps in ledgers. */
-export function gapNotes({ logs, cross }: Evidence): string[] {
+export function gapNotes(evidence: Evidence): string[] {
+  const { logs, cross } = evidence
   const pruned = logs
     .filter(({ from }) => from > 0)
     .map((log) => {
@@ -131,7 +136,25 @@ export function gapNotes({ logs, cross }: Evidence): string[] {
     [...cross.missing, ...cross.lost],
     ({ site, holder }) => `${site} ${holder}`,
   )
-  return [...pruned, ...Array.from(groups.values(), (group) => missingNote(group, cross))]
+  return [
+    ...pruned,
+    ...Array.from(groups.values(), (group) => missingNote(group, cross)),
+    ...lostNotes(evidence),
+  ]
+}
+
+function lostNotes(evidence: Evidence): string[] {
+  return lostStatements(evidence)
+    .filter(({ site, holder }) => site !== holder)
+    .map(({ site, holder, sinceEpochMs }) => {
+      const { exported, saidUntilEpochMs } = evidence.logs.find((log) => log.site === site)!
+      const why = !exported
+        ? `it has no file \`${exportTimeName}\` with its signed time, as in version 0.6.0 and older`
+        : exported.at <= sinceEpochMs
+          ? `it is dated ${timeText(exported.at)}, but continues until ${timeText(saidUntilEpochMs)}, so it was backdated or the clock was set back`
+          : 'ask whether the site was restored from a backup'
+      return `the export of ${site} lacks its own earlier statement of ${timeText(sinceEpochMs)}, which ${holder} has; ${why}`
+    })
 }
 
 function missingNote(group: readonly MissingStatements[], { pairs }: CrossCheck): string {

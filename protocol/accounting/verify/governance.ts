@@ -20,6 +20,7 @@ import {
 } from '../../rules/ledger/motion.ts'
 import { logOrigin } from '../../rules/ledger/statement.ts'
 import { directionKey } from '../../rules/ledger/tables.ts'
+import { lineEndHint } from './log-files.ts'
 import type { OpenLog } from './open-logs.ts'
 
 export interface DecisionReport {
@@ -51,7 +52,8 @@ export function openDecisions(
   return {
     ballots: parsed.ok ? parsed.value : [],
     check({ site, federation, epoch, logKey, size, decisions, recordedDecisions, exported }) {
-      if (!parsed.ok) return broken(`invalid decisions: ${parsed.refusal.detail}`)
+      if (!parsed.ok)
+        return broken(`invalid decisions: ${parsed.refusal.detail}${lineEndHint(file)}`)
       if (decisions.length < parsed.value.length)
         return broken(`decision ${decisions.length + 1} is invalid or lacks the required votes`)
       for (const { number, id } of recordedDecisions.values()) {
@@ -67,7 +69,10 @@ export function openDecisions(
         name: logOrigin(site, federation, epoch),
         publicKey: fromHex(logKey) ?? new Uint8Array(),
       })
-      if (!head) return broken(`the file \`${decisionsHeadName}\` is not signed with the log key`)
+      if (!head)
+        return broken(
+          `the file \`${decisionsHeadName}\` is not signed with the log key${lineEndHint(note)}`,
+        )
       // After a downgrade, 0.5.0 rewrites the decisions without consents, and leaves the head.
       const isRewritten = head.consents > 0 && !decisions.some((one) => one.consents?.length)
       const missing = whyIncomplete(isRewritten ? { ...head, consents: 0 } : head, decisions)

@@ -15,3 +15,10 @@ export interface LogFiles {
   /** Yields the text of an existing file of any size in pieces. Only directories support this. */
   text?(path: string): AsyncIterable<string>
 }
+
+/** Names the likely cause of an invalid signed file, which never contains a carriage return. */
+export function lineEndHint(bytes: Uint8Array | undefined): string {
+  return bytes?.includes(0x0d)
+    ? '; its line ends were converted, so transfer the export as an archive'
+    : ''
+}

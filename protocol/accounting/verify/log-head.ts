@@ -4,7 +4,7 @@ import { parseCheckpoint, type Checkpoint } from '../../base/checkpoint.ts'
 import { fromUtf8 } from '../../base/encoding.ts'
 import { parseSiteName, type SiteName } from '../../base/ids.ts'
 import { headBounds, parseNote, type OpenNote } from '../../base/note.ts'
-import type { LogFiles } from './log-files.ts'
+import { lineEndHint, type LogFiles } from './log-files.ts'
 
 export interface LogHead {
   readonly site: SiteName
@@ -34,7 +34,7 @@ export async function readHead(files: LogFiles): Promise<HeadResult> {
   const text = fromUtf8(bytes)
   if (text === undefined) return broken('it is not valid UTF-8')
   const note = parseNote(text, headBounds)
-  if (!note.ok) return broken(note.refusal.detail)
+  if (!note.ok) return broken(note.refusal.detail + lineEndHint(bytes))
   const checkpoint = parseCheckpoint(note.value.text)
   if (!checkpoint.ok) return broken(checkpoint.refusal.detail)
   const name = originPattern.exec(checkpoint.value.origin)?.[1]

@@ -1,10 +1,15 @@
 // Reads parts of verified logs a second time, for comparisons that need more than their summaries.
 
 import { tileWidth } from '../../base/tiles.ts'
-import type { AuditedLog, Entries, Position, Sequence } from '../../rules/audit/audited-log.ts'
+import type {
+  AuditedLog,
+  Entries,
+  IndexedStatement,
+  Position,
+  Sequence,
+} from '../../rules/audit/audited-log.ts'
 import { openPartialReplay, type Balances } from '../../rules/audit/balances.ts'
 import { readLeaf } from '../../rules/audit/replay.ts'
-import type { ParsedStatement } from '../../rules/ledger/statement.ts'
 import { bundlesOf, readBundle } from './bundles.ts'
 import type { LogFiles } from './log-files.ts'
 import { findStart } from './pruned-log.ts'
@@ -17,7 +22,7 @@ export interface RereadOptions {
 
 interface Cache {
   readonly files: LogFiles
-  readonly statements: Map<string, ParsedStatement | undefined>
+  readonly statements: Map<string, IndexedStatement | undefined>
   readonly wanted: Set<string>
   /** The results and the pending requests of partial replays, by their positions. */
   readonly balances: Map<string, Balances | undefined>
@@ -88,11 +93,11 @@ async function findStatements(
       if (first + tileWidth > from && !isFaulty) throw changed(files)
       break
     }
-    for (const bytes of bundle.entries) {
+    for (const [at, bytes] of bundle.entries.entries()) {
       const key = keyIn(bytes)
       const read = wanted.has(key) ? readLeaf(bytes) : undefined
       if (!read || 'reason' in read) continue
-      statements.set(key, read)
+      statements.set(key, { ...read, index: first + at })
       wanted.delete(key)
     }
   }

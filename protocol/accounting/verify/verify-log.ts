@@ -23,7 +23,7 @@ import { logOrigin } from '../../rules/ledger/statement.ts'
 import { bundlesOf, type Bundle } from './bundles.ts'
 import { creditedHold, creditNoteFindings } from './credit-notes.ts'
 import { openDecisions } from './governance.ts'
-import type { LogFiles } from './log-files.ts'
+import { lineEndHint, type LogFiles } from './log-files.ts'
 import type { LogHead } from './log-head.ts'
 import type { OpenLog } from './open-logs.ts'
 import { findStart } from './pruned-log.ts'
@@ -218,12 +218,17 @@ function checkExportTime(
   const { origin, size, rootHash } = checkpoint
   const publicKey = fromHex(logKey) ?? new Uint8Array()
   const time = readExportTime(fromUtf8(exportTime) ?? '', { name: origin, publicKey })
-  if (!time) fault('I1', undefined, `the file \`${exportTimeName}\` is not signed with the log key`)
+  if (!time)
+    fault(
+      'I1',
+      undefined,
+      `the file \`${exportTimeName}\` is not signed with the log key${lineEndHint(exportTime)}`,
+    )
   else if (time.entries > size) {
     fault(
-      'I3',
+      'I1',
       undefined,
-      `the export is truncated: it has ${size} of the ${time.entries} entries that the site signed`,
+      `the export is truncated, or was partly copied: it has ${size} of the ${time.entries} entries that the site signed`,
     )
   } else if (time.entries === size) {
     if (time.root === toHex(rootHash)) return time

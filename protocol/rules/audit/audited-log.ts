@@ -27,9 +27,11 @@ export interface Position {
   readonly n: number
 }
 
+export type IndexedStatement = ParsedStatement & { readonly index?: number }
+
 /** Rereads the entries of a log. Both functions return undefined if those are not available. */
 export interface Entries {
-  statementAt(log: AuditedLog, place: Sequence & Position): ParsedStatement | undefined
+  statementAt(log: AuditedLog, place: Sequence & Position): IndexedStatement | undefined
   /** Returns the balances without the statements after these positions, whose keys are `from>to`. */
   balancesAt(log: AuditedLog, points: ReadonlyMap<string, Position>): Balances | undefined
 }

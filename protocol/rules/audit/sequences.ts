@@ -113,10 +113,33 @@ export function fork(
     isSigned(place, { holder: left, other: right }, comparison) &&
     isSigned(place, { holder: right, other: left }, comparison)
   ) {
-    const detail = `its ${what}, and it has signed both; it has rewritten this statement or an earlier one`
+    const detail = `its ${what}, and it has signed both${firstDifference(place, logs, comparison)}`
     return { site: place.from, index: undefined, rule: 'I2', detail }
   }
   return conflict('I2', [...sites, place.from], `from ${place.from}, ${what}`)
+}
+
+/** A rewritten statement changes the hashes of all later ones, so the first is found by bisection. */
+function firstDifference(
+  place: Place,
+  logs: readonly AuditedLog[],
+  { entries }: Comparison,
+): string {
+  const copiesAt = (n: number) => logs.map((log) => entries.statementAt(log, { ...place, n }))
+  let same = place.to === everybody ? place.n - 1 : 0
+  let different = place.n
+  while (different - same > 1) {
+    const middle = Math.floor((same + different) / 2)
+    const [left, right] = copiesAt(middle)
+    if (left && right && left.sid !== right.sid) different = middle
+    else same = middle
+  }
+  const copies = copiesAt(different)
+  if (copies.some((copy) => copy?.index === undefined)) return ''
+  const cited = copies.map(
+    (copy, at) => `entry ${copy!.index} of ${logs[at]!.site} (${copy!.statement.kind})`,
+  )
+  return `; compare ${cited.join(' with ')}`
 }
 
 function placeText({ to, e, n }: Place): string {
@@ -194,7 +217,9 @@ export function omission(
     : author.exported
       ? `it signed that the export is complete until ${timeText(endOf(author))}`
       : `the ledger continues until ${timeText(endOf(author))}`
-  const detail = `its ledger ${what}, although ${proof}`
+  const index = comparison.entries.statementAt(holder, missing)?.index
+  const cited = index === undefined ? '' : `; see entry ${index} of ${holder.site}`
+  const detail = `its ledger ${what}, although ${proof}${cited}`
   return [{ site: author.site, index: undefined, rule: 'I3', detail, log: author }]
 }
 

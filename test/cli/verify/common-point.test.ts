@@ -153,6 +153,7 @@ t('[AUDIT-3] [AUDIT-8] a truncated export is named, or does not cover the period
   const [whole, other] = [await exportOn(a, 4), await exportOn(b, 4)]
   assert.equal(await until(4, [whole, other]), [0])
   assert.equal(await until(5, [whole, other]), [4, 'outdated a.example,b.example'])
+  assert.equal((await until(5, [whole, other], [a.name, b.name, 'c.example']))[0], 4)
   assert.equal(await until(4, [whole, other], []), [4, 'ledgers c.example'])
   const truncated = await exportOn(cut, 5)
   assert.equal(await named(truncated, other), ['a.example I3'])
@@ -215,7 +216,7 @@ t('[AUDIT-2] the time of an export counts only for its own checkpoint', async (c
   const second = await exportOn(a, 9)
   const mixed = (files: Files, from: Files): Files =>
     new Map([...files, ['exported', from.get('exported')!]])
-  assert.equal(await named(mixed(first, second)), ['a.example I3'])
+  assert.equal(await named(mixed(first, second)), ['a.example I1'])
   assert.equal(await named(mixed(second, await exportOn(branch, 9))), ['a.example I9'])
   assert.equal(await named(mixed(second, await exportOn(b, 9))), ['a.example I1'])
   const { verdict, logs } = await verify([mixed(second, first)])
@@ -260,6 +261,53 @@ t('[AUDIT-6] a period needs a proof or a confirmation of each snapshot', async (
   assert.equal(await until(4, [pruned, await exportOn(b, 4)]), [0])
 })
 
+t("[AUDIT-6] a partner's earlier export checks the snapshot of a departed site", async (ctx) => {
+  for (const [posted, code] of [
+    [10_000, 0],
+    [1, 1],
+  ] as const) {
+    const { a, b, c, exportOn } = world(ctx)
+    falsify(a, 'ledgerAccounts', 'b.example>a.example', { posted: credits(posted) })
+    const last = snapshot(a)(await exportOn(a, 2))
+    say(b, limit(a, 3, 0))
+    const prune = snapshot(b)
+    const kept = await exportOn(b, 4)
+    say(b, limit(b, 5))
+    const all = [last, kept, prune(await exportOn(b, 6))]
+    assert.equal((await until(6, all, [a.name, c.name]))[0], code)
+    assert.equal(await named(...all), code === 0 ? [] : ['a.example I4'])
+    assert.equal((await verify(all)).completeUntilEpochMs, day(2))
+  }
+})
+
+t('[AUDIT-6] a later, correct snapshot does not excuse a false one', async (ctx) => {
+  const { a, b, exportOn } = world(ctx)
+  const all = [await exportOn(b, 1)]
+  for (const posted of [1, 10_000]) {
+    falsify(a, 'ledgerAccounts', 'b.example>a.example', { posted: credits(posted) })
+    all.push(snapshot(a)(await exportOn(a, 1)))
+  }
+  assert.equal(await named(...all), ['a.example I4'])
+})
+
+t('an error cites the first rewritten entry, or converted line ends', async (ctx) => {
+  const { a, b, exportOn } = world(ctx)
+  const branch = copyOf(a)
+  const { index } = say(branch, limit(b, 1, 1))
+  for (let more = 0; more < 9; more++) {
+    tell(a, b, limit(b, 1))
+    say(branch, limit(b, 1))
+  }
+  const files = await exportOn(b, 2)
+  const { findings } = await verify([await exportOn(branch, 2), files])
+  assert.match(findings[0]!.detail, `compare entry ${index} of a.example (credit) with entry`)
+  for (const name of ['checkpoint', 'decided', 'exported']) {
+    const converted = Buffer.from(Buffer.from(files.get(name)!).toString().replaceAll('\n', '\r\n'))
+    const report = await verify([new Map([...files, [name, converted]])])
+    assert.match(report.findings[0]!.detail, 'its line ends were converted')
+  }
+})
+
 t("[AUDIT-5] a snapshot's claims about another site do not incriminate that site", async (ctx) => {
   for (const [rule, change] of [
     ['I2', { sid: hashOf('other') }],
@@ -274,33 +322,41 @@ t("[AUDIT-5] a snapshot's claims about another site do not incriminate that site
   }
 })
 
-t('[AUDIT-7] an allocation is reported as of the common point', async (ctx) => {
-  const { a, b, deal, exportOn } = world(ctx)
-  const common = { to: '*', at: day(1) } as const
-  tell(a, b, {
-    ...common,
-    kind: 'policy',
-    about: 'federation',
-    version: 1,
-    witnesses: [],
-    quorum: 0,
-    authorities: [a.name],
-  })
-  const { sid: grant } = tell(a, b, {
-    ...common,
-    kind: 'grant',
-    grantee: a.name,
-    name: 'sky',
-    amount: credits(900),
-    starts: 0,
-    until: day(9),
-  })
-  const hold = tell(a, b, holdInput(deal, 700, { grant, at: day(1) })).sid
-  const early = await exportOn(b, 2)
-  tell(b, a, { kind: 'declined', to: a.name, at: day(3), hold, reason: 'full' })
-  const { verdict, grants } = await verify([await exportOn(a, 4), early])
-  assert.equal([verdict, grants[0]!.held], ['holds', credits(700)])
-})
+t(
+  '[AUDIT-7] an allocation is reported as of the common point, and no snapshot can change it',
+  async (ctx) => {
+    const { a, b, deal, exportOn } = world(ctx)
+    const common = { to: '*', at: day(1) } as const
+    tell(a, b, {
+      ...common,
+      kind: 'policy',
+      about: 'federation',
+      version: 1,
+      witnesses: [],
+      quorum: 0,
+      authorities: [a.name],
+    })
+    const { sid: grant } = tell(a, b, {
+      ...common,
+      kind: 'grant',
+      grantee: a.name,
+      name: 'sky',
+      amount: credits(900),
+      starts: 0,
+      until: day(9),
+    })
+    const hold = tell(a, b, holdInput(deal, 700, { grant, at: day(1) })).sid
+    const early = await exportOn(b, 2)
+    for (const change of [{ held: credits(0) }, { amount: credits(9_000) }]) {
+      const liar = copyOf(a)
+      falsify(liar, 'ledgerGrants', grant, change)
+      assert.equal(await named(snapshot(liar)(await exportOn(liar, 2)), early), ['a.example I7'])
+    }
+    tell(b, a, { kind: 'declined', to: a.name, at: day(3), hold, reason: 'full' })
+    const { verdict, grants } = await verify([await exportOn(a, 4), early])
+    assert.equal([verdict, grants[0]!.held], ['holds', credits(700)])
+  },
+)
 
 t('[GOVERN-12] an export must have the decisions that its ledger records', async (ctx) => {
   const { a, exportOn } = world(ctx)

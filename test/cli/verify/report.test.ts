@@ -127,6 +127,10 @@ t('a truncated export is one cause, counted in its row, and yields no balances',
     /\nnot verified up to 2025-06-17 00:00:00Z.*\nmissing: the period ends after/,
   )
   assert.ok(!refused.includes('all holds'))
+  assert.match(
+    await verify(ctx, 2, others, '--until', '2025-06', '--departed', 'a'),
+    'have no site a',
+  )
   writeFileSync(join(old, a.name, 'exported'), time)
   const out = await verify(ctx, 1, old, others)
   assert.match(out, /^a\.example +24 +2 [^]*\[I3\].*causes 1 more error\nbalances are omitted/m)
