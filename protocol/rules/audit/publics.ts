@@ -14,7 +14,8 @@ export function comparePublics(comparison: Comparison): {
   const { newest, earlier } = comparison
   const logs = [...newest.values(), ...[...earlier.values()].flat()]
   const findings = [...logs.flatMap(checkNumbers), ...findForks(logs, comparison)]
-  const missing: MissingStatements[] = []
+  /** By author and holder. An earlier export of the holder may have a date that it has since pruned. */
+  const missing = new Map<string, MissingStatements>()
   for (const holder of logs) {
     const isNewest = newest.get(holder.site) === holder
     for (const [from, publics] of Map.groupBy(holder.publics, ({ site }) => site)) {
@@ -35,13 +36,15 @@ export function comparePublics(comparison: Comparison): {
         )
         if (first?.e === author.epoch)
           findings.push(...omission({ ...first, count }, { author, holder }, comparison))
-        if (author !== current || !isNewest) continue
+        if (author !== current || holder.site === from) continue
         const since = { sinceEpochMs: first?.at ?? endOf(author), isDated: first !== undefined }
-        missing.push({ ...sequence, site: from, holder: holder.site, count, ...since })
+        const key = `${from} ${holder.site}`
+        if (since.sinceEpochMs >= (missing.get(key)?.sinceEpochMs ?? Infinity)) continue
+        missing.set(key, { ...sequence, site: from, holder: holder.site, count, ...since })
       }
     }
   }
-  return { findings, missing }
+  return { findings, missing: [...missing.values()] }
 }
 
 /** A snapshot could otherwise withdraw a rewritten statement from the comparison. */
