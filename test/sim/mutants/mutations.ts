@@ -128,7 +128,7 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/rules/ledger/ledger.ts',
-        find: '    at: Math.max(input.at, last.at),\n',
+        find: '    at: Math.max(input.at, last.at, signer.notBeforeEpochMs ?? 0),\n',
         replace: '    at: input.at,\n',
       },
       {
