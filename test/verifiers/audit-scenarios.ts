@@ -64,6 +64,8 @@ export const scenarios: Record<string, Scenario> = {
       undated: ['0; a+b 10', [undated, other]],
       outdated: ['4; a+b 20', [early, other], 21],
       departed: ['0; a+b 20', [early, other], 60, ['a', 'c']],
+      'all departed': ['4; a+b 20', [early, other], 60, ['a', 'b', 'c']],
+      'all departed, and one absent': ['4; a+b 20', [early, other], 20, ['a', 'b', 'c']],
       'absent member': ['4; a+b 20', [early, other], 20, []],
       crossing: ['0; a+b 39', [late, other, early], 40],
       'in transit': ['4; a+b 39', [late, other], 41],
@@ -83,7 +85,7 @@ export const scenarios: Record<string, Scenario> = {
     const mixed = (files: Files, from: Files): Files =>
       new Map(files).set('exported', from.get('exported')!)
     return {
-      'time of a longer log': ['1; a I3', [mixed(first, second)]],
+      'time of a longer log': ['1; a I1', [mixed(first, second)]],
       'time of another tree': ['1; a I9', [mixed(second, await out(branch, 9))]],
       'time of another site': ['1; a I1', [mixed(second, await out(b, 9))]],
       'last clock reading': ['0; a+b 10', [mixed(await out(a), first), await out(b)]],
@@ -174,11 +176,92 @@ export const scenarios: Record<string, Scenario> = {
       pruned: ['0', [prune(after), early]],
       'pruned, then complete': ['0; a+b 49', [prune(after), after, early], 40],
       'complete, then pruned': ['0; a+b 49', [after, prune(after), early], 40],
-      'pruned and newer': ['4; a+b -1', [after, prune(await out(restored, 71)), early], 40],
+      'pruned and newer': ['0; a+b 49', [after, prune(await out(restored, 71)), early], 40],
       'old epoch, in a period': ['4; a+b 14', [before, late], 16],
       'old epoch, departed': ['0; a+b 14', [before, late], 80, ['a', 'c']],
       'pruned, with the old epoch': ['0; a+b 70', [prune(after), after, before, late], 70],
       truncated: ['1; a I3', [await out(cut, 70), late]],
+    }
+  },
+
+  async '[AUDIT-1] a new epoch does not hide a fork'({ a, out }) {
+    const [fork, short] = [copyOf(a), await out(a, 5)]
+    say(a, limit(a, 10))
+    say(fork, limit(a, 11))
+    const [one, other] = [await out(a, 20), await out(fork, 20)]
+    const restored = await out(restore(a, 30), 40)
+    return {
+      'no fork': ['0', [short, one, restored]],
+      'both branches': ['1; a I2; a I9', [one, other, restored]],
+      'in its sequence to itself': ['1; a I2', [other, restored]],
+    }
+  },
+
+  async '[AUDIT-8] a new epoch does not hide own statements'({ a, b, c, out }) {
+    const [backup, local] = [copyOf(a), copyOf(a)]
+    say(a, limit(b, 10))
+    say(local, limit(a, 10))
+    const restored = restore(backup, 30)
+    const both = [await out(a, 20), await out(restored, 40)]
+    const open = await out(b, 45)
+    close(b, restored, 50)
+    const gone = [b.name, c.name]
+    return {
+      dropped: ['4', both, 11, gone],
+      'dropped after the period': ['0', both, 10, gone],
+      'not closed by the peer': ['4; a+b 0', [...both, open], 11, gone],
+      'closed by the peer': ['0; a+b 0', [...both, await out(b, 60)], 11, gone],
+      'to itself': ['0', [await out(local, 20), both[1]!], 11, gone],
+    }
+  },
+
+  async '[AUDIT-3] [AUDIT-8] an export of a superseded epoch'({ a, b, c, out }) {
+    const [old, ofA] = [await out(c, 50), await out(a, 50)]
+    const restored = restore(c, 10)
+    publish(restored.genesis, b)
+    tell(restored, b, tariff(20))
+    const all = [old, ofA, await out(b, 50)]
+    return {
+      'genesis in the period': ['0; a+b 50', all, 20, []],
+      'tariff in the period': ['4; a+b 50', all, 21, []],
+      'all departed': ['0; a+b 50', all, 20, ['a', 'b', 'c']],
+    }
+  },
+
+  async '[AUDIT-3] earlier exports are compared only with newest ones'({ a, b, out }) {
+    const [truncated, backups] = [await out(a, 20), [copyOf(a), copyOf(b)]]
+    tell(a, b, tariff(10))
+    const all = [truncated, await out(b, 20)]
+    for (const backup of backups) all.push(await out(restore(backup, 30), 40))
+    return {
+      'one is newest': ['1; a I3', all.slice(0, 3)],
+      'neither is newest': ['0; a+b 0', all],
+    }
+  },
+
+  async '[AUDIT-6] a snapshot does not hide a public fork'({ a, b, out }) {
+    tell(copyOf(a), b, tariff(10))
+    const { sid } = say(a, tariff(11))
+    const publics = a.tables.get('ledgerPublics')!
+    for (const [key, record] of publics) {
+      if ((record as { sid: string }).sid === sid) publics.delete(key)
+    }
+    const prune = snapshot(a, 20)
+    return {
+      dropped: ['1; a I10', [prune(await out(a, 30)), await out(b, 30)]],
+      'in an earlier epoch': ['0; a+b 0', [prune(await out(restore(a, 40), 50)), await out(b, 30)]],
+    }
+  },
+
+  async '[AUDIT-4] [AUDIT-8] an earlier export dates a pruned statement'({ a, b, out }) {
+    say(a, limit(b, 10))
+    const unproving = await out(a, 15)
+    const prune = snapshot(a, 20)
+    const [mirror, pruned, other] = [await out(a, 25), prune(await out(a, 40)), await out(b, 50)]
+    return {
+      'after the period': ['0; a+b 9', [mirror, pruned, other], 10],
+      'in the period': ['4; a+b 9', [mirror, pruned, other], 11],
+      'not proven': ['0', [unproving, pruned, other]],
     }
   },
 
@@ -220,7 +303,7 @@ export const scenarios: Record<string, Scenario> = {
       'later partner': ['0; a+b 40', [pruned, late]],
       'earlier partner': ['4', [pruned, early], 3],
       proven: ['0; a+b 40', [pruned, late, mirror], 40],
-      'proven, with an earlier partner': ['0; a+b 4', [pruned, early, mirror], 3],
+      'proven, with an earlier partner': ['0; a+b 8', [pruned, early, mirror], 8],
       'truncated partner': ['1; a,b? I3', [pruned, await out(cut, 50)]],
       'truncated partner, with the entry': ['1; b I3', [pruned, await out(cut, 50), mirror]],
       'changed book': [
@@ -239,7 +322,7 @@ export const scenarios: Record<string, Scenario> = {
     const pruned = pruneA(await out(a, 50))
     return {
       truncated: ['0; a+b 50', [pruned, truncated]],
-      'unconfirmed, beside the complete log': ['0; a+b 50', [pruned, await out(a, 30), stale], 40],
+      'unconfirmed, beside the complete log': ['4; a+b 50', [pruned, await out(a, 30), stale], 40],
       'both pruned': ['4; a+b 50', [pruned, pruneB(await out(b, 50))], 50],
     }
   },

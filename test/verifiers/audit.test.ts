@@ -5,6 +5,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { verifyLogs } from '../../cli/verify/verify.ts'
 import { verifyExitCode } from '../../protocol/accounting/verify/verify.ts'
+import { gridnode } from '../e2e/command.ts'
 import { assert, suite, type Context } from '../harness.ts'
 import { memoryFiles, type Files } from '../protocol/rules/ledger/exports.ts'
 import { hear, must, say, start, tell } from '../protocol/rules/ledger/sites.ts'
@@ -59,12 +60,7 @@ function printedVerdict({ code, lines }: Ran): string {
   return verdict(code, findings.length > 0 ? findings : [lines.join('\n')], [...pairs, ...votes])
 }
 
-/** Returns the verdicts of Go and Python. */
-async function independent(
-  ctx: Context,
-  exports: readonly Files[],
-  options: string[],
-): Promise<string[]> {
+function writeExports(ctx: Context, exports: readonly Files[]): string {
   const folder = ctx.tmp()
   for (const [at, files] of exports.entries()) {
     for (const [name, bytes] of files) {
@@ -73,7 +69,16 @@ async function independent(
       writeFileSync(path, bytes)
     }
   }
-  const args = ['audit', ...options, folder]
+  return folder
+}
+
+/** Returns the verdicts of Go and Python. */
+async function independent(
+  ctx: Context,
+  exports: readonly Files[],
+  options: string[],
+): Promise<string[]> {
+  const args = ['audit', ...options, writeExports(ctx, exports)]
   return (await Promise.all([run(go, args), runPython(args)])).map(printedVerdict)
 }
 
@@ -120,6 +125,24 @@ t('[AUDIT-8] a period includes its last month or day', async (ctx) => {
   for (const [end, code] of Object.entries(codes)) {
     const options = ['--until', end, '--departed', 'b', '--departed', 'c']
     assert.equal(await independent(ctx, [files], options), [code, code], end)
+  }
+})
+
+t('[AUDIT-8] all verifiers accept last-month, and reject an unknown departed site', async (ctx) => {
+  const { a, out } = world(ctx.tmp())
+  const now = new Date()
+  const cases = [
+    // The extra hour keeps the verdict if a month ends during the test.
+    ['0', now.getTime() + 3_600_000, 'c'],
+    ['4', Date.UTC(now.getUTCFullYear(), now.getUTCMonth()) - 1, 'c'],
+    ['2', start, 'unknown'],
+  ] as const
+  for (const [code, end, site] of cases) {
+    const exports = [await out(a, end - start)]
+    const options = ['--until', 'last-month', '--departed', 'b', '--departed', site]
+    const own = await gridnode('audit', 'verify', ...options, writeExports(ctx, exports))
+    const found = [String(own.code), ...(await independent(ctx, exports, options))]
+    assert.equal(found, [code, code, code])
   }
 })
 

@@ -50,7 +50,7 @@ func compare(logs []*ledger) *audit {
 		}
 		if newest := a.newest[one.site]; one == newest {
 			a.checkListedHeads(one)
-		} else if one.head.epoch == newest.head.epoch {
+		} else {
 			a.checkHistory(one, newest)
 		}
 	}
@@ -70,6 +70,15 @@ func (l *ledger) rootKey(site string) string {
 		return known.root
 	}
 	return ""
+}
+
+func (a *audit) knows(site string) bool {
+	for _, log := range a.logs {
+		if log.rootKey(site) != "" {
+			return true
+		}
+	}
+	return false
 }
 
 func sortedKeys[T any](items map[string]T) (keys []string) {
@@ -195,8 +204,17 @@ func (a *audit) findHidden(own, other *ledger) {
 }
 
 func (a *audit) checkHistory(log, newest *ledger) {
-	if newest.rootAt(log.size) != log.rootAt(log.size) {
-		a.blame(log.site, log, newest, true, fmt.Sprintf("[I9] %s does not continue %s", newest.directory, log.directory))
+	var longest *ledger
+	for _, each := range a.logs {
+		if each.head.origin == log.head.origin && (longest == nil || each.rank() > longest.rank()) {
+			longest = each
+		}
+	}
+	if longest.rootAt(log.size) != log.rootAt(log.size) {
+		a.blame(log.site, log, longest, true, fmt.Sprintf("[I9] %s does not continue %s", longest.directory, log.directory))
+	}
+	if log.head.epoch != newest.head.epoch {
+		return
 	}
 	if log.size < newest.size && !strings.HasPrefix(idsOf(newest.decisions), idsOf(log.decisions)) {
 		a.blame(log.site, log, newest, true, fmt.Sprintf("[I14] %s lacks decisions of %s", newest.directory, log.directory))

@@ -71,7 +71,7 @@ func (b *book) observe(s *statement, previousAt int64) {
 		key = author.keyAt(s.to, s.epoch, s.number).hex
 	}
 	date := s.at
-	if s.kind == "key" {
+	if offline {
 		date = never
 	}
 	b.keep(run{sequence{s.from, s.to}, s.epoch}, s.number, logged{s.sid, date, key})
@@ -128,7 +128,7 @@ func (l *ledger) checkTime() error {
 	case entries == 0:
 		return errors.New("[I1] the file exported names an empty log")
 	case entries > l.size:
-		return fmt.Errorf("[I3] the site exported %d entries", entries)
+		return fmt.Errorf("[I1] the site exported %d entries", entries)
 	case entries < l.size:
 		return nil
 	case time.get("root").text != l.rootAt(l.size):

@@ -198,6 +198,11 @@ func (l *ledger) verify() {
 	}
 	l.checkHead(message, head)
 	l.checkProofs(head, derived, half, halfRoot)
+	if l.start > 0 && len(l.faults) == 0 {
+		if err := l.checkOwnPublics(); err != nil {
+			l.fault(-1, err)
+		}
+	}
 	if l.replayed = len(l.faults) == 0; !l.replayed {
 		return
 	}

@@ -8,7 +8,7 @@
 //	verifier vectors FILE...       the cases of test/vectors/ledger
 //
 // Each fault is a line that names site, entry and rule. Exit code 0: all holds; 1: something does
-// not; 2: an input is no ledger; 4: the period lacks evidence.
+// not; 2: invalid arguments; 4: the period lacks evidence.
 package main
 
 import (
@@ -65,7 +65,7 @@ func runAudit(words []string) int {
 	flags := flag.NewFlagSet("verifier audit", flag.ExitOnError)
 	var until *time.Time
 	departed := map[string]bool{}
-	flags.Func("until", "the period's last month or day in UTC, or its end as in RFC 3339", func(text string) error {
+	flags.Func("until", "the period's last month or day in UTC, last-month, or its end as in RFC 3339", func(text string) error {
 		end, err := periodEnd(text)
 		until = &end
 		return err
@@ -96,6 +96,12 @@ func runAudit(words []string) int {
 	if printAll("", a.findings()) || code != 0 {
 		return 1
 	}
+	for _, site := range sortedKeys(departed) {
+		if !a.knows(site) {
+			fmt.Fprintf(os.Stderr, "--departed: no export knows the site %s\n", site)
+			return 2
+		}
+	}
 	a.printExtent()
 	if until != nil && printAll("missing: ", a.missingEvidence(until.UnixMilli(), departed)) {
 		return 4
@@ -104,6 +110,10 @@ func runAudit(words []string) int {
 }
 
 func periodEnd(text string) (time.Time, error) {
+	if text == "last-month" {
+		year, month, _ := time.Now().UTC().Date()
+		return time.Date(year, month, 1, 0, 0, 0, 0, time.UTC), nil
+	}
 	if month, err := time.Parse("2006-01", text); err == nil {
 		return month.AddDate(0, 1, 0), nil
 	}

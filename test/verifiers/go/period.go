@@ -42,12 +42,25 @@ func commonPoint(one, other *book, s sequence) position {
 }
 
 // lacksSince returns the date of the first statement that other has after the common point.
-func (l *ledger) lacksSince(other *ledger, s sequence) int64 {
+func (a *audit) lacksSince(l, other *ledger, s sequence) int64 {
 	if l.lacksPruned(other, s) {
-		return l.book.last(s).at
+		since := never
+		for _, earlier := range a.logs {
+			if earlier.site == other.site && !l.lacksPruned(earlier, s) {
+				since = least(since, a.lacksSince(l, earlier, s))
+			}
+		}
+		if since == never {
+			return l.book.last(s).at
+		}
+		return since
 	}
-	reached, since := commonPoint(l.book, other.book, s), never
-	for r, copies := range other.book.copies {
+	return other.firstDateAfter(s, commonPoint(l.book, other.book, s))
+}
+
+func (l *ledger) firstDateAfter(s sequence, reached position) int64 {
+	since := never
+	for r, copies := range l.book.copies {
 		if r.sequence != s {
 			continue
 		}
@@ -61,13 +74,16 @@ func (l *ledger) lacksSince(other *ledger, s sequence) int64 {
 }
 
 func (l *ledger) lacksPublicSince(other *ledger) int64 {
-	r, since := run{sequence{l.site, "*"}, l.head.epoch}, never
-	for number, each := range other.book.copies[r] {
-		if number > l.book.last(r.sequence).number {
-			since = least(since, each.at)
-		}
-	}
-	return since
+	s := sequence{l.site, "*"}
+	return other.firstDateAfter(s, l.book.last(s))
+}
+
+// mustKeep reports whether a site must still have a sequence of its earlier export. A peer's close
+// settles what was lost.
+func (a *audit) mustKeep(earlier *ledger, s sequence) bool {
+	peer := a.newest[s.to]
+	closed := peer != nil && peer.book.last(s).epoch > earlier.book.last(s).epoch
+	return s.from != earlier.site || s.to != "*" && s.to != s.from && !closed
 }
 
 func arePartners(one, other *ledger) bool {
@@ -88,14 +104,14 @@ func (l *ledger) recoveringSince(other *ledger) int64 {
 }
 
 // completeUntil returns 0 if the sites have exchanged no statement, or no time is established.
-func completeUntil(one, other *ledger) int64 {
+func (a *audit) completeUntil(one, other *ledger) int64 {
 	until := least(one.end, other.end, one.recoveringSince(other), other.recoveringSince(one))
 	for _, s := range []sequence{{one.site, other.site}, {other.site, one.site}} {
 		for log, ahead := range map[*ledger]*ledger{one: other, other: one} {
 			if log.lacksPruned(ahead, s) && !ahead.proven {
 				return 0
 			}
-			until = least(until, log.lacksSince(ahead, s)-1)
+			until = least(until, a.lacksSince(log, ahead, s)-1)
 		}
 	}
 	if !arePartners(one, other) {
@@ -116,7 +132,7 @@ func (a *audit) printExtent() {
 	}
 	for i, one := range sites {
 		for _, other := range sites[i+1:] {
-			if ms := completeUntil(a.newest[one], a.newest[other]); ms > 0 {
+			if ms := a.completeUntil(a.newest[one], a.newest[other]); ms > 0 {
 				date := time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 				fmt.Printf("%s and %s: complete up to %s\n", one, other, date)
 			}
@@ -125,6 +141,13 @@ func (a *audit) printExtent() {
 }
 
 func (a *audit) missingEvidence(until int64, departed map[string]bool) map[string]bool {
+	anyRemains := false
+	for site := range a.newest {
+		anyRemains = anyRemains || !departed[site]
+	}
+	if !anyRemains {
+		departed = nil
+	}
 	missing, hasDecisions := map[string]bool{}, false
 	need := func(holds bool, format string, args ...any) {
 		if !holds {
@@ -142,17 +165,17 @@ func (a *audit) missingEvidence(until int64, departed map[string]bool) map[strin
 		hasDecisions = hasDecisions || log.listsAllDecisions
 		need(log.end >= until, "the export of %s ends within the period", site)
 		for _, other := range a.logs {
-			since := never
+			since := log.lacksPublicSince(other)
 			if other.site == site {
 				for s := range other.book.sequences {
-					if s.from != site {
-						since = least(since, log.lacksSince(other, s))
+					if a.mustKeep(other, s) {
+						since = least(since, a.lacksSince(log, other, s))
 					}
 				}
 			} else if other == a.newest[other.site] {
-				since = least(log.lacksSince(other, sequence{site, other.site}), log.lacksPublicSince(other))
+				since = least(since, a.lacksSince(log, other, sequence{site, other.site}))
 				if !departed[other.site] {
-					since = least(since, log.lacksSince(other, sequence{other.site, site}))
+					since = least(since, a.lacksSince(log, other, sequence{other.site, site}))
 					need(log.recoveringSince(other) >= until, "%s has not recovered its statements from %s", site, other.site)
 				}
 			}

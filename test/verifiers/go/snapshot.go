@@ -97,6 +97,17 @@ func (l *ledger) loadSnapshot() error {
 	return nil
 }
 
+// checkOwnPublics applies AUDIT-6. An omitted statement could not be compared with its copies.
+func (l *ledger) checkOwnPublics() error {
+	known := l.book.publics[publics{l.site, l.head.epoch}]
+	for n := l.book.last(sequence{l.site, "*"}).number; n > 0; n-- {
+		if _, ok := known[n]; !ok {
+			return errors.New("[I10] the book lacks public statements of its site")
+		}
+	}
+	return nil
+}
+
 func (l *ledger) loadRecord(table, key string, record value) error {
 	b, sid := l.book, record.get("sid").text
 	switch table {

@@ -107,10 +107,11 @@ class Audit:
                            f'{own.directory} lacks statement {epoch}/{number} from {author} to {to}')
 
     def check_history(self, log, newest):
+        longest = max((each for each in self.logs if each.origin == log.origin), key=rank)
+        if longest.root_at(log.size) != log.root:
+            self.blame(log.site, log, longest, True, 'I9', f'{longest.directory} does not continue {log.directory}')
         if log.epoch != newest.epoch:
             return
-        if newest.root_at(log.size) != log.root:
-            self.blame(log.site, log, newest, True, 'I9', f'{newest.directory} does not continue {log.directory}')
         if log.size < newest.size and newest.decision_ids()[:len(log.decisions)] != log.decision_ids():
             self.blame(log.site, log, newest, True, 'I14', f'{newest.directory} lacks decisions of {log.directory}')
 

@@ -25,6 +25,11 @@ class Book:
         """The epoch, number, sid and date of a sequence's latest statement."""
         return self.sequences.get((author, to), START)
 
+    def has_own_publics(self):
+        """A statement that a snapshot omits could not be compared with its copies [AUDIT-6]."""
+        known = self.publics.get((self.site, self.genesis[self.site][0]), {})
+        return all(number in known for number in range(1, self.position(self.site, '*')[1] + 1))
+
     def fingerprint(self):
         """Covers the parts of a snapshot that could incriminate another site."""
         keys = [(site, self.roots[site], epoch, number, sorted(last.items()), key)
@@ -39,7 +44,7 @@ class Book:
         own = author == self.site
         offline = statement.kind in ('genesis', 'key')
         if self.keeps_copies:
-            date = None if statement.kind == 'key' else at
+            date = None if offline else at
             self.copies.setdefault((author, to, epoch), {})[body['n']] = Copy(statement.sid, date, key)
         if own and statement.kind == 'heads':
             self.heads.update((epoch, each['origin'], each['size'], each['root']) for each in body['heads'])

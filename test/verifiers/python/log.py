@@ -90,6 +90,8 @@ class Log:
         key = bytes.fromhex(book.log_keys.get(self.epoch, ''))
         if name != origin or not signed_by(text, signatures, origin, key):
             self.fault(Fault('I1', 'the checkpoint is not signed by the log key of the genesis'))
+        if self.start and not self.faults:
+            need(book.has_own_publics(), 'I10', 'the book lacks public statements of its site')
         self.replayed = not self.faults
 
     def find_start(self):
@@ -115,7 +117,7 @@ class Log:
             return
         time = self.signed_file('exported', 'I1')
         need(time['entries'] > 0, 'I1', 'the file exported names an empty log')
-        need(time['entries'] <= self.size, 'I3', f'the site exported {time["entries"]} entries')
+        need(time['entries'] <= self.size, 'I1', f'the site exported {time["entries"]} entries')
         if time['entries'] == self.size:
             need(time['root'] == self.root.hex(), 'I9', 'the site exported another tree of this size')
             self.end, self.confirmed = time['at'], set(time['confirmed'])

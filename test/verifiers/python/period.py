@@ -20,10 +20,12 @@ def common_point(one, other, author, to):
     return point
 
 
-def lacks_since(log, other, author, to):
+def lacks_since(audit, log, other, author, to):
     """The date of the first statement of a sequence that `other` has after the common point."""
     if lacks_pruned(log, other, author, to):
-        return log.book.position(author, to)[3]
+        since = min((lacks_since(audit, log, earlier, author, to) for earlier in audit.logs
+                     if earlier.site == other.site and not lacks_pruned(log, earlier, author, to)), default=math.inf)
+        return log.book.position(author, to)[3] if since == math.inf else since
     point = common_point(log, other, author, to)
     return min((copy.at for run, copies in other.book.copies.items() if run[:2] == (author, to)
                 for n, copy in copies.items() if (run[2], n) > point), default=math.inf)
@@ -41,9 +43,16 @@ def recovering_since(log, other):
 
 
 def lacks_public_since(log, other):
-    number = log.book.position(log.site, '*')[1]
-    copies = other.book.copies.get((log.site, '*', log.epoch), {})
-    return min((copy.at for n, copy in copies.items() if n > number and copy.at is not None), default=math.inf)
+    reached = log.book.position(log.site, '*')[:2]
+    return min((copy.at for run, copies in other.book.copies.items() if run[:2] == (log.site, '*')
+                for n, copy in copies.items() if (run[2], n) > reached and copy.at is not None), default=math.inf)
+
+
+def must_keep(audit, earlier, author, to):
+    """Whether a site must still have a sequence of its earlier export. A peer's close settles what was lost."""
+    peer = audit.newest.get(to)
+    closed = peer and peer.book.position(author, to)[0] > earlier.book.position(author, to)[0]
+    return author != earlier.site or to not in ('*', author) and not closed
 
 
 def complete_pairs(audit):
@@ -52,7 +61,7 @@ def complete_pairs(audit):
         both = [(one.site, other.site), (other.site, one.site)]
         if are_partners(one, other):
             first = min(0 if lacks_pruned(log, ahead, *sequence) and not ahead.proven
-                        else lacks_since(log, ahead, *sequence)
+                        else lacks_since(audit, log, ahead, *sequence)
                         for sequence in both for log, ahead in ((one, other), (other, one)))
             until = min(one.end, other.end, first - 1, recovering_since(one, other), recovering_since(other, one))
             if until > 0:
@@ -60,6 +69,8 @@ def complete_pairs(audit):
 
 
 def missing_evidence(audit, until, departed):
+    if audit.newest.keys() <= departed:
+        departed = set()
     for site, log in audit.newest.items():
         for member in log.book.roots.keys() - audit.newest.keys() - departed:
             yield f'there is no export of {member}'
@@ -70,13 +81,14 @@ def missing_evidence(audit, until, departed):
         if log.end < until:
             yield f'the export of {site} ends within the period'
         for other in audit.logs:
-            dates = []
+            dates = [lacks_public_since(log, other)]
             if other.site == site:
-                dates = [lacks_since(log, other, author, to) for author, to in other.book.sequences if author != site]
+                dates = [lacks_since(audit, log, other, *sequence) for sequence in other.book.sequences
+                         if must_keep(audit, other, *sequence)]
             elif other is audit.newest[other.site]:
-                dates = [lacks_since(log, other, site, other.site), lacks_public_since(log, other)]
+                dates.append(lacks_since(audit, log, other, site, other.site))
                 if other.site not in departed:
-                    dates.append(lacks_since(log, other, other.site, site))
+                    dates.append(lacks_since(audit, log, other, other.site, site))
                     if recovering_since(log, other) < until:
                         yield f'{site} has not recovered its statements from {other.site}'
             if any(at < until for at in dates):

@@ -7,8 +7,9 @@
     verify.py vectors FILE...    the cases of test/vectors/ledger
 
 It shares no code with gridnode. It does not replay the accounts. Each fault is a line that names
-site, entry and rule. Exit code 0: all holds; 1: something does not; 2: an input is no ledger;
-4: the period lacks evidence. END is the last month or day in UTC, or a time as in RFC 3339.
+site, entry and rule. Exit code 0: all holds; 1: something does not; 2: invalid arguments;
+4: the period lacks evidence. END is the last month or day in UTC, `last-month`, or a time
+as in RFC 3339.
 """
 import argparse, os, re, sys, time
 from datetime import datetime, timedelta, timezone
@@ -19,7 +20,9 @@ from vectors import run_vectors
 
 
 def period_end(text):
-    if re.fullmatch(r'\d{4}-\d\d', text):
+    if text == 'last-month':
+        end = datetime.now(timezone.utc).replace(day=1, hour=0, minute=0, second=0, microsecond=0)
+    elif re.fullmatch(r'\d{4}-\d\d', text):
         end = (datetime.fromisoformat(f'{text}-01T00:00+00:00') + timedelta(days=31)).replace(day=1)
     elif re.fullmatch(r'\d{4}-\d\d-\d\d', text):
         end = datetime.fromisoformat(f'{text}T00:00+00:00') + timedelta(days=1)
@@ -73,6 +76,9 @@ def run_audit(words):
         print(line)
     if code or findings:
         return 1
+    for site in options.departed:
+        if not any(site in log.book.roots for log in logs):
+            parser.error(f'--departed: no export knows the site {site}')
     for site, log in audit.newest.items():
         if not log.proven:
             print(f'incomplete: the snapshot of {site} is not proven')
