@@ -125,6 +125,12 @@ export async function startHtcondor(
   const clear = async (): Promise<void> => {
     if (!ends.has('schedd')) await startSchedd()
     await command(['condor_rm', '-all']).catch(() => {})
+    // The collector may not know yet of a slot that was just claimed.
+    await eventually(
+      async () =>
+        (await list('condor_q', '-constraint', 'RemoteHost =!= undefined', '-af', 'ClusterId'))
+          .length === 0,
+    )
     await eventually(async () => (await list('condor_status', '-af', 'Name')).length === 1)
     // The driver's jobs stay in the queue after they end. If one were still running, its machine
     // would wait for an hour.
