@@ -84,10 +84,10 @@ runs('selects files by directory', (ctx) => {
 
 runs('runs two campuses at a time, beside the other files', (ctx) => {
   const marks = ctx.tmp()
-  const campus = `import './campus.ts'\n${testOf(`const own = fs.mkdtempSync('${marks}/')
+  const campus = `import './machine.ts'\n${testOf(`const own = fs.mkdtempSync('${marks}/')
     await eventually(() => fs.existsSync('.cache/seen')); fs.rmdirSync(own)`)}`
   const root = plant(ctx, {
-    'campus/campus.ts': '',
+    'campus/machine.ts': '',
     ...Object.fromEntries(['a', 'b', 'c'].map((name) => [`campus/${name}.test.ts`, campus])),
     'e2e/d.test.ts': testOf(`await eventually(() => fs.readdirSync('${marks}').length === 2)
       fs.mkdirSync('.cache/seen')`),

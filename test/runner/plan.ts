@@ -31,7 +31,7 @@ export function planOf(root: string, files: readonly TestFile[]): Batch[] {
         paths,
         area: areaOf(paths[0]!),
         limitSeconds: Math.max(...part.map((file) => file.limitSeconds ?? limitSecondsDefault)),
-        hasCampus: withImports(root, paths).has('test/campus/campus.ts'),
+        hasCampus: withImports(root, paths).has('test/campus/machine.ts'),
       }
     })
   })
