@@ -144,8 +144,9 @@ export function gapNotes(evidence: Evidence): string[] {
 }
 
 function lostNotes(evidence: Evidence): string[] {
+  const named = new Set(evidence.cross.findings.map(({ site }) => site))
   return lostStatements(evidence)
-    .filter(({ site, holder }) => site !== holder)
+    .filter(({ site, holder }) => site !== holder && !named.has(site))
     .map(({ site, holder, sinceEpochMs }) => {
       const { exported, saidUntilEpochMs } = evidence.logs.find((log) => log.site === site)!
       const why = !exported
