@@ -85,7 +85,7 @@ export function addCounts(
 
 async function runSeed(seed: number, overrides: Overrides, options: Pick<Campaign, 'trace'>) {
   const { kind } = overrides
-  if (kind === 'hand-over') return { name: kind, audits: {}, ...runHandOvers(seed, options) }
+  if (kind === 'hand-over') return { name: kind, ...(await runHandOvers(seed, options)) }
   const { world, ...result } =
     kind === 'decade'
       ? await runDecade(seed, options)

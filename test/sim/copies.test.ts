@@ -4,6 +4,7 @@
 import { gateSeconds } from '../../protocol/rules/jobs/run.ts'
 import { assert, suite } from '../harness.ts'
 import { jobWith } from './actors/users.ts'
+import { auditedWorlds } from './audit/audited-worlds.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { watchCopies, type CopyOutcomes } from './checks/copies.ts'
 import { cutBetween } from './faults.ts'
@@ -11,9 +12,9 @@ import { noFaults, profileOf } from './profile.ts'
 import { enrolledMs, jobAt, rest, runAudited } from './run.ts'
 import { gateMs } from './site/gates.ts'
 import type { Machine } from './site/machine.ts'
-import { createWorld } from './world.ts'
 
 const t = suite('simulated copies')
+const createWorld = auditedWorlds(t)
 
 /** Queues a job at three full sites. Both hosts become free in 1 s, and the home `laterMs` after. */
 function race(laterMs: number) {

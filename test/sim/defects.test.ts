@@ -10,6 +10,7 @@ import type { CoreTables } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument, SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../harness.ts'
 import { jobWith } from './actors/users.ts'
+import { auditedWorlds } from './audit/audited-worlds.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkDefects, runsOf } from './checks/defects.ts'
 import { checkRefusals } from './checks/refusals.ts'
@@ -19,9 +20,10 @@ import { faultyName, partlyFaultyName, type Cluster } from './site/defects.ts'
 import { crash } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
-import { createWorld, startEpochMs } from './world.ts'
+import { startEpochMs } from './world.ts'
 
 const t = suite('defective hosts')
+const createWorld = auditedWorlds(t)
 
 const array = { tasks: '1-200', array: 1 } as const
 const broken: Cluster = { defect: { kind: 'command' } }

@@ -7,6 +7,7 @@ import { readBidResponse, sealBidResponse } from '../../protocol/rules/market/bi
 import { assert, suite } from '../harness.ts'
 import { alterOf } from './actors/rentals.ts'
 import { jobWith } from './actors/users.ts'
+import { auditedWorlds } from './audit/audited-worlds.ts'
 import { campaign } from './campaign.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { checkRentals, watchRentals } from './checks/rentals.ts'
@@ -15,9 +16,10 @@ import { noFaults, type Profile, type SiteProfile } from './profile.ts'
 import { jobAt, rest } from './run.ts'
 import { crash, type Machine } from './site/machine.ts'
 import type { World } from './world-state.ts'
-import { createWorld, startEpochMs } from './world.ts'
+import { startEpochMs } from './world.ts'
 
 const t = suite('simulated rentals')
+const createWorld = auditedWorlds(t)
 
 /** Runs the seeds, and returns the sums of their outcomes. */
 async function outcomesOf(kind: string, seeds: readonly number[]): Promise<Record<string, number>> {

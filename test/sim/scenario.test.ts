@@ -12,6 +12,7 @@ import type { SignedJob } from '../../protocol/rules/jobs/job.ts'
 import { balanceOf } from '../../protocol/rules/ledger/ledger.ts'
 import { assert, suite } from '../harness.ts'
 import { jobWith } from './actors/users.ts'
+import { auditedWorlds } from './audit/audited-worlds.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { cutBetween } from './faults.ts'
 import { noFaults, type Profile, type SiteProfile } from './profile.ts'
@@ -21,7 +22,7 @@ import { startMachine } from './site/process.ts'
 import { recoverMachine } from './site/restoring.ts'
 import { renamed } from './transcript.ts'
 import type { World } from './world-state.ts'
-import { createWorld, startEpochMs } from './world.ts'
+import { startEpochMs } from './world.ts'
 
 const folder = join(import.meta.dirname, '..', 'scenarios')
 
@@ -234,6 +235,7 @@ const scenes: { readonly [name: string]: Scene } = {
 }
 
 const t = suite('simulated three-site scenarios')
+const createWorld = auditedWorlds(t)
 
 for (const [name, scene] of Object.entries(scenes)) {
   t(`${name} matches its stored transcript`, () => {

@@ -9,6 +9,7 @@ import { assert, suite } from '../harness.ts'
 import { seed as firstSeed } from '../seed.ts'
 import { replayEverything } from './actors/hostile.ts'
 import { jobWith } from './actors/users.ts'
+import { auditedWorlds } from './audit/audited-worlds.ts'
 import { addCounts } from './campaign.ts'
 import { cutBetween } from './faults.ts'
 import { profileOfFind, readFinds } from './mutants/finds.ts'
@@ -17,7 +18,7 @@ import { enrolledMs, jobAt, rest, run, runAudited, type AuditedRun } from './run
 import { crash, type Machine } from './site/machine.ts'
 import { startMachine } from './site/process.ts'
 import type { World } from './world-state.ts'
-import { createWorld, startEpochMs } from './world.ts'
+import { startEpochMs } from './world.ts'
 
 /** Seeds that have found a bug, excluding the first few, which run anyway. */
 const regressions = [
@@ -66,6 +67,7 @@ async function runAll(profiles: readonly Profile[]): Promise<Record<string, numb
 }
 
 const t = suite('the simulator')
+const createWorld = auditedWorlds(t)
 
 t('the runs that detect injected bugs pass when no bug is injected', async () => {
   await runAll([...readFinds().values()].map(profileOfFind))

@@ -2,9 +2,15 @@
 
 import { verifyLogs } from '../../../protocol/accounting/verify/verify.ts'
 import { seededRandom, type Random } from '../random.ts'
-import type { World } from '../world-state.ts'
 import { checkAccusations, checkLiars, checkPairs, expect, type Audit } from './check-report.ts'
-import { entriesWith, exportOf, filesOf, type Export, type Exports } from './exports.ts'
+import {
+  entriesWith,
+  exportOf,
+  filesOf,
+  type AuditedWorld,
+  type Export,
+  type Exports,
+} from './exports.ts'
 import { forgers } from './forgeries.ts'
 
 /** How often each case has occurred. */
@@ -16,7 +22,11 @@ interface Auditor extends Pick<Audit, 'final' | 'dishonest' | 'count'> {
   readonly random: Random
 }
 
-export function openAuditor(world: World, { taken }: Exports, counts: AuditCounts = {}): Auditor {
+export function openAuditor(
+  world: AuditedWorld,
+  { taken }: Exports,
+  counts: AuditCounts = {},
+): Auditor {
   const final = world.machines.filter((one) => one.federation).map((one) => exportOf(one))
   return {
     final,
@@ -29,7 +39,7 @@ export function openAuditor(world: World, { taken }: Exports, counts: AuditCount
 
 /** Each round has a genuine and a forged audit. A round does not depend on how many follow. */
 export async function auditExports(
-  world: World,
+  world: AuditedWorld,
   exports: Exports,
   rounds: number,
 ): Promise<AuditCounts> {

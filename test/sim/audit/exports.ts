@@ -57,10 +57,15 @@ export interface Exports {
   readonly damaged: Set<Machine>
 }
 
+export interface AuditedWorld extends Pick<World, 'time' | 'healed'> {
+  readonly machines: readonly Machine[]
+  readonly profile: { readonly seed: number }
+}
+
 const pollMs = 1_000
 const commitPollMs = 10
 
-export function startExports(world: World, everyMs: number): Exports {
+export function startExports(world: AuditedWorld, everyMs: number): Exports {
   const { time, profile } = world
   const taken: Export[] = []
   const damaged = new Set<Machine>()

@@ -7,8 +7,8 @@ import { runHandOvers } from './hand-overs.ts'
 const t = suite('the hand-over in the simulator')
 
 for (const seed of [1, 3, 8]) {
-  t(`[NATIVE-13] seed ${seed}: one run of each task counts, and none stays held`, () => {
-    const { commits, outcomes } = runHandOvers(seed)
+  t(`[NATIVE-13] seed ${seed}: one run of each task counts, and none stays held`, async () => {
+    const { commits, outcomes } = await runHandOvers(seed)
     assert.ok(commits > 0)
     if (seed === 8) assert.ok(outcomes['discarded by their owners'] > 0)
   })
@@ -28,7 +28,7 @@ const faulty: Record<string, [typeof handOver, RegExp]> = {
 }
 
 for (const [name, [decide, violation]] of Object.entries(faulty)) {
-  t(`the checks detect an agent that ${name}`, () => {
-    assert.throws(() => runHandOvers(8, { decide }), violation)
+  t(`the checks detect an agent that ${name}`, async () => {
+    await assert.rejects(runHandOvers(8, { decide }), violation)
   })
 }

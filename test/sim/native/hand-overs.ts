@@ -7,6 +7,8 @@ import type { JobId } from '../../../protocol/base/ids.ts'
 import type { HomeTask } from '../../../protocol/machine/model/home-records.ts'
 import { taskKey, type CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { commitReasons } from '../../../protocol/rules/jobs/task-reason.ts'
+import { auditExports } from '../audit/audits.ts'
+import { startExports } from '../audit/exports.ts'
 import { requireThat } from '../checks/oracle.ts'
 import { seededRandom, type Random } from '../random.ts'
 import { crash, rows, type Machine } from '../site/machine.ts'
@@ -41,7 +43,7 @@ const rejections: readonly ReturnType<NonNullable<AgentWorld['judge']>>[] = [
 ]
 
 /** Throws if a check fails. */
-export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = {}) {
+export async function runHandOvers(seed: number, { trace, decide }: HandOverOptions = {}) {
   const random = seededRandom(seed, 'hand-over')
   const kinds = Array.from({ length: random.between(2, 4) }, () => random.pick(hostKinds))
   const sites = kinds.map((kind) => ({
@@ -59,6 +61,8 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     sent,
   })
   const { time, machines } = federation
+  const world = { time, machines, profile: { seed }, healed: false }
+  const exports = startExports(world, 2 * minuteMs)
   const log = (text: string): void => trace?.(`${(time.now() - zeroEpochMs) / 1_000} ${text}`)
   const isFaulty = (): boolean => seed % 5 !== 0 && time.now() < zeroEpochMs + workloadMs
   const stalls = machines.map(() => ({ untilMs: 0 }))
@@ -161,6 +165,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     atRest(machines)
   try {
     time.runUntil(zeroEpochMs + workloadMs)
+    world.healed = true
     while (!isOver() && time.now() < zeroEpochMs + restMsMax) time.runUntil(time.now() + minuteMs)
     // A command that was sent to a silent controller may still take effect.
     time.runUntil(time.now() + 3 * minuteMs)
@@ -175,6 +180,7 @@ export function runHandOvers(seed: number, { trace, decide }: HandOverOptions = 
     const { crashes, ...faults } = outcomes
     const starts = [...natives.startedAtHome, ...elsewhere].map(({ startMs }) => startMs)
     return {
+      audits: await auditExports(world, exports, 1),
       sites: kinds.length,
       jobs: jobs.length,
       commits,
