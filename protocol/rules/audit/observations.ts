@@ -9,7 +9,7 @@ import {
   type PlacedStatement,
   type StatementOf,
 } from '../ledger/statement.ts'
-import { directionKey, type Direction } from '../ledger/tables.ts'
+import { directionKey, publicKey, type Direction } from '../ledger/tables.ts'
 
 /** A head of another log, as recorded by a `heads` statement in this log. */
 interface RecordedHead {
@@ -39,6 +39,8 @@ export interface Observations {
 
 interface Observer {
   entry(read: ParsedStatement, at: { readonly index: number; readonly isSound: boolean }): void
+  /** By `publicKey`. */
+  readonly publicDates: ReadonlyMap<string, number>
   summary(): Observations
 }
 
@@ -47,6 +49,7 @@ const recordedHeadsMax = 4_096
 export function openObserver(self: SiteName, starts: Observations['starts']): Observer {
   const ends = new Map(Array.from(starts, ([key, start]) => [key, [start]]))
   const recordedDecisions = new Map<string, { number: number; id: Hash }>()
+  const publicDates = new Map<string, number>()
   let headsSaid: RecordedHead[] = []
   let fromEpochMs: number | undefined
   let newestEpochMs = 0
@@ -78,6 +81,8 @@ export function openObserver(self: SiteName, starts: Observations['starts']): Ob
         recordedDecisions.clear()
       }
       if (from === self && statement.kind === 'heads') noteHeads(statement, index)
+      if (to === everybody && statement.kind !== 'genesis' && statement.kind !== 'key')
+        publicDates.set(publicKey(from, e, n), at)
       const isIssued = from === self && e === epoch
       if (isIssued && isClockReading(statement)) saidUntilEpochMs = at
       if (to === everybody && !isIssued) return
@@ -87,6 +92,7 @@ export function openObserver(self: SiteName, starts: Observations['starts']): Ob
       else ends.set(key, epochs)
       epochs.push({ e, n, sid, at })
     },
+    publicDates,
     summary: () => ({
       headsSaid: headsSaid.slice(-recordedHeadsMax),
       recordedDecisions: new Map(recordedDecisions),

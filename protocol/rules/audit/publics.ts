@@ -5,7 +5,7 @@ import { everybody } from '../ledger/statement.ts'
 import { publicKey } from '../ledger/tables.ts'
 import { endOf, type AuditedLog, type CrossFinding } from './audited-log.ts'
 import { comparePositions, lastOf } from './common-point.ts'
-import { fork, omission, type Comparison, type MissingStatements, type Place } from './sequences.ts'
+import { fork, omission, type Comparison, type MissingStatements } from './sequences.ts'
 
 export function comparePublics(comparison: Comparison): {
   readonly findings: CrossFinding[]
@@ -29,11 +29,8 @@ export function comparePublics(comparison: Comparison): {
         )
         const count = later.length
         if (count === 0) continue
-        const first = firstDated(
-          holder,
-          later.map(({ e, n }) => ({ ...sequence, e, n })),
-          comparison,
-        )
+        const dated = later.find(({ at }) => at !== undefined)
+        const first = dated && { ...sequence, e: dated.e, n: dated.n, at: dated.at! }
         if (first?.e === author.epoch)
           findings.push(...omission({ ...first, count }, { author, holder }, comparison))
         if (author !== current || holder.site === from) continue
@@ -73,18 +70,4 @@ function findForks(logs: readonly AuditedLog[], comparison: Comparison): CrossFi
     }
     return [...forks.values()]
   })
-}
-
-/** A pruned statement has no date, and keys are declared offline, by another clock. */
-function firstDated(
-  holder: AuditedLog,
-  places: readonly Place[],
-  { entries }: Comparison,
-): (Place & { readonly at: number }) | undefined {
-  for (const place of places) {
-    const statement = entries.statementAt(holder, place)?.statement
-    if (statement && statement.kind !== 'key' && statement.kind !== 'genesis')
-      return { ...place, at: statement.at }
-  }
-  return undefined
 }

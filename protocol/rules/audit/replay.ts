@@ -80,6 +80,8 @@ interface PublicNumber {
   readonly e: number
   readonly n: number
   readonly sid: Sid
+  /** A pruned statement has no date, and keys are declared offline, by another clock. */
+  readonly at: number | undefined
 }
 
 /** The result of a replay, with everything that other logs must agree with. */
@@ -212,7 +214,7 @@ export function openReplay(
     summary() {
       adoptDecisions()
       replayConsents(view, options.decisions ?? [])
-      return summarize(view, self, { ...seen.summary(), opened, openedJobs, from })
+      return summarize(view, self, { ...seen.summary(), opened, openedJobs, from }, seen.publicDates)
     },
   }
 }
@@ -376,6 +378,7 @@ function summarize(
   view: View<LedgerTables>,
   self: SiteName,
   seen: Observations & Pick<LogSummary, 'opened' | 'openedJobs' | 'from'>,
+  publicDates: ReadonlyMap<string, number>,
 ): LogSummary | undefined {
   const own = view.get('ledgerMembers', self)
   if (!own) return undefined
@@ -384,7 +387,7 @@ function summarize(
   const publics = [...view.entries('ledgerPublics')].map(([key, { sid }]) => {
     const [site = '', number = ''] = key.split('>*#')
     const [e, n] = number.split('/').map(Number)
-    return { site: site as SiteName, e: e ?? 0, n: n ?? 0, sid }
+    return { site: site as SiteName, e: e ?? 0, n: n ?? 0, sid, at: publicDates.get(key) }
   })
   return {
     site: self,
