@@ -168,8 +168,10 @@ export const scenarios: Record<string, Scenario> = {
     const [after, late] = [await out(restored, 70), await out(b, 80)]
     return {
       'old epoch': ['0; a+b 14', [before, late]],
-      recovering: ['4; a+b 0', [recovering, late], 5],
-      'recovering from a departed site': ['0; a+b 0', [recovering, late], 5, ['b', 'c']],
+      recovering: ['4; a+b 0', [recovering, early], 5],
+      'recovering from a departed site': ['0; a+b 0', [recovering, early], 5, ['b', 'c']],
+      'closed, before the loss': ['0; a+b 9', [recovering, late], 10],
+      'closed, after the loss': ['4; a+b 9', [recovering, late], 11],
       lost: ['4', [before, recovering], 20, ['b', 'c']],
       recovered: ['0; a+b 70', [before, recovering, after, late], 70],
       'partner before the close': ['0; a+b 49', [after, early], 50],
@@ -181,6 +183,21 @@ export const scenarios: Record<string, Scenario> = {
       'old epoch, departed': ['0; a+b 14', [before, late], 80, ['a', 'c']],
       'pruned, with the old epoch': ['0; a+b 70', [prune(after), after, before, late], 70],
       truncated: ['1; a I3', [await out(cut, 70), late]],
+    }
+  },
+
+  async '[AUDIT-4] [AUDIT-8] a restored site gains a partner after its export'({ a, b, c, out }) {
+    const restored = restore(a, 30)
+    must(hear(restored, b, close(b, restored, 40)))
+    const both = [await out(restored, 100), await out(b, 100)]
+    close(c, restored, 200)
+    say(c, limit(a, 200))
+    const closed = await out(c, 300)
+    const prune = snapshot(c, 310)
+    const mirror = await out(c, 320)
+    return {
+      closed: ['0; a+b 100; a+c 100', [...both, closed], 100, []],
+      'closed and pruned': ['4; a+b 100', [...both, mirror, prune(await out(c, 330))], 100, []],
     }
   },
 
@@ -210,7 +227,7 @@ export const scenarios: Record<string, Scenario> = {
       dropped: ['4', both, 11, gone],
       'dropped after the period': ['0', both, 10, gone],
       'not closed by the peer': ['4; a+b 0', [...both, open], 11, gone],
-      'closed by the peer': ['0; a+b 0', [...both, await out(b, 60)], 11, gone],
+      'closed by the peer': ['0; a+b 40', [...both, await out(b, 60)], 11, gone],
       'to itself': ['0', [await out(local, 20), both[1]!], 11, gone],
     }
   },
@@ -302,6 +319,7 @@ export const scenarios: Record<string, Scenario> = {
     return {
       'later partner': ['0; a+b 40', [pruned, late]],
       'earlier partner': ['4', [pruned, early], 3],
+      'departed, with an earlier partner': ['0', [pruned, early], 3, ['a', 'c']],
       proven: ['0; a+b 40', [pruned, late, mirror], 40],
       'proven, with an earlier partner': ['0; a+b 8', [pruned, early, mirror], 8],
       'truncated partner': ['1; a,b? I3', [pruned, await out(cut, 50)]],

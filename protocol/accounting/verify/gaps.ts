@@ -89,7 +89,7 @@ export function gapsUntil(evidence: Evidence, period: AuditedPeriod): Gap[] {
       code: 'recovering',
       subjects: lacking(cross.recoveries.filter(({ peer }) => !departed.includes(peer))),
     },
-    { code: 'pruned', subjects: cross.unconfirmed },
+    { code: 'pruned', subjects: remaining(cross.unconfirmed) },
     { code: 'decisions', subjects: hasDecisions ? [] : mayOmitDecisions },
     ...documentGaps(evidence),
   ])

@@ -11,6 +11,7 @@ import type { Balances } from './balances.ts'
 import { balancesWith, commonBalances, exportFor } from './pairs.ts'
 import type { Finding, LogSummary } from './replay.ts'
 import type { Comparison } from './sequences.ts'
+import { openSpendingCheck } from './spending.ts'
 
 interface Copy {
   readonly log: AuditedLog
@@ -28,6 +29,7 @@ function isReliable({ log }: Copy): boolean {
 
 /** [AUDIT-7] Checks that no allocation is overdrawn, and that no snapshot hides its use. */
 export function checkAllocations(comparison: Comparison): Finding[] {
+  const compareSpending = openSpendingCheck(comparison)
   return copiesOf(comparison).flatMap((copies) => {
     const signed = copies.find(isReliable)?.grant
     const misstated = copies.flatMap((copy) => checkRecord(copy, signed))
@@ -43,7 +45,10 @@ export function checkAllocations(comparison: Comparison): Finding[] {
     // A snapshot has only its author's word for the terms and the amounts.
     const doubt = whyViolated(grant, hosts, comparison)
     const unproven = hosts.filter((one) => !isReliable(one)).map(({ log }) => log.site)
-    return doubt ? conflict('I7', [grantee, ...unproven], `for ${grantee}, ${doubt}`) : []
+    return [
+      ...compareSpending(grant),
+      ...(doubt ? [conflict('I7', [grantee, ...unproven], `for ${grantee}, ${doubt}`)] : []),
+    ]
   })
 }
 

@@ -18,7 +18,7 @@ import {
 import { checkAllocations, reportAllocations } from './allocations.ts'
 import { endOf, isProven, type AuditedLog, type CrossFinding, type Entries } from './audited-log.ts'
 import type { Balances } from './balances.ts'
-import { lastOf } from './common-point.ts'
+import { lastOf, startOf } from './common-point.ts'
 import {
   agreedIn,
   amountsIn,
@@ -77,7 +77,8 @@ export function crossCheck(
   earlier: readonly AuditedLog[] = [],
 ): CrossCheck {
   const newest = new Map(logs.map((log) => [log.site, log]))
-  const comparison = { newest, earlier: Map.groupBy(earlier, ({ site }) => site), entries }
+  const bySite = Map.groupBy(earlier, ({ site }) => site)
+  const comparison = { newest, earlier: bySite, batch: [], entries }
   const related = relatedSites(logs)
   const compared = new Map<string, Pair>()
   for (const [key, sites] of related) {
@@ -148,7 +149,7 @@ function comparePair(left: AuditedLog, right: AuditedLog, comparison: Comparison
     ...missingStatements(left, right, comparison),
     ...missingStatements(right, left, comparison),
   ]
-  const recoveries = [...recoveryOf(left, right.site), ...recoveryOf(right, left.site)]
+  const recoveries = [...recoveryOf(left, right), ...recoveryOf(right, left)]
   const ends = [
     endOf(left),
     endOf(right),
@@ -184,13 +185,21 @@ function checkEarlier(earlier: readonly AuditedLog[], comparison: Comparison): C
   const logs = [...comparison.newest.values()]
   const snapshotOf = ({ site, epoch, from }: AuditedLog): string => `${site} ${epoch} ${from}`
   const checked = new Set(logs.map(snapshotOf))
-  return earlier.flatMap((old) => {
-    const isUnchecked = !isProven(old) && !checked.has(snapshotOf(old))
+  // Each batch has at most one export of a site, and costs one replay of each partner's log.
+  const batches: AuditedLog[][] = []
+  for (const old of earlier) {
+    if (isProven(old) || checked.has(snapshotOf(old))) continue
     checked.add(snapshotOf(old))
+    const free = batches.find((batch) => batch.every(({ site }) => site !== old.site))
+    if (free) free.push(old)
+    else batches.push([old])
+  }
+  return earlier.flatMap((old) => {
+    const batch = batches.find((one) => one.includes(old))
     return logs.flatMap((log) => {
       const { findings, result } = compareSequences(old, log, comparison)
-      if (!isUnchecked || log.site === old.site || result !== 'same') return findings
-      return [...findings, ...compareCommonAccounts(old, log, comparison).findings]
+      if (!batch || log.site === old.site || result !== 'same') return findings
+      return [...findings, ...compareCommonAccounts(old, log, { ...comparison, batch }).findings]
     })
   })
 }
@@ -205,9 +214,12 @@ function lostSince(old: AuditedLog, comparison: Comparison): MissingStatements[]
   })
 }
 
-function recoveryOf(log: AuditedLog, peer: SiteName): Recovery[] {
-  const { e, at } = lastOf(log, { from: log.site, to: peer })
-  return e < log.epoch ? [{ site: log.site, peer, sinceEpochMs: at }] : []
+/** A peer that has closed the sequence has all that the site can recover, unless it has pruned it. */
+function recoveryOf(log: AuditedLog, peer: AuditedLog): Recovery[] {
+  const sequence = { from: log.site, to: peer.site }
+  const { e, at } = lastOf(log, sequence)
+  const isClosed = lastOf(peer, sequence).e >= log.epoch && startOf(peer, sequence).e <= e
+  return e < log.epoch && !isClosed ? [{ site: log.site, peer: peer.site, sinceEpochMs: at }] : []
 }
 
 /** Without a common point, the creditor's log is preferred. */

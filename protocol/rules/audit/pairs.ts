@@ -55,7 +55,7 @@ function isAhead(log: AuditedLog, other: AuditedLog): boolean {
 }
 
 /** A replay cannot undo the statements that precede its snapshot. */
-function reachesCommonPoint(log: AuditedLog, other: AuditedLog): boolean {
+export function reachesCommonPoint(log: AuditedLog, other: AuditedLog): boolean {
   return sharedSequences(log, other).every(
     (sequence) => comparePositions(startOf(log, sequence), commonPoint(log, other, sequence)) <= 0,
   )
@@ -69,9 +69,9 @@ export function commonBalances(
 ): Balances | undefined {
   if (!reachesCommonPoint(log, other)) return undefined
   if (!isAhead(log, other)) return log
-  // One replay serves the comparisons with all newest exports.
-  const { newest, entries } = comparison
-  return balancesWith(log, newest.get(other.site) === other ? newest.values() : [other], entries)
+  const { newest, batch, entries } = comparison
+  const others = [[...newest.values()], batch].find((all) => all.includes(other)) ?? [other]
+  return balancesWith(log, others, entries)
 }
 
 /** Returns the balances of `log` at those common points with `others` that its replay can reach. */

@@ -39,6 +39,8 @@ export interface Comparison {
   readonly newest: ReadonlyMap<SiteName, AuditedLog>
   /** The other exports of each site. */
   readonly earlier: ReadonlyMap<SiteName, readonly AuditedLog[]>
+  /** Exports of different sites, whose common points with a log are evaluated in one replay. */
+  readonly batch: readonly AuditedLog[]
   readonly entries: Entries
 }
 

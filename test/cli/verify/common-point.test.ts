@@ -322,29 +322,34 @@ t("[AUDIT-5] a snapshot's claims about another site do not incriminate that site
   }
 })
 
+/** Grants a 900 microcredits on day 1. */
+function allocate(a: TestSite, b: TestSite) {
+  const common = { to: '*', at: day(1) } as const
+  tell(a, b, {
+    ...common,
+    kind: 'policy',
+    about: 'federation',
+    version: 1,
+    witnesses: [],
+    quorum: 0,
+    authorities: [a.name],
+  })
+  return tell(a, b, {
+    ...common,
+    kind: 'grant',
+    grantee: a.name,
+    name: 'sky',
+    amount: credits(900),
+    starts: 0,
+    until: day(9),
+  }).sid
+}
+
 t(
   '[AUDIT-7] an allocation is reported as of the common point, and no snapshot can change it',
   async (ctx) => {
     const { a, b, deal, exportOn } = world(ctx)
-    const common = { to: '*', at: day(1) } as const
-    tell(a, b, {
-      ...common,
-      kind: 'policy',
-      about: 'federation',
-      version: 1,
-      witnesses: [],
-      quorum: 0,
-      authorities: [a.name],
-    })
-    const { sid: grant } = tell(a, b, {
-      ...common,
-      kind: 'grant',
-      grantee: a.name,
-      name: 'sky',
-      amount: credits(900),
-      starts: 0,
-      until: day(9),
-    })
+    const grant = allocate(a, b)
     const hold = tell(a, b, holdInput(deal, 700, { grant, at: day(1) })).sid
     const early = await exportOn(b, 2)
     for (const change of [{ held: credits(0) }, { amount: credits(9_000) }]) {
@@ -357,6 +362,68 @@ t(
     assert.equal([verdict, grants[0]!.held], ['holds', credits(700)])
   },
 )
+
+t('[AUDIT-7] a snapshot cannot change the spent amount of an allocation', async (ctx) => {
+  const { a, b, c, deal, exportOn } = world(ctx)
+  const grant = allocate(a, b)
+  const spend = (amount: number, days: number): void => {
+    const [at, ms] = [day(days), days * dayMs]
+    const hold = tell(a, b, holdInput(deal, amount, { grant, at })).sid
+    tell(b, a, later(heldInput(deal, hold), ms))
+    const claim = { amount, core_s: 1, final: 1 } as const
+    const usage = tell(b, a, later(usageInput(deal, hold, claim), ms)).sid
+    tell(a, b, later(acceptInput(deal, hold, { usage, amount, final: 1 }), ms))
+  }
+  spend(100, 1)
+  const pruned = async (site: TestSite, spent: number) => {
+    const copy = copyOf(site)
+    falsify(copy, 'ledgerGrants', grant, { spent: credits(spent) })
+    return snapshot(copy)(await exportOn(copy, 2))
+  }
+  const [home, host] = [await pruned(a, 100), await pruned(b, 100)]
+  const [homeAbove, homeBelow] = [await pruned(a, 800), await pruned(a, 50)]
+  const [hostAbove, hostBelow] = [await pruned(b, 800), await pruned(b, 50)]
+  const overdrawn = await pruned(b, 901)
+  // The partner's export is later, and has spent more.
+  spend(200, 2)
+  const [laterHome, laterHost] = [await exportOn(a, 3), await exportOn(b, 3)]
+  for (const honest of [
+    [home, laterHost],
+    [host, laterHome],
+    [home, host],
+  ])
+    assert.equal(await named(...honest), [])
+  assert.equal(await named(homeAbove, laterHost), ['a.example I7'])
+  assert.equal(await named(homeBelow, laterHost), ['a.example I7'])
+  assert.equal(await named(hostAbove, laterHome), ['b.example I7'])
+  assert.equal(await named(overdrawn, laterHome), ['b.example I7'])
+  assert.equal(await named(hostBelow, laterHome), ['a.example or b.example I7'])
+  assert.equal(await named(hostAbove, home), ['a.example or b.example I7'])
+  tell(a, c, limit(c, 3))
+  assert.equal(await named(await pruned(a, 800), laterHost), [], 'c may have hosted the rest')
+  assert.equal(await named(await pruned(a, 800), laterHost, await exportOn(c, 4)), ['a.example I7'])
+})
+
+t("[AUDIT-6] one replay of a partner's ledger checks the snapshots of all sites", async (ctx) => {
+  const reads = async (count: number): Promise<number> => {
+    const [partner, ...sites] = federation('p', ...'abcd'.slice(0, count).split('')) as [TestSite]
+    const all: Files[] = []
+    for (const site of sites as TestSite[]) {
+      for (const days of [1, 2]) {
+        tell(site, partner, limit(partner, days))
+        all.push(snapshot(site)(await exportOf(site, ctx.tmp())))
+      }
+    }
+    while (openHead(view(partner)).frontier.size < 600) say(partner, limit(partner, 3))
+    const files = memoryFiles('partner', await exportOf(partner, ctx.tmp()))
+    const paths: string[] = []
+    const read: typeof files.read = (path, max) => (paths.push(path), files.read(path, max))
+    const others = all.map((one, at) => memoryFiles(`log-${at}`, one))
+    assert.equal((await verifyLogs([{ ...files, read }, ...others])).findings, [])
+    return paths.filter((path) => path === 'tile/entries/001').length
+  }
+  assert.equal(await reads(4), await reads(1))
+})
 
 t('[GOVERN-12] an export must have the decisions that its ledger records', async (ctx) => {
   const { a, exportOn } = world(ctx)

@@ -97,7 +97,10 @@ func arePartners(one, other *ledger) bool {
 
 // recoveringSince returns the date after which a restored site may still get statements back.
 func (l *ledger) recoveringSince(other *ledger) int64 {
-	if last := l.book.last(sequence{l.site, other.site}); last.epoch < l.head.epoch && arePartners(l, other) {
+	s := sequence{l.site, other.site}
+	last := l.book.last(s)
+	closed := other.book.last(s).epoch >= l.head.epoch && other.book.pruned[s].epoch <= last.epoch
+	if last.epoch < l.head.epoch && !closed && arePartners(l, other) {
 		return last.at
 	}
 	return never
@@ -158,10 +161,10 @@ func (a *audit) missingEvidence(until int64, departed map[string]bool) map[strin
 		for member := range log.book.members {
 			need(a.newest[member] != nil || departed[member], "there is no export of %s", member)
 		}
-		need(log.proven, "the snapshot of %s is not proven", site)
 		if departed[site] {
 			continue
 		}
+		need(log.proven, "the snapshot of %s is not proven", site)
 		hasDecisions = hasDecisions || log.listsAllDecisions
 		need(log.end >= until, "the export of %s ends within the period", site)
 		for _, other := range a.logs {

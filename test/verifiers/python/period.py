@@ -39,7 +39,9 @@ def are_partners(one, other):
 def recovering_since(log, other):
     """Until the partner's close, a restored site may get back statements after this date."""
     epoch, _, _, at = log.book.position(log.site, other.site)
-    return at if epoch < log.epoch and are_partners(log, other) else math.inf
+    sequence = (log.site, other.site)
+    closed = other.book.position(*sequence)[0] >= log.epoch and other.book.pruned.get(sequence, (1, 0))[0] <= epoch
+    return at if epoch < log.epoch and not closed and are_partners(log, other) else math.inf
 
 
 def lacks_public_since(log, other):
@@ -74,10 +76,10 @@ def missing_evidence(audit, until, departed):
     for site, log in audit.newest.items():
         for member in log.book.roots.keys() - audit.newest.keys() - departed:
             yield f'there is no export of {member}'
-        if not log.proven:
-            yield f'the snapshot of {site} is not proven'
         if site in departed:
             continue
+        if not log.proven:
+            yield f'the snapshot of {site} is not proven'
         if log.end < until:
             yield f'the export of {site} ends within the period'
         for other in audit.logs:
