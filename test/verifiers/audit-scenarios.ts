@@ -325,7 +325,7 @@ export const scenarios: Record<string, Scenario> = {
       'truncated partner': ['1; a,b? I3', [pruned, await out(cut, 50)]],
       'truncated partner, with the entry': ['1; b I3', [pruned, await out(cut, 50), mirror]],
       'changed book': [
-        '1; a I10',
+        '1; a I1',
         [edited(pruned, 'snapshot/258', (text) => text.replace('"10010"', '"1"'))],
       ],
       'before its complete log': ['0; a+b 45', [pruned, await out(a, 45), late], 45],

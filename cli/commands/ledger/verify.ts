@@ -72,12 +72,10 @@ async function runVerify(context: Context): Promise<number> {
   if (args.words.length === 0) throw usageFailure('expected at least one ledger directory')
   const skipped: string[] = []
   const paths = args.words.map((word) => resolve(terminal.cwd, word))
-  const find = () =>
-    findLogs(paths, (path) => skipped.push(`skipped ${path}: no unpacked export found`))
-  const adjust = (report: VerifyReport) => ({ ...report, notes: [...skipped, ...report.notes] })
+  const find = () => findLogs(paths, (path) => skipped.push(path))
   const documents = args.list('documents').map((path) => resolve(terminal.cwd, path))
   return checkLogs(context, find, {
-    adjust,
+    skipped,
     all: args.flag('all'),
     documents,
     period: periodOf(context),
@@ -96,15 +94,13 @@ function periodOf({ args, terminal }: Context): AuditedPeriod | undefined {
   return undefined
 }
 
-/**
- * Verifies ledgers from any source, prints the report and returns the exit code. `adjust` can
- * modify the report before it is printed.
- */
+/** Verifies ledgers from any source, prints the report and returns the exit code. */
 export async function checkLogs(
   context: Context,
   find: (signal: AbortSignal) => Promise<readonly LogFiles[]>,
   options: {
-    readonly adjust?: (report: VerifyReport) => VerifyReport
+    /** The paths that `find` has skipped, once it has returned. */
+    readonly skipped?: readonly string[]
     readonly all?: boolean
     readonly period?: AuditedPeriod | undefined
     /** Paths of files with private documents. */
@@ -112,23 +108,22 @@ export async function checkLogs(
   } = {},
 ): Promise<number> {
   const { terminal } = context
-  const { adjust = (report) => report, all = false, documents = [], period } = options
+  const { skipped = [], all = false, documents = [], period } = options
   const line = liveLine(terminal)
   using interrupt = openInterrupt(terminal)
   const sinceEpochMs = terminal.nowEpochMs()
   try {
     const inputs = await find(interrupt.signal)
-    const report = adjust(
-      await verifyLogs(inputs, {
-        signal: interrupt.signal,
-        ...(period && { period }),
-        findingsMax: all ? findingsMaxWithAll : findingsMax,
-        ...(documents.length > 0 && {
-          documents: await readDocumentFiles(documents, interrupt.signal),
-        }),
-        onProgress: (at) => line.show(progressText(at, terminal.nowEpochMs() - sinceEpochMs)),
+    const report = await verifyLogs(inputs, {
+      skipped,
+      signal: interrupt.signal,
+      ...(period && { period }),
+      findingsMax: all ? findingsMaxWithAll : findingsMax,
+      ...(documents.length > 0 && {
+        documents: await readDocumentFiles(documents, interrupt.signal),
       }),
-    )
+      onProgress: (at) => line.show(progressText(at, terminal.nowEpochMs() - sinceEpochMs)),
+    })
     line.clear()
     requireDepartedMembers(report)
     await printResult(context, report, () => reportText(context, report, all))

@@ -26,6 +26,7 @@ export interface Gap {
     | 'votes'
     | 'documents'
     | 'commitments'
+    | 'skipped'
   readonly subjects: readonly string[]
 }
 
@@ -48,6 +49,7 @@ export interface Evidence {
   readonly jobs: readonly JobReport[]
   /** The paths of files with documents that may be newer than the exports. */
   readonly unmatched: readonly string[]
+  readonly skipped: readonly string[]
 }
 
 export function gapsIn(evidence: Evidence): Gap[] {
@@ -92,6 +94,7 @@ export function gapsUntil(evidence: Evidence, period: AuditedPeriod): Gap[] {
     { code: 'pruned', subjects: remaining(cross.unconfirmed) },
     { code: 'decisions', subjects: hasDecisions ? [] : mayOmitDecisions },
     ...documentGaps(evidence),
+    { code: 'skipped', subjects: evidence.skipped },
   ])
 }
 
@@ -137,6 +140,7 @@ export function gapNotes(evidence: Evidence): string[] {
     ({ site, holder }) => `${site} ${holder}`,
   )
   return [
+    ...evidence.skipped.map((path) => `skipped ${path}: no readable, unpacked export found`),
     ...pruned,
     ...Array.from(groups.values(), (group) => missingNote(group, cross)),
     ...lostNotes(evidence),

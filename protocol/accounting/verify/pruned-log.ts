@@ -1,7 +1,7 @@
 // Finds where to start the replay of a pruned log, whose first entries were dropped but whose tree
 // is complete. The replay starts at a snapshot: the accounts are stored next to the tiles in
 // `snapshot/<size>` (protocol/rules/ledger/snapshot.ts), and the snapshot statement is entry
-// <size>. The replay compares the two.
+// <size>.
 //
 // Invariants: every hash before the snapshot is recomputed from its children, and so is the
 // frontier. For the dropped entries, the author's signed statement is trusted.
@@ -19,7 +19,7 @@ import {
 } from '../../rules/ledger/snapshot.ts'
 import type { LedgerHead } from '../../rules/ledger/tables.ts'
 import { bundlesOf } from './bundles.ts'
-import type { LogFiles } from './log-files.ts'
+import { lineEndHint, type LogFiles } from './log-files.ts'
 import { openTreeFiles, readTile, rootOf } from './tree-files.ts'
 
 type LogStart =
@@ -67,10 +67,11 @@ export async function findStart(
     if (read.kind === 'unreadable') return fromFirstEntry
     for (const [at, entry] of read.entries.entries()) {
       const index = read.index + at
-      if (!snapshotStateAt(entry, site, index)) continue
+      const state = snapshotStateAt(entry, site, index)
+      if (!state) continue
       const text = await textOf(files, `snapshot/${index}`)
       if (!text) continue
-      return snapshotStart(files, { text, site, size, index, bundle, signal })
+      return snapshotStart(files, { text, state, site, size, index, bundle, signal })
     }
   }
   return fromFirstEntry
@@ -118,6 +119,7 @@ async function snapshotStart(
   files: LogFiles,
   {
     text,
+    state,
     site,
     size,
     index,
@@ -125,6 +127,7 @@ async function snapshotStart(
     signal,
   }: {
     readonly text: Text
+    readonly state: Hash
     readonly site: SiteName
     readonly size: number
     readonly index: number
@@ -143,15 +146,16 @@ async function snapshotStart(
     for (const record of reader.take(piece)) if (!isLarge(record)) records.push(record)
   }
   const loaded = reader.end()
-  // The replay compares the state of these records with the snapshot statement.
   async function* holdsAndContracts(): AsyncGenerator<LoadedRecord, undefined> {
     const again = openLedgerReader()
     for await (const piece of text()) yield* again.take(piece).filter(isLarge)
   }
   const start = { kind: 'snapshot', index, bundle, holdsAndContracts, faults } as const
   const path = `snapshot/${index}`
-  if (!loaded.ok) {
-    fault('I10', index, `${path} is not a valid snapshot: ${loaded.refusal.detail}`)
+  // The site has not signed such a file, so its amounts prove nothing.
+  if (!loaded.ok || loaded.value !== state) {
+    const why = loaded.ok ? 'it does not match the hash in this entry' : loaded.refusal.detail
+    fault('I1', index, `${path} is damaged: ${why}${lineEndHint(await files.read(path, 64))}`)
     return { ...start, book: emptySnapshot, open: [] }
   }
   const book = { state: loaded.value, records }

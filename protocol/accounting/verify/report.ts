@@ -30,6 +30,7 @@ const gapTexts: Readonly<Record<Gap['code'], string>> = {
   votes: 'votes are not recorded for decision',
   documents: 'documents are missing for job',
   commitments: 'the exports do not cover all documents in',
+  skipped: 'no readable, unpacked export was found in',
 }
 
 export function gapText({ code, subjects }: Gap): string {

@@ -121,6 +121,8 @@ export interface VerifyOptions {
   /** Private documents that open the ledgers' commitments. */
   readonly documents?: DocumentFiles
   readonly period?: AuditedPeriod
+  /** The directories and archives beside the inputs, which may contain further exports. */
+  readonly skipped?: readonly string[]
   readonly signal?: AbortSignal
   readonly onProgress?: (at: Progress) => void
 }
@@ -180,6 +182,7 @@ export async function verifyLogs(
     decisions: reportDecisions(audited),
     jobs,
     unmatched: unmatched.paths,
+    skipped: options.skipped ?? [],
   }
   const period = options.period && {
     ...options.period,

@@ -42,13 +42,12 @@ export function checkAllocations(comparison: Comparison): Finding[] {
     )
     const detail = whyViolated(grant, hosts.filter(isReliable), comparison)
     if (detail) return { site: grantee, index: undefined, rule: 'I7', detail }
+    const different = compareSpending(grant)
+    if (different.length > 0) return different
     // A snapshot has only its author's word for the terms and the amounts.
     const doubt = whyViolated(grant, hosts, comparison)
     const unproven = hosts.filter((one) => !isReliable(one)).map(({ log }) => log.site)
-    return [
-      ...compareSpending(grant),
-      ...(doubt ? [conflict('I7', [grantee, ...unproven], `for ${grantee}, ${doubt}`)] : []),
-    ]
+    return doubt ? conflict('I7', [grantee, ...unproven], `for ${grantee}, ${doubt}`) : []
   })
 }
 

@@ -108,12 +108,14 @@ t('detects a snapshot file that does not match the snapshot entry in the log', a
   const book = Buffer.from(pruned.get(path) as Uint8Array).toString()
   const change = (to: string): Files => new Map(pruned).set(path, Buffer.from(to))
   const richer = await verify(change(book.replace('"limit":"10589"', '"limit":"99999"')))
-  assert.equal(brief(richer), [[from, 'I10']])
-  assert.equal(brief(await verify(change(book.slice(0, -1)))), [[from, 'I10']])
+  assert.equal(brief(richer), [[from, 'I1']])
+  assert.equal(brief(await verify(change(book.slice(0, -1)))), [[from, 'I1']])
   assert.equal(brief(await verify(change(book.replaceAll('home.example', 'else.example'))))[0], [
     from,
-    'I10',
+    'I1',
   ])
+  const { findings } = await verify(change(book.replaceAll('\n', '\r\n')))
+  assert.match(findings[0]!.detail, /is damaged: .*its line ends were converted/)
 })
 
 t('detects a change to any hash of the pruned entries or to any remaining entry', async (ctx) => {

@@ -82,6 +82,8 @@ t('finds nested, linked and headless exports, and names what it skips', async (c
   symlinkSync(await folderOf(ctx, c), join(folder, 'link'))
   writeFileSync(join(folder, 'old.tar.gz'), '')
   assert.match(await verify(ctx, 0, folder), /skipped \S+old\.tar\.gz[^]*Verified: 3 ledgers/)
+  const period = `--until=${new Date(start).toISOString()}`
+  assert.match(await verify(ctx, 4, folder, period), /^missing: no readable.* \S+old\.tar\.gz$/m)
   rmSync(join(folder, '2025/b.example/checkpoint'))
   assert.match(await verify(ctx, 2, folder), '2025/b.example is not a ledger')
 })

@@ -18,7 +18,8 @@ import (
 )
 
 var (
-	errBook       = errors.New("[I10] the book is malformed, or belongs to another log")
+	errBook       = errors.New("[I1] the book is malformed")
+	errOtherLog   = errors.New("[I10] the book belongs to another log")
 	publicPattern = regexp.MustCompile(`^([^>]+)>\*#([0-9]{1,12})/([0-9]{12})$`)
 	tableRecords  = map[string]string{
 		"head": "@bookhead", "members": "@members", "admissions": "@admissions",
@@ -73,7 +74,7 @@ func (l *ledger) loadSnapshot() error {
 	if s == nil || s.kind != "snapshot" || s.from != l.site || s.body.get("size").number != l.start ||
 		s.body.get("state").text != hex.EncodeToString(state[:]) ||
 		lines[0] != "gridnode/v1/book" || lines[len(lines)-1] != "" {
-		return errors.New("[I10] the snapshot file is not the book that this entry commits to")
+		return errors.New("[I1] the snapshot file is not the book that this entry commits to")
 	}
 	last := ""
 	for _, line := range lines[1 : len(lines)-1] {
@@ -113,7 +114,7 @@ func (l *ledger) loadRecord(table, key string, record value) error {
 	switch table {
 	case "head":
 		if record.get("site").text != l.site {
-			return errBook
+			return errOtherLog
 		}
 		b.federation, b.founder = record.get("federation").text, record.get("founder").text
 		return l.checkFrontier(record.get("frontier"))
@@ -154,11 +155,11 @@ func (l *ledger) checkFrontier(frontier value) error {
 	}
 	listed := frontier.get("peaks").members
 	if frontier.get("size").number != l.start || len(listed) != len(peaks) {
-		return errBook
+		return errOtherLog
 	}
 	for i, peak := range peaks {
 		if hex.EncodeToString(peak[:]) != listed[i].text {
-			return errBook
+			return errOtherLog
 		}
 	}
 	return nil

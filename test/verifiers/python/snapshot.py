@@ -17,7 +17,7 @@ def load_snapshot(book, data, statement, size, peaks):
         tree.add(leaf_hash(line))
     need(statement.kind == 'snapshot' and not rest and lines[:1] == [b'gridnode/v1/book']
          and (body['from'], body['size'], body['state']) == (book.site, size, tree.root().hex()),
-         'I10', 'the snapshot file is not the book that this entry commits to')
+         'I1', 'the snapshot file is not the book that this entry commits to')
     frontier = {'size': size, 'peaks': [peak.hex() for peak in reversed(peaks)]}
     for table, key, record in records(lines[1:]):
         if table == 'head':
@@ -36,11 +36,11 @@ def load_snapshot(book, data, statement, size, peaks):
                 book.copies[author, to, epoch] = {number: Copy(sid, at, None)}
         elif table == 'publics':
             match = re.fullmatch(r'([^>]+)>\*#([0-9]{1,12})/([0-9]{12})', key)
-            need(match, 'I10', 'the book is malformed')
+            need(match, 'I1', 'the book is malformed')
             author, epoch, number = match[1], int(match[2]), int(match[3])
             book.publics.setdefault((author, epoch), {})[number] = (record['sid'], record['prev'])
             book.copies.setdefault((author, '*', epoch), {})[number] = Copy(record['sid'], None, None)
-    need(book.federation and book.log_keys, 'I10', 'the book lacks its head or its site')
+    need(book.federation and book.log_keys, 'I1', 'the book lacks its head or its site')
 
 
 def records(lines):
@@ -49,9 +49,9 @@ def records(lines):
         try:
             table, key, record = canonical_json(line.decode())
         except (Fault, TypeError, ValueError):
-            raise Fault('I10', 'the book is malformed')
+            raise Fault('I1', 'the book is malformed')
         need(isinstance(table, str) and isinstance(key, str) and (table, key) > last
-             and (table not in TABLES or has_type(record, TABLES[table])), 'I10', 'the book is malformed')
+             and (table not in TABLES or has_type(record, TABLES[table])), 'I1', 'the book is malformed')
         last = (table, key)
         yield table, key, record
 
