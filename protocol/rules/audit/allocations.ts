@@ -8,6 +8,7 @@ import { formatCredits, zeroMicrocredits } from '../../base/units.ts'
 import { directionKey, type GrantRecord } from '../ledger/tables.ts'
 import { conflict, isProven, type AuditedLog } from './audited-log.ts'
 import type { Balances } from './balances.ts'
+import { lastOf, sharedSequences, startOf } from './common-point.ts'
 import { balancesWith, commonBalances, exportFor } from './pairs.ts'
 import type { Finding, LogSummary } from './replay.ts'
 import type { Comparison } from './sequences.ts'
@@ -87,6 +88,8 @@ function whyViolated(
   if (!own || isProven(own)) return undefined
   let usedMin = 0n
   for (const { log } of hosts) {
+    // Both sites may have lost statements of an epoch that ended before the snapshot.
+    if (sharedSequences(own, log).some((one) => startOf(own, one).e > lastOf(log, one).e)) continue
     usedMin +=
       commonBalances(exportFor(log, own, comparison), own, comparison)?.grants.find(
         (one) => one.sid === sid,

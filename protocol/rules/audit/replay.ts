@@ -214,7 +214,12 @@ export function openReplay(
     summary() {
       adoptDecisions()
       replayConsents(view, options.decisions ?? [])
-      return summarize(view, self, { ...seen.summary(), opened, openedJobs, from }, seen.publicDates)
+      return summarize(
+        view,
+        self,
+        { ...seen.summary(), opened, openedJobs, from },
+        seen.publicDates,
+      )
     },
   }
 }

@@ -44,12 +44,12 @@ function totalsOf(grantee: SiteName, comparison: Comparison): Totals | undefined
   const hosts = [...newest.values()].flatMap((latest) => {
     if (latest === own) return []
     const log = exportFor(latest, own, comparison)
-    if (log.isFaulty || compareSequences(log, own, comparison).result !== 'same') return []
+    if (log.isFaulty || !reachesCommonPoint(own, log)) return []
+    if (compareSequences(log, own, comparison).result !== 'same') return []
     const balances = commonBalances(log, own, comparison)
     return balances ? spendingOf(log, balances) : []
   })
-  const isCompared = (site: SiteName): boolean =>
-    hosts.some(({ log }) => log.site === site && reachesCommonPoint(own, log))
+  const isCompared = (site: SiteName): boolean => hosts.some(({ log }) => log.site === site)
   const isComplete = [...own.members.keys()].every(
     (site) => site === grantee || !hasAddressed(own, site) || isCompared(site),
   )
