@@ -42,9 +42,14 @@ export async function compareExports(
   const damaged = new Set(all.filter((one) => !isIntact(one)).map(({ head }) => head.site))
   if (damaged.size === 0) return whole
   const intact = await compare(isIntact)
+  const proven = new Set(intact.findings.map(({ site, detail }) => `${site} ${detail}`))
+  const qualified = (one: CrossFinding): CrossFinding =>
+    proven.has(`${one.site} ${one.detail}`)
+      ? one
+      : { ...one, detail: `unless this results from a damaged export: ${one.detail}` }
   const findings = [
     ...intact.findings.filter(({ site }) => !damaged.has(site)),
-    ...whole.findings.filter(({ site }) => damaged.has(site)),
+    ...whole.findings.filter(({ site }) => damaged.has(site)).map(qualified),
   ]
   const { pairs, openHolds, proposals, grants } = whole
   return { ...intact, findings, pairs, openHolds, proposals, grants }

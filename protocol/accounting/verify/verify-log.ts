@@ -129,10 +129,11 @@ export async function verifyLog(log: OpenLog, options: LogOptions): Promise<LogR
       await compareTiles({ end: false })
       options.onProgress?.(done)
     }
-    await compareTiles({ end: true })
+    // The partial tiles of a shorter tree do not exist.
+    if (done === checkpoint.size) await compareTiles({ end: true })
     const summary = replay.summary()
-    checkHead(head, replay, summary, fault)
-    const exported = summary && checkExportTime(log, summary, fault)
+    const isSigned = checkHead(head, replay, summary, fault)
+    const exported = summary && isSigned ? checkExportTime(log, summary, fault) : undefined
     const mayOmitDecisions = !!summary && decisions.check({ ...summary, exported }) === 'unproven'
     if (summary && holds.size > 0 && findings.length === 0) {
       const search = { holds, terms: spill?.recordsOf('terms', () => true), signal: options.signal }
@@ -175,14 +176,14 @@ type Fault = (rule: Invariant, index: number | undefined, detail: string) => voi
 
 /**
  * Verifies that the checkpoint covers exactly these entries, and is signed with the log key that
- * they declare.
+ * they declare. Returns whether that signature is valid.
  */
 function checkHead(
   head: LogHead,
   replay: Replay,
   summary: LogSummary | undefined,
   fault: Fault,
-): void {
+): boolean {
   const { checkpoint, note } = head
   const { size, root } = replay.head()
   if (size === checkpoint.size && !sameBytes(root, checkpoint.rootHash)) {
@@ -193,7 +194,7 @@ function checkHead(
         toHex(checkpoint.rootHash),
     )
   }
-  if (!summary) return
+  if (!summary) return false
   const origin = logOrigin(summary.site, summary.federation, summary.epoch)
   if (origin !== checkpoint.origin) {
     fault(
@@ -203,9 +204,9 @@ function checkHead(
     )
   }
   const publicKey = fromHex(summary.logKey) ?? new Uint8Array()
-  if (!verifyNote(note, { name: origin, publicKey })) {
-    fault('I1', undefined, 'the checkpoint is not signed with the log key declared in the genesis')
-  }
+  if (verifyNote(note, { name: origin, publicKey })) return true
+  fault('I1', undefined, 'the checkpoint is not signed with the log key declared in the genesis')
+  return false
 }
 
 /** [AUDIT-2] An older version that extends an export leaves an outdated file, which is ignored. */

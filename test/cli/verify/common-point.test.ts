@@ -308,6 +308,24 @@ t('an error cites the first rewritten entry, or converted line ends', async (ctx
   }
 })
 
+t('[AUDIT-5] a damaged checkpoint or bundle proves no fork', async (ctx) => {
+  const { a, b, exportOn } = world(ctx)
+  const old = await exportOn(a, 1)
+  while (openHead(view(a)).frontier.size < 300) say(a, limit(b, 2))
+  const files = await exportOn(a, 3)
+  const lines = Buffer.from(old.get('checkpoint')!).toString().split('\n')
+  const changed = lines.with(2, Buffer.alloc(32).toString('base64')).join('\n')
+  const { findings } = await verify([new Map(old).set('checkpoint', Buffer.from(changed)), files])
+  assert.equal(
+    findings.map(({ rule }) => rule),
+    ['I1', 'I1', 'I9'],
+  )
+  assert.match(findings[2]!.detail, /^unless this results from a damaged export: fork/)
+  const path = 'tile/entries/001.p/44'
+  const cut = await verify([new Map(files).set(path, files.get(path)!.subarray(0, -100))])
+  assert.equal(cut.findings.length, 1)
+})
+
 t("[AUDIT-5] a snapshot's claims about another site do not incriminate that site", async (ctx) => {
   for (const [rule, change] of [
     ['I2', { sid: hashOf('other') }],

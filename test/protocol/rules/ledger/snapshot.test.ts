@@ -176,7 +176,11 @@ t('a replay resumes from the serialized state of a snapshot', () => {
   const [all, rest] = [whole.summary()!, part.summary()!]
   assert.equal(rest.accounts, all.accounts)
   assert.equal(rest.openHolds, all.openHolds)
-  assert.equal(rest.publics, all.publics)
+  // A snapshot has no dates.
+  assert.equal(
+    rest.publics,
+    all.publics.map((one) => ({ ...one, at: undefined })),
+  )
   assert.ok(rest.from > 0)
   assert.ok(host)
 })
