@@ -34,7 +34,8 @@ const open = sharedCampus({
         site.user('root').write('/usr/local/bin/nvidia-smi', listGpus)
         return installAtHome(site)
       },
-      set: { 'platform.node_names': '{ ib = "any" }' },
+      // The probe finds this machine's CPU features on every node, and they exceed the host's "rome".
+      set: { 'platform.node_names': '{ ib = "any", broadwell = "haswell", haswell = "haswell" }' },
     },
     south: {
       slurm: {
