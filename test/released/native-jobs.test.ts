@@ -81,7 +81,8 @@ t(
 t('the agent of either version works with the daemon of the other', async (ctx) => {
   const { before, after, submit, upgradeDaemons, requireDelivered } = await openOldHome(ctx)
   const first = await before.submit('cd $PBS_O_WORKDIR; echo $GRIDNODE_SITE >first', '-h')
-  process.kill((await eventually(before.agent))!, 'SIGKILL')
+  await eventually(before.agent)
+  before.killAgents()
   await eventually(() => before.agent() === undefined)
   await after.gridnode('job', 'release', first)
   await after.gridnode('status')

@@ -1,5 +1,6 @@
 // Provides a home with the fake commands of PBS that starts no job, and a user with an agent there.
 
+import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { currentUser, FakeMachine } from '../../fakes/batch-commands/machine.ts'
@@ -59,6 +60,13 @@ export async function openPbsHome(
         const pid = Number(/^[^p].*\/(?:\w*-){3}(\d+)-/m.exec(names.join('\n'))?.[1])
         return isRunning(pid) ? pid : undefined
       },
+      /** Includes those without the lock: 0.5.0 can start two, and the second then takes over. */
+      killAgents(): void {
+        const words = `\0${site.directory}\0--as\0own/bring\0`
+        const pids = readdirSync('/proc').filter((pid) => procFile(pid, 'cmdline').includes(words))
+        assert.ok(pids.length > 0, 'no agent is running')
+        spawnSync('kill', ['-KILL', ...pids])
+      },
       submit: async (script: string, options = '') =>
         /\d+/.exec(await run(['sh', '-c', `echo '${script}' | qsub ${options}`], login))![0],
       shell: (line: string) => run(['sh', '-c', line], login),
@@ -70,9 +78,14 @@ export async function openPbsHome(
 }
 
 function isRunning(pid: number): boolean {
+  return /\) [^Z] /.test(procFile(pid, 'stat'))
+}
+
+/** Returns '' if the process has ended. */
+function procFile(pid: number | string, name: string): string {
   try {
-    return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, 'utf8'))
+    return readFileSync(`/proc/${pid}/${name}`, 'utf8')
   } catch {
-    return false
+    return ''
   }
 }
