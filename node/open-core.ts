@@ -37,6 +37,7 @@ import { openHostData, type HostData } from './host/data/host-data.ts'
 import { openKnownFacts } from './host/facts/known-facts.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { KeptTasks } from './host/kept-tasks.ts'
+import type { ProbedSite } from './host/probe/site-facts.ts'
 import { openSiteProbe, type SiteProbe } from './host/probe/site-probe.ts'
 import { openRemovals } from './host/removals.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
@@ -295,7 +296,10 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   })
   parts.time.changed.add(() => loop.push({ kind: 'woken' }))
   const probed = { ...parts, ...performers.host, keyPath: keyPath(directory, 'network') }
-  const probe = opened.add(openSiteProbe({ ...probed, facts, native }), (one) => one.stop())
+  const offered: ProbedSite['offered'] = (capacity) => watch.offered(capacity)
+  const probe = opened.add(openSiteProbe({ ...probed, facts, native, offered }), (one) =>
+    one.stop(),
+  )
   const watch = watchCapacity(parts, probe.observed, loop, { data, jobsSpace, space, facts })
   opened.add(watch, (one) => one.stop())
   pollRequested.add(() => watch.poll())

@@ -11,6 +11,7 @@ import type { Logger } from '../system/logger.ts'
 import type { HostData } from './data/host-data.ts'
 import type { KnownFacts } from './facts/known-facts.ts'
 import { watchPlatform } from './platform/watch-platform.ts'
+import type { ProbedSite } from './probe/site-facts.ts'
 import type { SpoolSpace } from './spool-space.ts'
 import { watchScheduler, type Watch } from './watch-scheduler.ts'
 
@@ -26,7 +27,8 @@ export function watchCapacity(
   driver: Driver,
   loop: Loop,
   { data, jobsSpace, space, facts }: Sources,
-): Watch {
+): Watch & Pick<ProbedSite, 'offered'> {
+  const hasData = traitsOf(driver.kind).images !== 'none'
   const platform = watchPlatform({ current, logger, facts, onChange: () => watch.poll() })
   current.reloaded.add(() => platform.expire())
   const watch = watchScheduler({
@@ -38,8 +40,15 @@ export function watchCapacity(
     acceptsCopies: () => current.config.guestQueue.acceptsCopies,
     space: space.capacity,
     jobsSpace,
-    ...(traitsOf(driver.kind).images !== 'none' && { dataCapacity: () => data.capacity() }),
+    ...(hasData && { dataCapacity: () => data.capacity() }),
     ...config.polling,
   })
-  return { ...watch, stop: async () => void (await Promise.all([platform.stop(), watch.stop()])) }
+  return {
+    ...watch,
+    offered: async (capacity) => ({
+      platform: await platform.readDetected(capacity),
+      data: hasData ? await data.capacity() : undefined,
+    }),
+    stop: async () => void (await Promise.all([platform.stop(), watch.stop()])),
+  }
 }

@@ -26,6 +26,8 @@ export interface PlatformWatch {
    * Starts a detection if one is due. The first call waits for it, so that the first offer has it.
    */
   read(capacity: Capacity): Promise<OwnPlatform | undefined>
+  /** Like `read`, but waits until the detection in progress has listed the modules or failed. */
+  readDetected(capacity: Capacity): Promise<OwnPlatform | undefined>
   /** Makes a detection due. */
   expire(): void
   stop(): Promise<void>
@@ -38,16 +40,19 @@ const firstWaitMs = 10_000
 /** The software of the daemon's machine says nothing about that of pods or of other sites. */
 const nothing: Detected = { machine: {}, available: '', loaded: [], separators: '.', isLmod: false }
 
-export function watchPlatform(parts: {
+interface Parts {
   readonly current: CurrentConfig
   readonly logger: Logger
   readonly facts: KnownFacts
   readonly onChange: () => void
-}): PlatformWatch {
+}
+
+export function watchPlatform(parts: Parts): PlatformWatch {
   const { current, logger } = parts
   const { login } = traitsOf(current.config.scheduler.kind)
   const stopping = new AbortController()
   const first = Promise.withResolvers<void>()
+  let listed = Promise.withResolvers<void>()
   let platform: OwnPlatform | undefined
   let running: Promise<void> | undefined
   let dueMs = -Infinity
@@ -64,7 +69,7 @@ export function watchPlatform(parts: {
     }
     const isChanged = JSON.stringify(platform) !== JSON.stringify(next)
     platform = next
-    first.resolve()
+    listed.resolve()
     if (isChanged) parts.onChange()
   }
 
@@ -84,6 +89,8 @@ export function watchPlatform(parts: {
 
   const start = (): void => {
     dueMs = clock.monotonicMs() + surveyMs
+    listed = Promise.withResolvers()
+    void listed.promise.then(first.resolve)
     const deadline = clock.after(firstWaitMs, () => first.resolve())
     running = detect()
       .catch((error: unknown) => {
@@ -93,29 +100,25 @@ export function watchPlatform(parts: {
       .finally(() => {
         running = undefined
         deadline.stop()
-        first.resolve()
+        listed.resolve()
         if (dueMs === -Infinity && !stopping.signal.aborted) start()
       })
   }
 
+  const startIfDue = (): void => {
+    if (!running && clock.monotonicMs() >= dueMs && !stopping.signal.aborted) start()
+  }
+
   return {
     async read(capacity) {
-      const { nodeFeatures = [] } = capacity
-      if (!running && clock.monotonicMs() >= dueMs && !stopping.signal.aborted) start()
+      startIfDue()
       await first.promise
-      const { modules_file: file, node_names: _, ...overrides } = current.config.platform
-      const configured = Object.entries(overrides).filter(([, value]) => value !== undefined)
-      // The hosts behind a gateway are unknown, which is not the same as having no modules.
-      if (login === 'none' && file === undefined && configured.length === 0) return undefined
-      const has = new Set([...(platform?.cpu_features ?? []), ...nodeFeatures.map(cpuFeatureNamed)])
-      const features = cpuFeatureNames.filter((name) => has.has(name))
-      const own = {
-        software: [],
-        ...platform,
-        ...(features.length > 0 && { cpu_features: features }),
-        ...Object.fromEntries(configured),
-      }
-      return parts.facts.publish(own, capacity)
+      return withOverrides(parts, platform, capacity)
+    },
+    async readDetected(capacity) {
+      startIfDue()
+      await listed.promise
+      return withOverrides(parts, platform, capacity)
     },
     expire() {
       dueMs = hierarchy.dueMs = -Infinity
@@ -124,7 +127,30 @@ export function watchPlatform(parts: {
       stopping.abort(new Error('the daemon is stopping'))
       // A poll may still call `read`, which no longer starts a detection.
       first.resolve()
+      listed.resolve()
       await running
     },
   }
+}
+
+function withOverrides(
+  { current, facts }: Parts,
+  platform: OwnPlatform | undefined,
+  capacity: Capacity,
+): OwnPlatform | undefined {
+  const { login } = traitsOf(current.config.scheduler.kind)
+  const { nodeFeatures = [] } = capacity
+  const { modules_file: file, node_names: _, ...overrides } = current.config.platform
+  const configured = Object.entries(overrides).filter(([, value]) => value !== undefined)
+  // The hosts behind a gateway are unknown, which is not the same as having no modules.
+  if (login === 'none' && file === undefined && configured.length === 0) return undefined
+  const has = new Set([...(platform?.cpu_features ?? []), ...nodeFeatures.map(cpuFeatureNamed)])
+  const features = cpuFeatureNames.filter((name) => has.has(name))
+  const own = {
+    software: [],
+    ...platform,
+    ...(features.length > 0 && { cpu_features: features }),
+    ...Object.fromEntries(configured),
+  }
+  return facts.publish(own, capacity)
 }

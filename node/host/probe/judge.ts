@@ -29,6 +29,8 @@ export interface Promises {
   readonly program: string
   readonly arch: string
   readonly platform: Partial<OwnPlatform>
+  /** Whether `platform` is preliminary, because the daemon is still listing the modules. */
+  readonly isDetecting?: boolean
   /** CPU features that only some nodes have, which the scheduler selects. */
   readonly nodeFeatures: readonly string[]
 }
@@ -322,6 +324,8 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
   },
 
   modules({ report, site }) {
+    if (site.isDetecting)
+      return note("not compared: the daemon was still listing the site's modules", 'probe again')
     // The others become available only after their parents are loaded.
     const offered = site.platform.modules?.lines.match(/^\S+(?=$| {2})/gm) ?? []
     const found = new Set(

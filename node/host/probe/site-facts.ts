@@ -10,13 +10,16 @@ import {
   cpuFeatureNames,
 } from '../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import { namedAccounts, type Owner } from '../../../protocol/rules/jobs/users/account-map.ts'
+import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import type { Config } from '../../config/config.ts'
 import { referencesOf } from '../../config/names/references.ts'
 import { get, sorted } from '../../loop/tables.ts'
 import type { Capacity } from '../../scheduler/capacity.ts'
 import type { Driver } from '../../scheduler/driver.ts'
 import { Problem } from '../../system/failure.ts'
+import { orTimeout } from '../../system/waiting.ts'
 import type { Promises } from './judge.ts'
 
 export interface ProbedSite {
@@ -28,13 +31,20 @@ export interface ProbedSite {
   readonly keyPath: string
   readonly tables: Tables
   readonly driver: Driver
+  /** Reads the sources of the offer, which itself lags behind them after a start or a reload. */
+  offered(capacity: Capacity): Promise<{
+    readonly platform: OwnPlatform | undefined
+    readonly data: DataCapacity | undefined
+  }>
 }
 
 const accountsMax = 16
+const detectionWaitMs = 20_000
 
-export function promisesOf(site: ProbedSite, capacity: Capacity): Promises {
+export async function promisesOf(site: ProbedSite, capacity: Capacity): Promise<Promises> {
   const { directory, config, current, tables, driver } = site
-  const { data, platform = {} } = get(tables, 'capacity', 'own') ?? {}
+  const offered = await orTimeout(site.offered(capacity), detectionWaitMs)
+  const { data, platform = {} } = offered ?? get(tables, 'capacity', 'own') ?? {}
   const { sandbox, tasksRun } = traitsOf(driver.kind)
   const attribute = (wanted: string): unknown =>
     current.self.attributes.find(({ name }) => name === wanted)?.value
@@ -57,6 +67,7 @@ export function promisesOf(site: ProbedSite, capacity: Capacity): Promises {
     program: config.taskProgram,
     arch: String(attribute('arch')),
     platform,
+    isDetecting: !offered,
     // [FACT-4] Among several kinds of nodes, a job gets one with the features that it needs.
     nodeFeatures:
       kinds.length > 1

@@ -262,7 +262,7 @@ async function planJobs(
     throw new Problem('scheduler', `${traitsOf(driver.kind).title} has no nodes to probe`)
   const accounts = accountsToTest(parts, account)
   const capacity = await driver.capacity(signal)
-  const site = promisesOf(parts, capacity)
+  const site = await promisesOf(parts, capacity)
   const script = probeScript({
     programs: site.platform.programs ?? [],
     cvmfs: site.platform.cvmfs ?? [],

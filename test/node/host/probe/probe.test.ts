@@ -132,6 +132,7 @@ const cases: readonly (readonly [string, string, RegExp, Partial<Promises>?, Tar
   ['apptainer', '', /^problem .*not installed → .*data\.images/, { imageRuntime: 'apptainer' }],
   ['apptainer', 'apptainer 124 ', /^problem .*no response/, { containerPrograms: ['apptainer'] }],
   ['apptainer', 'apptainer 0 apptainer version 1.3.4', /^note .*software_apptainer = "1\.3\.4"/],
+  ['modules', 'module cc/12', /^note not compared: .* → probe again/, { isDetecting: true }],
   ['program', 'program_found /sw/gridnode', /^note .*scheduler\.program = "\/sw\/gridnode"/],
   [
     'program',
