@@ -72,19 +72,19 @@ const replacing = `gn_exec() {
  * The first line truncates a record left in the input files by another job. `--signal=B:` signals
  * only this process, so the command replaces it. Other signals go to all processes of the task, and
  * the shells survive them to let the command finish. A shell reports on its standard error that a
- * child was killed by a signal, except for SIGINT (130) and SIGPIPE (141).
+ * child was killed by a signal, except for SIGINT (130) and SIGPIPE (141). The reader inherits the
+ * ignored signals, because the command may start before it could set a trap.
  */
 const waiting = `[ ! -e "$gn_record" ] || : >"$gn_record"
 case \${GRIDNODE_SIGNAL-} in B:*) gn_start ;; esac
 gn_signals='HUP INT QUIT USR1 USR2 ALRM TERM XCPU'
-trap : $gn_signals
+trap '' $gn_signals
 exec 3>&1 4>&2
 {
   trap : $gn_signals
   (exec >&3 2>&4 3>&- 4>&-; gn_start)
   echo "code $?"
 } 2>&1 | {
-  trap '' $gn_signals
   gn_code= gn_report=
   while read -r gn_line; do
     case $gn_line in 'code '*) gn_code=\${gn_line#* } ;; *) gn_report=$gn_report$gn_line ;; esac
