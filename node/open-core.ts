@@ -37,6 +37,7 @@ import { openHostData, type HostData } from './host/data/host-data.ts'
 import { openKnownFacts } from './host/facts/known-facts.ts'
 import { withGuestCores } from './host/guest-cores.ts'
 import { KeptTasks } from './host/kept-tasks.ts'
+import { openWaivers } from './host/lookups/waivers.ts'
 import type { ProbedSite } from './host/probe/site-facts.ts'
 import { openSiteProbe, type SiteProbe } from './host/probe/site-probe.ts'
 import { openRemovals } from './host/removals.ts'
@@ -241,6 +242,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       pool,
       kept,
       facts,
+      waivers: openWaivers(),
       jobsSpace,
       refreshCapacity: () => pollRequested.notify(),
       taskSubmission: openChildren(parts, opened, { loop, watchers, network, serving }),

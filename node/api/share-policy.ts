@@ -78,6 +78,7 @@ export function sharePolicy(
     replacesInputs: true,
     checksFiles: true,
     validatesRuns: true,
+    repeatsSpoiledRuns: true,
     walltimeLimits: [...walltimeLimits],
     matchesSoftware: true,
     facts: site.probe.facts(),

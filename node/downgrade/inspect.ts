@@ -90,6 +90,10 @@ function mayBeDeferred({ native }: Job): boolean {
 }
 
 async function* inspectHost({ store, jobsDirectory }: Site): AsyncIterable<Found> {
+  // An earlier version would put this field into the meter of its claim.
+  const spoiled = new Set<string>()
+  for await (const [, task] of resident(store, 'hostTasks'))
+    if (task.spoiled) spoiled.add(task.tranche)
   for await (const [id, tranche] of resident(store, 'hostTranches')) {
     const { contract, home, phase } = tranche
     if (phase === 'settled') continue
@@ -101,6 +105,7 @@ async function* inspectHost({ store, jobsDirectory }: Site): AsyncIterable<Found
     if (phase === 'staging' || phase === 'submitting') yield ['in_progress', `staging of ${name}`]
     if (!known || phase === 'claimed' || tranche.asOwner?.in_place) continue
     const features = platformFeatures(known.document)
+    if (spoiled.has(id)) features.push('a run that does not count')
     if (await coversJobs(jobsDirectory, tranche, known.document))
       features.push('one of its directories contains staging.jobs')
     if (features.length > 0) yield ['guest_jobs', `${name} (${features.join(', ')})`]

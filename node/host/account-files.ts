@@ -1,20 +1,42 @@
-// Generates /etc/passwd and /etc/group for a task in an image [IMAGE-3]. An image cannot query the
-// host's LDAP or SSSD, and many programs fail if their user id has no name.
+// Generates the files of /etc that name a task's account. An image cannot query the host's LDAP or
+// SSSD, and many programs fail if their user id has no name [IMAGE-3]. A task that has its owner's
+// home directory has its owner's name too [HOST-11].
 
 import { existsSync, readFileSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import type { LocalAccount } from '../scheduler/driver.ts'
 
-type Identity = Pick<LocalAccount, 'name' | 'uid' | 'gid'>
+type Account = Pick<LocalAccount, 'name' | 'uid' | 'gid'>
+
+export interface OwnerIdentity {
+  readonly name: string
+  readonly group: string | undefined
+  readonly home: string
+  readonly shell: string
+}
 
 /**
  * Returns the files by name. The first entry for an id applies, so the account gets the home
  * directory that it has in an image, and its group keeps a name that the host's file has.
  */
-export function accountFiles({ name, uid, gid }: Identity = daemonIdentity()): Map<string, string> {
+export function accountFiles({ name, uid, gid }: Account = daemonAccount()): Map<string, string> {
   return new Map([
     ['passwd', `${name}:x:${uid}:${gid}::/tmp:/bin/sh\n${hostFile('/etc/passwd')}`],
     ['group', `${hostFile('/etc/group')}${name}:x:${gid}:\n`],
+  ])
+}
+
+/** A sandbox also mounts `nsswitch.conf`. A view derives that file from the one of its node. */
+export function ownerFiles(
+  { name, group, home, shell }: OwnerIdentity,
+  { uid, gid }: Account = daemonAccount(),
+): Map<string, string> {
+  const services = hostFile('/etc/nsswitch.conf')
+  const filesFirst = services.replaceAll(/^(passwd|group):(?!\s*(files|compat))/gm, '$1: files ')
+  return new Map([
+    ['passwd', `${name}:x:${uid}:${gid}::${home}:${shell}\n${hostFile('/etc/passwd')}`],
+    ['group', `${group === undefined ? '' : `${group}:x:${gid}:\n`}${hostFile('/etc/group')}`],
+    ...(filesFirst === services ? [] : [['nsswitch.conf', filesFirst] as const]),
   ])
 }
 
@@ -22,7 +44,7 @@ function hostFile(path: string): string {
   return existsSync(path) ? `${readFileSync(path, 'utf8').trimEnd()}\n` : ''
 }
 
-function daemonIdentity(): Identity {
+function daemonAccount(): Account {
   const ids = { uid: process.getuid!(), gid: process.getgid!() }
   try {
     return { name: userInfo().username, ...ids }

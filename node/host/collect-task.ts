@@ -8,6 +8,7 @@ import { keepsCheckpoints } from '../../protocol/machine/host/records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { withoutDataDirectory } from '../../protocol/rules/jobs/data/inherited-sources.ts'
 import { checkOf, earlierLookupsPath, lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
+import { spoiledTexts } from '../../protocol/rules/jobs/data/spoiled-runs.ts'
 import {
   uploadErrorBytesMax,
   type UploadReport,
@@ -62,6 +63,7 @@ import {
 } from './host-work.ts'
 import { copyStreamsInPlace } from './in-place/streams.ts'
 import { accountOf } from './local-account.ts'
+import { spoiledRun, spoilerOf } from './lookups/spoiled-run.ts'
 import { earlierLines, finalRecord } from './lookups/task-record.ts'
 import { readOwnFile } from './own-file.ts'
 import { UploadError, uploadOutputs } from './upload-outputs.ts'
@@ -71,6 +73,7 @@ interface Results extends Collected {
   readonly uploaded?: readonly UploadedFile[]
   /** For a checkpoint by patterns: whether the task has created or changed a matching file. */
   readonly isNew?: boolean
+  readonly record?: Buffer
 }
 
 const triesMax = 6
@@ -188,6 +191,7 @@ export async function collectTask(
       }),
       ...(upload && { upload }),
       ...(how && { how }),
+      ...(!isCheckpoint && spoiledRun(parts, work, { task, record: collected.record })),
     })
   } catch (error) {
     if (signal.aborted) return
@@ -337,7 +341,7 @@ async function withLookups(
     readonly signal: AbortSignal
   },
   collected: Collected,
-): Promise<Collected> {
+): Promise<Results> {
   const [{ document }, { restarts = 0 }] = [work, work.tranche]
   const check = checkOf(document)
   if (!check || (isCheckpoint && !check.full)) return collected
@@ -349,12 +353,20 @@ async function withLookups(
   // The last entry of a tree holds its modes and deletions.
   const { files, directories } = collected.manifest
   const hasRoom = files.length + directories.length + 2 <= limits.filesPerManifest
-  if (record.length === 0 || !hasRoom) return collected
+  // [HOST-3] The earlier checkpoint then stays.
+  if (isCheckpoint && spoilerOf(record, Infinity) === 'space')
+    throw new Error(`the task ${spoiledTexts.space}`)
+  const withoutRecord = (): Collected => {
+    // [HOST-6] The owner would apply the results.
+    const by = spoilerOf(record, Infinity)
+    if (by) throw new Error(`the task ${spoiledTexts[by]}`)
+    return collected
+  }
+  if (record.length === 0 || !hasRoom) return withoutRecord()
   const file = await retryWhileFull(signal, () => storeGeneratedFile(parts.store, path, record))
   // Results at the limit of a tree have no capacity for the record.
-  return (
-    (await extend(parts, work, collected, [file]).catch(ignoring('TREE_TOO_LARGE'))) ?? collected
-  )
+  const extended = await extend(parts, work, collected, [file]).catch(ignoring('TREE_TOO_LARGE'))
+  return extended ? { ...extended, record } : withoutRecord()
 }
 
 async function extend(

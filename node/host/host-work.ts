@@ -51,6 +51,7 @@ import { asOwnerSubmission, withoutFilesInPlace } from './in-place/owner-work.ts
 import { createTaskDirectories } from './job-directories.ts'
 import type { KeptTasks } from './kept-tasks.ts'
 import { accountOf } from './local-account.ts'
+import type { Waivers } from './lookups/waivers.ts'
 import { submitChecked } from './open-gate.ts'
 import { asRental } from './rentals/rental-submission.ts'
 import { stagingFailure } from './staging-failure.ts'
@@ -79,6 +80,8 @@ export interface HostParts {
   readonly privateVariablesOf?: (job: JobId) => string
   readonly guestYieldSeconds?: () => number
   readonly facts?: KnownFacts
+  /** Without it, spoiled runs are charged. */
+  readonly waivers?: Waivers
   readonly logger: Logger
   /** Maximum size of the outputs of one task. */
   readonly outputBytesMax: number
@@ -216,7 +219,8 @@ async function environmentFor(
     ? { kind: 'allowed' as const, ...program, dialect: document.dialect }
     : refusedCommands(document)
   const isChecked = isHome ? checkOf(document)?.home === true : checkOf(document) !== undefined
-  const recordsLookups = isChecked && !environment.hasImage && !isForwarded(parts.driver)
+  const recordsLookups =
+    isChecked && !tranche.isUnrecorded && !environment.hasImage && !isForwarded(parts.driver)
   const own = { submitCommands, directory, recordsLookups }
   return { ...environment, ...own, ...(account && { mayLackHome: true }) }
 }

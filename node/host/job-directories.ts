@@ -29,7 +29,7 @@ import type { Workspace } from '../staging/workspace.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
-import { accountFiles } from './account-files.ts'
+import { accountFiles, ownerFiles } from './account-files.ts'
 import { tokenName } from './children/task-commands.ts'
 import { isDataTarget } from './data/data-directory.ts'
 import { linkAsAccount } from './files/account-links.ts'
@@ -137,12 +137,7 @@ export async function createTaskDirectories(
     ...given,
     manifest: initialFiles(given, clock.systemNow()),
     cached: cachedInputsOf(given),
-    // A task with an image is not recorded.
-    ...(given.environment.recordsLookups && { ownFiles: await recorderFiles() }),
-    ...(given.document.roots?.layers.some(({ path }) => path === systemLayerPath) && {
-      ownFiles: await systemFiles(given.environment.recordsLookups),
-    }),
-    ...(given.document.data?.image && { ownFiles: accountFiles(given.account) }),
+    ownFiles: await ownFilesFor(given),
   }
   const nowEpochMs = clock.systemNow()
   const shared = await plan.share?.({ ...plan, manifest: withoutLinked(plan) })
@@ -152,6 +147,27 @@ export async function createTaskDirectories(
   if (!plan.tranche.inputs && !plan.document.inputs) return
   const modifiedEpochMs = Math.min(accessedEpochMs, await oldestInputEpochMs(plan))
   await storage.workspace.placeSentinel(plan.tranche.id, { accessedEpochMs, modifiedEpochMs })
+}
+
+async function ownFilesFor({
+  document,
+  environment,
+  account,
+  ownFiles = new Map(),
+}: DirectoryPlan) {
+  const { recordsLookups, owner } = environment
+  // A task with an image is not recorded.
+  if (document.data?.image) return accountFiles(account)
+  const hasSystem = document.roots?.layers.some(({ path }) => path === systemLayerPath)
+  return new Map<string, string | Buffer>([
+    ...ownFiles,
+    ...(hasSystem
+      ? await systemFiles(recordsLookups)
+      : recordsLookups
+        ? await recorderFiles()
+        : []),
+    ...(owner ? ownerFiles(owner, account) : []),
+  ])
 }
 
 /** Returns the earliest modification time of the copied inputs and the cached files of links. */

@@ -78,7 +78,7 @@ function setupLines(environment: TaskEnvironment): string[] {
   return [
     ...variableLines(environment),
     ...(environment.additions?.setup ?? []),
-    ...(environment.hasRoots ? [whoamiSetup] : []),
+    ...(environment.hasRoots && !environment.owner ? [whoamiSetup] : []),
     ...(environment.submitCommands ? [submitSetup(environment.submitCommands)] : []),
     ...(environment.variables.has('MODULESHOME') ? [zshLine, bashLine] : []),
     ...moduleCheckLines(environment),
@@ -99,7 +99,7 @@ function inPlaceLines({ directory, submitCommands }: TaskEnvironment): string[] 
   ]
 }
 
-/** Scripts build paths such as `/scratch/$(whoami)`, which must not name the job account. */
+/** A task on several nodes keeps the name of its account, but not for paths such as `/scratch/$(whoami)`. */
 const whoamiSetup = `printf '#!/bin/sh\\necho "$USER"\\n' >.gridnode/bin/whoami && chmod 700 .gridnode/bin/whoami`
 
 /** An image may lack env(1), so it is used there only for names that a shell cannot set. */

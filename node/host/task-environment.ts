@@ -11,8 +11,10 @@ import {
   isSlurmLauncherSetting,
   searchPathNames,
   unpackedVariables,
+  groupVariable,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { spansNodes } from '../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { additionsVariable } from '../../protocol/rules/jobs/platform/home-facts.ts'
 import {
   homeLoginVariable,
@@ -20,6 +22,7 @@ import {
   systemLayerPath,
 } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, rootPaths, systemDirectories } from '../../protocol/rules/jobs/roots.ts'
+import type { OwnerIdentity } from './account-files.ts'
 import type { SubmitCommands } from './children/task-commands.ts'
 import { providedAdditions, type ProvidedAdditions } from './facts/provided-additions.ts'
 
@@ -55,6 +58,8 @@ export interface TaskEnvironment {
   readonly hasImage?: true
   /** The task sees the submitter's home directory, so it also has the submitter's name. */
   readonly hasRoots?: true
+  /** [HOST-11] The task's entries in /etc/passwd and /etc/group. */
+  readonly owner?: OwnerIdentity
   /** The submitter's modules that the host has to load. */
   readonly modules: readonly string[]
   /** [SOFT-7] The variables of the home's modules, if a login shell would run the host's profile. */
@@ -70,7 +75,10 @@ export interface TaskEnvironment {
   readonly recordsLookups?: boolean
 }
 
-type Job = Pick<JobDocument, 'environment' | 'dialect' | 'script' | 'seen_at' | 'data' | 'roots'>
+type Job = Pick<
+  JobDocument,
+  'environment' | 'dialect' | 'script' | 'seen_at' | 'data' | 'roots' | 'chunks'
+>
 
 const allocationNames = new RegExp(
   '^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
@@ -157,7 +165,23 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     ...(moduleSteps && { moduleSteps }),
     ...(hasImage && { hasImage }),
     ...(job.roots && { hasRoots: true }),
+    ...(!hasImage && ownerOf(job, new Map([...inherited, ...named]))),
   }
+}
+
+/** ssh, qrsh and blaunch would try to reach the other nodes of a task under its owner's name. */
+function ownerOf(
+  { roots, chunks = [] }: Job,
+  variables: ReadonlyMap<string, string>,
+): Pick<TaskEnvironment, 'owner'> {
+  const field = (value = ''): string | undefined =>
+    /^[^:\n+#-][^:\n]{0,999}$/.test(value) ? value : undefined
+  const [name, home] = [field(variables.get('USER')), field(roots?.home)]
+  if (name === undefined || home === undefined || spansNodes(chunks)) return {}
+  const [group, shell = '/bin/sh'] = [groupVariable, 'SHELL'].map((one) =>
+    field(variables.get(one)),
+  )
+  return { owner: { name, group, home, shell } }
 }
 
 interface Merged extends Pick<

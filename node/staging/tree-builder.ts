@@ -90,6 +90,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const files = new Map<string, ManifestFile>()
   const directories = new Set<string>()
   const links = new Map<string, ManifestLink>()
+  const linkGroupOf = openLinkGroups()
   const problems: Problem[] = []
   /** Each path counts once. Invalid names may differ although their decoded paths are equal. */
   const reported = new Set<string>()
@@ -124,8 +125,9 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const stored = (file: ManifestFile): void => {
     const input = streamNames.includes(file.path) ? undefined : inputs.get(file.path)
     const isUnchanged = input !== undefined && hasSameContent(input, file)
-    if (isUnchanged && (isChangedOnly || (options.omitsUnchangedRoots && isRootPath(file.path))))
-      return
+    const mayOmit =
+      isChangedOnly || (options.omitsUnchangedRoots && isRootPath(file.path) && !file.linkGroup)
+    if (isUnchanged && mayOmit) return
     if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
   }
   const entriesOver = (): number => {
@@ -180,10 +182,8 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       try {
         await using open = await reopenForReading(handle)
         const cached = await large?.add(open, path)
-        const file = withAttributes(
-          cached ?? (await store.addFile(open, path, input?.chunks)),
-          stats,
-        )
+        const content = cached ?? (await store.addFile(open, path, input?.chunks))
+        const file = { ...withAttributes(content, stats), ...(await linkGroupOf(handle, stats)) }
         if (mayBeInput) stored(file)
         else files.set(path, file)
       } catch (error) {
@@ -227,6 +227,18 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       }
       return { manifest: manifest.value, problems, problemCount, ...(hasOverflow && { overflow }) }
     },
+  }
+}
+
+/** Inode numbers can exceed the safe integers. */
+function openLinkGroups() {
+  const groups = new Map<string, number>()
+  return async (handle: FileHandle, { nlink }: Stats): Promise<Pick<ManifestFile, 'linkGroup'>> => {
+    if (nlink < 2) return {}
+    const { dev, ino } = await handle.stat({ bigint: true })
+    const key = `${dev} ${ino}`
+    if (!groups.has(key)) groups.set(key, groups.size + 1)
+    return { linkGroup: groups.get(key)! }
   }
 }
 

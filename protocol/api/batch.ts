@@ -96,6 +96,8 @@ export interface ResultTree {
     readonly changedEpochUs?: number
     readonly mode?: number
     readonly isReadDenied?: true
+    /** Files with the same number are hard links of each other. */
+    readonly linkGroup?: number
     /** How the task writes to the file, if its script or its record shows that. */
     readonly redirection?: AppendEvidence
     /** For a changed file that the task inherited: `linesDigestOf` the version in `given`. */

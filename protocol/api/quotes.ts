@@ -142,6 +142,8 @@ export interface SharePolicy {
   readonly checksFiles?: true
   /** Absent in version 0.5.0, which cannot select the hosts that keep a full record. */
   readonly validatesRuns?: true
+  /** [HOST-6] Absent up to version 0.6.0. */
+  readonly repeatsSpoiledRuns?: true
   /** [MISS-10] The time limits of the sites and of the home's queues, in seconds. */
   readonly walltimeLimits?: readonly number[]
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */

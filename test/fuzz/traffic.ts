@@ -427,6 +427,7 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
         tree: 'ab'.repeat(32) as never,
         treeBytes: 9,
         missing: random.bernoulli(100) ? ['out.txt'] : [],
+        ...(task % 5 === 4 && { spoiled: { by: 'recorder', isFree: true } }),
         ...(task % 2 === 1 && { unreturned, upload: { files: 0, bytes: 0, error: 'a: 403' } }),
       })
     }

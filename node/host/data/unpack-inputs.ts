@@ -45,7 +45,7 @@ export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
   const entries = {
     files: manifest.files
       .filter(({ path }) => isShared(path))
-      .map(({ changedEpochUs: _, isReadDenied: __, ...file }) => file),
+      .map(({ changedEpochUs: _, isReadDenied: __, linkGroup: ___, ...file }) => file),
     directories: manifest.directories.filter(isShared),
     links: (manifest.links ?? []).filter(
       ({ path, target }) => isShared(path) && !isDataTarget(tranche, target),

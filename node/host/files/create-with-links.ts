@@ -36,10 +36,12 @@ export async function createWithLinks(parts: Parts, given: DirectoryPlan, signal
       if (large.has(file.chunks)) files.add(file)
   }
   const changedEpochUs = clock.systemNow() * 1_000
-  const staged = withTimesUpTo([...files], changedEpochUs).map(({ isReadDenied: _, ...file }) => ({
-    ...large.get(file.chunks)!,
-    file: { ...file, changedEpochUs },
-  }))
+  const staged = withTimesUpTo([...files], changedEpochUs).map(
+    ({ isReadDenied: _, linkGroup: __, ...file }) => ({
+      ...large.get(file.chunks)!,
+      file: { ...file, changedEpochUs },
+    }),
+  )
   const create = async (linking: DirectoryPlan['linking']): Promise<void> => {
     // An earlier attempt may have chosen another way.
     await Promise.all([workspace.removeTasks(tranche.id, tasks), data.inputs.remove(tranche.id)])

@@ -11,8 +11,10 @@ import {
   mpiTypeVariable,
   pbsIdVariable,
   pbsServerVariable,
+  impliedTasksVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { processVariable } from '../../../protocol/rules/jobs/process-settings.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { aprunProgram, jsrunProgram, srunProgram } from './launcher.ts'
@@ -85,6 +87,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     slotsSetup(facts.document),
     ...brought,
     ...lines,
+    ...taskCountSetup(facts.document),
     stepSetup,
     ...(dialect === 'slurm' ? [pidSetup] : [slurmNodesSetup()]),
     ...signalSetup(dialect, facts.document),
@@ -92,6 +95,21 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     ...setuidWarning(facts.document),
     runScript,
   ].join('\n')
+}
+
+/** [VAR-13] Returns whether a Slurm script has not requested a number of tasks. */
+function lacksTaskCount(document: JobDocument): boolean {
+  const { named } = variablesIn(document)
+  const isStated =
+    named.has('SLURM_NTASKS_PER_NODE') ||
+    (named.has('SLURM_NTASKS') && !named.has(impliedTasksVariable))
+  return document.dialect === 'slurm' && !isStated && !named.has('SLURM_HET_SIZE')
+}
+
+/** A job of `gridnode submit`, which has no process settings, keeps the variables of released versions. */
+function taskCountSetup(document: JobDocument): string[] {
+  if (!lacksTaskCount(document) || !variablesIn(document).named.has(processVariable)) return []
+  return [`unset SLURM_NTASKS SLURM_NPROCS ${impliedTasksVariable}`]
 }
 
 /** Caches the decoded variables, because all tasks of an array share one document. */
@@ -203,8 +221,14 @@ function launcherSetup(document: JobDocument, exported: readonly string[]): stri
     ...[...named.keys()].filter(selectsJob),
   ])
   const specified = named.has('SLURM_NTASKS_PER_NODE') ? 'SLURM_NTASKS_PER_NODE' : ''
+  // A step with `-c` then divides these cores among its tasks.
+  const divided = lacksTaskCount(document)
+    ? `gn_cores=${document.chunks?.[0]?.cores ?? cores}\n`
+    : ''
   const after =
-    dialect === 'slurm' ? unset(conflictingVariables.filter((one) => one !== specified)) : ''
+    dialect === 'slurm'
+      ? divided + unset(conflictingVariables.filter((one) => one !== specified))
+      : ''
   const hasMpiType = named.has(mpiTypeVariable)
   const [name, program] = (dialect && emulations[dialect]) ?? []
   return [
@@ -220,7 +244,7 @@ function launcherSetup(document: JobDocument, exported: readonly string[]): stri
       : [
           `case $gn_wrapped in *' ${name} '*) ;; *)
   { echo "#!$gn_shell"; cat; } >.gridnode/bin/${name} <<'GN_PROGRAM_END'
-${program}GN_PROGRAM_END
+${divided}${program}GN_PROGRAM_END
   chmod 700 .gridnode/bin/${name} ;;
 esac`,
         ]),

@@ -11,6 +11,9 @@ import {
 import type { Workspace } from '../../staging/workspace.ts'
 
 export const incompleteLine = 'incomplete /'
+export const exhaustedLine = 'exhausted /'
+/** The record of a task whose recorder had no space to start. */
+const exhaustedLines = ['full /', exhaustedLine, incompleteLine]
 /** The processes of a step repeat each other's lines. */
 const readBytesMax = 512 * 2 ** 20
 const pieceBytes = 2 ** 20
@@ -39,8 +42,8 @@ export async function readRecord(
       if (isListing(kind) && lines.delete(line)) lines.add(line)
     } else {
       keptBytes += line.length + 1
-      // Three lines may be added at the end.
-      const fits = keptBytes < lookupsBytesMax - 100 && lines.size < lookupsMax - 3
+      // Four lines may be added at the end.
+      const fits = keptBytes < lookupsBytesMax - 100 && lines.size < lookupsMax - 4
       lines.add(fits ? line : incompleteLine)
     }
   }
@@ -63,12 +66,14 @@ export async function readRecord(
     if (rest !== '') add(incompleteLine)
     return true
   }
+  const has = async (name: string): Promise<boolean> =>
+    (await workspace.peek(directory, name, { offset: 0, bytesMax: 1 })).sizeBytes > 0
   for (const line of earlier) add(line)
   try {
-    if (!(await addFile('lookups'))) return []
+    if (!(await addFile('lookups'))) return (await has('lookups-exhausted')) ? exhaustedLines : []
     for (let node = 1; node < nodesMax; node++) if (!(await addFile(`lookups.${node}`))) break
-    const marker = await workspace.peek(directory, 'lookups-intact', { offset: 0, bytesMax: 1 })
-    const lacksMarker = marker.sizeBytes === 0
+    const lacksMarker = !(await has('lookups-intact'))
+    if (lacksMarker && (await has('lookups-exhausted'))) lines.add(exhaustedLine)
     // The recorder of 0.5.0, which a task keeps during an upgrade, writes none of the three.
     const isReleased = lacksHeader && lacksMarker && !lines.has('full /')
     if ((lacksHeader || lacksMarker) && !isReleased) add(incompleteLine)

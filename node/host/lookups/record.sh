@@ -6,6 +6,10 @@
 gn_mode=$1
 shift
 [ "$gn_mode" != --task ] || shift
+# [HOST-9] The C library may reject the files of another version, which the record then shows.
+if [ "$gn_mode" = --task ] && [ -d .gridnode-locales ] && [ -n "$(locale 2>&1 >/dev/null)" ]; then
+  export LOCPATH="$PWD/.gridnode-locales"
+fi
 if [ "$gn_mode" = --copy ] || [ -e .gridnode-unrecorded ] || ! .gridnode/recorder --check 2>/dev/null; then
   gn_copy_linked '' || {
     echo 'the inputs could not be copied' >>.gridnode/record-conflict

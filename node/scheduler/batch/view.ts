@@ -167,6 +167,26 @@ const mountSrunWrapper = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} 
       --ro-bind "$gn_here/.gridnode/bin/srun" "$gn_tool" "$@"
 fi`
 
+/** [HOST-11] SSSD and nscd would answer with the name of the account before the files do. */
+const mountOwner = `gn_etc() {
+  gn_part=/etc/$1
+  [ ! -h "$gn_part" ] || gn_part=$(readlink -f "$gn_part")
+}
+if [ -f .gridnode/passwd ]; then
+  gn_known=
+  [ ! -f /etc/nsswitch.conf ] || while read -r gn_entry gn_part gn_rest; do
+    case $gn_entry$gn_part in *:files | *:compat) ;; passwd:* | group:*) gn_known=nsswitch.conf ;; esac
+  done </etc/nsswitch.conf
+  [ -z "$gn_known" ] || [ -f .gridnode/services ] ||
+    sed -E 's/^(passwd|group):/& files /' /etc/nsswitch.conf >.gridnode/services || exit 125
+  [ -z "$gn_known" ] || { gn_etc $gn_known; set -- --ro-bind "$gn_here/.gridnode/services" "$gn_part" "$@"; }
+  for gn_entry in passwd group; do
+    gn_etc $gn_entry
+    set -- --ro-bind "$gn_here/.gridnode/$gn_entry" "$gn_part" "$@"
+  done
+  [ ! -S /run/nscd/socket ] || set -- --tmpfs /run/nscd "$@"
+fi`
+
 /**
  * Shell functions. gn_usable: bubblewrap can mount on or below this path as it is. gn_lacks: a mount
  * point or parent directly in gn_top is not usable; gn_skipped lists those, one per line.
@@ -341,6 +361,7 @@ set -- --chdir "$gn_seen" --setenv PATH "$gn_path" --setenv GRIDNODE_VIEW_OF "$g
 ${unmergeSystem}
 ${storage}
 ${mountSrunWrapper}
+${mountOwner}
 ${mountReadOnly}
 eval "set -- $gn_mounts $gn_masks"' "$@"'
 ${pathTests}

@@ -1,6 +1,7 @@
 // Lists the mounts through which a task sees its directory and its roots [ROOT-3], for the view of
 // a batch scheduler and for the sandbox.
 
+import { existsSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
 import {
   outsideDirectory,
@@ -54,4 +55,18 @@ export function maskArguments(
     join(seenAt, rootsDirectory),
   ])
   return directory === undefined ? copies : [...copies, '--tmpfs', join(seenAt, outsideDirectory)]
+}
+
+/** [HOST-11] Only some tasks have these files. nscd would answer before them. */
+export function ownerMounts(directory: string, hidden: readonly string[]): string[] {
+  const names = ['passwd', 'group', 'nsswitch.conf'].filter((name) => existsSync(`/etc/${name}`))
+  const hasCache = !hidden.includes('/run') && existsSync('/run/nscd/socket')
+  return [
+    ...names.flatMap((name) => [
+      '--ro-bind-try',
+      join(directory, '.gridnode', name),
+      realpathSync(`/etc/${name}`),
+    ]),
+    ...(hasCache ? ['--tmpfs', '/run/nscd'] : []),
+  ]
 }

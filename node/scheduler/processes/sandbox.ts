@@ -35,7 +35,7 @@ import { run } from './exec.ts'
 import { changeRootArguments } from './image-entry.ts'
 import { imageMounts } from './image-mounts.ts'
 import { aliasError, inputLinkError, withoutHostLinks } from './mount-aliases.ts'
-import { mountArguments, outerMounts, taskMounts } from './root-mounts.ts'
+import { mountArguments, outerMounts, ownerMounts, taskMounts } from './root-mounts.ts'
 import { bubblewrapWith, sandboxHome } from './sandbox-writes.ts'
 import { noRestoreToolMessage, restoringArguments } from './signal-shield.ts'
 import { accountArguments } from './switch-account.ts'
@@ -377,6 +377,7 @@ function bubblewrapArguments(options: SandboxOptions, task: Partial<Sandboxed>):
     ...(image && directory !== undefined
       ? imageMounts({ ...task, image, directory }, { root: sandboxImageRoot, isSandboxed: true })
       : []),
+    ...(directory !== undefined && task.roots && !image ? ownerMounts(directory, all) : []),
     ...(isSysNeeded ? [] : sys),
   ]
   return [

@@ -147,6 +147,7 @@ export function jobSummary(tables: Tables, stored: Job): JobSummary {
     user: job.user,
     state: stateName(tables, job),
     ...(job.isPurged && { isPurged: true }),
+    ...(job.isUnrecorded && { isUnrecorded: true }),
     note: noteOf(job.note === message ? { ...job, note: parkedFor } : job, {
       ...now,
       failed,

@@ -138,6 +138,7 @@ const summaryFields = {
   native: optional(nativeJob),
   proxy: optional(proxyJob),
   isPurged: flag('Its results and output have been deleted on request.'),
+  isUnrecorded: flag('The recorder has obstructed a task, so the later ones run without it.'),
   isOthers: flag('The job belongs to another user, and the caller cannot control it.'),
 }
 

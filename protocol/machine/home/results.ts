@@ -6,6 +6,7 @@ import { parseHash, type JobId, type SiteName, type TrancheId } from '../../base
 import { limits } from '../../base/limits.ts'
 import { addRanges } from '../../base/ranges.ts'
 import type { Checked } from '../../rules/jobs/data/lookups.ts'
+import { spoiledTexts } from '../../rules/jobs/data/spoiled-runs.ts'
 import { withUpload } from '../../rules/jobs/data/upload-report.ts'
 import { rentalVerdictOf, verdictOf, type Verdict } from '../../rules/jobs/run.ts'
 import { countOwnTask } from '../ledger/usage-months.ts'
@@ -26,6 +27,7 @@ import {
   uncheckedIn,
 } from './failures/file-check.ts'
 import { deferFailure, noteSuccess } from './failures/outcomes.ts'
+import { repeatsSpoiled } from './failures/spoiled-runs.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
@@ -63,6 +65,11 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, ta
 
 function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'again' }>): void {
   if (repeatsForMiss(turn, task)) return
+  if (verdict.kind !== 'cancelled' && repeatsSpoiled(turn, task)) return
+  if (verdict.kind === 'done' && task.report?.spoiled === 'space') {
+    const detail = missText(task.host, spoiledTexts.space)
+    return conclude(turn, task, { kind: 'failed', reason: 'invalid_run', detail })
+  }
   const isOpen =
     verdict.kind === 'failed' &&
     (returnsHome(turn, task, verdict) || deferFailure(turn, task, verdict))

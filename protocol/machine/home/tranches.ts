@@ -292,6 +292,7 @@ function sendDocuments(turn: Turn, id: TrancheId): void {
     ...(number && { number }),
     ...(firstTaskNumber && { first_task_number: firstTaskNumber }),
     ...(nodes.length > 0 && { avoid_nodes: nodes }),
+    ...(job?.isUnrecorded && { unrecorded: 1 }),
     ...(tranche.copy && { copy: 1 }),
   })
 }

@@ -26,7 +26,7 @@ export function heartbeatMs(turn: Turn, contract: ContractId): number {
 export function reportOfTask(task: HostTask): TaskReport {
   const { tranche: _, revision: __, seenEpochMs: ___, expected_ms: _expected, ...sent } = task
   const { unreturned: _unreturned, upload: _upload, metrics: _metrics, ...known } = sent
-  const { node: _node, setup_failed: _setup, at_gate: _gate, ...report } = known
+  const { node: _node, setup_failed: _setup, at_gate: _gate, spoiled: _spoiled, ...report } = known
   return report
 }
 

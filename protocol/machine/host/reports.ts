@@ -24,7 +24,7 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     if (!known || (known.revision <= tranche.ackedRevision && !known.at_gate)) continue
     // A queued task is reported only if it has been held, released, delayed or given an estimate.
     if (known.state === 'queued' && known.revision === firstRevision) continue
-    const { unreturned, upload, metrics, expected_ms, node, setup_failed, at_gate } = known
+    const { unreturned, upload, metrics, expected_ms, node, setup_failed, at_gate, spoiled } = known
     tasks.push({
       ...reportOfTask(known),
       ...(unreturned && { unreturned }),
@@ -32,6 +32,7 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
       ...(metrics && { metrics }),
       ...(node !== undefined && { node }),
       ...(setup_failed && { setup_failed }),
+      ...(spoiled && { spoiled }),
       ...(expected_ms && known.state === 'queued' && { expected_ms }),
       ...(at_gate && known.state === 'queued' && { at_gate }),
     })

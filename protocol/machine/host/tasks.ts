@@ -152,7 +152,7 @@ function cancelLost(turn: Turn, { tranche, status, isRental }: ObservedTask): vo
 }
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
-  const { tree, treeBytes: tree_bytes, unreturned, upload, how } = event
+  const { tree, treeBytes: tree_bytes, unreturned, upload, how, spoiled } = event
   // Homes of released versions ignore `unreturned`, and fail the task for a missing output instead.
   const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
   const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
@@ -163,6 +163,8 @@ export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): vo
     ...(unreturned && { unreturned }),
     ...(upload && { upload }),
     ...(how && { how }),
+    ...(spoiled && { spoiled: spoiled.by }),
+    ...(spoiled?.isFree && { core_s: 0, gib_s: 0 }),
   })
 }
 

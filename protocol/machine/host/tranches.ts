@@ -106,6 +106,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     ...(restarts !== undefined && { restarts }),
     ...(message.checkpoint && { checkpoint: message.checkpoint }),
     ...(message.avoid_nodes && { avoidedNodes: message.avoid_nodes }),
+    ...(message.unrecorded === 1 && { isUnrecorded: true }),
     ...(message.children === 1 && { maySubmit: true }),
     ...(message.number && { number: message.number }),
     ...(message.first_task_number && { firstTaskNumber: message.first_task_number }),

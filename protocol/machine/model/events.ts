@@ -6,6 +6,7 @@ import type { ContractId, Hash, JobId, SiteName, TrancheId } from '../../base/id
 import type { Microcredits } from '../../base/units.ts'
 import type { NoticeConstraints } from '../../rules/jobs/constraints.ts'
 import type { CopyBackReport } from '../../rules/jobs/data/copy-back-report.ts'
+import type { Spoiler } from '../../rules/jobs/data/spoiled-runs.ts'
 import type { UploadReport } from '../../rules/jobs/data/upload-report.ts'
 import type { SignedJob } from '../../rules/jobs/job.ts'
 import type { TaskMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
@@ -445,6 +446,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly upload?: UploadReport
       /** The outcome that was requested. The tree of a requeued task is its checkpoint. */
       readonly how?: 'requeued' | 'cancelled'
+      /** [HOST-6] The run does not count. [HOST-7] It may be free of charge. */
+      readonly spoiled?: { readonly by: Spoiler; readonly isFree: boolean }
     }
   | {
       readonly kind: 'taskCollectFailed'

@@ -78,6 +78,8 @@ export interface Job {
   readonly resultsWait?: string
   /** [MISS-2] Its owner's agent has not checked a task in time. */
   readonly isOwnerAbsent?: boolean
+  /** [HOST-6] The recorder has obstructed one of its tasks. */
+  readonly isUnrecorded?: true
   /** Number of tasks with files that were not returned, and the first of these tasks. */
   readonly incomplete?: { readonly tasks: number; readonly first: number }
   /** [RUN-15] Number of attempts whose checkpoint is missing or incomplete, and the last one. */

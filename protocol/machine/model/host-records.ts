@@ -96,6 +96,8 @@ export interface HostTranche {
   readonly checkpoint?: readonly string[]
   /** [FAIL-9] The nodes that the home asks to exclude. */
   readonly avoidedNodes?: readonly string[]
+  /** [HOST-6] The tasks run without the recorder. */
+  readonly isUnrecorded?: true
   /** [CHILD-2] Set if the tasks may submit jobs. */
   readonly maySubmit?: true
   /** [JOB-19] Absent if the home has sent none. */

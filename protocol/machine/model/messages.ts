@@ -217,6 +217,8 @@ export const messageShape = union('kind', {
     first_task_number: optional(integer({ min: 1, max: jobNumberMax })),
     /** [FAIL-9] Nodes at which tasks of the job have failed. */
     avoid_nodes: optional(list(nodeShape, { max: avoidedNodesMax })),
+    /** [HOST-6] 1: the recorder has obstructed a task of the job, so these run without it. */
+    unrecorded: optional(integer({ min: 0, max: 1 })),
     /** [COPY-1] 1: the only task is queued elsewhere too, and must not start without `start`. */
     copy: optional(integer({ min: 0, max: 1 })),
   }),

@@ -55,6 +55,8 @@ export interface FileAttributes {
   readonly mode?: number
   /** The task has removed the owner's read permission, which `mode` includes. */
   readonly isReadDenied?: true
+  /** [HOST-10] The results with the same number are hard links of one file. */
+  readonly linkGroup?: number
 }
 
 interface TimedFile extends FileAttributes {
@@ -114,6 +116,8 @@ export const attributesShape = openRecord({
   /** SHA-256 over all other files: path, a zero byte, chunks joined by commas, a newline. */
   files: hash(),
   kind: literal(attributesKind),
+  /** For each other file in order: a number that its hard links share, or 0 if it has none. */
+  link_groups: optional(timesShape),
   /** Symbolic links. Files at or below a link's path are copies for sites that ignore links. */
   links: list(
     openRecord({
@@ -161,6 +165,7 @@ export function encodeAttributes(
   ]
   if (links.length + directoryModes.length === 0 && !modified && !modes && !changes)
     return undefined
+  const groups = column('linkGroup')
   const denied = files.flatMap((file, at) => (file.isReadDenied ? at : []))
   return new TextEncoder().encode(
     encode({
@@ -177,6 +182,7 @@ export function encodeAttributes(
       }),
       files: hashOfFiles(files),
       kind: attributesKind,
+      ...(groups && { link_groups: groups }),
       links: links.map(({ path, target, actualTarget }) => ({
         ...(actualTarget && { actual_target: actualTarget }),
         path,
@@ -199,12 +205,13 @@ export function decodeAttributes(
   if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
   const { modified_us: times, changed_us: changed, modes, links, changes } = read.value
   if ([times, changed, modes].some((one) => one && one.length !== files.length)) return undefined
-  const denied = new Set(read.value.read_denied)
+  const [denied, groups] = [new Set(read.value.read_denied), read.value.link_groups]
   return {
     files: times.map((time, at) => ({
       ...(time > 0 && { modifiedEpochUs: time }),
       ...(changed?.[at] ? { changedEpochUs: changed[at] } : {}),
       ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
+      ...(groups?.[at] ? { linkGroup: groups[at] } : {}),
       ...(denied.has(at) && { isReadDenied: true }),
     })),
     links: links.map(({ path, target, actual_target: actualTarget }) => ({

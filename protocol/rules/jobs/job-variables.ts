@@ -194,3 +194,9 @@ export const searchPathNames = new RegExp(
 
 /** [FORWARD-2] Names a forwarded task, as in `31_1`. Slurm's own variables may be inherited from another job. */
 export const arrayTaskVariable = 'GRIDNODE_SLURM_ARRAY_TASK'
+
+/** [HOST-11] The name of the owner's primary group. */
+export const groupVariable = 'GRIDNODE_GROUP'
+
+/** [VAR-13] Marks a `SLURM_NTASKS` that only repeats the number of nodes. Earlier hosts need it. */
+export const impliedTasksVariable = 'GRIDNODE_IMPLIED_NTASKS'

@@ -2,6 +2,7 @@
 // standard streams. Any other file that a host put in the tree is ignored.
 
 import { isDataPath } from './data/data-list.ts'
+import { isGeneratedInput } from './data/lookups.ts'
 import type { JobDocument } from './job.ts'
 import type { Manifest, ManifestFile } from './manifest.ts'
 import { matchOutputs, parseOutputPatterns, type OutputPattern } from './output-patterns.ts'
@@ -21,7 +22,9 @@ export function ownersResults(
   const parsed = parseOutputPatterns(document.outputs)
   const patterns = parsed.ok ? parsed.value : []
   const { files, directories, links = [] } = inputs ? withoutUnchanged(tree, inputs) : tree
-  const paths = [...files, ...links].map(({ path }) => path).filter((path) => !isDataPath(path))
+  const paths = [...files, ...links]
+    .map(({ path }) => path)
+    .filter((path) => !isDataPath(path) && !isGeneratedInput(path))
   const matched = matchOutputs(patterns, { files: paths, directories })
   const outputs = new Set(matched.files)
   return {

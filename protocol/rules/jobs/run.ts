@@ -88,6 +88,8 @@ export const sentReportShape = openRecord({
   node: optional(nodeShape),
   /** [FAIL-10] 1: the task was lost or refused, because its command could not be started. */
   setup_failed: optional(integer({ min: 0, max: 1 })),
+  /** [HOST-6] Why the run does not count: `recorder`, `space`, or a cause of a later version. */
+  spoiled: optional(text({ bytesMax: 32 })),
 })
 
 export type TaskReport = Shaped<typeof sentReportShape>

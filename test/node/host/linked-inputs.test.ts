@@ -126,8 +126,7 @@ const readers = {
     'f',
   'unshare -r stat -c %u.%g f; (set -C; true >f) || echo no': '',
   [python(`import shutil
-shutil.copy2('f', 'c'); shutil.copytree('d', 'e'); shutil.move('/mnt/f', 'm')`)]:
-    '.gridnode-roots/mnt/f',
+shutil.copy2('f', 'c'); shutil.copytree('d', 'e'); shutil.move('/mnt/f', 'm')`)]: '',
   [python(`import threading
 one = threading.Thread(target=lambda: os.dup2(os.open('f', 0), 9)); one.start(); one.join()
 print(os.fstat(9)[3:7]); os.fchmod(9, 0o644); os.fchown(9, -1, os.getgid())`)]: '',

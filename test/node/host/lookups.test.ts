@@ -1,100 +1,23 @@
 // Tests the recorder of a task's lookups, and the record that the host builds from its files.
 
-import { execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import {
-  appendFileSync,
-  existsSync,
-  mkdirSync,
-  readFileSync,
-  realpathSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { dirname } from 'node:path'
-import { text } from 'node:stream/consumers'
 import { compilerFlags } from '../../../node/host/lookups/recorder-binary.ts'
-import {
-  installRecorder,
-  recorderError,
-  recorderPrefix,
-} from '../../../node/host/lookups/recorder.ts'
-import { earlierLines, finalRecord, peekRecord } from '../../../node/host/lookups/task-record.ts'
+import { recorderError, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
+import { earlierLines, peekRecord } from '../../../node/host/lookups/task-record.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { emptyManifest } from '../../../node/staging/stored-tree.ts'
-import type { Workspace } from '../../../node/staging/workspace.ts'
 import {
   appendedPaths,
   isComplete,
-  lookupsVariable,
   parseLookups,
 } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { requireStrace } from '../../reliability/strace.ts'
+import { named, run, start } from './recorded-task.ts'
 
 const t = suite('the recorder of lookups')
-
-const workspace: Pick<Workspace, 'peek'> = {
-  async peek(directory, name, { offset, bytesMax }) {
-    const path = `${directory}/.gridnode/${name}`
-    const all = existsSync(path) ? readFileSync(path) : Buffer.alloc(0)
-    const bytes = all.subarray(offset, offset + bytesMax)
-    return { bytes, offset: offset + bytes.length, sizeBytes: all.length }
-  },
-}
-
-interface Setup {
-  /** The value of the job's variable. */
-  readonly options?: string
-  readonly env?: Record<string, string>
-  /** `$PWD` in a content stands for the task's directory. */
-  readonly files?: Record<string, string>
-}
-
-const named = (names: string) => Object.fromEntries(names.split(' ').map((name) => [name, '0\n']))
-
-async function start(ctx: Context, script: string, { options = '1,full', env, files }: Setup = {}) {
-  if (script.includes('python3') && !existsSync('/usr/bin/python3')) ctx.skip('needs Python')
-  const top = realpathSync(ctx.tmp())
-  const cwd = `${top}/job`
-  await installRecorder(cwd)
-  for (const [name, content] of Object.entries(files ?? {})) {
-    mkdirSync(dirname(`${cwd}/${name}`), { recursive: true })
-    writeFileSync(`${cwd}/${name}`, content.replaceAll('$PWD', cwd), { mode: 0o755 })
-  }
-  const [program, ...args] = recorderPrefix
-  const child = spawn(program!, [...args, '/bin/bash', '--norc', '-c', script], {
-    cwd,
-    env: { PATH: '/usr/bin:/bin', [lookupsVariable]: options, ...env },
-    detached: true,
-  })
-  const document = { seen_at: cwd, environment: [{ name: lookupsVariable, value: options }] }
-  const task = { workspace, directory: cwd, document }
-  const entries = async (earlier?: string[]) =>
-    parseLookups((await finalRecord(task, earlier)).toString('latin1'))
-  return {
-    child,
-    cwd,
-    task,
-    entries,
-    out: text(child.stdout),
-    err: text(child.stderr),
-    code: once(child, 'exit').then(([code, signal]) => (code ?? signal) as number | string),
-    /** The lines about the test's own files. */
-    lines: async (kinds = /./) =>
-      (await entries())
-        .filter(({ kind, path }) => (path === '/' ? kind !== 'full' : path.startsWith(top)))
-        .filter(({ kind }) => kinds.test(kind))
-        .map(({ kind, path }) => `${kind} ${path.replace(top, '')}`),
-  }
-}
-
-async function run(ctx: Context, script: string, setup?: Setup) {
-  const started = await start(ctx, script, setup)
-  assert.equal(await started.code, 0, await started.err)
-  return started
-}
 
 t('[MISS-1] a shell does not look up the previous directory of the wrappers', async (ctx) => {
   const OLDPWD = `${ctx.tmp()}/hidden`
@@ -128,6 +51,7 @@ t('[MISS-1] failed lookups, listings and new directories have absolute paths', a
     'listed /job/s>b',
     'missing /job/s>b/y',
     'unwritable /job/no/file',
+    'refused /job/no/file',
     'missing /z',
     'missing /job/w',
     'created /job/p',
@@ -185,17 +109,14 @@ t(
   },
 )
 
-t(
-  '[MISS-1] a static program is seen, has no io_uring, and its illegal instruction is noted',
-  async (ctx) => {
-    const source = `#include <errno.h>\n#include <signal.h>\n#include <unistd.h>
-    int main() { access("input", 0); if (syscall(425, 1, 0) && errno == ENOSYS) raise(SIGILL); }`
-    const { lines } = await run(ctx, 'ulimit -c 0; cc -static main.c && ! ./a.out', {
-      files: { 'main.c': source },
-    })
-    assert.equal((await lines()).slice(-2), ['missing /job/input', 'illegal /job/a.out'])
-  },
-)
+t('[MISS-1] a static program is seen, and its illegal instruction is noted', async (ctx) => {
+  const source = `#include <signal.h>\n#include <unistd.h>
+    int main() { access("input", 0); raise(SIGILL); }`
+  const { lines } = await run(ctx, 'ulimit -c 0; cc -static main.c && ! ./a.out', {
+    files: { 'main.c': source },
+  })
+  assert.equal((await lines()).slice(-2), ['missing /job/input', 'illegal /job/a.out'])
+})
 
 t("[MISS-1] paths in a task's own container are translated to the task's", async (ctx) => {
   const script =

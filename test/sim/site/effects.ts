@@ -412,7 +412,7 @@ function collect(
 function endOfTree(
   process: Process,
   { tranche: id, task, tree }: { tranche: TrancheId; task: number; tree: string },
-): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned' | 'upload'> {
+): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned' | 'upload' | 'spoiled'> {
   const tranche = read(process, 'hostTranches', id)
   const document = tranche && read(process, 'hostJobs', tranche.contract)?.document
   if (!tranche || !keepsCheckpoints(tranche, document)) return {}
@@ -423,6 +423,10 @@ function endOfTree(
   const hasExited = how === 'exited'
   return {
     ...(hasExited && tranche.restarts! < 2 && draw % 3 === 0 && { how: 'requeued' as const }),
+    ...(hasExited &&
+      (draw === 100 || draw === 101) && {
+        spoiled: { by: draw === 100 ? 'space' : 'recorder', isFree: true },
+      }),
     ...(draw < 8 && { unreturned: { count: 1, files: [], overflow, kept_until_ms: 1 } }),
     ...(draw > 240 && { upload: { files: 1, bytes: 1, ...(draw > 250 && { error: 'a: 403' }) } }),
   }

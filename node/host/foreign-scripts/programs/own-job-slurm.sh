@@ -60,7 +60,7 @@ JobId=$gn_raw_id${gn_task:+ ArrayJobId=$gn_id ArrayTaskId=$gn_task} JobName=$gn_
    Partition=$gn_queue
    NodeList=$SLURM_JOB_NODELIST
    BatchHost=$gn_node
-   NumNodes=$SLURM_JOB_NUM_NODES NumCPUs=$gn_cores NumTasks=${SLURM_NTASKS:-1} \
+   NumNodes=$SLURM_JOB_NUM_NODES NumCPUs=$gn_cores NumTasks=${SLURM_NTASKS:-$SLURM_JOB_NUM_NODES} \
 CPUs/Task=${SLURM_CPUS_PER_TASK:-1}
    TRES=cpu=$gn_cores,mem=${gn_memory_mib}M,node=$SLURM_JOB_NUM_NODES
    Command=$gn_script
@@ -85,6 +85,11 @@ command_scontrol() {
       case $2 in *=*) require_own "${2#*=}" ;; *) require_own "${3:-$gn_id}" ;; esac
       if [ -n "$oneliner" ]; then show_job | tr -s '\n ' '  '; echo; else show_job; fi ;;
     'show hostname' | 'show hostnames') shift 2; hostnames "$@" ;;
+    'show conf'*)
+      [ -n "$gn_scontrol" ] || fail "this host has no Slurm, whose configuration it could show"
+      all=$("$gn_scontrol" "$@") || exit
+      printf '%s\n' "$all" |
+        awk '$1 == "ClusterName" { $0 = substr($0, 1, index($0, "=") + 1) ENVIRON["SLURM_CLUSTER_NAME"] } 1' ;;
     'show '* | '--version ' | '-V ' | 'version ')
       [ -z "$gn_scontrol" ] || exec "$gn_scontrol" ${oneliner:+-o} "$@"
       case $2 in hostlist*) printf '%s\n' "$3"; exit ;; esac

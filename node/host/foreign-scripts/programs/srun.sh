@@ -4,13 +4,13 @@
 # shellcheck shell=sh
 
 # shellcheck disable=SC2153 # Slurm has both variables.
-GN_GPUS=${SLURM_GPUS_PER_TASK##*:} nodes=$SLURM_NNODES each= gn_mode=$SLURM_OPEN_MODE
+GN_GPUS=${SLURM_GPUS_PER_TASK##*:} nodes=$SLURM_NNODES each= cpus=$SRUN_CPUS_PER_TASK gn_mode=$SLURM_OPEN_MODE
 option() {
   case $1 in
     -n | --ntasks) GN_TASKS=$2 ;;
     -N | --nodes) nodes=${2%%-*} ;;
     --ntasks-per-node | --tasks-per-node) each=$2 ;;
-    -c | --cpus-per-task) export SLURM_CPUS_PER_TASK="$2" ;;
+    -c | --cpus-per-task) export SLURM_CPUS_PER_TASK="$2"; cpus=$2 ;;
     --gpus-per-task) GN_GPUS=${2##*:} ;;
     -D | --chdir) cd "$2" || exit 1 ;;
     -o | --ou*) [ "$2" = all ] || GN_OUT=$2 ;;
@@ -52,4 +52,6 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+# [VAR-13] gn_cores is set if the job has no task count.
+case ${gn_cores:+$cpus} in '' | 0* | *[!0-9]*) ;; *) [ "$cpus" -gt "$gn_cores" ] || each=${each:-$((gn_cores / cpus))} ;; esac
 GN_TASKS=${GN_TASKS:-${each:-${SLURM_NTASKS:-1}}}

@@ -8,6 +8,7 @@
 # - `gn_chdir`, `gn_files`: options whose value is the directory, or a file that the host opens.
 # - `gn_hosts`: 1 if a host name precedes the command, unless one of `gn_host_lists` is given.
 # - `gn_remote_shell`: a shell on the other node parses the command.
+# - `gn_cores`: the cores on each node, if the job has no task count.
 # - `gn_separator`: the word between the components of a heterogeneous step.
 # shellcheck shell=sh
 
@@ -54,6 +55,11 @@ gn_copy_links() (
 )
 gn_option() {
   gn_path=$3
+  case $1 in
+    -c | --cpus-per-t*) gn_cpus=$3 ;;
+    -N | --nodes) gn_nodes=${3%%-*} ;;
+    -n | --ntasks* | --tasks*) gn_cores= ;;
+  esac
   if gn_is "$1" "$gn_chdir"; then
     case $3 in /*) gn_cwd=$3 ;; *) gn_cwd=$(pwd -P)/$3 ;; esac
     gn_outside "$gn_cwd"
@@ -91,7 +97,7 @@ gn_command() {
     gn_add "$gn_file"
   else gn_add "$gn_step" "$gn_cwd" "$1"; fi
 }
-gn_n=0 gn_call= gn_cwd=$(pwd -P) gn_end=
+gn_n=0 gn_call= gn_cwd=$(pwd -P) gn_end= gn_cpus=$SRUN_CPUS_PER_TASK gn_nodes=$SLURM_JOB_NUM_NODES
 while [ $# -gt 0 ]; do
   case $1 in
     --multi*) gn_programs=1 ;;
@@ -132,6 +138,11 @@ while [ $# -gt 0 ]; do
   esac
   [ $# -eq 0 ] || shift
 done
+# [VAR-13] srun would divide the cores that this host has allocated, which may be more.
+case ${gn_cores:+$gn_cpus:$gn_nodes} in '' | [0:]* | *:0* | *: | *[!0-9:]*) ;; *)
+  [ "$gn_cpus" -gt "$gn_cores" ] ||
+    export SLURM_NTASKS=$((gn_cores / gn_cpus * gn_nodes)) SLURM_NPROCS=$((gn_cores / gn_cpus * gn_nodes)) ;;
+esac
 # slurmstepd replaces a TMPDIR that it cannot create outside the view. step.sh restores the path.
 [ "${TMPDIR:+$gn_name}" != srun ] || { gn_outside "$TMPDIR"; TMPDIR=$gn_path; }
 eval "exec \"\$gn_program\" $gn_call"

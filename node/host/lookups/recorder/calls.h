@@ -18,6 +18,9 @@ typedef struct Thread {
   __u64 examined;
   int examinations, examinations_before_open;
   __u64 signal_mask;
+  // The status that the call returns needs the home's change time.
+  long status_address;
+  bool has_tested;
   Action action;
   long flags, result;
   // See linked.h: how often the call has waited, and what remains to be done at its exit.
@@ -25,12 +28,12 @@ typedef struct Thread {
   struct {
     Link *held[2], *shown;
     long address, names;
-    bool is_emptied, has_other_argument;
+    bool is_emptied, has_other_argument, has_path;
   } linked;
   // The remaining fields are not cleared for a new thread.
   Registers entry;
   Target target, source;
-  Path deferred_listing, illegal_program;
+  Path deferred_listing, illegal_program, tested;
 } Thread;
 
 // Returns whether the caller has a short or long option with this initial, or -1 for another program.
@@ -60,6 +63,10 @@ static void substitute(Thread *thread, long result, int number, long first, long
   thread->phase = SUBSTITUTED;
 }
 
+static bool is_shell(const char *executable) {
+  return starts_with_any(base_name(executable), "sh bash dash ksh ksh93 mksh zsh csh bsd-csh tcsh ");
+}
+
 // Python examines a directory three times in a row before it first lists it for an import. If the
 // directory changes, Python examines it once, lists it, and then examines the next one in its path.
 static void enter_listing(Thread *thread) {
@@ -75,10 +82,7 @@ static void enter_listing(Thread *thread) {
         (!thread->is_listing_deferred || equals(path, thread->deferred_listing))) {
       put(thread->deferred_listing, path);
       thread->is_listing_deferred = true;
-    } else {
-      bool is_shell = starts_with_any(name, "sh bash dash ksh ksh93 mksh zsh csh bsd-csh tcsh ");
-      note_listing(is_shell ? GLOBBED : LISTED, path);
-    }
+    } else note_listing(is_shell(executable) ? GLOBBED : LISTED, path);
   }
   if (serve_listing(path, &thread->entry, &result, &offset))
     substitute(thread, result, __NR_lseek, fd, offset);
@@ -128,7 +132,81 @@ static bool resolve_argument(Thread *thread, const Call *call, int position, Tar
   return is_resolved;
 }
 
+// Whether setuid programs would have their privileges without the filter.
+static bool could_gain_privileges;
+
+// [HOST-6] `path` is the program if the task has not tried to trace one.
+static void note_obstruction(const char *path) {
+  note_anywhere(TRACED, path);
+  stop_task();
+}
+
+static bool gains_privileges(const Target *program) {
+  const struct stat *status = &program->status;
+  if (!could_gain_privileges || is_contained || program->error || !S_ISREG(status->st_mode)) return false;
+  bool is_setgid = (status->st_mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP);
+  return ((status->st_mode & S_ISUID && status->st_uid != SYS(geteuid, 0)) ||
+          (is_setgid && status->st_gid != SYS(getegid, 0)) ||
+          (SYS(getxattr, program->real, "security.capability") > 0 && SYS(geteuid, 0))) &&
+         !has_mount_flag(program->real, MS_NOSUID);
+}
+
+static bool has_epoll_descriptor(void) {
+  static Path target;
+  for (int fd = 0; fd < 1024; fd++)
+    if (read_link(proc_path(caller, "fd/", fd), target) > 0 && equals(target, "anon_inode:[eventpoll]")) return true;
+  return false;
+}
+
+// io_uring bypasses the filter. libuv creates these two rings after an epoll instance at the start
+// of every program, such as Node.js, and works without them.
+static void enter_ring(Thread *thread) {
+  enum { SQPOLL = 2, NO_SQARRAY = 1 << 16 };
+  struct { __u32 entries[2], flags, cpu, idle_ms; } ring = {0};
+  __u32 size = ARGUMENT(thread->entry, 0);
+  read_memory(caller, ARGUMENT(thread->entry, 1), &ring, sizeof ring);
+  __u32 flags = ring.flags & ~NO_SQARRAY;
+  bool is_of_libuv = (size == 256 && !flags) || (size == 64 && flags == SQPOLL && ring.idle_ms == 10);
+  if (is_of_libuv && has_epoll_descriptor()) skip_call(caller, thread->entry, -ENOSYS);
+  else {
+    thread->action = CREATE_RING;
+    thread->phase = CHANGING;
+  }
+}
+
+// [HOST-5] Fortran and SQLite open a file for writing if they can, and then often only read it.
+static void note_refusal(Thread *thread, Kind kind, bool is_test) {
+  const Target *target = &thread->target;
+  note_failure(kind, target);
+  if (!is_test) return note_failure(REFUSED, target);
+  put(thread->tested, target->given);
+  thread->has_tested = true;
+}
+
+// [HOST-2] The tracer already has the status, so it answers the usual call without a second stop.
+static void enter_status(Thread *thread, const Call *call) {
+  struct stat *status = &thread->target.status;
+  bool is_new = call->number == __NR_statx;
+  if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME)) return;
+  if (subjects->link || !restore_change_time(thread->target.real, status)) return;
+  long address = ARGUMENT(thread->entry, is_new ? 4 : call->path);
+  if (is_new || is_contained) {
+    thread->status_address = address;
+    thread->phase = OBSERVED;
+  } else if (write_memory(caller, address, status, sizeof *status) == sizeof *status)
+    skip_call(caller, thread->entry, 0);
+}
+
+static void show_change_time(Thread *thread) {
+  const struct stat *status = &thread->target.status;
+  bool is_new = thread->entry.words[NUMBER] == __NR_statx;
+  long offset = is_new ? offsetof(struct statx, stx_ctime) : offsetof(struct stat, st_ctime);
+  long time[] = {status->st_ctime, status->st_ctime_nsec};
+  write_memory(caller, thread->status_address + offset, time, sizeof time);
+}
+
 static void enter_path_call(Thread *thread, const Call *call) {
+  static Path executable;
   Target *target = &thread->target;
   Action action = call->action;
   long next = ARGUMENT(thread->entry, call->path);
@@ -159,22 +237,32 @@ static void enter_path_call(Thread *thread, const Call *call) {
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");
+    if (gains_privileges(target)) note_obstruction(target->real);
     note_execution(target);
   } else if (!changes) {
     if (!is_forced || use != EXAMINED || target->error) note_lookup(use, target);
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (target->error) return;
+    if (call->traits & STATUS) enter_status(thread, call);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);
     if (action == ACCESS && next & MAY_WRITE &&
-        SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS)
-      note_failure(UNWRITABLE, target);
+        SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS) {
+      // A script that asks will skip its write.
+      read_link(proc_path(caller, "exe", -1), executable);
+      note_refusal(thread, UNWRITABLE, !is_shell(executable));
+    }
   } else if (action != MKDIR &&
              (is_protected(target) || (thread->has_source && is_protected(&thread->source))))
     // `rm -rf .gridnode` succeeds at the home too.
     substitute(thread, action == REMOVE ? 0 : -EPERM, __NR_getpid, 0, 0);
-  else if (action != OPEN || area_of(as_seen(target->real)) == ORDINARY) thread->phase = CHANGING;
+  else if (action != OPEN || area_of(as_seen(target->real)) == ORDINARY) {
+    thread->phase = CHANGING;
+    bool frees = action == OPEN ? flags & O_TRUNC : action == TRUNCATE || action >= RENAME;
+    if (frees && !target->error) probe_before_freeing(&target->status);
+    if (action == OPEN) shared->has_written = true;
+  }
 }
 
 // Returns NULL for an unknown call.
@@ -194,15 +282,25 @@ static const Call *enter_call(Thread *thread) {
     break;
   case LOCK:
   case RESIZE:
-    if (path_of_descriptor(first, path)) note(call->action == LOCK ? LOCKED : WRITTEN, path);
+    if (!path_of_descriptor(first, path) || area_of(as_seen(path)) != ORDINARY) break;
+    note(call->action == LOCK ? LOCKED : WRITTEN, path);
+    // A program may undo a write that has failed. The probe cannot foresee a large allocation.
+    if (call->number == __NR_ftruncate) probe_if_timely();
+    else if (call->number == __NR_fallocate) {
+      thread->action = RESIZE;
+      thread->phase = CHANGING;
+    }
     break;
   case TRACE:
     if (first == PTRACE_TRACEME || first == PTRACE_ATTACH || first == PTRACE_SEIZE)
-      note_anywhere(TRACED, "/");
+      note_obstruction("/");
     break;
   // A leak checker starts an untraced thread, in which the filtered calls fail.
   case CLONE:
-    note_anywhere(TRACED, "/");
+    note_obstruction("/");
+    break;
+  case CREATE_RING:
+    enter_ring(thread);
     break;
   case CHANGE_ROOT:
     shared->has_other_roots = true;
@@ -293,7 +391,7 @@ static void note_change(const Thread *thread) {
   }
 }
 
-static void note_failed_change(const Thread *thread, int error) {
+static void note_failed_change(Thread *thread, int error) {
   const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
   Action action = thread->action;
   bool creates = action == OPEN ? thread->flags & O_CREAT : action >= MKDIR && action <= RENAME;
@@ -301,10 +399,25 @@ static void note_failed_change(const Thread *thread, int error) {
   else if (error == EEXIST || error == ENOTEMPTY) note(EXAMINED, target->real);
   else if (error == EXDEV) {
     if (source && action == RENAME && S_ISDIR(source->status.st_mode)) note_move(source->real, true);
+    if (source) note_crossing(source, target);
   } else if (!creates && is_absence(target->error)) note_failure(MISSING, target);
-  else if (error == EROFS || is_absence(error))
-    note_failure(error == EACCES ? DENIED : UNWRITABLE, target);
+  else if (error == EROFS || error == EPERM || is_absence(error)) {
+    bool is_test = action == OPEN && !target->error && (thread->flags & (O_ACCMODE | O_TRUNC | O_APPEND)) == O_RDWR;
+    note_refusal(thread, error == EACCES || error == EPERM ? DENIED : UNWRITABLE, is_test);
+  }
 }
+
+// Returns the result that the thread gets.
+static long complete_crossing(Thread *thread, Registers registers) {
+  bool is_link = thread->action == LINK;
+  if (thread->phase != CHANGING || !thread->has_source || (!is_link && thread->action != RENAME))
+    return -EXDEV;
+  registers.words[RESULT] = cross_mounts(&thread->source, &thread->target, is_link, thread->flags);
+  set_registers(thread->tid, registers);
+  return registers.words[RESULT];
+}
+
+static bool has_target(const Thread *thread) { return thread->action != RESIZE && thread->action <= REMOVE; }
 
 static void exit_call(Thread *thread, long result) {
   if (thread->phase == PERMITTING || thread->phase == INSERTED) repeat_call(thread->tid, thread->entry);
@@ -314,8 +427,11 @@ static void exit_call(Thread *thread, long result) {
     set_registers(thread->tid, thread->entry);
   } else if (thread->phase == CHANGING) {
     if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
-    else if (result >= 0) note_change(thread);
-    else note_failed_change(thread, -result);
-  }
+    else if (is_exhaustion(result)) set_exhausted("lookups-space");
+    else if (thread->action == CREATE_RING && result >= 0) set_incomplete();
+    else if (has_target(thread) && result >= 0) note_change(thread);
+    else if (has_target(thread)) note_failed_change(thread, -result);
+  } else if (thread->status_address && !result) show_change_time(thread);
+  thread->status_address = 0;
   thread->phase = RUNNING;
 }

@@ -46,12 +46,16 @@ static bool read_mounts(const char *path, MountTable *table) {
   return true;
 }
 
+static bool load_own_mounts(void) {
+  return own_table.count || read_mounts("/proc/self/mountinfo", &own_table);
+}
+
 // `version` changes whenever the mounts may have. Returns false if paths cannot be translated.
 static bool examine_container(__u32 version) {
   static Path own_name, name, known_name;
   if (!*own_name) {
     read_link("/proc/self/ns/mnt", own_name);
-    if (!read_mounts("/proc/self/mountinfo", &own_table)) return false;
+    if (!load_own_mounts()) return false;
   }
   read_link(proc_path(caller, "ns/mnt", -1), name);
   if (read_link(proc_path(caller, "root", -1), caller_root) == 1) *caller_root = 0;

@@ -3,7 +3,7 @@
 typedef enum {
   OPEN, OPEN_HOW, CREAT, STAT, ACCESS, EXECUTE, LIST, LOCK, RESIZE,
   TRUNCATE, CHMOD, TOUCH, MKDIR, MAKE, LINK, RENAME, REMOVE,
-  TRACE, CLONE, CHANGE_ROOT, SET_TRACER,
+  TRACE, CLONE, CHANGE_ROOT, SET_TRACER, CREATE_RING,
 } Action;
 
 // AT: a descriptor precedes each path. NO_FOLLOW: the call acts on a link itself.
@@ -62,6 +62,7 @@ static const Call calls[] = {
   {__NR_chroot, CHANGE_ROOT, 0, 0, 0},
   {__NR_pivot_root, CHANGE_ROOT, 0, 0, 0},
   {__NR_prctl, SET_TRACER, 0, 0, 0},
+  {NR_IO_URING_SETUP, CREATE_RING, 0, 0, 0},
   {__NR_lsetxattr, STAT, IF_LINKED | ATTRIBUTE | NO_FOLLOW, 1, 0},
   {__NR_removexattr, STAT, IF_LINKED | ATTRIBUTE, 1, 0},
   {__NR_lremovexattr, STAT, IF_LINKED | ATTRIBUTE | NO_FOLLOW, 1, 0},
@@ -156,8 +157,6 @@ static bool install_filter(void) {
   add_statement(BPF_RET, SECCOMP_RET_ALLOW);
   LOAD(nr);
   return_if(BPF_JSET, X32_BIT, SECCOMP_RET_ERRNO | ENOSYS);
-  // io_uring would bypass the filter. Programs use ordinary calls without it, as on RHEL.
-  return_if(BPF_JEQ, NR_IO_URING_SETUP, SECCOMP_RET_ERRNO | ENOSYS);
   for (const Call *call = calls; call < calls + COUNT(calls); call++) {
     if (call->traits & IF_OPENED || (call->traits & IF_LINKED && !links)) continue;
     int test = program_size;

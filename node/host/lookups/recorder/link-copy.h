@@ -9,12 +9,6 @@ static const struct timespec pause_time = {0, PAUSE_NS};
 // The part of this tracer's CPU time that `cost_ns` includes.
 static __u64 reported_ns;
 
-static __u64 clock_ns(int clock) {
-  struct timespec now;
-  SYS(clock_gettime, clock, &now);
-  return now.tv_sec * 1000000000ull + now.tv_nsec;
-}
-
 static long create_exclusively(const char *name) {
   long fd = SYS(openat, links_fd, name, O_WRONLY | O_CREAT | O_EXCL, 0666);
   return fd < 0 ? fd : SYS(close, fd);

@@ -94,10 +94,7 @@ static bool may_write(const Link *link) {
   return link->mode & S_IWUSR || (!SYS(capget, &header, sets) && sets->effective >> CAP_DAC_OVERRIDE & 1);
 }
 
-static bool is_read_only(const Subject *subject) {
-  struct statfs system;
-  return !SYS(statfs, subject->path, &system) && system.f_flags & MS_RDONLY;
-}
+static bool is_read_only(const Subject *subject) { return has_mount_flag(subject->path, MS_RDONLY); }
 
 // [PRIVATE-4] Returns false if the thread must wait for a copy.
 static bool use_link(Thread *thread, const Subject *subject) {
@@ -168,6 +165,7 @@ static void enter_link(Thread *thread, const Call *call) {
   else if (call->traits & STATUS) {
     thread->linked.shown = link;
     thread->linked.names = !subjects->is_deleted;
+    thread->linked.has_path = subjects->route != BY_DESCRIPTOR;
     thread->linked.address = call->number == __NR_statx ? ARGUMENT(thread->entry, 4) : next;
     observe_exit(thread);
   } else if (call->action == TRUNCATE) write_link(thread, !next);
@@ -212,6 +210,11 @@ static void show_status(const Thread *thread) {
   if (read_memory(caller, thread->linked.address, &status, size) != size ||
       (is_new ? status.new.stx_ino : status.old.st_ino) != link->inode)
     return;
+  struct stat shown = {
+    .st_mode = S_IFREG, .st_mtime = link->modified.tv_sec, .st_mtime_nsec = link->modified.tv_nsec,
+    .st_ctime = list_status.st_mtime, .st_ctime_nsec = list_status.st_mtime_nsec,
+  };
+  if (thread->linked.has_path) restore_change_time(thread->target.real, &shown);
   if (is_new) {
     struct statx *to = &status.new;
     to->stx_nlink = thread->linked.names;
@@ -219,8 +222,8 @@ static void show_status(const Thread *thread) {
     to->stx_gid = callers_id(true);
     to->stx_mode = S_IFREG | link->mode;
     to->stx_mtime = (struct statx_timestamp){link->modified.tv_sec, link->modified.tv_nsec, 0};
-    to->stx_atime = to->stx_btime = to->stx_ctime =
-      (struct statx_timestamp){list_status.st_mtime, list_status.st_mtime_nsec, 0};
+    to->stx_atime = to->stx_btime = (struct statx_timestamp){list_status.st_mtime, list_status.st_mtime_nsec, 0};
+    to->stx_ctime = (struct statx_timestamp){shown.st_ctime, shown.st_ctime_nsec, 0};
   } else {
     struct stat *to = &status.old;
     to->st_nlink = thread->linked.names;
@@ -229,8 +232,10 @@ static void show_status(const Thread *thread) {
     to->st_mode = S_IFREG | link->mode;
     to->st_mtime = link->modified.tv_sec;
     to->st_mtime_nsec = link->modified.tv_nsec;
-    to->st_atime = to->st_ctime = list_status.st_mtime;
-    to->st_atime_nsec = to->st_ctime_nsec = list_status.st_mtime_nsec;
+    to->st_atime = list_status.st_mtime;
+    to->st_atime_nsec = list_status.st_mtime_nsec;
+    to->st_ctime = shown.st_ctime;
+    to->st_ctime_nsec = shown.st_ctime_nsec;
   }
   long written = write_memory(caller, thread->linked.address, &status, size);
   if (written != size && written != -ESRCH) set_conflict("a process could not be traced\n");

@@ -9,7 +9,8 @@
 // Starts the name of an unfinished copy of a linked input.
 #define COPY_PREFIX ".gridnode-copy."
 
-static struct stat top_status, own_status;
+// `.gridnode/lookups-intact`, which is newer than all inputs.
+static struct stat staged_status;
 static int order_fd, lock_fd;
 static char entry_buffer[1 << 16] __attribute__((aligned(8)));
 
@@ -61,18 +62,23 @@ static bool load_order(Fact *directory) {
 static bool is_ordered(const char *path) {
   static Path above;
   if (area_of(path) != ORDINARY) return false;
+  if (inside(path, top)) return true;
   for (char *end = put(above, path); end > above; end--) {
     if (*end && *end != '/') continue;
     *end = 0;
-    if (equals(above, top) || find_fact(hash_of(SERVED, above))) return true;
+    if (find_fact(hash_of(SERVED, above))) return true;
   }
   return false;
 }
 
-// Returns NULL if the kernel serves this directory.
-static Fact *directory_of(const char *path, bool is_top) {
+static void load_directories(void) {
   if (order_fd >= 0 && !shared->has_order && !load_order(NULL)) set_incomplete();
   shared->has_order = true;
+}
+
+// Returns NULL if the kernel serves this directory.
+static Fact *directory_of(const char *path, bool is_top) {
+  load_directories();
   if (!is_top && !is_ordered(path)) return NULL;
   Fact *directory = fact_of(hash_of(SERVED, is_top ? top : path));
   if (!directory || directory->next) return directory;

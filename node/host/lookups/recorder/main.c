@@ -11,14 +11,18 @@
 #include "system.h"
 #include "containers.h"
 #include "record.h"
+#include "space.h"
 #include "paths.h"
+#include "crossings.h"
 #include "listings.h"
+#include "change-times.h"
 #include "link-list.h"
 #include "link-readers.h"
 #include "link-copy.h"
 #include "filter.h"
 #include "calls.h"
 #include "linked.h"
+#include "restarts.h"
 #include "tracer.h"
 #include "mounts.h"
 
@@ -64,8 +68,12 @@ static bool prepare_tracer(const char *mode) {
       SYS(newfstatat, AT_FDCWD, ".", &top_status) || SYS(fstat, own_fd, &own_status))
     return false;
   if (links && !watch_readers(!equals(mode, "--step"))) return false;
+  SYS(newfstatat, own_fd, "lookups-intact", &staged_status);
+  could_gain_privileges = !SYS(prctl, PR_GET_NO_NEW_PRIVS);
   if (equals(mode, "--step")) return true;
+  watch_space();
   emit(FULL, "/");
+  emit(FULL, "/space");
   put(put(path, home), "/.");
   if (*home == '/') emit(HOME, path);
   if (equals(mode, "--moved-task")) emit(DIRECTORY, top);
@@ -88,7 +96,6 @@ static void run_tracer(const char *mode, int input, int output) {
 static bool start_tracer(const char *mode) {
   int up[2], down[2], tracer;
   __u64 all = -1, mask, child_signal = 1 << (SIGCHLD - 1);
-  command_pid = SYS(getpid, 0);
   if (SYS(pipe2, up, O_CLOEXEC) || SYS(pipe2, down, O_CLOEXEC)) return false;
   // The tracer keeps this mask, because schedulers signal all processes of a task.
   SYS(rt_sigprocmask, SIG_SETMASK, &all, &mask, sizeof all);
@@ -128,11 +135,14 @@ __attribute__((used)) void start(long *stack) {
   // A step that the task itself has started is already traced.
   if (is_task || SYS(prctl, PR_IS_RECORDED) != -EALREADY) {
     own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    command_pid = SYS(getpid, 0);
+    for (const char *at = variable("GRIDNODE_RECORD_LOOKUPS="); *at; at++) may_stop |= !!after(at, ",stops");
     if (!load_links() || (links && !recognizes_links())) copy_before_start();
     bool is_first_run = links && is_task && !has_entry(own_fd, "record-traced");
     bool starts_record = is_task && !has_entry(own_fd, "lookups");
     bool is_traced = (!is_first_run || set_traced()) && open_log(is_task) &&
                      start_tracer(words[1]) && install_filter();
+    if (!is_traced && is_exhaustion(create_marker("lookups-space"))) set_exhausted("record");
     if (links && !is_traced) {
       if (is_first_run) SYS(unlinkat, own_fd, "record-traced");
       copy_before_start();

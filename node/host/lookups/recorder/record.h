@@ -7,6 +7,7 @@
 
 typedef enum {
   FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, MISSING, UNWRITABLE, DENIED,
+  REFUSED, CROSSED,
   LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
@@ -15,7 +16,7 @@ typedef enum {
 
 static const char *const kind_names[] = {
   "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "missing", "unwritable",
-  "denied", "listed", "globbed", "imported", "opened", "examined", "locked",
+  "denied", "refused", "crossed", "listed", "globbed", "imported", "opened", "examined", "locked",
   "appended", "written", "claimed", "created", "ensured", "deleted",
 };
 
@@ -28,7 +29,7 @@ typedef struct {
   __u32 chain, marks;
   // For a path, the `generation` in which it was a directory. For a listing, its `writes`.
   __u32 stamp;
-  // See listings.h.
+  // See listings.h. The `inode` of a path is its change time at the home.
   __u32 parent, next, last, scan, name;
   __u64 inode;
   __u8 type;
@@ -36,8 +37,8 @@ typedef struct {
 
 static struct {
   __u32 fact_count, name_bytes, writes, generation, renames, tracers;
-  __u64 cost_ns;
-  bool is_incomplete, has_other_roots, has_order, allows_any_tracer;
+  __u64 cost_ns, probe_due_ns, freed_bytes;
+  bool is_incomplete, has_other_roots, has_order, has_change_times, allows_any_tracer, has_written, has_ended;
   __u32 buckets[BUCKETS];
   Fact facts[FACTS_MAX];
   char names[NAME_BYTES_MAX];
@@ -49,6 +50,14 @@ static const char *real_top, *home;
 static int own_fd, log_fd = -1;
 static char log_name[32];
 static long log_size;
+static struct stat top_status, own_status;
+static int command_pid;
+// [HOST-6] The task runs again if this run is spoiled.
+static bool may_stop;
+
+static void stop_task(void) {
+  if (may_stop && !(shared && shared->has_ended)) SYS(kill, command_pid, SIGKILL);
+}
 
 // Returns whether the host will notice.
 static bool set_incomplete(void) {
@@ -103,6 +112,8 @@ static bool mark(Kind kind, const char *path) {
   return fact && !(__sync_fetch_and_or(&fact->marks, 1u << kind) >> kind & 1);
 }
 
+static void probe_space(void);
+
 static long write_line(int fd, const char *word, const char *path) {
   static char line[4 * sizeof(Path) + 32];
   char *end = put(put(line, word), " ");
@@ -111,7 +122,10 @@ static long write_line(int fd, const char *word, const char *path) {
     else end = put(end, (char[]){'\\', '0' + byte / 64, '0' + byte / 8 % 8, '0' + byte % 8, 0});
   }
   *end++ = '\n';
-  if (SYS(write, fd, line, end - line) != end - line) set_incomplete();
+  if (SYS(write, fd, line, end - line) != end - line) {
+    probe_space();
+    set_incomplete();
+  }
   return end - line;
 }
 
@@ -212,6 +226,13 @@ static void verify_log(void) {
   else log_size = opened.st_size;
 }
 
+// Returns 0, or the error.
+static long create_marker(const char *name) {
+  long fd = SYS(openat, own_fd, name, O_WRONLY | O_CREAT, 0666);
+  long size = fd < 0 ? fd : SYS(write, fd, "\n", 1), error = SYS(close, fd);
+  return size < 0 ? size : error;
+}
+
 // Opens the first of `lookups`, `lookups.1`, ... that is new or starts with the name of this node.
 static bool open_log(bool is_task) {
   struct new_utsname system;
@@ -227,8 +248,7 @@ static bool open_log(bool is_task) {
       // Closing a descriptor sends the line to an NFS server.
       if (SYS(write, log_fd, header, size) != size || SYS(close, SYS(dup, log_fd))) return false;
       if (slot || !is_task) return slot > 0;
-      int fd = SYS(openat, own_fd, "lookups-intact", O_WRONLY | O_CREAT, 0666);
-      return SYS(write, fd, "\n", 1) == 1 && !SYS(close, fd);
+      return !create_marker("lookups-space") && !create_marker("lookups-intact");
     }
     if (log_fd != -EEXIST) return false;
     for (int tries = 0; read_start(own_fd, log_name, found, sizeof found) <= 0; tries++) {

@@ -44,6 +44,7 @@ enum { ARCHITECTURE = AUDIT_ARCH_X86_64, COMPAT_OPENAT = 295 };
 enum { RESULT = 10, NUMBER = 15, COUNTER = 16, STACK = 19, REGISTERS = 27, INSTRUCTION_BYTES = 2 };
 static const int argument_registers[] = {14, 13, 12, 7, 9, 8};
 __asm__(".text\n.globl _start\n_start: mov %rsp, %rdi\ncall start");
+__asm__(".text\n.globl end_handler\nend_handler: mov $15, %eax\nsyscall");
 
 static long system_call(long number, long a, long b, long c, long d, long e, long f) {
   register long r10 __asm__("r10") = d, r8 __asm__("r8") = e, r9 __asm__("r9") = f;
@@ -58,6 +59,7 @@ enum { ARCHITECTURE = AUDIT_ARCH_AARCH64, COMPAT_OPENAT = 322 };
 enum { RESULT = 0, NUMBER = 8, COUNTER = 32, STACK = 31, REGISTERS = 34, INSTRUCTION_BYTES = 4 };
 static const int argument_registers[] = {0, 1, 2, 3, 4, 5};
 __asm__(".text\n.globl _start\n_start: mov x0, sp\nbl start");
+__asm__(".text\n.globl end_handler\nend_handler: mov x8, #139\nsvc 0");
 
 static long system_call(long number, long a, long b, long c, long d, long e, long f) {
   register long x8 __asm__("x8") = number, x0 __asm__("x0") = a, x1 __asm__("x1") = b;
@@ -101,15 +103,35 @@ static void set_registers(int tid, Registers registers) {
   access_registers(PTRACE_SETREGSET, tid, &all);
 }
 
+static void set_call(int tid, Registers registers, int number) {
+#ifdef __aarch64__
+  struct iovec one = {&number, sizeof number};
+  SYS(ptrace, PTRACE_SETREGSET, tid, NT_ARM_SYSTEM_CALL, &one);
+#else
+  registers.words[NUMBER] = number;
+#endif
+  set_registers(tid, registers);
+}
+
 // Replaces the call at whose entry a thread has stopped. The further arguments are 0.
 static void replace_call(int tid, Registers registers, int number, long first, long second, long third) {
   for (int at = 0; at < 6; at++) ARGUMENT(registers, at) = (long[6]){first, second, third}[at];
   registers.words[NUMBER] = number;
-  set_registers(tid, registers);
-#ifdef __aarch64__
-  struct iovec one = {&number, sizeof number};
-  SYS(ptrace, PTRACE_SETREGSET, tid, NT_ARM_SYSTEM_CALL, &one);
-#endif
+  set_call(tid, registers, number);
+}
+
+// Gives that call its result, without a further stop.
+static void skip_call(int tid, Registers registers, long result) {
+  registers.words[RESULT] = result;
+  set_call(tid, registers, -1);
+}
+
+// Calls rt_sigreturn.
+void end_handler(void);
+
+static void set_handler(int signal, void (*handler)(void)) {
+  long action[] = {(long)handler, SA_RESTART | SA_RESTORER, (long)end_handler, 0};
+  SYS(rt_sigaction, signal, action, 0, sizeof *action);
 }
 
 // Lets a thread repeat the call at whose entry it had these registers.
@@ -225,6 +247,11 @@ static long read_link(const char *path, char *to) {
   long length = SYS(readlinkat, AT_FDCWD, path, to, PATH_MAX);
   to[length < 0 ? 0 : length] = 0;
   return length;
+}
+
+static bool has_mount_flag(const char *path, int flag) {
+  struct statfs system;
+  return !SYS(statfs, path, &system) && system.f_flags & flag;
 }
 
 // Reads the start of a file as a string.

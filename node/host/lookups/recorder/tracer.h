@@ -13,7 +13,7 @@ enum {
 };
 
 static Thread *threads[1024], *free_threads;
-static int command_pid, first_tracer, cores;
+static int first_tracer, cores;
 
 static Thread **slot_of(int tid) {
   Thread **slot = &threads[tid % COUNT(threads)];
@@ -137,6 +137,7 @@ static void handle_exit(Thread *thread) {
     thread->is_transferable = result ? SYS(faccessat, AT_FDCWD, "/proc/sys/kernel/yama") != 0
                                      : !shared->has_other_roots;
   set_caller(thread->tid);
+  if (result == -EXDEV) result = complete_crossing(thread, registers);
   if (links) exit_linked(thread, result);
   exit_call(thread, result);
 }
@@ -166,6 +167,7 @@ static void handle_stop(int tid, int status) {
   } else if (signal == (SIGTRAP | 0x80)) handle_exit(thread);
   // Another thread has called execve, and now has this id.
   else if (awaits_exit(thread)) thread->phase = RUNNING;
+  if (delivered) restart_interrupted(tid);
   if (thread && delivered == SIGILL)
     thread->is_illegal = read_link(proc_path(tid, "exe", -1), thread->illegal_program) > 0;
   if (links) guard_links(tid, event);
@@ -184,13 +186,14 @@ static void note_interrupted(const Thread *thread) {
   }
 }
 
-static void handle_death(int tid, int signal) {
+static void handle_death(int tid, int signal, bool has_failed) {
   Thread *thread = *slot_of(tid);
   ADD(shared->generation, 1);
   if (thread) {
     set_caller(tid);
     decide_listing(thread, NULL);
-    if (thread->phase == CHANGING && thread->action != CHANGE_ROOT) note_interrupted(thread);
+    if (thread->phase == CHANGING && has_target(thread)) note_interrupted(thread);
+    if (has_failed && thread->has_tested) note(REFUSED, thread->tested);
     if (thread->is_illegal && signal == SIGILL) note_anywhere(ILLEGAL, thread->illegal_program);
     // The program's own filter may forbid a call that the tracer has put in.
     if (links && signal == SIGSYS && awaits_exit(thread)) set_conflict("a process could not be traced\n");
@@ -200,7 +203,11 @@ static void handle_death(int tid, int signal) {
   if (links) readers->is_traced[tid % PIDS_MAX] = false;
   if (links && tid == command_pid) refresh_marks();
   // The command's parent is notified only afterwards, and may then end the sandbox.
-  if (tid == command_pid) report();
+  if (tid == command_pid) {
+    probe_space();
+    report();
+    shared->has_ended = true;
+  } else if (has_failed) probe_if_timely();
   SYS(wait4, tid, 0, __WALL | WNOHANG);
 }
 
@@ -218,7 +225,7 @@ static void trace(void) {
     if (error == -EINTR) continue;
     if (error) break;
     if (event.si_code == CLD_TRAPPED) handle_stop(event.si_pid, event.si_status);
-    else handle_death(event.si_pid, event.si_code == CLD_EXITED ? 0 : event.si_status);
+    else handle_death(event.si_pid, event.si_code == CLD_EXITED ? 0 : event.si_status, event.si_status);
     if (stops % STOPS_PER_REPORT == 0) report();
   }
   add_cost();

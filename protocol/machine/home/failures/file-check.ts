@@ -23,7 +23,7 @@ const uncheckedMsMax = 7 * dayMs
 /** Other jobs and their dependents must finish while their owner is offline. */
 const briefMsMax = 30_000
 
-function hasHome({ view }: Turn, job: JobId): boolean {
+export function hasHome({ view }: Turn, job: JobId): boolean {
   const asOwner = view.get('jobOrders', job)?.changed.as_owner
   const { native, proxy } = view.get('jobs', job) ?? {}
   return (native ?? proxy) !== undefined || asOwner?.in_place !== undefined

@@ -14,6 +14,8 @@ export const lookupsPath = `${dataDirectory}/lookups`
 export const unrecordedName = '.gridnode-unrecorded'
 /** [MISS-11] This input has the order of the home's directories. The recorder has the same name. */
 export const listingOrderName = '.gridnode-order'
+/** [HOST-9] This input directory has compiled locales. `record.sh` has the same name. */
+export const localesName = '.gridnode-locales'
 export const listingOrderBytesMax = 16 * 1024 * 1024
 /** These allow several lines for each of the 100,000 files of a tree. */
 export const lookupsBytesMax = 64 * 1024 * 1024
@@ -22,7 +24,7 @@ const pathLengthMax = 4_096
 
 /** A record has the first occurrence of each kind and path, in order. Of a listing, it has the last. */
 export const lookupKinds = [
-  /** `/`: this is a full record. Hosts of version 0.5.0 record only some of the kinds. */
+  /** `/`: this is a full record, unlike that of 0.5.0. `/space`: it would have `exhausted`. */
   'full',
   /** `/`: the record has reached a limit, or lacks a process. */
   'incomplete',
@@ -44,7 +46,13 @@ export const lookupKinds = [
   /** A write failed, or a mode denied it. */
   'unwritable',
   'denied',
-  /** `/`: a program could not attach to another, because the recorder had. */
+  /** Such a write was more than a test [HOST-5]. Absent up to version 0.6.0. */
+  'refused',
+  /** `SOURCE//TARGET`: a rename or a link failed, because the paths are on different mounts. */
+  'crossed',
+  /** `/`: the task's file system or quota had no space at some time. */
+  'exhausted',
+  /** `/`: a program could not attach to another, because the recorder had. Or a setuid program. */
   'traced',
   /** This program died of an illegal instruction. */
   'illegal',
@@ -98,9 +106,11 @@ export interface Check {
   readonly moved?: boolean
   /** The owner reads a full record. */
   readonly full?: boolean
+  /** [HOST-6] The home repeats a spoiled run, so the recorder may stop it at once. */
+  readonly stops?: boolean
 }
 
-const checkOptions = ['home', 'waits', 'required', 'moved', 'full'] as const
+const checkOptions = ['home', 'waits', 'required', 'moved', 'full', 'stops'] as const
 
 /** [MISS-2] The report of an owner who has checked the lookups of a task. */
 export const checkedShape = record({
@@ -122,7 +132,7 @@ export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Chec
   const [home = false, waits = false, required = false] = checkOptions.map((one) =>
     words.includes(one),
   )
-  return { home, waits, required, full: words.includes('full') }
+  return { home, waits, required, full: words.includes('full'), stops: words.includes('stops') }
 }
 
 export function checkVariable(check: Check): { readonly name: string; readonly value: string } {
@@ -137,8 +147,19 @@ export function earlierLookupsPath(runs: number): string {
   return `${lookupsPath}-${runs}`
 }
 
+/** These inputs are for the recorder, and are no results. */
+export function isGeneratedInput(path: string): boolean {
+  return path === listingOrderName || path.startsWith(`${localesName}/`)
+}
+
 export function isListing(kind: string): boolean {
   return kind === 'listed' || kind === 'globbed' || kind === 'imported'
+}
+
+/** Splits the path of a `crossed` lookup. */
+export function crossedPaths(path: string): [source: string, target: string] {
+  const at = path.indexOf('//')
+  return at < 0 ? [path, path] : [path.slice(0, at), path.slice(at + 1)]
 }
 
 export function asksForLookups(job: JobDocument): boolean {

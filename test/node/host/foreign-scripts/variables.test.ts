@@ -309,6 +309,17 @@ t('[VAR-2] without Slurm, the mpiexec that srun starts can query its version', (
   assert.equal([out, err], ['slurm 22.05.0-gridnode\n1\n', ''])
 })
 
+t('[VAR-13] without a task count, a step with -c divides the cores', (ctx) => {
+  const script = 'echo ${SLURM_NTASKS-none}; srun echo a; srun -c 3 echo b; srun -c 3 -n 1 echo c'
+  const outWith = (...names: string[]) => {
+    const environment = names.map((name) => ({ name, value: '1' }))
+    return slurmTask(ctx, script, { cores: 7, environment }).out.replaceAll('\n', ' ')
+  }
+  assert.equal(outWith('GRIDNODE_PROCESS'), 'none a b b c ')
+  assert.equal(outWith(), '1 a b b c ')
+  assert.equal(outWith('GRIDNODE_PROCESS', 'SLURM_NTASKS_PER_NODE'), '1 a b c ')
+})
+
 t('[VAR-2] without Slurm, srun expands the symbols of file names', (ctx) => {
   const { code, directory } = slurmTask(
     ctx,

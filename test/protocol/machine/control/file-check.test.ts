@@ -2,6 +2,7 @@
 
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
+import { rangesValues } from '../../../../protocol/base/ranges.ts'
 import { newParentOutputs } from '../../../../protocol/machine/home/inherited-inputs.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { checkVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -11,7 +12,7 @@ import { ask, remoteJob, request } from './requests.ts'
 
 const t = suite('the check for missed files')
 
-function scene(isRerunnable = true) {
+function scene(isRerunnable = true, waits = true) {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
   const counts = { nodesTotal: 1, gpusTotal: 0, gpusFree: 0 }
   const more = {
@@ -23,7 +24,7 @@ function scene(isRerunnable = true) {
   } as const
   pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more }) })
   pair.pass(world, 60_000)
-  const environment = [checkVariable({ home: false, waits: true, required: false })]
+  const environment = [checkVariable({ home: false, waits, required: false })]
   const job = remoteJob({
     tasks: '1-2',
     inherits: 1,
@@ -37,9 +38,12 @@ function scene(isRerunnable = true) {
     home,
     job,
     task: (task: number) => pair.view(home).get('homeTasks', taskKey(job.id, task))!,
-    run(): void {
+    host,
+    /** @param spoiled what spoils every run */
+    run(spoiled?: 'recorder' | 'space'): void {
       pair.pass(world, 5_000)
-      pair.runOpen(world, host)
+      if (spoiled) spoilOpen(world, host, spoiled)
+      else pair.runOpen(world, host)
       for (const one of home.effects.splice(0)) {
         if (one.kind === 'collectResult')
           pair.dispatch(world, home, { ...one, kind: 'resultTaken', hasLookups: true })
@@ -58,6 +62,48 @@ function scene(isRerunnable = true) {
     },
   }
 }
+
+function spoilOpen(world: pair.World, host: pair.Site, by: 'recorder' | 'space'): void {
+  const open = pair.hostTranches(host).filter(({ phase }) => phase === 'staging')
+  for (const { id: tranche, tasks } of open) {
+    pair.dispatch(world, host, { kind: 'trancheStaged', tranche })
+    pair.dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
+    for (const task of rangesValues(tasks)) {
+      const times = { startedEpochMs: world.nowMs - 4_000, endedEpochMs: world.nowMs }
+      const status = { kind: 'ended', how: 'exited', exitCode: 0, ...times } as const
+      pair.dispatch(world, host, { kind: 'tasksObserved', tasks: [{ tranche, task, status }] })
+      const result = { tree: sha256Hex(`${tranche} ${task}`), treeBytes: 1, missing: [] }
+      const spoiled = { by, isFree: true }
+      pair.dispatch(world, host, { kind: 'taskCollected', tranche, task, ...result, spoiled })
+    }
+  }
+  pair.carry(world)
+}
+
+t('[HOST-6] [HOST-7] [RUN-19] an obstructed run is free, and the next one is not recorded', () => {
+  const { world, home, host, job, task, run } = scene(true, false)
+  run('recorder')
+  pair.pass(world, 5_000)
+  // Only the price for each task remains.
+  assert.equal(pair.view(home).get('jobs', job.id)!.spent, 2_000n)
+  const open = pair.hostTranches(host).filter(({ phase }) => phase === 'staging')
+  assert.equal([...new Set(open.map(({ isUnrecorded }) => isUnrecorded))], [true])
+  run()
+  assert.equal([task(1).state, task(1).attempts, task(2).state], ['done', 2, 'done'])
+  assert.match(task(1).discarded!.why, /obstructed by the recorder/)
+})
+
+t(
+  '[HOST-6] a task that lacks space in its last run fails, although its script has succeeded',
+  () => {
+    for (const isRerunnable of [true, false]) {
+      const { task, run } = scene(isRerunnable, false)
+      const attempts = isRerunnable ? limits.taskAttempts : 1
+      for (let attempt = 0; attempt < attempts; attempt++) run('space')
+      assert.equal([task(1).reason, task(1).attempts], ['invalid_run', attempts])
+    }
+  },
+)
 
 const sent = { miss: 'needed x', is_sent: 1 }
 

@@ -1,0 +1,53 @@
+// [HOST-2] Provides the change times that the inputs have at the job's home. Those at the host are
+// the times of staging, whose order is arbitrary.
+
+// In `.gridnode-order`, a slash before the path of a directory starts its `MICROSECONDS/NAME` strings.
+static void load_change_times(void) {
+  static Path word, path;
+  char *name = NULL;
+  long size, length = 0, offset = 0;
+  while ((size = SYS(pread64, order_fd, entry_buffer, sizeof entry_buffer, offset)) > 0) {
+    for (long at = 0; at < size; at++, offset++) {
+      if (length == PATH_MAX) return;
+      if ((word[length++] = entry_buffer[at])) continue;
+      length = 0;
+      if (*word == '/') name = word[1] == '/' ? put(put(path, word + 1), "/") : NULL;
+      else if (name) {
+        put(name, base_name(word));
+        Fact *fact = fact_of(hash_of(0, path));
+        if (fact) fact->inode = number_of(word);
+      }
+    }
+  }
+}
+
+// git compares the status of a name with that of a descriptor, which the tracer does not see.
+static bool is_in_repository(const char *path) {
+  for (; *path; path++)
+    if (*path == '.' && after(path, ".git/")) return true;
+  return false;
+}
+
+// Replaces the change time in the status of an input that the task has not changed.
+static bool restore_change_time(const char *real, struct stat *status) {
+  if (order_fd < 0 || !S_ISREG(status->st_mode) || status->st_ctime > staged_status.st_mtime ||
+      (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec > staged_status.st_mtime_nsec))
+    return false;
+  if (!shared->has_change_times) {
+    set_lock(F_WRLCK);
+    load_directories();
+    if (!shared->has_change_times) load_change_times();
+    shared->has_change_times = true;
+    set_lock(F_UNLCK);
+  }
+  const char *path = as_seen(real);
+  if (!is_ordered(path) || is_in_repository(path)) return false;
+  Fact *fact = find_fact(hash_of(0, path));
+  if (fact && fact->marks & (1 << WRITTEN | 1 << APPENDED)) return false;
+  // The list omits the files that have not changed since their modification, and inherited ones.
+  __u64 changed_us = status->st_mtime * 1000000ull + status->st_mtime_nsec / 1000;
+  if (fact && fact->inode > changed_us) changed_us = fact->inode;
+  status->st_ctime = changed_us / 1000000;
+  status->st_ctime_nsec = changed_us % 1000000 * 1000;
+  return true;
+}

@@ -1,0 +1,29 @@
+// [HOST-6] Runs a task again whose run its host has spoiled. This needs no agent of the owner.
+
+import { limits } from '../../../base/limits.ts'
+import { spoiledTexts } from '../../../rules/jobs/data/spoiled-runs.ts'
+import type { HomeTask } from '../../model/home-records.ts'
+import { taskKey } from '../../model/tables.ts'
+import type { Turn } from '../../model/turn.ts'
+import { mayRunAgain } from '../native/native-tasks.ts'
+import { changeJob, placeAgain } from '../records.ts'
+import { updateWaiting } from '../waiting.ts'
+import { hasHome, missText, repeatsForMiss } from './file-check.ts'
+import { keepRun } from './kept-runs.ts'
+
+/** Returns false if the task's outcome stands. */
+export function repeatsSpoiled(turn: Turn, task: HomeTask): boolean {
+  const { job, host, attempts, report } = task
+  const by = report?.spoiled
+  if ((by !== 'recorder' && by !== 'space') || !mayRunAgain(turn, task)) return false
+  if (hasHome(turn, job)) return repeatsForMiss(turn, { ...task, miss: spoiledTexts[by] })
+  // The limit on attempts bounds a host that spoils every run.
+  if (attempts >= limits.taskAttempts) return false
+  if (by === 'recorder') changeJob(turn, job, { isUnrecorded: true })
+  const why = missText(host, spoiledTexts[by])
+  turn.view.put('homeTasks', taskKey(job, task.task), task)
+  keepRun(turn, task, why)
+  placeAgain(turn, job, [[task.task, task.task]], why)
+  updateWaiting(turn, job)
+  return true
+}

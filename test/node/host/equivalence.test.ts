@@ -1,0 +1,215 @@
+// Tests that a recorded task behaves as at its home, or that its record shows that it did not.
+
+import { spawnSync } from 'node:child_process'
+import { chmodSync, chownSync, copyFileSync, readFileSync } from 'node:fs'
+import { spoilerOf } from '../../../node/host/lookups/spoiled-run.ts'
+import { openWaivers } from '../../../node/host/lookups/waivers.ts'
+import { dayMs } from '../../../protocol/base/units.ts'
+import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, suite, type Context } from '../../harness.ts'
+import { named, run, start } from './recorded-task.ts'
+
+const t = suite('the equivalence of a recorded task')
+
+/** Returns a prefix that changes the mounts of the task first. */
+function withMounts(ctx: Context, commands: string): string[] {
+  if (spawnSync('unshare', ['-rm', 'true']).status !== 0) ctx.skip('needs user namespaces')
+  return ['unshare', '-rm', 'sh', '-ec', `${commands}; exec "$@"`, 'sh']
+}
+
+const readOnly = (path: string) => `mount --bind ${path} ${path}; mount -o remount,bind,ro ${path}`
+const compiled = (body: string, headers: string) =>
+  `#define _GNU_SOURCE\n${headers.replaceAll(/\S+ ?/g, (name) => `#include <${name.trim()}.h>\n`)}int main() { ${body} }`
+
+t('[HOST-1] a link and a rename work between two mounts of one file system', async (ctx) => {
+  const { out, lines } = await run(
+    ctx,
+    `ln data/a linked; stat -c %h data/a; mkdir made
+    python3 -c 'import os; os.replace("part", "results/final"); os.rename("made", "data/made")'
+    ln data/a results/final 2>&1 | grep -o exists; mv data/a results/none/; echo data/* results/*`,
+    {
+      files: named('data/a part results/old'),
+      within: withMounts(
+        ctx,
+        'mkdir ../real; mount --bind . ../real; mount --bind data data; mount --bind results results',
+      ),
+    },
+  )
+  assert.equal(await out, '2\nexists\ndata/a data/made results/final results/old\n')
+  assert.equal(await lines(/deleted/), ['deleted /job/part', 'deleted /job/made'])
+})
+
+t('[HOST-1] a read-only mount stays so, and the record has the refusal', async (ctx) => {
+  const { out, lines, cwd } = await run(
+    ctx,
+    `ln ref/a linked; ln file other; perl -e 'rename "ref/a", "taken"'; echo * ref/*`,
+    {
+      files: named('ref/a file'),
+      within: withMounts(ctx, `${readOnly('ref')}; mount --bind ref/a file`),
+    },
+  )
+  assert.equal(await out, 'file ref ref/a\n')
+  assert.equal(await lines(/crossed/), [
+    `crossed /job/ref/a/${cwd}/linked`,
+    `crossed /job/file/${cwd}/other`,
+    `crossed /job/ref/a/${cwd}/taken`,
+  ])
+})
+
+t('[HOST-2] git accepts a shallow clone among the inputs', async (ctx) => {
+  const commit = 'git -C full -c user.name=a -c user.email=a@a commit -qm a --allow-empty'
+  const prepare = `git init -q full; ${commit}; ${commit}; git clone -q --depth 1 "file://$PWD/full" part
+    touch -d @1000000000 part/.git/shallow; exec "$@"`
+  const within = ['sh', '-ec', prepare, 'sh']
+  await run(ctx, 'git -C part fetch --deepen 1', { files: { '.gridnode-order': '$PWD\0' }, within })
+})
+
+t('[HOST-2] an input has the change time of its home until the task changes it', async (ctx) => {
+  const order = ['$PWD', '/$PWD', '3000000000000000/a', '2000000000000001/b', ''].join('\0')
+  const { out } = await run(
+    ctx,
+    `stat -c %Z a b c; find b -printf '%C@\\n'
+    python3 -c 'import os; print(os.stat("b").st_ctime_ns, os.stat("a").st_size)'
+    echo >>a; chmod 600 b; find a b -newerct tomorrow; stat -c %Z b | grep -c ^2000000000 || :`,
+    {
+      files: { ...named('a b c'), '.gridnode-order': order },
+      within: ['sh', '-c', 'touch -d @1000000000 a b c; exec "$@"', 'sh'],
+    },
+  )
+  assert.equal((await out).split('\n'), [
+    ...['3000000000', '2000000000', '1000000000', '2000000000.0000010000'],
+    ...['2000000000000001000 2', '0', ''],
+  ])
+})
+
+/** The task's directory has 1 MiB, and is copied out when the task has ended. */
+const smallDisk = (first = ':') => [
+  ...['unshare', '-rm', 'sh', '-c'],
+  `mkdir ../small; mount -t tmpfs -o size=1m none ../small; cp -a . ../small; cd ../small; ${first}
+  "$@"; code=$?; rm -rf ../job/.gridnode; cp -a .gridnode ../job; exit $code`,
+  'sh',
+]
+
+t('[HOST-3] the record shows a full disk, also if the task has freed it again', async (ctx) => {
+  withMounts(ctx, '')
+  const fill = 'head -c 2M /dev/zero >large 2>/dev/null || :'
+  const ignoring = `python3 -c 'import os
+fd = os.open("large", os.O_WRONLY | os.O_CREAT); os.write(fd, bytes(2 << 20)); os.unlink("large")'`
+  for (const [script, isFull, first] of [
+    ['head -c 700k /dev/zero >large; rm large', false],
+    [fill, true],
+    [`${fill}; true >large`, true],
+    [ignoring, true],
+    ['fallocate -l 2M large || :', true],
+    ['rm large', true, fill],
+  ] as const) {
+    const { lines } = await run(ctx, script, { within: smallDisk(first) })
+    assert.equal(await lines(/exhausted/), isFull ? ['exhausted /'] : [], script)
+  }
+})
+
+t('[HOST-4] an ignored signal interrupts no call, and a handled one does', async (ctx) => {
+  if (process.arch !== 'x64') ctx.skip('only for x86-64')
+  const source = compiled(
+    `int id = semget(IPC_PRIVATE, 1, 0600), parent = getpid(), poll = epoll_create1(0);
+    struct epoll_event event;
+    void handle(int signal) {}
+    if (!fork()) {
+      for (int sent = 0; sent < 20; sent++) kill(parent, SIGCHLD), usleep(1000);
+      semop(id, &(struct sembuf){0, 1, 0}, 1);
+      while (semctl(id, 0, GETVAL) >= 0) kill(parent, SIGWINCH), usleep(1000);
+      return 0;
+    }
+    printf("%d ", semop(id, &(struct sembuf){0, -1, 0}, 1));
+    signal(SIGWINCH, handle);
+    printf("%d", epoll_wait(poll, &event, 1, -1));
+    semctl(id, 0, IPC_RMID);`,
+    'signal stdio sys/epoll sys/sem unistd',
+  )
+  const { out } = await run(ctx, 'cc main.c && ./a.out', { files: { 'main.c': source } })
+  assert.equal(await out, '0 -1')
+})
+
+t('[HOST-5] the record tells a refused write from a test whose program succeeds', async (ctx) => {
+  const opens = (name: string, code: number) =>
+    `perl -e 'open F, "+<", "ref/${name}" or open F, "ref/${name}"; exit ${code}'`
+  const { lines } = await run(
+    ctx,
+    `echo >ref/a; rm ref/b; [ -w ref/c ]; ${opens('d', 0)}; ${opens('e', 1)}; perl -e 'use filetest "access"; -w "ref/f"'`,
+    {
+      files: named('ref/a ref/b ref/c ref/d ref/e ref/f'),
+      within: withMounts(ctx, readOnly('ref')),
+    },
+  )
+  const names = async (kind: RegExp) => (await lines(kind)).map((line) => line.at(-1)).join('')
+  assert.equal([await names(/unwritable/), await names(/refused/)], ['abcdef', 'abce'])
+})
+
+t('[HOST-6] an obstructed task is stopped only if it runs again', async (ctx) => {
+  const files = { 'main.c': compiled('ptrace(PTRACE_TRACEME);', 'sys/ptrace') }
+  const codeWith = async (options: string) =>
+    await (
+      await start(ctx, 'cc main.c && ./a.out; :', { files, options })
+    ).code
+  assert.equal([await codeWith('1,full'), await codeWith('1,full,stops')], [0, 'SIGKILL'])
+})
+
+t(
+  '[HOST-6] a setuid program is obstructed, unless it would have no privileges anyway',
+  async (ctx) => {
+    if (process.getuid!() !== 0) ctx.skip('needs root')
+    const program = `${ctx.tmp()}/id`
+    copyFileSync('/usr/bin/id', program)
+    chownSync(program, 65_534, 0)
+    chmodSync(program, 0o4755)
+    if (spawnSync(program, ['-u']).stdout.toString() === '0\n')
+      ctx.skip('setuid has no effect here')
+    const noted = async (within: string[]) =>
+      (await (await run(ctx, program, { within })).entries()).filter(
+        ({ kind }) => kind === 'traced',
+      )
+    assert.equal(await noted([]), [{ kind: 'traced', path: program }])
+    assert.equal(await noted(['setpriv', '--no-new-privs']), [])
+  },
+)
+
+t(
+  '[HOST-8] io_uring works and leaves the record incomplete, but Node.js does without',
+  async (ctx) => {
+    const source = compiled('char ring[120] = {0}; return syscall(425, 256, ring) < 0;', 'unistd')
+    const ring = await start(ctx, 'cc main.c && ./a.out', { files: { 'main.c': source } })
+    const code = await ring.code
+    const plain = spawnSync(`${ring.cwd}/a.out`).status
+    assert.equal([code, isComplete(await ring.entries())], [plain, plain !== 0])
+    const node = await run(ctx, `${process.execPath} -e 'fs.promises.writeFile("made", "a")'`)
+    assert.equal(
+      [isComplete(await node.entries()), readFileSync(`${node.cwd}/made`, 'utf8')],
+      [true, 'a'],
+    )
+  },
+)
+
+t('[HOST-6] the record tells the host what has spoiled a run', () => {
+  const of = (lines: string, limitMs = Infinity) =>
+    spoilerOf(Buffer.from(`full /\n${lines}`), limitMs)
+  assert.equal(
+    [of('opened /traced /\ncost /9000\n'), of('traced /\n'), of('traced /\nexhausted /\n')],
+    [undefined, 'recorder', 'space'],
+  )
+  assert.equal([of('cost /2999\n', 60_000), of('cost /3000\n', 60_000)], [undefined, 'recorder'])
+})
+
+t('[HOST-7] free runs are limited for each user and each home, for a day', () => {
+  let nowMs = 0
+  const waivers = openWaivers(() => nowMs)
+  const grant = (user: string, hours: number, home = 'a') =>
+    waivers.grant({ home, user }, hours * 3_600)
+  assert.equal([grant('u', 251), grant('u', 250), grant('u', 1)], [false, true, false])
+  assert.equal(
+    ['v', 'w', 'x', 'y'].map((user) => grant(user, 250)),
+    [true, true, true, false],
+  )
+  assert.ok(grant('y', 250, 'b'))
+  nowMs = dayMs
+  assert.ok(grant('u', 250))
+})

@@ -1,0 +1,80 @@
+// Runs a script under the recorder, and reads its record as the host does.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { text } from 'node:stream/consumers'
+import { installRecorder, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
+import { finalRecord } from '../../../node/host/lookups/task-record.ts'
+import type { Workspace } from '../../../node/staging/workspace.ts'
+import { lookupsVariable, parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { assert, type Context } from '../../harness.ts'
+
+const workspace: Pick<Workspace, 'peek'> = {
+  async peek(directory, name, { offset, bytesMax }) {
+    const path = `${directory}/.gridnode/${name}`
+    const all = existsSync(path) ? readFileSync(path) : Buffer.alloc(0)
+    const bytes = all.subarray(offset, offset + bytesMax)
+    return { bytes, offset: offset + bytes.length, sizeBytes: all.length }
+  },
+}
+
+interface Setup {
+  /** The value of the job's variable. */
+  readonly options?: string
+  readonly env?: Record<string, string>
+  /** `$PWD` in a content stands for the task's directory. */
+  readonly files?: Record<string, string>
+  /** A command that precedes the recorder. It starts in the task's directory. */
+  readonly within?: readonly string[]
+}
+
+export const named = (names: string) =>
+  Object.fromEntries(names.split(' ').map((name) => [name, '0\n']))
+
+export async function start(
+  ctx: Context,
+  script: string,
+  { options = '1,full', env, files, within = [] }: Setup = {},
+) {
+  if (script.includes('python3') && !existsSync('/usr/bin/python3')) ctx.skip('needs Python')
+  const top = realpathSync(ctx.tmp())
+  const cwd = `${top}/job`
+  await installRecorder(cwd)
+  for (const [name, content] of Object.entries(files ?? {})) {
+    mkdirSync(dirname(`${cwd}/${name}`), { recursive: true })
+    writeFileSync(`${cwd}/${name}`, content.replaceAll('$PWD', cwd), { mode: 0o755 })
+  }
+  const [program, ...args] = [...within, ...recorderPrefix]
+  const child = spawn(program!, [...args, '/bin/bash', '--norc', '-c', script], {
+    cwd,
+    env: { PATH: '/usr/bin:/bin', [lookupsVariable]: options, ...env },
+    detached: true,
+  })
+  const document = { seen_at: cwd, environment: [{ name: lookupsVariable, value: options }] }
+  const task = { workspace, directory: cwd, document }
+  const entries = async (earlier?: string[]) =>
+    parseLookups((await finalRecord(task, earlier)).toString('latin1'))
+  return {
+    child,
+    cwd,
+    task,
+    entries,
+    out: text(child.stdout),
+    err: text(child.stderr),
+    code: once(child, 'exit').then(([code, signal]) => (code ?? signal) as number | string),
+    /** The lines about the test's own files. */
+    lines: async (kinds = /./) =>
+      (await entries())
+        .filter(({ kind, path }) => (path === '/' ? kind !== 'full' : path.startsWith(top)))
+        .filter(({ kind }) => kinds.test(kind))
+        .map(({ kind, path }) => `${kind} ${path.replace(top, '')}`),
+  }
+}
+
+export async function run(ctx: Context, script: string, setup?: Setup) {
+  const started = await start(ctx, script, setup)
+  assert.equal(await started.code, 0, await started.err)
+  return started
+}
