@@ -50,6 +50,7 @@ interface Intent {
 }
 
 const blockBytes = 1 << 20
+const lineBytesMax = 8 << 20
 
 /** Appends once for each key. */
 export function appendOutput(records: Records, append: Append, write: Write): Promise<void> {
@@ -95,7 +96,7 @@ export async function appendPiece(
       await remove(spool)
       throw error
     }
-    await complete(intentFile, target)
+    await complete(intentFile, target, { isNew: true })
   } finally {
     release()
   }
@@ -180,7 +181,7 @@ async function download(
 }
 
 /** Executes the stored intent, if any. It is safe to retry after an interruption at any point. */
-async function complete(intentFile: string, target: string): Promise<void> {
+async function complete(intentFile: string, target: string, { isNew = false } = {}): Promise<void> {
   const stored = readText(intentFile)
   if (stored === undefined) return
   // An intent is empty if the machine crashed before it reached the disk.
@@ -190,18 +191,28 @@ async function complete(intentFile: string, target: string): Promise<void> {
   // If the spool is missing, the job that owns the intent downloads the output again.
   if (readText(receipt) !== text && (await statOf(spool))) {
     await using source = await open(spool)
-    const start = await bytesPresent(source, target, offset)
+    // A line that a local program has just appended may begin like the spool.
+    const start = isNew ? 0 : await bytesPresent(source, target, offset)
     await using file = await open(target, 'a')
-    for await (const block of source.createReadStream({ start, autoClose: false })) {
-      confirmLocks()
-      await file.writeFile(block as Buffer)
-    }
+    await appendLines(source, start, file)
     // NFS reports a full disk only when the file is closed.
     await file.close()
     replace(receipt, text)
   }
   await remove(spool)
   await remove(intentFile)
+}
+
+/** [HOST-10] Ends each write with a line, so that a local program's lines arrive between two others. */
+async function appendLines(source: FileHandle, start: number, file: FileHandle): Promise<void> {
+  const block = Buffer.allocUnsafe(Math.min(lineBytesMax, (await source.stat()).size + 1))
+  for (let at = start; ;) {
+    const { bytesRead } = await source.read(block, 0, block.length, at)
+    if (bytesRead === 0) return
+    const length = bytesRead < block.length ? bytesRead : block.lastIndexOf('\n') + 1 || bytesRead
+    confirmLocks()
+    at += (await file.write(block.subarray(0, length))).bytesWritten
+  }
 }
 
 /** Counts the leading bytes of `source` that the target already contains at `offset`. */

@@ -71,6 +71,7 @@ export async function planExtension(
   const local = merge.local(file.path)
   // The task may have replaced the file, which would not change its other hard links.
   if (!before || !local?.status.isFile() || local.status.nlink > 1) return undefined
+  if (merge.uses && hasDeleted(merge.uses, target)) return undefined
   if (!(await isExtension(candidate)) || isSparse(statSync(part))) return undefined
   if (!isWritable(target)) return undefined
   const append = appender(merge, candidate, { kept: before.sizeBytes, isOnlyChange: true })

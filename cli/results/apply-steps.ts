@@ -29,12 +29,21 @@ import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
+import { inodeOf, linkTo } from './linked-results.ts'
 import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import { movedEntries } from './moved-entries.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, parentsOf, safePath, statusOf, treeParentsOf } from './result-paths.ts'
-import { fileOf, isSame, isSentMode, requireUnchanged, type SentFile } from './tree-entries.ts'
+import {
+  fileOf,
+  isSame,
+  isSentMode,
+  requireUnchanged,
+  type LocalEntry,
+  type SentFile,
+} from './tree-entries.ts'
 import { displacedEntry } from './undo-log.ts'
+import { hasDeleted } from './validation/verdict.ts'
 
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755
@@ -46,6 +55,7 @@ export async function applySteps(
   merge: Merge,
   steps: readonly Step[],
   downloads: Downloads,
+  sources: ReadonlyMap<string, LocalEntry> = new Map(),
 ): Promise<void> {
   if (steps.length === 0) return
   const moved = movedEntries(merge)
@@ -64,6 +74,10 @@ export async function applySteps(
       // A file of a directory that is kept whole has two destinations.
       if (part && parts.has(part)) copyFileSync(part, (part += '+'), constants.COPYFILE_FICLONE)
       parts.add(part)
+      const source = sources.get(step.path)
+      if (source && linkTo(source, `${part}=`)) {
+        return void publishers.push([step.path, () => replace(merge, step, `${part}=`)])
+      }
       const original = merge.local(step.origin ?? step.path)?.status ?? moved.get(step.path)
       if (part && original?.isFile()) setGroup(part, original.gid)
       publishers.push([step.origin ?? step.path, publisherOf(merge, step, { part, nowEpochUs })])
@@ -159,18 +173,13 @@ function publisherOf(
 ): () => Promise<void> | void {
   const { path, origin = path, after } = step
   const location = localPath(merge.share, path)
-  const replaceWith = (source: string): void => {
-    requireUnchanged(location, merge.local(path))
-    if (step.aside !== undefined) keepAside(location, localPath(merge.share, step.aside))
-    renameSync(source, location)
-  }
   if (after.kind !== 'file') {
     if (after.kind === 'directory' || step.action === 'keep') return () => undefined
     return () => {
       const link = partBeside(merge, location, 'link')
       rmSync(link, { force: true })
       symlinkSync(after.target, link)
-      replaceWith(link)
+      replace(merge, step, link)
     }
   }
   const [{ file }, before] = [after, fileOf(merge.sent.get(origin))]
@@ -183,9 +192,16 @@ function publisherOf(
   setMode(part, mode)
   return () => {
     const written = file.chunks && statSync(part, { bigint: true })
-    replaceWith(part)
+    replace(merge, step, part)
     if (written) noteResult(merge.context.terminal, location, written, file.chunks)
   }
+}
+
+function replace({ share, local }: Merge, { path, aside }: Step, source: string): void {
+  const location = localPath(share, path)
+  requireUnchanged(location, local(path))
+  if (aside !== undefined) keepAside(location, localPath(share, aside))
+  renameSync(source, location)
 }
 
 /** A link also receives what a local program still writes to the file. */
@@ -224,15 +240,27 @@ function noteUsedLinks({ share, sent, local, uses, notes }: Merge, steps: readon
 
 /** Writing in place would change files that the job does not name. */
 function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
+  const { uses, share, local } = merge
   const broken = new Map<string, string>()
+  const isReplaced = (path: string): boolean => !!uses && hasDeleted(uses, localPath(share, path))
+  const names = Map.groupBy(
+    steps.filter(({ path }) => local(path)?.status.isFile() && local(path)!.status.nlink > 1),
+    ({ path }) => inodeOf(local(path)!),
+  )
+  // As after `program >result; ln -f result latest`.
+  const isRelinked = (path: string, { linkGroup }: ResultFile): boolean =>
+    linkGroup !== undefined &&
+    names.get(inodeOf(local(path)!))!.filter((one) => fileOf(one.after)?.linkGroup === linkGroup)
+      .length === local(path)!.status.nlink
   for (const { path, action, before, after, aside } of steps) {
     const status = merge.local(path)?.status
     const isRewritten = action === 'write' && fileOf(before) && fileOf(after)
     if (!status || !isRewritten || aside !== undefined) continue
     // The task has replaced the file too.
-    if (merge.uses?.has(localPath(merge.share, path), 'deleted')) continue
+    if (isReplaced(path)) continue
     if (status.isSymbolicLink()) broken.set(path, 'so the target of the symbolic link is unchanged')
-    else if (status.nlink > 1) broken.set(path, 'so its other hard links are unchanged')
+    else if (status.isFile() && status.nlink > 1 && !isRelinked(path, fileOf(after)!))
+      broken.set(path, 'so its other hard links are unchanged')
   }
   merge.notes.push(...reasonLines(merge, broken).map((line) => `replaced by a new file, ${line}`))
 }

@@ -17,6 +17,7 @@ import { applySteps, noteInexactResults, planAttributes } from './apply-steps.ts
 import { openDownloads } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
+import { movedFiles, restoreLinks } from './linked-results.ts'
 import {
   changedPaths,
   reasonLines,
@@ -28,6 +29,7 @@ import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { openRecords } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
+import { syncResults } from './sync-results.ts'
 import { entriesOf, fileOf, openLocalTree, sentEntries, type SentFile } from './tree-entries.ts'
 import { openUndoLog } from './undo-log.ts'
 
@@ -105,9 +107,14 @@ export async function planResults(
     async apply() {
       const all = [...now, ...(await planMerge(merge, joined, downloads))]
       await applyAttributes()
-      await applySteps(merge, all, downloads)
+      const moved = await movedFiles(merge, all, deletions)
+      await applySteps(merge, all, downloads, moved)
+      await syncResults(merge, all)
       await applyDeletions(merge, deletions)
-      await applySteps(merge, await inPlaceOfDirectories(merge, deferred), downloads)
+      const last = await inPlaceOfDirectories(merge, deferred)
+      await applySteps(merge, last, downloads)
+      await syncResults(merge, last)
+      await restoreLinks(merge, moved)
       return outcomeOf(merge)
     },
     [Symbol.dispose]: () => held.dispose(),

@@ -105,6 +105,10 @@ export interface JobRecord extends Destination, Numbers {
     readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
+    /** The entries of `--share` that are read-only at their owner's request. */
+    readonly readOnly?: readonly string[]
+    /** Its tasks may not run again. */
+    readonly runsOnce?: true
     /** [VALID-3] The script itself has code that accepts an existing directory. */
     readonly acceptsDirectories?: true
     /** Its runs count only with a complete record. */

@@ -23,7 +23,7 @@ import { noteCost } from './misses/recorder-cost.ts'
 import { endRecordName, type JobRecord } from './records.ts'
 import { statusOf } from './result-paths.ts'
 import { failureFor, runsAgain, storedVerdict } from './validation/abort-run.ts'
-import { openReview, type Review } from './validation/review-run.ts'
+import { acceptsPartialRecord, openReview, type Review } from './validation/review-run.ts'
 import type { Verdict } from './validation/verdict.ts'
 import { outputFilesOf, whyUnwritable, writeStreams, type BatchTask } from './write-streams.ts'
 
@@ -172,15 +172,21 @@ export function unreturnedNotes(
 }
 
 /** Returns what the verdict leaves open. */
-function checkNotes(
-  { record, row, task }: Task,
-  { lookups }: ResultTree,
-  { misses, job }: Review,
-): string[] {
+function checkNotes(one: Task, { lookups }: ResultTree, { misses, job }: Review): string[] {
+  const { record, row, task } = one
   if (misses[0]?.isCertain === false)
     return [`its results may be wrong: it ${missText(misses, job)}`]
   const { isPartial, hasHome, needsRecord } = record.snapshot ?? {}
   const has = (wanted: string): boolean => !!lookups?.entries.some(({ kind }) => kind === wanted)
+  if (
+    has('incomplete') &&
+    one.hasSucceeded &&
+    !misses[0] &&
+    acceptsPartialRecord(one, lookups!.entries)
+  )
+    return [
+      'it was not fully checked for missed files, because the recorder could not follow all of its programs',
+    ]
   if (needsRecord || has('full')) return []
   if (has('incomplete')) return ['it looked up too many paths to check that it had all its files']
   if (lookups) return []

@@ -9,6 +9,7 @@ const mentions: Readonly<Record<string, RegExp>> = {
   'user-mode-linux': /linux\.uml/,
   snakemake: /['"`]snakemake\b/,
   toil: /\btoil\b/,
+  'fio gdb': /ioengine=io_uring/,
   prometheus: /promtool/,
   'firefox-esr': /firefox/,
   'jupyter-notebook python3-ipykernel': /jupyter/,

@@ -15,7 +15,7 @@ import { listingOf } from '../../results/rescan.ts'
 import { printNote } from '../../submit/notes.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
 import { destinationOf } from '../../submit/share/share.ts'
-import { mayBeChecked, snapshotOf, usesTracer } from './request.ts'
+import { mayBeChecked, mayStop, snapshotOf, usesTracer } from './request.ts'
 
 export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
   /** The paths that the script writes. `submit` deliberately omits their earlier versions. */
@@ -40,6 +40,8 @@ export function checkOfSubmission(
   // A task's files do not last until the check.
   if (!sent || data || options.maySubmit !== undefined || terminal.env['GRIDNODE_CONTRACT'])
     return undefined
+  // [HOST-6] A task that the recorder obstructs must be able to run again.
+  if (options.rerun === false) return undefined
   const { planned, policy, epochMs, hasScript, hasInputs, seenAt } = sent
   const { share, draft } = planned
   const { manifest } = tree
@@ -62,6 +64,7 @@ export function checkOfSubmission(
     required: false,
     moved,
     full: true,
+    stops: mayStop(planned.policy, options),
   })
   return {
     options: { environment: [request] },
@@ -78,7 +81,7 @@ export function checkOfSubmission(
   }
 }
 
-/** A leak checker fails under the recorder, and no agent would run the task again without it. */
+/** A leak checker fails only at the end of a run, which a host of 0.6.0 would not have repeated. */
 function checksLeaks(
   { manifest, chunks }: PreparedJob['snapshot'],
   named: readonly string[],

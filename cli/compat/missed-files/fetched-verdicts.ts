@@ -77,7 +77,12 @@ async function judgeTasks(
   const known: Findings = table.get(stored.job) ?? new Map()
   const keyOf = ({ task, endedEpochMs }: TaskRow): string => `${task} ${endedEpochMs}`
   const due = rows.filter((row) => !known.has(keyOf(row))).slice(0, detail.isPurged ? 0 : tasksMax)
-  const job = { ...stored, rules: openPathRules(stored.record.root, context.terminal) }
+  const { isUnrecorded } = detail
+  const job = {
+    ...stored,
+    isUnrecorded,
+    rules: openPathRules(stored.record.root, context.terminal),
+  }
   for (const row of due) known.set(keyOf(row), await judgeTask(context, job, row))
   if (due.length > 0) table.put(stored.job, known)
   const skipped = unchecked(
@@ -100,7 +105,7 @@ async function judgeTasks(
 
 async function judgeTask(
   { client }: Context,
-  job: Stored & SentJob & { readonly job: string },
+  job: Stored & SentJob & { readonly job: string; readonly isUnrecorded: true | undefined },
   { task, state }: TaskRow,
 ): Promise<Finding | undefined> {
   const lookups = await client()
@@ -109,6 +114,8 @@ async function judgeTask(
       if (!hasCode(error, 'not_found')) throw error
       return { entries: [], exitCode: 0 }
     })
+  if (job.isUnrecorded && lookups.entries.length === 0)
+    return unchecked('it ran without the recorder, which had obstructed an earlier run')
   const entries = atOwnPaths(lookups.entries, job.record.root).filter(
     ({ kind, path }) => kind !== 'missing' || !job.written.includes(resolve(path)),
   )

@@ -23,7 +23,9 @@ import { scriptAcceptsDirectories } from '../../results/validation/common-direct
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { planJobShare, type JobShare, type ShareRequest } from '../../submit/share/job-share.ts'
 import { isStorage } from '../../submit/share/plan-share.ts'
+import { sentLocales } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
+import { protectionOf } from '../../submit/share/share.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -40,6 +42,7 @@ interface Job {
   readonly epochMs: number
 }
 
+const orderedNamesMax = 100_000
 /** These attach to other processes, which they cannot do under the recorder. */
 const tracers = /^((cuda-)?gdb(-oneapi)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|pstack|gstack)$/
 
@@ -50,6 +53,11 @@ export function mayBeChecked(
 ): boolean {
   const isOff = terminal.env['GRIDNODE_BATCH_CHECK'] === 'off'
   return !isOff && image === undefined && (!policy || policy.checksFiles === true)
+}
+
+/** [HOST-6] */
+export function mayStop(policy: SharePolicy, { rerun }: JobOptions): boolean {
+  return policy.repeatsSpoiledRuns === true && rerun !== false
 }
 
 /** Returns the plan with the request for the lookups, and what the check will need. */
@@ -71,11 +79,19 @@ export function withCheck(
   // The plan was checked against `data.no_export` before these additions.
   const covered = new Set([...draft.covered, ...planned.share.excluded])
   const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
-  const orderedLayers = planned.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path))
+  const isSingle = !draft.isArray && !job.isTask
+  // Listing these again would delay the start of every job.
+  const isTooLong = ({ dataset, names }: JobShare['layers'][number]): boolean =>
+    isSingle && (dataset !== undefined || names.length > orderedNamesMax)
+  const orderedLayers = planned.layers.flatMap((one) =>
+    one.isSoftware || isTooLong(one) ? [] : one.path,
+  )
   const share = {
     ...planned.share,
     parts: [...planned.share.parts, ...added],
-    ...((draft.isArray || job.isTask) && { orderedLayers }),
+    orderedLayers,
+    ...(isSingle && { mayLackOrder: true as const }),
+    ...(hasHome && sentLocales(context.terminal.env)),
     ...(!hasHome && options.dependencies && { hasHostOrder: true as const }),
   }
   const snapshot = snapshotOf(context, { ...planned, share }, epochMs)
@@ -91,7 +107,8 @@ export function withCheck(
     !draft.hasDeclaredInputs &&
     planned.policy.validatesRuns === true
   const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && hasHome)]
-  const request = checkVariable({ home: true, waits, required, full: true })
+  const stops = mayStop(planned.policy, options)
+  const request = checkVariable({ home: true, waits, required, full: true, stops })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
   const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)
   const limit = addedSeconds > 0 && { walltimeSeconds: options.walltimeSeconds! + addedSeconds }
@@ -108,6 +125,7 @@ export function withCheck(
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(hasHome && { hasHome }),
+      ...(options.rerun === false && { runsOnce: true }),
       ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
       ...(needsRecord && { needsRecord }),
     },
@@ -162,6 +180,7 @@ export function snapshotOf(
     ...localeUseOf(draft.scan),
     patterns: patternsOf(draft.scan),
     appended: appendedFilesOf(draft.scan),
+    readOnly: draft.listed.flatMap(({ path, isReadOnly }) => (isReadOnly ? path : [])),
     dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),
   }
 }
@@ -182,7 +201,12 @@ export function requireKnownFiles(
 ): void {
   const { key, hasHome } = record.snapshot ?? {}
   const known = (hasHome && key !== undefined && knownMisses(context, key)) || []
-  const entries = known.map(({ kind, named }) => ({ kind, path: named }))
+  // The job may have been given the directory since.
+  const entries = known
+    .filter(({ kind, path }) => kind !== 'unwritable' || protectionOf(record, rules, path))
+    .flatMap(({ kind, named: path }) =>
+      kind === 'unwritable' ? [{ kind, path }, { kind: 'refused', path } as const] : { kind, path },
+    )
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
   const verdict = hasHome && key !== undefined ? knownVerdict(context, key) : undefined

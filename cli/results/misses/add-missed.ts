@@ -17,7 +17,7 @@ export function addMissed(
   for (const { kind, path } of misses) {
     const directory = extensible.findLast((one) => isUnder(path, [one]))
     const isAdded = added.some((one) => isUnder(path, [one.path]))
-    if (kind === 'unwritable' || directory === undefined || isAdded) continue
+    if (kind === 'unwritable' || kind === 'crossed' || directory === undefined || isAdded) continue
     const isExcluded =
       rules.privacyOf(path) ||
       rules.isIgnored(path, statusOf(path)?.isDirectory()) ||

@@ -4,22 +4,24 @@
 import { basename, dirname, resolve } from 'node:path'
 import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
-import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { crossedPaths, type Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../protocol/rules/jobs/data/outside-writes.ts'
+import { spoiledTexts } from '../../../protocol/rules/jobs/data/spoiled-runs.ts'
 import { unloadedDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { printable } from '../../base/output.ts'
 import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
 import { readableEntries } from '../../submit/share/select-files.ts'
+import { localeDirectory } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
-import { localeDirectory, missingLocale } from './missing-locale.ts'
+import { missingLocale } from './missing-locale.ts'
 import { usedOutdated } from './outdated-files.ts'
 import { softwareMiss } from './sent-software.ts'
 import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './system-files.ts'
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
-import { weightOf, weightOfWrite, type Weight } from './weights.ts'
+import { weightOf, weightOfCrossing, weightOfWrite, type Weight } from './weights.ts'
 
 export type { SentJob }
 
@@ -50,6 +52,9 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
     weight === 'always' ||
     (weight === 'failed' && exitCode !== 0) ||
     (weight === 'not_found' && notFoundCodes.includes(exitCode))
+  // The other lookups of such a run may result from the lack of space.
+  if (view.pathsOf('exhausted').size > 0)
+    return [{ kind: 'exhausted', path: '/', named: '/', isCertain: true }]
   const misses = new Map<string, Miss>()
   const locale = view.hasHome && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
@@ -71,6 +76,7 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
   const { record, rules, seen, hasHome } = check
   if (kind === 'traced' || kind === 'illegal') return [path, 'always']
+  if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
   const isListing = listingKinds.includes(kind)
   if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined
   if (nodeFiles.test(path)) return undefined
@@ -95,7 +101,9 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   if (kind !== 'missing') {
     // A copy has the modes of the home, or those that the task has set.
     const isCopy = seen.has(path) || (kind === 'denied' && isInside(real, record.root))
-    return isCopy && !isUnder(real, check.layers) ? undefined : [real, weightOfWrite(real, check)]
+    if (isCopy && !isUnder(real, check.layers)) return undefined
+    const isRefused = check.pathsOf('refused').has(resolve(path))
+    return [real, weightOfWrite(real, check, { isRefused })]
   }
   if (!ageOf(real, check)) return undefined
   // The task has removed it, unless a link that leads to it was not sent.
@@ -120,9 +128,16 @@ export function missText(
   { advises = true } = {},
 ): string {
   const { kind, path, isCertain } = first!
-  if (kind === 'traced')
-    return 'used a debugger or a leak checker, which needs GRIDNODE_BATCH_CHECK=off'
   const shown = (one: string): string => shownPath(one, job.rules.home)
+  if (kind === 'traced') {
+    const what = path === '/' ? 'a debugger or a leak checker' : `the setuid program ${shown(path)}`
+    return `used ${what}, which ${advises ? 'needs GRIDNODE_BATCH_CHECK=off' : 'cannot be recorded'}`
+  }
+  if (kind === 'exhausted') return spoiledTexts.space
+  if (kind === 'crossed') {
+    const [source, target] = crossedPaths(path).map(shown)
+    return `could not link or rename ${source} to ${target}, which is on another file system there`
+  }
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'illegal')
     return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`
@@ -135,7 +150,12 @@ export function missText(
   if (systemDirectories.test(path)) return `needed ${shown(path)}, which the host lacks`
   if (kind === 'unwritable') {
     if (!isCertain) return `failed, and could not write ${shown(path)}`
-    const word = shownPath(dirname(path), job.rules.home, shellWord)
+    const isAtTop = job.record.covered?.some((one) => one === path || one === dirname(path))
+    const word = shownPath(
+      isAtTop && statusOf(path) ? path : dirname(path),
+      job.rules.home,
+      shellWord,
+    )
     return `could not write ${shown(path)}; to allow that, add '#GRID --share ${word}'`
   }
   const more = others.length > 0 ? ', among others' : ''

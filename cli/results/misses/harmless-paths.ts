@@ -41,3 +41,17 @@ export function isContainer(path: string, home: string): boolean {
     isInside(`${home}/${name}`, path),
   )
 }
+
+const upkeep = [
+  // The caches of Fontconfig, conda, Julia and Hugging Face, and their locks.
+  /^\/(var\/cache|pkgs|compiled)\/|\/\.(cache|locks|no_exist)(\/|$)/,
+  // conda tests whether it could create an environment, and Julia logs which ones it uses.
+  /\/(\.conda_envs_dir_test|logs\/\w+_usage\.toml[^/]*)$/,
+  // Activating conda's R runs `R CMD javareconf`, and ignores its failure.
+  /\/lib\/R\/etc\/(Makeconf|ldpaths)[^/]*$/,
+]
+
+/** [HOST-5] Returns whether programs write to this path of an installation unasked, and can do without. */
+export function isUpkeep(below: string): boolean {
+  return upkeep.some((pattern) => pattern.test(below))
+}

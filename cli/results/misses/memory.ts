@@ -46,7 +46,8 @@ export function rememberMisses(
   verdict?: string,
 ): void {
   const known = remembered(context, key)
-  const added = found.filter(({ isCertain }) => isCertain)
+  // A host without space takes no further tasks.
+  const added = found.filter(({ isCertain, kind }) => isCertain && kind !== 'exhausted')
   if (known && added.length === 0 && verdict === undefined) return
   const all = new Map([...(known?.misses ?? []), ...added].map((one) => [one.path, one]))
   openTable<Remembered>(context, 'misses', scriptsMax).put(key, {

@@ -9,7 +9,8 @@ import type { Miss, SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
 
 export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
-  if (!first || first.kind === 'traced' || isInside(first.path, unloadedDirectory))
+  const isOfHost = first && ['traced', 'exhausted', 'crossed'].includes(first.kind)
+  if (!first || isOfHost || isInside(first.path, unloadedDirectory))
     return { code: 'failed_elsewhere' }
   const { kind, path } = first
   if (kind === 'read') return { code: 'changing_files' }

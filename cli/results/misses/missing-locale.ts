@@ -8,9 +8,8 @@ import { basename } from 'node:path'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { attempt, statusOf } from '../../submit/local-paths.ts'
 import { readableEntries } from '../../submit/share/select-files.ts'
+import { localeDirectory } from '../../submit/share/sent-locale.ts'
 import type { TaskView } from './task-view.ts'
-
-export const localeDirectory = '/usr/lib/locale'
 
 /** These collate text even if it is ASCII. */
 const collators = /\/bin\/(sort|join|comm|R|Rscript)$/

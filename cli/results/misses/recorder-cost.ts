@@ -6,6 +6,7 @@ import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { formatDuration, minuteMs } from '../../../protocol/base/units.ts'
+import { notableCostMs } from '../../../protocol/rules/jobs/data/spoiled-runs.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { openTable } from '../../base/state-table.ts'
@@ -32,9 +33,6 @@ interface Slowdown {
 }
 
 const tableName = 'recorder-costs'
-/** The speeds of nodes differ by more than this share of a run. */
-const notableShare = 0.05
-const notableMsMin = 1_000
 const expensiveMsMin = minuteMs
 /** The cost varies with the host and the arguments. */
 const margin = 2
@@ -53,7 +51,7 @@ export function noteCost(
   const ranMs = endedEpochMs - startedEpochMs
   const claimed = entries.findLast(({ kind }) => kind === 'cost')?.path.slice(1)
   const tookMs = Math.min(ranMs, Number(claimed) || 0)
-  const notableMs = Math.max(notableMsMin, notableShare * ranMs)
+  const notableMs = notableCostMs(ranMs)
   const hasTimedOut = isTimedOut === true && tookMs - addedSeconds * 1_000 >= notableMs
   if (key === undefined || !(hasTimedOut || tookMs >= Math.max(notableMs, expensiveMsMin)))
     return undefined

@@ -40,8 +40,10 @@ export interface Lack {
 export async function sendMissed(
   context: Context,
   record: JobRecord,
-  { misses, missesWith, repaired, outputs, isSlowed }: Lack,
+  { misses: found, missesWith, repaired, outputs, isSlowed }: Lack,
 ): Promise<TreeListing | undefined> {
+  // [HOST-3] Without a home, the task tries again wherever there is space.
+  const misses = found[0]?.kind === 'exhausted' && !record.snapshot?.hasHome ? [] : found
   const { terminal } = context
   const { job, root, snapshot } = record
   const records = openRecords(terminal)

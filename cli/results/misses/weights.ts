@@ -1,11 +1,12 @@
 // [MISS-3] Decides when a path counts that exists here, and that a task did not find or could not write.
 
 import { dirname } from 'node:path'
+import { crossedPaths } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isHomeCache } from '../../../protocol/rules/jobs/data/outside-writes.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess, statusOf } from '../../submit/local-paths.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
-import { isContainer, isHarmless } from './harmless-paths.ts'
+import { isContainer, isHarmless, isUpkeep } from './harmless-paths.ts'
 import { isSiteSoftware } from './system-files.ts'
 import { ageOf, type TaskView } from './task-view.ts'
 
@@ -49,14 +50,45 @@ function isRefilled(path: string, { pathsOf }: TaskView): boolean {
   )
 }
 
-/** Programs tolerate a failed write to a cache or to their installation, but a script may lose a result. */
-export function weightOfWrite(path: string, view: TaskView): Weight {
-  const { seen, pathsOf, hasHome, record } = view
+/**
+ * [HOST-5] A write counts if it would have succeeded here.
+ *
+ * @param isRefused false if the program may only have asked whether it could write
+ */
+export function weightOfWrite(
+  path: string,
+  view: TaskView,
+  { isRefused }: { isRefused: boolean },
+): Weight {
+  const { pathsOf, hasHome, record, rules, layers, seen } = view
   const [parent, created] = [dirname(path), pathsOf('created')]
   const isWritable = mayAccess(statusOf(path) ? path : parent, 'write')
   if (!isWritable || weightOf(path, view) === 'never' || created.has(path)) return 'never'
-  if (isUnder(path, record.snapshot?.dataLayers ?? [])) return hasHome ? 'always' : 'failed'
-  const lacksParent = !seen.has(parent) && !created.has(parent) && ageOf(parent, view)
-  const isCache = hasHome ? isHomeCache(view.rules.home, path) : path.includes('/.')
-  return lacksParent && !isCache && weightOf(parent, view) === 'always' ? 'always' : 'failed'
+  if (hasHome && isUnder(path, record.snapshot?.dataLayers ?? [])) return 'always'
+  if (!hasHome && isUnder(path, record.snapshot?.readOnly ?? [])) return 'failed'
+  // A program may try a write before it creates the directory.
+  if (created.has(parent) || isHomeCache(rules.home, path)) return 'failed'
+  const layer = layers.findLast((one) => isInside(path, one))
+  if (layer !== undefined)
+    return isRefused && !isUpkeep(path.slice(layer.length)) ? 'always' : 'failed'
+  const mayBeTest = !isRefused && (seen.has(parent) || !ageOf(parent, view))
+  const isSetting = !hasHome && path.includes('/.')
+  return mayBeTest || isSetting || weightOf(parent, view) !== 'always' ? 'failed' : 'always'
+}
+
+/** [HOST-1] Programs that can do without the call copy the file instead. */
+export function weightOfCrossing(both: string, view: TaskView): Weight {
+  const { pathsOf, record, layers } = view
+  const [source, target] = crossedPaths(both)
+  const own = [record.root, ...(record.directories ?? []), ...layers]
+  const isCopied = pathsOf('written').has(target) || pathsOf('created').has(target)
+  if (isCopied || ![source, target].every((one) => isUnder(one, own))) return 'never'
+  const [from, to] = [source, dirname(target)].map((path) =>
+    [path, ...ancestorsOf(path).toReversed()].map((one) => statusOf(one)).find(Boolean),
+  )
+  // Most systems let only those link a file who may write to it.
+  const isPermitted = !statusOf(source) || isOwn(from) || mayAccess(source, 'write')
+  const isHarmlessTarget =
+    weightOf(target, view) === 'never' || isHomeCache(view.rules.home, target)
+  return from?.dev === to?.dev && isPermitted && !isHarmlessTarget ? 'always' : 'never'
 }

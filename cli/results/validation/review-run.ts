@@ -146,11 +146,21 @@ function withRealPath(lookup: Lookup): Lookup {
 }
 
 /** A task that was killed may have no end to its record, and its exit code is not 0 in any case. */
-function recordStateOf({ record, hasSucceeded }: Task, entries: readonly Lookup[]): Run['record'] {
+function recordStateOf(one: Task, entries: readonly Lookup[]): Run['record'] {
   if (isComplete(entries)) return 'complete'
   const isFull = entries.some(({ kind }) => kind === 'full')
-  if (!hasSucceeded || !(isFull || record.snapshot?.needsRecord)) return 'waived'
-  return isFull ? 'incomplete' : 'absent'
+  if (!one.hasSucceeded || !(isFull || one.record.snapshot?.needsRecord)) return 'waived'
+  return !isFull ? 'absent' : acceptsPartialRecord(one, entries) ? 'waived' : 'incomplete'
+}
+
+/**
+ * [HOST-8] A task that cannot return to its home would only run again without any record. With an
+ * earlier recorder, the cause may have been a full disk.
+ */
+export function acceptsPartialRecord({ record, isUncommitted }: Task, entries: readonly Lookup[]) {
+  const { hasHome, runsOnce } = record.snapshot ?? {}
+  const mayReturn = hasHome && !runsOnce && isUncommitted
+  return !mayReturn && entries.some(({ kind, path }) => kind === 'full' && path === '/space')
 }
 
 /** A host may have a writable directory at the path of one of the owner's. */

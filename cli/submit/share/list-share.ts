@@ -30,6 +30,7 @@ import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
 import { listingOrder } from './listing-order.ts'
 import { openPathRules } from './path-rules.ts'
 import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
+import { localeFiles } from './sent-locale.ts'
 import { layoutOf, type Share } from './share.ts'
 
 export interface Listing {
@@ -82,7 +83,7 @@ export async function listShare(
     if (hashed) files.push(treeFileOf({ name, path, ...hashed }, chunks))
   }).finally(() => line.clear())
   cache.save()
-  const generated = new Map(share.generated)
+  const generated = new Map<string, string | Buffer>([...share.generated, ...localeFiles(share)])
   const order =
     share.orderedLayers && listingOrder(share, selection, selectorOf(share, terminal).rules)
   // The file is also sent without entries, because the job may inherit some.

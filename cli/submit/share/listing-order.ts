@@ -1,5 +1,5 @@
-// [MISS-11] Describes the order in which the home lists the directories that an array is sent. Its
-// tasks may divide their work by the position in an unsorted listing.
+// [MISS-11] Describes the order in which the home lists the directories that a job is sent, and the
+// change times of their files [HOST-2]. Jobs may select their work by either.
 //
 // Invariant: only the names of entries that are sent appear in it.
 
@@ -22,7 +22,8 @@ import type { Share } from './share.ts'
 export function listingOrder(share: Share, selection: Selection, rules: PathRules): string {
   const { covered = [], orderedLayers = [], directories = [] } = share
   const tops = [share.root, ...directories, ...orderedLayers]
-  if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('')
+  const times = changeTimes(selection)
+  if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('') + times
   const inLayers = orderedLayers.flatMap((path) => {
     const nested = covered.filter((one) => one !== path && isInside(one, path))
     const request = { path, label: '', isSoftware: false, omitted: [], nested, bytesMax: Infinity }
@@ -37,16 +38,29 @@ export function listingOrder(share: Share, selection: Selection, rules: PathRule
     ...inLayers,
   ])
   let bytes = 0
-  return [...Map.groupBy(sent, (path) => dirname(path))]
+  const orders = [...Map.groupBy(sent, (path) => dirname(path))]
     .filter(([directory]) => tops.some((top) => isInside(directory, top)))
     .toSorted(([a], [b]) => compareBytes(a, b))
     .map(([directory, paths]) => {
       const names = paths.map((path) => basename(path))
       const text = (names.length > 1 ? inOrder(directory, new Set(names)) : names).join('\0')
       bytes += Buffer.byteLength(directory + text)
-      return `${directory}\0${bytes < listingOrderBytesMax ? text : ''}\0`
+      if (bytes < listingOrderBytesMax) return `${directory}\0${text}\0`
+      return share.mayLackOrder ? '' : `${directory}\0\0`
     })
-    .join('')
+  return orders.join('') + times
+}
+
+/** The recorder takes the modification time for the other files. It must not read these as names. */
+function changeTimes({ files }: Selection): string {
+  const changed = [...files]
+    .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
+    .toSorted(([a], [b]) => compareBytes(a, b))
+  return Array.from(
+    Map.groupBy(changed, ([path]) => dirname(path)),
+    ([directory, entries]) =>
+      `/${directory}\0${entries.map(([path, { ctimeNs }]) => `${ctimeNs / 1_000n}/${basename(path)}\0`).join('')}`,
+  ).join('')
 }
 
 /** `readdirSync` would sort the names. */

@@ -109,6 +109,14 @@ function problemOf(
       ? 'copy'
       : { kind: 'site_software', text: `is ${noun} that is not sent` }
   }
+  // A file of an environment is listed to permit its credentials.
+  const isOpened = draft.listed.some(
+    (one) =>
+      !one.isReadOnly &&
+      one.path.startsWith(`${path}/`) &&
+      (!isEnvironment(path) || statusOf(one.path)?.isDirectory()),
+  )
+  if (isOpened && isUsers) return 'copy'
   if (!isWritten && draft.layers.length < layersMax) return undefined
   const text = isWritten ? `is ${noun} that the job changes` : tooMany
   return isEnvironment(path) ? { kind: 'other', text } : 'copy'

@@ -1,7 +1,7 @@
 // Derives from a job's share what it needs from a host, and the variables that lead to its files.
 
 import { isAbsolute } from 'node:path'
-import { isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import { groupVariable, isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -62,6 +62,7 @@ export function variablesFor(
   const names = [...[...scan.variables].filter(leadsToRoot), ...(roots ? ['USER', 'LOGNAME'] : [])]
   const added = [
     ...names.flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] })),
+    ...(roots ? groupOfUser() : []),
     ...(roots ? Object.entries(software.variables).map(([name, value]) => ({ name, value })) : []),
   ].filter(({ name }) => !options.environment?.some((one) => one.name === name))
   const runsOwn =
@@ -79,4 +80,14 @@ export function variablesFor(
     ...(added.length > 0 && { environment: [...(options.environment ?? []), ...added] }),
     ...(inherited.length > 0 && { inheritedVariables: inherited }),
   }
+}
+
+let primaryGroup: string | undefined
+
+/** [HOST-11] The group may be in a directory service, which only the C library can query. */
+function groupOfUser(): { name: string; value: string }[] {
+  const { spawnSync } = process.getBuiltinModule('node:child_process')
+  primaryGroup ??=
+    spawnSync('/usr/bin/id', ['-gn'], { encoding: 'utf8', timeout: 5_000 }).stdout?.trim() ?? ''
+  return /\D/.test(primaryGroup) ? [{ name: groupVariable, value: primaryGroup }] : []
 }

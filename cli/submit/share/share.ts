@@ -34,6 +34,10 @@ export interface Share extends Destination {
   readonly generated: readonly (readonly [path: string, text: string])[]
   /** [MISS-11] Set if tasks get the order of the sent directories: the layers that it includes. */
   readonly orderedLayers?: readonly string[]
+  /** No other task divides its work with this one, so a directory beyond the limit is omitted. */
+  readonly mayLackOrder?: true
+  /** [HOST-9] The compiled locales that travel with the job. */
+  readonly locales?: readonly string[]
   /** The tasks inherit files that are not here yet, so they use the hosts' order for all. */
   readonly hasHostOrder?: true
   /** Output files that the scheduler would truncate. They are not sent. */

@@ -285,3 +285,20 @@ t.together('[MISS-10] an exported GRIDNODE_BATCH_CHECK=off turns the recorder of
   await one.until(id, /^COMPLETED grid-proxy/)
   assert.match(one.read('out'), /^TracerPid:\t0$/m)
 })
+
+t.together('[HOST-1] [HOST-11] [VAR-13] a job gets the same answers as under Slurm', async () => {
+  const script = `echo "\${SLURM_NTASKS-unset}"; srun -c 1 echo step; srun echo whole
+    id -un; id -gn; whoami; python3 -c 'import os, pwd; print(pwd.getpwuid(os.getuid()).pw_dir)'
+    ln ../$DATA/input linked; wc -l <linked; stat -c %h linked
+    echo new >part; perl -e 'rename "part", shift' ../$DATA/final`
+  const seen = []
+  for (const partition of ['main', 'grid']) {
+    const data = `answers-${partition}-inputs`
+    const one = directory(`answers-${partition}`, script.replaceAll('$DATA', data))
+    const id = await one.run(`mkdir ../${data}; echo text >../${data}/input
+      sbatch --parsable -p ${partition} -t 5 -N 1 -c 2 -o out job.sh`)
+    await one.until(id, new RegExp(`^COMPLETED.${partition}`))
+    seen.push(await one.run(`cat out ../${data}/*; stat -c %h linked`))
+  }
+  assert.equal(seen[1], seen[0])
+})

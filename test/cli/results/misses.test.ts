@@ -118,6 +118,9 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['denied ~/job/../data/new', '~/data/new'],
     ['imported ~/part', '~/part/other'],
     ['traced /', '/'],
+    ['missing ~/data, exhausted /', '/'],
+    ['unwritable ~/env/envs/index, refused ~/env/envs/index', '~/env/envs/index'],
+    ['unwritable ~/ref/a, refused ~/ref/a', '~/ref/a'],
     ['illegal ~/job/in', '~/job/in'],
     ['missing ~/.Rprofile', '~/.Rprofile'],
     ['listed ~/job/exp', '~/job/exp/last.h5'],
@@ -156,11 +159,21 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
     ['unwritable ~/data/new, created ~/data', '~/data/new'],
     ['unwritable ~/env/envs/index', '~/env/envs/index'],
+    ['unwritable ~/env/.cache, refused ~/env/.cache', '~/env/.cache'],
     ['unwritable ~/.cache/hub/lock', '~/.cache/hub/lock'],
   ] as const) {
     assert.equal(misses(lines), ['', path, path], lines)
   }
   assert.equal(misses('missing ~/bin'), ['', '', '~/bin'])
+})
+
+t('[HOST-1] a link or rename between mounts counts unless the task has copied the file', (ctx) => {
+  const { notes, misses } = scene(ctx)
+  assert.equal(notes('crossed ~/ref/a/~/job/b'), [
+    'could not link or rename ~/ref/a to ~/job/b, which is on another file system there',
+  ])
+  for (const lines of ['crossed ~/ref/a/~/job/b, written ~/job/b', 'crossed /tmp/a/~/job/b'])
+    assert.equal(misses(lines), ['', '', ''], lines)
 })
 
 t('[MISS-3] the note names the file, and how to send it unless it is private', (ctx) => {

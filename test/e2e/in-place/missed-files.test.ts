@@ -9,6 +9,7 @@ import {
   computed,
   copiedBack,
   ended,
+  gridnode,
   newPlace,
   occupy,
   openSites,
@@ -181,4 +182,31 @@ t('[MISS-8] a program with a leak checker still works with submit', () => {
   const words = ['submit', '-q', '--sites=remote', '--in=checked', '--wait', 'job.sh']
   const { code, err } = attempt(here, [program, ...words])
   assert.equal([code, err], [0, ''])
+})
+
+t('[HOST-6] [HOST-7] submit repeats an obstructed run without the recorder, free of charge', () => {
+  const here = newPlace({
+    Makefile: 'test:\n\tsleep 2; cc -fsanitize=address t.c && ./a.out\n',
+    't.c': 'int puts(const char *); int main() { puts("checked"); }\n',
+  })
+  const words = ['submit', '--sites=remote', '--in=Makefile', '--in=t.c', '--wait', '--json']
+  const { code, out, err } = attempt(here, [program, ...words, '--', 'make', 'test'])
+  assert.equal(code, 0, out + err)
+  assert.match(out, /"kind":"end".*"verdicts":\[{"reason":"unchecked"/)
+  const id = /"job":"(\w+)"/.exec(out)![1]!
+  assert.match(gridnode(here, 'logs', id), /^checked$/m)
+  assert.match(gridnode(here, 'status', id), /obstructed by the recorder/)
+})
+
+t('[HOST-8] a job under ssh-agent counts if it has no home, and otherwise returns', async (ctx) => {
+  const wrap = `${computed('ssh-agent')} sh -c 'sleep 1; echo $GRIDNODE_SITE >site'`
+  const away = remotePlace()
+  assert.equal((await copiedBack(sbatch(away, '-o', 'out', '--wrap', wrap))).state, 'done')
+  assert.equal(read(away, 'site'), 'b.example\n')
+  const release = await occupy(ctx, 2)
+  const here = newPlace()
+  const id = sbatch(here, '--wrap', wrap)
+  await eventually(async () => (await rowOf(id)).allowedSites?.join() === 'a.example')
+  await release()
+  assert.equal([(await ended(id)).state, read(here, 'site')], ['done', 'a.example\n'])
 })

@@ -1,0 +1,140 @@
+// [HOST-10] Gives the files that a task has moved or linked the inodes that they would have had here.
+// A local program may have such a file open, and a link must follow later changes.
+
+import { linkSync, lstatSync, renameSync, rmSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
+import { codeOf } from '../../node/system/failure.ts'
+import { isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
+import { attempt } from '../submit/local-paths.ts'
+import { partPrefix } from '../submit/share/select-files.ts'
+import { whyNothingIsDeleted, type Deletions } from './apply-deletions.ts'
+import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import type { Step } from './plan-merge.ts'
+import { localPath, safePath } from './result-paths.ts'
+import {
+  fileOf,
+  isSame,
+  localEntry,
+  requireUnchanged,
+  type LocalEntry,
+  type SentFile,
+} from './tree-entries.ts'
+import { hasDeleted } from './validation/verdict.ts'
+
+/** The task's own call would have failed in the same way, and `mv` then copies too. */
+const unlinkable = ['EXDEV', 'EPERM', 'EMLINK', 'ENOTSUP', 'ENOSYS']
+/** Bounds the search among files with the same content, such as empty ones. */
+const candidatesMax = 64
+
+/** Returns the local files that lose their names, by the tree paths to which the task has moved them. */
+export async function movedFiles(
+  merge: Merge,
+  steps: readonly Step[],
+  deletions: Deletions,
+): Promise<ReadonlyMap<string, LocalEntry>> {
+  const { sent, uses, share } = merge
+  const moved = new Map<string, LocalEntry>()
+  if (whyNothingIsDeleted(merge) !== undefined) return moved
+  const written = steps.filter(
+    ({ action, origin, aside }) => action === 'write' && !origin && !aside,
+  )
+  const replaced = written.flatMap(({ path }) =>
+    uses && hasDeleted(uses, localPath(share, path)) ? path : [],
+  )
+  const takeSource = openSources(
+    [...deletions.paths, ...replaced].flatMap((path) => fileOf(sent.get(path)) ?? []),
+  )
+  for (const { path, after } of written) {
+    const source = after.kind === 'file' && takeSource(after.file)
+    if (!source || !mayShareInode(merge, path) || !mayShareInode(merge, source.path)) continue
+    const local = merge.local(source.path)
+    if (local?.status.isFile() && (await isSame(local, after))) moved.set(path, local)
+  }
+  return moved
+}
+
+/** Only a move keeps the time. Among equal files, that of a moved directory also keeps its name. */
+function openSources(files: readonly SentFile[]): (result: SentFile) => SentFile | undefined {
+  const nameOf = ({ digest, path }: SentFile): string => `${digest}/${basename(path)}`
+  // Results come in the order of their paths too, and the search starts at the end.
+  const all = files.toSorted((a, b) => (a.path < b.path ? 1 : -1))
+  const [byName, byContent] = [Map.groupBy(all, nameOf), Map.groupBy(all, ({ digest }) => digest)]
+  const taken = new Set<SentFile>()
+  const take = (result: SentFile, candidates: SentFile[] = []): SentFile | undefined => {
+    while (taken.has(candidates.at(-1)!)) candidates.pop()
+    const source = candidates
+      .slice(-candidatesMax)
+      .findLast(
+        (one) =>
+          !taken.has(one) &&
+          one.path !== result.path &&
+          one.mode === result.mode &&
+          one.modifiedEpochUs !== undefined &&
+          !isNewer(one, result) &&
+          !isNewer(result, one),
+      )
+    if (source) taken.add(source)
+    return source
+  }
+  return (result) =>
+    take(result, byName.get(nameOf(result))) ?? take(result, byContent.get(result.digest))
+}
+
+/** A host could otherwise have a later secret or output sent to it under another name. */
+function mayShareInode(merge: Merge, path: string): boolean {
+  const location = localPath(merge.share, path)
+  return (
+    !protectionAt(merge, path) &&
+    !merge.rules.privacyOf(location) &&
+    !merge.receivesOutput(location)
+  )
+}
+
+/** Makes `path` a further name of a file. Returns false if the file system does not allow that. */
+export function linkTo(source: LocalEntry, path: string): boolean {
+  requireUnchanged(source.location, source)
+  rmSync(path, { force: true })
+  try {
+    linkSync(source.location, path)
+    return true
+  } catch (error) {
+    if (!unlinkable.includes(codeOf(error))) throw error
+    return false
+  }
+}
+
+/** Joins the results that were one file at the host, once all of them are in place. */
+export async function restoreLinks(
+  merge: Merge,
+  moved: ReadonlyMap<string, unknown>,
+): Promise<void> {
+  const { share, sent, returned, job, task } = merge
+  const linked = merge.tree.files.filter(({ path, linkGroup }) => linkGroup && returned.has(path))
+  for (const group of Map.groupBy(linked, ({ linkGroup }) => linkGroup).values()) {
+    const members: { path: string; local: LocalEntry }[] = []
+    for (const file of group.length > 1 ? group : []) {
+      const { path } = file
+      if (!mayShareInode(merge, path) || merge.refused.has(path)) continue
+      const location = attempt(() => safePath(share, path))
+      const local = location === undefined ? undefined : localEntry(location)
+      if (local && (await isSame(local, { kind: 'file', file }))) members.push({ path, local })
+    }
+    const isOriginal = ({ path, local }: (typeof members)[number]): boolean =>
+      moved.has(path) || (sent.has(path) && merge.local(path)?.status.ino === local.status.ino)
+    const first = members.find(isOriginal) ?? members[0]
+    for (const { path, local } of members) {
+      if (inodeOf(local) === inodeOf(first!.local)) continue
+      const part = join(dirname(local.location), `${partPrefix}${job}-${task}.link`)
+      await tryPath(merge.unapplied, path, () => {
+        requireUnchanged(local.location, local)
+        if (linkTo(first!.local, part)) renameSync(part, local.location)
+      })
+    }
+  }
+}
+
+/** The inode numbers of Lustre exceed the safe integers. */
+export function inodeOf({ location }: LocalEntry): string {
+  const { dev, ino } = lstatSync(location, { bigint: true })
+  return `${dev} ${ino}`
+}

@@ -1,0 +1,50 @@
+// Tests that copy-back moves and links files as the task did.
+
+import type { ResultTree } from '../../../protocol/api/batch.ts'
+import { assert, suite } from '../../harness.ts'
+import { openMergeRig, sh } from './merge-rig.ts'
+
+const t = suite('moved and linked results')
+
+const linking =
+  (...names: string[]) =>
+  (tree: ResultTree): ResultTree => ({
+    ...tree,
+    files: tree.files.map((one) => (names.includes(one.path) ? { ...one, linkGroup: 1 } : one)),
+  })
+
+t(
+  '[HOST-10] each of several equal files keeps its inode when their directory is moved',
+  async (ctx) => {
+    const rig = openMergeRig(ctx.tmp())
+    rig.send('mkdir d; touch -d @1000000000 d/{1..99} copied; ln copied ../held')
+    const before = sh(rig.work, 'stat -c %i d/*')
+    await rig.run('mv d e; cp copied copy; rm copied')
+    assert.equal((await rig.merge()).shortfall, undefined)
+    assert.equal(sh(rig.work, 'stat -c %i e/*; stat -c %h copy; ls'), `${before}1\ncopy\ne\n`)
+  },
+)
+
+t(
+  '[HOST-10] a script that links its result succeeds in its first and its second run',
+  async (ctx) => {
+    for (const setup of [':', 'echo old >result; ln result latest']) {
+      const rig = openMergeRig(ctx.tmp())
+      rig.send(setup)
+      await rig.run('echo new >result; ln -f result latest')
+      assert.equal((await rig.merge(0, linking('result', 'latest'))).shortfall, undefined)
+      assert.equal(sh(rig.work, 'echo more >>result; cat latest'), 'new\nmore\n')
+    }
+  },
+)
+
+t('[HOST-10] a host cannot link a private file to one that the next job sends', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send('touch .pgpass')
+  await rig.run('touch notes')
+  await rig.merge(0, (tree) => {
+    const files = [...tree.files, { ...tree.files[0]!, path: '.pgpass' }]
+    return linking('notes', '.pgpass')({ ...tree, files })
+  })
+  assert.equal(sh(rig.work, 'stat -c %h notes .pgpass'), '1\n1\n')
+})
