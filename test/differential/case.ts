@@ -80,6 +80,12 @@ export interface Case {
   readonly edits: readonly Edit[]
   readonly cleaner?: Cleaner | undefined
   readonly interruptions: readonly Interruption[]
+  /** Nothing cancels its tasks, and they exceed no limit for good. */
+  readonly runsToEnd?: true
+  /** The space that the host has left during the first run. */
+  readonly freeBytes?: number | undefined
+  /** A local program appends to this file during copy-back. */
+  readonly sharedTable?: string | undefined
 }
 
 export const resultLimits = { bytes: 128 * 2 ** 20, files: 80 }
@@ -153,6 +159,8 @@ export function caseText(one: Case): string {
     ...(one.hasBatchView ? ['view: that of a batch host'] : []),
     ...one.edits.map(({ kind, path }) => `local edit: ${kind} ${JSON.stringify(path)}`),
     ...(one.cleaner ? [`cleaner: by ${one.cleaner.by} time, while ${one.cleaner.when}`] : []),
+    ...(one.freeBytes === undefined ? [] : [`free space at the host: ${one.freeBytes} bytes`]),
+    ...(one.sharedTable ? [`local writer: ${one.sharedTable}`] : []),
     ...one.interruptions.map(({ kind, write }) => `copy-back: ${kind} at write ${write}`),
   ].join('\n')
 }

@@ -23,6 +23,12 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
   )
 })
 
+t('a host answers as the home would, or the run does not count', async (ctx) => {
+  const { code, out, err } = await runProgram(ctx, ['--host', '--seeds', `${seed}-${seed + 44},29`])
+  assert.equal(code, 0, out + err)
+  assert.match(out, /^46 cases: \d+ equal, .* repeated/)
+})
+
 t('concurrent changes of types and modes keep the rule', async (ctx) => {
   const { code, out, err } = await runProgram(ctx, [
     '--seeds',

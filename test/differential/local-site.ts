@@ -10,6 +10,7 @@ import { copyLinkedName, linkedListName } from '../../node/scheduler/processes/i
 import { openAgent } from './agent.ts'
 import { resultLimits } from './case.ts'
 import { openCheckout, type Checkout } from './checkout.ts'
+import { fillDisk } from './host-faults.ts'
 import { hostName, type Bench, type Host, type Site } from './site.ts'
 import { removeTree } from './tree.ts'
 
@@ -29,6 +30,8 @@ export async function openLocalSites(options: {
   readonly checkout: string
   readonly parent: string
   readonly runs: Runs
+  /** A small file system for the tasks. */
+  readonly scratch?: string | undefined
 }): Promise<Pick<Bench, 'siteFor'> & { linkAll(isOn: boolean): void } & AsyncDisposable> {
   const checkout = openCheckout(options.checkout)
   const enroll = await checkout.load('node/site/enroll.ts')
@@ -51,7 +54,7 @@ export async function openLocalSites(options: {
   const top = stack.adopt(mkdtempSync(join(options.parent, 'site-')), removeTree)
   const host: Host = { pipes: join(top, 'pipes'), observers: new Map() }
   mkdirSync(host.pipes)
-  stack.defer(await observeDriver(checkout, host, options.runs))
+  stack.defer(await observeDriver(checkout, host, options))
   const open = async (
     site: string,
     { port, token, inPlace = false }: { port?: number; token?: string; inPlace?: boolean },
@@ -73,6 +76,11 @@ export async function openLocalSites(options: {
         'scheduler.sandbox_paths': JSON.stringify([host.pipes]),
         'staging.spool_max': `"${2 * resultLimits.bytes}B"`,
         'log.level': '"error"',
+        ...(options.scratch && {
+          'staging.jobs': JSON.stringify(
+            stack.adopt(mkdtempSync(join(options.scratch, 'jobs-')), removeTree),
+          ),
+        }),
         ...(port && { 'credit.default_limit': '"10000 cr"', 'market.window': '"15s"' }),
       },
     })
@@ -115,12 +123,13 @@ export async function openLocalSites(options: {
 async function observeDriver(
   checkout: Checkout,
   { observers }: Host,
-  runs: Runs,
+  { runs, scratch }: { readonly runs: Runs; readonly scratch?: string | undefined },
 ): Promise<() => void> {
   const { prototype } = (await checkout.load('node/scheduler/embedded/driver.ts')).EmbeddedDriver
   const { viewArguments } = await checkout.load('node/scheduler/batch/view.ts')
   const [submit, query] = [Reflect.get(prototype, 'submit'), Reflect.get(prototype, 'query')]
   const lost = new Set<string>()
+  const filled = new Map<string, () => void>()
   prototype.submit = async function (submission, signal) {
     const { seenAt = '', roots: _, ...plain } = submission
     const { tag, asOwner } = submission
@@ -133,15 +142,24 @@ async function observeDriver(
     await observer?.onQueued({
       submission,
       disconnect: () => void lost.add(tag),
+      fillDisk: (freeBytes) => void filled.set(tag, fillDisk(scratch!, freeBytes)),
       kill: () => this.cancel(tag, 'all', new AbortController().signal),
     })
     if (!observer?.hasBatchView || asOwner) return submit.call(this, submission, signal)
     // The sandbox then serves as a compute node that lacks the user's directories.
     const command = [...viewArguments(seenAt, submission), ...submission.command]
-    return submit.call(this, { ...plain, command }, signal)
+    const layers = submission.roots?.filter(({ kind }) => kind === 'layer') ?? []
+    const readOnly = [...(plain.readOnly ?? []), ...layers.map(({ source }) => source)]
+    return submit.call(this, { ...plain, command, readOnly }, signal)
   }
   prototype.query = async function (signal) {
-    return (await query.call(this, signal)).map((one) =>
+    const all = await query.call(this, signal)
+    for (const { tag, status } of all) {
+      if (status.kind !== 'ended') continue
+      filled.get(tag)?.()
+      filled.delete(tag)
+    }
+    return all.map((one) =>
       lost.has(one.tag) && one.status.kind === 'ended'
         ? { ...one, status: { ...one.status, how: 'lost', exitCode: -1 } }
         : one,

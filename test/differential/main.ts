@@ -11,12 +11,15 @@ import { parseArgs } from 'node:util'
 import { seedFrom } from '../seed.ts'
 
 const own = join(import.meta.dirname, '..', '..')
+/** A host keeps 64 MiB free. */
+const scratchBytes = 96 * 2 ** 20
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '1-300' },
     minutes: { type: 'string', default: 'Infinity' },
     checkout: { type: 'string' },
     basic: { type: 'boolean', default: false },
+    host: { type: 'boolean', default: false },
     shrink: { type: 'boolean', default: false },
     show: { type: 'string', default: '10' },
     inside: { type: 'string' },
@@ -28,15 +31,16 @@ if (values.inside === undefined) process.exitCode = restartInNamespace()
 else {
   const { runSeeds } = await import('./run-seeds.ts')
   const other = checkout === own ? '' : ` --checkout ${checkout}`
+  const kind = values.host ? 'host' : values.basic ? 'basic' : 'mixed'
   const hasPassed = await runSeeds({
     checkout,
     directory: values.inside,
     seeds: values.seeds.split(',').flatMap(seedsOf),
     minutes: Number(values.minutes),
-    isBasic: values.basic,
+    kind,
     shrinks: values.shrink,
     shownMax: Number(values.show),
-    command: `node_modules/.bin/node test/differential/main.ts${other}${values.basic ? ' --basic' : ''} --shrink --seeds`,
+    command: `node_modules/.bin/node test/differential/main.ts${other}${kind === 'mixed' ? '' : ` --${kind}`} --shrink --seeds`,
   })
   process.exitCode = hasPassed ? 0 : 1
 }
@@ -59,6 +63,7 @@ function restartInNamespace(): number {
     ['bwrap', '--unshare-net', '--unshare-user', '--uid', '65534', '--gid', '65534'],
     ['--cap-drop', 'ALL', '--ro-bind', '/', '/', '--bind', '/proc', '/proc', '--dev', '/dev'],
     ['--bind', cache, cache, '--tmpfs', directory],
+    values.host ? ['--size', String(scratchBytes), '--tmpfs', join(directory, 'scratch')] : [],
     // These save switches between the main thread and the thread pool.
     ['--setenv', 'UV_THREADPOOL_SIZE', '1', 'chrt', '--batch', '0'],
     [process.execPath, '--min-semi-space-size=32', '--stack-trace-limit=2'],

@@ -86,6 +86,7 @@ export async function judge(
     ...checkEdits(observed, observed.after),
     ...(isUndisturbed ? falseAlarms(one, observed) : []),
     ...checkReruns(one, observed),
+    ...checkEnds(one, observed),
     ...checkReports(observed),
     ...(await checkRestore(one, observed)),
   ].toSorted((a, b) => violationKinds.indexOf(a.kind) - violationKinds.indexOf(b.kind))
@@ -192,6 +193,11 @@ function checkReruns({ mode, steps }: Case, { endings, wasInterrupted }: Observe
   return (mode === 'home' && !wasInterrupted ? endings.filter(isRejected) : [])
     .filter(({ job }) => !steps.some((one) => one.job === job && one.kind === 'cancel'))
     .map(({ job }) => ({ kind: 'false alarm', detail: `job ${job} did not run again at its home` }))
+}
+
+function checkEnds({ runsToEnd }: Case, { endings }: Observed): Violation[] {
+  const isStopped = runsToEnd && endings.some(({ kind }) => kind === 'stopped')
+  return isStopped ? [{ kind: 'false alarm', detail: 'a task did not run to its end' }] : []
 }
 
 function checkReports({ after, output, endings }: Observed): Violation[] {

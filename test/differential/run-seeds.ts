@@ -1,9 +1,11 @@
 // Checks the cases of many seeds at sites inside this process, and prints the results.
 
+import { join } from 'node:path'
 import { inParallel } from '../../node/system/parallel.ts'
 import { openCheckout } from './checkout.ts'
 import { openShell } from './direct.ts'
 import { failureText, groupOf } from './failure-text.ts'
+import { generateHostCase } from './generate-host.ts'
 import { generateMixed } from './generate-mixed.ts'
 import { generateCase } from './generate.ts'
 import { interceptWrites } from './interrupt.ts'
@@ -17,8 +19,7 @@ interface Options {
   readonly seeds: readonly number[]
   /** No case starts after this time. */
   readonly minutes: number
-  /** Generates only single jobs, arrays and chains, for a user without an agent. */
-  readonly isBasic: boolean
+  readonly kind: keyof typeof generators
   readonly shrinks: boolean
   /** The number of failures that are printed in full. */
   readonly shownMax: number
@@ -26,6 +27,7 @@ interface Options {
   readonly command: string
 }
 
+const generators = { mixed: generateMixed, basic: generateCase, host: generateHostCase }
 /** A site retains its jobs, and its spool is small. */
 const casesPerSite = 1_000
 const casesPerRound = 200
@@ -34,7 +36,8 @@ const seedsShownMax = 8
 
 /** Returns whether every case has passed. */
 export async function runSeeds(options: Options): Promise<boolean> {
-  const { checkout, directory, seeds } = options
+  const { checkout, directory, seeds, kind } = options
+  const scratch = kind === 'host' ? join(directory, 'scratch') : undefined
   const endMs = performance.now() + options.minutes * 60_000
   const outcomes: string[] = []
   const groups = new Map<string, number[]>()
@@ -47,12 +50,12 @@ export async function runSeeds(options: Options): Promise<boolean> {
   await interceptWrites()
   await using shell = openShell()
   for (let at = 0; at < seeds.length && hasTime(); at += casesPerSite) {
-    await using sites = await openLocalSites({ checkout, parent: directory, runs })
+    await using sites = await openLocalSites({ checkout, parent: directory, runs, scratch })
     const bench = { siteFor: sites.siteFor, shell, directory }
     const check = async (seed: number): Promise<void> => {
       if (!hasTime()) return
       started++
-      const generated = (options.isBasic ? generateCase : generateMixed)(seed)
+      const generated = generators[kind](seed)
       const one = hasDuties ? generated : ({ ...generated, mode: 'no agent' } as const)
       const verdict = await checkCase(bench, one)
       outcomes.push(verdict.outcome)
@@ -74,7 +77,15 @@ export async function runSeeds(options: Options): Promise<boolean> {
     )
     for (const [turn, selected] of turns) {
       sites.linkAll(turn % 2 === 1)
-      await inParallel(selected, concurrency, check)
+      // A full disk would disturb the other cases.
+      const isAlone = (seed: number): boolean =>
+        !!scratch && generateHostCase(seed).freeBytes !== undefined
+      await inParallel(
+        selected.filter((seed) => !isAlone(seed)),
+        concurrency,
+        check,
+      )
+      await inParallel(selected.filter(isAlone), 1, check)
     }
     const counts = [...Map.groupBy(outcomes.toSorted(), String)].map(
       ([name, all]) => `${all.length} ${name}`,

@@ -14,6 +14,8 @@ export interface Run {
   /** However the tasks end, the executor reports them as lost. */
   disconnect(): void
   kill(): Promise<void>
+  /** Fills the host's disk until the tasks have ended. */
+  fillDisk(freeBytes: number): void
 }
 
 export interface Host {

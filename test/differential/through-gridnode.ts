@@ -5,6 +5,7 @@ import { basename, join } from 'node:path'
 import { editScript, isPaused, literalScript, type Case, type Job, type Step } from './case.ts'
 import { cleanScratch } from './cleaner.ts'
 import { openShell, type Shell } from './direct.ts'
+import { shareTable } from './host-faults.ts'
 import { interrupt } from './interrupt.ts'
 import type { Ending } from './oracle.ts'
 import { openPause } from './pause.ts'
@@ -72,8 +73,11 @@ export async function runThroughGridnode(bench: Bench, one: Case): Promise<Obser
       const isFirst = runs.push(run) === 1
       if (run.submission.asOwner) await session.idle
       else if (isFirst && one.cleaner?.when === 'queued') cleanScratch(run.submission, one.cleaner)
+      else if (isFirst && one.freeBytes !== undefined) run.fillDisk(one.freeBytes)
     },
   })
+  await using writers = new AsyncDisposableStack()
+  if (one.sharedTable) writers.use(shareTable(join(place.cwd, one.sharedTable)))
   const stage = { session, shell, stack, runs, shells: new Map() }
   for (const { kind, job: id } of one.steps) {
     const job = one.jobs.find((it) => it.id === id)!
@@ -97,6 +101,7 @@ export async function runThroughGridnode(bench: Bench, one: Case): Promise<Obser
     await awaitRest(session)
   }
   await complete(session)
+  await writers.disposeAsync()
   const { tree: after, output } = readFiles(home)
   const taskRows = all.flatMap(({ row }) => row.taskRows)
   return {

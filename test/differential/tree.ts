@@ -22,13 +22,17 @@ export function jobDirectory(home: string): string {
 
 export function writeTree(home: string, tree: Tree): void {
   fs.mkdirSync(jobDirectory(home), { recursive: true })
+  let changedNs = 0n
   for (const [path, entry] of tree) {
     const at = bytes(join(jobDirectory(home), path))
     if (entry.kind === 'link') fs.symlinkSync(bytes(entry.target), at)
     else if (entry.kind === 'directory') fs.mkdirSync(at)
     else fs.writeFileSync(at, bytes(entry.content))
     if (entry.kind !== 'link') fs.chmodSync(at, entry.mode)
-    fs.lutimesSync(at, inputTime, inputTime)
+    // The clock of the file system may tick only every few milliseconds.
+    do fs.lutimesSync(at, inputTime, inputTime)
+    while (/step\d$/.test(path) && changedNs >= fs.lstatSync(at, { bigint: true }).ctimeNs - 1_000n)
+    changedNs = fs.lstatSync(at, { bigint: true }).ctimeNs
   }
 }
 

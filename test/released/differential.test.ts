@@ -1,7 +1,9 @@
-// Tests that the differential test of files finds the known faults of versions 0.4.0 and 0.5.0.
+// Tests that the differential test of files finds the known faults of versions 0.4.0 to 0.6.0.
 
 import { join } from 'node:path'
+import { operationsOf } from '../differential/case.ts'
 import { circumstancesOf } from '../differential/failure-text.ts'
+import { generateHostCase } from '../differential/generate-host.ts'
 import { seedsWhere } from '../differential/generate.ts'
 import { runProgram } from '../differential/program.ts'
 import { assert, suite } from '../harness.ts'
@@ -56,5 +58,30 @@ t(
       ([seed, group]) => !out.includes(`${group}: ${seed}\n`),
     )
     assert.equal([code, missed], [1, []], out + err)
+  },
+)
+
+/** The features of generate-host.ts. */
+const hostFaults = 'software crossing space times listing lines move link'.split(' ')
+
+t(
+  'at 0.6.0, it finds refusals, a full disk, other orders, torn lines and lost links',
+  async (ctx) => {
+    const checkout = join(programOf(ctx, named('6')), '..', '..')
+    const hasOnly = (seed: number, name: string): boolean =>
+      operationsOf(generateHostCase(seed))
+        .flatMap(({ pattern }) => pattern ?? [])
+        .join() === name
+    const all = Array.from({ length: 200 }, (_, at) => at + 1)
+    const seeds = hostFaults.flatMap((name) =>
+      all.filter((seed) => hasOnly(seed, name)).slice(0, 3),
+    )
+    const args = ['--checkout', checkout, '--host', '--seeds', seeds.join(), '--show', '0']
+    const { code, out, err } = await runProgram(ctx, args)
+    const isFound = (name: string): boolean =>
+      new RegExp(
+        `(deletion|lost content|invented content|no serial order) \\(\\w+, ${name}\\b`,
+      ).test(out)
+    assert.equal([code, hostFaults.filter((name) => !isFound(name))], [1, []], out + err)
   },
 )

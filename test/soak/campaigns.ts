@@ -98,6 +98,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
       run: (seed, seconds) => ({
         args: [
           'test/differential/main.ts',
+          ...(Math.floor(seed / seedsEach) % 3 === 2 ? ['--host'] : []),
           '--seeds',
           `${seed}-${seed + seedsEach - 1}`,
           '--minutes',
