@@ -8,9 +8,13 @@ import type { LocalAccount } from '../scheduler/driver.ts'
 
 type Account = Pick<LocalAccount, 'name' | 'uid' | 'gid'>
 
+/** The recorder adds the ids from this one on to a task's groups. They grant nothing. */
+const otherGroupFirst = 0x67_72_69_00
+
 export interface OwnerIdentity {
   readonly name: string
   readonly group: string | undefined
+  readonly otherGroups: readonly string[]
   readonly home: string
   readonly shell: string
 }
@@ -28,14 +32,18 @@ export function accountFiles({ name, uid, gid }: Account = daemonAccount()): Map
 
 /** A sandbox also mounts `nsswitch.conf`. A view derives that file from the one of its node. */
 export function ownerFiles(
-  { name, group, home, shell }: OwnerIdentity,
+  { name, group, otherGroups, home, shell }: OwnerIdentity,
   { uid, gid }: Account = daemonAccount(),
 ): Map<string, string> {
   const services = hostFile('/etc/nsswitch.conf')
   const filesFirst = services.replaceAll(/^(passwd|group):(?!\s*(files|compat))/gm, '$1: files ')
+  const groups = [
+    ...(group === undefined ? [] : [`${group}:x:${gid}:\n`]),
+    ...otherGroups.map((one, index) => `${one}:x:${otherGroupFirst + index}:${name}\n`),
+  ]
   return new Map([
     ['passwd', `${name}:x:${uid}:${gid}::${home}:${shell}\n${hostFile('/etc/passwd')}`],
-    ['group', `${group === undefined ? '' : `${group}:x:${gid}:\n`}${hostFile('/etc/group')}`],
+    ['group', groups.join('') + hostFile('/etc/group')],
     ...(filesFirst === services ? [] : [['nsswitch.conf', filesFirst] as const]),
   ])
 }

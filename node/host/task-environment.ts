@@ -12,6 +12,7 @@ import {
   searchPathNames,
   unpackedVariables,
   groupVariable,
+  supplementaryGroupsMax,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { spansNodes } from '../../protocol/rules/jobs/metrics/task-metrics.ts'
@@ -178,10 +179,11 @@ function ownerOf(
     /^[^:\n+#-][^:\n]{0,999}$/.test(value) ? value : undefined
   const [name, home] = [field(variables.get('USER')), field(roots?.home)]
   if (name === undefined || home === undefined || spansNodes(chunks)) return {}
-  const [group, shell = '/bin/sh'] = [groupVariable, 'SHELL'].map((one) =>
-    field(variables.get(one)),
-  )
-  return { owner: { name, group, home, shell } }
+  const [group, ...others] = (variables.get(groupVariable) ?? '')
+    .split(':', 1 + supplementaryGroupsMax)
+    .map((one) => (one.length > 256 ? undefined : field(one)))
+  const shell = field(variables.get('SHELL')) ?? '/bin/sh'
+  return { owner: { name, group, otherGroups: others.flatMap((one) => one ?? []), home, shell } }
 }
 
 interface Merged extends Pick<

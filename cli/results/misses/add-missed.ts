@@ -17,7 +17,8 @@ export function addMissed(
   for (const { kind, path } of misses) {
     const directory = extensible.findLast((one) => isUnder(path, [one]))
     const isAdded = added.some((one) => isUnder(path, [one.path]))
-    if (kind === 'unwritable' || kind === 'crossed' || directory === undefined || isAdded) continue
+    const isOfHost = ['unwritable', 'crossed', 'attribute'].includes(kind)
+    if (isOfHost || directory === undefined || isAdded) continue
     const isExcluded =
       rules.privacyOf(path) ||
       rules.isIgnored(path, statusOf(path)?.isDirectory()) ||

@@ -21,7 +21,14 @@ import { usedOutdated } from './outdated-files.ts'
 import { softwareMiss } from './sent-software.ts'
 import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './system-files.ts'
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
-import { weightOf, weightOfCrossing, weightOfWrite, type Weight } from './weights.ts'
+import {
+  attributePrograms,
+  weightOf,
+  weightOfAttribute,
+  weightOfCrossing,
+  weightOfWrite,
+  type Weight,
+} from './weights.ts'
 
 export type { SentJob }
 
@@ -77,6 +84,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   const { record, rules, seen, hasHome } = check
   if (kind === 'traced' || kind === 'illegal') return [path, 'always']
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
+  if (kind === 'attribute') return [path, weightOfAttribute(path, check)]
   const isListing = listingKinds.includes(kind)
   if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined
   if (nodeFiles.test(path)) return undefined
@@ -138,6 +146,10 @@ export function missText(
     const [source, target] = crossedPaths(path).map(shown)
     return `could not link or rename ${source} to ${target}, which is on another file system there`
   }
+  if (kind === 'attribute')
+    return attributePrograms.test(path)
+      ? `ran ${basename(path)}, which needs file attributes that do not travel`
+      : `used the group or an extended attribute of ${shown(path)}, which does not travel`
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'illegal')
     return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`

@@ -9,7 +9,7 @@ import type { Miss, SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
 
 export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
-  const isOfHost = first && ['traced', 'exhausted', 'crossed'].includes(first.kind)
+  const isOfHost = first && ['traced', 'exhausted', 'crossed', 'attribute'].includes(first.kind)
   if (!first || isOfHost || isInside(first.path, unloadedDirectory))
     return { code: 'failed_elsewhere' }
   const { kind, path } = first

@@ -92,3 +92,16 @@ export function weightOfCrossing(both: string, view: TaskView): Weight {
     weightOf(target, view) === 'never' || isHomeCache(view.rules.home, target)
   return from?.dev === to?.dev && isPermitted && !isHarmlessTarget ? 'always' : 'never'
 }
+
+/** The recorder has the same names. */
+export const attributePrograms = /\/(tar|[gs]etfattr|setfacl|newgrp|sg)$/
+
+/** [HOST-12] No other site has the attributes either, so only a run at the home would differ. */
+export function weightOfAttribute(path: string, view: TaskView): Weight {
+  const { record, rules, layers, hasHome } = view
+  const isOwnFile =
+    isUnder(path, [record.root, ...(record.directories ?? []), ...layers]) &&
+    !isHarmless(path, rules.home) &&
+    !isHomeCache(rules.home, path)
+  return hasHome && (isOwnFile || attributePrograms.test(path)) ? 'always' : 'never'
+}

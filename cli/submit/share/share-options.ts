@@ -1,7 +1,11 @@
 // Derives from a job's share what it needs from a host, and the variables that lead to its files.
 
 import { isAbsolute } from 'node:path'
-import { groupVariable, isSessionVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  groupVariable,
+  isSessionVariable,
+  supplementaryGroupsMax,
+} from '../../../protocol/rules/jobs/job-variables.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -62,7 +66,7 @@ export function variablesFor(
   const names = [...[...scan.variables].filter(leadsToRoot), ...(roots ? ['USER', 'LOGNAME'] : [])]
   const added = [
     ...names.flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] })),
-    ...(roots ? groupOfUser() : []),
+    ...(roots ? groupsOfUser() : []),
     ...(roots ? Object.entries(software.variables).map(([name, value]) => ({ name, value })) : []),
   ].filter(({ name }) => !options.environment?.some((one) => one.name === name))
   const runsOwn =
@@ -82,12 +86,18 @@ export function variablesFor(
   }
 }
 
-let primaryGroup: string | undefined
+let groups: string | undefined
 
-/** [HOST-11] The group may be in a directory service, which only the C library can query. */
-function groupOfUser(): { name: string; value: string }[] {
+/** [HOST-11] The groups may be in a directory service, which only the C library can query. */
+function groupsOfUser(): { name: string; value: string }[] {
   const { spawnSync } = process.getBuiltinModule('node:child_process')
-  primaryGroup ??=
-    spawnSync('/usr/bin/id', ['-gn'], { encoding: 'utf8', timeout: 5_000 }).stdout?.trim() ?? ''
-  return /\D/.test(primaryGroup) ? [{ name: groupVariable, value: primaryGroup }] : []
+  // A name may contain spaces. Only GNU's id can separate the names in another way.
+  const query = (options: string): string =>
+    spawnSync('/usr/bin/id', [options], { encoding: 'utf8', timeout: 5_000 }).stdout?.trim() ?? ''
+  groups ??= (query('-Gnz') || query('-gn'))
+    .split('\0')
+    .filter((name, index) => index === 0 || /\D/.test(name))
+    .slice(0, 1 + supplementaryGroupsMax)
+    .join(':')
+  return /\D/.test(groups) ? [{ name: groupVariable, value: groups }] : []
 }

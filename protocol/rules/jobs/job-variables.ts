@@ -195,8 +195,10 @@ export const searchPathNames = new RegExp(
 /** [FORWARD-2] Names a forwarded task, as in `31_1`. Slurm's own variables may be inherited from another job. */
 export const arrayTaskVariable = 'GRIDNODE_SLURM_ARRAY_TASK'
 
-/** [HOST-11] The name of the owner's primary group. */
+/** [HOST-11] The names of the owner's groups, separated by colons. The primary group is the first. */
 export const groupVariable = 'GRIDNODE_GROUP'
+/** The recorder has the same limit. */
+export const supplementaryGroupsMax = 64
 
 /** [VAR-13] Marks a `SLURM_NTASKS` that only repeats the number of nodes. Earlier hosts need it. */
 export const impliedTasksVariable = 'GRIDNODE_IMPLIED_NTASKS'

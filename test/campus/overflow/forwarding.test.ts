@@ -288,7 +288,7 @@ t.together('[MISS-10] an exported GRIDNODE_BATCH_CHECK=off turns the recorder of
 
 t.together('[HOST-1] [HOST-11] [VAR-13] a job gets the same answers as under Slurm', async () => {
   const script = `echo "\${SLURM_NTASKS-unset}"; srun -c 1 echo step; srun echo whole
-    id -un; id -gn; whoami; python3 -c 'import os, pwd; print(pwd.getpwuid(os.getuid()).pw_dir)'
+    id -un; id -gn; id -Gn; whoami; python3 -c 'import os, pwd; print(pwd.getpwuid(os.getuid()).pw_dir)'
     ln ../$DATA/input linked; wc -l <linked; stat -c %h linked
     echo new >part; perl -e 'rename "part", shift' ../$DATA/final`
   const seen = []

@@ -176,6 +176,16 @@ t('[HOST-1] a link or rename between mounts counts unless the task has copied th
     assert.equal(misses(lines), ['', '', ''], lines)
 })
 
+t('[HOST-12] the use of an attribute counts only for the files of a job with a home', (ctx) => {
+  assert.equal(scene(ctx).misses('attribute ~/job/b'), ['', '', ''])
+  const { notes, misses } = scene(ctx, Infinity, { hasHome: true })
+  assert.equal(misses('attribute ~/job/b'), ['~/job/b', '~/job/b', '~/job/b'])
+  assert.equal(misses('attribute /tmp/b, attribute ~/job/__pycache__/b'), ['', '', ''])
+  assert.equal(notes('attribute /usr/bin/tar'), [
+    'ran tar, which needs file attributes that do not travel',
+  ])
+})
+
 t('[MISS-3] the note names the file, and how to send it unless it is private', (ctx) => {
   const { notes } = scene(ctx)
   assert.equal(notes('missing ~/data/x.csv'), [

@@ -2,6 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, copyFileSync, readFileSync } from 'node:fs'
+import { ownerFiles } from '../../../node/host/account-files.ts'
 import { spoilerOf } from '../../../node/host/lookups/spoiled-run.ts'
 import { openWaivers } from '../../../node/host/lookups/waivers.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
@@ -76,15 +77,15 @@ t('[HOST-2] an input has the change time of its home until the task changes it',
       within: ['sh', '-c', 'touch -d @1000000000 a b c; exec "$@"', 'sh'],
     },
   )
-  assert.equal((await out).split('\n'), [
-    ...['3000000000', '2000000000', '1000000000', '2000000000.0000010000'],
-    ...['2000000000000001000 2', '0', ''],
-  ])
+  assert.equal(
+    await out,
+    '3000000000\n2000000000\n1000000000\n2000000000.0000010000\n2000000000000001000 2\n0\n',
+  )
 })
 
 /** The task's directory has 1 MiB, and is copied out when the task has ended. */
 const smallDisk = (first = ':') => [
-  ...['unshare', '-rm', 'sh', '-c'],
+  ...'unshare -rm sh -c'.split(' '),
   `mkdir ../small; mount -t tmpfs -o size=1m none ../small; cp -a . ../small; cd ../small; ${first}
   "$@"; code=$?; rm -rf ../job/.gridnode; cp -a .gridnode ../job; exit $code`,
   'sh',
@@ -212,4 +213,39 @@ t('[HOST-7] free runs are limited for each user and each home, for a day', () =>
   assert.ok(grant('y', 250, 'b'))
   nowMs = dayMs
   assert.ok(grant('u', 250))
+})
+
+t(
+  '[HOST-11] [HOST-12] a task is in the groups of its owner, and cannot give them files',
+  async (ctx) => {
+    const owner = { name: 'ada', group: 'ada', otherGroups: ['lab', 'hpc'], home: '/', shell: 'sh' }
+    const { out, lines } = await run(
+      ctx,
+      `id -G | grep -o '1735.*'; chgrp "$(id -g)" same; chgrp "$(id -G | sed 's/.* //')" given; true`,
+      { files: { ...named('same given'), '.gridnode/group': ownerFiles(owner).get('group')! } },
+    )
+    assert.equal(await out, '1735551232 1735551233\n')
+    assert.equal(await lines(/attribute/), ['attribute /job/given'])
+  },
+)
+
+t('[HOST-12] the record has the extended attributes of users that a task uses', async (ctx) => {
+  const call = (text: string) => `python3 -c 'import os; os.${text}'`
+  const { lines } = await run(
+    ctx,
+    `ls -l; cp -a c d; ${call('getxattr("a", "user.x")')}; ${call('setxattr("b", "user.x", b"")')}; true`,
+    { files: named('a b c') },
+  )
+  assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
+})
+
+t('[HOST-12] the record has tar if it selects files by their change times', async (ctx) => {
+  const counts = async (options: string) => {
+    const { entries } = await run(ctx, `tar ${options} gN`, { files: named('gN') })
+    return (await entries()).some(({ kind }) => kind === 'attribute')
+  }
+  for (const options of ['cgf list out', '-cf out -N ./gN', '-cf out --listed-incremental=list'])
+    assert.ok(await counts(options), options)
+  for (const options of ['czf out', '-cfgN.tar', '-cf out --newer-mtime=./gN'])
+    assert.equal(await counts(options), false, options)
 })

@@ -238,12 +238,15 @@ static void enter_path_call(Thread *thread, const Call *call) {
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");
     if (gains_privileges(target)) note_obstruction(target->real);
+    note_attribute_program(target, next);
     note_execution(target);
   } else if (!changes) {
     if (!is_forced || use != EXAMINED || target->error) note_lookup(use, target);
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (target->error) return;
     if (call->traits & STATUS) enter_status(thread, call);
+    if (call->traits & OWNER) note_group_change(target, ARGUMENT(thread->entry, call->path + 1));
+    if (call->number == __NR_getxattr || call->number == __NR_setxattr) note_extended_attribute(target, next);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);
@@ -301,6 +304,9 @@ static const Call *enter_call(Thread *thread) {
     break;
   case CREATE_RING:
     enter_ring(thread);
+    break;
+  case LIST_GROUPS:
+    if (!is_contained) skip_call(caller, thread->entry, list_groups(first, ARGUMENT(thread->entry, 1)));
     break;
   case CHANGE_ROOT:
     shared->has_other_roots = true;

@@ -3,7 +3,7 @@
 typedef enum {
   OPEN, OPEN_HOW, CREAT, STAT, ACCESS, EXECUTE, LIST, LOCK, RESIZE,
   TRUNCATE, CHMOD, TOUCH, MKDIR, MAKE, LINK, RENAME, REMOVE,
-  TRACE, CLONE, CHANGE_ROOT, SET_TRACER, CREATE_RING,
+  TRACE, CLONE, CHANGE_ROOT, SET_TRACER, CREATE_RING, LIST_GROUPS,
 } Action;
 
 // AT: a descriptor precedes each path. NO_FOLLOW: the call acts on a link itself.
@@ -63,6 +63,7 @@ static const Call calls[] = {
   {__NR_pivot_root, CHANGE_ROOT, 0, 0, 0},
   {__NR_prctl, SET_TRACER, 0, 0, 0},
   {NR_IO_URING_SETUP, CREATE_RING, 0, 0, 0},
+  {__NR_getgroups, LIST_GROUPS, 0, 0, 0},
   {__NR_lsetxattr, STAT, IF_LINKED | ATTRIBUTE | NO_FOLLOW, 1, 0},
   {__NR_removexattr, STAT, IF_LINKED | ATTRIBUTE, 1, 0},
   {__NR_lremovexattr, STAT, IF_LINKED | ATTRIBUTE | NO_FOLLOW, 1, 0},
@@ -142,6 +143,8 @@ static __u32 add_conditions(const Call *call) {
     return_if(BPF_JEQ, PR_IS_RECORDED, SECCOMP_RET_ERRNO | EALREADY);
     return_if(BPF_JEQ, PR_SET_PTRACER, SECCOMP_RET_TRACE);
     return SECCOMP_RET_ALLOW;
+  case __NR_getgroups:
+    return owner_group_count ? SECCOMP_RET_TRACE : SECCOMP_RET_ALLOW;
   default:
     return SECCOMP_RET_TRACE;
   }

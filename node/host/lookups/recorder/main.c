@@ -16,6 +16,7 @@
 #include "crossings.h"
 #include "listings.h"
 #include "change-times.h"
+#include "attributes.h"
 #include "link-list.h"
 #include "link-readers.h"
 #include "link-copy.h"
@@ -137,6 +138,7 @@ __attribute__((used)) void start(long *stack) {
     own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     command_pid = SYS(getpid, 0);
     for (const char *at = variable("GRIDNODE_RECORD_LOOKUPS="); *at; at++) may_stop |= !!after(at, ",stops");
+    count_owner_groups();
     if (!load_links() || (links && !recognizes_links())) copy_before_start();
     bool is_first_run = links && is_task && !has_entry(own_fd, "record-traced");
     bool starts_record = is_task && !has_entry(own_fd, "lookups");

@@ -56,6 +56,8 @@ export const lookupKinds = [
   'traced',
   /** This program died of an illegal instruction. */
   'illegal',
+  /** [HOST-12] The task used an attribute of this file that does not travel. Or this program does. */
+  'attribute',
 
   // The paths of the following kinds have no links or dots in a full record.
   /** The task read, ran, renamed or linked a file whose content it had not replaced before. */

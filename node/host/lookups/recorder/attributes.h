@@ -1,0 +1,71 @@
+// Provides the owner's groups [HOST-11], and notes the uses of file attributes that do not travel
+// [HOST-12].
+
+// account-files.ts gives these ids to the owner's supplementary groups. No file has them.
+enum { OWNER_GROUP_FIRST = 0x67726900, OWNER_GROUPS_MAX = 64 };
+
+static int owner_group_count;
+
+static void count_owner_groups(void) {
+  static char text[1 << 16];
+  read_start(own_fd, "group", text, sizeof text);
+  for (const char *at = text; *at && owner_group_count < OWNER_GROUPS_MAX; at++)
+    if (after(at, ":x:") && number_of(at + 3) == OWNER_GROUP_FIRST + owner_group_count) owner_group_count++;
+}
+
+// Returns the result of getgroups. The account's own groups remain, because they grant access.
+static long list_groups(int size, long address) {
+  enum { ACCOUNT_GROUPS_MAX = 1 << 16 };
+  static __u32 groups[ACCOUNT_GROUPS_MAX + OWNER_GROUPS_MAX];
+  long found = SYS(getgroups, ACCOUNT_GROUPS_MAX, groups), count = 0;
+  for (long at = 0; at < found; at++)
+    if (groups[at] != OVERFLOW_ID) groups[count++] = groups[at];
+  for (int at = 0; at < owner_group_count; at++) groups[count++] = OWNER_GROUP_FIRST + at;
+  if (!size) return count;
+  if (size < count) return -EINVAL;
+  long bytes = count * sizeof *groups;
+  return write_memory(caller, address, groups, bytes) == bytes ? count : -EFAULT;
+}
+
+// Copies keep the groups of root's files only if they may, and at the home they may not either.
+static void note_group_change(const Target *target, __u32 group) {
+  bool is_kept = group == -1u || group == target->status.st_gid || group == SYS(getegid, 0);
+  if (!is_kept && group && group != OVERFLOW_ID && !is_contained) note(ATTRIBUTED, target->real);
+}
+
+// The other namespaces belong to the system, and ls queries them for every file.
+static void note_extended_attribute(const Target *target, long name_address) {
+  static Path name;
+  if (read_name(name_address, name) && after(name, "user.")) note(ATTRIBUTED, target->real);
+}
+
+// Whether an argument of tar selects files by their change times or inodes, or copies attributes.
+static bool is_attribute_option(const char *word, bool is_first) {
+  const char *name = after(word, "--");
+  if (name)
+    return after(name, "listed") || after(name, "after") || after(name, "xattrs") || after(name, "acls") ||
+           (after(name, "newer") && !after(name, "newer-m"));
+  if (*word != '-' && !is_first) return false;
+  // After a hyphen, the rest of the word is the argument of such an option.
+  for (const char *at = word + (*word == '-'); *at; at++) {
+    if (*at == 'g' || *at == 'N') return true;
+    if (*word == '-' && starts_with_any((char[]){*at, 0}, "b C f F H I K L T V X ")) break;
+  }
+  return false;
+}
+
+// These programs use descriptors, or calls at which the filter does not stop.
+static void note_attribute_program(const Target *program, long words_address) {
+  static Path word;
+  const char *name = base_name(program->real);
+  if (program->error || is_contained) return;
+  bool uses = starts_with_any(name, "getfattr setfattr setfacl newgrp sg ");
+  long address;
+  for (int at = 1; !uses && equals(name, "tar"); at++) {
+    if (read_memory(caller, words_address + at * sizeof address, &address, sizeof address) <= 0 ||
+        !address || !read_name(address, word) || equals(word, "--"))
+      break;
+    uses = is_attribute_option(word, at == 1);
+  }
+  if (uses) note_anywhere(ATTRIBUTED, program->real);
+}
