@@ -94,7 +94,7 @@ export function weightOfCrossing(both: string, view: TaskView): Weight {
 }
 
 /** The recorder has the same names. */
-export const attributePrograms = /\/(tar|[gs]etfattr|setfacl|newgrp|sg)$/
+export const attributePrograms = /\/(tar|attr|[gs]etfattr|setfacl|chgrp|newgrp)$/
 
 /** [HOST-12] No other site has the attributes either, so only a run at the home would differ. */
 export function weightOfAttribute(path: string, view: TaskView): Weight {
@@ -103,5 +103,6 @@ export function weightOfAttribute(path: string, view: TaskView): Weight {
     isUnder(path, [record.root, ...(record.directories ?? []), ...layers]) &&
     !isHarmless(path, rules.home) &&
     !isHomeCache(rules.home, path)
-  return hasHome && (isOwnFile || attributePrograms.test(path)) ? 'always' : 'never'
+  const mayReturn = hasHome && !record.snapshot?.runsOnce
+  return mayReturn && (isOwnFile || attributePrograms.test(path)) ? 'always' : 'never'
 }

@@ -57,7 +57,10 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
     .map(({ target }) => resolveLinks(target).real)
     .filter((path) => uses.has(path, 'missing') && !uses.has(path, 'written', 'appended'))
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
-  const misses = found.filter(({ path }) => !outputs.includes(path))
+  // [HOST-12] A task whose outcome is decided can no longer return.
+  const misses = found.filter(({ kind, path }) =>
+    kind === 'attribute' ? one.isUncommitted : !outputs.includes(path),
+  )
   const shown = (path: string): string =>
     (isInside(path, record.directory) && relative(record.directory, path)) || path
   const eligibleEpochMs = row.eligibleEpochMs ?? row.submittedEpochMs

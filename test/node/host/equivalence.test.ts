@@ -216,12 +216,13 @@ t('[HOST-7] free runs are limited for each user and each home, for a day', () =>
 })
 
 t(
-  '[HOST-11] [HOST-12] a task is in the groups of its owner, and cannot give them files',
+  '[HOST-11] [HOST-12] a task is in the groups of its owner, and the record has their use',
   async (ctx) => {
     const owner = { name: 'ada', group: 'ada', otherGroups: ['lab', 'hpc'], home: '/', shell: 'sh' }
     const { out, lines } = await run(
       ctx,
-      `id -G | grep -o '1735.*'; chgrp "$(id -g)" same; chgrp "$(id -G | sed 's/.* //')" given; true`,
+      `python3 -c 'import ctypes, os; ctypes.CDLL(None).prctl(4, 0, 0, 0, 0); os.getgroups()' || exit
+    id -G | grep -o '1735.*'; chown ":$(id -g)" same; chown ":$(id -G | sed 's/.* //')" given`,
       { files: { ...named('same given'), '.gridnode/group': ownerFiles(owner).get('group')! } },
     )
     assert.equal(await out, '1735551232 1735551233\n')

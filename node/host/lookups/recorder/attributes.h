@@ -13,25 +13,23 @@ static void count_owner_groups(void) {
     if (after(at, ":x:") && number_of(at + 3) == OWNER_GROUP_FIRST + owner_group_count) owner_group_count++;
 }
 
-// Returns the result of getgroups. The account's own groups remain, because they grant access.
-static long list_groups(int size, long address) {
+// Completes a call of getgroups. The account's own groups remain, because they grant access.
+static void list_groups(Registers entry) {
   enum { ACCOUNT_GROUPS_MAX = 1 << 16 };
   static __u32 groups[ACCOUNT_GROUPS_MAX + OWNER_GROUPS_MAX];
   long found = SYS(getgroups, ACCOUNT_GROUPS_MAX, groups), count = 0;
   for (long at = 0; at < found; at++)
     if (groups[at] != OVERFLOW_ID) groups[count++] = groups[at];
   for (int at = 0; at < owner_group_count; at++) groups[count++] = OWNER_GROUP_FIRST + at;
-  if (!size) return count;
-  if (size < count) return -EINVAL;
+  int size = ARGUMENT(entry, 0);
   long bytes = count * sizeof *groups;
-  return write_memory(caller, address, groups, bytes) == bytes ? count : -EFAULT;
+  if (!size) skip_call(caller, entry, count > found ? count : found);
+  // The kernel serves a process that protects its memory.
+  else if (size >= count && write_memory(caller, ARGUMENT(entry, 1), groups, bytes) == bytes)
+    skip_call(caller, entry, count);
 }
 
-// Copies keep the groups of root's files only if they may, and at the home they may not either.
-static void note_group_change(const Target *target, __u32 group) {
-  bool is_kept = group == -1u || group == target->status.st_gid || group == SYS(getegid, 0);
-  if (!is_kept && group && group != OVERFLOW_ID && !is_contained) note(ATTRIBUTED, target->real);
-}
+static bool is_owner_group(__u32 group) { return group - OWNER_GROUP_FIRST < (__u32)owner_group_count; }
 
 // The other namespaces belong to the system, and ls queries them for every file.
 static void note_extended_attribute(const Target *target, long name_address) {
@@ -54,12 +52,12 @@ static bool is_attribute_option(const char *word, bool is_first) {
   return false;
 }
 
-// These programs use descriptors, or calls at which the filter does not stop.
+// These programs use calls at which the filter does not stop, or fail before any. sg links to newgrp.
 static void note_attribute_program(const Target *program, long words_address) {
   static Path word;
   const char *name = base_name(program->real);
   if (program->error || is_contained) return;
-  bool uses = starts_with_any(name, "getfattr setfattr setfacl newgrp sg ");
+  bool uses = starts_with_any(name, "attr getfattr setfattr setfacl chgrp newgrp ");
   long address;
   for (int at = 1; !uses && equals(name, "tar"); at++) {
     if (read_memory(caller, words_address + at * sizeof address, &address, sizeof address) <= 0 ||

@@ -245,8 +245,12 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (target->error) return;
     if (call->traits & STATUS) enter_status(thread, call);
-    if (call->traits & OWNER) note_group_change(target, ARGUMENT(thread->entry, call->path + 1));
-    if (call->number == __NR_getxattr || call->number == __NR_setxattr) note_extended_attribute(target, next);
+    if (call->traits & OWNER && is_owner_group(ARGUMENT(thread->entry, call->path + 1))) {
+      note(ATTRIBUTED, target->real);
+      substitute(thread, 0, __NR_getpid, 0, 0);
+    }
+    if (call->number == __NR_getxattr || (call->traits & (ATTRIBUTE | AT)) == ATTRIBUTE)
+      note_extended_attribute(target, next);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);
@@ -306,7 +310,7 @@ static const Call *enter_call(Thread *thread) {
     enter_ring(thread);
     break;
   case LIST_GROUPS:
-    if (!is_contained) skip_call(caller, thread->entry, list_groups(first, ARGUMENT(thread->entry, 1)));
+    if (!is_contained) list_groups(thread->entry);
     break;
   case CHANGE_ROOT:
     shared->has_other_roots = true;

@@ -80,7 +80,7 @@ function spoilOpen(world: pair.World, host: pair.Site, by: 'recorder' | 'space')
   pair.carry(world)
 }
 
-t('[HOST-6] [HOST-7] [RUN-19] an obstructed run is free, and the next one is not recorded', () => {
+t('[HOST-6] [HOST-7] [RUN-20] an obstructed run is free, and the next one is not recorded', () => {
   const { world, home, host, job, task, run } = scene(true, false)
   run('recorder')
   pair.pass(world, 5_000)
