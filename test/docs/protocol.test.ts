@@ -13,7 +13,8 @@ import { assert, suite } from '../harness.ts'
 import { filesBelow, read, same, sourcesBelow } from './pages.ts'
 
 const pages = [
-  'docs/internals/protocol.md', 'docs/internals/ledger.md', ...filesBelow('protocol', 'README.md'),
+  'docs/internals/protocol.md', 'docs/internals/ledger.md', 'node/host/equivalence.md',
+  ...filesBelow('protocol', 'README.md'),
   ...filesBelow('node', 'README.md'), ...filesBelow('cli', 'README.md'),
 ]
 
