@@ -26,6 +26,7 @@ import {
   weightOf,
   weightOfAttribute,
   weightOfCrossing,
+  weightOfPermission,
   weightOfWrite,
   type Weight,
 } from './weights.ts'
@@ -42,6 +43,9 @@ export interface Miss extends Lookup {
 interface Check extends TaskView {
   readonly absentEntry: ReturnType<typeof openListings>
 }
+
+/** [HOST-12] [HOST-13] Only a run at the home would be better than one with these misses. */
+export const homeOnlyKinds: readonly Lookup['kind'][] = ['attribute', 'permitted']
 
 const missesMax = 8
 /** The exit codes of a shell for a command that it cannot run. */
@@ -65,7 +69,7 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const misses = new Map<string, Miss>()
   const locale = view.hasHome && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
-  for (const lookup of view.entries) {
+  for (const lookup of [...view.entries, ...changedDirectories(view)]) {
     const lack = softwareMiss(lookup, view)
     if (lack && lack !== 'none')
       misses.set(lack.path, { ...lack, named: lookup.path, isCertain: true })
@@ -80,11 +84,22 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   return all.toSorted((a, b) => Number(b.isCertain) - Number(a.isCertain)).slice(0, missesMax)
 }
 
+/** [HOST-13] Creating or removing an entry shows that its directory was writable. */
+function changedDirectories({ pathsOf, seen, rules, hasHome }: TaskView): Lookup[] {
+  if (!hasHome) return []
+  const added = [...pathsOf('written'), ...pathsOf('created')].filter((path) => !seen.has(path))
+  const changed = [...added, ...pathsOf('deleted')].filter((path) => !isHarmless(path, rules.home))
+  return [...new Set(changed.map((path) => dirname(path)))]
+    .filter((path) => seen.has(path))
+    .map((path) => ({ kind: 'permitted', path }))
+}
+
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
   const { record, rules, seen, hasHome } = check
   if (kind === 'traced' || kind === 'illegal') return [path, 'always']
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
   if (kind === 'attribute') return [path, weightOfAttribute(path, check)]
+  if (kind === 'permitted') return [path, weightOfPermission(path, check)]
   const isListing = listingKinds.includes(kind)
   if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined
   if (nodeFiles.test(path)) return undefined
@@ -150,6 +165,7 @@ export function missText(
     return attributePrograms.test(path)
       ? `ran ${basename(path)}, which needs file attributes that do not travel`
       : `used the group or an extended attribute of ${shown(path)}, which does not travel`
+  if (kind === 'permitted') return `could write to ${shown(path)}, which you cannot write to here`
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'illegal')
     return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`

@@ -5,11 +5,12 @@ import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { prefixOf } from '../../submit/home-software/module-paths.ts'
 import { siteDirectoryOf } from '../../submit/share/share-draft.ts'
-import type { Miss, SentJob } from './find-misses.ts'
+import { homeOnlyKinds, type Miss, type SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
 
 export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
-  const isOfHost = first && ['traced', 'exhausted', 'crossed', 'attribute'].includes(first.kind)
+  const isOfHost =
+    first && ['traced', 'exhausted', 'crossed', ...homeOnlyKinds].includes(first.kind)
   if (!first || isOfHost || isInside(first.path, unloadedDirectory))
     return { code: 'failed_elsewhere' }
   const { kind, path } = first

@@ -98,11 +98,24 @@ export const attributePrograms = /\/(tar|attr|[gs]etfattr|setfacl|chgrp|newgrp)$
 
 /** [HOST-12] No other site has the attributes either, so only a run at the home would differ. */
 export function weightOfAttribute(path: string, view: TaskView): Weight {
-  const { record, rules, layers, hasHome } = view
-  const isOwnFile =
+  const counts = isJobFile(path, view) || attributePrograms.test(path)
+  return mayReturn(view) && counts ? 'always' : 'never'
+}
+
+/** [HOST-13] A task owns the copies of its inputs, and may write to all their directories. */
+export function weightOfPermission(path: string, view: TaskView): Weight {
+  const isSent = mayReturn(view) && view.seen.has(path) && isJobFile(path, view)
+  return isSent && statusOf(path) && !mayAccess(path, 'write') ? 'always' : 'never'
+}
+
+function mayReturn({ hasHome, record }: TaskView): boolean {
+  return hasHome && !record.snapshot?.runsOnce
+}
+
+function isJobFile(path: string, { record, rules, layers }: TaskView): boolean {
+  return (
     isUnder(path, [record.root, ...(record.directories ?? []), ...layers]) &&
     !isHarmless(path, rules.home) &&
     !isHomeCache(rules.home, path)
-  const mayReturn = hasHome && !record.snapshot?.runsOnce
-  return mayReturn && (isOwnFile || attributePrograms.test(path)) ? 'always' : 'never'
+  )
 }

@@ -12,7 +12,13 @@ import { attempt, isOwn, resolveLinks } from '../../submit/local-paths.ts'
 import { layoutOf } from '../../submit/share/share.ts'
 import { lockedReceipt, writeReceipt } from '../append-output.ts'
 import { changedPaths, type Merge, type MergeTask, type Task } from '../merge-state.ts'
-import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
+import {
+  findMisses,
+  homeOnlyKinds,
+  missText,
+  type Miss,
+  type SentJob,
+} from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
@@ -57,9 +63,9 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
     .map(({ target }) => resolveLinks(target).real)
     .filter((path) => uses.has(path, 'missing') && !uses.has(path, 'written', 'appended'))
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
-  // [HOST-12] A task whose outcome is decided can no longer return.
+  // A task whose outcome is decided can no longer return.
   const misses = found.filter(({ kind, path }) =>
-    kind === 'attribute' ? one.isUncommitted : !outputs.includes(path),
+    homeOnlyKinds.includes(kind) ? one.isUncommitted : !outputs.includes(path),
   )
   const shown = (path: string): string =>
     (isInside(path, record.directory) && relative(record.directory, path)) || path

@@ -41,6 +41,7 @@ import { workerKeys } from '../secrets/worker-keys.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { addCoordination } from './coordination.ts'
+import { homeVariables } from './home-variables.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { requireHome } from './no-export.ts'
 import { openPathRules } from './path-rules.ts'
@@ -58,7 +59,6 @@ import {
   storageDirectories,
   topOf,
 } from './share-settings.ts'
-import { zoneVariables } from './time-zone.ts'
 
 export interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
@@ -308,7 +308,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
     ...(provided?.variables ?? []),
     ...(sent?.environment ?? []),
     ...mpiVariables(request, policy, terminal.env),
-    ...(hasHome && !hasImage ? zoneVariables(request, terminal.env) : []),
+    ...(hasHome && !hasImage ? homeVariables(request, terminal.env) : []),
   ]
   const exported =
     added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}

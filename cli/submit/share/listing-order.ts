@@ -3,13 +3,13 @@
 //
 // Invariant: only the names of entries that are sent appear in it.
 
-import { opendirSync } from 'node:fs'
+import { lstatSync, opendirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { codeOf } from '../../../node/system/failure.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { listingOrderBytesMax } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { withDirectoriesAbove } from '../local-paths.ts'
+import { attempt, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { listLayer } from './list-layer.ts'
 import type { PathRules } from './path-rules.ts'
 import type { Selection } from './select-files.ts'
@@ -22,7 +22,7 @@ import type { Share } from './share.ts'
 export function listingOrder(share: Share, selection: Selection, rules: PathRules): string {
   const { covered = [], orderedLayers = [], directories = [] } = share
   const tops = [share.root, ...directories, ...orderedLayers]
-  const times = changeTimes(selection)
+  const times = changeTimes(selection) + fileSystems(tops)
   if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('') + times
   const inLayers = orderedLayers.flatMap((path) => {
     const nested = covered.filter((one) => one !== path && isInside(one, path))
@@ -52,15 +52,28 @@ export function listingOrder(share: Share, selection: Selection, rules: PathRule
 }
 
 /** The recorder takes the modification time for the other files. It must not read these as names. */
-function changeTimes({ files }: Selection): string {
-  const changed = [...files]
+function changeTimes({ files, links }: Selection): string {
+  const ofFiles = [...files]
     .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
-    .toSorted(([a], [b]) => compareBytes(a, b))
+    .map(([path, { ctimeNs }]) => [path, ctimeNs] as const)
+  const ofLinks = [...links.keys()].flatMap((path) => {
+    const timeNs = attempt(() => lstatSync(path, { bigint: true }).mtimeNs) ?? 0n
+    return timeNs > 0n ? [[path, timeNs] as const] : []
+  })
+  const changed = [...ofFiles, ...ofLinks].toSorted(([a], [b]) => compareBytes(a, b))
   return Array.from(
     Map.groupBy(changed, ([path]) => dirname(path)),
     ([directory, entries]) =>
-      `/${directory}\0${entries.map(([path, { ctimeNs }]) => `${ctimeNs / 1_000n}/${basename(path)}\0`).join('')}`,
+      `/${directory}\0${entries.map(([path, timeNs]) => `${timeNs / 1_000n}/${basename(path)}\0`).join('')}`,
   ).join('')
+}
+
+/** [HOST-1] Numbers the file systems of the directories, unless they all share one. */
+function fileSystems(tops: readonly string[]): string {
+  const devices = tops.map((top) => statusOf(top)?.dev)
+  const known = [...new Set(devices)].filter((one) => one !== undefined)
+  if (known.length < 2) return ''
+  return tops.map((top, at) => `/${top}\0${known.indexOf(devices[at]!) + 1}/.\0`).join('')
 }
 
 /** `readdirSync` would sort the names. */

@@ -337,6 +337,7 @@ function slurm(facts: TaskFacts): Assigned[] {
     ['SLURM_JOBID', ownId(facts)],
     ['SLURM_JOB_NAME', singleQuoted(document.name)],
     ['SLURM_JOB_USER', singleQuoted(document.user)],
+    ['ENVIRONMENT', 'BATCH'],
     ['SLURM_CLUSTER_NAME', singleQuoted(site)],
     ['SLURM_JOB_PARTITION', singleQuoted(document.queue ?? 'gridnode')],
     ['SLURM_JOB_ACCOUNT', singleQuoted(document.project ?? '')],

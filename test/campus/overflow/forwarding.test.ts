@@ -302,3 +302,36 @@ t.together('[HOST-1] [HOST-11] [VAR-13] a job gets the same answers as under Slu
   }
   assert.equal(seen[1], seen[0])
 })
+
+/** Returns the output under plain Slurm and through overflow, and the comment of the second job. */
+async function compared(name: string, setup: string, script: string) {
+  const [outputs, comments] = [[], []] as string[][]
+  for (const partition of ['main', 'grid']) {
+    const one = directory(`${name}-${partition}`, script)
+    const id = await one.run(`${setup}
+      SHELL=/bin/bash sbatch --parsable -p ${partition} -t 5 -o out job.sh`)
+    await one.until(id, /^COMPLETED/)
+    outputs!.push(await one.run('cat out; ls -R; cksum big 2>&1; true'))
+    comments!.push(await one.run(`squeue -h -t all -j ${id} -o %k`))
+  }
+  assert.equal(outputs![1], outputs![0])
+  return comments![1]!
+}
+
+t.together('[HOST-2] a job has the shell and the times of links of its home', async () => {
+  const setup = `ln -s job.sh old; ln -s job.sh new; touch -h -d 2020-01-01 old
+    yes | head -c 3000000 >big; touch -d 2020-01-01 big`
+  const script = `echo $SHELL $ENVIRONMENT; stat -c %Y old; find . -type l -mtime +30 -delete
+    printf X | dd of=big conv=notrunc status=none; touch -d 2020-01-01 big`
+  assert.match(await compared('times', setup, script), /ran at/)
+})
+
+t.together('[HOST-13] a job returns if it could write where its owner cannot', async () => {
+  const setup = 'mkdir raw; echo >raw/r; chmod 555 raw'
+  for (const [name, script] of [
+    ['removal', 'rm -f raw/r 2>/dev/null; ls raw'],
+    ['probe', 'touch raw/probe 2>/dev/null && rm raw/probe; echo $?'],
+    ['test', '[ -w raw ]; echo $?'],
+  ])
+    assert.match(await compared(name!, setup, script!), /could write to \S+raw, which you cannot/)
+})

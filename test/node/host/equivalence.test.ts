@@ -250,3 +250,20 @@ t('[HOST-12] the record has tar if it selects files by their change times', asyn
   for (const options of ['czf out', '-cfgN.tar', '-cf out --newer-mtime=./gN'])
     assert.equal(await counts(options), false, options)
 })
+
+t(
+  '[HOST-1] a link fails between directories that are on two file systems at the home',
+  async (ctx) => {
+    const { out } = await run(ctx, 'ln a near/a; ln a far/a 2>/dev/null; echo */*', {
+      files: {
+        ...named('a near/b far/b'),
+        '.gridnode-order': '/$PWD\u00001/.\0/$PWD/far\u00002/.\0',
+      },
+      within: withMounts(
+        ctx,
+        'mkdir ../real; mount --bind . ../real; mount --bind near near; mount --bind far far',
+      ),
+    })
+    assert.equal(await out, 'far/b near/a near/b\n')
+  },
+)

@@ -183,11 +183,20 @@ static void note_refusal(Thread *thread, Kind kind, bool is_test) {
   thread->has_tested = true;
 }
 
+// A script that asks whether it may write acts on the answer.
+static void note_write_test(Thread *thread) {
+  static Path executable;
+  long error = SYS(faccessat, AT_FDCWD, reachable(thread->target.real), MAY_WRITE);
+  read_link(proc_path(caller, "exe", -1), executable);
+  if (error == -EROFS) note_refusal(thread, UNWRITABLE, !is_shell(executable));
+  else if (!error && is_shell(executable)) note(PERMITTED, thread->target.real);
+}
+
 // [HOST-2] The tracer already has the status, so it answers the usual call without a second stop.
 static void enter_status(Thread *thread, const Call *call) {
   struct stat *status = &thread->target.status;
   bool is_new = call->number == __NR_statx;
-  if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME)) return;
+  if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME) && !S_ISLNK(status->st_mode)) return;
   if (subjects->link || !restore_change_time(thread->target.real, status)) return;
   long address = ARGUMENT(thread->entry, is_new ? 4 : call->path);
   if (is_new || is_contained) {
@@ -203,10 +212,12 @@ static void show_change_time(Thread *thread) {
   long offset = is_new ? offsetof(struct statx, stx_ctime) : offsetof(struct stat, st_ctime);
   long time[] = {status->st_ctime, status->st_ctime_nsec};
   write_memory(caller, thread->status_address + offset, time, sizeof time);
+  if (!S_ISLNK(status->st_mode)) return;
+  offset = is_new ? offsetof(struct statx, stx_mtime) : offsetof(struct stat, st_mtime);
+  write_memory(caller, thread->status_address + offset, time, sizeof time);
 }
 
 static void enter_path_call(Thread *thread, const Call *call) {
-  static Path executable;
   Target *target = &thread->target;
   Action action = call->action;
   long next = ARGUMENT(thread->entry, call->path);
@@ -254,12 +265,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);
-    if (action == ACCESS && next & MAY_WRITE &&
-        SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS) {
-      // A script that asks will skip its write.
-      read_link(proc_path(caller, "exe", -1), executable);
-      note_refusal(thread, UNWRITABLE, !is_shell(executable));
-    }
+    if (action == ACCESS && next & MAY_WRITE) note_write_test(thread);
   } else if (action != MKDIR &&
              (is_protected(target) || (thread->has_source && is_protected(&thread->source))))
     // `rm -rf .gridnode` succeeds at the home too.

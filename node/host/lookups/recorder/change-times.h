@@ -2,7 +2,8 @@
 // the times of staging, whose order is arbitrary.
 
 // In `.gridnode-order`, a slash before the path of a directory starts its `MICROSECONDS/NAME` strings.
-static void load_change_times(void) {
+// The name `.` has the number of the directory's file system instead.
+static void read_change_times(void) {
   static Path word, path;
   char *name = NULL;
   long size, length = 0, offset = 0;
@@ -21,6 +22,15 @@ static void load_change_times(void) {
   }
 }
 
+static void load_change_times(void) {
+  if (shared->has_change_times || order_fd < 0) return;
+  set_lock(F_WRLCK);
+  load_directories();
+  if (!shared->has_change_times) read_change_times();
+  shared->has_change_times = true;
+  set_lock(F_UNLCK);
+}
+
 // git compares the status of a name with that of a descriptor, which the tracer does not see.
 static bool is_in_repository(const char *path) {
   for (; *path; path++)
@@ -28,22 +38,23 @@ static bool is_in_repository(const char *path) {
   return false;
 }
 
-// Replaces the change time in the status of an input that the task has not changed.
+// Replaces the change time in the status of an input that the task has not changed. For a symbolic
+// link, the list has the modification time, which does not travel otherwise.
 static bool restore_change_time(const char *real, struct stat *status) {
-  if (order_fd < 0 || !S_ISREG(status->st_mode) || status->st_ctime > staged_status.st_mtime ||
+  bool is_link = S_ISLNK(status->st_mode);
+  if (order_fd < 0 || !(is_link || S_ISREG(status->st_mode)) || status->st_ctime > staged_status.st_mtime ||
       (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec > staged_status.st_mtime_nsec))
     return false;
-  if (!shared->has_change_times) {
-    set_lock(F_WRLCK);
-    load_directories();
-    if (!shared->has_change_times) load_change_times();
-    shared->has_change_times = true;
-    set_lock(F_UNLCK);
-  }
+  load_change_times();
   const char *path = as_seen(real);
   if (!is_ordered(path) || is_in_repository(path)) return false;
   Fact *fact = find_fact(hash_of(0, path));
   if (fact && fact->marks & (1 << WRITTEN | 1 << APPENDED)) return false;
+  if (is_link && !(fact && fact->inode)) return false;
+  if (is_link) {
+    status->st_mtime = fact->inode / 1000000;
+    status->st_mtime_nsec = fact->inode % 1000000 * 1000;
+  }
   // The list omits the files that have not changed since their modification, and inherited ones.
   __u64 changed_us = status->st_mtime * 1000000ull + status->st_mtime_nsec / 1000;
   if (fact && fact->inode > changed_us) changed_us = fact->inode;

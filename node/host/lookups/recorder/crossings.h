@@ -30,6 +30,19 @@ static bool is_named_plainly(const Target *target, bool is_directory) {
   return equals(base_name(given), base_name(target->real));
 }
 
+// Returns the number of the file system that has a path at the home, or 0 if it is unknown.
+static __u64 home_device_of(const char *real) {
+  static Path path;
+  load_change_times();
+  for (char *end = put(path, as_seen(real)); end > path; end--) {
+    if (*end != '/') continue;
+    put(end, "/.");
+    Fact *fact = find_fact(hash_of(0, path));
+    if (fact && fact->inode) return fact->inode;
+  }
+  return 0;
+}
+
 // Returns the result of the call, or -EXDEV.
 static long cross_mounts(const Target *source, const Target *target, bool is_link, long flags) {
   struct stat status, wanted;
@@ -37,6 +50,8 @@ static long cross_mounts(const Target *source, const Target *target, bool is_lin
   long result = -EXDEV;
   // A container's own mounts are separate at the home too.
   if (is_contained || !load_own_mounts()) return result;
+  __u64 from_device = home_device_of(source->real), to_device = home_device_of(target->real);
+  if (from_device && to_device && from_device != to_device) return result;
   // A linked input has been replaced by a copy since the call's entry.
   if (SYS(newfstatat, AT_FDCWD, source->real, &wanted, AT_SYMLINK_NOFOLLOW)) return result;
   bool is_directory = S_ISDIR(wanted.st_mode), follows = is_link && flags & AT_SYMLINK_FOLLOW;

@@ -6,7 +6,7 @@
 // also works on a full disk.
 
 typedef enum {
-  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, ATTRIBUTED, MISSING, UNWRITABLE, DENIED,
+  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, ATTRIBUTED, PERMITTED, MISSING, UNWRITABLE, DENIED,
   REFUSED, CROSSED,
   LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
@@ -15,9 +15,9 @@ typedef enum {
 } Kind;
 
 static const char *const kind_names[] = {
-  "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "attribute", "missing",
-  "unwritable", "denied", "refused", "crossed", "listed", "globbed", "imported", "opened", "examined",
-  "locked", "appended", "written", "claimed", "created", "ensured", "deleted",
+  "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "attribute", "permitted",
+  "missing", "unwritable", "denied", "refused", "crossed", "listed", "globbed", "imported", "opened",
+  "examined", "locked", "appended", "written", "claimed", "created", "ensured", "deleted",
 };
 
 enum { BUCKETS = 1 << 16, FACTS_MAX = 1 << 20, NAME_BYTES_MAX = 32 << 20 };

@@ -58,6 +58,8 @@ export const lookupKinds = [
   'illegal',
   /** [HOST-12] The task used an attribute of this file that does not travel. Or this program does. */
   'attribute',
+  /** [HOST-13] A shell has found that it may write to this path. */
+  'permitted',
 
   // The paths of the following kinds have no links or dots in a full record.
   /** The task read, ran, renamed or linked a file whose content it had not replaced before. */

@@ -1,12 +1,24 @@
-// Sends the time zone that a job would have at its home.
+// Sends the settings that a job would have at its home, and that a host would otherwise choose.
 
 import { readlinkSync } from 'node:fs'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../local-paths.ts'
 import type { ScannedWork } from './scan-work.ts'
 
+/** A program that needs what these name, and finds it missing, returns the job to its home. */
+export function homeVariables(
+  work: ScannedWork,
+  env: Terminal['env'],
+): { name: string; value: string }[] {
+  const names = ['SHELL', ...(work.inheritsEnvironment ? ['XDG_CONFIG_HOME', 'XDG_DATA_HOME'] : [])]
+  const settings = names
+    .filter((name) => !work.options.environment?.some((one) => one.name === name))
+    .flatMap((name) => (env[name]?.startsWith('/') ? { name, value: env[name] } : []))
+  return [...zoneVariables(work, env), ...settings]
+}
+
 /** Returns `TZ`, unless the job has it already or the zone of this machine has no name. */
-export function zoneVariables(
+function zoneVariables(
   { options, inheritsEnvironment }: ScannedWork,
   env: Terminal['env'],
 ): { name: string; value: string }[] {
