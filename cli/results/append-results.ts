@@ -98,7 +98,6 @@ export async function planRewrite(
   if (!uses?.has(target, 'written') || hasDeleted(uses, target)) return undefined
   if (
     Math.max(file.sizeBytes, aside ? local.status.size : 0) > rewrittenBytesMax ||
-    !isOwn(local.status) ||
     !isWritable(target)
   )
     return undefined
@@ -120,7 +119,7 @@ export async function planRewrite(
     writeFileSync(target, content)
     setMode(target, mode)
     const time = file.modifiedEpochUs && utimeOf(file.modifiedEpochUs)
-    if (time) utimesSync(target, time, time)
+    if (time && isOwn(local.status)) utimesSync(target, time, time)
   }
 }
 

@@ -9,6 +9,7 @@ import { dirname } from 'node:path'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { attempt } from '../submit/local-paths.ts'
 import { isInUse } from './files-in-use.ts'
+import { requireRemovable } from './foreign-files.ts'
 import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import { parentsOf, treeParentsOf } from './result-paths.ts'
 import { isAsSent, requireUnchanged } from './tree-entries.ts'
@@ -51,7 +52,10 @@ export async function planDeletions(
       } else if (!(await isAsSent(local, entry))) {
         kept.set(path, 'because of a change by another task or program')
       } else if (await isInUse(merge, path)) kept.set(path, 'because another program uses it')
-      else paths.push(path)
+      else {
+        requireRemovable(local)
+        paths.push(path)
+      }
     })
   }
   return { paths: paths.toSorted((a, b) => b.length - a.length), kept }

@@ -29,6 +29,7 @@ import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
+import { isChangedInPlace, isForeign } from './foreign-files.ts'
 import { inodeOf, linkTo } from './linked-results.ts'
 import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import { movedEntries } from './moved-entries.ts'
@@ -48,6 +49,7 @@ import { hasDeleted } from './validation/verdict.ts'
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755
 const goneDirectoryText = "the task's mode was not applied, because the path is no directory here"
+const foreignModeText = "the task's mode was not applied, because the path belongs to another user"
 const withheldModeText =
   "the task's mode was not fully applied, because another task or program also changed the mode"
 
@@ -261,6 +263,8 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
     if (status.isSymbolicLink()) broken.set(path, 'so the target of the symbolic link is unchanged')
     else if (status.isFile() && status.nlink > 1 && !isRelinked(path, fileOf(after)!))
       broken.set(path, 'so its other hard links are unchanged')
+    else if (isChangedInPlace(merge, local(path)!) && isForeign(local(path)!))
+      broken.set(path, 'so it no longer belongs to the other user')
   }
   merge.notes.push(...reasonLines(merge, broken).map((line) => `replaced by a new file, ${line}`))
 }
@@ -289,6 +293,8 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         const set = modeFor(after.file, before.file, local.status)
         if (hasNewMode(after.file, before.file) && before.file.mode && after.file.mode) {
           noteMode(path, { wanted: resultMode(after.file), set })
+          if (isForeign(local) && (!isRewritten || isChangedInPlace(merge, local)))
+            withheld.set(path, foreignModeText)
         }
         if (isRewritten) return
         if (await isSame(local, after))
@@ -311,6 +317,7 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         const set = mergedMode({ sent: before.mode!, local: directoryModeOf(status.mode), wanted })
         updates.set(path, () => setDirectoryMode(location!, set))
         noteMode(path, { wanted, set })
+        if (isForeign({ status })) withheld.set(path, foreignModeText)
       })
     }
   }

@@ -19,6 +19,7 @@ import {
 } from './append-results.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
+import { requireChangeable } from './foreign-files.ts'
 import { isHarmlessAt, protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { localPath, safePath, seriesName, treeParentsOf } from './result-paths.ts'
 import { fileOf, isAsSent, isSame, type Change, type LocalEntry } from './tree-entries.ts'
@@ -74,7 +75,10 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
     target,
   }
   const append = candidate && (await planAppend(merge, candidate))
-  if (append) return { ...change, action: 'append', append }
+  if (append) {
+    requireChangeable(merge, local)
+    return { ...change, action: 'append', append }
+  }
   // An interrupted attempt may have replaced the file.
   const asides = local && merge.supersedes && readReceipt(merge.records, asideKey(merge, path))
   for (const aside of asides?.split('\n') ?? [])
@@ -118,6 +122,7 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
     )
   }
   if (await isInUse(merge, path)) return conflict('is in use by another program')
+  requireChangeable(merge, local)
   const extend =
     (candidate && (await isSame(local, before)) && (await planExtension(merge, candidate))) ||
     rewrite

@@ -6,7 +6,7 @@
 
 import { basename } from 'node:path'
 import { quotedWord } from '../../protocol/base/shell-word.ts'
-import { isPlainName } from '../../protocol/rules/jobs/job-variables.ts'
+import { isPlainName, logicalDirectoryVariable } from '../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { unloadedDirectory } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { submitFiles, submitSetup } from './children/task-commands.ts'
@@ -84,8 +84,12 @@ function setupLines(environment: TaskEnvironment): string[] {
     ...moduleCheckLines(environment),
     ...moduleLines(environment),
     ...inPlaceLines(environment),
+    ...(environment.variables.has(logicalDirectoryVariable) ? [logicalDirectoryLine] : []),
   ]
 }
+
+/** [HOST-14] A shell keeps an inherited PWD only if it leads to its directory. */
+const logicalDirectoryLine = `if [ "$${logicalDirectoryVariable}" -ef . ]; then cd "$${logicalDirectoryVariable}"; unset OLDPWD; fi`
 
 /** The owner's own commands submit jobs, as they do under the plain scheduler. */
 function inPlaceLines({ directory, submitCommands }: TaskEnvironment): string[] {

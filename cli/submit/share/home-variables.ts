@@ -2,7 +2,7 @@
 
 import { readlinkSync } from 'node:fs'
 import type { Terminal } from '../../base/terminal.ts'
-import { attempt } from '../local-paths.ts'
+import { attempt, resolveLinks } from '../local-paths.ts'
 import type { ScannedWork } from './scan-work.ts'
 
 /** A program that needs what these name, and finds it missing, returns the job to its home. */
@@ -28,4 +28,23 @@ function zoneVariables(
   const value =
     linked ?? (process.env['TZ'] ? undefined : new Intl.DateTimeFormat().resolvedOptions().timeZone)
   return value ? [{ name: 'TZ', value }] : []
+}
+
+/**
+ * [HOST-14] Returns the submitter's PWD if it leads through links, and a script can tell it from the real
+ * path. Other jobs keep the real path, because a host cannot return links whose targets have the other.
+ */
+export function logicalDirectoryOf(
+  { directory, script, dialect, inheritsEnvironment }: ScannedWork,
+  { PWD: logical = directory }: Terminal['env'],
+  texts: Iterable<string>,
+): string | undefined {
+  if (dialect !== 'slurm' || !inheritsEnvironment || !logical.startsWith('/')) return undefined
+  const { real, links } = resolveLinks(logical)
+  if (links.length === 0 || real !== resolveLinks(directory).real) return undefined
+  const climbs = /\b(cd|pushd)\s[^\n;&|]{0,200}\.\./
+  const splits = /\b(base|dir)name\b|\$\{\w+[#%]/
+  const canTell = (text: string): boolean =>
+    climbs.test(text) || (/\b(PWD|pwd)\b/.test(text) && splits.test(text))
+  return [script, ...texts].some(canTell) ? logical : undefined
 }

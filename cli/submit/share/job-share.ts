@@ -7,6 +7,7 @@ import { userInfo } from 'node:os'
 import { resolve } from 'node:path'
 import { secretIn } from '../../../node/packing/secret-text.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   isInside,
   isMountPoint,
@@ -41,7 +42,7 @@ import { workerKeys } from '../secrets/worker-keys.ts'
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { addCoordination } from './coordination.ts'
-import { homeVariables } from './home-variables.ts'
+import { homeVariables, logicalDirectoryOf } from './home-variables.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { requireHome } from './no-export.ts'
 import { openPathRules } from './path-rules.ts'
@@ -183,9 +184,17 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     isFree: mayStay && !isHomeChosen,
     hasRoots: !base.isConfined && !noShare,
   })
-  const links = extra.flatMap((one) => one.links)
+  const logical =
+    (request.queuedBy ?? request.asOwner) !== undefined && !base.isConfined && !noShare
+      ? logicalDirectoryOf(request, terminal.env, texts.values())
+      : undefined
+  const links = [
+    ...extra.flatMap((one) => one.links),
+    ...(logical ? resolveLinks(logical).links : []),
+  ]
   const job = {
     links,
+    logical,
     request,
     terminal,
     env,
@@ -275,6 +284,7 @@ interface Decided {
   readonly request: ShareRequest
   readonly scanned: Scan
   readonly links: Draft['passedLinks']
+  readonly logical: string | undefined
   readonly mayStay: boolean
   readonly selection: SelectionPlan | undefined
   readonly terminal: Terminal
@@ -309,6 +319,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
     ...(sent?.environment ?? []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasHome && !hasImage ? homeVariables(request, terminal.env) : []),
+    ...(decided.logical ? [{ name: logicalDirectoryVariable, value: decided.logical }] : []),
   ]
   const exported =
     added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}

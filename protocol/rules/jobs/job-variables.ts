@@ -200,5 +200,8 @@ export const groupVariable = 'GRIDNODE_GROUP'
 /** The recorder has the same limit. */
 export const supplementaryGroupsMax = 64
 
+/** [HOST-14] The job's directory as its owner's shell names it. Hosts up to version 0.6.0 merely set it. */
+export const logicalDirectoryVariable = 'GRIDNODE_LOGICAL_DIRECTORY'
+
 /** [VAR-13] Marks a `SLURM_NTASKS` that only repeats the number of nodes. Earlier hosts need it. */
 export const impliedTasksVariable = 'GRIDNODE_IMPLIED_NTASKS'

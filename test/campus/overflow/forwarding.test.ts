@@ -335,3 +335,36 @@ t.together('[HOST-13] a job returns if it could write where its owner cannot', a
   ])
     assert.match(await compared(name!, setup, script!), /could write to \S+raw, which you cannot/)
 })
+
+t.together('[HOST-14] a job that is submitted through a link climbs along it', async () => {
+  const setup = `P=$PWD; mkdir -p real/run named; echo real >real/params; echo named >named/params
+    ln -s ../real/run named/sample; cp job.sh real/run; ln -s real/run/out out; cd named/sample`
+  await compared('logical', setup, 'basename $PWD; cd ..; cat params; echo >result')
+})
+
+t.together("[HOST-13] a job changes other users' files only as its owner could", async () => {
+  const cases = [
+    ['sticky', 'mv sticky/a . 2>/dev/null; echo $?', /returned/],
+    ['append', '(echo more >>open/own) 2>/dev/null; echo $?', /returned/],
+    ['rewrite', '(echo new >open/own) 2>/dev/null; echo $?', /returned/],
+    ['mode', 'chmod o-r open/a 2>/dev/null; echo $?', /returned/],
+    ['shared', 'echo new >open/a', /ran at/],
+  ] as const
+  for (const [name, script, outcome] of cases) {
+    const seen = []
+    for (const partition of ['main', 'grid']) {
+      const one = directory(`foreign-${name}-${partition}`, script)
+      const path = (await one.run('mkdir -m 777 data; pwd')).trim()
+      await group.home().user('root').run(`cd ${path}/data; mkdir -m 1777 sticky; mkdir -m 777 open
+        echo old | tee sticky/a open/a >open/own; chmod 666 */a; chmod 644 open/own; chown -R bob *`)
+      const id = await one.run(`cd data; cp ../job.sh .
+        sbatch --parsable -p ${partition} -t 5 -o out job.sh`)
+      await one.until(
+        id,
+        partition === 'main' ? /^COMPLETED/ : new RegExp(`^COMPLETED.*${outcome.source}`),
+      )
+      seen.push(await one.run(`cd data; cat out */*; find . -type f -printf '%p %u %m\\n' | sort`))
+    }
+    assert.equal(seen[1], seen[0], name)
+  }
+})
