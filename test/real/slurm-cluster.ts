@@ -304,7 +304,8 @@ function configurationText(
     'SelectTypeParameters=CR_CPU',
     'EnforcePartLimits=ALL',
     'ReturnToService=2',
-    'KillWait=300',
+    // A script that is being launched can miss SIGTERM, so this is below the deadline of a wait.
+    'KillWait=150',
     'MaxArraySize=100001',
     'MaxJobCount=200000',
     `MinJobAge=${options.minJobAgeSeconds ?? 300}`,

@@ -174,7 +174,7 @@ atFullSlurm(t, "[NATIVE-4] an array's limit covers its tasks at all sites", asyn
   assert.match(await realState(user, job), 'PENDING JobArrayTaskLimit')
   await user.run(`gridnode cancel '${job}[5]'`)
   await eventually(async () => (await user.plain(`squeue -h -t R -j ${job} | wc -l`)) === '2')
-  // A script that is being launched can miss SIGTERM, and KillWait is longer than this test waits.
+  // A script that is being launched can miss SIGTERM, and would run until KillWait.
   const outputs = `squeue -h -t R -j ${job} -o slurm-%i.out | xargs cat 2>&1; true`
   await eventually(async () => (await user.plain(outputs)) === 'began\nbegan')
   await user.run(`gridnode cancel ${job}`)
