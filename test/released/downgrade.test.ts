@@ -42,7 +42,7 @@ const options = [
 const newFields = {
   unstored: 'pauseMs scope',
   ignored: `holdRefusal isRefusal barredMs progress tasksMax waitsBecause expectedEpochMs fence
-    isSignalled seconds holders usedMin consents`,
+    isSignalled seconds holders usedMin consents isUnrecorded isUnrecorded`,
   handled: 'discardedTasks discarded root why kept hasHome isTemporary',
 }
 
