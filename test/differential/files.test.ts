@@ -24,7 +24,11 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
 })
 
 t('a host answers as the home would, or the run does not count', async (ctx) => {
-  const { code, out, err } = await runProgram(ctx, ['--host', '--seeds', `${seed}-${seed + 44},29`])
+  const { code, out, err } = await runProgram(ctx, [
+    '--host',
+    '--seeds',
+    `${seed}-${seed + 43},29,700104`,
+  ])
   assert.equal(code, 0, out + err)
   assert.match(out, /^46 cases: \d+ equal, .* repeated/)
 })

@@ -18,6 +18,7 @@ import {
 import { ancestorsOf } from '../../../protocol/rules/jobs/roots.ts'
 import type { Submission, TaskMount } from '../driver.ts'
 import { imageEntry } from '../processes/image-command.ts'
+import { exhaustionTrap } from '../processes/launch-space.ts'
 import {
   maskArguments,
   maskSources,
@@ -354,6 +355,7 @@ export const viewProgram = `gn_seen=$1 gn_here=$(pwd -P)
 shift
 eval "$GRIDNODE_VIEW"
 gn_path=$PATH PATH=\${GRIDNODE_HOST_PATH:-$PATH}
+${exhaustionTrap('$gn_here/.gridnode')}
 ${requireOriginals}
 ${restoreTaskSignals}
 ${saveCommand}

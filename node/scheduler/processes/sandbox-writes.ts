@@ -14,6 +14,7 @@ import {
 } from '../../../protocol/rules/jobs/data/outside-writes.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Submission } from '../driver.ts'
+import { exhaustionTrap } from './launch-space.ts'
 import { maskArguments, maskSources } from './root-mounts.ts'
 
 type Task = {
@@ -21,7 +22,8 @@ type Task = {
 } & { readonly directory?: string }
 
 /** Arguments: the list, the directories to create, `--`, the list's entries, `--`, the command. */
-const prepare = `list=$1; shift
+const prepare = `list=$1 own=\${1%/*/*}; shift
+${exhaustionTrap('$own')}
 while [ "$1" != -- ]; do mkdir -p "$1" || exit 125; shift; done; shift
 while [ "$1" != -- ]; do printf '%s\\0' "$1" || exit 125; shift; done >"$list"; shift
 exec "$@"`
