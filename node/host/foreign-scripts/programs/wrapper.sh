@@ -140,8 +140,8 @@ while [ $# -gt 0 ]; do
 done
 # [VAR-13] srun would divide the cores that this host has allocated, which may be more.
 case ${gn_cores:+$gn_cpus:$gn_nodes} in '' | [0:]* | *:0* | *: | *[!0-9:]*) ;; *)
-  [ "$gn_cpus" -gt "$gn_cores" ] ||
-    export SLURM_NTASKS=$((gn_cores / gn_cpus * gn_nodes)) SLURM_NPROCS=$((gn_cores / gn_cpus * gn_nodes)) ;;
+  gn_each=$((gn_cores / gn_cpus))
+  [ "$gn_each" -eq 0 ] || export SLURM_NTASKS=$((gn_each * gn_nodes)) SLURM_NPROCS=$((gn_each * gn_nodes)) ;;
 esac
 # slurmstepd replaces a TMPDIR that it cannot create outside the view. step.sh restores the path.
 [ "${TMPDIR:+$gn_name}" != srun ] || { gn_outside "$TMPDIR"; TMPDIR=$gn_path; }

@@ -188,8 +188,9 @@ static void note_write_test(Thread *thread) {
   static Path executable;
   long error = SYS(faccessat, AT_FDCWD, reachable(thread->target.real), MAY_WRITE);
   read_link(proc_path(caller, "exe", -1), executable);
+  bool is_permitted = subjects->link ? subjects->link->mode & S_IWUSR : !error;
   if (error == -EROFS) note_refusal(thread, UNWRITABLE, !is_shell(executable));
-  else if (!error && is_shell(executable)) note(PERMITTED, thread->target.real);
+  else if (is_permitted && is_shell(executable)) note(PERMITTED, thread->target.real);
 }
 
 // [HOST-2] The tracer already has the status, so it answers the usual call without a second stop.
