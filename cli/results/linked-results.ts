@@ -47,6 +47,8 @@ export async function movedFiles(
   for (const { path, after } of written) {
     const source = after.kind === 'file' && takeSource(after.file)
     if (!source || !mayShareInode(merge, path) || !mayShareInode(merge, source.path)) continue
+    // A directory takes that path before the file could be linked.
+    if (merge.returned.get(source.path)?.kind === 'directory') continue
     const local = merge.local(source.path)
     if (local?.status.isFile() && (await isSame(local, after))) moved.set(path, local)
   }
