@@ -54,7 +54,7 @@ for (const [host, home] of [
     ada.write(
       `${host}/probe.sh`,
       `#!/bin/sh
-      id -un
+      grep ":x:$(id -u):" /etc/passwd | tail -n 1 | cut -d : -f 1
       for path in ${paths.join(' ')}; do ! ls -d "$path" 2>/dev/null; done
       chmod +x input && touch "$HOME/file" || echo 'cannot write'
       ln -s /srv/gridnode/keys/network.key link

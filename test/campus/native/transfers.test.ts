@@ -102,7 +102,7 @@ atFullHome(
     const { taskRows } = await user.status(job)
     const started = taskRows.filter(({ state }) => state === 'running').map(({ task }) => task)
     for (const task of started)
-      await user.run(`gridnode job exec '${job}[${task}]' -- touch go${task}`)
+      await user.run(`gridnode job exec '${job}[${task}]' -- touch go${task} || [ $? = 137 ]`)
     const { native } = await user.until(job, (one) => one.native!.staysBecause)
     assert.match(native!.staysBecause!, 'fit.sh has changed')
     await home.empty()
