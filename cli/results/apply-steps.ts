@@ -317,7 +317,7 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         const set = mergedMode({ sent: before.mode!, local: directoryModeOf(status.mode), wanted })
         updates.set(path, () => setDirectoryMode(location!, set))
         noteMode(path, { wanted, set })
-        if (isForeign({ status })) withheld.set(path, foreignModeText)
+        if (isForeign({ location: location! })) withheld.set(path, foreignModeText)
       })
     }
   }

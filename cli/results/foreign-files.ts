@@ -1,15 +1,19 @@
 // [HOST-13] Foresees the changes that fail because a file belongs to another user. A task owns all its
 // copies, and it can only run again if the plan shows the failure.
 
-import { accessSync, constants } from 'node:fs'
+import { accessSync, chmodSync, constants } from 'node:fs'
 import { dirname } from 'node:path'
-import { isOwn, statusOf } from '../submit/local-paths.ts'
+import { attempt, isOwn, statusOf } from '../submit/local-paths.ts'
 import type { Merge } from './merge-state.ts'
 import type { LocalEntry } from './tree-entries.ts'
 import { hasDeleted } from './validation/verdict.ts'
 
-export function isForeign({ status }: Pick<LocalEntry, 'status'>): boolean {
-  return !isOwn(status) && process.getuid?.() !== 0
+/** CIFS and NFS can give all files one owner, so the file system decides, by a chmod that changes nothing. */
+export function isForeign({ location }: Pick<LocalEntry, 'location'>): boolean {
+  const status = statusOf(location)
+  if (!status || isOwn(status)) return false
+  if (status.isSymbolicLink()) return process.getuid?.() !== 0
+  return !attempt(() => (chmodSync(location, status.mode & 0o7777), true))
 }
 
 /** Returns whether the task has changed the file itself, instead of its directory entry. */
@@ -26,7 +30,8 @@ export function requireChangeable(merge: Merge, local: LocalEntry | undefined): 
 
 /** @throws EPERM if the directory is sticky, and neither it nor the entry is the user's */
 export function requireRemovable(local: LocalEntry): void {
-  const parent = isForeign(local) ? statusOf(dirname(local.location)) : undefined
-  if (parent && parent.mode & 0o1000 && !isOwn(parent))
+  const location = dirname(local.location)
+  const isSticky = ((statusOf(location)?.mode ?? 0) & 0o1000) !== 0
+  if (isSticky && isForeign(local) && isForeign({ location }))
     throw Object.assign(new Error(`cannot remove ${local.location}`), { code: 'EPERM' })
 }
