@@ -2,10 +2,10 @@
 // outside the job's writable paths is written, and no link may lead to a file that was not sent.
 
 import { accessSync, constants, existsSync, readdirSync, readlinkSync } from 'node:fs'
-import { dirname, isAbsolute, join, normalize } from 'node:path'
+import { dirname, join, normalize } from 'node:path'
 import {
+  absoluteDestination,
   isNewer,
-  linkDestination,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { isAppend } from '../../protocol/rules/jobs/redirections.ts'
@@ -119,12 +119,11 @@ async function isSafeLink(
   passed: readonly string[] = [],
 ): Promise<boolean> {
   const { share, rules, sent, returned } = merge
-  const { target } = link
-  const isPlain = isAbsolute(target) && normalize(target) === target
-  if (isPlain && isCovered(merge, target)) return true
-  const to = isPlain
-    ? treePathOf(layoutOf(share), target.replace(/\/$/, ''))
-    : linkDestination(link)
+  const named = absoluteDestination({ ...link, path: localPath(share, link.path) })
+  if (named === undefined || normalize(named) !== named) return false
+  const target = throughOuterLinks(share, named)
+  if (isCovered(merge, named) || isCovered(merge, target)) return true
+  const to = treePathOf(layoutOf(share), target.replace(/\/$/, ''))
   if (to === undefined || to === '') return to === ''
   const location = localPath(share, to)
   if (rules.isIgnored(location) || rules.privacyOf(location)) return false
@@ -146,15 +145,35 @@ async function isSafeLink(
     if (!(await isSafeThrough(own!, entry.target))) return false
     if (await isSame(merge.local(own!), entry)) return true
   }
-  if (protectionAt(merge, to)) return false
+  const above = parents.find((one) => merge.local(one)?.status.isSymbolicLink())
+  const isSafeLocally = (path: string): Promise<boolean> =>
+    isSafeThrough(path, readlinkSync(localPath(share, path)))
+  if (protectionAt(merge, to))
+    return above !== undefined && !!protectionAt(merge, above) && isSafeLocally(above)
   // Nothing exists below a file that the task has replaced with a directory.
   if (parents.some((one) => merge.local(one)?.status.isFile())) return true
-  const above = parents.find((one) => merge.local(one)?.status.isSymbolicLink())
   if (above === undefined) return hasOnlyJobFiles(merge, to)
   // A local link is gone before a result below its path is created.
   if (link.path.startsWith(`${above}/`) && (await isReplaceable(merge, above))) return true
   if (returned.has(to) && !statusOf(location)) return true
-  return isSafeThrough(above, readlinkSync(localPath(share, above)))
+  return isSafeLocally(above)
+}
+
+/** Follows the local links outside the tree, such as `/home`, if only root and the user can change them. */
+function throughOuterLinks(share: Merge['share'], target: string): string {
+  const isInTree = (path: string): boolean => treePathOf(layoutOf(share), path) !== undefined
+  const isFixed = (path: string): boolean =>
+    !isInTree(path) &&
+    !isInside(path, '/proc') &&
+    [0, process.getuid?.()].includes(statusOf(path)?.uid)
+  let reached = '/'
+  const names = target.split('/')
+  while (names.length > 0 && !isInTree(reached)) {
+    const { real, links } = resolveLinks(join(reached, names.shift()!))
+    if (!links.every(({ path }) => isFixed(path))) return target
+    reached = real
+  }
+  return join(reached, ...names)
 }
 
 /**

@@ -8,7 +8,11 @@ import { dirname, join, normalize, relative } from 'node:path'
 import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { linkDestination, type ChangeSet } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  absoluteDestination,
+  linkDestination,
+  type ChangeSet,
+} from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   reservedName,
   withoutAttributes,
@@ -17,6 +21,7 @@ import {
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import {
+  absolutePathOf,
   isDiscarded,
   isInside,
   isRootPath,
@@ -171,8 +176,8 @@ export async function collectTree(
           !isInside(content, top.path) &&
           !exceedsBytes(content, limits.pathBytes)
         if (builder.link(isRewritten ? { ...link, actualTarget: content } : link)) return true
-        const leadsToRoot =
-          shared && [seenAt!, ...rootPaths(shared)].some((one) => isInside(link.target, one))
+        const to = shared && absoluteDestination({ ...link, path: absolutePathOf(seenAt!, path) })
+        const leadsToRoot = !!to && [seenAt!, ...rootPaths(shared)].some((one) => isInside(to, one))
         return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)
       },
       problem: (problem) => builder.problem(problem),

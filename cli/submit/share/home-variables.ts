@@ -30,21 +30,12 @@ function zoneVariables(
   return value ? [{ name: 'TZ', value }] : []
 }
 
-/**
- * [HOST-14] Returns the submitter's PWD if it leads through links, and a script can tell it from the real
- * path. Other jobs keep the real path, because a host cannot return links whose targets have the other.
- */
+/** [HOST-14] Returns the submitter's PWD if it leads through links. Slurm passes it on to the script. */
 export function logicalDirectoryOf(
-  { directory, script, dialect, inheritsEnvironment }: ScannedWork,
+  { directory, dialect, inheritsEnvironment }: ScannedWork,
   { PWD: logical = directory }: Terminal['env'],
-  texts: Iterable<string>,
 ): string | undefined {
   if (dialect !== 'slurm' || !inheritsEnvironment || !logical.startsWith('/')) return undefined
   const { real, links } = resolveLinks(logical)
-  if (links.length === 0 || real !== resolveLinks(directory).real) return undefined
-  const climbs = /\b(cd|pushd)\s[^\n;&|]{0,200}\.\./
-  const splits = /\b(base|dir)name\b|\$\{\w+[#%]/
-  const canTell = (text: string): boolean =>
-    climbs.test(text) || (/\b(PWD|pwd)\b/.test(text) && splits.test(text))
-  return [script, ...texts].some(canTell) ? logical : undefined
+  return links.length > 0 && real === resolveLinks(directory).real ? logical : undefined
 }

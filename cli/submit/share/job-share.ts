@@ -186,7 +186,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   })
   const logical =
     (request.queuedBy ?? request.asOwner) !== undefined && !base.isConfined && !noShare
-      ? logicalDirectoryOf(request, terminal.env, texts.values())
+      ? logicalDirectoryOf(request, terminal.env)
       : undefined
   const links = [
     ...extra.flatMap((one) => one.links),

@@ -325,6 +325,13 @@ export function linkDestination({ path, target }: ManifestLink): string | undefi
   return names.join('/')
 }
 
+/** Like `linkDestination`, for a link at an absolute path. Returns an absolute target unchanged. */
+export function absoluteDestination({ path, target }: ManifestLink): string | undefined {
+  if (target.startsWith('/')) return target
+  const destination = linkDestination({ path: path.slice(1), target })
+  return destination === undefined ? undefined : `/${destination}`
+}
+
 /**
  * Formats a file time in decimal seconds for utimes(2). Adds half a microsecond against rounding.
  */

@@ -340,6 +340,15 @@ t.together('[HOST-14] a job that is submitted through a link climbs along it', a
   const setup = `P=$PWD; mkdir -p real/run named; echo real >real/params; echo named >named/params
     ln -s ../real/run named/sample; cp job.sh real/run; ln -s real/run/out out; cd named/sample`
   await compared('logical', setup, 'basename $PWD; cd ..; cat params; echo >result')
+  const linking = 'basename $PWD; ln -s $PWD/job.sh made; cmp made job.sh; echo $XDG_DATA_HOME'
+  const exported = `${setup}; export XDG_DATA_HOME=$HOME/data`
+  assert.match(await compared('logical-link', exported, linking), /ran at/)
+})
+
+t.together('[HOST-10] a relative link to another directory of the job returns', async () => {
+  const script =
+    'mkdir -p $HOME/linked; echo kept >$HOME/linked/file; ln -sr $HOME/linked/file made'
+  assert.match(await compared('relative', 'true', `${script}; readlink made`), /ran at/)
 })
 
 t.together("[HOST-13] a job changes other users' files only as its owner could", async () => {
