@@ -180,7 +180,9 @@ function checkCalm(world: World): void {
     }
     for (const [key, task] of view.entries('homeTasks')) {
       const once = task.attempts === 1 || (task.attempts === 0 && task.state === 'cancelled')
-      requireThat(once, 'calm', () => `${key} took ${task.attempts} attempts`)
+      // [HOST-6] Hosts spoil a few runs also without faults, and each costs an attempt.
+      const wasSpoiled = task.discarded?.report.spoiled !== undefined
+      requireThat(once || wasSpoiled, 'calm', () => `${key} took ${task.attempts} attempts`)
     }
   }
 }
