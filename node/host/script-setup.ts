@@ -140,8 +140,8 @@ done`,
 }
 
 /** Lmod sends its messages to stderr. Old versions of Environment Modules always return 0. */
-const loading = `gn_first=$1 gn_modules=$2
-shift 2
+const loading = `gn_first=$1 gn_modules=$2 gn_bin=$3
+shift 3
 set -f
 for gn_module in $gn_modules; do
   set +f
@@ -150,14 +150,14 @@ for gn_module in $gn_modules; do
   case :$LOADEDMODULES: in *":$gn_module:"*) continue ;; esac
   echo "gridnode: module $gn_module was loaded at submission, but $GRIDNODE_SITE cannot load it" >&2
 done
-case $PATH in *"$PWD/.gridnode/bin:"*) gn_first=$PWD/.gridnode/bin\${gn_first:+:$gn_first} ;; esac
+case $PATH in *"$gn_bin:"*) gn_first=$gn_bin\${gn_first:+:$gn_first} ;; esac
 PATH=\${gn_first:+$gn_first:}$PATH
 exec "$@"`
 
 function moduleLines({ modules, ownPath }: TaskEnvironment): string[] {
   if (modules.length === 0) return []
   const words = [loading, 'gridnode-modules', ownPath.join(':'), modules.join(' ')]
-  return [`set -- bash --norc -c ${words.map(quotedWord).join(' ')} "$@"`]
+  return [`set -- bash --norc -c ${words.map(quotedWord).join(' ')} "$PWD/.gridnode/bin" "$@"`]
 }
 
 /** [SOFT-8] Most scripts continue after a failed load, and may then run another program. */

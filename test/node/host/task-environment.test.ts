@@ -176,6 +176,21 @@ t('[VAR-8] a bash helper of an sh script has module', (ctx) => {
   assert.equal(outputOf(cwd, '#!/bin/sh\nbash -ue helper\n', environment), 'load gcc\n')
 })
 
+t("[HOST-14] a task's own commands precede those of modules, also through a link", (ctx) => {
+  const cwd = ctx.tmp()
+  spawnSync('ln', ['-s', '.', 'link'], { cwd })
+  writeFileSync(join(cwd, 'init'), 'module() { PATH=/module:$PATH LOADEDMODULES=$2; }\n')
+  const host = { login: new Map(), isHome: false, isSandboxed: false }
+  const environment = {
+    ...taskEnvironmentOf({ environment: [], script: '' }, host),
+    variables: mapOf({ GRIDNODE_LOGICAL_DIRECTORY: `${cwd}/link`, BASH_ENV: `${cwd}/init` }),
+    additions: { setup: ['PATH=$PWD/.gridnode/bin:$PATH'], directories: new Map() },
+    modules: ['mpi'],
+  } as unknown as TaskEnvironment
+  const printed = outputOf(cwd, '#!/bin/sh\necho $PWD $PATH\n', environment)
+  assert.match(printed, /^\.\/link \.\/\.gridnode\/bin:\/module:/)
+})
+
 t('a command runs without a wrapper script only if it needs no environment setup', () => {
   const job = { script: '#!/bin/sh\nexec "$@"\n', args: ['true'], environment: [] }
   const plain = taskEnvironmentOf(job, { login: new Map(), isHome: false, isSandboxed: false })
