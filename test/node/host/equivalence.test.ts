@@ -222,11 +222,17 @@ t(
     const { out, lines } = await run(
       ctx,
       `python3 -c 'import ctypes, os; ctypes.CDLL(None).prctl(4, 0, 0, 0, 0); os.getgroups()' || exit
-    id -G | grep -o '1735.*'; chown ":$(id -g)" same; chown ":$(id -G | sed 's/.* //')" given`,
-      { files: { ...named('same given'), '.gridnode/group': ownerFiles(owner).get('group')! } },
+    id -G | grep -o '1735.*'; chown ":$(id -g)" same; chown ":$(id -G | sed 's/.* //')" given
+    chown :1234 number 2>/dev/null; true`,
+      {
+        files: {
+          ...named('same given number'),
+          '.gridnode/group': ownerFiles(owner).get('group')!,
+        },
+      },
     )
     assert.equal(await out, '1735551232 1735551233\n')
-    assert.equal(await lines(/attribute/), ['attribute /job/given'])
+    assert.equal(await lines(/attribute/), ['attribute /job/given', 'attribute /job/number'])
   },
 )
 

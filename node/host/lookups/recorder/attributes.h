@@ -31,6 +31,11 @@ static void list_groups(Registers entry) {
 
 static bool is_owner_group(__u32 group) { return group - OWNER_GROUP_FIRST < (__u32)owner_group_count; }
 
+// cp -a tries to give a copy the group of a system file, which fails at the home too.
+static bool is_other_group(const Target *target, __u32 group) {
+  return group != (__u32)-1 && group != 0 && group != OVERFLOW_ID && group != target->status.st_gid;
+}
+
 // The other namespaces belong to the system, and ls queries them for every file.
 static void note_extended_attribute(const Target *target, long name_address) {
   static Path name;

@@ -257,9 +257,10 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (target->error) return;
     if (call->traits & STATUS) enter_status(thread, call);
-    if (call->traits & OWNER && is_owner_group(ARGUMENT(thread->entry, call->path + 1))) {
-      note(ATTRIBUTED, target->real);
-      substitute(thread, 0, __NR_getpid, 0, 0);
+    if (call->traits & OWNER) {
+      __u32 group = ARGUMENT(thread->entry, call->path + 1);
+      if (is_other_group(target, group)) note(ATTRIBUTED, target->real);
+      if (is_owner_group(group)) substitute(thread, 0, __NR_getpid, 0, 0);
     }
     if (call->number == __NR_getxattr || (call->traits & (ATTRIBUTE | AT)) == ATTRIBUTE)
       note_extended_attribute(target, next);
