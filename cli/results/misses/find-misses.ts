@@ -80,7 +80,11 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
     if (counts(weight) && !misses.get(path)?.isCertain) misses.set(path, miss)
   }
   // A program that fails has usually looked for the file last.
-  const all = [...misses.values()].toReversed()
+  const found = [...misses.values()].toReversed()
+  // A task that can no longer return drops these kinds, so they must not displace the others.
+  const isHomeOnly = ({ kind }: Miss): boolean => homeOnlyKinds.includes(kind)
+  const lastHomeOnly = found.find(isHomeOnly)
+  const all = found.filter((one) => !isHomeOnly(one) || one === lastHomeOnly)
   return all.toSorted((a, b) => Number(b.isCertain) - Number(a.isCertain)).slice(0, missesMax)
 }
 

@@ -181,6 +181,8 @@ t('[HOST-12] the use of an attribute counts only for the files of a job with a h
   const { notes, misses } = scene(ctx, Infinity, { hasHome: true })
   assert.equal(misses('attribute ~/job/b'), ['~/job/b', '~/job/b', '~/job/b'])
   assert.equal(misses('attribute /tmp/b, attribute ~/job/__pycache__/b'), ['', '', ''])
+  const many = Array.from({ length: 9 }, (_, at) => `attribute ~/job/${at}`).join(', ')
+  assert.equal(misses(`missing ~/data/x.csv, ${many}`)[0], '~/job/8,~/data/x.csv')
   assert.equal(notes('attribute /usr/bin/tar'), [
     'ran tar, which needs file attributes that do not travel',
   ])
