@@ -49,7 +49,8 @@ import { hasDeleted } from './validation/verdict.ts'
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755
 const goneDirectoryText = "the task's mode was not applied, because the path is no directory here"
-const foreignModeText = "the task's mode was not applied, because the path belongs to another user"
+const foreignAttributeText =
+  "the task's mode or time was not applied, because the path belongs to another user"
 const withheldModeText =
   "the task's mode was not fully applied, because another task or program also changed the mode"
 
@@ -294,9 +295,11 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         if (hasNewMode(after.file, before.file) && before.file.mode && after.file.mode) {
           noteMode(path, { wanted: resultMode(after.file), set })
           if (isForeign(local) && (!isRewritten || isChangedInPlace(merge, local)))
-            withheld.set(path, foreignModeText)
+            withheld.set(path, foreignAttributeText)
         }
         if (isRewritten) return
+        if (isNewer(after.file, before.file) && isForeign(local))
+          withheld.set(path, foreignAttributeText)
         if (await isSame(local, after))
           updates.set(path, () => touch(local.location, after.file, before.file))
         else updates.set(path, () => setMode(local.location, set))
@@ -317,7 +320,7 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         const set = mergedMode({ sent: before.mode!, local: directoryModeOf(status.mode), wanted })
         updates.set(path, () => setDirectoryMode(location!, set))
         noteMode(path, { wanted, set })
-        if (isForeign({ location: location! })) withheld.set(path, foreignModeText)
+        if (isForeign({ location: location! })) withheld.set(path, foreignAttributeText)
       })
     }
   }

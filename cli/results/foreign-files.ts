@@ -1,19 +1,19 @@
 // [HOST-13] Foresees the changes that fail because a file belongs to another user. A task owns all its
 // copies, and it can only run again if the plan shows the failure.
 
-import { accessSync, chmodSync, constants } from 'node:fs'
+import { accessSync, constants } from 'node:fs'
 import { dirname } from 'node:path'
-import { attempt, isOwn, statusOf } from '../submit/local-paths.ts'
+import { isOwn, mayAccess } from '../submit/local-paths.ts'
 import type { Merge } from './merge-state.ts'
+import { statusOf } from './result-paths.ts'
 import type { LocalEntry } from './tree-entries.ts'
 import { hasDeleted } from './validation/verdict.ts'
 
-/** CIFS and NFS can give all files one owner, so the file system decides, by a chmod that changes nothing. */
+/** Root, and a user to whom CIFS or NFS shows another owner, may write where only the owner may. */
 export function isForeign({ location }: Pick<LocalEntry, 'location'>): boolean {
   const status = statusOf(location)
-  if (!status || isOwn(status)) return false
-  if (status.isSymbolicLink()) return process.getuid?.() !== 0
-  return !attempt(() => (chmodSync(location, status.mode & 0o7777), true))
+  if (!status || isOwn(status) || process.getuid?.() === 0) return false
+  return (status.mode & 0o022) !== 0 || !mayAccess(location, 'write')
 }
 
 /** Returns whether the task has changed the file itself, instead of its directory entry. */
@@ -21,10 +21,17 @@ export function isChangedInPlace({ uses }: Merge, { status, location }: LocalEnt
   return status.isFile() && uses !== undefined && !hasDeleted(uses, location)
 }
 
-/** @throws EACCES, EPERM as the task's own call would have */
-export function requireChangeable(merge: Merge, local: LocalEntry | undefined): void {
+/**
+ * @param isAppend the task has changed the file itself, whatever the record shows
+ * @throws EACCES, EPERM as the task's own call would have
+ */
+export function requireChangeable(
+  merge: Merge,
+  local: LocalEntry | undefined,
+  { isAppend = false } = {},
+): void {
   if (!local || !isForeign(local)) return
-  if (isChangedInPlace(merge, local)) accessSync(local.location, constants.W_OK)
+  if (isAppend || isChangedInPlace(merge, local)) accessSync(local.location, constants.W_OK)
   else requireRemovable(local)
 }
 

@@ -76,7 +76,7 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
   }
   const append = candidate && (await planAppend(merge, candidate))
   if (append) {
-    requireChangeable(merge, local)
+    requireChangeable(merge, local, { isAppend: true })
     return { ...change, action: 'append', append }
   }
   // An interrupted attempt may have replaced the file.
@@ -116,16 +116,17 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
       !isHarmlessAt(merge, path) &&
       supersedes() &&
       !(await isInUse(merge, path))
+    if (mayReplace) requireChangeable(merge, local)
     return (
       (mayReplace && candidate && (await overLocalVersion(merge, change, candidate))) ||
       conflict('was also changed by another task or program')
     )
   }
   if (await isInUse(merge, path)) return conflict('is in use by another program')
-  requireChangeable(merge, local)
   const extend =
     (candidate && (await isSame(local, before)) && (await planExtension(merge, candidate))) ||
     rewrite
+  requireChangeable(merge, local, { isAppend: !!extend })
   if (extend) return { ...change, action: 'append', append: extend, isExtension: true }
   return { ...change, action: local?.status.isDirectory() ? 'defer' : 'write' }
 }

@@ -121,7 +121,7 @@ async function isSafeLink(
   const { share, rules, sent, returned } = merge
   const named = absoluteDestination({ ...link, path: localPath(share, link.path) })
   if (named === undefined || normalize(named) !== named) return false
-  const target = throughOuterLinks(share, named)
+  const target = throughOuterLinks(merge, named)
   if (isCovered(merge, named) || isCovered(merge, target)) return true
   const to = treePathOf(layoutOf(share), target.replace(/\/$/, ''))
   if (to === undefined || to === '') return to === ''
@@ -159,21 +159,10 @@ async function isSafeLink(
   return isSafeLocally(above)
 }
 
-/** Follows the local links outside the tree, such as `/home`, if only root and the user can change them. */
-function throughOuterLinks(share: Merge['share'], target: string): string {
-  const isInTree = (path: string): boolean => treePathOf(layoutOf(share), path) !== undefined
-  const isFixed = (path: string): boolean =>
-    !isInTree(path) &&
-    !isInside(path, '/proc') &&
-    [0, process.getuid?.()].includes(statusOf(path)?.uid)
-  let reached = '/'
-  const names = target.split('/')
-  while (names.length > 0 && !isInTree(reached)) {
-    const { real, links } = resolveLinks(join(reached, names.shift()!))
-    if (!links.every(({ path }) => isFixed(path))) return target
-    reached = real
-  }
-  return join(reached, ...names)
+/** Follows the links outside the tree that the job was given, such as `/home`. */
+function throughOuterLinks({ record }: Merge, target: string): string {
+  const link = record.snapshot?.links.find((one) => isInside(target, one))
+  return link === undefined ? target : resolveLinks(link).real + target.slice(link.length)
 }
 
 /**

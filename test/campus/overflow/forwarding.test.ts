@@ -357,7 +357,10 @@ t.together("[HOST-13] a job changes other users' files only as its owner could",
     ['append', '(echo more >>open/own) 2>/dev/null; echo $?', /returned/],
     ['rewrite', '(echo new >open/own) 2>/dev/null; echo $?', /returned/],
     ['mode', 'chmod o-r open/a 2>/dev/null; echo $?', /returned/],
+    ['touch', 'touch open/a', /returned/],
     ['shared', 'echo new >open/a', /ran at/],
+    ['log', 'echo more >>sticky/a', /ran at/],
+    ['link', 'rm sticky/mine; ls sticky', /ran at/],
   ] as const
   for (const [name, script, outcome] of cases) {
     const seen = []
@@ -366,7 +369,7 @@ t.together("[HOST-13] a job changes other users' files only as its owner could",
       const path = (await one.run('mkdir -m 777 data; pwd')).trim()
       await group.home().user('root').run(`cd ${path}/data; mkdir -m 1777 sticky; mkdir -m 777 open
         echo old | tee sticky/a open/a >open/own; chmod 666 */a; chmod 644 open/own; chown -R bob *`)
-      const id = await one.run(`cd data; cp ../job.sh .
+      const id = await one.run(`cd data; cp ../job.sh .; ln -s a sticky/mine
         sbatch --parsable -p ${partition} -t 5 -o out job.sh`)
       await one.until(
         id,

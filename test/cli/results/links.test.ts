@@ -41,15 +41,15 @@ t('a new link cannot lead to a directory that was sent in part', async (ctx) => 
   assert.equal([readdirSync(root).toSorted(), notes.length], [['l3', 'l4', 'l5'], 4])
 })
 
-t('[HOST-14] a new link may reach a result through a local link outside the tree', async (ctx) => {
+t('[HOST-14] a new link may reach a result through a link that the job was given', async (ctx) => {
   const [root, outside] = [ctx.tmp(), ctx.tmp()]
   sh(outside, `touch ${root}/sent ${root}/unsent other; ln -s ${root} job; ln -s . self`)
-  const targets = ['job/sent', 'self/job/sent', 'job/unsent', 'self/other']
+  const targets = ['job/sent', 'job/unsent', 'self/job/sent', 'self/other']
     .map((path) => join(outside, path))
     .concat(`/proc/self/root${root}/sent`)
   const env = { HOME: ctx.tmp() }
   const context = { terminal: { env, nowEpochMs: Date.now } } as unknown as Context
-  const record = { root } as unknown as JobRecord
+  const record = { root, snapshot: { links: [join(outside, 'job')] } } as unknown as JobRecord
   const rules = openPathRules(root, context.terminal)
   const task = { context, share: record, record, rules, job: '000000000007', task: 0 }
   await mergeResults(
@@ -61,7 +61,7 @@ t('[HOST-14] a new link may reach a result through a local link outside the tree
       links: targets.map((target, index) => ({ path: `l${index}`, target })),
     },
   )
-  assert.equal(readdirSync(root).toSorted(), ['l0', 'l1', 'sent', 'unsent'])
+  assert.equal(readdirSync(root).toSorted(), ['l0', 'sent', 'unsent'])
 })
 
 t("the output of a later task is not written through a task's link", async (ctx) => {
