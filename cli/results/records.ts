@@ -87,6 +87,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
+    /** The programs of this system that the script runs in any case. */
+    readonly programs?: readonly string[]
     /** The script's patterns, and the files that it only appends to. See script-patterns.ts. */
     readonly patterns?: readonly string[]
     readonly appended?: readonly string[]

@@ -17,6 +17,7 @@ import { missCause } from '../../results/misses/miss-cause.ts'
 import { localeUseOf } from '../../results/misses/missing-locale.ts'
 import { addedSecondsFor } from '../../results/misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from '../../results/misses/script-patterns.ts'
+import { requiredPrograms } from '../../results/misses/system-files.ts'
 import type { JobRecord } from '../../results/records.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
 import { scriptAcceptsDirectories } from '../../results/validation/common-directories.ts'
@@ -178,6 +179,7 @@ export function snapshotOf(
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
     ...(software && { software }),
     ...localeUseOf(draft.scan),
+    programs: requiredPrograms(draft),
     patterns: patternsOf(draft.scan),
     appended: appendedFilesOf(draft.scan),
     readOnly: draft.listed.flatMap(({ path, isReadOnly }) => (isReadOnly ? path : [])),

@@ -112,7 +112,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   if (isLocalToNode(real, check)) return undefined
   if (
     kind === 'missing' &&
-    hasHome &&
+    (hasHome || record.snapshot?.programs?.includes(basename(path))) &&
     statusOf(real) &&
     !seen.has(real) &&
     isSiteSoftware(real, check)

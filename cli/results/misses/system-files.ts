@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { isOwn, resolveLinks, statusOf } from '../../submit/local-paths.ts'
 import { readableEntries } from '../../submit/share/select-files.ts'
-import { isUnder } from '../../submit/share/share-draft.ts'
+import { isUnder, type Draft } from '../../submit/share/share-draft.ts'
 import { installationAbove } from '../../submit/software/installation-above.ts'
 import type { TaskView } from './task-view.ts'
 
@@ -30,6 +30,15 @@ const ofEachSite = [
 /** The files that a search path would have found in such a directory are lookups of their own. */
 const searchedDirectory =
   /\/(s?bin|lib(32|64|exec)?|include|[\w-]+-linux(-gnu)?|tls|glibc-hwcaps(\/.*)?)$/
+
+/** Scripts run these to log their circumstances. */
+const reportingCommands = /^(sacct|seff|sinfo|squeue|sstat|qstat|bjobs|hostname|lscpu|free|uptime)$/
+
+/** Returns the system's programs without which even a job that has no home cannot be right. */
+export function requiredPrograms({ scan, software }: Pick<Draft, 'scan' | 'software'>): string[] {
+  const run = new Set(scan.commands.flatMap((one) => (one.isConditional ? [] : one.words[0]!)))
+  return software.systemPrograms.filter((name) => run.has(name) && !reportingCommands.test(name))
+}
 
 /** Returns whether the site's administrators have installed a path that the job was not given. */
 export function isSiteSoftware(

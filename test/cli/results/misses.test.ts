@@ -6,6 +6,7 @@ import type { Terminal } from '../../../cli/base/terminal.ts'
 import { findMisses, missText } from '../../../cli/results/misses/find-misses.ts'
 import { localeUseOf } from '../../../cli/results/misses/missing-locale.ts'
 import { appendedFilesOf, patternsOf } from '../../../cli/results/misses/script-patterns.ts'
+import { requiredPrograms } from '../../../cli/results/misses/system-files.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
@@ -44,6 +45,10 @@ function scene(
     links: [],
     searched: [`${home}/bin`],
     ...localeUseOf(scan),
+    programs: requiredPrograms({
+      scan,
+      software: { systemPrograms: ['sort', 'tr', 'free'] },
+    } as never),
     patterns: patternsOf(scan),
     appended: appendedFilesOf(scan),
     dataLayers: [`${home}/ref`],
@@ -186,6 +191,13 @@ t('[HOST-12] the use of an attribute counts only for the files of a job with a h
   assert.equal(notes('attribute /usr/bin/tar'), [
     'ran tar, which needs file attributes that do not travel',
   ])
+})
+
+t('[MISS-3] a job without a home misses the system programs that its script runs', (ctx) => {
+  const { misses } = scene(ctx, Infinity, { script: 'sort in; free; grep -q x in && tr a b' })
+  assert.equal(misses('missing /usr/bin/sort')[0], '/usr/bin/sort')
+  assert.equal(misses('missing /usr/bin/sort, opened /opt/bin/sort')[0], '')
+  assert.equal(misses('missing /usr/bin/tr, missing /usr/bin/free')[0], '')
 })
 
 t('[MISS-3] the note names the file, and how to send it unless it is private', (ctx) => {
