@@ -25,7 +25,7 @@ import { asOwnerAt } from './as-owner.ts'
 import { constraintsOf } from './constraints.ts'
 import { summaryText } from './data/data-text.ts'
 import { findInputTree } from './data/input-tree.ts'
-import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
+import { inputNames, resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
 import { warnOfCopies } from './input-warnings.ts'
 import type { Snapshot } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
@@ -151,7 +151,8 @@ export async function prepareJob(
       roots,
     })
   const returning = returnsToRoots(planned) ? { planned, manifest } : undefined
-  const [hasScript, hasInputs] = [work.source !== undefined, inputs.local.length > 0]
+  const hasScript = work.source !== undefined
+  const hasInputs = inputNames(inputs).length > 0
   const sent = { planned, policy, epochMs, hasScript, hasInputs, seenAt }
   return { options: merged, data, snapshot, line, constraints, returning, asOwner, sent, describe }
 }

@@ -209,7 +209,7 @@ async function planOnce(
   const { data, policy, asOwner } = inputs
   const epochMs = terminal.nowEpochMs()
   const hasHome = (asOwner ?? deferred) !== undefined
-  const isChecked = !data && !batch.hasNoDirectory && mayBeChecked(context, policy, inputs.options)
+  const isChecked = !batch.hasNoDirectory && mayBeChecked(context, policy, inputs.options)
   const unchecked = await planWithMissedDatasets(context, batch, {
     script: batch.script,
     args: batch.args,

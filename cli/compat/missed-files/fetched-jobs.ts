@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
+import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
@@ -34,26 +35,27 @@ const programsMax = 256
 /** Returns undefined if the job is not checked. */
 export function checkOfSubmission(
   context: Context,
-  { sent, options, data, snapshot: tree }: PreparedJob,
+  { sent, options, snapshot: tree }: PreparedJob,
 ): RequestedCheck | undefined {
   const { terminal } = context
   // A task's files do not last until the check.
-  if (!sent || data || options.maySubmit !== undefined || terminal.env['GRIDNODE_CONTRACT'])
+  if (!sent || options.maySubmit !== undefined || terminal.env['GRIDNODE_CONTRACT'])
     return undefined
   // [HOST-6] A task that the recorder obstructs must be able to run again.
   if (options.rerun === false) return undefined
   const { planned, policy, epochMs, hasScript, hasInputs, seenAt } = sent
   const { share, draft } = planned
   const { manifest } = tree
-  const hasLocalFiles = hasScript || manifest.files.length > 0 || planned.software !== undefined
+  const hasLocalFiles =
+    hasScript ||
+    manifest.files.some(({ path }) => path !== dataListPath) ||
+    planned.software !== undefined
   const needsNone =
     draft.isListedOnly || usesTracer(draft.scan) || checksLeaks(tree, draft.software.programs)
   if (!hasLocalFiles || needsNone || !mayBeChecked(context, policy, options)) return undefined
-  const snapshot = snapshotOf(context, planned, epochMs)
-  // With `--in`, the user has chosen what a listing of the job's directory shows.
-  const whole = [...snapshot.whole, ...(hasInputs ? [share.root] : [])]
+  const snapshot = snapshotOf(context, planned, { epochMs, isChosen: hasInputs })
   const stored: Stored = {
-    record: { ...destinationOf(share), snapshot: { ...snapshot, whole } },
+    record: { ...destinationOf(share), snapshot },
     sent: listingOf({ manifest }),
     written: draft.scan.writes.map(({ path }) => path),
   }

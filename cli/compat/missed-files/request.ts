@@ -69,7 +69,7 @@ export function withCheck(
 ): { readonly planned: JobShare; readonly snapshot?: Snapshot } {
   const { draft, options } = planned
   const { hasHome, isSentAway, epochMs } = job
-  const needsNone = draft.hasDeclaredInputs || draft.isListedOnly || usesTracer(draft.scan)
+  const needsNone = draft.isListedOnly || usesTracer(draft.scan)
   // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
   if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
   const key = keyOf(planned, job)
@@ -95,7 +95,8 @@ export function withCheck(
     ...(hasHome && sentLocales(context.terminal.env)),
     ...(!hasHome && options.dependencies && { hasHostOrder: true as const }),
   }
-  const snapshot = snapshotOf(context, { ...planned, share }, epochMs)
+  const isChosen = draft.hasDeclaredInputs && !hasHome
+  const snapshot = snapshotOf(context, { ...planned, share }, { epochMs, isChosen })
   const isPartial =
     draft.scan.incomplete !== undefined ||
     draft.selection.withheld.some(
@@ -163,18 +164,24 @@ export async function planWithMissedDatasets(
   })
 }
 
-/** Returns what [MISS-3] needs to know of a plan. */
+/**
+ * Returns what [MISS-3] needs to know of a plan.
+ *
+ * @param isChosen with `--in`, the user has chosen what a listing of the job's directory shows
+ */
 export function snapshotOf(
   { terminal }: Context,
   { share, roots, draft, software }: JobShare,
-  epochMs: number,
+  { epochMs, isChosen }: { readonly epochMs: number; readonly isChosen: boolean },
 ): Snapshot {
   const entries = Object.entries(terminal.env)
     .filter(([name]) => searchPathNames.test(name))
     .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
   return {
     epochMs,
-    whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
+    whole: share.parts
+      .flatMap(({ path, extent }) => (extent === 'whole' ? path : []))
+      .concat(isChosen ? share.root : []),
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
     ...(software && { software }),

@@ -95,6 +95,33 @@ t(
   },
 )
 
+t('[MISS-1] a job is checked although it declares inputs, or has one for each task', async () => {
+  const factor = `cat ${computed('../tables/factor')} 2>/dev/null || echo 1`
+  for (const option of ['--in input.dat', '--each input.dat']) {
+    const outcomes = []
+    for (const line of [factor, 'ls; cat input.dat; echo 42 >result']) {
+      const here = remotePlace()
+      put(join(here.directory, '../tables/factor'), '42')
+      put(join(here.directory, 'input.dat'), '')
+      put(join(here.directory, 'job.sh'), `#!/bin/sh\n#GRID ${option}\n${line}\n`)
+      const [task] = (await copiedBack(sbatch(here, '-o', 'out', 'job.sh'))).taskRows
+      outcomes.push([
+        task!.exitCode,
+        /needed \S+factor/.test(read(here, 'out')),
+        read(here, 'result'),
+      ])
+    }
+    assert.equal(
+      outcomes,
+      [
+        [79, true, ''],
+        [0, false, '42\n'],
+      ],
+      option,
+    )
+  }
+})
+
 t('[MISS-5] a program that traces another runs again without the recorder', async () => {
   const here = remotePlace()
   const row = await copiedBack(sbatch(here, '--wrap', `${computed('strace')} -o trace true`))
