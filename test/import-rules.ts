@@ -66,7 +66,6 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/scheduler/processes/starter.ts',
       'node/scheduler/processes/starter-process.ts',
       'node/data/logins/login-sources.ts',
-      'node/staging/shared/overlay.ts',
       'node/home/software/packers.ts',
       'cli/demo/',
       'node/overflow/service/opt-in.ts',

@@ -148,7 +148,6 @@ export async function collectTask(
         baseline: await baselineOf(parts, work, { task, isCheckpoint, isVerified }),
         inputs: () => inputsOf(parts, work),
         large: largeResultsOf(parts, work, files),
-        hasNoInputs: !inputTreeOf(work),
         isStagedLink: (path, target) => staged?.isStagedLink(task, path, target) ?? false,
         // Files that a checkpoint or an earlier job added to the inputs are also results.
         isChangedOnly: returnsChangedFiles(document) && !isCheckpoint && !tranche.inputs,

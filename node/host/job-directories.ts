@@ -84,10 +84,8 @@ export interface DirectoryPlan {
 export interface SharedInputs {
   /** Returns the entries that the shared tree lacks. */
   ownPartOf(manifest: Manifest): Manifest
-  /** The tree that a task copies when it starts, unless it has an overlay. */
-  readonly copiedFrom?: string
-  /** A file that an overlay copies keeps the access time that it has in the tree. */
-  readonly accessedEpochMs?: number
+  /** The tree that a task copies when it starts. */
+  readonly copiedFrom: string
 }
 
 interface TaskInputs {
@@ -139,11 +137,10 @@ export async function createTaskDirectories(
     cached: cachedInputsOf(given),
     ownFiles: await ownFilesFor(given),
   }
-  const nowEpochMs = clock.systemNow()
+  const accessedEpochMs = clock.systemNow()
   const shared = await plan.share?.({ ...plan, manifest: withoutLinked(plan) })
   const manifest = shared?.ownPartOf(plan.manifest) ?? plan.manifest
   await createForAccount(storage, { ...plan, manifest, shared }, signal)
-  const accessedEpochMs = shared?.accessedEpochMs ?? nowEpochMs
   if (!plan.tranche.inputs && !plan.document.inputs) return
   const modifiedEpochMs = Math.min(accessedEpochMs, await oldestInputEpochMs(plan))
   await storage.workspace.placeSentinel(plan.tranche.id, { accessedEpochMs, modifiedEpochMs })
@@ -366,7 +363,7 @@ function scriptsOf(plan: DirectoryPlan): Map<string, string | Buffer> {
   if (privateVariables) files.set(privateVariablesName, privateVariables)
   const inputs = pathsOf(manifest)
   if (inputs.length > 0) files.set(inputListName, `${inputs.join('\0')}\0`)
-  if (shared?.copiedFrom) files.set(inputTreeName, `${shared.copiedFrom}\n`)
+  if (shared) files.set(inputTreeName, `${shared.copiedFrom}\n`)
   const linked = linkedFilesOf(plan)
   if (linked.length > 0) files.set(linkedListName, linkedList(linked))
   if (linked.length > 0 && plan.linking === 'at_start') files.set(copyLinkedName, '\n')

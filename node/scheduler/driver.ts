@@ -123,8 +123,8 @@ export interface Submission {
   /** Requires `seenAt`, and a sandbox or view. A sandbox mounts no originals. */
   readonly roots?: readonly TaskMount[]
   /**
-   * [STAGE-13] The tasks share the inputs in `files`. With `work`, the parent of the work
-   * directories, each gets an overlay. Otherwise it copies them when it starts (input-check.ts).
+   * [STAGE-13] The tasks share the inputs in `files`, and copy them when they start (input-check.ts).
+   * COMPAT(0.6): tasks with `work` were staged for an overlay, and must not start.
    */
   readonly inputTree?: { readonly files: string; readonly work?: string | undefined }
   /** [FILE-3] The tasks may have to copy their linked inputs before they start. */

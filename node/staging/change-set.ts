@@ -47,12 +47,8 @@ export async function compareWithBaseline(
       const path = prefix + entry.name
       if (++entries > walkEntriesMax) return skip('', 'too many entries')
       unseen.delete(path)
-      const known = options.untouched?.entriesAt(path)
       if (path === reservedName || (roots && isDiscarded(seenAt!, roots, path))) {
         unexamined.add(path)
-      } else if (known) {
-        for (const file of known.files) unseen.delete(file.path)
-        for (const one of [...known.emptyDirectories, ...known.otherDirectories]) unseen.delete(one)
       } else if (entry.isDirectory()) inner.push(entry.name)
       else if (isSearching() && (await isUnmatched!(directory, entry, path))) {
         problems.push({ path, reason: 'unmatched', problem: 'matches no output pattern' })

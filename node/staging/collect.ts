@@ -42,7 +42,6 @@ import {
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
 import { openOutputFilter } from './output-filter.ts'
-import type { Untouched } from './shared/untouched.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
 import {
@@ -69,8 +68,6 @@ export interface CollectOptions {
   readonly restore?: ((manifest: Manifest) => Manifest) | undefined
   /** Loads the files that the task started with. Not called for a small tree. */
   readonly inputs?: () => Promise<Manifest>
-  /** Saves the search for an overlay. */
-  readonly hasNoInputs?: boolean
   /** Allows unchanged inputs to be omitted from the tree. */
   readonly isChangedOnly?: boolean
   /** The path under which the task saw its directory, if its owner can receive links. */
@@ -87,8 +84,6 @@ export interface CollectOptions {
   /** Adds a change set to the tree. */
   readonly baseline?: Baseline | undefined
   readonly large?: LargeResults | undefined
-  /** Set by the workspace for a task with an overlay. */
-  readonly untouched?: Untouched | undefined
 }
 
 /** [STAGE-11] The state of a task's directory when the task started. */
@@ -183,20 +178,7 @@ export async function collectTree(
       problem: (problem) => builder.problem(problem),
       signal,
     }
-    const addsKnown = (path: string): boolean => {
-      const known = !external && !filter.isShadowed(path) && options.untouched?.entriesAt(path)
-      if (!known) return false
-      const takes = (one: string, kind: 'file' | 'directory'): boolean =>
-        filter.takes(one, kind) && !isDiscardedPath(one)
-      for (const file of known.files.filter((one) => takes(one.path, 'file'))) {
-        builder.stored(file)
-        filter.note(file.path, 'file')
-      }
-      for (const one of known.emptyDirectories)
-        if (takes(one, 'directory')) walk.emptyDirectory(one)
-      return true
-    }
-    await walkTree({ ...walk, addsKnown })
+    await walkTree(walk)
     if (options.outsideOf !== undefined) {
       if (filter.enters(rootsDirectory)) await walkOutside(walk, options.outsideOf)
       else
@@ -219,7 +201,7 @@ export async function storeCollected(
   missing: readonly string[],
   collection: Collection,
 ): Promise<Collected> {
-  const { store, owner, attributes, baseline, comparison, untouched } = collection
+  const { store, owner, attributes, baseline, comparison } = collection
   const { restore = (manifest) => manifest } = collection
   for (const problem of comparison?.problems ?? []) builder.problem(problem)
   const built = builder.finish(
@@ -228,9 +210,7 @@ export async function storeCollected(
   )
   const manifest =
     attributes === true
-      ? restore(
-          await withDirectoryModes(root, built.manifest, comparison?.originalModes, untouched),
-        )
+      ? restore(await withDirectoryModes(root, built.manifest, comparison?.originalModes))
       : withoutAttributes(built.manifest)
   return { ...built, manifest, missing, treeHash: await storeTree(store, manifest, owner) }
 }

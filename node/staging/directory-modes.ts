@@ -11,7 +11,6 @@ import { comparePaths, type Manifest } from '../../protocol/rules/jobs/manifest.
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
 import { openDirectories, openDirectory, pathOf, type OriginalModes } from './confined.ts'
-import type { Untouched } from './shared/untouched.ts'
 import { ancestorsOf, pathsOf } from './tree-builder.ts'
 
 export async function setDirectoryModes(root: FileHandle, manifest: Manifest): Promise<void> {
@@ -27,16 +26,10 @@ export async function withDirectoryModes(
   root: FileHandle,
   manifest: Manifest,
   originals?: OriginalModes,
-  untouched?: Untouched,
 ): Promise<Manifest> {
   const paths = [...new Set([...ancestorsOf(pathsOf(manifest)), ...manifest.directories])]
   const directoryModes: DirectoryMode[] = []
   for (const path of paths.toSorted(comparePaths).slice(0, directoryModesMax)) {
-    const known = untouched?.directoryMode(path)
-    if (known !== undefined) {
-      directoryModes.push(directoryModeAt(path, known))
-      continue
-    }
     await ifDirectory(root, path, async (directory) => {
       const { ino, mode } = await directory.stat({ bigint: true })
       directoryModes.push(directoryModeAt(path, originals?.get(ino) ?? Number(mode)))

@@ -31,8 +31,6 @@ export interface Walk {
   /** Called before an entry is opened; false skips the entry and everything below it. */
   enters(path: string): boolean
   takes(path: string, kind: 'file' | 'directory'): boolean
-  /** Returns true if the caller has added the entry and everything below it without opening them. */
-  readonly addsKnown?: ((path: string) => boolean) | undefined
   /**
    * Receives a regular file as an O_PATH handle (see reopenForReading), which is closed afterward.
    */
@@ -102,7 +100,7 @@ async function walkDirectory(
     countEntry(state)
     const name = Buffer.from(entry.name, 'latin1')
     const child = childPath(walk, path, name)
-    if (child === undefined || walk.addsKnown?.(child)) return
+    if (child === undefined) return
     if (await visit(state, directory, name, child)) inner.push({ path: child, name })
   })
   if (isEmpty && path !== '' && walk.takes(path, 'directory')) walk.emptyDirectory(path)

@@ -56,9 +56,6 @@ import {
   type FileTimes,
   type SentinelState,
 } from './sentinel.ts'
-import { openTaskMount, withMerged } from './shared/overlay.ts'
-import { readSharedTree, readTreeIndex, type SharedTree } from './shared/tree-record.ts'
-import { findUntouched } from './shared/untouched.ts'
 import { openSmallFiles } from './small-files-thread.ts'
 import { smallBytes, type PlaceSmall } from './small-files.ts'
 import { StagingError, writeError } from './staging-error.ts'
@@ -174,26 +171,6 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     await using handle = await openDirectories(root, namesOf(directory), openDirectory)
     return await work(handle)
   }
-  const overlayOf = async (directory: string): Promise<Required<SharedTree> | undefined> => {
-    const { path, work } = (await readSharedTree(spool, namesOf(directory)[0])) ?? {}
-    return path === undefined || work === undefined ? undefined : { path, work }
-  }
-  const collectOverlay = async (
-    { directory, tree }: { readonly directory: string; readonly tree: Required<SharedTree> },
-    patterns: readonly OutputPattern[],
-    given: CollectOptions,
-  ): Promise<Collected> => {
-    const [inputs, index] = [await given.inputs?.(), await readTreeIndex(tree)]
-    const untouched = await opened(directory, (upper) => findUntouched(upper, index, inputs))
-    return withMerged(tree, directory, async (merged) => {
-      const { baseline, outsideOf } = given
-      const hasOutside = outsideOf !== undefined && (await hasOutsideWrites(merged, outsideOf))
-      const known = { ...given, untouched, outsideOf: hasOutside ? outsideOf : undefined }
-      const comparison =
-        baseline && (await compareWithBaseline(merged, patterns, { ...known, baseline }))
-      return collectTree(merged, patterns, { ...known, store, inputs, comparison })
-    })
-  }
   /** A failed collection is not charged, so `chmod 0 . .gridnode` must not cause one. */
   const unlock = (directory: string): Promise<void> =>
     opened(directory, async (handle) => {
@@ -289,12 +266,10 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const [tranche, task] = namesOf(directory)
       const globs = patterns.map(({ text }) => text)
       const request = { tranche, task: Number(task), patterns: globs }
-      const { outsideOf, hasNoInputs } = collectOptions
-      const overlay = hasNoInputs ? undefined : await overlayOf(directory)
+      const { outsideOf } = collectOptions
       // Unlocking costs more than the whole fast path, which declines a locked directory.
-      const startsFast = !overlay && !baseline && outsideOf === undefined
+      const startsFast = !baseline && outsideOf === undefined
       if (!startsFast) await unlock(directory)
-      if (overlay) return collectOverlay({ directory, tree: overlay }, patterns, collectOptions)
       const hasOutside =
         outsideOf !== undefined &&
         (await opened(directory, (handle) => hasOutsideWrites(handle, outsideOf)))
@@ -362,13 +337,8 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       opened(directory, (handle) =>
         peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
       ),
-    async inspect(directory, path, range) {
-      const overlay = await overlayOf(directory)
-      const read = (handle: FileHandle) => inspectPath(handle, path, range)
-      if (!overlay) return opened(directory, read)
-      await using running = await openTaskMount(overlay, directory)
-      return await (running ? read(running) : withMerged(overlay, directory, read))
-    },
+    inspect: (directory, path, range) =>
+      opened(directory, (handle) => inspectPath(handle, path, range)),
     async changeOwner(directory, account, except) {
       // The account must be able to reach its directory, but not to list the others.
       await chmod(pathOf(root), 0o711)

@@ -33,7 +33,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   modules: () => measure('modules', 'current'),
   'large-inputs': () => measure('large-inputs', 'current'),
   'copy-back': () => measure('copy-back', 'current'),
-  'unread-files': () => measure('unread-files', 'current'),
+  'small-inputs': () => measure('small-inputs', 'current'),
   recording: async () => (await import('./recording.ts')).recordingFigures(),
   'at-home': () => measure('at-home', 'current'),
   overflow: async () => [

@@ -38,10 +38,9 @@ export async function openLocalSites(options: {
   const { start } = await checkout.load('node/start.ts')
   const { runGridnode } = await checkout.load('cli/main.ts')
   if (checkout.has('node/host/data/shared-inputs.ts')) {
-    // The cases then have staged copies, copies of a shared tree, and overlays.
+    // The cases then have staged copies, and copies of a shared tree.
     const { sharingThresholds } = await checkout.load('node/host/data/shared-inputs.ts')
-    sharingThresholds.tree.entries = 1
-    sharingThresholds.overlay.entries = 1
+    for (const threshold of Object.values(sharingThresholds)) threshold.entries = 1
   }
   const large = checkout.has('node/host/files')
     ? (await checkout.load('node/host/files/large-inputs.ts')).largeThresholds

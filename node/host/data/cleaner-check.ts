@@ -11,14 +11,13 @@ import {
   inputTreeName,
   linkConflictName,
 } from '../../scheduler/processes/input-check.ts'
-import { readSharedTree } from '../../staging/shared/tree-record.ts'
+import { readSharedTree } from '../../staging/tree-record.ts'
 import { Failure, ignoring } from '../../system/failure.ts'
 import { filesDirectory, readStagedFiles, stateOf, type StagedFile } from '../files/staged-files.ts'
 import { dataDirectoryOf, inputTreeOf, type HostParts, type Work } from '../host-work.ts'
 import { readOwnFile } from '../own-file.ts'
 import { uncoveredPath } from './data-directory.ts'
 import { isLayerIntact } from './file-layers.ts'
-import { unrenamedDirectory } from './overlay-check.ts'
 
 /** Returns whether the task did not start because an input was missing. A task can feign that. */
 export async function lackedInputs(
@@ -36,20 +35,15 @@ export async function lackedInputs(
 
 /**
  * [STAGE-13] Returns whether the task has not finished copying its shared tree, and so never started.
- * @throws Failure `cleaned`, and `overlay` if the task must run again with a copy
+ * @throws Failure `cleaned`, and `overlay` if the task was staged by version 0.6.0 for an overlay
  */
 export async function lackedSharedTree(parts: HostParts, work: Work, task: number) {
   const { workspace, data } = parts
   const tree = inputTreeOf(work) && (await readSharedTree(data.jobsDirectory, work.tranche.id))
   if (!tree) return false
   const directory = workspace.directory(work.tranche.id, task)
-  if (tree.work !== undefined) {
-    const name = await unrenamedDirectory(workspace, directory, tree)
-    if (name === undefined) return false
-    data.inputs.avoidOverlays(work)
-    const what = `the task could not rename the input directory ${name} in an overlay`
-    throw new Failure('overlay', `${what}; this site gives the next attempt a copy`)
-  }
+  if (tree.work !== undefined)
+    throw new Failure('overlay', 'the host was upgraded, and no longer reads results from overlays')
   if (!(await isRequested(parts, directory, inputTreeName))) return false
   if (!(await isUnpackedIntact(tree.path))) throw cleaned('input files of the task')
   return true
@@ -108,9 +102,7 @@ export async function lackedLargeInputs(
 export async function requireUncleaned(parts: HostParts, work: Work): Promise<boolean> {
   if (!inputTreeOf(work)) return true
   const sentinel = await parts.workspace.sentinelState(work.tranche.id)
-  const tree = await readSharedTree(parts.data.jobsDirectory, work.tranche.id)
-  const hasLostLower = tree?.work !== undefined && !(await isUnpackedIntact(tree.path))
-  if (sentinel === 'removed' || hasLostLower) throw cleaned('input files of the task')
+  if (sentinel === 'removed') throw cleaned('input files of the task')
   const { roots = [], image } =
     (await dataDirectoryOf(parts, work)?.readMounts({ isRequired: false })) ?? {}
   const layers = roots

@@ -1,5 +1,5 @@
-// [STAGE-13] Decides how the tasks of a tranche get their input files: through an overlay on a tree
-// in the data cache, by copying that tree when they start, or as copies that staging writes.
+// [STAGE-13] Decides how the tasks of a tranche get their input files: by copying a tree in the data
+// cache when they start, or as copies that staging writes.
 //
 // Invariant: only tasks of one user share a tree.
 
@@ -14,16 +14,14 @@ import { removeTree } from '../../data/cache-tree.ts'
 import { DataError, shortLivedName, type DataCache } from '../../data/interface.ts'
 import type { Driver, Submission } from '../../scheduler/driver.ts'
 import { usesSudo } from '../../scheduler/processes/switch-account.ts'
+import { smallBytes, smallEntries } from '../../staging/small-files.ts'
+import { ancestorsOf, pathsOf } from '../../staging/tree-builder.ts'
 import {
   filesName,
   readSharedTree,
-  readTreeIndex,
   treeDirectoryName,
   writeSharedTree,
-  type SharedTree,
-} from '../../staging/shared/tree-record.ts'
-import { smallBytes, smallEntries } from '../../staging/small-files.ts'
-import { ancestorsOf, pathsOf } from '../../staging/tree-builder.ts'
+} from '../../staging/tree-record.ts'
 import type { Workspace } from '../../staging/workspace.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
@@ -31,7 +29,6 @@ import { sha256InPool } from '../../system/sha256.ts'
 import { openLinkConflicts } from '../files/link-conflicts.ts'
 import { filesDirectory } from '../files/staged-files.ts'
 import type { DirectoryPlan, SharedInputs } from '../job-directories.ts'
-import { probeOverlays, type OverlaySupport } from './overlay-check.ts'
 import { sharedPartOf, treeName, unpackInputs } from './unpack-inputs.ts'
 
 export interface InputSharing {
@@ -42,13 +39,11 @@ export interface InputSharing {
     signal: AbortSignal,
   ): Promise<SharedInputs | undefined>
   /** [FILE-3] Returns undefined if the large inputs are written like the others. */
-  linking(workspace: Workspace, plan: DirectoryPlan): Promise<DirectoryPlan['linking']>
+  linking(plan: DirectoryPlan): DirectoryPlan['linking']
   /** Has the later tasks of such a job copy their large inputs. */
   avoidLinks(plan: Pick<DirectoryPlan, 'tranche' | 'document'>): void
   /** Returns what the driver must know about a staged tranche. */
   submitted(tranche: TrancheId): Promise<Pick<Submission, 'inputTree' | 'hasLargeInputs'>>
-  /** Gives this user copies from now on, where a task could rename a directory. */
-  avoidOverlays(plan: Pick<DirectoryPlan, 'tranche' | 'document'>): void
   /** Removes the record of a tranche. Idempotent. */
   remove(tranche: TrancheId): Promise<void>
 }
@@ -56,14 +51,13 @@ export interface InputSharing {
 interface SharingParts {
   readonly jobsDirectory: string
   readonly cache: DataCache
-  readonly driver: Pick<Driver, 'kind' | 'isolation'>
+  readonly driver: Pick<Driver, 'kind'>
   readonly logger: Pick<Logger, 'info'>
 }
 
 /** A tree must exceed one of the two sizes. Below them, a copy is cheaper. Tests lower them. */
 export const sharingThresholds = {
   tree: { entries: smallEntries, bytes: smallBytes },
-  overlay: { entries: smallEntries, bytes: 8 * 2 ** 20 },
 }
 const rememberedMax = 10_000
 /** Generous bounds on the space of a directory, and of a path in the lists beside the tree. */
@@ -71,28 +65,10 @@ const [entryBytes, pathFactor] = [8_192, 8]
 
 export function openInputSharing(parts: SharingParts): InputSharing {
   const { jobsDirectory, cache, driver, logger } = parts
-  const [seenTrees, renamingUsers] = [new Set<string>(), new Set<string>()]
+  const seenTrees = new Set<string>()
   const conflicts = openLinkConflicts()
-  let support: Promise<OverlaySupport> | undefined
   const directoryOf = (id: TrancheId): string => join(jobsDirectory, treeDirectoryName(id))
   const remove = (id: TrancheId): Promise<void> => removeTree(directoryOf(id))
-
-  async function allowsOverlay(
-    plan: DirectoryPlan,
-    manifest: Manifest,
-    spool: string,
-  ): Promise<boolean> {
-    const { document, environment, tranche } = plan
-    // The steps of a batch job would each need a mount, and an upper directory cannot be shared.
-    if (driver.isolation?.sandbox !== 'bubblewrap' || tranche.asOwner) return false
-    if (document.seen_at === undefined || environment.hasImage || plan.isRental) return false
-    if (!exceeds(manifest, sharingThresholds.overlay)) return false
-    support ??= probeOverlays(spool, logger)
-    const { mounts, showsRenames } = await support
-    if (!mounts || manifest.directoryModes?.length === 0) return mounts
-    // A directory of the tree cannot be renamed. The task must then be noticed, and run again.
-    return showsRenames && isRecordedAndRepeatable(plan) && !renamingUsers.has(userOf(plan))
-  }
 
   return {
     remove,
@@ -104,15 +80,11 @@ export function openInputSharing(parts: SharingParts): InputSharing {
         ...(large && { hasLargeInputs: true }),
       }
     },
-    avoidOverlays: (plan) => remember(renamingUsers, userOf(plan)),
     avoidLinks: (plan) => conflicts.add(userOf(plan), plan.document.name),
-    async linking(workspace, plan) {
+    linking(plan) {
       if (!plan.large?.size) return undefined
-      if (isRecordedAndRepeatable(plan) && !conflicts.has(userOf(plan), plan.document.name))
-        return 'on_write'
-      const spool = dirname(dirname(workspace.directory(plan.tranche.id, 0)))
-      const manifest = sharedPartOf(plan.tranche.id, plan.manifest)
-      return (await allowsOverlay(plan, manifest, spool)) ? undefined : 'at_start'
+      const hasConflicts = conflicts.has(userOf(plan), plan.document.name)
+      return isRecordedAndRepeatable(plan) && !hasConflicts ? 'on_write' : 'at_start'
     },
     async share(workspace, plan, signal) {
       const { tranche, account, cached } = plan
@@ -127,19 +99,16 @@ export function openInputSharing(parts: SharingParts): InputSharing {
       }
       const manifest = sharedPartOf(tranche.id, plan.manifest)
       if (!exceeds(manifest, sharingThresholds.tree)) return undefined
-      // Unlike `jobsDirectory`, the path that tasks use may contain links.
-      const hasOverlay = await allowsOverlay(plan, manifest, dirname(parent))
-      const [owner, reader] = hasOverlay ? [account, undefined] : [undefined, account]
-      const identity = JSON.stringify([userOf(plan), owner?.uid, reader?.gid, manifest])
+      const identity = JSON.stringify([userOf(plan), account?.gid, manifest])
       const name = shortLivedName(await sha256InPool(Buffer.from(identity)))
       const isFirstUse = !seenTrees.has(name)
       remember(seenTrees, name)
       // The only user of a tree would write it twice, as staging through sudo does anyway.
-      if (isFirstUse && tasks.length === 1 && !hasOverlay && !(account && usesSudo())) {
+      if (isFirstUse && tasks.length === 1 && !(account && usesSudo())) {
         return undefined
       }
       await mkdir(directoryOf(tranche.id), { mode: 0o700 })
-      const unpacking = { workspace, tranche: tranche.id, manifest, cached, owner, reader }
+      const unpacking = { workspace, tranche: tranche.id, manifest, cached, reader: account }
       const entry = await cache
         .acquire({
           name,
@@ -164,17 +133,10 @@ export function openInputSharing(parts: SharingParts): InputSharing {
         await remove(tranche.id)
         return undefined
       }
-      const work = join(directoryOf(tranche.id), 'work')
-      const tree: SharedTree = { path: join(entry.path, treeName), ...(hasOverlay && { work }) }
-      if (hasOverlay) await mkdir(work)
+      const tree = { path: join(entry.path, treeName) }
       await writeSharedTree(jobsDirectory, tranche.id, tree)
       const paths = new Set(pathsOf(manifest))
-      return {
-        ownPartOf: (all) => without(all, paths),
-        ...(hasOverlay
-          ? { accessedEpochMs: (await readTreeIndex(tree)).unpackedEpochMs }
-          : { copiedFrom: tree.path }),
-      }
+      return { ownPartOf: (all) => without(all, paths), copiedFrom: tree.path }
     },
   }
 }

@@ -2,7 +2,6 @@
 //
 //   tree/             only the daemon, and the group of an account that copies from it, can enter
 //     files/          the tree
-//     index.json      its manifest
 //     paths           its files, links and empty directories, each followed by a zero byte
 //     mode-NNN        likewise, the paths whose copies need this mode
 
@@ -15,15 +14,9 @@ import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { removeTree } from '../../data/cache-tree.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
 import type { CachedInputs } from '../../staging/place.ts'
-import {
-  filesName,
-  indexName,
-  treeDirectoryName,
-  type TreeIndex,
-} from '../../staging/shared/tree-record.ts'
 import { ancestorsOf, pathsOf } from '../../staging/tree-builder.ts'
+import { filesName, treeDirectoryName } from '../../staging/tree-record.ts'
 import type { Workspace } from '../../staging/workspace.ts'
-import { clock } from '../../system/clock.ts'
 import { isDataTarget } from './data-directory.ts'
 
 export interface Unpacking {
@@ -33,8 +26,6 @@ export interface Unpacking {
   readonly cached: CachedInputs | undefined
   /** The job account, if it copies the files. It can read them, but not change them. */
   readonly reader: LocalAccount | undefined
-  /** The job account, if it has an overlay. Its sandbox hides the files. */
-  readonly owner: LocalAccount | undefined
 }
 
 export const treeName = 'tree'
@@ -62,11 +53,10 @@ export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
 
 /** @throws the errors of `Workspace.place` */
 export async function unpackInputs(
-  { workspace, tranche, manifest, cached, reader, owner }: Unpacking,
+  { workspace, tranche, manifest, cached, reader }: Unpacking,
   entry: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const index: TreeIndex = { manifest, unpackedEpochMs: clock.systemNow() }
   const placed = workspace.directory(treeDirectoryName(tranche) as TrancheId, 0)
   const tree = join(entry, treeName)
   const lists = new Map([['paths', pathsOf(manifest)]])
@@ -91,12 +81,10 @@ export async function unpackInputs(
   await mkdir(tree, { recursive: true, mode: 0o700 })
   await workspace.place(stored ?? manifest, placed, signal, cached)
   await rmdir(join(placed, reservedName))
-  if (owner) await workspace.changeOwner(placed, owner)
   await rename(placed, join(tree, filesName))
   await chmod(dirname(placed), 0o700)
   // An aborted tranche may have begun to remove the files.
   signal.throwIfAborted()
-  await writeFile(join(tree, indexName), JSON.stringify(index))
   for (const [name, paths] of lists) {
     await writeFile(join(tree, name), paths.map((path) => `./${path}\0`).join(''))
     await chmod(join(tree, name), 0o644)

@@ -56,7 +56,7 @@ export async function createWithLinks(parts: Parts, given: DirectoryPlan, signal
     )
     await createTaskDirectories(parts, { ...plan, linking }, signal)
   }
-  await create(await data.inputs.linking(workspace, plan)).catch((error: unknown) => {
+  await create(data.inputs.linking(plan)).catch((error: unknown) => {
     if (codeOf(error) !== 'no_links') throw error
     logger.warn('hard links are unavailable in staging.jobs; tasks copy their large inputs', {
       tranche: tranche.id,

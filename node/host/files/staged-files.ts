@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { type Manifest, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import type { CachedInputs } from '../../staging/place.ts'
-import { writeLastingFile } from '../../staging/shared/tree-record.ts'
+import { writeLastingFile } from '../../staging/tree-record.ts'
 import { ignoreAbsent } from '../../system/failure.ts'
 import { inParallel } from '../../system/parallel.ts'
 

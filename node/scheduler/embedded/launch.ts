@@ -9,7 +9,6 @@ import { mkdirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { clock } from '../../system/clock.ts'
-import { mountInfoSuffix, overlayArguments } from '../../system/overlay-mount.ts'
 import type { Submission } from '../driver.ts'
 import { readHalt, recordHaltReason, type HaltReason, type Limits } from '../processes/halt.ts'
 import { imageEntry } from '../processes/image-command.ts'
@@ -75,12 +74,8 @@ export function launch(launcher: Launcher, task: Task): void {
   const own = taskEnvironment(submission, task.taskIndex)
   const { variables, prefix } = entryOf(submission, own, sandbox)
   const wrapper = wrapperOf(launcher, task)
-  const copies = submission.inputTree && submission.inputTree.work === undefined
   const settings = {
-    copy:
-      copies || submission.hasLargeInputs
-        ? copyInputs(accountArguments(submission.account))
-        : undefined,
+    copy: copyCommandOf(submission),
     streams: submission.account === undefined ? '.gridnode' : '',
     groups: launcher.groups,
     variables,
@@ -280,9 +275,8 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
   const { tranche, directory } = task
   const { memoryBytesPerTask } = tranche.submission.resources
   if (memoryBytesPerTask > 0) groups?.add(groupOf(task), memoryBytesPerTask)
-  const { account, inputTree } = tranche.submission
+  const { account } = tranche.submission
   try {
-    if (inputTree?.work) mkdirSync(join(inputTree.work, basename(directory)), { recursive: true })
     if (account !== undefined) return
     const path = join(directory, sandbox ? temporaryName : '.gridnode')
     mkdirSync(path, { recursive: true })
@@ -298,7 +292,7 @@ function prepareTask({ sandbox, groups }: Launcher, task: Task): void {
  */
 function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const { sandbox, recent } = launcher
-  if (!sandbox || tranche.submission.asOwner) return overlayText(tranche.submission)
+  if (!sandbox || tranche.submission.asOwner) return ''
   const parent = dirname(directory)
   const nowMs = clock.monotonicMs()
   const isSame = recent?.tag === tranche.submission.tag && recent.parent === parent
@@ -307,25 +301,14 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
   const task = { directory, seenAt, account, readOnly, roots, home, image }
   const argv = [...sandboxArguments(sandbox, task), ...streamArguments(task)]
   argv.splice(argv.indexOf('bwrap') + 1, 0, '--json-status-fd', String(sandboxStatusFd))
-  const wrapper = overlayText(tranche.submission) + shellText(argv, directory)
+  const wrapper = shellText(argv, directory)
   launcher.recent = { tag, parent, wrapper, builtMs: nowMs }
   return wrapper
 }
 
-/** [STAGE-13] The sandbox then finds the merged directory in place of the task's own. */
-function overlayText({ inputTree }: Submission): string {
-  if (inputTree?.work === undefined) return ''
-  // No path contains a NUL byte.
-  const [upper, work] = ['\0upper', '\0work']
-  const workText = `${quotedWord(inputTree.work)}/"\${directory##*/}"`
-  const variables = new Map([
-    [upper, '"$directory"'],
-    [work, workText],
-  ])
-  const [program, ...args] = overlayArguments({ lower: inputTree.files, upper, work }).map(
-    (word) => variables.get(word) ?? quotedWord(word),
-  )
-  return `${program} --info-fd 6 6>${workText}${mountInfoSuffix} ${args.join(' ')} `
+function copyCommandOf({ inputTree, hasLargeInputs, account }: Submission): string | undefined {
+  if (inputTree?.work !== undefined) return 'false'
+  return inputTree || hasLargeInputs ? copyInputs(accountArguments(account)) : undefined
 }
 
 /**

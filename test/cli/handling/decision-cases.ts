@@ -102,8 +102,7 @@ function placeOf(ctx: Context, { lines = '', env, startsAnywhere }: Job) {
 }
 
 interface Sent {
-  readonly place?: string
-  readonly environment?: readonly { name: string; value: string }[]
+  readonly environment?: readonly { name: string; value: string | undefined }[] | undefined
 }
 
 function checkText({ environment }: Sent): string {
@@ -140,7 +139,7 @@ export async function submitted(ctx: Context, command: string, policy: object, j
   const cause = asked.find(({ path }) => path.endsWith('/stay'))?.text
   return [
     alter.includes('in_place') ? 'in place' : alter.includes('as_owner') ? 'own copy' : 'copy',
-    `place ${document['place']}`,
+    `place ${String(document['place'])}`,
     ...(cause ? [`stays for ${JSON.parse(cause).cause.code}`] : []),
     checkText(document),
   ].join(', ')

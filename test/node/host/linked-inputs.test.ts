@@ -32,12 +32,11 @@ const identities = { other: [account, 0], owner: [account, account], root: [0, 0
 interface Setup {
   readonly who?: keyof typeof identities
   readonly isPlain?: boolean
-  readonly hasOverlay?: boolean
   /** Shell code that changes the files before they are linked. */
   readonly prepare?: string
 }
 
-async function stage(ctx: Context, { who = 'other', isPlain, hasOverlay, prepare }: Setup = {}) {
+async function stage(ctx: Context, { who = 'other', isPlain, prepare }: Setup = {}) {
   if (process.getuid!() !== 0) ctx.skip('needs root')
   const top = fs.mkdtempSync('/tmp/gridnode-linked-')
   ctx.after(() => fs.rmSync(top, { recursive: true }))
@@ -48,7 +47,7 @@ async function stage(ctx: Context, { who = 'other', isPlain, hasOverlay, prepare
     fs.writeFileSync(`${cwd}/${path}`, content)
     fs.chmodSync(`${cwd}/${path}`, mode)
   }
-  const setup = `${prepare ?? ':'}; mkdir ../lower ../work; chmod 555 sealed; chown -R ${uid}:${uid} ..
+  const setup = `${prepare ?? ':'}; chmod 555 sealed; chown -R ${uid}:${uid} ..
     find . -exec touch -d @1500000000.012345 {} +`
   execFileSync('sh', ['-ec', setup], { cwd })
   const paths = isPlain ? [] : Object.keys(inputs)
@@ -68,7 +67,6 @@ async function stage(ctx: Context, { who = 'other', isPlain, hasOverlay, prepare
       return [mode, gid, mtimeMs, fs.readFileSync(`${top}/${at}`, 'latin1')].join()
     })
   const before = cache()
-  const overlay = `bwrap --dev-bind / / --overlay-src ../lower --overlay . ../work ${cwd} --chdir ${cwd}`
   const view = 'bwrap --dev-bind / / --bind . /srv --bind .gridnode-roots/mnt /mnt --chdir /srv'
   const shell = (script: string, ...args: string[]) => {
     const env = { PATH: '/usr/bin:/bin', GRIDNODE_RECORD_LOOKUPS: '1,full' }
@@ -84,7 +82,7 @@ async function stage(ctx: Context, { who = 'other', isPlain, hasOverlay, prepare
     return `${stdout}exit ${status}`
   }
   const inView = (script: string, ...args: string[]) =>
-    shell(`${hasOverlay ? overlay : ''} ${view} sh -c "$@"`, script, 'sh', ...args)
+    shell(`${view} sh -c "$@"`, script, 'sh', ...args)
   return {
     shell,
     inView,
@@ -145,7 +143,7 @@ os.chmod('z.gz', 0o600, follow_symlinks=False)
 open('/dev/fd/%d' % os.open('tool', os.O_PATH), 'a').write('x')`)]: 'f g z.gz tool',
 }
 
-for (const setup of [{}, { who: 'owner' }, { who: 'root' }, { hasOverlay: true }] as const) {
+for (const setup of [{}, { who: 'owner' }, { who: 'root' }] as const) {
   const name = JSON.stringify(setup)
   t(`[PRIVATE-3] readers see a private file, and copy nothing: ${name}`, async (ctx) => {
     for (const [script, gone] of Object.entries(readers)) await compare(ctx, script, gone, setup)

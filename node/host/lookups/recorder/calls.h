@@ -399,7 +399,6 @@ static void note_change(const Thread *thread) {
     if (thread->is_forced && !S_ISDIR(target->status.st_mode) && !has_mark(REPLACED, target->real))
       note(ENSURED, target->real);
     note_deletion(target);
-    if (shared->renames) note_move(target->real, false);
     break;
   default:
     if (S_ISDIR(target->status.st_mode)) break;
@@ -416,7 +415,6 @@ static void note_failed_change(Thread *thread, int error) {
   if (source && is_absence(source->error)) note_failure(MISSING, source);
   else if (error == EEXIST || error == ENOTEMPTY) note(EXAMINED, target->real);
   else if (error == EXDEV) {
-    if (source && action == RENAME && S_ISDIR(source->status.st_mode)) note_move(source->real, true);
     if (source) note_crossing(source, target);
   } else if (!creates && is_absence(target->error)) note_failure(MISSING, target);
   else if (error == EROFS || error == EPERM || is_absence(error)) {

@@ -11,7 +11,7 @@ typedef enum {
   LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
-  REPLACED, EXECUTED, SEARCHED, UNMOVED, SERVED,
+  REPLACED, EXECUTED, SEARCHED, SERVED,
 } Kind;
 
 static const char *const kind_names[] = {
@@ -21,7 +21,7 @@ static const char *const kind_names[] = {
 };
 
 enum { BUCKETS = 1 << 16, FACTS_MAX = 1 << 20, NAME_BYTES_MAX = 32 << 20 };
-enum { LOG_BYTES_MAX = 256 << 20, NODES_MAX = 4096, RENAMES_MAX = 4096, TIME_STEP_MS = 1000 };
+enum { LOG_BYTES_MAX = 256 << 20, NODES_MAX = 4096, TIME_STEP_MS = 1000 };
 
 // What is known about the path or name with this hash. References are indices, and 0 is none.
 typedef struct {
@@ -36,7 +36,7 @@ typedef struct {
 } Fact;
 
 static struct {
-  __u32 fact_count, name_bytes, writes, generation, renames, tracers;
+  __u32 fact_count, name_bytes, writes, generation, tracers;
   __u64 cost_ns, probe_due_ns, freed_bytes;
   bool is_incomplete, has_other_roots, has_order, has_change_times, allows_any_tracer, has_written, has_ended;
   __u32 buckets[BUCKETS];
@@ -199,21 +199,6 @@ static void note_listing(Kind kind, const char *path) {
   if (!listing || listing->stamp == shared->writes + 1) return;
   listing->stamp = shared->writes + 1;
   emit(kind, path);
-}
-
-// An overlay cannot rename a directory of its lower tree. mv then copies and removes it [STAGE-13].
-static void note_move(const char *path, bool has_failed) {
-  const char *name = base_name(path);
-  if (has_mark(UNMOVED, name) == has_failed) return;
-  Fact *fact = fact_of(hash_of(0, name));
-  if (!fact || ADD(shared->renames, 1) > RENAMES_MAX) {
-    set_incomplete();
-    return;
-  }
-  __sync_fetch_and_xor(&fact->marks, 1u << UNMOVED);
-  int fd = SYS(openat, own_fd, "lookups-renames", O_WRONLY | O_APPEND | O_CREAT, 0666);
-  write_line(fd, has_failed ? "failed" : "copied", name);
-  SYS(close, fd);
 }
 
 // Detects a file that was removed, replaced or shortened, and an error of a delayed write.

@@ -1,17 +1,13 @@
-// Tests the input trees that tasks share, with the real cache, sandbox and overlays. A test with a job
+// Tests the input trees that tasks share, with the real cache and sandbox. A test with a job
 // account needs root.
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, globSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs'
+import { chmodSync, existsSync, globSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { probeOverlays } from '../../../../node/host/data/overlay-check.ts'
 import { removeTranche, submitTranche } from '../../../../node/host/host-work.ts'
 import { EmbeddedDriver } from '../../../../node/scheduler/embedded/driver.ts'
-import { openRoot } from '../../../../node/staging/confined.ts'
-import { inspectPath } from '../../../../node/staging/inspect.ts'
 import { loadTree } from '../../../../node/staging/stored-tree.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
-import { lookupsVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite, type Context } from '../../../harness.ts'
 import { openHost, shell } from '../task-rig.ts'
 
@@ -20,17 +16,14 @@ const setup = `mkdir -p raw/deep old empty private many; for n in $(seq 70); do 
   for name in top gone moved mode raw/a raw/deep/b old/c old/d private/key; do echo $name >$name; done
   chmod 600 private/key; chmod 700 private; chmod 666 top; chmod 775 old; ln -s raw/a link
   find . -type f -exec touch -d 2020-02-02 {} +`
-const recorded = [{ name: lookupsVariable, value: '1,home' }]
 const ways = {
-  overlay: { document: { environment: recorded } },
   copy: { document: {}, tranche: { tasks: [[0, 1]] } },
   staged: { document: { user: 'single' } },
 } as const
 const nobody = { account: { name: 'nobody', owner: { user: 'nobody' } } }
 
 async function open(ctx: Context) {
-  const support = await probeOverlays(ctx.tmp(), { info() {} })
-  if (!support.showsRenames) ctx.skip('needs ptrace, and bubblewrap 0.11 with overlays')
+  if (spawnSync('bwrap', ['--version']).status !== 0) ctx.skip('needs bwrap')
   const driver = new EmbeddedDriver({
     stateDirectory: ctx.tmp(),
     cores: 4,
@@ -89,28 +82,24 @@ const changes = `umask 022; stat -c '%a %Y %n' top private/key; stat -c '%a %n' 
   echo file >empty; ln -s many/7 seven; chmod 500 raw`
 
 for (const [name, contract] of Object.entries({ 'the daemon': {}, 'a job account': nobody })) {
-  t(
-    `[STAGE-13] an overlay and a late copy give the results of a staged copy, as ${name}`,
-    async (ctx) => {
-      if (contract === nobody && process.getuid?.() !== 0) return ctx.skip('needs root')
-      const { stage, trees } = await open(ctx)
-      const results = []
-      for (const way of ['staged', 'copy', 'overlay'] as const) {
-        const task = await stage(way, changes, contract)
-        assert.equal(readdirSync(task.directory).includes('top'), way === 'staged', way)
-        await task.start()
-        results.push(await task.results())
-        assert.equal(existsSync(join(task.directory, 'many')), way !== 'overlay', way)
-      }
-      assert.equal(results[0]!.changes, {
-        complete: true,
-        deleted: ['gone', 'moved', 'old/d', 'raw/deep/b'],
-      })
-      assert.equal(results.slice(1), [results[0], results[0]])
-      for (const tree of trees())
-        assert.equal(shell(tree, 'cat top gone old/d'), 'top\ngone\nold/d\n')
-    },
-  )
+  t(`[STAGE-13] a late copy gives the results of a staged copy, as ${name}`, async (ctx) => {
+    if (contract === nobody && process.getuid?.() !== 0) return ctx.skip('needs root')
+    const { stage, trees } = await open(ctx)
+    const results = []
+    for (const way of ['staged', 'copy'] as const) {
+      const task = await stage(way, changes, contract)
+      assert.equal(readdirSync(task.directory).includes('top'), way === 'staged', way)
+      await task.start()
+      results.push(await task.results())
+    }
+    assert.equal(results[0]!.changes, {
+      complete: true,
+      deleted: ['gone', 'moved', 'old/d', 'raw/deep/b'],
+    })
+    assert.equal(results[1], results[0])
+    for (const tree of trees())
+      assert.equal(shell(tree, 'cat top gone old/d'), 'top\ngone\nold/d\n')
+  })
 }
 
 t('[STAGE-13] tranches of one user share a tree, which other accounts cannot use', async (ctx) => {
@@ -131,73 +120,24 @@ t('[STAGE-13] tranches of one user share a tree, which other accounts cannot use
   assert.equal(globSync(join(spool, 'jobs/*.tree')), [])
 })
 
-t('[STAGE-13] a task that cannot rename a directory runs again with a copy', async (ctx) => {
-  const { stage } = await open(ctx)
-  const script = `perl -e 'rename "raw/deep/", "new"'`
-  const first = await stage('overlay', script)
-  await first.start()
-  const event = await first.end()
-  assert.ok(event.kind === 'taskCollectFailed')
-  assert.match(event.detail, /could not rename the input directory deep/)
-  const second = await stage('overlay', script)
-  await second.start()
-  assert.equal((await second.results()).changes?.deleted, ['raw/deep', 'raw/deep/b'])
-})
-
-t('[STAGE-13] a task that could not be repeated gets no overlay on directories', async (ctx) => {
-  const { stage } = await open(ctx)
-  for (const document of [{ rerun: 0 }, { environment: [] }]) {
-    const { id, parts } = await stage('overlay', ':', {}, document)
-    assert.equal((await parts.data.inputs.submitted(id)).inputTree?.work, undefined)
-  }
-})
-
-t('[STAGE-13] listings and sessions show the merged directory of a running task', async (ctx) => {
-  const { stage, workspace, driver } = await open(ctx)
-  const task = await stage('overlay', 'rm gone; echo >ready; until [ -e stop ]; do sleep 0.1; done')
+t('[STAGE-13] a task that version 0.6.0 has staged for an overlay is placed again', async (ctx) => {
+  const { stage, trees, spool } = await open(ctx)
+  const task = await stage('copy', 'echo >started')
+  const [record] = globSync(join(spool, 'jobs/*.tree/record.json'))
+  writeFileSync(record!, JSON.stringify({ path: join(trees()[0]!, '..'), work: ctx.tmp() }))
   await task.start()
-  await eventually(() => existsSync(join(task.directory, 'ready')))
-  const inspect = (path: string) =>
-    workspace.inspect(task.directory, path, { offset: 0, bytesMax: 9 })
-  // A second mount would create a work directory there.
-  const mounts = (await task.parts.data.inputs.submitted(task.id)).inputTree!.work!
-  utimesSync(mounts, 1, 1)
-  const [top, file] = [await inspect(''), await inspect('raw/a')]
-  assert.equal(statSync(mounts).mtimeMs, 1_000)
-  assert.ok(top.kind === 'directory' && file.kind === 'file')
-  const names = top.entries.map(({ name }) => name)
-  assert.equal(
-    ['gone', 'ready', 'top'].map((name) => names.includes(name)),
-    [false, true, true],
-  )
-  assert.equal(Buffer.from(file.bytes).toString(), 'raw/a\n')
-  const entry = await driver.enter(task.id, 0, ctx.signal)
-  assert.ok(entry.ok)
-  const [program, ...args] = [...entry.value.prefix, 'cp', 'top', 'stop']
-  const { status, stderr } = spawnSync(program!, args, { env: entry.value.environment })
-  assert.equal(status, 0, String(stderr))
-  assert.equal((await task.results()).changes, { complete: true, deleted: ['gone'] })
-  assert.equal((await inspect('raw/a')).kind, 'file')
-  // A directory that is kept for its owner has only the changes.
-  await using upper = await openRoot(task.directory)
-  const kept = await inspectPath(upper, '', { offset: 0, bytesMax: 0, isPaged: true })
-  assert.equal(kept.kind === 'directory' && kept.entries.map(({ name }) => name), [
-    '.gridnode',
-    'ready',
-    'stop',
-  ])
+  assert.equal((await task.end()).kind, 'taskCollectFailed')
+  assert.ok(!existsSync(join(task.directory, 'started')))
 })
 
 t('[STAGE-13] a tree that a cleaner has damaged gives no results', async (ctx) => {
   const { stage, trees } = await open(ctx)
-  for (const way of ['copy', 'overlay'] as const) {
-    const task = await stage(way, 'echo new >many/new')
-    for (const tree of trees()) shell(tree, 'find ../.. -type f -mtime +30 -delete')
-    await task.start()
-    const event = await task.end()
-    assert.ok(event.kind === 'taskCollectFailed', way)
-    assert.match(event.detail, /scratch cleaner/)
-  }
+  const task = await stage('copy', 'echo new >many/new')
+  for (const tree of trees()) shell(tree, 'find ../.. -type f -mtime +30 -delete')
+  await task.start()
+  const event = await task.end()
+  assert.ok(event.kind === 'taskCollectFailed')
+  assert.match(event.detail, /scratch cleaner/)
 })
 
 t('[STAGE-13] an incomplete copy starts no command and deletes nothing', async (ctx) => {
@@ -221,7 +161,7 @@ t('[STAGE-13] late copies have a current access time', async (ctx) => {
 t('[STAGE-13] staging writes the copies if the cache has no capacity', async (ctx) => {
   const { stage, limit } = await open(ctx)
   limit.bytes = 1_000
-  const { id, parts, directory } = await stage('overlay', ':')
+  const { id, parts, directory } = await stage('copy', ':')
   assert.equal(await parts.data.inputs.submitted(id), {})
   assert.equal(shell(directory, 'cat top'), 'top\n')
 })

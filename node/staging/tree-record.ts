@@ -1,28 +1,20 @@
 // [STAGE-13] Records which unpacked input tree the tasks of a tranche share. The record is in
-// `<staging.jobs>/<tranche>.tree/`, which only the daemon can enter, with the work directories of
-// the tranche's overlays.
+// `<staging.jobs>/<tranche>.tree/`, which only the daemon can enter.
 
 import { readFile, utimes, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { dayMs } from '../../../protocol/base/units.ts'
-import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
-import { clock } from '../../system/clock.ts'
-import { ignoreAbsent } from '../../system/failure.ts'
+import { dayMs } from '../../protocol/base/units.ts'
+import { clock } from '../system/clock.ts'
+import { ignoreAbsent } from '../system/failure.ts'
 
 export interface SharedTree {
-  /** A directory in the data cache, with `filesName` and `indexName`. */
+  /** A directory in the data cache, with `filesName`. */
   readonly path: string
-  /** Present if the tasks get overlays instead of copies: the parent of their work directories. */
+  /** COMPAT(0.6): present if the tasks were staged for overlays, and so lack their inputs. */
   readonly work?: string
 }
 
-/** What an unpacked tree contains. Every directory has a mode. */
-export interface TreeIndex {
-  readonly manifest: Manifest
-  readonly unpackedEpochMs: number
-}
-
-export const [filesName, indexName] = ['files', 'index.json']
+export const filesName = 'files'
 const recordName = 'record.json'
 
 export function treeDirectoryName(tranche: string): string {
@@ -46,8 +38,4 @@ export async function readSharedTree(jobs: string, tranche: string) {
   const path = join(jobs, treeDirectoryName(tranche), recordName)
   const text = await readFile(path, 'utf8').catch(ignoreAbsent)
   return text === undefined ? undefined : (JSON.parse(text) as SharedTree)
-}
-
-export async function readTreeIndex({ path }: SharedTree): Promise<TreeIndex> {
-  return JSON.parse(await readFile(join(path, indexName), 'utf8')) as TreeIndex
 }
