@@ -45,7 +45,7 @@ export const submit: Command = {
     notes:
       `${jobOptionNotes}\n\n` +
       "'-' reads the script from standard input. For the directives, see 'gridnode help directives'. " +
-      'On a terminal, --wait also prints the output of a single-task job.\n\n' +
+      '--wait also prints the output of a single-task job; in a pipe, to standard error.\n\n' +
       'Exit codes: 0 the job was submitted or, with --wait, succeeded; 2 usage error; 3 the ' +
       'daemon is not running; 130 interrupted during --wait (the job keeps running). With ' +
       '--wait, a failed job returns the exit code of its first failed task, or 1. If the daemon ' +

@@ -41,7 +41,7 @@ import { shareLines } from './share/share-text.ts'
 import { planSubmitShare, returnsToRoots, withShare } from './share/submit-share.ts'
 import { requireSiteWithSpace } from './size-quote.ts'
 import { beginEpochMs, findParents } from './start-conditions.ts'
-import { reportVariables } from './variables.ts'
+import { reportVariables, unsentVariableLines } from './variables.ts'
 
 export interface PreparedJob extends Pick<JobInputs, 'options'> {
   /** If it has a local image, the caller closes it. */
@@ -112,7 +112,8 @@ export async function prepareJob(
     roots,
   } = await withShare(context, planned, given, dry ? undefined : line)
   // Nothing may leave unannounced, so these lines also accompany JSON.
-  for (const text of shareLines(planned)) {
+  const unsent = unsentVariableLines(planned.draft.scan, merged, terminal.env)
+  for (const text of [...shareLines(planned), ...unsent]) {
     await printNote(terminal, text.startsWith('warning') ? text : `note: ${text}`)
   }
   if (!json && !args.flag('quiet')) {

@@ -10,6 +10,7 @@ import {
   epochUsOf,
   resultModeOf,
   isBelowLink,
+  isNewer,
   linksMax,
   type ChangeSet,
   type ManifestLink,
@@ -125,8 +126,10 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const stored = (file: ManifestFile): void => {
     const input = streamNames.includes(file.path) ? undefined : inputs.get(file.path)
     const isUnchanged = input !== undefined && hasSameContent(input, file)
+    // A result that repeats an earlier one is still a result.
     const mayOmit =
-      isChangedOnly || (options.omitsUnchangedRoots && isRootPath(file.path) && !file.linkGroup)
+      (isChangedOnly && !isNewer(file, input)) ||
+      (options.omitsUnchangedRoots && isRootPath(file.path) && !file.linkGroup)
     if (isUnchanged && mayOmit) return
     if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
   }

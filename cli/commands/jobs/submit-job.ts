@@ -122,6 +122,7 @@ export async function waitOnRequest(
     label: jobLabel(submitted),
     fetchInto: args.value('fetch'),
     announce: json,
+    isSubmission: true,
     quiet: args.flag('quiet'),
   })
   await copyBack?.(context, job)

@@ -34,6 +34,7 @@ export interface Watch {
   /** With --json, whether to print the submission as the first line. */
   readonly announce: boolean
   readonly quiet: boolean
+  readonly isSubmission?: true
   readonly timeout?: AbortSignal | undefined
   /** Called if an interrupt or the timeout ends the watch. */
   readonly onAbandoned?: () => void
@@ -279,8 +280,12 @@ async function printBids(
 async function finish(context: Context, watch: Watch, summary: JobSummary): Promise<number> {
   const { terminal, json, style } = context
   const job = watch.remote ?? localJob(context.client(), watch.job)
-  const showsOutput = terminal.out.tty && !json && !watch.quiet && summary.tasks.total === 1
-  const isOutputShown = showsOutput && (await printOutput(context, job))
+  const showsOutput = !json && !watch.quiet && summary.tasks.total === 1
+  const isOutputShown = showsOutput && terminal.out.tty && (await printOutput(context, job))
+  // Scripts parse the standard output. The report of a failure has the end of the log.
+  const echoes = watch.isSubmission && !terminal.out.tty && watch.fetchInto === undefined
+  if (showsOutput && echoes && summary.state === 'done')
+    await printOutput({ ...context, terminal: { ...terminal, out: terminal.err } }, job)
   if (!json && !watch.quiet)
     await terminal.out.write(`${endedText(summary, style, terminal.out.columns())}\n`)
   let detail: JobDetail | undefined

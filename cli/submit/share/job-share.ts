@@ -25,6 +25,7 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { NamedPath } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
@@ -68,7 +69,7 @@ export interface ShareRequest extends ScannedWork {
   /** The paths that `#GRID --in` of a batch command names. They are sent with the directory. */
   readonly declared?: readonly string[]
   /** Whether the job gets a path of its directory in another way, or creates it. */
-  readonly isProvided?: (path: string) => boolean
+  readonly isProvided?: (named: NamedPath) => boolean
   /** The real path of a local image. */
   readonly image?: string
   /** The task does not see its directory at the path `directory`, so it cannot have roots. */
@@ -127,7 +128,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const rules = declared.length > named.length ? openPathRules(top, terminal, declared) : scanRules
   const scan = {
     ...scanned,
-    paths: scanned.paths.filter(({ path }) => !request.isProvided?.(path)),
+    paths: scanned.paths.filter((one) => !request.isProvided?.(one)),
   }
 
   const hasImage = options.image !== undefined

@@ -29,6 +29,8 @@ export interface UsedPath {
   certainty: Certainty
   /** The job changes or removes the path, even if it only names it as an input. */
   isChanged?: boolean
+  /** See `NamedPath`. */
+  mayBeRead?: boolean
 }
 
 const indexSuffix = /^\.(bai|crai|csi|tbi|fai|idx|dict|shx|dbf|prj|cpg|hdr|bim|fam)$/
@@ -60,6 +62,7 @@ export function usedPaths(
       known.links.push(...used.links)
       if (rankOf(used) < rankOf(known) && one.use !== 'parent') known.certainty = certainty
     }
+    if (one.mayBeRead) (known ?? used).mayBeRead = true
     if (!isChanged(one.path)) continue
     ;(known ?? used).isChanged = true
     // Replacing or removing a link changes its own directory, and not that of its target.

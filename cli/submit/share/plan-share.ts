@@ -251,11 +251,12 @@ function isSelected({ rules }: Draft, path: string, status: ReturnType<typeof st
   return !rules.isResult(path, status?.isDirectory()) && !path.startsWith(`${rules.home}/.`)
 }
 
-/** `submit` sends what the job reads. An earlier output would look like a result. */
-function isWanted({ sends }: Draft, { path, uses, certainty }: UsedPath): boolean {
+/** `submit` sends what the job may read, even if it also writes it. */
+function isWanted({ sends }: Draft, { path, uses, certainty, mayBeRead }: UsedPath): boolean {
   const isDirectory = statusOf(path)?.isDirectory() ?? false
-  if (sends === 'named') return isDirectory || !uses.has('write') || uses.has('read')
-  return !isDirectory && certainty === 'named' && !uses.has('write')
+  const isOnlyWritten = uses.has('write') && !uses.has('read') && !mayBeRead
+  if (sends === 'named') return isDirectory || !isOnlyWritten
+  return !isDirectory && certainty === 'named' && !isOnlyWritten
 }
 
 function existingParent(path: string): string {

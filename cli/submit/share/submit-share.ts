@@ -11,6 +11,7 @@ import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { createdDirectories } from '../../../protocol/scripts/shell/created-directories.ts'
+import type { NamedPath } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { hasCode } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
@@ -120,12 +121,14 @@ function planWithout(
   const outputs = parseOutputPatterns(options.outputs ?? [])
   // The script would end at its `mkdir` if a local directory of that name were sent.
   const created = new Set(createdDirectories(work))
-  const isProvided = (path: string): boolean => {
+  const isProvided = ({ path, use, isGuess, mayBeRead }: NamedPath): boolean => {
     if (!isInside(path, directory)) return false
     const name = relative(directory, path)
     if (isLinked(name, created)) return true
     if (isInherited(path) || names.has('') || parents.has(name) || isLinked(name, names))
       return true
+    // An earlier output would look like a result, unless the job continues from it.
+    if ((use === 'read' || mayBeRead) && !isGuess && statusOf(path)?.isFile()) return false
     return (
       outputs.ok && matchOutputs(outputs.value, { files: [name], directories: [] }).files.length > 0
     )

@@ -130,8 +130,8 @@ function isOutputOption(program: string, option: string): boolean {
 
 function reportOutput(shell: Shell, path: string): void {
   const isName = /^[^\s,:=]{3,}$/.test(path) && !/^([\d.e-]+|true|false|none)$/i.test(path)
-  if (isName && isFixed(path)) reportPath(shell, path, write)
-  else reportArgument(shell, path, { use: 'write' })
+  if (isName && isFixed(path)) reportPath(shell, path, { ...write, mayBeRead: true })
+  else reportArgument(shell, path, { use: 'write', mayBeRead: true })
 }
 
 function reportCopy(shell: Shell, program: string, args: readonly Values[]): readonly string[] {

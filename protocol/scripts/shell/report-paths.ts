@@ -31,6 +31,7 @@ export interface Usage {
   readonly isGuess?: boolean
   /** The value is known to be a file name, so it is reported even if no such file exists. */
   readonly isPath?: boolean
+  readonly mayBeRead?: true
 }
 
 const url = /^[a-z][a-z\d+.-]{1,20}:\/\//i
@@ -51,7 +52,11 @@ export function record(scanner: Scanner, named: NamedPath): void {
   const known = scanner.paths.get(key)
   if (!known && !spend(scanner.lookup, 'paths')) return
   const kept = !known || (known.isGuess && !named.isGuess) ? named : known
-  scanner.paths.set(key, known?.isWritten || named.isWritten ? { ...kept, isWritten: true } : kept)
+  scanner.paths.set(key, {
+    ...kept,
+    ...((known?.isWritten || named.isWritten) && { isWritten: true }),
+    ...((known?.mayBeRead || named.mayBeRead) && { mayBeRead: true }),
+  })
 }
 
 /** Returns the absolute forms of a value, one for each possible working directory. */
@@ -155,10 +160,16 @@ function isPlausible(shell: Shell, value: string, path: string, { isGuess }: Usa
   return value.includes('/') && above !== request.directory && isDirectory(lookup, above)
 }
 
-function add(shell: Shell, path: string, { use, isGuess = false }: Usage): void {
+function add(shell: Shell, path: string, { use, isGuess = false, mayBeRead }: Usage): void {
   const { scanner, origin } = shell
   const isTooBroad = isGuess && use === 'read' && isBroad(scanner, path)
-  record(scanner, { path, use: isTooBroad ? 'parent' : use, isGuess, ...origin })
+  record(scanner, {
+    path,
+    use: isTooBroad ? 'parent' : use,
+    isGuess,
+    ...origin,
+    ...(mayBeRead && { mayBeRead }),
+  })
 }
 
 export function fixedDirectoryOf(pattern: string): { directory: string; component: string } {

@@ -61,6 +61,8 @@ export interface NamedPath extends Origin {
   readonly isGuess: boolean
   /** Set on a `parent` below which the job is known to write. */
   readonly isWritten?: boolean
+  /** Set on a `write` by a program's option, because the program may also resume from the file. */
+  readonly mayBeRead?: boolean
 }
 
 /** A simple command, without wrappers such as `srun`, `mpirun`, `time` and `env`. */

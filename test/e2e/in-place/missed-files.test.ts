@@ -187,6 +187,35 @@ t('[MISS-8] submit, wait and fetch name a file that a task has replaced by a def
   assert.equal(submit('--sites=remote', '--wait', 'quiet.sh').err, '')
 })
 
+t('submit sends the files from which a job may continue, and returns equal results', () => {
+  const resume = 'n=0; [ -f "$2" ] && n=$(cat "$2"); echo $((n + 100)) >"$2"'
+  const cases = [
+    [[], resume.replaceAll('"$2"', 'ck.txt'), '400'],
+    [['--out=ck.txt'], resume.replaceAll('"$2"', 'ck.txt'), '400'],
+    [[], `perl program --out ck.txt`, '400'],
+    [[], 'sort -o ck.txt same', '300'],
+  ] as const
+  for (const [options, line, result] of cases) {
+    const perl = `exec 'sh', '-c', q{${resume}}, 'sh', @ARGV`
+    const files = { 'ck.txt': '300\n', same: '300\n', program: perl }
+    const here = newPlace({ ...files, 'job.sh': `#!/bin/sh\n${line}\n` })
+    gridnode(here, 'submit', '--sites=remote', ...options, '--fetch=results', 'job.sh')
+    assert.equal(read(here, 'results/ck.txt'), `${result}\n`, line)
+  }
+})
+
+t('submit warns of a variable that the script reads, and shows the output in a pipe', () => {
+  const script = '#!/bin/sh\n#SBATCH -t 1\necho "model ${MODEL:-small}" $PATH $UNSET\n'
+  const here = newPlace({ 'job.sh': script }, { MODEL: 'large' })
+  const submit = (...args: string[]) => attempt(here, [program, 'submit', ...args, '-w', 'job.sh'])
+  assert.match(submit().err, /variables that are not sent: MODEL; add --env[^]*^model small/m)
+  const { out, err } = submit('--env=MODEL')
+  assert.equal(
+    [/warning/.test(err), /^model large/m.test(err), /model/.test(out)],
+    [false, true, false],
+  )
+})
+
 t('[MISS-8] submit reports a run without a record, and keeps its exit code', () => {
   const here = newPlace({ 'job.sh': '#!/bin/sh\ntrue\n', '.gridnode-unrecorded': '' })
   const words = [
