@@ -1,6 +1,6 @@
 // Stores values by key in the user's state directory, separately for each site.
 
-import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -50,4 +50,10 @@ export function openTable<Value>(
     },
     remove: (key) => rmSync(pathOf(key), { force: true }),
   }
+}
+
+/** Creates nothing for an account that has no such table. */
+export function readEntry<Value>(context: Context, name: string, key: string): Value | undefined {
+  const exists = existsSync(join(stateDirectory(context.terminal), name))
+  return exists ? openTable<Value>(context, name).get(key) : undefined
 }

@@ -81,7 +81,7 @@ async function runFetch(context: Context): Promise<number> {
         ? ''
         : `job ${home.name.tasks === undefined ? label : `${label}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', label)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
-  const judged = await judgeJob(context, job, home.name.tasks)
+  const { judged } = await judgeJob(context, job, home.name.tasks)
   await printResult(context, { job, ...fetched, ...judged }, () => text + uploadsText(fetched))
   await terminal.err.write(warnings + errors + verdictWarnings(label, judged))
   return code

@@ -69,13 +69,15 @@ export async function showJobs(
   const details: JobDetail[] = []
   const isSelection: boolean[] = []
   for (const jobArg of args.words) {
-    const home = await homeByIdOrName(context, jobArg)
-    const { name } = home
+    const found = await homeByIdOrName(context, jobArg)
+    const { name } = found
+    const { judged, isInvalid } = await judgeJob(context, found.job, name.tasks)
+    const home = isInvalid ? await homeByIdOrName(context, jobArg) : found
     isSelection.push(name.tasks !== undefined)
     const detail = await withLiveUsage(context, home)
     details.push({
       ...(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks)),
-      ...(await judgeJob(context, home.job, name.tasks)),
+      ...judged,
     })
   }
   const jobs = await withAgent(details)

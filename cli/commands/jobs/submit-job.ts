@@ -14,7 +14,7 @@ import type { OptionTable } from '../../base/arguments.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
-import { checkOfSubmission } from '../../compat/missed-files/fetched-jobs.ts'
+import { checkOfSubmission, storeParents } from '../../compat/missed-files/fetched-jobs.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { reportObstacle } from '../../jobs/stay-causes.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
@@ -70,6 +70,7 @@ export async function submitPrepared(
   const choice = await choiceOf(context, request)
   const { note, sid } = signJob(document, user.signer)
   await check?.store(jobIdOf(sid))
+  storeParents(context, jobIdOf(sid), document)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared

@@ -7,6 +7,7 @@ import { amountText } from '../../../protocol/base/amount-text.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { formatBytes, formatDuration, plural } from '../../../protocol/base/units.ts'
 import { uploadedText } from '../../../protocol/rules/jobs/data/upload-text.ts'
+import { uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts'
 import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../../base/command.ts'
 import { ConnectionLost } from '../../base/exchange.ts'
@@ -67,15 +68,16 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
   }
   try {
     void updateClock(context, display, stopped.signal)
-    const summary = await follow(context, display, abandoned)
+    const ended = await follow(context, display, abandoned)
     stopped.abort()
     line.clear()
     undo()
-    const judged = await judgeJob(context, watch.job)
+    const { judged, isInvalid } = await judgeJob(context, watch.job)
+    const summary = isInvalid ? await withVerdict(context, ended) : ended
     if (json) await terminal.out.write(`${JSON.stringify({ kind: 'end', summary, ...judged })}\n`)
     const code = await finish(context, watch, summary)
     await terminal.err.write(verdictWarnings(watch.label, judged))
-    return code
+    return code || (isInvalid ? uncommittedExitCode : exitCodes.done)
   } catch (error) {
     line.clear()
     if (!abandoned.aborted || stopped.signal.aborted) throw error
@@ -96,6 +98,12 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
     stopped.abort()
     undo()
   }
+}
+
+/** [COMMIT-4] A verdict may have failed the job after its end. */
+async function withVerdict({ client }: Context, summary: JobSummary): Promise<JobSummary> {
+  const { state, note, tasks } = await localJob(client(), summary.job).status()
+  return { ...summary, state, note, tasks }
 }
 
 interface Display {

@@ -1,16 +1,15 @@
 // [MISS-8] Has the jobs of `gridnode submit` recorded. Their results wait for `fetch`, so
 // they need no agent: fetched-verdicts.ts judges them from what is stored here.
 
-import { existsSync } from 'node:fs'
-import { join } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { messageOf } from '../../base/failure.ts'
-import { stateDirectory } from '../../base/state-directory.ts'
-import { openTable } from '../../base/state-table.ts'
+import { openTable, readEntry } from '../../base/state-table.ts'
 import type { SentJob } from '../../results/misses/find-misses.ts'
 import { listingOf } from '../../results/rescan.ts'
 import { printNote } from '../../submit/notes.ts'
@@ -19,8 +18,12 @@ import { destinationOf } from '../../submit/share/share.ts'
 import { mayBeChecked, mayStop, snapshotOf, usesTracer } from './request.ts'
 
 export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
-  /** The paths that the script writes. `submit` deliberately omits their earlier versions. */
+  /** The paths that the script writes. A test for one that was not sent is no miss. */
   readonly written: readonly string[]
+  /** gridnode has chosen the job's files, so a task fails if it tries to read another. */
+  readonly failsOnMiss?: boolean
+  /** Its scripts name no temporary directory. */
+  readonly avoidsTmp?: boolean
 }
 
 interface RequestedCheck {
@@ -29,6 +32,7 @@ interface RequestedCheck {
 }
 
 const tableName = 'fetched-jobs'
+const parentsTableName = 'fetched-parents'
 export const jobsMax = 5_000
 const programsMax = 256
 
@@ -54,10 +58,17 @@ export function checkOfSubmission(
     draft.isListedOnly || usesTracer(draft.scan) || checksLeaks(tree, draft.software.programs)
   if (!hasLocalFiles || needsNone || !mayBeChecked(context, policy, options)) return undefined
   const snapshot = snapshotOf(context, planned, { epochMs, isChosen: hasInputs })
+  const mayBeRead = new Set(
+    draft.scan.paths.flatMap((one) => (one.use === 'read' || one.mayBeRead ? one.path : [])),
+  )
   const stored: Stored = {
     record: { ...destinationOf(share), snapshot },
     sent: listingOf({ manifest }),
-    written: draft.scan.writes.map(({ path }) => path),
+    written: draft.scan.writes.map(({ path }) => path).filter((path) => !mayBeRead.has(path)),
+    failsOnMiss: !hasInputs,
+    avoidsTmp: !draft.scan.scripts.some(({ lines }) =>
+      lines.some(({ text }) => /tmp|temp/i.test(text)),
+    ),
   }
   const moved = seenAt !== share.root
   const request = checkVariable({
@@ -97,8 +108,15 @@ function checksLeaks(
     .some((path) => readElf(path)?.needed.some((name) => /^lib(hwa|a|l)san\./.test(name)))
 }
 
-/** Creates nothing for an account that has no such jobs. */
 export function storedJob(context: Context, job: string): Stored | undefined {
-  const exists = existsSync(join(stateDirectory(context.terminal), tableName))
-  return exists ? openTable<Stored>(context, tableName).get(job) : undefined
+  return readEntry<Stored>(context, tableName, job)
+}
+
+/** A job inherits the verdicts of its parents, even if it is not checked itself. */
+export function storeParents(context: Context, job: string, { after }: JobDocument): void {
+  if (after) openTable(context, parentsTableName, jobsMax).put(job, after)
+}
+
+export function storedParents(context: Context, job: string): ResolvedDependencies {
+  return readEntry<ResolvedDependencies>(context, parentsTableName, job) ?? []
 }

@@ -38,6 +38,10 @@ export interface Miss extends Lookup {
   readonly isCertain: boolean
   /** The path of the lookup, which may lead through links, or be the directory of `path`. */
   readonly named: string
+  /** The task tried to read or run it. Otherwise it only tested for it, or listed its directory. */
+  readonly isNeeded?: boolean
+  /** The task tried to create it, or something in it. */
+  readonly isWritten?: boolean
 }
 
 interface Check extends TaskView {
@@ -76,8 +80,12 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
     if (lack) continue
     const [path, weight] = judge(lookup, check) ?? ['', 'never']
     const kind = lookup.kind === 'denied' ? 'unwritable' : lookup.kind
-    const miss: Miss = { kind, path, named: lookup.path, isCertain: weight === 'always' }
-    if (counts(weight) && !misses.get(path)?.isCertain) misses.set(path, miss)
+    if (!counts(weight)) continue
+    const isNeeded = kind === 'missing' && view.pathsOf('needed').has(resolve(lookup.path))
+    const isCertain = weight === 'always'
+    const miss: Miss = { kind, path, named: lookup.path, isCertain, ...(isNeeded && { isNeeded }) }
+    const known = misses.get(path)
+    if (!known?.isCertain || rankOf(miss) > rankOf(known)) misses.set(path, miss)
   }
   // A program that fails has usually looked for the file last.
   const found = [...misses.values()].toReversed()
@@ -85,7 +93,19 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const isHomeOnly = ({ kind }: Miss): boolean => homeOnlyKinds.includes(kind)
   const lastHomeOnly = found.find(isHomeOnly)
   const all = found.filter((one) => !isHomeOnly(one) || one === lastHomeOnly)
-  return all.toSorted((a, b) => Number(b.isCertain) - Number(a.isCertain)).slice(0, missesMax)
+  const written = (['unwritable', 'created', 'written'] as const).flatMap((kind) => [
+    ...view.pathsOf(kind),
+  ])
+  return all
+    .toSorted((a, b) => rankOf(b) - rankOf(a))
+    .slice(0, missesMax)
+    .map((one) =>
+      written.some((path) => isInside(path, one.path)) ? { ...one, isWritten: true } : one,
+    )
+}
+
+function rankOf({ isCertain, isNeeded }: Miss): number {
+  return isCertain ? (isNeeded ? 2 : 1) : 0
 }
 
 /** [HOST-13] Creating or removing an entry shows that its directory was writable. */
@@ -198,7 +218,8 @@ export function missText(
 }
 
 /** Returns how to provide the path or to do without it, or ''. */
-function adviceFor({ kind, path, named, isCertain }: Miss, { record, rules }: SentJob): string {
+function adviceFor(miss: Miss, { record, rules }: SentJob): string {
+  const { kind, path, named, isCertain, isWritten } = miss
   const move =
     listingKinds.includes(kind) && dirname(path) !== rules.home
       ? 'move it out of that directory, or '
@@ -214,7 +235,7 @@ function adviceFor({ kind, path, named, isCertain }: Miss, { record, rules }: Se
   const shared = resolveLinks(resolve(named)).real === real ? resolve(named) : real
   const word = shownPath(shared, rules.home, shellWord)
   // Of a writable directory, a job gets only the files that it names, unless it is above the job's.
-  return statusOf(real)?.isDirectory() && !isInside(record.root, real)
+  return statusOf(real)?.isDirectory() && !isInside(record.root, real) && !isWritten
     ? `; to send it read-only, add '#GRID --share ${word},readonly'`
     : `; to send it, add '#GRID --share ${word}'`
 }

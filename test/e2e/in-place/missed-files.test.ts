@@ -10,6 +10,7 @@ import {
   copiedBack,
   ended,
   gridnode,
+  home,
   newPlace,
   occupy,
   openSites,
@@ -146,45 +147,88 @@ t(
   },
 )
 
-t('[MISS-8] submit, wait and fetch name a file that a task has replaced by a default', () => {
-  const up = `cat ${computed('../settings/rate')} >rate || echo default >rate`
-  const here = newPlace({
-    'job.sh': `#!/bin/sh\n${up}\n`,
-    'quiet.sh': '#!/bin/sh\ncp /etc/passwd rate\n',
-    rate: '',
-  })
+/** Submits a script beside the directory `settings`, which it does not name. */
+function besideSettings(line: string) {
+  const here = newPlace({ 'job.sh': `#!/bin/sh\n${line}\n`, input: '' })
   put(join(here.directory, '../settings/rate'), '0.3')
-  const warning =
-    /^warning: job \d+: its results may be wrong: it needed \S*settings\/rate, which was not sent; to send it/m
-  const submit = (...args: string[]) =>
-    attempt(here, [program, 'submit', '-q', '--out=rate', ...args])
-  const first = submit('--sites=remote', '--fetch=first', 'job.sh')
-  assert.equal(read(here, 'first/rate'), 'default\n')
-  assert.match(first.err, warning)
+  const call = (...args: string[]) => attempt(here, [program, ...args])
+  const submit = (...args: string[]) => call('submit', '-q', '--sites=remote', ...args, 'job.sh')
+  return { here, call, submit }
+}
+
+const rate = computed('../settings/rate')
+const readsRate = `cat ${rate} >rate || echo default >rate`
+
+t('[MISS-8] [COMMIT-4] submit fails if a task has tried to read a file that was not sent', () => {
+  const { here, call, submit } = besideSettings(readsRate)
+  const message =
+    /^warning: job \d+: its results are invalid: it needed \S*settings\/rate, which was not sent; to send it, add '#GRID --share /m
+  const first = submit('--fetch=first')
+  assert.equal([first.code, read(here, 'first/rate')], [79, 'default\n'])
+  assert.match(first.err, message)
   const id = first.out.trim()
-  assert.match(attempt(here, [program, 'fetch', id, 'later']).err, warning)
-  assert.match(attempt(here, [program, 'wait', id]).err, warning)
-  assert.match(attempt(here, [program, 'status', id]).out, /verdict +its results may be wrong/)
-  for (const words of [
-    ['status', id],
-    ['wait', id],
-    ['fetch', id, 'json'],
-  ]) {
-    const { code, out } = attempt(here, [program, ...words, '--json'])
-    assert.equal(
-      [code, /"verdicts":\[{"reason":"(\w+)/.exec(out.replaceAll(/\s/g, ''))?.[1]],
-      [0, 'missed'],
-    )
+  for (const [code, ...words] of [
+    [0, 'status', id],
+    [79, 'wait', id],
+    [0, 'fetch', id, 'later'],
+  ] as const) {
+    const ran = call(...words, '--json')
+    const reason = /"verdicts":\[{"reason":"(\w+)/.exec(ran.out.replaceAll(/\s/g, ''))?.[1]
+    assert.equal([ran.code, reason], [code, 'missed'], words[0])
   }
-  assert.match(submit('--sites=home', '--wait', 'job.sh').err, warning)
-  const shared = submit(
-    '--sites=remote',
-    '--share=../settings,readonly',
-    '--fetch=second',
-    'job.sh',
+  const { state, taskRows } = JSON.parse(call('status', id, '--json').out)
+  assert.equal([state, taskRows[0].exitCode], ['failed', 79])
+  assert.equal(read(here, 'later/rate'), 'default\n')
+  const shared = submit('--share=../settings,readonly', '--fetch=second')
+  assert.equal(
+    [shared.code, read(here, 'second/rate'), /warning/.test(shared.err)],
+    [0, '0.3', false],
   )
-  assert.equal([read(here, 'second/rate'), /warning/.test(shared.err)], ['0.3', false])
-  assert.equal(submit('--sites=remote', '--wait', 'quiet.sh').err, '')
+})
+
+t("[MISS-8] submit notices a miss in the home directory, which is a sandbox's /tmp", () => {
+  put(join(ownHome(), 'models/weights'), '1')
+  const line = `cat "$(printenv ${computed('HOME')})"${computed('/models/weights')} || true`
+  const { code, err } = besideSettings(line).submit('--wait')
+  assert.equal([code, /needed (\S+),/.exec(err)?.[1]], [79, '~/models/weights'])
+})
+
+t('[MISS-8] submit only warns of a test, a listing, a miss beside --in, or a lost file', () => {
+  const cases = [
+    [`[ -e ${rate} ] || echo default`, [], /needed \S+rate/],
+    [`ls ${computed('../settings')} || true`, [], /needed \S+settings.*readonly/],
+    [readsRate, ['--in=input'], /needed \S+rate/],
+    [`d=${computed('../settings')}; [ -d $d ]; echo >$d/new; true`, [], /settings(?!,readonly)/],
+    [
+      `echo >"$(printenv ${computed('HOME')})"${computed('/result')}`,
+      [],
+      /wrote \S+result, which does not/,
+    ],
+  ] as const
+  for (const [line, options, message] of cases) {
+    const { code, err } = besideSettings(line).submit('--wait', ...options)
+    assert.equal(code, 0, err)
+    assert.match(/its results may be wrong: .*/.exec(err)?.[0] ?? `${line}: ${err}`, message)
+    assert.equal(line.includes('new') && err.includes('readonly'), false, err)
+  }
+  assert.equal(besideSettings('cp /etc/passwd rate').submit('--wait').err, '')
+})
+
+t('[MISS-8] a dependent job inherits the verdicts of its parents', async () => {
+  const { call, submit } = besideSettings(readsRate)
+  const after = (condition: string) =>
+    call('submit', '-q', '--sites=remote', `--after=${condition}`, '--', 'true').out.trim()
+  const parent = submit().out.trim()
+  const child = after(`afterok:${parent}`)
+  const [grandchild, other] = [after(`afterok:${child}`), after(`afterany:${parent}`)]
+  // The chain continues while no command of its owner runs.
+  const stateOf = async (id: string) =>
+    (await home().client.get<{ state: string }>(`/v1/jobs/${id}`)).state
+  for (const id of [grandchild, other]) await eventually(async () => (await stateOf(id)) === 'done')
+  const [failed, warned] = [call('wait', grandchild), call('wait', other)]
+  assert.equal([failed.code, warned.code, await stateOf(parent)], [79, 0, 'failed'])
+  for (const { err } of [failed, warned])
+    assert.match(err, /depends on job \d+, which needed \S+rate/)
 })
 
 t('submit sends the files from which a job may continue, and returns equal results', () => {

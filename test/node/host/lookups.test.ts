@@ -44,16 +44,21 @@ t('[MISS-1] failed lookups, listings and new directories have absolute paths', a
   assert.equal(await code, 3)
   assert.equal(await lines(), [
     'missing /job/../x.csv',
+    'needed /job/../x.csv',
     'missing /job/é "a">\n1',
+    'needed /job/é "a">\n1',
     'claimed /job/s>b',
     'created /job/s>b',
     'missing /job/s>b/./tool',
+    'needed /job/s>b/./tool',
     'listed /job/s>b',
     'missing /job/s>b/y',
     'unwritable /job/no/file',
     'refused /job/no/file',
     'missing /z',
+    'needed /z',
     'missing /job/w',
+    'needed /job/w',
     'created /job/p',
     'ensured /job/p',
   ])
@@ -74,7 +79,7 @@ const uses = {
   'symlink("x", "n"); stat("n")': 'claimed n, written n, missing n, missing x',
   'rename("a", "b")': 'opened a, deleted a, written b, deleted b',
   'open("a", O_WRONLY | O_TRUNC); rename("a", "n")': 'written a, deleted a, written n',
-  'rename("x", "a")': 'missing x',
+  'rename("x", "a")': 'missing x, needed x',
   'unlink("a"); stat("a")': 'deleted a',
   'lockf(open("a", O_WRONLY | O_APPEND), F_LOCK, 0)': 'appended a, locked a',
   'fcntl.flock(open("a", O_RDONLY), fcntl.LOCK_EX)': 'opened a, locked a',
@@ -130,6 +135,7 @@ t("[MISS-1] paths in a task's own container are translated to the task's", async
     'examined /job/d/b',
     'deleted /job/d/b',
     'missing /job/d/c',
+    'needed /job/d/c',
   ])
 })
 
@@ -245,7 +251,7 @@ t('[MISS-1] a task that cleans its directory neither sees nor damages the record
   )
   assert.equal(
     [await out, await lines(/incomplete/), (await lines()).at(-1)],
-    ['.gridnodeignore\n', [], 'missing /job/last'],
+    ['.gridnodeignore\n', [], 'needed /job/last'],
   )
 })
 

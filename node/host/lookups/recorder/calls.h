@@ -412,11 +412,12 @@ static void note_failed_change(Thread *thread, int error) {
   const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
   Action action = thread->action;
   bool creates = action == OPEN ? thread->flags & O_CREAT : action >= MKDIR && action <= RENAME;
-  if (source && is_absence(source->error)) note_failure(MISSING, source);
+  if (source && is_absence(source->error)) note_absence(source, true);
   else if (error == EEXIST || error == ENOTEMPTY) note(EXAMINED, target->real);
   else if (error == EXDEV) {
     if (source) note_crossing(source, target);
-  } else if (!creates && is_absence(target->error)) note_failure(MISSING, target);
+  } else if (!creates && is_absence(target->error))
+    note_absence(target, action == OPEN && (thread->flags & O_ACCMODE) == O_RDWR);
   else if (error == EROFS || error == EPERM || is_absence(error)) {
     bool is_test = action == OPEN && !target->error && (thread->flags & (O_ACCMODE | O_TRUNC | O_APPEND)) == O_RDWR;
     note_refusal(thread, error == EACCES || error == EPERM ? DENIED : UNWRITABLE, is_test);

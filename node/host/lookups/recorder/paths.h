@@ -142,9 +142,9 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
 
 static void note_failure(Kind kind, const Target *target) {
   // The task has removed the file itself.
-  if (kind == MISSING && has_mark(REPLACED, as_seen(target->real))) return;
+  if (kind <= NEEDED && has_mark(REPLACED, as_seen(target->real))) return;
   // The host's launcher searches for its own libraries and settings.
-  if (kind == MISSING && is_contained && is_on_host && !inside(as_seen(target->real), top) &&
+  if (kind <= NEEDED && is_contained && is_on_host && !inside(as_seen(target->real), top) &&
       !inside(as_seen(target->real), home))
     return;
   if (!*as_seen(target->real)) {
@@ -159,12 +159,17 @@ static void note_failure(Kind kind, const Target *target) {
 
 static bool is_absence(int error) { return error == ENOENT || error == ENOTDIR || error == EACCES; }
 
+static void note_absence(const Target *target, bool is_needed) {
+  note_failure(MISSING, target);
+  if (is_needed) note_failure(NEEDED, target);
+}
+
 // Notes a call that changes nothing.
 static void note_lookup(Kind use, const Target *target) {
   int mode = target->status.st_mode, error = target->error;
   if (!error && use == OPENED && (mode & 0444) != 0444)
     error = -SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_READ);
-  if (is_absence(error)) note_failure(MISSING, target);
+  if (is_absence(error)) note_absence(target, use != EXAMINED);
   // After a transient error, the call itself may succeed.
   else if (error != ENAMETOOLONG) note_use(use, target->real, error ? S_IFREG : mode);
 }

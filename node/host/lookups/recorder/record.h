@@ -6,18 +6,20 @@
 // also works on a full disk.
 
 typedef enum {
-  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, ATTRIBUTED, PERMITTED, MISSING, UNWRITABLE, DENIED,
-  REFUSED, CROSSED,
+  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, ATTRIBUTED, PERMITTED, MISSING, NEEDED,
+  UNWRITABLE, DENIED, REFUSED, CROSSED,
   LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
   REPLACED, EXECUTED, SEARCHED, SERVED,
 } Kind;
 
+_Static_assert(SERVED < 32, "a kind is a bit of the marks");
+
 static const char *const kind_names[] = {
   "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "attribute", "permitted",
-  "missing", "unwritable", "denied", "refused", "crossed", "listed", "globbed", "imported", "opened",
-  "examined", "locked", "appended", "written", "claimed", "created", "ensured", "deleted",
+  "missing", "needed", "unwritable", "denied", "refused", "crossed", "listed", "globbed", "imported",
+  "opened", "examined", "locked", "appended", "written", "claimed", "created", "ensured", "deleted",
 };
 
 enum { BUCKETS = 1 << 16, FACTS_MAX = 1 << 20, NAME_BYTES_MAX = 32 << 20 };

@@ -39,6 +39,8 @@ export const lookupKinds = [
 
   /** A path was not found. */
   'missing',
+  /** The task tried to read, run or move such a file. Absent up to version 0.6.0. */
+  'needed',
   /** A directory was read: by a program, by a shell, or in Python's search for modules. */
   'listed',
   'globbed',
