@@ -10,7 +10,7 @@ import { importsOf, type Import } from './source-text.ts'
  * joined by `|` do not import each other. Directories that are not listed have no order.
  */
 export const orders: Readonly<Record<string, string>> = {
-  protocol: 'agent → api → machine | scripts | accounting → rules → base',
+  protocol: 'agent → api → handling → machine | scripts | accounting → rules → base',
   'protocol/rules': 'audit → market → jobs → ledger',
   'protocol/machine':
     'step → timers → restart | refresh → clock-steps | federation → operator → home | host → ledger → links → ' +

@@ -3,6 +3,7 @@
 // the node size and the default budget.
 
 import { formatCredits } from '../../protocol/base/units.ts'
+import { checkText, uncheckedNote } from '../../protocol/handling/handling-text.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import type { Directives } from '../../protocol/scripts/directives.ts'
 import {
@@ -26,6 +27,7 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { jsonText, printable, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
+import { submitHandling } from '../compat/missed-files/fetched-jobs.ts'
 import { pinsText } from '../submit/data/data-text.ts'
 import { resolveWorkInputs, type JobInputs } from '../submit/data/job-inputs.ts'
 import { ownDistribution } from '../submit/job-request.ts'
@@ -158,8 +160,23 @@ export function previewText(
     (data ? pinsText(context, data) : '') +
     modulesText(context, planned) +
     shareTable(context, planned) +
+    checkLine(context, planned, work) +
     (args.flag('all') ? '' : batchNote(directives))
   return text && `${text.trimStart()}\n`
+}
+
+/** Without `--all`, it has only what the submission would say. */
+function checkLine(
+  { args, terminal }: Context,
+  planned: PreviewedJob['planned'],
+  work: Work,
+): string {
+  const hasFiles = work.source !== undefined || planned.draft.selection.files.size > 0
+  const handling = submitHandling(planned, {
+    hasFiles: hasFiles || !!planned.facts.home?.hasInputs,
+  })
+  const text = args.flag('all') ? checkText(handling) : uncheckedNote(handling)
+  return text === undefined ? '' : `\n${hangingText(text, terminal.out.columns())}`
 }
 
 function batchNote({ dialect }: Directives): string {

@@ -1,12 +1,9 @@
 // [STAY-2] Carries the cause for which a job stays at its home from its failure to the daemon.
 
 import { unshape } from '../../protocol/base/shape.ts'
+import { receivedCause } from '../../protocol/handling/stay-causes.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import {
-  knownCause,
-  type StayCause,
-  type StayCode,
-} from '../../protocol/rules/jobs/stay-reasons.ts'
+import { type StayCause, type StayCode } from '../../protocol/rules/jobs/stay-reasons.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure } from '../base/failure.ts'
 
@@ -23,7 +20,7 @@ const byFailure: Readonly<Record<string, StayCode>> = {
 
 export function stayCauseOf(error: unknown): StayCause {
   if (!(error instanceof CommandFailure)) return { code: 'other' }
-  return knownCause(error.stayCause ?? { code: byFailure[error.code] ?? 'other' })
+  return receivedCause(error.stayCause ?? { code: byFailure[error.code] ?? 'other' })
 }
 
 /**
@@ -39,7 +36,7 @@ export async function reportStay(
   quoted?: JobDocument,
 ): Promise<StayCause> {
   const body = {
-    ...(cause && { cause: knownCause(cause) }),
+    ...(cause && { cause: receivedCause(cause) }),
     ...(quoted && { quoted: unshape(quoted) }),
   }
   try {

@@ -176,7 +176,7 @@ function checkNotes(one: Task, { lookups }: ResultTree, { misses, job }: Review)
   const { record, row, task } = one
   if (misses[0]?.isCertain === false)
     return [`its results may be wrong: it ${missText(misses, job)}`]
-  const { isPartial, hasHome, needsRecord } = record.snapshot ?? {}
+  const { isPartial, hasHome: mayRunInPlace, needsRecord } = record.snapshot ?? {}
   const has = (wanted: string): boolean => !!lookups?.entries.some(({ kind }) => kind === wanted)
   if (
     has('incomplete') &&
@@ -193,7 +193,7 @@ function checkNotes(one: Task, { lookups }: ResultTree, { misses, job }: Review)
   const { site } = row.taskRows.find((other) => other.task === task)!
   const text = `${site} did not record whether it needed a file that was not sent`
   if (isPartial) return [`it got only part of its files, and ${text}`]
-  return hasHome ? [text] : []
+  return mayRunInPlace ? [text] : []
 }
 
 function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {

@@ -1,7 +1,6 @@
 // Prepares a job for `submit` and `rent`: reads its inputs, warns about likely mistakes, and creates
 // its document.
 
-import type { SharePolicy } from '../../protocol/api/quotes.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
 import { rerunNonce } from '../../protocol/base/rerun-nonce.ts'
@@ -21,11 +20,10 @@ import { exitCodes } from '../base/failure.ts'
 import { jsonText } from '../base/output.ts'
 import { liveLine, type LiveLine } from '../base/progress.ts'
 import { freshNonce, openUser, userName, type User } from '../base/user-key.ts'
-import { asOwnerAt } from './as-owner.ts'
 import { constraintsOf } from './constraints.ts'
 import { summaryText } from './data/data-text.ts'
 import { findInputTree } from './data/input-tree.ts'
-import { inputNames, resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
+import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
 import { warnOfCopies } from './input-warnings.ts'
 import type { Snapshot } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
@@ -36,9 +34,13 @@ import { withPropagatedLimits } from './resource-limits.ts'
 import { carriedScript } from './script-text.ts'
 import type { JobShare } from './share/job-share.ts'
 import { withShellSetup } from './share/send-layers.ts'
-import { sharePolicy } from './share/share-settings.ts'
 import { shareLines } from './share/share-text.ts'
-import { planSubmitShare, returnsToRoots, withShare } from './share/submit-share.ts'
+import {
+  planSubmitShare,
+  returnsToRoots,
+  withShare,
+  type SubmitShare,
+} from './share/submit-share.ts'
 import { requireSiteWithSpace } from './size-quote.ts'
 import { beginEpochMs, findParents } from './start-conditions.ts'
 import { reportVariables, unsentVariableLines } from './variables.ts'
@@ -55,11 +57,9 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
   readonly rerunOf?: string
   /** What the check for missed files needs. `epochMs` is the time before any file was listed. */
   readonly sent?: {
-    readonly planned: JobShare
-    readonly policy: SharePolicy
+    readonly planned: SubmitShare
     readonly epochMs: number
     readonly hasScript: boolean
-    readonly hasInputs: boolean
     readonly seenAt: string | undefined
   }
   describe(user: JobRequest['user'], nonce: string, added?: JobOptions): JobDocument
@@ -93,11 +93,10 @@ export async function prepareJob(
   const { data } = inputs
   const dry = args.flag('dry-run')
   const found = await findInputTree(context, inputs)
-  const policy = await sharePolicy(context, inputs.options)
-  // The links of a job with data lead into the cache, which only a sandbox or view protects.
-  const asOwner =
-    command.mayRunAsOwner && !data ? asOwnerAt(context, policy, inputs.options) : undefined
-  const planned = await planSubmitShare(context, work, { ...inputs, policy, asOwner })
+  const planned = await planSubmitShare(context, work, inputs, {
+    mayRunAsOwner: !!command.mayRunAsOwner,
+  })
+  const { asOwner } = planned
   // A new quote would replace the one from which --take selects. Rentals have their own.
   if (!dry && args.value('take') === undefined && command.name !== 'rent') {
     const job = { ...work, planned, otherBytes: found.sizeBytes, dialect: directives.dialect }
@@ -153,8 +152,7 @@ export async function prepareJob(
     })
   const returning = returnsToRoots(planned) ? { planned, manifest } : undefined
   const hasScript = work.source !== undefined
-  const hasInputs = inputNames(inputs).length > 0
-  const sent = { planned, policy, epochMs, hasScript, hasInputs, seenAt }
+  const sent = { planned, epochMs, hasScript, seenAt }
   return { options: merged, data, snapshot, line, constraints, returning, asOwner, sent, describe }
 }
 

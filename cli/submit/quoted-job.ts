@@ -24,9 +24,8 @@ import { quotedTimes } from './plan-selection.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
-import type { JobShare } from './share/job-share.ts'
 import { sendLayers } from './share/send-layers.ts'
-import { planSubmitShare, withShare } from './share/submit-share.ts'
+import { planSubmitShare, withShare, type SubmitShare } from './share/submit-share.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
 /** Hashing more would make a quote slow, so no site is assumed to have such inputs. */
@@ -36,7 +35,7 @@ export interface PreviewedJob {
   readonly work: Work
   readonly layers: OptionLayers
   readonly inputs: JobInputs
-  readonly planned: JobShare
+  readonly planned: SubmitShare
 }
 
 /** @throws the same errors as `submit` */

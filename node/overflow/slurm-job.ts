@@ -2,6 +2,7 @@
 
 import { clip } from '../../protocol/base/clip.ts'
 import { printable } from '../../protocol/base/printable.ts'
+import { parseExpression } from '../../protocol/scripts/node-facts.ts'
 import { readSlurmTime } from '../../protocol/scripts/options/quantities.ts'
 
 export { isOverflowPartition } from '../scheduler/native/slurm-proxies.ts'
@@ -33,6 +34,10 @@ export interface SlurmJob {
   /** A field without a value is ''. */
   readonly fields: Readonly<Record<Field, string>>
 }
+
+export const emptyFields = Object.fromEntries(
+  fields.map((name) => [name, '']),
+) as SlurmJob['fields']
 
 /** Names and comments can contain any printable character, and line breaks. */
 const [fieldEnd, recordEnd] = ['\u001F', '\u001E']
@@ -79,6 +84,17 @@ export function exclusivityOf({
 }: Readonly<Record<'Exclusive' | 'OverSubscribe', string>>): string {
   if (Exclusive !== '') return Exclusive
   return OverSubscribe === 'NO' ? 'NODE' : OverSubscribe.replace(/^(OK|YES)$/, 'NO')
+}
+
+/** [FACT-7] Returns how many proxy nodes the exclusive jobs may take from all others. */
+export function wholeNodesMax(proxyNodes: number): number {
+  return Math.floor(proxyNodes / 2)
+}
+
+/** Returns whether a node satisfies a job's constraint. One that cannot be read is left to Slurm. */
+export function hasFeatures(features: readonly string[], constraint: string): boolean {
+  const alternatives = parseExpression(constraint)
+  return !alternatives || alternatives.some((names) => names.every((one) => features.includes(one)))
 }
 
 export function resourcesIn(text: string): string[] {

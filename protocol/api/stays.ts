@@ -1,8 +1,9 @@
 // Types of the local API for the reasons for which jobs stay at their home.
 
 import { integer, list, openRecord, optional, text, type Shaped } from '../base/shape.ts'
+import { stayCauseShape } from '../handling/stay-causes.ts'
 import { jobDocumentShape } from '../rules/jobs/job.ts'
-import { stayCauseShape, type StayCause } from '../rules/jobs/stay-reasons.ts'
+import type { StayCause } from '../rules/jobs/stay-reasons.ts'
 
 export const stayDaysMax = 30
 export const overflowStaysMax = 10_000

@@ -10,7 +10,8 @@ import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { staying } from '../../base/failure.ts'
-import { planBatch, prepareBatch, type PreparedBatch } from '../../compat/batch/submission.ts'
+import { inputsOf, planBatch, type BatchPlan } from '../../compat/batch/batch-plan.ts'
+import { prepareBatch, type PreparedBatch } from '../../compat/batch/submission.ts'
 import {
   compareFiles,
   fileVersionsOf,
@@ -68,8 +69,12 @@ export async function uploadJob(job: PlannedJob): Promise<Uploaded> {
  * @throws CommandFailure if the job cannot run at another site
  */
 export async function planJob(job: Omit<PlannedJob, 'work'>): Promise<JobShare> {
+  return (await planQueued(job)).planned
+}
+
+export async function planQueued(job: Omit<PlannedJob, 'work'>): Promise<BatchPlan> {
   const { context, batch, deferred } = asSubmitted(job)
-  return planBatch(context, batch, deferred)
+  return planBatch(context, batch, await inputsOf(context, batch), deferred)
 }
 
 /** @throws CommandFailure if the job can no longer run at another site */
@@ -151,6 +156,7 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
       waits: true,
     },
     deferred: {
+      way: plan.forwarded ? ('overflow' as const) : ('batch' as const),
       owner: context,
       variables,
       check: requireNoWarning,

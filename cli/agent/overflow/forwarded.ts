@@ -111,7 +111,9 @@ export function waitedMs({ activeMs }: Agent, one: Tracked, kind: Wait): number 
 export function awaitingProxy(
   { tracked, spool }: Agent,
   id: number,
-): { readonly proxy: Proxy; readonly start: Start; readonly hasHome: boolean } | undefined {
+):
+  | { readonly proxy: Proxy; readonly start: Start; readonly hasComputePartition: boolean }
+  | undefined {
   const { stored, seen, launch } = tracked.get(id) ?? {}
   if (!stored || !launch || seen?.state !== 'running' || (stored.job ?? stored.returning))
     return undefined

@@ -8,6 +8,7 @@ import {
   type Field,
   type SlurmJob,
 } from '../../../node/overflow/slurm-job.ts'
+import type { SlurmFacts } from '../../../protocol/handling/job-facts.ts'
 import {
   arrayTaskVariable,
   isSlurmLauncherSetting,
@@ -17,14 +18,6 @@ import { readQueue, type EnvironmentOption } from '../../../protocol/scripts/opt
 import type { Launch } from './spool.ts'
 
 type Variables = Launch['env']
-
-const localFields: readonly (readonly [Field, string])[] = [
-  ['Licenses', 'it uses licenses of this cluster'],
-  ['Reservation', 'it uses a reservation of this cluster'],
-  ['HetJobID', 'it is a heterogeneous job'],
-  ['Container', 'it uses a container runtime of this cluster'],
-  ['BurstBuffer', 'it uses a burst buffer'],
-]
 
 const gpuOptions: readonly (readonly [Field, string])[] = [
   ['tres-per-node', 'gpus-per-node'],
@@ -50,22 +43,13 @@ const borrowedNames = /^(PBS_(O_\w+|JOBNAME|JOBDIR|ARRAY\w+|ACCOUNT|QUEUE)|SGE_O
 const foreignNames =
   /^((CUDA|ROCR)_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SBATCH_\w+|XDG_(STATE|CONFIG)_HOME|GRIDNODE_(?!BATCH_(?!HELPER)|SHARE)\w+)$/
 
-/** Returns why no other site could run the job as this cluster would, if that is so. */
-export function whyLocal(
+/** [HANDLE-1] Returns the facts that Slurm's record and the launch show without the script. */
+export function recordFacts(
   { fields }: Pick<SlurmJob, 'fields'>,
-  { env, files, args }: Pick<Launch, 'env' | 'files' | 'args'>,
-): string | undefined {
-  // With the lines of version 0.5.0, proxies run in a reservation of the service.
-  const local = localFields.find(([name]) => !/^(|gridnode-overflow-.*)$/.test(fields[name]))
-  if (local) return local[1]
-  if (files.stdin !== '/dev/null') return 'it reads standard input from a file (--input)'
-  if (args.some((one) => one.includes('\uFFFD'))) return 'an argument is not valid UTF-8'
-  const plugin = Object.keys(env).find((name) => name.includes('_SLURM_SPANK_OPTION_'))
-  if (plugin) return `it uses the plugin option ${plugin.replace(/.*_OPTION_/, '')}`
-  const other = gpuOptions
-    .flatMap(([name]) => resourcesIn(fields[name]))
-    .find((one) => !/^(gpu|cpu)(:|$)/.test(one))
-  return other && `it uses the resource ${other} of this cluster`
+  { files, args }: Pick<Launch, 'files' | 'args'>,
+): Pick<SlurmFacts, 'fields' | 'resources' | 'stdin' | 'args'> {
+  const resources = gpuOptions.flatMap(([name]) => resourcesIn(fields[name]))
+  return { fields, resources, stdin: files.stdin, args }
 }
 
 export function sbatchArguments(

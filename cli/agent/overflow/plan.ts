@@ -2,10 +2,12 @@
 
 import { realpathSync } from 'node:fs'
 import { relative } from 'node:path'
+import { assert } from '../../../protocol/base/assert.ts'
 import { clip } from '../../../protocol/base/clip.ts'
+import { handlingOf } from '../../../protocol/handling/handling.ts'
+import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
 import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
-import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
   overrideJobOptions,
@@ -20,6 +22,7 @@ import { variableOptions } from '../../compat/batch/variables.ts'
 import { gridOptions, hasOwnOptions, understood } from '../../compat/native/native-job.ts'
 import type { TravelPlan } from '../../compat/native/native-records.ts'
 import { lightDocument } from '../../compat/native/submit-native.ts'
+import { storeHandling } from '../../results/handlings.ts'
 import { openRecords } from '../../results/records.ts'
 import type { StreamName } from '../../results/write-streams.ts'
 import { attempt } from '../../submit/local-paths.ts'
@@ -27,7 +30,7 @@ import { limitsFromSlurm } from '../../submit/resource-limits.ts'
 import { scriptText } from '../../submit/script-text.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withSiteNames } from '../../submit/site-names.ts'
-import { defaultedLimits, planJob } from '../native/snapshot.ts'
+import { defaultedLimits, planQueued } from '../native/snapshot.ts'
 import type { Start } from './forecast.ts'
 import type { Agent } from './forwarded.ts'
 import {
@@ -36,7 +39,7 @@ import {
   sbatchArguments,
   submittersVariables,
   unsendableVariable,
-  whyLocal,
+  recordFacts,
   withHomeId,
 } from './job-request.ts'
 import type { Launch } from './spool.ts'
@@ -46,14 +49,16 @@ export interface Candidate {
   /** That of its entry in the service's list. */
   readonly key: string
   readonly start: Start
-  readonly hasHome: boolean
+  readonly hasComputePartition: boolean
   readonly homeQueue?: string | undefined
   readonly submittedEpochMs: number
 }
 
 type Plan = TravelPlan & {
   /** `signal` is the value of `--signal` that the host applies. */
-  readonly forwarded: Candidate & { readonly signal: string | undefined }
+  readonly forwarded: Omit<Candidate, 'hasComputePartition'> & {
+    readonly signal: string | undefined
+  }
 }
 
 const signalVariable = 'GRIDNODE_SIGNAL'
@@ -79,7 +84,7 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   const site = await siteDefaults(context)
   const plan = await planOf(agent, candidate, site)
   const { batch } = plan
-  const { share } = await planJob({ context, plan })
+  const { planned, handling } = await planQueued({ context, plan })
   const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
   const { queue: _, ...merged } = (await withSiteNames(context, layers)).merged
   const document = lightDocument(context, 'slurm', { ...batch, name: batch.fallbackName }, merged)!
@@ -88,12 +93,13 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
     { ...document, environment, place: 'remote' },
     openUser(context.terminal).signer,
   )
-  const proxy = { partition, has_home: Number(candidate.hasHome) }
+  const proxy = { partition, has_home: Number(candidate.hasComputePartition) }
   await context
     .client()
     .call('POST /v1/native-jobs', { body: { job: note, id: candidate.id, proxy } })
   records.jobs.put(jobIdOf(sid), { plan })
-  openRecords(context.terminal).supersedeOverdue(share.root)
+  storeHandling(context, jobIdOf(sid), handling)
+  openRecords(context.terminal).supersedeOverdue(planned.share.root)
   return jobIdOf(sid)
 }
 
@@ -102,18 +108,31 @@ export function outputPattern({ directory, files }: Launch, stream: StreamName):
   return literalPattern(path.startsWith(`${directory}/`) ? relative(directory, path) : path)
 }
 
-async function planOf(agent: Agent, candidate: Candidate, site: JobOptions): Promise<Plan> {
+type Planner = Pick<Agent, 'context' | 'partition'> & {
+  readonly slurm: Pick<Agent['slurm'], 'partitions'>
+}
+
+/** @throws CommandFailure if the job must run at its home */
+export async function planOf(
+  agent: Planner,
+  candidate: Candidate,
+  site: JobOptions,
+): Promise<Plan> {
   const { terminal } = agent.context
   const { job, launch = unknownLaunch } = candidate.start
   const { directory, umask, args } = launch
   const env = { ...submittersVariables(launch.env), HOME: terminal.env['HOME'] }
   const err = { ...terminal.err, write: async () => undefined }
   const context = { ...agent.context, terminal: { ...terminal, env, cwd: directory, err } }
-  const { text: script, isUtf8 } = portableScript(job, launch, site)
+  const text = scriptText(launch.script)
+  const request = sbatchArguments(job, launch.env, candidate.homeQueue)
+  const [stay] = handlingOf(factsOf({ job, launch }, { script: text?.text, request, site })).stays
+  if (stay) throw staying(stay.cause, stay.text)
+  assert(text, 'a job whose script is not a text file stays')
+  const { text: script, isUtf8 } = text
   // Slurm's record does not show --signal.
   const { environment = [] } = understood('slurm', [], script).options
   const signals = environment.filter(({ name }) => name === signalVariable)
-  const request = sbatchArguments(job, launch.env, candidate.homeQueue)
   const { job: read } = await readBatchScript(context, 'slurm', request, {
     script: withHomeId(script),
     command: job.fields.Command || '(null)',
@@ -139,8 +158,10 @@ async function planOf(agent: Agent, candidate: Candidate, site: JobOptions): Pro
     },
   )
   const { STDOUT, STDERR, ArrayTaskID } = job.fields
+  const { hasComputePartition, ...rest } = candidate
   const forwarded = {
-    ...candidate,
+    ...rest,
+    hasHome: hasComputePartition,
     signal: signals.at(-1)?.value,
     defaulted,
     isTask: ArrayTaskID !== '',
@@ -149,29 +170,29 @@ async function planOf(agent: Agent, candidate: Candidate, site: JobOptions): Pro
   return { batch, env, cwd: directory, variables, umask, beginEpochMs: 0, forwarded }
 }
 
-/** @throws CommandFailure if the job must run at its home */
-function portableScript(job: Start['job'], launch: Launch, site: JobOptions) {
-  const stays = (why: string, code: StayCode = 'job_option'): Error => staying(code, why)
-  const why = whyLocal(job, launch)
-  if (why !== undefined) throw stays(why)
+/** [HANDLE-1] */
+function factsOf(
+  { job, launch }: { readonly job: Start['job']; readonly launch: Launch },
+  {
+    script,
+    request,
+    site,
+  }: { script: string | undefined; request: readonly string[]; site: JobOptions },
+): JobFacts {
+  const { env } = launch
+  const { WorkDir } = job.fields
   // Slurm starts such a job in /tmp.
-  if (
-    launch !== unknownLaunch &&
-    attempt(() => realpathSync(job.fields.WorkDir)) !== launch.directory
-  ) {
-    throw stays(`the proxy machine cannot access ${job.fields.WorkDir}`, 'proxy_files')
+  const isHidden =
+    launch !== unknownLaunch && attempt(() => realpathSync(WorkDir)) !== launch.directory
+  const defaults = { ...site, ...defaultOptions(env) }
+  const slurm = {
+    ...recordFacts(job, launch),
+    isText: script !== undefined,
+    hasOwnOptions: hasOwnOptions(script ?? '', defaults),
+    hiddenDirectory: isHidden ? WorkDir : undefined,
+    unsendableVariable: unsendableVariable(script ?? '', env),
   }
-  const script = scriptText(launch.script)
-  if (!script) throw stays('the script is not a text file')
-  const variable = unsendableVariable(script.text, launch.env)
-  if (variable) throw stays(`it uses $${variable} of this cluster`, 'site_addition')
-  const defaults = { ...site, ...defaultOptions(launch.env) }
-  // Images and remote data would also run the user's programs on this machine.
-  if (hasOwnOptions(script.text, defaults)) {
-    throw stays("it has #GRID options that only gridnode's own commands apply")
-  }
-  if ({ ...defaults, ...gridOptions(script.text) }.place === 'home') {
-    throw stays('it is restricted to this site', 'restricted')
-  }
-  return script
+  const requested = understood('slurm', request, '').options
+  const options = { ...defaults, ...requested, ...gridOptions(script ?? '') }
+  return { way: 'overflow', options, env, site: '', slurm }
 }

@@ -147,9 +147,12 @@ export function requestLimit(proxy: Proxy, minutes: number | undefined): void {
 }
 
 /** Returns undefined unless the service has moved the job, and is not returning it. */
-export function grantOf(spool: string, id: number): { readonly hasHome: boolean } | undefined {
+export function grantOf(
+  spool: string,
+  id: number,
+): { readonly hasComputePartition: boolean } | undefined {
   const status = statSync(join(spool, '../../recorded', String(id)), { throwIfNoEntry: false })
-  return status && { hasHome: status.size > 0 }
+  return status && { hasComputePartition: status.size > 0 }
 }
 
 /** [FACT-5] Returns the partition from which the service has moved the job. */

@@ -160,13 +160,13 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
   const { spool, launches, context } = agent
   const [proxy, listed] = [awaitingProxy(agent, id), agent.listed.get(id)]
   if (proxy) {
-    const { start, hasHome } = proxy
+    const { start, hasComputePartition } = proxy
     launches.put(String(id), start.launch!)
     return {
       id,
       key: '',
       start,
-      hasHome,
+      hasComputePartition,
       homeQueue: grantedQueue(spool, id),
       submittedEpochMs: context.terminal.nowEpochMs(),
     }
@@ -177,7 +177,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     !grantOf(spool, id) &&
     readSubmission(spool, listed.key)
   if (!submission) return undefined
-  const { hasHome, submittedEpochMs, obstacle, fields } = submission
+  const { hasHome: hasComputePartition, submittedEpochMs, obstacle, fields } = submission
   if (obstacle !== undefined) throw staying(submission.cause, obstacle)
   const { job, launch } = await forecast(listed, submission)
   const earlier = fields.RestartCnt === '0' ? undefined : launches.get(String(id))
@@ -185,7 +185,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     id,
     key: listed.key,
     start: { job, launch: earlier ?? launch },
-    hasHome,
+    hasComputePartition,
     homeQueue: submission.homeQueue,
     submittedEpochMs,
   }

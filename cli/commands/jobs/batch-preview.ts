@@ -1,14 +1,21 @@
-// Describes for `quote --all` what a batch command would send with a script, and whether the job
-// could leave. It uses the planner of the batch commands, and submits and uploads nothing.
+// [HANDLE-4] Describes for `quote --all` how the batch commands and overflow would handle a script, and
+// what they would send. It uses their planners, and submits and uploads nothing.
 
 import { relative } from 'node:path'
 import { plural } from '../../../protocol/base/units.ts'
+import { atHomeTexts, checkText } from '../../../protocol/handling/handling-text.ts'
+import { handlingOf, isScheduled } from '../../../protocol/handling/handling.ts'
+import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { planJob } from '../../agent/native/snapshot.ts'
+import { planQueued } from '../../agent/native/snapshot.ts'
+import { findOverflowPartition, previewOverflow } from '../../agent/overflow/preview.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { CommandFailure, exitCodes, staying } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import { planBatch } from '../../compat/batch/submission.ts'
+import { inputsOf, planBatch, type BatchPlan } from '../../compat/batch/batch-plan.ts'
+import { homePlanOf } from '../../compat/batch/in-place.ts'
+import { noParents } from '../../compat/batch/parent-files.ts'
+import { requireKnownPlan } from '../../compat/missed-files/request.ts'
 import { readNative } from '../../compat/native/native-job.ts'
 import { submitCommands } from '../../compat/native/submit-commands.ts'
 import { previewNative } from '../../compat/native/submit-native.ts'
@@ -16,41 +23,102 @@ import type { Work } from '../../submit/job-script.ts'
 import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
 import { hangingText } from '../../submit/notes.ts'
 import type { JobShare } from '../../submit/share/job-share.ts'
+import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { shareTable } from '../../submit/share/share-table.ts'
+
+/** What is known of a job before its files are planned. */
+interface Section {
+  readonly lines: string[]
+  /** An error then keeps the job at its home, instead of failing its submission. */
+  mayRunInPlace: boolean
+}
 
 const entriesShown = 100
 
 export async function batchPreview(context: Context, work: Work): Promise<string> {
-  const { source, directives } = work
+  const { source, directives, args } = work
   // The script is read again, which a pipe does not allow.
   if (source?.path === undefined || !statusOf(resolveLinks(source.path).real)?.isFile()) return ''
   const { dialect = 'slurm' } = directives
-  const line = (text: string) => hangingText(printable(text), context.terminal.out.columns())
-  let text = `${context.style.bold(`with ${submitCommands[dialect].name}`)}\n`
-  let outcome = 'no preview'
+  const title = (text: string): string => `${context.style.bold(`with ${text}`)}\n`
+  const script = source.text
+  let text = title(submitCommands[dialect].name)
+  text += await sectionText(context, (section) => planCommand(context, section, dialect, script))
+  const hasSlurm = (await sharePolicy(context, {})).scheduler === 'slurm'
+  const partition = hasSlurm && dialect === 'slurm' && (await findOverflowPartition(context))
+  if (partition) {
+    text += `\n${title(`overflow, to the partition ${partition.name}`)}`
+    text += await sectionText(
+      context,
+      async (section) => {
+        section.mayRunInPlace = true
+        const plan = await previewOverflow(context, partition, { script, args })
+        return planQueued({ context, plan })
+      },
+      { showsFiles: false },
+    )
+  }
+  return `${text}\n${title('gridnode submit')}`
+}
+
+/** Follows `submitNative` and `submitBatch`. */
+async function planCommand(
+  context: Context,
+  section: Section,
+  dialect: Dialect,
+  script: string,
+): Promise<BatchPlan> {
+  const args = dialect === 'lsf' ? [] : context.args.words
+  using reading = await readNative(context, dialect, args, Buffer.from(script))
+  const { handling, bypass, plan } = (await previewNative(context, dialect, reading)) ?? {}
+  if (handling && isScheduled(handling)) {
+    section.lines.push(atHomeTexts[handling.atHome])
+    section.mayRunInPlace = true
+    if (plan) return await planQueued({ context, plan })
+    throw staying(handling.stays[0]!.cause, handling.stays[0]!.text)
+  }
+  if (bypass) section.lines.push(`the job bypasses this cluster's queue, because ${bypass}`)
+  if (reading.portable instanceof CommandFailure) throw reading.portable
+  const batch = reading.portable.job
+  const inputs = await inputsOf(context, batch)
   try {
-    const args = dialect === 'lsf' ? [] : context.args.words
-    using reading = await readNative(context, dialect, args, Buffer.from(source.text))
-    const plan = await previewNative(context, dialect, reading)
-    if (plan) {
-      text += "the job enters this cluster's queue\n"
-      outcome = 'it stays at this site'
-    }
-    if (plan instanceof CommandFailure) throw plan
-    if (reading.portable instanceof CommandFailure) throw reading.portable
-    const planned = await (plan
-      ? planJob({ context, plan })
-      : planBatch(context, reading.portable.job))
+    const policy = await sharePolicy(context, inputs.options)
+    const home = homePlanOf(context, { batch, inputs }, { policy, parents: noParents })
+    const { atHome, stays } = handlingOf(home.facts)
+    section.lines.push(atHomeTexts[atHome])
+    section.mayRunInPlace = atHome === 'in_place'
+    if (section.mayRunInPlace && stays[0]) throw staying(stays[0].cause, stays[0].text)
+    return await planBatch(context, batch, { ...inputs, ...home })
+  } finally {
+    inputs.data?.localImage?.close()
+  }
+}
+
+async function sectionText(
+  context: Context,
+  plan: (section: Section) => Promise<BatchPlan>,
+  { showsFiles = true } = {},
+): Promise<string> {
+  const section: Section = { lines: [], mayRunInPlace: false }
+  const { lines } = section
+  const wrapped = (texts: readonly string[]): string =>
+    texts.map((one) => hangingText(printable(one), context.terminal.out.columns())).join('')
+  try {
+    const { planned, handling, check } = await plan(section)
+    requireKnownPlan(context, planned, check)
     const stays = planned.isHomeChosen || planned.draft.obstacles.length > 0
-    text += stays ? 'it stays at this site\n' : 'it may leave, if another site accepts it\n'
-    text += `${shareTable(context, planned)}\n${line(directoryText(planned))}`
+    lines.push(stays ? 'it stays at this site' : 'it may leave, if another site accepts it')
+    lines.push(checkText(handling))
+    if (!showsFiles) return wrapped(lines)
+    return `${wrapped(lines)}${shareTable(context, planned)}\n${wrapped([directoryText(planned)])}`
   } catch (error) {
     if (!(error instanceof CommandFailure) || error.exitCode === exitCodes.unreachable) throw error
+    const outcome = section.mayRunInPlace ? 'it stays at this site' : 'no preview'
     const label = error.code === 'software_pending' ? 'no preview yet' : outcome
-    text += line(`${label}: ${error.message.replaceAll(/\n\s*/g, '; ')}`)
-    text += 'a batch job that leaves takes its whole directory\n'
+    lines.push(`${label}: ${error.message.replaceAll(/\n\s*/g, '; ')}`)
+    if (showsFiles) lines.push('a batch job that leaves takes its whole directory')
+    return wrapped(lines)
   }
-  return `${text}\n${context.style.bold('with gridnode submit')}\n`
 }
 
 function directoryText({ draft: { top, selection } }: JobShare): string {

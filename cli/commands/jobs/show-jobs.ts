@@ -26,6 +26,8 @@ import { amountText } from '../../../protocol/base/amount-text.ts'
 import { shownId } from '../../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../../protocol/base/ranges.ts'
 import { formatBytes, formatDuration, plural } from '../../../protocol/base/units.ts'
+import { atHomeTexts, checkText } from '../../../protocol/handling/handling-text.ts'
+import { isScheduled, mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import { ceilingsText } from '../../../protocol/rules/jobs/constraints.ts'
 import { inputFacts } from '../../../protocol/rules/jobs/data/input-text.ts'
 import { uploadedText } from '../../../protocol/rules/jobs/data/upload-text.ts'
@@ -57,6 +59,7 @@ import { silenceTexts } from '../../jobs/silence-text.ts'
 import { taskRanges, taskRowsOf } from '../../jobs/task-rows.ts'
 import { unreturnedText } from '../../jobs/unreturned-text.ts'
 import { usageText, withLiveUsage } from '../../jobs/usage-text.ts'
+import { storedHandling } from '../../results/handlings.ts'
 
 /** Maximum length of the task table, unless the user has selected tasks. */
 const linesMax = 20
@@ -73,17 +76,36 @@ export async function showJobs(
     const { name } = found
     const { judged, isInvalid } = await judgeJob(context, found.job, name.tasks)
     const home = isInvalid ? await homeByIdOrName(context, jobArg) : found
+    const handling = storedHandling(context, home.job)
     isSelection.push(name.tasks !== undefined)
     const detail = await withLiveUsage(context, home)
     details.push({
       ...(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks)),
       ...judged,
+      ...(handling && { handling }),
     })
   }
   const jobs = await withAgent(details)
   return printResult(context, jobs.length === 1 ? jobs[0] : jobs, () =>
     jobs.map((detail, at) => detailText(context, detail, isSelection[at]!)).join('\n'),
   )
+}
+
+/** The scheduler's lines have the reason for which a job in its queue stays. */
+function handlingLines({
+  handling,
+  native,
+}: JobDetail & { readonly handling?: Handling }): string[] {
+  if (!handling) return []
+  const [stay] = handling.stays
+  const isCopied = !stay || !mayRunInPlace(handling)
+  return [
+    ...(isScheduled(handling) ? [] : [atHomeTexts[handling.atHome]]),
+    ...(stay && !native && handling.atHome !== 'never'
+      ? [`it stays here: ${printable(stay.text)}`]
+      : []),
+    ...(isCopied ? [checkText(handling)] : []),
+  ]
 }
 
 /** Returns the job with the rows and failures of the given tasks only. */
@@ -179,6 +201,7 @@ function detailText(
   if (detail.isPurged) fact('results', 'purged')
   for (const text of copyBackWarnings(detail, context.suggest, localInstant))
     fact('copy-back', text)
+  for (const [at, text] of handlingLines(detail).entries()) fact(at === 0 ? 'handling' : '', text)
   for (const text of verdictLines(detail)) fact('verdict', text)
   // A path is not wrapped, so that it can be copied.
   const provisional = provisionalDirectory(terminal, detail.job)

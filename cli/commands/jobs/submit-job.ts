@@ -17,6 +17,7 @@ import { clockText, jsonText } from '../../base/output.ts'
 import { checkOfSubmission, storeParents } from '../../compat/missed-files/fetched-jobs.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { reportObstacle } from '../../jobs/stay-causes.ts'
+import { noteUnchecked } from '../../results/handlings.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { hangingText } from '../../submit/notes.ts'
@@ -93,6 +94,7 @@ export async function submitPrepared(
     context,
     notes.filter(({ code }) => !redundant.includes(code)),
   )
+  if (check && !isSilent) await noteUnchecked(context, check.handling, 'note')
   if (choice) await settleChoice(context, response.job, { ...request, choice })
   const files = snapshot.manifest.files.filter(
     ({ path }) => path !== dataListPath && !isRootPath(path) && !isArchivePath(path),

@@ -5,42 +5,41 @@
 // Invariant: a job that can run in place is never rejected because of files that it cannot send.
 
 import { realpathSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { codeOf } from '../../../node/system/failure.ts'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
+import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
+import type { JobFacts, Stay } from '../../../protocol/handling/job-facts.ts'
 import { signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
-import { inheritedVariables } from '../../../protocol/scripts/job-environment.ts'
 import {
   overrideJobOptions,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, hasCode, staying } from '../../base/failure.ts'
-import type { Terminal } from '../../base/terminal.ts'
+import { CommandFailure, hasCode } from '../../base/failure.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { reportStay, stayCauseOf } from '../../jobs/stay-causes.ts'
+import { storeHandling } from '../../results/handlings.ts'
 import { hasFinalNames, openRecords, type JobRecord } from '../../results/records.ts'
 import { afterJobsDelayMs } from '../../results/rescan.ts'
 import { beginCopyBack, agentMayRun } from '../../results/start-agent.ts'
-import { asOwnerAt, warnOfCopy } from '../../submit/as-owner.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
 import type { JobInputs } from '../../submit/data/job-inputs.ts'
+import { factsAtHome, warnOfCopy } from '../../submit/home-facts.ts'
 import { jobDocument } from '../../submit/job-request.ts'
 import { printNote } from '../../submit/notes.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
 import { carriedScript } from '../../submit/script-text.ts'
-import type { JobShare } from '../../submit/share/job-share.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
-import { homeOnlyCommands, obstacleText } from '../../submit/share/share-text.ts'
 import { softwareOnlyElsewhere } from '../../submit/software/home-software.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
-import { unfinishedParents } from './parent-files.ts'
+import { unfinishedParents, type Parents } from './parent-files.ts'
 import { privateVariables, variableOptions, type BatchVariables } from './variables.ts'
 
 interface Batch extends BatchVariables {
@@ -50,12 +49,14 @@ interface Batch extends BatchVariables {
   readonly args: readonly string[]
   readonly fallbackName: string
   readonly directory: string
+  readonly hasNoDirectory?: true
   readonly invocation?: Invocation
 }
 
 /** What a job with a snapshot needs in addition. */
 export interface HomePlan {
   readonly policy: SharePolicy
+  readonly facts: JobFacts
   /** Set if the tasks at the home run in place. */
   readonly asOwner?: AsOwner
   /** The parents whose files must be in the directory before the job gets it. */
@@ -101,60 +102,59 @@ export async function submitInPlaceOrSend(context: Context, request: Request): P
     const text = 'without your agent, a dependent job may not start until you next query your jobs'
     await printNote(context.terminal, `gridnode: ${text}`)
   }
-  const inCopy = async (): Promise<Accepted> => {
-    const waits = parents.someInPlace && !inputs.data
-    return send({ policy, afterJobs: waits ? parents.all : [] })
-  }
-  const owner =
-    inputs.data || parents.needsOwnDirectory ? undefined : asOwnerAt(context, policy, options)
-  // Its owner lets such an array leave, where a task could not continue from one in place.
-  if (!owner || (options.array?.atOnce === 1 && options.place === 'anywhere')) return inCopy()
-  const asOwner = { ...owner, in_place: inPlaceOf(batch) }
+  const plan = homePlanOf(context, request, { policy, parents })
+  const handling = handlingOf(plan.facts)
+  if (!plan.asOwner) return send(plan)
+  const { asOwner } = plan
   const atHome = await draftAtHome(context, { batch, options, after, asOwner }, parents.away)
-  const staysWithParents = parents.all.length > 0 && parents.away.length === 0
+  const stay = async (reason: Stay | undefined): Promise<Accepted> => {
+    const accepted = await atHome.submit({ ...handling, stays: reason ? [reason] : [] })
+    // The daemon knows which other sites a job may use.
+    if (reason?.cause && reason.cause.code !== 'no_host')
+      await reportStay(context, accepted.response.job, reason.cause)
+    if (reason && !reason.isQuiet)
+      await printNote(context.terminal, `gridnode: the job runs at this site: ${reason.text}`)
+    return accepted
+  }
   const isDue = !options.hold && !options.begin && !options.rank && parents.all.length === 0
-  const stays =
-    policy.isAlone ||
-    staysWithParents ||
+  const needsNoSnapshot =
+    handling.stays.length > 0 ||
     (isDue && atHome.startsNow && !(await softwareOnlyElsewhere(context, { ...batch, options })))
   try {
-    if (stays) return await atHome.submit(staysWithParents ? { code: 'coordination' } : undefined)
+    if (needsNoSnapshot) return await stay(handling.stays[0])
     try {
-      return await send({ policy, asOwner, afterJobs: parents.all })
+      return await send(plan)
     } catch (error) {
       if (!isUnsendable(error, options)) throw error
-      const accepted = await atHome.submit(stayCauseOf(error))
-      await printNote(context.terminal, `gridnode: the job runs at this site: ${error.message}`)
-      return accepted
+      return await stay({ cause: stayCauseOf(error), text: error.message })
     }
   } catch (error) {
     if (!hasCode(error, 'not_owner')) throw error
     await warnOfCopy(context, error)
-    return inCopy()
+    return send(homePlanOf(context, request, { policy: { ...policy, account: '' }, parents }))
   }
 }
 
-/**
- * Checks the plan of a snapshot for a job that works in place, before any file is read.
- *
- * @throws CommandFailure `stays_home`
- */
-export function requireNoObstacle(
-  planned: JobShare,
-  { script, env }: { readonly script: string; readonly env: Terminal['env'] },
-): void {
-  const { draft, options } = planned
-  const [obstacle] = [...draft.obstacles, ...homeOnlyCommands(planned)]
-  if (obstacle) throw staying(obstacle.cause, obstacleText(draft, obstacle), 'stays_home')
-  const { secret, unfit } = inheritedVariables({ options, env }).withheld
-  const words = new Set(script.match(/\w+/g))
-  const name = [...secret, ...unfit].find((one) => words.has(one))
-  if (name === undefined) return
-  throw staying(
-    'unsent_file',
-    `it uses the variable ${name}, which is sent only if you name it in --export, -v or --env`,
-    'stays_home',
-  )
+/** [HANDLE-1] */
+export function homePlanOf(
+  context: Context,
+  { batch, inputs }: Pick<Request, 'batch' | 'inputs'>,
+  { policy, parents }: { readonly policy: SharePolicy; readonly parents: Parents },
+): HomePlan & { readonly asOwner?: Required<AsOwner> } {
+  const facts = factsAtHome(context, policy, {
+    way: 'batch',
+    options: inputs.options,
+    hasData: inputs.data !== undefined,
+    hasNoDirectory: batch.hasNoDirectory ?? false,
+    needsOwnDirectory: parents.needsOwnDirectory,
+    hasParentsAtHome: parents.all.length > 0 && parents.away.length === 0,
+  })
+  if (handlingOf(facts).atHome !== 'in_place') {
+    const waits = parents.someInPlace && !inputs.data
+    return { policy, facts, afterJobs: waits ? parents.all : [] }
+  }
+  const asOwner = { uid: userInfo().uid, in_place: inPlaceOf(batch) }
+  return { policy, facts, asOwner, afterJobs: parents.all }
 }
 
 /** A directory such as /tmp is a usage error, as is an entry of `--share` that does not exist. */
@@ -185,7 +185,7 @@ async function draftAtHome(
   context: Context,
   { batch, options: given, after, asOwner }: HomeJob,
   afterJobs: readonly string[],
-): Promise<{ readonly startsNow: boolean; submit(cause?: StayCause): Promise<Accepted> }> {
+): Promise<{ readonly startsNow: boolean; submit(handling: Handling): Promise<Accepted> }> {
   const { terminal } = context
   const { directory } = asOwner.in_place
   const { dialect, streams, command } = batch
@@ -216,7 +216,7 @@ async function draftAtHome(
     seenAt: directory,
   })
   const { document, notes, startsAtHome = false } = await preflight(context, draft, options)
-  const submit = async (cause?: StayCause): Promise<Accepted> => {
+  const submit = async (handling: Handling): Promise<Accepted> => {
     const response = await postJob(context, {
       ...signJob(document, user.signer),
       user,
@@ -251,7 +251,7 @@ async function draftAtHome(
     }
     if (batch.invocation)
       recordSubmission(terminal, job, batch.invocation, { options, data: undefined })
-    if (cause) await reportStay(context, job, cause)
+    storeHandling(context, job, handling)
     await printNotes(context, notes, 'gridnode')
     return { response, document }
   }

@@ -7,7 +7,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import { hasFinalNames, openRecords } from '../../results/records.ts'
 import { ownJobs } from '../../submit/start-conditions.ts'
 
-interface Parents {
+export interface Parents {
   /** The jobs that have not ended, or are not copied back. */
   readonly all: readonly string[]
   /** Those that may have tasks in a copy. */
@@ -18,13 +18,20 @@ interface Parents {
   readonly needsOwnDirectory: boolean
 }
 
+export const noParents: Parents = {
+  all: [],
+  away: [],
+  someInPlace: false,
+  needsOwnDirectory: false,
+}
+
 /** @param name the job's name, which selects the parents of `singleton` */
 export async function unfinishedParents(
   context: Context,
   after: ResolvedDependencies,
   name: string,
 ): Promise<Parents> {
-  if (after.length === 0) return { all: [], away: [], someInPlace: false, needsOwnDirectory: false }
+  if (after.length === 0) return noParents
   const records = openRecords(context.terminal)
   // With `after`, a job starts while its parent runs.
   const ids = after.filter(({ kind, job }) => kind !== 'after' && job !== '').map(({ job }) => job)

@@ -30,9 +30,9 @@ import { attempt } from '../../submit/local-paths.ts'
 import { withNodeSize } from '../../submit/node-size.ts'
 import { scriptText, type ScriptSource, type ScriptText } from '../../submit/script-text.ts'
 import { scriptRecord } from '../../submit/submission-record.ts'
+import type { BatchJob } from './batch-plan.ts'
 import { defaultOptions, fallbackOptions, overridingOptions } from './defaults.ts'
 import { ignoredNotes } from './ignored-options.ts'
-import type { BatchJob } from './submission.ts'
 
 /** A script generated for a client that submits a command instead of a script. */
 export interface GeneratedScript {

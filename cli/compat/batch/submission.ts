@@ -1,39 +1,31 @@
 // Submits a batch job, signed by the user: a snapshot of the directory, the script, and the task's
 // environment. The copy-back record is stored before the job is submitted.
 
-import { realpathSync } from 'node:fs'
-import { isAbsolute, join, relative, resolve } from 'node:path'
+import { isAbsolute, join, relative } from 'node:path'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import type { PreflightNote } from '../../../protocol/api/quotes.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
-import { jobOfDecimal, shownId } from '../../../protocol/base/decimal-id.ts'
+import { shownId } from '../../../protocol/base/decimal-id.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
-import {
-  jobIdOf,
-  signJob,
-  type Dialect,
-  type JobDocument,
-} from '../../../protocol/rules/jobs/job.ts'
-import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
-import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
+import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import {
   overrideJobOptions,
-  type DependenciesOption,
   type JobOptions,
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, failure } from '../../base/failure.ts'
+import { CommandFailure } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { liveLine } from '../../base/progress.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
 import { reportObstacle } from '../../jobs/stay-causes.ts'
 import { earlyCopiesOf } from '../../results/early/follow-files.ts'
+import { noteUnchecked, storeHandling } from '../../results/handlings.ts'
 import { openRecords, type JobRecord, type PendingRescan } from '../../results/records.ts'
 import { afterJobsDelayMs, listingOf, startDelayMs } from '../../results/rescan.ts'
 import { beginCopyBack, agentMayRun } from '../../results/start-agent.ts'
 import { constraintsOf, postJob } from '../../submit/constraints.ts'
-import { resolveInputs, type JobInputs } from '../../submit/data/job-inputs.ts'
+import type { JobInputs } from '../../submit/data/job-inputs.ts'
 import { jobDocument } from '../../submit/job-request.ts'
 import { printNote } from '../../submit/notes.ts'
 import { preflight, printNotes } from '../../submit/preflight.ts'
@@ -42,57 +34,23 @@ import type { JobShare } from '../../submit/share/job-share.ts'
 import { sendLayers, withShellSetup } from '../../submit/share/send-layers.ts'
 import { omissionLines, shareLines } from '../../submit/share/share-text.ts'
 import { destinationOf } from '../../submit/share/share.ts'
-import { siteDefaults } from '../../submit/site-defaults.ts'
-import { withSiteNames } from '../../submit/site-names.ts'
 import { requireSiteWithSpace } from '../../submit/size-quote.ts'
-import { beginEpochMs, findParents } from '../../submit/start-conditions.ts'
-import { recordSubmission, type Invocation } from '../../submit/submission-record.ts'
+import { beginEpochMs } from '../../submit/start-conditions.ts'
+import { recordSubmission } from '../../submit/submission-record.ts'
 import { uploadSnapshot } from '../../submit/upload.ts'
 import { reportVariables } from '../../submit/variables.ts'
-import {
-  mayBeChecked,
-  planWithMissedDatasets,
-  requireKnownFiles,
-  withCheck,
-} from '../missed-files/request.ts'
+import { requireKnownFiles } from '../missed-files/request.ts'
 import { readBatchInputs } from './batch-inputs.ts'
-import { defaultOptions } from './defaults.ts'
+import { inputsOf, parentsOf, planBatch, type BatchJob, type Deferred } from './batch-plan.ts'
 import {
   movedOutputNotes,
   rootModeNotes,
   statedSeriesNames,
   truncatedOutputs,
 } from './directory-effects.ts'
-import { requireNoObstacle, submitInPlaceOrSend, type HomePlan } from './in-place.ts'
-import { readId, resolveIds } from './job-ids.ts'
+import { submitInPlaceOrSend, type HomePlan } from './in-place.ts'
 import { withStartDirectory } from './start-directory.ts'
-import { privateVariables, variableOptions } from './variables.ts'
-
-export interface BatchJob {
-  readonly dialect: Dialect
-  readonly options: JobOptions
-  readonly rerunOf?: string
-  readonly script: string
-  /** See script-text.ts. */
-  readonly isUtf8: boolean
-  readonly args: readonly string[]
-  readonly fallbackName: string
-  /** The absolute path where the task starts. */
-  readonly directory: string
-  /**
-   * The job requested `/`, so `directory` is empty and the task need not see it under that path.
-   */
-  readonly hasNoDirectory?: true
-  /** Exports all eligible variables of the submitter, not only those listed in the options. */
-  readonly wholeEnvironment: boolean
-  readonly streams: JobRecord['streams']
-  readonly command: string
-  readonly slurmFields?: Pick<JobRecord, 'comment' | 'submitLine'>
-  /** The command blocks until the job has finished. */
-  readonly waits: boolean
-  /** Absent if the job does not come from a command line. */
-  readonly invocation?: Invocation
-}
+import { privateVariables } from './variables.ts'
 
 export interface Submitted {
   readonly job: string
@@ -105,22 +63,6 @@ export interface Submitted {
 /** Maximum number of attempts if the directory changes during the upload. */
 const triesMax = 6
 
-/** What differs for a job that is prepared long after its command has exited. */
-interface Deferred {
-  /** The process that prepares the job. Unlike the job's variables, its own select the scheduler. */
-  readonly owner: Context
-  /** The result of `variableOptions` at submission. */
-  readonly variables: JobOptions
-  /** The job was submitted only to the overflow partition. */
-  readonly isSentAway: boolean
-  /** It is one task of a forwarded array. */
-  readonly isTask: boolean
-  /** Throws if the job must not be sent. It is called before anything is uploaded. */
-  check(planned: JobShare): void
-  /** Receives the final plan, and returns the one that is sent. */
-  adjust?(planned: JobShare): JobShare
-}
-
 export type PreparedBatch = Awaited<ReturnType<typeof prepareOnce>>
 
 /** Uploads the files of a job and signs it, but does not submit it. */
@@ -130,36 +72,6 @@ export async function prepareBatch(
   deferred: Deferred,
 ): Promise<PreparedBatch> {
   return prepareOnce(context, batch, await inputsOf(context, batch), deferred)
-}
-
-/** Selects the files that `prepareBatch` would upload now. */
-export async function planBatch(
-  context: Context,
-  batch: BatchJob,
-  deferred?: Deferred,
-): Promise<JobShare> {
-  const inputs = await inputsOf(context, batch)
-  try {
-    return (await planOnce(context, batch, inputs, deferred)).planned
-  } finally {
-    inputs.data?.localImage?.close()
-  }
-}
-
-async function inputsOf(context: Context, batch: BatchJob): Promise<JobInputs> {
-  const { merged } = await withSiteNames(
-    context,
-    optionLayers({
-      site: await siteDefaults(context),
-      user: defaultOptions(context.terminal.env),
-      script: batch.options,
-    }),
-  )
-  return resolveInputs(context, {
-    options: merged,
-    script: batch.script,
-    directoryOf: () => realpathSync(batch.directory),
-  })
 }
 
 export async function submitBatch(context: Context, batch: BatchJob): Promise<Submitted> {
@@ -198,51 +110,6 @@ export async function withRetries<Result>(
   }
 }
 
-async function planOnce(
-  context: Context,
-  batch: BatchJob,
-  inputs: JobInputs & Partial<HomePlan>,
-  deferred?: Deferred,
-) {
-  const { terminal } = context
-  const directory = realpathSync(batch.directory)
-  const { data, policy, asOwner } = inputs
-  const epochMs = terminal.nowEpochMs()
-  const hasHome = (asOwner ?? deferred) !== undefined
-  const isChecked = !batch.hasNoDirectory && mayBeChecked(context, policy, inputs.options)
-  const unchecked = await planWithMissedDatasets(context, batch, {
-    script: batch.script,
-    args: batch.args,
-    directory,
-    options: overrideJobOptions(
-      inputs.options,
-      deferred?.variables ?? variableOptions(batch, { directory, env: terminal.env }),
-    ),
-    inheritsEnvironment: batch.wholeEnvironment,
-    dialect: batch.dialect,
-    queuedBy: deferred?.owner,
-    sends: 'directory',
-    ...(policy && { policy, asOwner }),
-    declared: inputs.local.map(({ from, path }) => resolve(from, path)),
-    isMoved: batch.hasNoDirectory ?? false,
-    returnsOnMiss: isChecked && hasHome,
-    // A local image is sent once as the image, and not again as part of the directory.
-    ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
-  })
-  if (hasHome) requireNoObstacle(unchecked, { script: batch.script, env: terminal.env })
-  deferred?.check(unchecked)
-  const { planned, ...check } = isChecked
-    ? withCheck(context, unchecked, {
-        ...batch,
-        hasHome,
-        epochMs,
-        isSentAway: deferred?.isSentAway ?? false,
-        isTask: deferred?.isTask,
-      })
-    : { planned: unchecked }
-  return { planned: deferred?.adjust?.(planned) ?? planned, check, directory }
-}
-
 async function prepareOnce(
   context: Context,
   batch: BatchJob,
@@ -251,7 +118,7 @@ async function prepareOnce(
 ) {
   const { terminal } = context
   const { data, asOwner, afterJobs = [] } = inputs
-  const { planned, check, directory } = await planOnce(context, batch, inputs, deferred)
+  const { planned, handling, check, directory } = await planBatch(context, batch, inputs, deferred)
   const name = planned.options.name ?? batch.fallbackName
   const share = { ...planned.share, truncated: truncatedOutputs({ ...batch, directory, name }) }
   // The agent has requested its own quote.
@@ -354,7 +221,7 @@ async function prepareOnce(
     ...(afterJobs.length > 0 && { afterJobs }),
   }
   const signed = { document, note, sid, user, constraints, notes }
-  return { ...signed, planned, options, record, listing, rescan, isLate }
+  return { ...signed, planned, handling, options, record, listing, rescan, isLate }
 }
 
 function requireSpace(
@@ -394,6 +261,8 @@ async function submitOnce(
     if (batch.invocation) recordSubmission(terminal, job, batch.invocation, { options, data })
     await reportObstacle(context, job, planned.draft.obstacles)
     for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
+    storeHandling(context, job, prepared.handling)
+    await noteUnchecked(context, prepared.handling, 'gridnode')
     await reportVariables(terminal, options)
     const isSolved = ({ code }: PreflightNote): boolean =>
       code === 'parent_in_place' && afterJobs.length > 0
@@ -409,44 +278,6 @@ async function submitOnce(
     if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(record.job)
     throw error
   }
-}
-
-async function parentsOf(
-  context: Context,
-  { dialect }: BatchJob,
-  { dependencies }: JobOptions,
-): Promise<ResolvedDependencies> {
-  const isPending = (job: string): boolean =>
-    openRecords(context.terminal).get(job)?.whole === false
-  return findParents(
-    context,
-    await plainIds(context, dependencies, dialect),
-    dialect === 'grid_engine' ? isPending : undefined,
-  )
-}
-
-/** Normalizes dependency ids: `12.server` and `12[]` refer to job 12, never to a prefix. */
-async function plainIds(
-  context: Context,
-  dependencies: DependenciesOption | undefined,
-  dialect: Dialect,
-): Promise<DependenciesOption | undefined> {
-  if (!dependencies) return undefined
-  const whole = dependencies.list.map(({ job }) => job).filter((job) => !readId(job)?.tasks)
-  const named = await resolveIds(context, whole)
-  const list = dependencies.list.map((one) => {
-    const written = readId(one.job)
-    if (!written || written.tasks) return one
-    const job = named.get(one.job)?.job
-    if (job !== undefined) return { ...one, job }
-    // Grid Engine ignores a job that it does not know.
-    if (dialect === 'grid_engine') return { ...one, job: jobOfDecimal(written.id)! }
-    throw failure(
-      'unknown_job',
-      `dependency ${one.job} not found among your jobs at this site; run 'gridnode status' to list them`,
-    )
-  })
-  return { ...dependencies, list }
 }
 
 /**

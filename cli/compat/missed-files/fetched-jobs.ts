@@ -2,6 +2,7 @@
 // they need no agent: fetched-verdicts.ts judges them from what is stored here.
 
 import { readElf } from '../../../node/packing/elf.ts'
+import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -10,12 +11,14 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import type { Context } from '../../base/command.ts'
 import { messageOf } from '../../base/failure.ts'
 import { openTable, readEntry } from '../../base/state-table.ts'
+import { storeHandling } from '../../results/handlings.ts'
 import type { SentJob } from '../../results/misses/find-misses.ts'
 import { listingOf } from '../../results/rescan.ts'
 import { printNote } from '../../submit/notes.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
 import { destinationOf } from '../../submit/share/share.ts'
-import { mayBeChecked, mayStop, snapshotOf, usesTracer } from './request.ts'
+import type { SubmitShare } from '../../submit/share/submit-share.ts'
+import { mayStop, planFactsOf, snapshotOf } from './request.ts'
 
 export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
   /** The paths that the script writes. A test for one that was not sent is no miss. */
@@ -27,7 +30,9 @@ export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
 }
 
 interface RequestedCheck {
-  readonly options: JobOptions
+  readonly handling: Handling
+  /** Absent if the job is not checked. */
+  readonly options?: JobOptions
   store(job: string): Promise<void>
 }
 
@@ -36,28 +41,36 @@ const parentsTableName = 'fetched-parents'
 export const jobsMax = 5_000
 const programsMax = 256
 
-/** Returns undefined if the job is not checked. */
+/** Completes the handling of a planned job. `programs` are those of its `--in` files. */
+export function submitHandling(
+  planned: SubmitShare,
+  {
+    hasFiles,
+    programs = [],
+  }: { readonly hasFiles: boolean; readonly programs?: readonly string[] },
+): Handling {
+  const { draft, facts, software } = planned
+  const plan = planFactsOf(planned)
+  const usesDebugger = plan.usesDebugger || checksLeaks([...draft.software.programs, ...programs])
+  return handlingOf({ ...facts, plan: { ...plan, usesDebugger, isBare: !hasFiles && !software } })
+}
+
+/** Returns undefined for the stored copy of an earlier job, which has no plan. */
 export function checkOfSubmission(
   context: Context,
   { sent, options, snapshot: tree }: PreparedJob,
 ): RequestedCheck | undefined {
+  if (!sent) return undefined
   const { terminal } = context
-  // A task's files do not last until the check.
-  if (!sent || options.maySubmit !== undefined || terminal.env['GRIDNODE_CONTRACT'])
-    return undefined
-  // [HOST-6] A task that the recorder obstructs must be able to run again.
-  if (options.rerun === false) return undefined
-  const { planned, policy, epochMs, hasScript, hasInputs, seenAt } = sent
+  const { planned, epochMs, hasScript, seenAt } = sent
   const { share, draft } = planned
   const { manifest } = tree
-  const hasLocalFiles =
-    hasScript ||
-    manifest.files.some(({ path }) => path !== dataListPath) ||
-    planned.software !== undefined
-  const needsNone =
-    draft.isListedOnly || usesTracer(draft.scan) || checksLeaks(tree, draft.software.programs)
-  if (!hasLocalFiles || needsNone || !mayBeChecked(context, policy, options)) return undefined
-  const snapshot = snapshotOf(context, planned, { epochMs, isChosen: hasInputs })
+  const hasFiles = hasScript || manifest.files.some(({ path }) => path !== dataListPath)
+  const handling = submitHandling(planned, { hasFiles, programs: executablesOf(tree) })
+  if (handling.unchecked)
+    return { handling, store: async (job) => storeHandling(context, job, handling) }
+  const failsOnMiss = handling.ifInvalid === 'fail'
+  const snapshot = snapshotOf(context, planned, { epochMs, isChosen: !failsOnMiss })
   const mayBeRead = new Set(
     draft.scan.paths.flatMap((one) => (one.use === 'read' || one.mayBeRead ? one.path : [])),
   )
@@ -65,7 +78,7 @@ export function checkOfSubmission(
     record: { ...destinationOf(share), snapshot },
     sent: listingOf({ manifest }),
     written: draft.scan.writes.map(({ path }) => path).filter((path) => !mayBeRead.has(path)),
-    failsOnMiss: !hasInputs,
+    failsOnMiss,
     avoidsTmp: !draft.scan.scripts.some(({ lines }) =>
       lines.some(({ text }) => /tmp|temp/i.test(text)),
     ),
@@ -80,10 +93,12 @@ export function checkOfSubmission(
     stops: mayStop(planned.policy, options),
   })
   return {
+    handling,
     options: { environment: [request] },
     async store(job) {
       try {
         openTable<Stored>(context, tableName, jobsMax).put(job, stored)
+        storeHandling(context, job, handling)
       } catch (error) {
         await printNote(
           terminal,
@@ -94,16 +109,16 @@ export function checkOfSubmission(
   }
 }
 
-/** A leak checker fails only at the end of a run, which a host of 0.6.0 would not have repeated. */
-function checksLeaks(
-  { manifest, chunks }: PreparedJob['snapshot'],
-  named: readonly string[],
-): boolean {
-  const sent = manifest.files.flatMap(({ executable, chunks: [first] }) => {
+function executablesOf({ manifest, chunks }: PreparedJob['snapshot']): string[] {
+  return manifest.files.flatMap(({ executable, chunks: [first] }) => {
     const location = executable && first ? chunks.get(first) : undefined
     return location?.kind === 'file' ? location.path : []
   })
-  return [...named, ...sent]
+}
+
+/** A leak checker fails only at the end of a run, which a host of 0.6.0 would not have repeated. */
+function checksLeaks(programs: readonly string[]): boolean {
+  return programs
     .slice(0, programsMax)
     .some((path) => readElf(path)?.needed.some((name) => /^lib(hwa|a|l)san\./.test(name)))
 }

@@ -230,7 +230,7 @@ async function judgeTask(
   const verdict = verdictOf({
     record: isComplete(entries) ? 'complete' : state === 'done' ? lacking : 'waived',
     uses: { ...fileUsesOf(entries), lists: () => 'no' },
-    hasHome: false,
+    mayRunInPlace: false,
     miss: misses.length > 0 ? missText(misses, job) : undefined,
     written: [],
     deleted: [],

@@ -1,17 +1,20 @@
-// [MISS-1] Decides whether the tasks of a batch job are checked for missed files, and applies what
+// [MISS-1] Requests the check of a batch job's tasks for missed files, and applies what
 // earlier jobs of its script have missed [MISS-4].
 
 import { basename } from 'node:path'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
+import type { PlanFacts } from '../../../protocol/handling/job-facts.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import { treePathOf } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { staying } from '../../base/failure.ts'
 import { addMissed } from '../../results/misses/add-missed.ts'
-import { findMisses, missText } from '../../results/misses/find-misses.ts'
+import { findMisses, missText, type SentJob } from '../../results/misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from '../../results/misses/memory.ts'
 import { missCause } from '../../results/misses/miss-cause.ts'
 import { localeUseOf } from '../../results/misses/missing-locale.ts'
@@ -26,15 +29,20 @@ import { planJobShare, type JobShare, type ShareRequest } from '../../submit/sha
 import { isStorage } from '../../submit/share/plan-share.ts'
 import { sentLocales } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
-import { protectionOf } from '../../submit/share/share.ts'
+import { homeOnlyCommands, obstacleText } from '../../submit/share/share-text.ts'
+import {
+  destinationOf,
+  layoutOf,
+  protectionOf,
+  type Destination,
+} from '../../submit/share/share.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
 interface Job {
   readonly directory: string
   readonly script: string
-  /** Whether the job can run in the real directories at its home. */
-  readonly hasHome: boolean
+  readonly handling: Handling
   /** Its owner has asked for other sites, so it also goes to those that do not record. */
   readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
@@ -47,13 +55,18 @@ const orderedNamesMax = 100_000
 /** These attach to other processes, which they cannot do under the recorder. */
 const tracers = /^((cuda-)?gdb(-oneapi)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|pstack|gstack)$/
 
-export function mayBeChecked(
-  { terminal }: Context,
-  policy: SharePolicy | undefined,
-  { image }: JobOptions,
-): boolean {
-  const isOff = terminal.env['GRIDNODE_BATCH_CHECK'] === 'off'
-  return !isOff && image === undefined && (!policy || policy.checksFiles === true)
+/** [HANDLE-1] */
+export function planFactsOf(planned: JobShare): PlanFacts {
+  const { draft, isHomeChosen } = planned
+  const obstacles = mayRunInPlace(draft.handling)
+    ? [...draft.obstacles, ...homeOnlyCommands(planned)]
+    : isHomeChosen
+      ? []
+      : draft.obstacles
+  return {
+    obstacles: obstacles.map((one) => ({ cause: one.cause, text: obstacleText(draft, one) })),
+    usesDebugger: usesTracer(draft.scan),
+  }
 }
 
 /** [HOST-6] */
@@ -66,12 +79,10 @@ export function withCheck(
   context: Context,
   planned: JobShare,
   job: Job,
-): { readonly planned: JobShare; readonly snapshot?: Snapshot } {
+): { readonly planned: JobShare; readonly snapshot: Snapshot } {
   const { draft, options } = planned
-  const { hasHome, isSentAway, epochMs } = job
-  const needsNone = draft.isListedOnly || usesTracer(draft.scan)
-  // A task that submits jobs cannot run again, and gridnode's own lookups would be reported.
-  if ((needsNone && !hasHome) || options.maySubmit !== undefined) return { planned }
+  const { isSentAway, epochMs } = job
+  const mayReturn = mayRunInPlace(job.handling)
   const key = keyOf(planned, job)
   const extensible = [
     ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
@@ -92,10 +103,10 @@ export function withCheck(
     parts: [...planned.share.parts, ...added],
     orderedLayers,
     ...(isSingle && { mayLackOrder: true as const }),
-    ...(hasHome && sentLocales(context.terminal.env)),
-    ...(!hasHome && options.dependencies && { hasHostOrder: true as const }),
+    ...(mayReturn && sentLocales(context.terminal.env)),
+    ...(!mayReturn && options.dependencies && { hasHostOrder: true as const }),
   }
-  const isChosen = draft.hasDeclaredInputs && !hasHome
+  const isChosen = draft.hasDeclaredInputs && !mayReturn
   const snapshot = snapshotOf(context, { ...planned, share }, { epochMs, isChosen })
   const isPartial =
     draft.scan.incomplete !== undefined ||
@@ -103,12 +114,12 @@ export function withCheck(
       (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
     )
   const needsRecord =
-    hasHome &&
+    mayReturn &&
     !isSentAway &&
     !options.sites?.length &&
     !draft.hasDeclaredInputs &&
     planned.policy.validatesRuns === true
-  const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && hasHome)]
+  const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && mayReturn)]
   const stops = mayStop(planned.policy, options)
   const request = checkVariable({ home: true, waits, required, full: true, stops })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
@@ -126,7 +137,7 @@ export function withCheck(
       key,
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
-      ...(hasHome && { hasHome }),
+      ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
       ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
       ...(needsRecord && { needsRecord }),
@@ -194,7 +205,7 @@ export function snapshotOf(
   }
 }
 
-export function usesTracer({ commands, wrappers }: Scan): boolean {
+function usesTracer({ commands, wrappers }: Scan): boolean {
   return [...wrappers, ...commands].some(({ words }) =>
     words.some(
       (word, at) => (at === 0 && tracers.test(basename(word))) || word.startsWith('-fsanitize='),
@@ -206,10 +217,13 @@ export function usesTracer({ commands, wrappers }: Scan): boolean {
 export function requireKnownFiles(
   context: Context,
   { draft: { rules } }: JobShare,
-  { record, sent }: { readonly record: JobRecord; readonly sent: TreeListing },
+  {
+    record,
+    sent,
+  }: { readonly record: SentJob['record'] & Destination; readonly sent: TreeListing },
 ): void {
-  const { key, hasHome } = record.snapshot ?? {}
-  const known = (hasHome && key !== undefined && knownMisses(context, key)) || []
+  const { key, hasHome: mayReturn } = record.snapshot ?? {}
+  const known = (mayReturn && key !== undefined && knownMisses(context, key)) || []
   // The job may have been given the directory since.
   const entries = known
     .filter(({ kind, path }) => kind !== 'unwritable' || protectionOf(record, rules, path))
@@ -221,11 +235,25 @@ export function requireKnownFiles(
     )
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
-  const verdict = hasHome && key !== undefined ? knownVerdict(context, key) : undefined
+  const verdict = mayReturn && key !== undefined ? knownVerdict(context, key) : undefined
   const text =
     misses.length > 0
       ? missText(misses, job)
       : verdict && `${verdict}; any edit of the script lets it leave again`
   if (text !== undefined)
     throw staying(missCause(misses, job), `an earlier job of this script ${text}`, 'stays_home')
+}
+
+/** Like `requireKnownFiles`, for a preview, which has not read the files. */
+export function requireKnownPlan(
+  context: Context,
+  planned: JobShare,
+  check: Pick<JobRecord, 'snapshot'>,
+): void {
+  const record = { ...destinationOf(planned.share), ...check }
+  const { files, directories, links } = planned.draft.selection
+  const inTree = (paths: Iterable<string>): string[] =>
+    [...paths].flatMap((path) => treePathOf(layoutOf(record), path) ?? [])
+  const entries = inTree([...files.keys(), ...directories, ...links.keys()])
+  requireKnownFiles(context, planned, { record, sent: { files: [], directories: entries } })
 }

@@ -16,7 +16,7 @@ import type { Context } from '../../base/command.ts'
 import { openTable, type Table } from '../../base/state-table.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { JobRecord, PendingRescan } from '../../results/records.ts'
-import type { BatchJob } from '../batch/submission.ts'
+import type { BatchJob } from '../batch/batch-plan.ts'
 import type { FileVersions } from './file-versions.ts'
 
 /** A job as it was submitted, so that it can be sent to another site later. */
@@ -32,6 +32,7 @@ export interface TravelPlan {
   /** [FORWARD-2] What the daemon does not know of a job from Slurm's own sbatch. */
   readonly forwarded?: {
     readonly submittedEpochMs: number
+    /** The job also has a compute partition. */
     readonly hasHome: boolean
     /** It is a task of an array. */
     readonly isTask: boolean

@@ -1,7 +1,6 @@
 // Describes each scheduler's own submission command, and runs it as the user would have.
 
 import { existsSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { formatRanges, rangesSize, type Ranges } from '../../../protocol/base/ranges.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
@@ -214,33 +213,6 @@ export const submitCommands: Readonly<Record<Dialect, SubmitCommand>> = {
 
 /** [NATIVE-11] The commands that take translated jobs. */
 export const translatingCommands: readonly SubmitCommand[] = Object.values(nativeCommands)
-
-/** Returns how the scheduler's command may treat a job differently from gridnode's, if it may. */
-export function whyDiffersElsewhere(
-  { job: { dialect, options, streams }, directives }: BatchScript,
-  script: string,
-  cwd: string,
-): string | undefined {
-  if (directives.switches.reservation) return 'it uses a reservation at this site'
-  // With LSB_BSUB_PARSE_SCRIPT, bsub reads the directives of a file that is given as a command.
-  if (dialect === 'lsf' && directives.operands.length > 0 && /^[ \t]*#[ \t]*BSUB/m.test(script)) {
-    return "its #BSUB lines are in a command; submit it with 'bsub < FILE'"
-  }
-  // volclava packs the ID and the index into one number.
-  const given = [options.stdoutPath, options.stderrPath, '']
-  if (
-    dialect === 'lsf' &&
-    options.array &&
-    ![streams.out, streams.error].every((one) => given.includes(one))
-  )
-    return "LSF names its tasks' output files; give a pattern such as -o logs/%J.%I.out"
-  const isPbs = dialect === 'pbs' || dialect === 'torque'
-  const choosesDirectory =
-    options.workDirectory !== undefined || /\b(cd|pushd|chdir)\b/.test(script)
-  return isPbs && !choosesDirectory && cwd !== homedir()
-    ? 'it runs in the home directory; add cd $PBS_O_WORKDIR'
-    : undefined
-}
 
 export interface RealSubmission {
   /** Resolves with undefined if the command ends without naming a job. */

@@ -9,9 +9,15 @@ import { homedir, userInfo } from 'node:os'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
+import {
+  bypassOf,
+  handlingOf,
+  isScheduled,
+  type Handling,
+} from '../../../protocol/handling/handling.ts'
+import type { JobFacts, QueueFacts } from '../../../protocol/handling/job-facts.ts'
 import {
   jobIdOf,
   signJob,
@@ -19,12 +25,11 @@ import {
   type Dialect,
   type JobDocument,
 } from '../../../protocol/rules/jobs/job.ts'
-import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, isUnreachable, messageOf, staying } from '../../base/failure.ts'
+import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { printable } from '../../base/output.ts'
 import { findRealCommand } from '../../base/real-command.ts'
@@ -32,7 +37,8 @@ import { freshNonce, openUser, userName } from '../../base/user-key.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
 import { storeSchedulerLocation } from '../../jobs/native/scheduler-location.ts'
 import { diesAtLogout } from '../../results/agent/restarts.ts'
-import { agentMayRun, startAgent } from '../../results/start-agent.ts'
+import { storeHandling } from '../../results/handlings.ts'
+import { startAgent } from '../../results/start-agent.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withSiteNames } from '../../submit/site-names.ts'
@@ -56,7 +62,6 @@ import {
   runSubmitCommand,
   submitCommands,
   translatingCommands,
-  whyDiffersElsewhere,
   withPromptId,
   type SubmitCommand,
 } from './submit-commands.ts'
@@ -113,18 +118,32 @@ export async function submitAgain(
   return await submitRead(context, { dialect, home, repeated }, reading)
 }
 
-/** Returns the job's plan or why it would stay, or undefined unless the scheduler would get it as it is. */
+export interface QueuePreview {
+  readonly handling: Handling
+  /** Why the job does not enter the queue, if it could. */
+  readonly bypass: string | undefined
+  /** Present if it does, and may leave. */
+  readonly plan?: TravelPlan
+}
+
+/** Returns undefined unless the home's scheduler could get the job. */
 export async function previewNative(
   context: Context,
   dialect: Dialect,
   reading: NativeReading,
-): Promise<TravelPlan | CommandFailure | undefined> {
-  const home = await homeFor(context, dialect)
-  const admitted = home && (await admit(context, { dialect, home }, reading))
-  if (!home || !admitted) return undefined
-  const accepted = { ...admitted, dialect, home, reading, id: 0 }
-  const stays = whyStays(context, accepted) ?? (await whyNoAgent(context))
-  return stays ? staying(stays.code, stays.text) : planOf(context, accepted)
+): Promise<QueuePreview | undefined> {
+  const { portable } = reading
+  let home = await homeFor(context, dialect)
+  if (!home && !(portable instanceof CommandFailure)) {
+    const { translatingHome } = await import('./submit-translated.ts')
+    home = await translatingHome(context, portable, installedCommands(context, dialect))
+  }
+  if (!home) return undefined
+  const { facts, ...described } = await examine(context, { dialect, home }, reading)
+  const handling = await withAgentFacts(context, facts)
+  const mayLeave = isScheduled(handling) && handling.stays.length === 0
+  const accepted = { ...described, facts, dialect, home, reading, id: 0 }
+  return { handling, bypass: bypassOf(facts), ...(mayLeave && { plan: planOf(context, accepted) }) }
 }
 
 /** [NATIVE-11] Returns the job's ID, or undefined if it must be submitted to the daemon instead. */
@@ -134,16 +153,20 @@ export async function submitForeign(
   repeated?: Repeated,
 ): Promise<string | undefined> {
   const { dialect } = batch.job
-  const installed = translatingCommands.flatMap((command) => {
-    const path = command === submitCommands[dialect] ? undefined : realPath(context, command)
-    return path === undefined ? [] : { command, path }
-  })
+  const installed = installedCommands(context, dialect)
   if (installed.length === 0) return undefined
   const { submitTranslated } = await import('./submit-translated.ts')
   return submitTranslated(context, batch, {
     installed,
     admit: (home, reading) => admit(context, { dialect, home, repeated }, reading),
     track: (job) => track(context, { ...job, dialect, repeated }),
+  })
+}
+
+function installedCommands(context: Context, dialect: Dialect) {
+  return translatingCommands.flatMap((command) => {
+    const path = command === submitCommands[dialect] ? undefined : realPath(context, command)
+    return path === undefined ? [] : { command, path }
   })
 }
 
@@ -169,33 +192,68 @@ async function homeFor(context: Context, dialect: Dialect): Promise<Home | undef
   return kind === command.scheduler ? { command, path, site } : undefined
 }
 
+type Candidate = Pick<Accepted, 'dialect' | 'home' | 'repeated'>
+export type Examined = Pick<Accepted, 'options' | 'document' | 'facts'>
+
 /** Returns undefined if the job is not for the scheduler. */
 async function admit(
   context: Context,
-  { dialect, home, repeated }: Pick<Accepted, 'dialect' | 'home' | 'repeated'>,
+  candidate: Candidate,
   reading: NativeReading,
-): Promise<Pick<Accepted, 'options' | 'document'> | undefined> {
-  const { directives, portable } = reading
-  const outer = { site: await siteDefaults(context), user: defaultOptions(context.terminal.env) }
-  const script = portable instanceof CommandFailure ? directives.options : portable.job.options
-  const layers = optionLayers({ ...outer, script })
-  const { merged: options } = home.site === '' ? layers : await withSiteNames(context, layers)
-  const { place, sites = [] } = options
-  const isElsewhere =
-    place === 'remote' || (sites.length > 0 && !sites.some((one) => one === home.site))
-  if (isElsewhere || hasOwnOptions(reading.script, { ...outer.site, ...outer.user }))
-    return undefined
-  const work = { script: reading.script, args: [], options }
-  if (home.site !== '' && (await softwareOnlyElsewhere(context, work))) return undefined
-  const { clusters } = directives.switches
-  if (clusters !== undefined && (await namesSites(context, clusters))) return undefined
-  const described = lightDocument(context, dialect, reading, options)
-  const document = described && {
-    ...described,
-    nonce: rerunNonce(described.nonce, repeated?.rerunOf),
+): Promise<Examined | undefined> {
+  const examined = await examine(context, candidate, reading)
+  return isScheduled(handlingOf(examined.facts)) ? examined : undefined
+}
+
+/** [HANDLE-1] Queries the daemon only while the job is still for the scheduler. */
+async function examine(
+  context: Context,
+  { dialect, home, repeated }: Candidate,
+  reading: NativeReading,
+): Promise<Examined> {
+  const { env, cwd } = context.terminal
+  const { directives, portable, script } = reading
+  const outer = { site: await siteDefaults(context), user: defaultOptions(env) }
+  const read = portable instanceof CommandFailure ? undefined : portable
+  const layers = optionLayers({ ...outer, script: read?.job.options ?? directives.options })
+  const hasDaemon = home.site !== ''
+  const { merged: options } = hasDaemon ? await withSiteNames(context, layers) : layers
+  let queue: QueueFacts = {
+    kind: home.command === submitCommands[dialect] ? 'native' : 'translated',
+    dialect,
+    script,
+    refusal: portable instanceof CommandFailure ? firstLineOf(portable) : undefined,
+    hasOwnOptions: hasOwnOptions(script, { ...outer.site, ...outer.user }),
+    hasReservation: !!directives.switches.reservation,
+    hasOperands: !!read?.directives.operands.length,
+    streams: read ? [read.job.streams.out, read.job.streams.error] : [],
+    isInHomeDirectory: cwd === homedir(),
   }
-  if (document && home.site !== '' && (await needsHomeQueue(context, document))) return undefined
-  return { options, document }
+  const facts = (): JobFacts => ({ way: 'batch', options, env, site: home.site, queue })
+  const isOpen = (): boolean => isScheduled(handlingOf(facts()))
+  if (isOpen() && hasDaemon) {
+    const software = await softwareOnlyElsewhere(context, { script, args: [], options })
+    queue = { ...queue, needsOtherSite: software !== undefined }
+  }
+  const { clusters } = directives.switches
+  if (isOpen() && clusters !== undefined)
+    queue = { ...queue, namesSites: await namesSites(context, clusters) }
+  const light = isOpen() ? lightDocument(context, dialect, reading, options) : undefined
+  const document = light && { ...light, nonce: rerunNonce(light.nonce, repeated?.rerunOf) }
+  if (document && hasDaemon)
+    queue = { ...queue, needsHomeQueue: await needsHomeQueue(context, document) }
+  return { options, document, facts: facts() }
+}
+
+function firstLineOf({ message }: Error): string {
+  return message.split('\n', 1)[0]!.replace(/^\w+: error: /, '')
+}
+
+/** Queries logind only for a job that could otherwise leave. */
+async function withAgentFacts({ terminal }: Context, facts: JobFacts): Promise<Handling> {
+  const handling = handlingOf(facts)
+  if (!facts.queue || handling.stays.length > 0 || !(await diesAtLogout(terminal))) return handling
+  return handlingOf({ ...facts, queue: { ...facts.queue, diesAtLogout: true } })
 }
 
 /** Returns undefined if the job is not for the scheduler. */
@@ -206,7 +264,6 @@ async function submitRead(
 ): Promise<number | undefined> {
   const admitted = await admit(context, { dialect, home, repeated }, reading)
   if (!admitted) return undefined
-  const { options, document } = admitted
   const { directives } = reading
   const { clusters, testOnly } = directives.switches
   const isTracked = !testOnly && clusters === undefined
@@ -227,7 +284,7 @@ async function submitRead(
     const server = real.server()
     const job =
       id !== undefined && isTracked
-        ? await track(context, { dialect, id, server, document, reading, options, home, repeated })
+        ? await track(context, { ...admitted, dialect, id, server, reading, home, repeated })
         : undefined
     if (id === undefined && isTracked && directives.switches.quiet && (await real.exitCode) === 0) {
       await context.terminal.err.write('gridnode: cannot follow a job whose ID is not printed\n')
@@ -291,6 +348,7 @@ interface Accepted {
   readonly document: JobDocument | undefined
   readonly reading: NativeReading
   readonly options: JobOptions
+  readonly facts: JobFacts
   readonly home: Home
   readonly translation?: Translation
 }
@@ -303,7 +361,9 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     if (!document) throw new Error(`an array can have at most ${limits.tasksPerJob} tasks`)
     const { note, sid } = signJob(document, openUser(terminal).signer)
     const job = jobIdOf(sid)
-    const stays = whyStays(context, accepted) ?? (await whyNoAgent(context))
+    const handling = await withAgentFacts(context, accepted.facts)
+    const [stays] = handling.stays
+    storeHandling(context, job, handling)
     storeSchedulerLocation(context)
     const { site } = openNativeRecords(context)
     if (server !== undefined && server !== site.get('server')) site.put('server', server)
@@ -316,7 +376,7 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
         ...(translation?.firstTaskNumber && { first_task_number: translation.firstTaskNumber }),
         ...(stays !== undefined && { stays: asDetail(stays.text) }),
       },
-      ...(stays && { cause: { code: stays.code } }),
+      ...(stays?.cause && { cause: stays.cause }),
       ...(stays === undefined && { plan: planOf(context, accepted) }),
       ...(translation?.scriptPath && { scriptPath: translation.scriptPath }),
     }
@@ -338,43 +398,6 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     const reason = isUnreachable(error) ? '' : `: ${printable(messageOf(error))}`
     await terminal.err.write(`gridnode: job ${id} is queued, but ${state}${reason}\n`)
     return undefined
-  }
-}
-
-interface Stay {
-  readonly code: StayCode
-  readonly text: string
-}
-
-function whyStays(context: Context, accepted: Accepted): Stay | undefined {
-  const { reading, options, home } = accepted
-  const { portable } = reading
-  if (portable instanceof CommandFailure) {
-    return {
-      code: 'job_option',
-      text: portable.message.split('\n', 1)[0]!.replace(/^\w+: error: /, ''),
-    }
-  }
-  const { place, sites = [], array } = options
-  if (place === 'home' || (sites.length === 1 && sites[0] === home.site)) {
-    return { code: 'restricted', text: 'it is restricted to this site' }
-  }
-  if (array?.atOnce === 1 && rangesSize(array.tasks) > 1)
-    return { code: 'coordination', text: 'its tasks run one at a time' }
-  if (startsInHome(context, accepted))
-    return { code: 'job_option', text: 'it starts in the home directory; add -cwd' }
-  const text = accepted.translation
-    ? undefined
-    : whyDiffersElsewhere(portable, reading.script, context.terminal.cwd)
-  return text === undefined ? undefined : { code: 'job_option', text }
-}
-
-async function whyNoAgent({ terminal }: Context): Promise<Stay | undefined> {
-  if (!agentMayRun(terminal)) return { code: 'restricted', text: 'GRIDNODE_BATCH_HELPER is off' }
-  if (!(await diesAtLogout(terminal))) return undefined
-  return {
-    code: 'no_agent',
-    text: "a logout would end your agent; run 'loginctl enable-linger', or ask for gridnode-agents.service",
   }
 }
 

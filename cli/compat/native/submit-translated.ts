@@ -7,6 +7,7 @@ import { existsSync, realpathSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname } from 'node:path'
 import { unshape } from '../../../protocol/base/shape.ts'
+import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { awaitingEpochMs } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
@@ -23,9 +24,9 @@ import { requestValue } from '../../jobs/job-home.ts'
 import { agentMayRun } from '../../results/start-agent.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
+import type { BatchJob } from '../batch/batch-plan.ts'
 import { readId, rowsOfIds } from '../batch/job-ids.ts'
 import type { BatchScript } from '../batch/script.ts'
-import type { BatchJob } from '../batch/submission.ts'
 import { variableOptions } from '../batch/variables.ts'
 import { satisfies } from './awaited-parents.ts'
 import type { NativeReading } from './native-job.ts'
@@ -64,6 +65,7 @@ type Home = Installed & { readonly site: string }
 interface Admitted {
   readonly options: JobOptions
   readonly document: JobDocument | undefined
+  readonly facts: JobFacts
 }
 
 /** The steps that all native jobs share. */
@@ -88,15 +90,10 @@ export async function submitTranslated(
   batch: BatchScript,
   { installed, admit, track }: NativeSteps & { readonly installed: readonly Installed[] },
 ): Promise<string | undefined> {
-  if (!isTranslatable(batch)) return undefined
+  const home = await translatingHome(context, batch, installed)
+  if (!home) return undefined
   const { job } = batch
-  const { site, scheduler, inPlace, account } = await sharePolicy(context, {})
-  const real = installed.find(({ command }) => command.scheduler === scheduler)
-  // The site's name becomes part of a script and of file names.
-  if (!/^[a-z0-9][a-z0-9.-]*$/.test(site)) return undefined
-  // A daemon that has the user's account runs the job in place itself.
-  if (!real || !inPlace || account === userInfo().username) return undefined
-  const [home, reading] = [{ ...real, site }, readingOf(batch)]
+  const reading = readingOf(batch)
   const admitted = await admit(home, reading)
   if (!admitted?.document) return undefined
   const { options } = admitted
@@ -111,6 +108,21 @@ export async function submitTranslated(
     ),
   )
   return String(id)
+}
+
+/** Returns undefined unless one of the commands can get the job. */
+export async function translatingHome(
+  context: Context,
+  batch: BatchScript,
+  installed: readonly Installed[],
+): Promise<Home | undefined> {
+  if (installed.length === 0 || !isTranslatable(batch)) return undefined
+  const { site, scheduler, inPlace, account } = await sharePolicy(context, {})
+  const real = installed.find(({ command }) => command.scheduler === scheduler)
+  // The site's name becomes part of a script and of file names.
+  if (!/^[a-z0-9][a-z0-9.-]*$/.test(site)) return undefined
+  // A daemon that has the user's account runs the job in place itself.
+  return real && inPlace && account !== userInfo().username ? { ...real, site } : undefined
 }
 
 function isTranslatable({ job, directives: { switches } }: BatchScript): boolean {

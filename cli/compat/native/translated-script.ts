@@ -13,7 +13,7 @@ import type { NativeKind } from '../../../protocol/rules/jobs/platform/scheduler
 import { ownUmask } from '../../base/file-modes.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { streamFiles } from '../../results/stream-files.ts'
-import type { BatchJob } from '../batch/submission.ts'
+import type { BatchJob } from '../batch/batch-plan.ts'
 import { nativeCommands } from './submit-commands.ts'
 
 export interface TranslatedJob {

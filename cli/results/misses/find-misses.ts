@@ -71,7 +71,7 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   if (view.pathsOf('exhausted').size > 0)
     return [{ kind: 'exhausted', path: '/', named: '/', isCertain: true }]
   const misses = new Map<string, Miss>()
-  const locale = view.hasHome && missingLocale(view)
+  const locale = view.mayRunInPlace && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
   for (const lookup of [...view.entries, ...changedDirectories(view)]) {
     const lack = softwareMiss(lookup, view)
@@ -109,8 +109,8 @@ function rankOf({ isCertain, isNeeded }: Miss): number {
 }
 
 /** [HOST-13] Creating or removing an entry shows that its directory was writable. */
-function changedDirectories({ pathsOf, seen, rules, hasHome }: TaskView): Lookup[] {
-  if (!hasHome) return []
+function changedDirectories({ pathsOf, seen, rules, mayRunInPlace }: TaskView): Lookup[] {
+  if (!mayRunInPlace) return []
   const added = [...pathsOf('written'), ...pathsOf('created')].filter((path) => !seen.has(path))
   const changed = [...added, ...pathsOf('deleted')].filter((path) => !isHarmless(path, rules.home))
   return [...new Set(changed.map((path) => dirname(path)))]
@@ -119,7 +119,7 @@ function changedDirectories({ pathsOf, seen, rules, hasHome }: TaskView): Lookup
 }
 
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
-  const { record, rules, seen, hasHome } = check
+  const { record, rules, seen, mayRunInPlace } = check
   if (kind === 'traced' || kind === 'illegal') return [path, 'always']
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
   if (kind === 'attribute') return [path, weightOfAttribute(path, check)]
@@ -132,7 +132,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   if (isLocalToNode(real, check)) return undefined
   if (
     kind === 'missing' &&
-    (hasHome || record.snapshot?.programs?.includes(basename(path))) &&
+    (mayRunInPlace || record.snapshot?.programs?.includes(basename(path))) &&
     statusOf(real) &&
     !seen.has(real) &&
     isSiteSoftware(real, check)

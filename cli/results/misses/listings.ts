@@ -48,7 +48,7 @@ function hasModules(directory: string, { scriptDirectories, record }: TaskView):
 export function openListings(
   view: TaskView,
 ): (listing: Lookup) => readonly [string, Weight] | undefined {
-  const { record, rules, layers, seen, hasHome, scriptDirectories } = view
+  const { record, rules, layers, seen, mayRunInPlace, scriptDirectories } = view
   const { whole = [], dataLayers = [], patterns } = record.snapshot ?? {}
   const isOutput = outputTest(record)
   // Only a program that copies or archives a whole directory reads its ignore file.
@@ -76,13 +76,14 @@ export function openListings(
       const [name, age] = [basename(path), ageOf(path, view)]
       if (!age || (age === 'queued' && isOutput(path))) return 'never'
       // A layer has its other entries. Without a home, `--in` may have chosen those of a directory.
-      const isChosen = isLayer || (isWhole && !hasHome && !attempt(() => rules.isResult(path)))
+      const isChosen =
+        isLayer || (isWhole && !mayRunInPlace && !attempt(() => rules.isResult(path)))
       if (isChosen && age === 'snapshot' && !isExcluded(path)) return 'never'
       const weight = weightOf(path, view)
       if (weight !== 'always') return weight === 'never' ? weight : 'not_found'
       // The scan has followed the imports, and the other modules are rarely optional.
       if (kind === 'imported' && hasModules(directory, view))
-        return hasHome && isWhole ? 'always' : 'failed'
+        return mayRunInPlace && isWhole ? 'always' : 'failed'
       const isOwnOutput = isOutput(path) && (isWhole || hasModules(directory, view))
       if (isOwnOutput && !isExcluded(path)) return 'never'
       if (selects(name) || isUnder(directory, copied)) return 'always'
@@ -92,7 +93,7 @@ export function openListings(
         ? name.startsWith('.') || isWhole || isExcluded(path)
         : name.startsWith('.') && !isIgnored(path, view)
       const isLikeInput = extname(name) !== '' && readKinds.has(directory + extname(name))
-      return !hasHome && isPassing && !isLikeInput ? 'never' : 'always'
+      return !mayRunInPlace && isPassing && !isLikeInput ? 'never' : 'always'
     }
 
     const entries = readableEntries(directory, Math.min(entriesPerDirectoryMax, entriesLeft))

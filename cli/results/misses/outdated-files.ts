@@ -25,8 +25,8 @@ export function openOutdated(context: Context): Table<Readonly<Record<number, Ou
 
 /** Returns the first path that changed before the task started, and on which its result may depend. */
 export function usedOutdated(view: TaskView): string | undefined {
-  const { entries, outdated, rules, record, hasHome } = view
-  if (!outdated && !hasHome) return undefined
+  const { entries, outdated, rules, record, mayRunInPlace } = view
+  if (!outdated && !mayRunInPlace) return undefined
   const paths = new Set(outdated?.paths)
   const byDirectory = Map.groupBy(outdated?.entries ?? [], (path) => dirname(path))
   const [isOutput, wasEdited] = [outputTest(record), editTest(view)]
@@ -51,8 +51,8 @@ export function usedOutdated(view: TaskView): string | undefined {
 
 /** A task may wait at its host after the last comparison, and only native jobs have one at all. */
 function editTest(view: TaskView): (path: string) => boolean {
-  const { record, sent, given = sent, startedEpochMs, hasHome, rules } = view
-  if (!hasHome || startedEpochMs === undefined) return () => false
+  const { record, sent, given = sent, startedEpochMs, mayRunInPlace, rules } = view
+  if (!mayRunInPlace || startedEpochMs === undefined) return () => false
   const digests = new Map(given.files.map(([path, digest]) => [path, digest]))
   // The task has its other files from a parent or a repair, which the snapshot does not date.
   const files = new Map(

@@ -63,7 +63,7 @@ export function isLackOfSystem(path: string, { record, openedNames }: TaskView):
 
 /** Returns whether a missing path is a step of a search for a command that the host rightly provides. */
 export function isCommandOfHost(path: string, view: TaskView): boolean {
-  const { record, rules, hasHome, openedNames } = view
+  const { record, rules, mayRunInPlace, openedNames } = view
   const name = basename(path)
   if (!replacedCommands.test(name) && !openedNames.has(name)) return false
   const directory = resolveLinks(dirname(path)).real
@@ -73,6 +73,6 @@ export function isCommandOfHost(path: string, view: TaskView): boolean {
   // At its home, the job would have run the user's own version.
   return (
     !isInside(directory, record.root) &&
-    !(hasHome && (isOnOwnPath || isInside(directory, rules.home)))
+    !(mayRunInPlace && (isOnOwnPath || isInside(directory, rules.home)))
   )
 }

@@ -34,7 +34,7 @@ export interface TaskView extends SentJob {
   readonly entries: readonly Lookup[]
   readonly given: TreeListing | undefined
   /** The job could have run on this cluster, which is therefore the reference for all its files. */
-  readonly hasHome: boolean
+  readonly mayRunInPlace: boolean
   readonly layers: readonly string[]
   /** The paths that the task had when it started, except those in layers. */
   readonly seen: ReadonlySet<string>
@@ -66,7 +66,7 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
     ...job,
     entries,
     given,
-    hasHome: record.snapshot?.hasHome === true,
+    mayRunInPlace: record.snapshot?.hasHome === true,
     layers,
     seen: withDirectoriesAbove([...own, ...mounted, ...(record.snapshot?.links ?? [])]),
     scriptDirectories: new Set([
@@ -99,12 +99,15 @@ function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): read
  * should have reached it. A job without a home and without parents runs on its files as submitted.
  */
 export function ageOf(path: string, view: TaskView): 'snapshot' | 'queued' | undefined {
-  const { record, rules, startedEpochMs = 0, outdated, hasHome } = view
+  const { record, rules, startedEpochMs = 0, outdated, mayRunInPlace } = view
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
   if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return undefined
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
   if (createdMs < (record.snapshot?.epochMs ?? Infinity)) return 'snapshot'
-  const untilMs = Math.max(hasHome || record.after ? startedEpochMs : 0, outdated?.epochMs ?? 0)
+  const untilMs = Math.max(
+    mayRunInPlace || record.after ? startedEpochMs : 0,
+    outdated?.epochMs ?? 0,
+  )
   return createdMs < untilMs && !isCommon(path, view) ? 'queued' : undefined
 }
 

@@ -18,7 +18,7 @@ const accountSetup =
   /^\/(R|perl5|\.(R|ssh|netrc|curlrc|wgetrc|gitconfig|pip|ipython|parallel|conda|mamba|fonts[^/]*|local\/(lib(64)?|share\/fonts)|config\/(git|go|pip|fontconfig)))(\/|$)/
 
 export function weightOf(path: string, view: TaskView): Weight {
-  const { record, rules, layers, hasHome } = view
+  const { record, rules, layers, mayRunInPlace } = view
   const { home } = rules
   if (isHarmless(path, home) || (path.startsWith(`${home}/.`) && isContainer(path, home)))
     return 'never'
@@ -29,7 +29,7 @@ export function weightOf(path: string, view: TaskView): Weight {
   // An installation lacks only its package cache, its other environments and its logins.
   if (isUnder(path, layers)) return 'failed'
   if (isHomeCache(home, path) && isRefilled(path, view)) return 'failed'
-  if (hasHome) return 'always'
+  if (mayRunInPlace) return 'always'
   if (isSiteSoftware(path, view)) return statusOf(path)?.isFile() ? 'failed' : 'not_found'
   return isInside(path, home) && accountSetup.test(path.slice(home.length)) ? 'failed' : 'always'
 }
@@ -60,19 +60,19 @@ export function weightOfWrite(
   view: TaskView,
   { isRefused }: { isRefused: boolean },
 ): Weight {
-  const { pathsOf, hasHome, record, rules, layers, seen } = view
+  const { pathsOf, mayRunInPlace, record, rules, layers, seen } = view
   const [parent, created] = [dirname(path), pathsOf('created')]
   const isWritable = mayAccess(statusOf(path) ? path : parent, 'write')
   if (!isWritable || weightOf(path, view) === 'never' || created.has(path)) return 'never'
-  if (hasHome && isUnder(path, record.snapshot?.dataLayers ?? [])) return 'always'
-  if (!hasHome && isUnder(path, record.snapshot?.readOnly ?? [])) return 'failed'
+  if (mayRunInPlace && isUnder(path, record.snapshot?.dataLayers ?? [])) return 'always'
+  if (!mayRunInPlace && isUnder(path, record.snapshot?.readOnly ?? [])) return 'failed'
   // A program may try a write before it creates the directory.
   if (created.has(parent) || isHomeCache(rules.home, path)) return 'failed'
   const layer = layers.findLast((one) => isInside(path, one))
   if (layer !== undefined)
     return isRefused && !isUpkeep(path.slice(layer.length)) ? 'always' : 'failed'
   const mayBeTest = !isRefused && (seen.has(parent) || !ageOf(parent, view))
-  const isSetting = !hasHome && path.includes('/.')
+  const isSetting = !mayRunInPlace && path.includes('/.')
   return mayBeTest || isSetting || weightOf(parent, view) !== 'always' ? 'failed' : 'always'
 }
 
@@ -108,8 +108,8 @@ export function weightOfPermission(path: string, view: TaskView): Weight {
   return isSent && statusOf(path) && !mayAccess(path, 'write') ? 'always' : 'never'
 }
 
-function mayReturn({ hasHome, record }: TaskView): boolean {
-  return hasHome && !record.snapshot?.runsOnce
+function mayReturn({ mayRunInPlace, record }: TaskView): boolean {
+  return mayRunInPlace && !record.snapshot?.runsOnce
 }
 
 function isJobFile(path: string, { record, rules, layers }: TaskView): boolean {

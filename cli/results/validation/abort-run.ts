@@ -51,7 +51,7 @@ function verdictKey({ record, row, task }: BatchTask) {
 /** Remembers the verdict for the script. A task with a verdict that does not run again has failed. */
 export async function runsAgain(context: Context, one: Task, judged: Judged): Promise<boolean> {
   const { tree, review, verdict } = judged
-  const { key, hasHome } = one.record.snapshot ?? {}
+  const { key, hasHome: mayRunInPlace } = one.record.snapshot ?? {}
   const isLasting = verdict && !verdict.isTransient && review.misses.length === 0
   if (key !== undefined && tree.lookups)
     rememberMisses(context, key, review.misses, isLasting ? verdict.text : undefined)
@@ -59,7 +59,8 @@ export async function runsAgain(context: Context, one: Task, judged: Judged): Pr
   const records = openRecords(context.terminal)
   if (verdict.code !== 'unapplied') writeReceipt(records, verdictKey(one), JSON.stringify(verdict))
   const isMiss = verdict.code === 'missed' && review.misses.length > 0
-  const mayHelp = isMiss || (!hasHome && verdict.code !== 'unrecorded' && !review.followsRejected)
+  const mayHelp =
+    isMiss || (!mayRunInPlace && verdict.code !== 'unrecorded' && !review.followsRejected)
   const isSent = mayHelp && (await sendAgain(context, one, judged))
   const text = isMiss ? missText(review.misses, review.job, { advises: !isSent }) : verdict.text
   if (isMiss && !isSent)

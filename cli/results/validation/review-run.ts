@@ -56,7 +56,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const key = { record, task, key: `commit ${tranche}` }
   const stage = lockedReceipt(records, key)
   const entries = lookups?.entries ?? []
-  const hasHome = record.snapshot?.hasHome === true
+  const mayRunInPlace = record.snapshot?.hasHome === true
   const job = { ...one, startedEpochMs, outdated: openOutdated(context).get(row.job)?.[task] }
   const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
   const outputs = outputFilesOf(one)
@@ -82,15 +82,15 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       ...outputs.map(
         (path) => `only a job that runs in place can use its output file ${shown(path)}`,
       ),
-      ...(hasHome ? straysOf(job, uses) : []),
+      ...(mayRunInPlace ? straysOf(job, uses) : []),
     ],
     ...(isComplete(entries) && {
       uses,
       supersedes: (path, wasSent) =>
         one.hasSucceeded &&
         uses.has(path, 'written') &&
-        !dependsOn({ uses, hasHome }, path, wasSent ? 'content' : 'absent') &&
-        (hasHome || log.has(path)),
+        !dependsOn({ uses, mayRunInPlace }, path, wasSent ? 'content' : 'absent') &&
+        (mayRunInPlace || log.has(path)),
     }),
     async verdictOn(merge, steps) {
       if (stage === 'applied') return undefined
@@ -100,14 +100,15 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       const run: Run = {
         ...state,
         uses,
-        hasHome,
+        mayRunInPlace,
         directory: record.directory,
         acceptsDirectories:
           state.divergences.some(({ own }) => own === 'directory') &&
           acceptsDirectories(merge, uses),
         record: recordStateOf(one, entries),
         miss: misses[0]?.isCertain ? missText(misses, job) : undefined,
-        ...(state.unlisted.length > 0 && (stage || !(hasHome || one.isLast())) && { unlisted: [] }),
+        ...(state.unlisted.length > 0 &&
+          (stage || !(mayRunInPlace || one.isLast())) && { unlisted: [] }),
         ...(stage && { divergences: state.divergences.filter(({ isCommitted }) => isCommitted) }),
       }
       const verdict = verdictOf(run, shown)
@@ -167,8 +168,8 @@ function recordStateOf(one: Task, entries: readonly Lookup[]): Run['record'] {
  * earlier recorder, the cause may have been a full disk.
  */
 export function acceptsPartialRecord({ record, isUncommitted }: Task, entries: readonly Lookup[]) {
-  const { hasHome, runsOnce } = record.snapshot ?? {}
-  const mayReturn = hasHome && !runsOnce && isUncommitted
+  const { hasHome: mayRunInPlace, runsOnce } = record.snapshot ?? {}
+  const mayReturn = mayRunInPlace && !runsOnce && isUncommitted
   return !mayReturn && entries.some(({ kind, path }) => kind === 'full' && path === '/space')
 }
 

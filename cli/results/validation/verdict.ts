@@ -47,7 +47,7 @@ export interface Run {
   readonly record: 'complete' | 'incomplete' | 'absent' | 'waived'
   readonly uses: Uses
   /** A doubt then costs one run at the home. Otherwise the reruns would invalidate each other again. */
-  readonly hasHome: boolean
+  readonly mayRunInPlace: boolean
   /** Where its script started. */
   readonly directory?: string
   /** Its source code shows that it accepts a directory that already exists. */
@@ -91,7 +91,7 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
       if (own !== 'directory') return false
       // Programs ignore the failure of mkdir(2) for a common directory, and obey it for a claim.
       const mayBeClaim = dependsOn(run, path, 'absent') || !uses.has(path, 'ensured')
-      const isAccepted = !run.hasHome || run.acceptsDirectories || uses.has(path, 'ensured')
+      const isAccepted = !run.mayRunInPlace || run.acceptsDirectories || uses.has(path, 'ensured')
       const isCommon = filled.has(path) && !collides && isAccepted
       return uses.has(path, 'claimed') || (record === 'complete' && mayBeClaim && !isCommon)
     })
@@ -118,7 +118,7 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
     const readAt = uses.positionOf(path, 'opened', 'examined')
     // [VALID-4] A later edit by the owner follows the run, but another job may have depended on the run.
     const wasDue = epochMs < uses.epochMsAt(readAt) || series.has(seriesOf(path))
-    return readAt >= 0 && (isCommitted || (run.hasHome && wasDue))
+    return readAt >= 0 && (isCommitted || (run.mayRunInPlace && wasDue))
   })
   const unseen = stale?.path ?? unlistedPeer(run, series)
   if (unseen === undefined) return undefined
@@ -128,13 +128,13 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
 
 /** Returns whether what the run has left at a path may depend on what it found there. */
 export function dependsOn(
-  { uses, hasHome }: Pick<Run, 'uses' | 'hasHome'>,
+  { uses, mayRunInPlace }: Pick<Run, 'uses' | 'mayRunInPlace'>,
   path: string,
   before: Divergence['before'],
 ): boolean {
   return (
     // cp(1) and mv(1) examine the file that they replace.
-    (uses.has(path, 'examined') && (hasHome || before !== 'content')) ||
+    (uses.has(path, 'examined') && (mayRunInPlace || before !== 'content')) ||
     uses.has(path, 'opened', 'missing', 'claimed', 'locked', 'updated') ||
     (uses.has(path, 'appended') && !uses.has(path, 'written')) ||
     (before === 'absent' && uses.lists(path) !== 'no')
@@ -146,17 +146,17 @@ export function hasDeleted(uses: FileUses, path: string): boolean {
 }
 
 /** [VALID-3] */
-function isLostUpdate({ uses, hasHome }: Run, divergence: Divergence): boolean {
+function isLostUpdate({ uses, mayRunInPlace }: Run, divergence: Divergence): boolean {
   const { path, own, before, epochMs, hasOtherMode } = divergence
   if (own === 'write' && hasOtherMode && uses.has(path, 'deleted', 'examined')) return true
   if (own === 'header' || own === 'entries') return own === 'entries'
   if (own === 'append') {
-    if (hasHome && uses.has(path, 'examined', 'locked')) return true
+    if (mayRunInPlace && uses.has(path, 'examined', 'locked')) return true
     return before !== 'content' && uses.has(path, 'missing', 'examined')
   }
   if (own === 'nothing') return uses.has(path, 'claimed')
   const isGone = epochMs === undefined
-  if (dependsOn({ uses, hasHome }, path, before) || (isGone && uses.has(path, 'examined')))
+  if (dependsOn({ uses, mayRunInPlace }, path, before) || (isGone && uses.has(path, 'examined')))
     return true
   // The deletion of a file can claim it.
   const isCleanup =

@@ -6,20 +6,21 @@ import { rangesSize } from '../../../protocol/base/ranges.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { ScannedCommand } from '../../../protocol/scripts/shell/scan-result.ts'
 import { resolveLinks } from '../local-paths.ts'
-import { isUnder, keepAtHome, type Draft } from './share-draft.ts'
+import { isUnder, keepAtHome, mayStayInPlace, type Draft } from './share-draft.ts'
 
 const cause = { code: 'coordination' } as const
 
 export function addCoordination(draft: Draft, { array }: JobOptions): void {
-  const { sends, scan, mayRunInPlace } = draft
+  const { sends, scan } = draft
+  const mayStay = mayStayInPlace(draft)
   if (sends !== 'directory') return
   // A task that has run in place leaves no results that its successor could inherit elsewhere.
-  if (mayRunInPlace && array?.atOnce === 1 && rangesSize(array.tasks) > 1)
+  if (mayStay && array?.atOnce === 1 && rangesSize(array.tasks) > 1)
     keepAtHome(draft, { text: 'each task may continue from the files of the previous one', cause })
   const origin = [...scan.wrappers, ...scan.commands].find((one) => locksCopy(draft, one))
   if (!origin) return
   const text = 'the job uses flock as a lock'
-  if (mayRunInPlace) keepAtHome(draft, { text, origin, cause })
+  if (mayStay) keepAtHome(draft, { text, origin, cause })
   else
     draft.warnings.push({
       text: `${text}, but each task has its own copy of the files`,

@@ -7,6 +7,7 @@ import { userInfo } from 'node:os'
 import { resolve } from 'node:path'
 import { secretIn } from '../../../node/packing/secret-text.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { isScheduled, mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import {
   isInside,
@@ -51,7 +52,7 @@ import { datasetsOf } from './plan-datasets.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
-import { keepAtHome, type Draft, type PlanRequest } from './share-draft.ts'
+import { keepAtHome, returnsOnMiss, type Draft, type PlanRequest } from './share-draft.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor } from './share-options.ts'
 import {
@@ -74,7 +75,7 @@ export interface ShareRequest extends ScannedWork {
   readonly image?: string
   /** The task does not see its directory at the path `directory`, so it cannot have roots. */
   readonly isMoved?: boolean
-  readonly returnsOnMiss?: boolean
+  readonly handling: Handling
   readonly missedPaths?: readonly string[]
   /** The site's policy, if the caller has it. */
   readonly policy?: SharePolicy
@@ -112,7 +113,7 @@ const noSoftware: FoundSoftware = {
 /** @throws CommandFailure `usage`, `no_export`, `share_too_large`, `no_input` */
 export async function planJobShare(context: Context, request: ShareRequest): Promise<JobShare> {
   const { terminal } = context
-  const { options, directory, sends, script, inheritsEnvironment } = request
+  const { options, directory, sends, script, inheritsEnvironment, handling } = request
   const { sites = [], noShare = false } = options
   const listed = listedPaths(options, terminal)
   const sharedFiles = listed.map(({ path }) => path).filter((path) => statusOf(path)?.isFile())
@@ -134,8 +135,6 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const hasImage = options.image !== undefined
   if (hasImage) requireInside(listed.slice(0, options.share?.length ?? 0), top)
   const policy = asSeenBy(request.asOwner, await policyFor(context, request, scan))
-  // A caller with the policy has already decided.
-  const mayRunInPlace = request.policy ? request.asOwner?.in_place : policy.inPlace
   const isHomeChosen = options.place === 'home' || (sites.length === 1 && sites[0] === policy.site)
   const mayStay = options.place !== 'remote' && (sites.length === 0 || sites.includes(policy.site))
   const names = homeNames(policy, options, request.queuedBy !== undefined)
@@ -172,8 +171,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     skipped: request.image === undefined ? [] : [request.image],
 
     homeAccess: mayStay && !isOverridden ? policy.homeAccess : 'none',
-    mayRunInPlace: !!mayRunInPlace && mayStay && !isOverridden && sends === 'directory',
-    returnsOnMiss: request.returnsOnMiss ?? false,
+    handling,
+    isOverridden,
     hasDeclaredInputs: scan.declaresInputs || !!request.declared?.length,
     runsAsUser: [userInfo().username, 'root'].includes(policy.account),
     noExport: [...policy.noExport.map((path) => resolveLinks(path).real), ...licensedPaths],
@@ -186,7 +185,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     hasRoots: !base.isConfined && !noShare,
   })
   const logical =
-    (request.queuedBy ?? request.asOwner) !== undefined && !base.isConfined && !noShare
+    (mayRunInPlace(handling) || handling.asOwner) && !base.isConfined && !noShare
       ? logicalDirectoryOf(request, terminal.env)
       : undefined
   const links = [
@@ -253,7 +252,7 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
     })
   }
   // A native job should also write below its owner's HOME, as it would in its scheduler.
-  const isNative = !!given.returnsOnMiss && !request.policy
+  const isNative = isScheduled(given.handling) && returnsOnMiss(given)
   draft.needsHome ||= spellsDirectory || usesUserName(draft, env) || (isNative && !given.isConfined)
 
   const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
@@ -271,6 +270,10 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
   if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
   addCoordination(draft, options)
+  // Any other job is not planned if it has such a reason.
+  if (!mayRunInPlace(given.handling))
+    for (const { text, cause } of given.handling.stays)
+      keepAtHome(draft, { text, ...(cause && { cause }) })
   if (!options.maySubmit) addWorkflowSubmissions(draft, env)
   if (request.dialect === undefined) addUnreadDirectives(draft, request.script)
   draft.obstacles.push(...setup.obstacles)
@@ -312,14 +315,14 @@ function completed(draft: Draft, decided: Decided): JobShare {
     const text = 'the job script or its arguments may contain credentials, which the host can read'
     draft.warnings.unshift({ text })
   }
-  const hasHome = (request.queuedBy ?? request.asOwner) !== undefined
+  const hasOwnersSettings = mayRunInPlace(request.handling) || request.handling.asOwner
   const [names, provided] = place === 'home' ? [] : [decided.names, setup.provided]
   const added = [
     ...startup.variables,
     ...(provided?.variables ?? []),
     ...(sent?.environment ?? []),
     ...mpiVariables(request, policy, terminal.env),
-    ...(hasHome && !hasImage ? homeVariables(request, terminal.env) : []),
+    ...(hasOwnersSettings && !hasImage ? homeVariables(request, terminal.env) : []),
     ...(decided.logical ? [{ name: logicalDirectoryVariable, value: decided.logical }] : []),
   ]
   const exported =

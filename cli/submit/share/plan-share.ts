@@ -37,6 +37,8 @@ import {
   isUnder,
   keepAtHome,
   lacksRoot,
+  mayStayInPlace,
+  returnsOnMiss,
   openDraft,
   withhold,
   type Draft,
@@ -116,7 +118,7 @@ export function planShare(request: PlanRequest): Draft {
   }
   for (const text of software.obstacles) keepAtHome(draft, { text, cause: { code: 'unsent_file' } })
   // The check finds missed files, but not the modules of a script that was read in part.
-  if (scan.incomplete !== undefined && (!draft.returnsOnMiss || scan.isTruncated)) {
+  if (scan.incomplete !== undefined && (!returnsOnMiss(draft) || scan.isTruncated)) {
     keepAtHome(draft, {
       text: `its files cannot all be determined (${scan.incomplete})`,
       cause: { code: 'unsent_file' },
@@ -307,7 +309,7 @@ function addReduced(planner: Planner, path: string, origin?: Origin): void {
   const { draft } = planner
   planner.isReduced = true
   addTo(planner, { path, extent: 'small' })
-  if (!draft.mayRunInPlace || draft.hasDeclaredInputs) return
+  if (!mayStayInPlace(draft) || draft.hasDeclaredInputs) return
   const advice = 'to let the job run elsewhere, list its inputs with #GRID --in'
   keepAtHome(draft, {
     text: `${path} is too large to send whole`,

@@ -3,6 +3,7 @@
 
 import { dirname } from 'node:path'
 import type { HomeAccess, SharePolicy } from '../../../protocol/api/quotes.ts'
+import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import { isInside, type Roots } from '../../../protocol/rules/jobs/roots.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Origin, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
@@ -44,10 +45,9 @@ export interface PlanRequest {
   readonly skipped: readonly string[]
   /** How a task at the home sees the site's files; `none` if the job must not stay there. */
   readonly homeAccess: HomeAccess
-  /** Whether the job may stay at a home that runs it in the original directories. */
-  readonly mayRunInPlace: boolean
-  /** [MISS-2] Whether a task that lacks a file runs again in the original directories. */
-  readonly returnsOnMiss?: boolean
+  readonly handling: Handling
+  /** Its owner lets the job leave despite obstacles. */
+  readonly isOverridden?: boolean
   /** Whether the user has listed the job's inputs, so that it needs no others. */
   readonly hasDeclaredInputs: boolean
   /** Whether a task at the home can read what the user can. A job account reads only public files. */
@@ -146,6 +146,16 @@ export function lacksRoot(draft: Draft, path: string): boolean {
 
 export function isUnder(path: string, directories: readonly string[]): boolean {
   return directories.some((one) => isInside(path, one))
+}
+
+/** Returns whether an obstacle would make the job run in the original directories. */
+export function mayStayInPlace({ handling, isOverridden }: PlanRequest): boolean {
+  return handling.atHome === 'in_place' && !isOverridden
+}
+
+/** [MISS-2] Returns whether the home notices a task that lacks a file, and has the originals for it. */
+export function returnsOnMiss({ handling }: PlanRequest): boolean {
+  return mayRunInPlace(handling) && handling.unchecked === undefined
 }
 
 /** Records a reason that concerns no particular path. */

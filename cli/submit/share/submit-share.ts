@@ -2,13 +2,17 @@
 // files and, of its directory, only what the script names.
 
 import { realpathSync } from 'node:fs'
+import { userInfo } from 'node:os'
 import { dirname, relative, resolve } from 'node:path'
+import { handlingOf } from '../../../protocol/handling/handling.ts'
+import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
 import { replaceableVariable } from '../../../protocol/rules/jobs/data/replaceable-inputs.ts'
 import { isLinked } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { isPossibleVariable } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
+import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { createdDirectories } from '../../../protocol/scripts/shell/created-directories.ts'
 import type { NamedPath } from '../../../protocol/scripts/shell/scan-result.ts'
@@ -17,6 +21,7 @@ import { hasCode } from '../../base/failure.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import type { InputTree } from '../data/input-tree.ts'
 import { inputNames, type JobInputs } from '../data/job-inputs.ts'
+import { factsAtHome } from '../home-facts.ts'
 import { packSnapshot, sentPaths } from '../inputs.ts'
 import { taskDirectory, type Work } from '../job-script.ts'
 import { resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
@@ -33,16 +38,41 @@ interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
   readonly seenAt: string | undefined
 }
 
-type SubmitInputs = JobInputs & Pick<ShareRequest, 'policy' | 'asOwner'>
+type SubmitInputs = JobInputs &
+  Required<Pick<ShareRequest, 'policy' | 'handling'>> &
+  Pick<ShareRequest, 'asOwner'>
+
+export interface SubmitShare extends JobShare {
+  readonly facts: JobFacts
+  /** [OWNER-1] */
+  readonly asOwner: AsOwner | undefined
+}
 
 export async function planSubmitShare(
   context: Context,
   work: Work,
-  inputs: SubmitInputs,
-): Promise<JobShare> {
+  inputs: JobInputs,
+  { mayRunAsOwner = true } = {},
+): Promise<SubmitShare> {
+  const { options, data } = inputs
+  const policy = await sharePolicy(context, options)
+  const facts = factsAtHome(context, policy, {
+    way: 'submit',
+    options,
+    hasData: data !== undefined,
+    hasInputs: inputNames(inputs).length > 0,
+    ...(!mayRunAsOwner && { isOwnAccount: false }),
+  })
+  const handling = handlingOf(facts)
+  const asOwner = handling.asOwner ? { uid: userInfo().uid } : undefined
+  const planned = await planFiles(context, work, { ...inputs, policy, handling, asOwner })
+  return { ...planned, facts, asOwner }
+}
+
+async function planFiles(context: Context, work: Work, inputs: SubmitInputs): Promise<JobShare> {
   const { options } = inputs
   if (!options.dependencies) return planWithout(context, work, inputs, () => false)
-  const { replacesInputs, site } = await sharePolicy(context, options)
+  const { replacesInputs, site } = inputs.policy
   const complete = replacesInputs && (await planDependent(context, work, inputs))
   if (complete) return complete
   // An old copy of a large result must not prevent the job.
@@ -113,7 +143,7 @@ function planWithout(
   isInherited: (path: string) => boolean,
 ): Promise<JobShare> {
   const { cwd } = context.terminal
-  const { options, local, data, policy, asOwner } = inputs
+  const { options, local, data, policy, asOwner, handling } = inputs
   const { dialect } = work.directives
   const directory = realpathSync(cwd)
   const names = new Set(inputNames(inputs))
@@ -145,7 +175,9 @@ function planWithout(
     sends: dialect === undefined ? 'named_files' : 'named',
     inputs: local.map(({ from, path }) => resolveLinks(resolve(from, path)).real),
     isProvided,
-    ...(policy && { policy, asOwner }),
+    policy,
+    asOwner,
+    handling,
     isMoved: taskDirectory(options, cwd) !== undefined,
     ...(data?.localImage && { image: resolveLinks(resolve(cwd, options.image!)).real }),
   })

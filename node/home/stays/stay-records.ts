@@ -11,14 +11,11 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { integer, jobId, list, openRecord, shaped, text } from '../../../protocol/base/shape.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
+import { stayCauseShape } from '../../../protocol/handling/stay-causes.ts'
 import type { HomeTask, Job } from '../../../protocol/machine/model/home-records.ts'
 import type { Self } from '../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../protocol/machine/model/turn.ts'
-import {
-  dependsOnSettings,
-  stayCauseShape,
-  type StayCause,
-} from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { dependsOnSettings, type StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { resident, viewOf } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'

@@ -3,8 +3,8 @@
 // Invariant: at a limit, time loses its subject or its user, but is still counted.
 
 import { stayDaysMax, type StayRow, type StaysResponse } from '../../../protocol/api/stays.ts'
-import { stayTexts } from '../../../protocol/api/text/stay-text.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
+import { stayTexts } from '../../../protocol/handling/stay-causes.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 
 export interface Waiting {
@@ -86,7 +86,7 @@ export function staysResponse(
   const timeOf = (some: typeof parts): number => sum(some.map((one) => one.coreSeconds))
   const rows = [...Map.groupBy(parts, causeKey).values()].map((alike): StayRow => {
     const { cause } = alike[0]!
-    const [reason, fix] = stayTexts[cause.code]
+    const [reason, fix] = stayTexts.get(cause.code)!
     const users = [...Map.groupBy(alike, ({ user }) => user)]
       .map(([user, own]) => ({ user, coreSeconds: timeOf(own) }))
       .sort((a, b) => b.coreSeconds - a.coreSeconds)

@@ -69,11 +69,6 @@ export function barAfterReturn(job: QueuedJob, barred: Bars, now: number): Bar {
   return { arrayId: job.arrayId, until: now + seconds, seconds }
 }
 
-/** [FACT-7] Returns how many proxy nodes the exclusive jobs may take from all others. */
-export function wholeNodesMax({ nodes }: { readonly nodes: readonly string[] }): number {
-  return Math.floor(nodes.length / 2)
-}
-
 /** [NATIVE-12] Returns how many tasks of an array are listed, after `moved` of them have left. */
 export function windowOf(moved: number): number {
   return Math.min(copyLimits.tasksPerJob + moved, copyLimits.windowMax)

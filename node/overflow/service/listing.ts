@@ -10,8 +10,9 @@ import { clock } from '../../system/clock.ts'
 import { ignoring } from '../../system/failure.ts'
 import { conflictsOf } from '../setup/conflicts.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
+import { wholeNodesMax } from '../slurm-job.ts'
 import { indexName, type ListedJob } from '../spool.ts'
-import { isAtLimit, isAutomatic, isWaiting, wholeNodesMax, windowOf } from './candidates.ts'
+import { isAtLimit, isAutomatic, isWaiting, windowOf } from './candidates.ts'
 import type { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { byTurn } from './place.ts'
@@ -71,7 +72,7 @@ export function openListing(service: Service, consent: Pass['consent']): () => P
       moved: Map.groupBy(records.proxies.values(), ({ arrayId = 0 }) => arrayId),
       wholeNodes: away.reduce(
         (left, job) => left - (job.isExclusive ? job.nodes : 0),
-        wholeNodesMax(settings),
+        wholeNodesMax(settings.nodes.length),
       ),
       active: Map.groupBy(active, ({ arrayId }) => arrayId),
     }
@@ -191,7 +192,8 @@ async function listUser(
     )
     const used = taken.get(job.arrayId) ?? 0
     // A job that can never fit is listed, so that its owner gets the reason.
-    const whole = job.isExclusive && job.nodes <= wholeNodesMax(service.settings) ? job.nodes : 0
+    const whole =
+      job.isExclusive && job.nodes <= wholeNodesMax(service.settings.nodes.length) ? job.nodes : 0
     const fitting = whole > 0 ? Math.floor(pass.wholeNodes / whole) : Infinity
     const count = Math.min(window - used, left.room, fitting, job.tasks.split(',').length)
     if (count <= 0) continue
@@ -210,8 +212,8 @@ async function split(service: Service, job: QueuedJob, count: number): Promise<v
   const all = job.tasks.split(',')
   // An update of all tasks would not split them.
   const size = Math.min(count, all.length - 1)
-  const hasHome = job.partitions.some((name) => name !== settings.partition)
-  const tasks = (hasHome ? all.slice(-size) : all.slice(0, size)).join()
+  const hasComputePartition = job.partitions.some((name) => name !== settings.partition)
+  const tasks = (hasComputePartition ? all.slice(-size) : all.slice(0, size)).join()
   await service.attempt('split an array', () =>
     updateJob(settings, { ...job, tasks }, `Comment=${job.comment}`),
   )

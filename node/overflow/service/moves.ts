@@ -133,8 +133,12 @@ function pause({ records }: Service, { id }: QueuedJob, notBefore: number): void
 
 /** The text stays true if the job then starts at home. */
 export async function showWait(service: Service, job: QueuedJob, why: string): Promise<void> {
-  const hasHome = computePartitions(service, job.partitions).length > 0
-  await showComment(service, job, why && `${hasHome ? 'not forwarded' : 'waiting'}: ${why}`)
+  const hasComputePartition = computePartitions(service, job.partitions).length > 0
+  await showComment(
+    service,
+    job,
+    why && `${hasComputePartition ? 'not forwarded' : 'waiting'}: ${why}`,
+  )
 }
 
 export async function showComment(
@@ -162,10 +166,11 @@ export async function beginReturn(
   known: ProxyRecord,
   { why, isTemporary }: { readonly why: string; readonly isTemporary: boolean },
 ): Promise<void> {
-  const hasHome = !known.homes || computePartitions(service, known.homes).length > 0
+  const hasComputePartition = !known.homes || computePartitions(service, known.homes).length > 0
   const mayRetry =
-    isTemporary && !(hasHome && (service.records.pauses.get(job.id)?.count ?? 0) + 1 >= returnsMax)
-  if (!hasHome && !mayRetry) await defaultPartitionFor(service, job, why)
+    isTemporary &&
+    !(hasComputePartition && (service.records.pauses.get(job.id)?.count ?? 0) + 1 >= returnsMax)
+  if (!hasComputePartition && !mayRetry) await defaultPartitionFor(service, job, why)
   const record = { ...known, returning: known.returning ?? { why, mayRetry: Number(mayRetry) } }
   storeRecord(service, record)
   await continueReturn(service, job, record)

@@ -11,7 +11,7 @@ import {
   text,
   type Shaped,
 } from '../../../protocol/base/shape.ts'
-import { stayCauseShape } from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { stayCauseShape } from '../../../protocol/handling/stay-causes.ts'
 import { clock } from '../../system/clock.ts'
 import { parseJson } from '../../system/decoding.ts'
 import { replaceFile } from '../../system/files.ts'

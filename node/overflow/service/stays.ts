@@ -1,11 +1,8 @@
 // [STAY-3] Reports the waiting jobs that overflow does not forward, and their causes, to the daemon.
 
 import { overflowStaysMax } from '../../../protocol/api/stays.ts'
-import {
-  dependsOnSettings,
-  knownCause,
-  type StayCause,
-} from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { receivedCause } from '../../../protocol/handling/stay-causes.ts'
+import { dependsOnSettings, type StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { tagOfName } from '../../scheduler/batch/job-script.ts'
 import { hasAutomaticOptions, isLate, isWaiting } from './candidates.ts'
 import type { openConsent } from './consent.ts'
@@ -23,7 +20,7 @@ const listSecondsMax = 600
 /** Stores what an agent has sent as `CODE SUBJECT`. The tasks of an array share it. */
 export function recordCause({ records, revision = 0 }: Service, id: number, text: string): void {
   const [code = '', subject] = text.split(' ')
-  records.causes.set(id, { id, cause: knownCause({ code, subject }), revision })
+  records.causes.set(id, { id, cause: receivedCause({ code, subject }), revision })
   records.save()
 }
 

@@ -2,14 +2,12 @@
 
 import { constants, open } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { StayCode } from '../../../protocol/rules/jobs/stay-reasons.ts'
-import { parseExpression } from '../../../protocol/scripts/node-facts.ts'
+import { proxyStayOf } from '../../../protocol/handling/handling.ts'
 import { codeOf } from '../../system/failure.ts'
 import { definedNodes, featuresOf } from '../setup/layout.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
-import { jobFormat, parseJobs, type SlurmJob } from '../slurm-job.ts'
+import { hasFeatures, jobFormat, parseJobs, wholeNodesMax, type SlurmJob } from '../slurm-job.ts'
 import type { Submission } from '../spool.ts'
-import { wholeNodesMax } from './candidates.ts'
 import { readLogin } from './opt-in.ts'
 import { findArguments, parseEnvironment } from './saved-job.ts'
 import { command, fieldOf, nameOf, scontrol, type QueuedJob } from './slurm.ts'
@@ -58,11 +56,9 @@ export function openSubmissions(service: Service) {
     }
   }
 
-  function hasFeatures(constraint: string): boolean {
-    const alternatives = parseExpression(constraint)
-    if (!alternatives) return true
+  function proxyFeatures(): readonly string[] {
     const [node] = definedNodes(settings, readSlurmConf(settings.slurmConf)).values()
-    return alternatives.some((names) => names.every((name) => featuresOf(node).includes(name)))
+    return featuresOf(node)
   }
 
   return async (job: QueuedJob): Promise<Submission | undefined> => {
@@ -77,26 +73,16 @@ export function openSubmissions(service: Service) {
     const perNode = Number.parseInt(fieldOf(request, 'NtasksPerN:B:S:C')) || Infinity
     const stated = Number(/^(\d+)-/.exec(fieldOf(request, 'NumNodes'))?.[1] ?? 1)
     const nodes = Math.max(stated, Math.ceil(Number(record.fields.NumTasks) / perNode) || 1)
-    const obstacles: readonly (readonly [boolean, string, StayCode?])[] = [
-      [job.gid !== (await readLogin(job.uid))?.gid, 'it was not submitted with your primary group'],
-      [fieldOf(request, 'ReqNodeList') !== '(null)', 'it names nodes of this cluster', 'node_name'],
-      [
-        !!job.isExclusive && job.nodes > wholeNodesMax(settings),
-        `it requests more than ${wholeNodesMax(settings)} entire nodes (--exclusive)`,
-        'proxy_nodes',
-      ],
-      [
-        !hasFeatures(record.fields.Feature),
-        "the proxy nodes lack its features; see 'gridnode overflow setup'",
-        'proxy_nodes',
-      ],
-      [
-        nodes > settings.nodes.length,
-        `it has more than ${settings.nodes.length} nodes`,
-        'proxy_nodes',
-      ],
-    ]
-    const [, obstacle, code = 'job_option'] = obstacles.find(([applies]) => applies) ?? []
+    const { Feature } = record.fields
+    const stay = proxyStayOf({
+      hasPrimaryGroup: job.gid === (await readLogin(job.uid))?.gid,
+      namesNodes: fieldOf(request, 'ReqNodeList') !== '(null)',
+      nodes,
+      wholeNodes: job.isExclusive ? job.nodes : 0,
+      wholeNodesMax: wholeNodesMax(settings.nodes.length),
+      proxyNodes: settings.nodes.length,
+      proxiesHaveFeatures: Feature === '' || hasFeatures(proxyFeatures(), Feature),
+    })
     return {
       ...saved,
       fields: { ...record.fields, ...transient, NumNodes: String(nodes) },
@@ -107,8 +93,8 @@ export function openSubmissions(service: Service) {
       qos: job.qos,
       hasHome: job.partitions.some((one) => one !== settings.partition),
       homeQueue: job.partitions.toSorted().find((one) => one !== settings.partition),
-      obstacle,
-      ...(obstacle !== undefined && { cause: { code } }),
+      obstacle: stay?.text,
+      ...(stay && { cause: stay.cause }),
     }
   }
 }

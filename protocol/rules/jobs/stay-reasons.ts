@@ -1,6 +1,4 @@
-// Names the reasons for which a job stays at its home. `api/text/stay-text.ts` describes them.
-
-import { openRecord, optional, text, type Shape } from '../../base/shape.ts'
+// Names the reasons for which a job stays at its home. `handling/stay-causes.ts` describes them.
 
 export const stayCodes = [
   /** A module, or other software of the site, is not in `data.export_software`. */
@@ -57,17 +55,7 @@ export interface StayCause {
   readonly subject?: string | undefined
 }
 
-const sentShape = openRecord({
-  code: text({ bytesMax: 64 }),
-  subject: optional(text({ bytesMax: 256 })),
-})
-
-export const stayCauseShape: Shape<StayCause> = {
-  takes: 'a code and an optional subject',
-  decode: (value, path) => knownCause(sentShape.decode(value, path)),
-}
-
-/** A later version may send other codes. A subject is one printable word. */
+/** A subject is one printable word. */
 export function knownCause({
   code,
   subject = '',

@@ -96,6 +96,13 @@ export function readSlurm(input: DialectInput): Reading {
   return reading
 }
 
+/** Returns the last value of each option of each component, also of those that gridnode rejects. */
+export function sbatchComponents(script: string): ReadonlyMap<string, string>[] {
+  return scriptComponents(newReading({}), script).map(
+    (given) => new Map(given.map(({ name, value }) => [name, value])),
+  )
+}
+
 /** Returns the options of each component. */
 function scriptComponents(reading: Reading, script: string): ParsedOption[][] {
   const components: OptionWord[][] = [[]]

@@ -5,13 +5,15 @@ import { userInfo } from 'node:os'
 import { join } from 'node:path'
 import { planJob } from '../../../cli/agent/native/snapshot.ts'
 import { registerJob } from '../../../cli/agent/overflow/plan.ts'
+import { previewOverflow } from '../../../cli/agent/overflow/preview.ts'
 import type { Context as Command } from '../../../cli/base/command.ts'
-import { CommandFailure } from '../../../cli/base/failure.ts'
+import { CommandFailure, staying } from '../../../cli/base/failure.ts'
 import { readNative } from '../../../cli/compat/native/native-job.ts'
 import type { TravelPlan } from '../../../cli/compat/native/native-records.ts'
 import { previewNative } from '../../../cli/compat/native/submit-native.ts'
 import { parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { parseSealed } from '../../../protocol/base/envelope.ts'
+import { isScheduled } from '../../../protocol/handling/handling.ts'
 import { lookupsVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { Context } from '../../harness.ts'
 import { slurmRecord } from '../../node/overflow/slurm-record.ts'
@@ -102,7 +104,7 @@ function placeOf(ctx: Context, { lines = '', env, startsAnywhere }: Job) {
 }
 
 interface Sent {
-  readonly environment?: readonly { name: string; value: string | undefined }[] | undefined
+  readonly environment?: readonly { name: string; value?: string | undefined }[] | undefined
 }
 
 function checkText({ environment }: Sent): string {
@@ -115,16 +117,29 @@ function bodyOf(note: string): Record<string, unknown> {
   return sealed.ok ? (sealed.value.body as Record<string, unknown>) : {}
 }
 
-/** Runs a command at a site without a scheduler's own commands. */
-export async function submitted(ctx: Context, command: string, policy: object, job: Job) {
+/** Returns what `quote --all` says of the job with sbatch. */
+export async function quoted(ctx: Context, policy: object, job: Job): Promise<string> {
   const { cwd, env } = placeOf(ctx, job)
-  const routes = {
+  const { directory, stop } = await fixtureNode(ctx, routesAt(policy))
+  const options = { cwd, env: { ...env, PATH: '/nowhere', GRIDNODE_BATCH_HELPER: 'off' } }
+  const { out } = await run(ctx, ['quote', '--dir', directory, '--all', 'job.sh'], options)
+  await stop()
+  return out.split('with gridnode submit')[0]!
+}
+
+function routesAt(policy: object) {
+  return {
     'POST /v1/preflight/share': { json: policy },
     'GET /v1/info': { json: { site: 'a.example', acceptsData: true } },
     'GET /v1/offers': { json: [{ site: 'a.example' }, { site: 'b.example' }] },
     'POST /v1/jobs': { json: { job: '0123456789ab', already: false } },
   }
-  const { directory, asked, stop } = await fixtureNode(ctx, routes)
+}
+
+/** Runs a command at a site without a scheduler's own commands. */
+export async function submitted(ctx: Context, command: string, policy: object, job: Job) {
+  const { cwd, env } = placeOf(ctx, job)
+  const { directory, asked, stop } = await fixtureNode(ctx, routesAt(policy))
   const words =
     command === 'submit'
       ? ['submit', '--dir', directory]
@@ -181,8 +196,9 @@ export function queued(ctx: Context, dialect: 'slurm' | 'pbs' | 'grid_engine', j
   return leaving(context, async () => {
     const options = dialect === 'grid_engine' && !job.startsAnywhere ? ['-cwd'] : []
     using reading = await readNative(context, dialect, [...options, 'job.sh'])
-    const plan = await previewNative(context, dialect, reading)
-    if (plan instanceof CommandFailure) throw plan
+    const { handling, plan } = (await previewNative(context, dialect, reading))!
+    const [stay] = isScheduled(handling) ? handling.stays : []
+    if (stay) throw staying(stay.cause, stay.text)
     return plan
   })
 }
@@ -202,8 +218,22 @@ export function forwarded(ctx: Context, job: Job) {
     const put = (_: string, stored: { plan: TravelPlan }) => (plan = stored.plan)
     const slurm = { partitions: async () => [] }
     const agent = { context, slurm, partition: 'grid', records: { jobs: { put } } }
-    const candidate = { id: 7, key: '', start, hasHome: true, submittedEpochMs: Date.now() }
+    const candidate = {
+      id: 7,
+      key: '',
+      start,
+      hasComputePartition: true,
+      submittedEpochMs: Date.now(),
+    }
     await registerJob(agent as never, candidate as never)
     return plan
   })
+}
+
+/** Plans a script for overflow as `quote` does, without a record of Slurm. */
+export function predicted(ctx: Context, job: Job) {
+  const place = placeOf(ctx, job)
+  const context = commandAt(ctx, place, 'slurm')
+  const partition = { name: 'grid', nodes: 4, features: ['skylake'] }
+  return leaving(context, () => previewOverflow(context, partition, { ...place, args: [] }))
 }

@@ -4,11 +4,20 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../../harness.ts'
-import { forwarded, jobs, queued, records, sites, submitted } from './decision-cases.ts'
+import {
+  forwarded,
+  jobs,
+  predicted,
+  queued,
+  quoted,
+  records,
+  sites,
+  submitted,
+} from './decision-cases.ts'
 
 const t = suite('the handling of jobs')
 
-t('the decisions are the recorded ones', async (ctx) => {
+t('[HANDLE-1] [HANDLE-2] the decisions are the recorded ones', async (ctx) => {
   const lines: string[] = []
   for (const [name, job] of Object.entries(jobs)) {
     lines.push(name)
@@ -24,4 +33,50 @@ t('the decisions are the recorded ones', async (ctx) => {
   const path = join(import.meta.dirname, 'decisions.txt')
   if (process.env['GRIDNODE_TEST_RECORD']) writeFileSync(path, `${lines.join('\n')}\n`)
   assert.equal(lines, readFileSync(path, 'utf8').trimEnd().split('\n'))
+})
+
+t('[NATIVE-4] a job stays if it names a reservation, in any spelling', async (ctx) => {
+  const stays = async (lines: string) =>
+    /reservation at/.test(await queued(ctx, 'slurm', { lines }))
+  assert.equal(await stays('#SBATCH --reserv class'), true)
+  assert.equal(await stays('#SBATCH --reservation='), false)
+})
+
+t('[HANDLE-4] quote agrees with the submission of a batch job', async (ctx) => {
+  for (const [name, job] of Object.entries(jobs)) {
+    for (const policy of [sites['a workstation']!, sites['a site without in_place']!]) {
+      const [text, outcome] = [
+        await quoted(ctx, policy, job),
+        await submitted(ctx, 'sbatch', policy, job),
+      ]
+      if (outcome.startsWith('exit code')) continue
+      const message = `${name}: ${outcome}\n${text}`
+      assert.equal(text.includes('in your directory'), outcome.startsWith('in place'), message)
+      if (name === 'the name of the home') continue
+      assert.equal(text.includes('it stays at'), outcome.includes('place home'), message)
+      assert.equal(text.includes('copy is checked'), outcome.includes(' checked'), message)
+    }
+  }
+})
+
+t('[HANDLE-4] quote agrees with overflow', async (ctx) => {
+  for (const [name, job] of Object.entries(jobs))
+    if (name !== 'reservation' && name !== 'no agent')
+      assert.equal(await predicted(ctx, job), await forwarded(ctx, job), name)
+  const directives = {
+    licenses: '-L solver:1',
+    'a reservation': '--reservation course',
+    'a heterogeneous job': 'hetjob',
+    'a container': '--container /bundle',
+    'a burst buffer': '--bb capacity=1',
+    'another resource': '--gres fpga:1',
+    'standard input': '-i /in',
+  }
+  const outcomeOf = (directive: string) => predicted(ctx, { lines: `#SBATCH ${directive}` })
+  for (const [name, directive] of Object.entries(directives))
+    assert.equal(await outcomeOf(directive), await forwarded(ctx, records[name]!), name)
+  assert.match(await outcomeOf('-N 5'), /proxy_nodes: it has more than 4 nodes/)
+  assert.match(await outcomeOf('-N 3 --exclusive'), /more than 2 entire nodes/)
+  assert.match(await outcomeOf('-C milan'), /lack its features/)
+  assert.match(await outcomeOf('-w node1'), /node_name/)
 })

@@ -17,7 +17,7 @@ function codeOf(record: string, run: Partial<Run> = {}): string {
   } satisfies Run['uses']
   const empty = { written: [], deleted: [], divergences: [], unlisted: [], contended: [] }
   return (
-    verdictOf({ ...empty, uses, record: 'complete', hasHome: true, miss: undefined, ...run })
+    verdictOf({ ...empty, uses, record: 'complete', mayRunInPlace: true, miss: undefined, ...run })
       ?.code ?? 'valid'
   )
 }
@@ -70,9 +70,9 @@ t('[VALID-3] the use of a path decides whether its concurrent change is a lost u
     acceptsDirectories: true,
   }
   assert.equal(codeOf('created /d/f', { ...common, acceptsDirectories: false }), 'lost_update')
-  const copied = { ...diverged('write', 'content', { epochMs: 1 }), hasHome: false }
+  const copied = { ...diverged('write', 'content', { epochMs: 1 }), mayRunInPlace: false }
   assert.equal(codeOf('examined /d/f, written /d/f', copied), 'valid')
-  const table = { ...diverged('append', 'content'), hasHome: false }
+  const table = { ...diverged('append', 'content'), mayRunInPlace: false }
   assert.equal(codeOf('examined /d/f, appended /d/f, locked /d/f', table), 'valid')
   assert.equal(
     [codeOf('created /d/f', common), codeOf('claimed /d/f', common)],

@@ -9,6 +9,7 @@ import { formatsPage } from './formats.ts'
 import { httpApiPage } from './http-api.ts'
 import { jobsPage } from './jobs.ts'
 import { scriptsPage } from './scripts.ts'
+import { staysPage } from './stays.ts'
 
 export const referencePages: Readonly<Record<string, () => string | Promise<string>>> = {
   'api.md': apiPage,
@@ -19,4 +20,5 @@ export const referencePages: Readonly<Record<string, () => string | Promise<stri
   'http-api.md': httpApiPage,
   'jobs.md': jobsPage,
   'scripts.md': scriptsPage,
+  'stays.md': staysPage,
 }

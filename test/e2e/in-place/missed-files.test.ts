@@ -260,6 +260,20 @@ t('submit warns of a variable that the script reads, and shows the output in a p
   )
 })
 
+t('[HANDLE-3] a job that is not checked says so at its submission, and in its status', () => {
+  const here = remotePlace()
+  put(join(here.directory, 'job.sh'), '#!/bin/sh\n#GRID --no-share\ntrue\n')
+  const note = /not checked for missed files, because it has --no-share/
+  for (const command of [['sbatch'], [program, 'submit']]) {
+    const { out, err } = attempt(here, [...command, 'job.sh'])
+    const id = /job (\w+)/.exec(out)![1]!
+    assert.match(err, note)
+    assert.match(gridnode(here, 'status', id), note)
+    assert.equal(JSON.parse(gridnode(here, 'status', '--json', id)).handling.unchecked, 'no_share')
+    gridnode(here, 'wait', id)
+  }
+})
+
 t('[MISS-8] submit reports a run without a record, and keeps its exit code', () => {
   const here = newPlace({ 'job.sh': '#!/bin/sh\ntrue\n', '.gridnode-unrecorded': '' })
   const words = [

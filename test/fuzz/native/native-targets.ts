@@ -21,12 +21,12 @@ import { parseData } from '../../../node/scheduler/pbs/torque-output.ts'
 import { overflowStaysShape } from '../../../protocol/api/stays.ts'
 import { decode } from '../../../protocol/base/encoding.ts'
 import { shaped, unshape } from '../../../protocol/base/shape.ts'
+import { stayTexts } from '../../../protocol/handling/stay-causes.ts'
 import {
   nativeRowShape,
   nativeUpdateShape,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
-import { stayCodes } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { slurmRecord } from '../../node/overflow/slurm-record.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
@@ -167,7 +167,7 @@ export const nativeTargets: readonly Target[] = [
       const report = value.ok ? shaped(overflowStaysShape, value.value) : value
       for (const { cause } of report.ok ? report.value.jobs : [])
         requireThat(
-          stayCodes.includes(cause.code) && !/[^!-~]/.test(cause.subject ?? ''),
+          stayTexts.has(cause.code) && !/[^!-~]/.test(cause.subject ?? ''),
           'a cause that can be shown',
         )
     },

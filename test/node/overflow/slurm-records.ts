@@ -1,13 +1,14 @@
 // Checks the meanings that gridnode infers from the output that real/overflow/capture-records.ts captures.
 
 import { join } from 'node:path'
-import { sbatchArguments, whyLocal } from '../../../cli/agent/overflow/job-request.ts'
+import { recordFacts, sbatchArguments } from '../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../cli/agent/overflow/partitions.ts'
 import { isWaiting } from '../../../node/overflow/service/candidates.ts'
 import { parseNodes, parsePriorityRule, parseQueue } from '../../../node/overflow/service/slurm.ts'
 import { parseJobs } from '../../../node/overflow/slurm-job.ts'
 import { isExclusive } from '../../../node/scheduler/slurm/allocation.ts'
 import { fieldsOf, mpiDefaultOf } from '../../../node/scheduler/slurm/settings.ts'
+import { handlingOf } from '../../../protocol/handling/handling.ts'
 import { assert } from '../../harness.ts'
 import { separator } from './queue-rows.ts'
 
@@ -30,11 +31,18 @@ export function assertMeanings(records: Records): void {
   assertCluster(records)
 }
 
-function assertRequests({ agent }: Records): void {
+/** Returns the reason without its remedy. */
+export function whyForwardedStays(job: Parameters<typeof recordFacts>[0], env = {}) {
   const files = { stdin: '/dev/null', stdout: '/o', stderr: '/o' }
+  const slurm = { ...recordFacts(job, { files, args: [] }), isText: true, hasOwnOptions: false }
+  const [stay] = handlingOf({ way: 'overflow', options: {}, env, site: '', slurm }).stays
+  return stay?.text.split('; ')[0]
+}
+
+function assertRequests({ agent }: Records): void {
   const requests = parseJobs(agent).map((job) => {
     const env = job.fields.Comment === 'perCpu' ? { SLURM_MEM_PER_CPU: '2048' } : {}
-    const why = whyLocal(job, { env, files, args: [] })
+    const why = whyForwardedStays(job, env)
     return [job.fields.Comment, why ?? sbatchArguments(job, env).join(' ')]
   })
   assert.equal(Object.fromEntries(requests), {

@@ -15,8 +15,8 @@ import { readBatchScript } from '../../../compat/batch/script.ts'
 import { submitBatch } from '../../../compat/batch/submission.ts'
 import { repeatNative, repeatTranslated } from '../../../compat/native/repeat-native.ts'
 import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
+import { storedHandling } from '../../../results/handlings.ts'
 import { finishCopyBack } from '../../../results/root-results.ts'
-import { asOwnerAt } from '../../../submit/as-owner.ts'
 import {
   commandLineOptions,
   mergedOptions,
@@ -26,7 +26,6 @@ import {
 import { printNote } from '../../../submit/notes.ts'
 import { prepareJob } from '../../../submit/prepared-job.ts'
 import type { ScriptText } from '../../../submit/script-text.ts'
-import { sharePolicy } from '../../../submit/share/share-settings.ts'
 import { recordSubmission, type SubmissionRecord } from '../../../submit/submission-record.ts'
 import { printSubmitted, submitPrepared, waitOnRequest } from '../submit-job.ts'
 import { fileOptions, optionsText, withChanges } from './changed-options.ts'
@@ -114,8 +113,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
   // The user writes no further files for this job, so it needs no rescan.
   const { response, document } =
     translated || (await submitBatch(earlier, { ...job, options, ...repeated, waits: true }))
-  const isCopy =
-    first.native && !translated && !asOwnerAt(earlier, await sharePolicy(earlier, {}), options)
+  const isCopy = first.native && !translated && !storedHandling(earlier, response.job)?.asOwner
   if (isCopy && !args.flag('quiet') && !context.json) {
     await printNote(context.terminal, '  unlike the earlier job, this one runs in a copy')
   }

@@ -23,7 +23,7 @@ const uncheckedMsMax = 7 * dayMs
 /** Other jobs and their dependents must finish while their owner is offline. */
 const briefMsMax = 30_000
 
-export function hasHome({ view }: Turn, job: JobId): boolean {
+export function mayRunInPlace({ view }: Turn, job: JobId): boolean {
   const asOwner = view.get('jobOrders', job)?.changed.as_owner
   const { native, proxy } = view.get('jobs', job) ?? {}
   return (native ?? proxy) !== undefined || asOwner?.in_place !== undefined
@@ -63,7 +63,8 @@ export function revokeSuccess(turn: Turn, id: JobId, { task, fails }: Checked): 
 
 export function awaitCheck(turn: Turn, task: HomeTask): void {
   const key = taskKey(task.job, task.task)
-  const uncheckedUntilEpochMs = turn.now + (hasHome(turn, task.job) ? uncheckedMsMax : briefMsMax)
+  const uncheckedUntilEpochMs =
+    turn.now + (mayRunInPlace(turn, task.job) ? uncheckedMsMax : briefMsMax)
   const detail = "waiting for its owner's agent to check its run and copy its results"
   turn.view.put('homeTasks', key, { ...task, uncheckedUntilEpochMs, detail })
   setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
@@ -88,7 +89,7 @@ function mayRunAnywhere({ attempts }: HomeTask, { is_sent }: Checked): boolean {
 export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
   const task = turn.view.get('homeTasks', taskKey(job, checked.task))
   if (!task || task.isNative || task.miss || checked.miss === undefined) return false
-  if (!mayRunAgain(turn, task) || !(mayRunAnywhere(task, checked) || hasHome(turn, job)))
+  if (!mayRunAgain(turn, task) || !(mayRunAnywhere(task, checked) || mayRunInPlace(turn, job)))
     return false
   return uncheckedIn(task) !== undefined || runningAt(turn, task) !== undefined
 }

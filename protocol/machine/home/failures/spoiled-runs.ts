@@ -8,7 +8,7 @@ import type { Turn } from '../../model/turn.ts'
 import { mayRunAgain } from '../native/native-tasks.ts'
 import { changeJob, placeAgain } from '../records.ts'
 import { updateWaiting } from '../waiting.ts'
-import { hasHome, missText, repeatsForMiss } from './file-check.ts'
+import { mayRunInPlace, missText, repeatsForMiss } from './file-check.ts'
 import { keepRun } from './kept-runs.ts'
 
 /** Returns false if the task's outcome stands. */
@@ -16,7 +16,7 @@ export function repeatsSpoiled(turn: Turn, task: HomeTask): boolean {
   const { job, host, attempts, report } = task
   const by = report?.spoiled
   if ((by !== 'recorder' && by !== 'space') || !mayRunAgain(turn, task)) return false
-  if (hasHome(turn, job)) return repeatsForMiss(turn, { ...task, miss: spoiledTexts[by] })
+  if (mayRunInPlace(turn, job)) return repeatsForMiss(turn, { ...task, miss: spoiledTexts[by] })
   // The limit on attempts bounds a host that spoils every run.
   if (attempts >= limits.taskAttempts) return false
   if (by === 'recorder') changeJob(turn, job, { isUnrecorded: true })

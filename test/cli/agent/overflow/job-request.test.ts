@@ -3,7 +3,6 @@
 import {
   sbatchArguments,
   submittersVariables,
-  whyLocal,
   identityVariables,
   unsendableVariable,
   withHomeId,
@@ -15,11 +14,11 @@ import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import { sizeOf } from '../../../../protocol/scripts/job-document.ts'
 import { assert, suite } from '../../../harness.ts'
 import { slurmRecord } from '../../../node/overflow/slurm-record.ts'
+import { whyForwardedStays } from '../../../node/overflow/slurm-records.ts'
 
 const t = suite("Slurm's record of a forwarded job")
 
 const jobWith = (fields: object) => parseJobs(slurmRecord(fields))[0]!
-const files = { stdin: '/dev/null', stdout: '/o', stderr: '/o' }
 
 t('[FORWARD-2] the request is that of the record, in the formats of all versions', () => {
   const size = (fields: object, env = {}) => {
@@ -47,7 +46,7 @@ t('[FORWARD-2] the request is that of the record, in the formats of all versions
 })
 
 t('[FORWARD-5] what only this cluster provides keeps a job here', () => {
-  const why = (fields: object, env = {}) => whyLocal(jobWith(fields), { env, files, args: [] })
+  const why = (fields: object, env = {}) => whyForwardedStays(jobWith(fields), env)
   assert.equal(why({ 'tres-per-task': 'cpu=2' }), undefined)
   assert.match(why({ Licenses: 'matlab:1' })!, 'licenses')
   assert.match(why({ 'tres-per-node': 'gres/gpu:1,gres/lscratch:5' })!, 'lscratch:5')

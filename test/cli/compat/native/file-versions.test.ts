@@ -5,6 +5,7 @@ import type { Context } from '../../../../cli/base/command.ts'
 import { compareFiles, fileVersionsOf } from '../../../../cli/compat/native/file-versions.ts'
 import { planJobShare } from '../../../../cli/submit/share/job-share.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
+import { handlingOf } from '../../../../protocol/handling/handling.ts'
 import { assert, suite } from '../../../harness.ts'
 import { shareBench } from '../../submit/share/share-bench.ts'
 
@@ -66,6 +67,7 @@ for (const [change, circumstances, expected] of [
       options: {},
       inheritsEnvironment: false,
       policy,
+      handling: handlingOf({ way: 'batch', options: {}, env: {}, site: '' }),
     }
     const plan = () => planJobShare(context, { ...job, sends: 'directory' })
     const around = { ...usual, ...circumstances, isOutput: (path: string) => path.endsWith('.out') }

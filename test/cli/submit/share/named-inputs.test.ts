@@ -7,6 +7,7 @@ import { openPathRules } from '../../../../cli/submit/share/path-rules.ts'
 import { addDataLayer, foreignObstacle } from '../../../../cli/submit/share/plan-layers.ts'
 import { planShare } from '../../../../cli/submit/share/plan-share.ts'
 import { findSoftware } from '../../../../cli/submit/software/find-software.ts'
+import { handlingOf } from '../../../../protocol/handling/handling.ts'
 import { layersMax } from '../../../../protocol/rules/jobs/roots.ts'
 import { scanJob } from '../../../../protocol/scripts/shell/scan-job.ts'
 import { assert, suite } from '../../../harness.ts'
@@ -92,7 +93,7 @@ t('[SPACE-3] named files leave bytes and layers for directories', async (ctx) =>
     isListedOnly: false,
     skipped: [],
     homeAccess: 'view',
-    mayRunInPlace: false,
+    handling: handlingOf({ way: 'submit', options: {}, env: {}, site: '' }),
     hasDeclaredInputs: false,
     runsAsUser: true,
     noExport: [],

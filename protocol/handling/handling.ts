@@ -1,0 +1,176 @@
+// [HANDLE-1] Decides how a job runs at its home, whether it may leave, whether its runs are checked, and
+// what follows an invalid one. In each table, the first row that applies decides.
+
+import type { StayCode } from '../rules/jobs/stay-reasons.ts'
+import type { JobFacts, ProxyFacts, Stay } from './job-facts.ts'
+import { stayRows, type StayRow } from './stay-rows.ts'
+
+export interface Handling {
+  /**
+   * `native`, `translated`: the home's scheduler has the job. `in_place`: the daemon runs it in the real
+   * directories. `never`: the job excludes its home.
+   */
+  readonly atHome: 'native' | 'translated' | 'in_place' | 'copy' | 'never'
+  /** [OWNER-1] The daemon runs it with its owner's access. */
+  readonly asOwner: boolean
+  /** Empty if the job may leave. */
+  readonly stays: readonly Stay[]
+  readonly unchecked: UncheckedCode | undefined
+  readonly ifInvalid: 'run_at_home' | 'fail' | 'warn'
+}
+
+interface Rule {
+  /** A clause that follows "because". */
+  readonly reason: string
+  applies(job: JobFacts, atHome: Handling['atHome']): boolean | undefined
+  /** The submission prints no note, because the owner has asked for it or gridnode chose no file. */
+  readonly isQuiet?: true
+}
+
+/** [NATIVE-1] These jobs go to the daemon, although the home's scheduler could get them. */
+export const bypassRows: readonly Rule[] = [
+  {
+    reason:
+      'it has an option that only gridnode applies, such as #GRID --image, --cores or --require',
+    applies: ({ queue }) => queue?.hasOwnOptions,
+  },
+  {
+    reason: 'it loads a module that only other sites have',
+    applies: ({ queue }) => queue?.needsOtherSite,
+  },
+  { reason: 'it names sites with --clusters', applies: ({ queue }) => queue?.namesSites },
+  {
+    reason:
+      'it names a site that accepts no siblings or a queue of gridnode, or exceeds your allocation',
+    applies: ({ queue }) => queue?.needsHomeQueue,
+  },
+]
+
+/** [MISS-1] */
+export const uncheckedRows = {
+  no_files: {
+    reason: 'it has no script or directory whose files gridnode chooses',
+    applies: ({ home, plan }) => home?.hasNoDirectory || plan?.isBare,
+    isQuiet: true,
+  },
+  turned_off: {
+    reason: 'GRIDNODE_BATCH_CHECK is off',
+    applies: ({ env }) => env['GRIDNODE_BATCH_CHECK'] === 'off',
+    isQuiet: true,
+  },
+  image: { reason: 'it runs in an image', applies: ({ options }) => options.image !== undefined },
+  old_daemon: {
+    reason: 'the daemon runs an older version',
+    applies: ({ home }) => home && !home.checksFiles,
+  },
+  // Such a task cannot run again, and gridnode's own lookups would be reported.
+  may_submit: {
+    reason: 'it has --may-submit',
+    applies: ({ options }) => options.maySubmit !== undefined,
+  },
+  // A task's files do not last until the check.
+  in_task: {
+    reason: "another job has submitted it with 'gridnode submit'",
+    applies: ({ way, env }) => way === 'submit' && !!env['GRIDNODE_CONTRACT'],
+  },
+  // [HOST-6] A task that the recorder obstructs must be able to run again.
+  no_rerun: {
+    reason: "it comes from 'gridnode submit', and may not run again",
+    applies: ({ way, options }) => way === 'submit' && options.rerun === false,
+  },
+  no_share: {
+    reason: 'it has --no-share, and cannot run in place',
+    applies: ({ options }, atHome) => options.noShare && !mayRunInPlace({ atHome }),
+  },
+  debugger: {
+    reason: 'it uses a debugger or a leak checker, and cannot run in place',
+    applies: ({ plan }, atHome) => plan?.usesDebugger && !mayRunInPlace({ atHome }),
+  },
+} as const satisfies Record<string, Rule>
+
+export type UncheckedCode = keyof typeof uncheckedRows
+
+export function handlingOf(job: JobFacts): Handling {
+  const atHome = atHomeOf(job)
+  const applies = ([, row]: [string, Rule]): boolean => row.applies(job, atHome) === true
+  const [unchecked] = Object.entries(uncheckedRows).find(applies) ?? []
+  const rows = stayRows.filter(({ scope }) => isInScope(scope, job, atHome))
+  return {
+    atHome,
+    asOwner: atHome === 'in_place' || (atHome === 'copy' && runsAsOwner(job)),
+    stays: [...(job.plan?.obstacles ?? []), ...staysOf(rows, job)],
+    unchecked: unchecked as UncheckedCode | undefined,
+    ifInvalid: ifInvalidOf(job, atHome),
+  }
+}
+
+/** Returns whether the job can fall back on a run in the real directories. */
+export function mayRunInPlace({ atHome }: Pick<Handling, 'atHome'>): boolean {
+  return isScheduled({ atHome }) || atHome === 'in_place'
+}
+
+export function isScheduled({ atHome }: Pick<Handling, 'atHome'>): boolean {
+  return atHome === 'native' || atHome === 'translated'
+}
+
+export function bypassOf(job: JobFacts): string | undefined {
+  return bypassRows.find((row) => row.applies(job, 'copy'))?.reason
+}
+
+/** [ADMIT-2] Returns why a job can have no proxy. The service knows nothing else of it. */
+export function proxyStayOf(proxy: ProxyFacts): Stay | undefined {
+  const rows = stayRows.filter(({ scope }) => scope === 'proxy')
+  return staysOf(rows, { way: 'overflow', options: {}, env: {}, site: '', proxy })[0]
+}
+
+function atHomeOf(job: JobFacts): Handling['atHome'] {
+  const { way, options, site, queue } = job
+  const { place, sites = [] } = options
+  if (way === 'overflow' || job.isQueued) return 'native'
+  if (place === 'remote' || (sites.length > 0 && !sites.some((one) => one === site))) return 'never'
+  if (queue && bypassOf(job) === undefined) return queue.kind
+  return way === 'batch' && runsAsOwner(job) ? 'in_place' : 'copy'
+}
+
+function runsAsOwner({ way, home, options }: JobFacts): boolean {
+  // The links of a job with data lead into the cache, which only a sandbox or view protects.
+  const needsSandbox = home?.hasData || options.image !== undefined
+  // Its owner lets such an array leave, where a task could not continue from one in place.
+  const isSerialAnywhere =
+    way === 'batch' && options.array?.atOnce === 1 && options.place === 'anywhere'
+  return !!home?.isOwnAccount && !needsSandbox && !home.needsOwnDirectory && !isSerialAnywhere
+}
+
+function ifInvalidOf(
+  { way, home, options }: JobFacts,
+  atHome: Handling['atHome'],
+): Handling['ifInvalid'] {
+  // [MISS-8] Its owner has chosen its files.
+  if (way === 'submit' && home?.hasInputs) return 'warn'
+  return mayRunInPlace({ atHome }) && options.rerun !== false ? 'run_at_home' : 'fail'
+}
+
+function isInScope(scope: StayRow['scope'], { way }: JobFacts, atHome: Handling['atHome']) {
+  const jobs: Record<StayRow['scope'], boolean> = {
+    all: true,
+    returning: mayRunInPlace({ atHome }),
+    scheduled: isScheduled({ atHome }),
+    queue: isScheduled({ atHome }) && way === 'batch',
+    overflow: way === 'overflow',
+    proxy: way === 'overflow',
+    in_place: atHome === 'in_place',
+  }
+  return jobs[scope]
+}
+
+function staysOf(rows: readonly StayRow[], job: JobFacts): Stay[] {
+  return rows.flatMap((row) => {
+    const applies = row.applies(job)
+    if (!applies) return []
+    const { code, reason, remedy, isQuiet } = row
+    // stay-causes.ts accepts the codes of all rows.
+    const cause = { code: code as StayCode }
+    const text = `${applies === true ? reason : applies}; ${remedy}`
+    return { cause, text, ...(isQuiet && { isQuiet }) }
+  })
+}
