@@ -35,10 +35,9 @@ export const orders: Readonly<Record<string, string>> = {
     'build | main → command-table → ' +
     'completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
-    'agent → compat | demo → results → accounting | ' +
+    'agent | compat | demo → batch → results → accounting | ' +
     'submit → jobs | verify → base',
-  'cli/compat':
-    'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → native → batch → missed-files',
+  'cli/compat': 'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
 
 /**
@@ -71,7 +70,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/overflow/service/opt-in.ts',
       'node/overflow/service/start-agent.ts',
       'node/overflow/setup/supervise.ts',
-      'cli/results/misses/missing-locale.ts',
+      'cli/results/check/misses/missing-locale.ts',
       'cli/results/start-agent.ts',
       'cli/submit/share/pack-layer.ts',
       'node/system/compile-library.ts',

@@ -27,7 +27,7 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { jsonText, printable, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
-import { submitHandling } from '../compat/missed-files/fetched-jobs.ts'
+import { submitHandling } from '../results/check/fetched-jobs.ts'
 import { pinsText } from '../submit/data/data-text.ts'
 import { resolveWorkInputs, type JobInputs } from '../submit/data/job-inputs.ts'
 import { ownDistribution } from '../submit/job-request.ts'
@@ -40,11 +40,11 @@ import {
 } from '../submit/job-script.ts'
 import { hangingText, printNote } from '../submit/notes.ts'
 import { jobOptionTable } from '../submit/option-help.ts'
+import { shareJson, shareTable } from '../submit/plan/share-table.ts'
+import { planSubmitShare } from '../submit/plan/submit-share.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
 import type { PreviewedJob } from '../submit/quoted-job.ts'
 import { sharePolicy } from '../submit/share/share-settings.ts'
-import { shareJson, shareTable } from '../submit/share/share-table.ts'
-import { planSubmitShare } from '../submit/share/submit-share.ts'
 
 export const explain: Command = {
   usage: ['[options] SCRIPT'],

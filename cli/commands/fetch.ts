@@ -5,12 +5,12 @@ import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
-import { judgeJob, verdictWarnings } from '../compat/missed-files/fetched-verdicts.ts'
 import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { unfinishedText } from '../jobs/fetch-warnings.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { unreturnedText } from '../jobs/unreturned-text.ts'
+import { judgeJob, verdictWarnings } from '../results/check/fetched-verdicts.ts'
 
 export const fetch: Command = {
   usage: ['[options] JOB [DIR]'],

@@ -86,7 +86,7 @@ async function followUnplaced(context: Context, home: JobHome, stream: Stream | 
 
 async function withOwnFiles(context: Context, home: JobHome): Promise<JobHome> {
   if (!home.detail.native || home.site !== '') return home
-  const { withLocalOutput } = await import('../compat/native/outputs.ts')
+  const { withLocalOutput } = await import('../batch/native/outputs.ts')
   return withLocalOutput(context, home)
 }
 

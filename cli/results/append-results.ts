@@ -22,11 +22,11 @@ import { setMode } from '../base/file-modes.ts'
 import { attempt, isOwn } from '../submit/local-paths.ts'
 import { digestOf, readHashes } from '../submit/share/file-hashes.ts'
 import { appendOutput, readReceipt, writeReceipt } from './append-output.ts'
+import { hasDeleted } from './check/validation/verdict.ts'
 import type { ResultFile } from './download-results.ts'
 import type { Merge } from './merge-state.ts'
 import { statusOf } from './result-paths.ts'
 import { isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
-import { hasDeleted } from './validation/verdict.ts'
 
 /** Appends once, and leaves the file with this mode. */
 export type AppendResult = (mode: number) => Promise<void>

@@ -28,6 +28,7 @@ import { ownUmask, resultMode, setDirectoryMode, setGroup, setMode } from '../ba
 import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
+import { hasDeleted } from './check/validation/verdict.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
 import { isChangedInPlace, isForeign } from './foreign-files.ts'
 import { inodeOf, linkTo } from './linked-results.ts'
@@ -44,7 +45,6 @@ import {
   type SentFile,
 } from './tree-entries.ts'
 import { displacedEntry } from './undo-log.ts'
-import { hasDeleted } from './validation/verdict.ts'
 
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755

@@ -4,10 +4,10 @@
 import { accessSync, constants } from 'node:fs'
 import { dirname } from 'node:path'
 import { isOwn, mayAccess } from '../submit/local-paths.ts'
+import { hasDeleted } from './check/validation/verdict.ts'
 import type { Merge } from './merge-state.ts'
 import { statusOf } from './result-paths.ts'
 import type { LocalEntry } from './tree-entries.ts'
-import { hasDeleted } from './validation/verdict.ts'
 
 /** Root, and a user to whom CIFS or NFS shows another owner, may write where only the owner may. */
 export function isForeign({ location }: Pick<LocalEntry, 'location'>): boolean {

@@ -8,6 +8,7 @@ import { isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
 import { attempt } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { whyNothingIsDeleted, type Deletions } from './apply-deletions.ts'
+import { hasDeleted } from './check/validation/verdict.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, safePath } from './result-paths.ts'
@@ -19,7 +20,6 @@ import {
   type LocalEntry,
   type SentFile,
 } from './tree-entries.ts'
-import { hasDeleted } from './validation/verdict.ts'
 
 /** The task's own call would have failed in the same way, and `mv` then copies too. */
 const unlinkable = ['EXDEV', 'EPERM', 'EMLINK', 'ENOTSUP', 'ENOSYS']

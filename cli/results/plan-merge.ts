@@ -17,13 +17,13 @@ import {
   type AppendResult,
   type Candidate,
 } from './append-results.ts'
+import { openCommitLog } from './check/validation/commit-log.ts'
 import type { Downloads } from './download-results.ts'
 import { databaseOf, isInUse } from './files-in-use.ts'
 import { requireChangeable } from './foreign-files.ts'
 import { isHarmlessAt, protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { localPath, safePath, seriesName, treeParentsOf } from './result-paths.ts'
 import { fileOf, isAsSent, isSame, type Change, type LocalEntry } from './tree-entries.ts'
-import { openCommitLog } from './validation/commit-log.ts'
 
 /**
  * `keep`: the local entry already equals the task's. `defer`: it replaces a directory, which must be

@@ -31,8 +31,8 @@ import { loginNodeId } from '../base/lock-holder.ts'
 import { replaceThrough, revalidate, uniqueSuffix } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
-import type { SoftwareSnapshot } from '../submit/home-software/sent-software.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
+import type { SoftwareSnapshot } from '../submit/software/site-layers/sent-software.ts'
 
 /** The numbers are absent until the daemon has responded to the submission. */
 export interface JobRecord extends Destination, Numbers {

@@ -20,8 +20,8 @@ import { freshNonce, type User } from '../base/user-key.ts'
 import { orWithEarlierVersion } from '../jobs/job-filter.ts'
 import { resubmitAdvice } from '../jobs/resubmit-advice.ts'
 import { withParentSecrets } from './data/parent-secrets.ts'
-import { warnOfCopy } from './home-facts.ts'
 import { printNote } from './notes.ts'
+import { warnOfCopy } from './plan/home-facts.ts'
 import { localClock } from './start-conditions.ts'
 
 /** Returns undefined if there are no constraints. Throws a usage failure for a time in the past. */

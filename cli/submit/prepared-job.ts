@@ -29,18 +29,18 @@ import type { Snapshot } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import { checkExpressions, type Work } from './job-script.ts'
 import { printNote } from './notes.ts'
-import { preflight, preflightIfRunning, printNotes, type Preflight } from './preflight.ts'
-import { withPropagatedLimits } from './resource-limits.ts'
-import { carriedScript } from './script-text.ts'
-import type { JobShare } from './share/job-share.ts'
-import { withShellSetup } from './share/send-layers.ts'
-import { shareLines } from './share/share-text.ts'
+import type { JobShare } from './plan/job-share.ts'
+import { withShellSetup } from './plan/send-layers.ts'
+import { shareLines } from './plan/share-text.ts'
 import {
   planSubmitShare,
   returnsToRoots,
   withShare,
   type SubmitShare,
-} from './share/submit-share.ts'
+} from './plan/submit-share.ts'
+import { preflight, preflightIfRunning, printNotes, type Preflight } from './preflight.ts'
+import { withPropagatedLimits } from './resource-limits.ts'
+import { carriedScript } from './script-text.ts'
 import { requireSiteWithSpace } from './size-quote.ts'
 import { beginEpochMs, findParents } from './start-conditions.ts'
 import { reportVariables, unsentVariableLines } from './variables.ts'

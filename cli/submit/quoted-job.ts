@@ -21,11 +21,11 @@ import {
 } from './job-script.ts'
 import { printNote } from './notes.ts'
 import { quotedTimes } from './plan-selection.ts'
+import { sendLayers } from './plan/send-layers.ts'
+import { planSubmitShare, withShare, type SubmitShare } from './plan/submit-share.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
-import { sendLayers } from './share/send-layers.ts'
-import { planSubmitShare, withShare, type SubmitShare } from './share/submit-share.ts'
 import { beginEpochMs } from './start-conditions.ts'
 
 /** Hashing more would make a quote slow, so no site is assumed to have such inputs. */

@@ -14,10 +14,10 @@ import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import { printNote } from './notes.ts'
 import { requestQuote } from './plan-selection.ts'
+import type { JobShare } from './plan/job-share.ts'
+import { sendLayers, type SentLayers } from './plan/send-layers.ts'
 import { preflight } from './preflight.ts'
 import { openHashes } from './share/file-hashes.ts'
-import type { JobShare } from './share/job-share.ts'
-import { sendLayers, type SentLayers } from './share/send-layers.ts'
 
 interface SizedJob extends Pick<JobRequest, 'fallbackName' | 'dialect' | 'seenAt'> {
   readonly planned: JobShare

@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
-import { overridingOptions } from '../../cli/compat/batch/defaults.ts'
+import { overridingOptions } from '../../cli/batch/defaults.ts'
 import { formatRanges, rangesOf } from '../../protocol/base/ranges.ts'
 import { readDirectives, type ReadOptions } from '../../protocol/scripts/directives.ts'
 import { sizeOf } from '../../protocol/scripts/job-document.ts'

@@ -9,9 +9,9 @@ import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.t
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import { reviewDependents } from '../../compat/native/awaited-parents.ts'
-import { openNativeRecords } from '../../compat/native/native-records.ts'
-import { serveOutput } from '../../compat/native/outputs.ts'
+import { reviewDependents } from '../../batch/native/awaited-parents.ts'
+import { openNativeRecords } from '../../batch/native/native-records.ts'
+import { serveOutput } from '../../batch/native/outputs.ts'
 import {
   executeCommands,
   nativeJobs,

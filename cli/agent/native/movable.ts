@@ -2,7 +2,7 @@
 
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { staying } from '../../base/failure.ts'
-import { openNativeRecords, type TravelPlan } from '../../compat/native/native-records.ts'
+import { openNativeRecords, type TravelPlan } from '../../batch/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 import type { PlannedJob } from './snapshot.ts'
 

@@ -7,7 +7,7 @@ import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { largeBytesMin } from '../../../protocol/rules/market/locality/staged.ts'
 import { staying } from '../../base/failure.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
-import { sendLayers } from '../../submit/share/send-layers.ts'
+import { sendLayers } from '../../submit/plan/send-layers.ts'
 import { quoteSizes, siteDetails } from '../../submit/size-quote.ts'
 import { asSubmitted, planJob, type PlannedJob } from './snapshot.ts'
 

@@ -13,7 +13,7 @@ import {
 } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, staying } from '../../base/failure.ts'
-import type { TravelPlan } from '../../compat/native/native-records.ts'
+import type { TravelPlan } from '../../batch/native/native-records.ts'
 import type { OwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
 
 type Reader = NonNullable<OwnerScheduler['dialect']['requests']>

@@ -10,30 +10,30 @@ import type { DefaultedLimits } from '../../../protocol/rules/jobs/native/native
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { staying } from '../../base/failure.ts'
-import { inputsOf, planBatch, type BatchPlan } from '../../compat/batch/batch-plan.ts'
-import { prepareBatch, type PreparedBatch } from '../../compat/batch/submission.ts'
+import { inputsOf, planBatch, type BatchPlan } from '../../batch/batch-plan.ts'
 import {
   compareFiles,
   fileVersionsOf,
   type Comparison,
   type FileVersions,
   type Surroundings,
-} from '../../compat/native/file-versions.ts'
+} from '../../batch/native/file-versions.ts'
 import {
   openNativeRecords,
   type Snapshot,
   type TravelPlan,
-} from '../../compat/native/native-records.ts'
+} from '../../batch/native/native-records.ts'
+import { prepareBatch, type PreparedBatch } from '../../batch/submission.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { defaultOutputs, forAnyJob } from '../../results/misses/job-outputs.ts'
-import { openOutdated } from '../../results/misses/outdated-files.ts'
+import { defaultOutputs, forAnyJob } from '../../results/check/misses/job-outputs.ts'
+import { openOutdated } from '../../results/check/misses/outdated-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { streamFiles } from '../../results/stream-files.ts'
 import { signedConstraints } from '../../submit/constraints.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
-import type { JobShare } from '../../submit/share/job-share.ts'
-import { obstacleText } from '../../submit/share/share-text.ts'
+import type { JobShare } from '../../submit/plan/job-share.ts'
+import { obstacleText } from '../../submit/plan/share-text.ts'
 import { withheldLines } from '../../submit/variables.ts'
 
 export interface PlannedJob {

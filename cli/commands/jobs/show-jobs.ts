@@ -47,7 +47,6 @@ import {
   shortWords,
 } from '../../base/output.ts'
 import { provisionalDirectory } from '../../base/state-directory.ts'
-import { judgeJob, verdictLines, type Judged } from '../../compat/missed-files/fetched-verdicts.ts'
 import { agentLines, type WithAgent } from '../../jobs/agent-text.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { failingPlacesText, failuresText } from '../../jobs/failure-text.ts'
@@ -59,7 +58,8 @@ import { silenceTexts } from '../../jobs/silence-text.ts'
 import { taskRanges, taskRowsOf } from '../../jobs/task-rows.ts'
 import { unreturnedText } from '../../jobs/unreturned-text.ts'
 import { usageText, withLiveUsage } from '../../jobs/usage-text.ts'
-import { storedHandling } from '../../results/handlings.ts'
+import { judgeJob, verdictLines, type Judged } from '../../results/check/fetched-verdicts.ts'
+import { storedHandling } from '../../results/check/handlings.ts'
 
 /** Maximum length of the task table, unless the user has selected tasks. */
 const linesMax = 20

@@ -16,7 +16,6 @@ import { inLocalTime, printable } from '../../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../../base/progress.ts'
 import { resumed } from '../../base/resume.ts'
 import type { Terminal } from '../../base/terminal.ts'
-import { judgeJob, verdictWarnings } from '../../compat/missed-files/fetched-verdicts.ts'
 import { fetchResults } from '../../jobs/fetch-results.ts'
 import { localJob, type JobReader } from '../../jobs/job-home.ts'
 import { endedText, failedTasksText } from '../../jobs/job-text.ts'
@@ -24,6 +23,7 @@ import { printBoth } from '../../jobs/task-output.ts'
 import { unreturnedText } from '../../jobs/unreturned-text.ts'
 import { wasteLine } from '../../jobs/usage-text.ts'
 import { bidText } from '../../jobs/why-text.ts'
+import { judgeJob, verdictWarnings } from '../../results/check/fetched-verdicts.ts'
 
 export interface Watch {
   readonly job: string

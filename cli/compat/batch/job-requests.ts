@@ -1,6 +1,5 @@
 // Sends job control requests for the batch commands, signed by the job's owner.
 
-import { constants } from 'node:os'
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import {
   signalNames,
@@ -10,13 +9,14 @@ import {
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, failure } from '../../base/failure.ts'
+import { signalNumber } from '../../base/signals.ts'
+import { resolveIds, type NamedJob } from '../../batch/job-ids.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { rescanHeld } from '../../results/rescan.ts'
 import { constraintsOf } from '../../submit/constraints.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from './getopt.ts'
-import { resolveIds, type NamedJob } from './job-ids.ts'
 
 export async function sendJobRequest(
   context: Context,
@@ -84,10 +84,6 @@ export function signalOf(command: string, name: string): NonNullable<RequestPara
     command,
     `unsupported signal ${name}; supported signals: ${signalNames.join(', ')}`,
   )
-}
-
-export function signalNumber(name: string): number | undefined {
-  return constants.signals[`SIG${name}` as keyof typeof constants.signals]
 }
 
 /** Converts options to a change of a submitted job. Rejects options that cannot be changed. */

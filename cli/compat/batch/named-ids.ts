@@ -2,8 +2,8 @@
 
 import { shownId } from '../../../protocol/base/decimal-id.ts'
 import type { Context } from '../../base/command.ts'
+import { readId } from '../../batch/job-ids.ts'
 import { ownJobs } from '../../submit/start-conditions.ts'
-import { readId } from './job-ids.ts'
 
 /**
  * Replaces each name, which may contain * and ?, with the ids of the user's matching jobs. Ids and

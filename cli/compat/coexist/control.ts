@@ -2,8 +2,8 @@
 // to both, each for the tasks that it answers for.
 
 import { formatRanges, type Ranges } from '../../../protocol/base/ranges.ts'
+import { openNativeRecords } from '../../batch/native/native-records.ts'
 import { namedIds } from '../batch/named-ids.ts'
-import { openNativeRecords } from '../native/native-records.ts'
 import { askReal, capturing, print, runReal, type Call } from './call.ts'
 import { awayOf, narrowed, openLines, sortIds } from './ownership.ts'
 

@@ -77,7 +77,7 @@ export async function dispatch(request: Request, isAbout: boolean): Promise<numb
 }
 
 async function runJobCommand({ context, args }: Request, path: string): Promise<number> {
-  const { asCaller } = await import('../native/submit-commands.ts')
+  const { asCaller } = await import('../../batch/native/submit-commands.ts')
   return runRealCommand(...asCaller(context.terminal, path, args))
 }
 
@@ -118,7 +118,7 @@ async function mayReleasePlaceholder({ context, name, args }: Request): Promise<
     (name === 'qalter' && args.includes('-h')) ||
     (name === 'scontrol' && args.some((word) => /^(rel[a-z]*$|prio[a-z]*=)/i.test(word)))
   if (!releases || !hasNativeJobs(context.terminal)) return false
-  const { held } = (await import('../native/native-records.ts')).openNativeRecords(context)
+  const { held } = (await import('../../batch/native/native-records.ts')).openNativeRecords(context)
   const placeholders = held.keys().map((job) => String(held.get(job)?.id))
   const numbers: readonly string[] = args.join(' ').match(/(?<![^ ,=])[1-9]\d*/g) ?? []
   return placeholders.some((id) => numbers.length === 0 || numbers.includes(id))

@@ -3,8 +3,8 @@
 import { formatRanges, type Ranges } from '../../../protocol/base/ranges.ts'
 import { readArguments } from '../../../protocol/scripts/directives.ts'
 import { userName } from '../../base/user-key.ts'
+import { readId, splitIds } from '../../batch/job-ids.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
-import { readId, splitIds } from '../batch/job-ids.ts'
 import { qacctOptions, readQstat, selectionOptions } from '../grid-engine/commands.ts'
 import {
   aboutCluster,

@@ -3,8 +3,8 @@
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
+import { withTasks } from '../../batch/job-ids.ts'
 import { getopt, type Parsed } from '../batch/getopt.ts'
-import { withTasks } from '../batch/job-ids.ts'
 import { controlOptions, selectedIds } from '../lsf/commands.ts'
 import { listingOptions, requestedFormat } from '../lsf/jobs.ts'
 import {

@@ -18,9 +18,9 @@ import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits
 import type { Context } from '../../base/command.ts'
 import type { CommandFailure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
+import { readId } from '../../batch/job-ids.ts'
+import { findLines, hasEnded, type Line, type NarrowedContext } from '../../batch/rows.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { readId } from '../batch/job-ids.ts'
-import { findLines, hasEnded, type Line, type NarrowedContext } from '../batch/rows.ts'
 import { runReal, type Call } from './call.ts'
 
 /** The sides that answer for an id. */

@@ -2,8 +2,8 @@
 
 import { formatRanges, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
 import { userName } from '../../base/user-key.ts'
+import { readId, withTasks } from '../../batch/job-ids.ts'
 import { getopt, type Parsed } from '../batch/getopt.ts'
-import { readId, withTasks } from '../batch/job-ids.ts'
 import { qselectOptions, qstatOptions } from '../pbs/commands.ts'
 import { controlOptions } from '../pbs/control.ts'
 import type { PbsFlavor } from '../pbs/fields.ts'

@@ -3,9 +3,9 @@
 import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { failure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
+import { splitIds } from '../../batch/job-ids.ts'
+import { openNativeRecords } from '../../batch/native/native-records.ts'
 import type { Parsed } from '../batch/getopt.ts'
-import { splitIds } from '../batch/job-ids.ts'
-import { openNativeRecords } from '../native/native-records.ts'
 import { clusterName } from '../slurm/clusters.ts'
 import {
   aboutCluster,

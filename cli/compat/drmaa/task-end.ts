@@ -4,8 +4,8 @@
 import { join, relative } from 'node:path'
 import type { Context } from '../../base/command.ts'
 import { hasCode } from '../../base/failure.ts'
+import type { Line } from '../../batch/rows.ts'
 import { endRecordName } from '../../results/records.ts'
-import type { Line } from '../batch/rows.ts'
 
 /** Must match libdrmaa.c. The low 8 bits contain the exit code or the signal number. */
 const [exited, signaled, aborted, coreDumped] = [1 << 8, 1 << 9, 1 << 10, 1 << 11]

@@ -7,10 +7,8 @@ import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { userName } from '../../base/user-key.ts'
-import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
-import { splitIds, withTasks } from '../batch/job-ids.ts'
-import { alterJobs, sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
-import { namedIds } from '../batch/named-ids.ts'
+import { splitIds, withTasks } from '../../batch/job-ids.ts'
+import { submitNative } from '../../batch/native/submit-native.ts'
 import {
   directoryOf,
   elapsedSeconds,
@@ -20,12 +18,14 @@ import {
   isPending,
   type Line,
   type LineState,
-} from '../batch/rows.ts'
-import { refused } from '../batch/script.ts'
-import { submitBatch } from '../batch/submission.ts'
+} from '../../batch/rows.ts'
+import { refused } from '../../batch/script.ts'
+import { submitBatch } from '../../batch/submission.ts'
+import { waitForJob } from '../../batch/wait.ts'
+import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
+import { alterJobs, sendToEachJob, type ControlRequest } from '../batch/job-requests.ts'
+import { namedIds } from '../batch/named-ids.ts'
 import { cell, ctime, escaped, slurmInstant, usInstant } from '../batch/value-text.ts'
-import { waitForJob } from '../batch/wait.ts'
-import { submitNative } from '../native/submit-native.ts'
 
 const queueName = 'gridnode'
 

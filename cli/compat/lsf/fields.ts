@@ -9,7 +9,7 @@ import {
   isPending,
   type Line,
   type LineState,
-} from '../batch/rows.ts'
+} from '../../batch/rows.ts'
 
 export interface LsfField {
   readonly name: string

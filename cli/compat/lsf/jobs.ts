@@ -6,8 +6,7 @@ import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.t
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
-import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
-import { readTasks } from '../batch/job-ids.ts'
+import { readTasks } from '../../batch/job-ids.ts'
 import {
   directoryOf,
   eachTask,
@@ -16,7 +15,8 @@ import {
   hasEnded,
   isPending,
   type Line,
-} from '../batch/rows.ts'
+} from '../../batch/rows.ts'
+import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
 import { ctime } from '../batch/value-text.ts'
 import {
   findLsfField,

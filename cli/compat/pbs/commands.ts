@@ -3,14 +3,14 @@
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
+import { readId } from '../../batch/job-ids.ts'
+import { openNativeRecords } from '../../batch/native/native-records.ts'
+import { submitNative } from '../../batch/native/submit-native.ts'
+import { eachTask, elapsedSeconds, findLines } from '../../batch/rows.ts'
+import { submitBatch } from '../../batch/submission.ts'
+import { waitForJob } from '../../batch/wait.ts'
 import { badUsage, getopt, type Parsed } from '../batch/getopt.ts'
-import { readId } from '../batch/job-ids.ts'
-import { eachTask, elapsedSeconds, findLines } from '../batch/rows.ts'
-import { submitBatch } from '../batch/submission.ts'
 import { cell, escaped, hoursText } from '../batch/value-text.ts'
-import { waitForJob } from '../batch/wait.ts'
-import { openNativeRecords } from '../native/native-records.ts'
-import { submitNative } from '../native/submit-native.ts'
 import {
   holdTypes,
   isPbsJobFinished,

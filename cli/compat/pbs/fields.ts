@@ -1,7 +1,13 @@
 // Defines the job attributes of `qstat -f`: their names in OpenPBS and Torque and their values, in
 // the order in which both print them.
 
-import { directoryOf, elapsedSeconds, filesOf, type Line, type LineState } from '../batch/rows.ts'
+import {
+  directoryOf,
+  elapsedSeconds,
+  filesOf,
+  type Line,
+  type LineState,
+} from '../../batch/rows.ts'
 import { ctime, hoursText } from '../batch/value-text.ts'
 
 export type PbsFlavor = 'pbs' | 'torque'

@@ -4,8 +4,8 @@
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
+import { findLines, type Line } from '../../batch/rows.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
-import { findLines, type Line } from '../batch/rows.ts'
 import { hoursText, usInstant } from '../batch/value-text.ts'
 import { pbsQueue } from './fields.ts'
 

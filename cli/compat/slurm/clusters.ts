@@ -6,7 +6,7 @@ import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Context } from '../../base/command.ts'
 import { hasCode } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
-import type { Line } from '../batch/rows.ts'
+import type { Line } from '../../batch/rows.ts'
 
 export const federationCluster = 'gridnode'
 

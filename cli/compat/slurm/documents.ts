@@ -2,7 +2,7 @@
 // are in seconds since the epoch, or 0 if not yet known.
 
 import { taskNumberOf } from '../../../protocol/base/decimal-id.ts'
-import { directoryOf, elapsedSeconds, filesOf, type Line } from '../batch/rows.ts'
+import { directoryOf, elapsedSeconds, filesOf, type Line } from '../../batch/rows.ts'
 import {
   account,
   eligibleEpochMs,

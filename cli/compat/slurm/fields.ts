@@ -3,7 +3,13 @@
 
 import { shownTaskId } from '../../../protocol/base/decimal-id.ts'
 import { two } from '../../base/output.ts'
-import { directoryOf, elapsedSeconds, isPending, type Line, type LineState } from '../batch/rows.ts'
+import {
+  directoryOf,
+  elapsedSeconds,
+  isPending,
+  type Line,
+  type LineState,
+} from '../../batch/rows.ts'
 import { hoursText, slurmInstant } from '../batch/value-text.ts'
 import { federationCluster } from './clusters.ts'
 import { pendingReasons } from './pending-reasons.ts'

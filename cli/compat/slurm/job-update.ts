@@ -7,11 +7,11 @@ import { readSlurmDependency } from '../../../protocol/scripts/options/dependenc
 import type { JobOptions, Read } from '../../../protocol/scripts/options/job-options.ts'
 import { readSlurmTime } from '../../../protocol/scripts/options/quantities.ts'
 import type { Context } from '../../base/command.ts'
+import { resolveIds } from '../../batch/job-ids.ts'
+import { findLines } from '../../batch/rows.ts'
 import { beginEpochMs } from '../../submit/start-conditions.ts'
 import { badUsage } from '../batch/getopt.ts'
-import { resolveIds } from '../batch/job-ids.ts'
 import { sendToEachJob } from '../batch/job-requests.ts'
-import { findLines } from '../batch/rows.ts'
 
 const settings = 'TimeLimit, JobName, Dependency, ArrayTaskThrottle, StartTime and Partition'
 

@@ -1,6 +1,6 @@
 // Defines the fields of `squeue --Format`, with the names from squeue(1).
 
-import { filesOf, type Line } from '../batch/rows.ts'
+import { filesOf, type Line } from '../../batch/rows.ts'
 import { slurmInstant } from '../batch/value-text.ts'
 import { cpus, eligibleTime, exitCode, findField, findLetter, type SlurmField } from './fields.ts'
 

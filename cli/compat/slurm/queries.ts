@@ -1,8 +1,8 @@
 // Contains the filters and value formats that `squeue`, `sacct`, `sstat` and `sinfo` share.
 
 import type { Context } from '../../base/command.ts'
+import { hasEnded, isOwn, type Line } from '../../batch/rows.ts'
 import { badUsage, type Parsed } from '../batch/getopt.ts'
-import { hasEnded, isOwn, type Line } from '../batch/rows.ts'
 import { account, partition, qos, slurmStates, type SlurmField } from './fields.ts'
 
 /** How long squeue shows a finished job, like Slurm's MinJobAge. sacct shows it for longer. */

@@ -2,15 +2,15 @@
 
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
+import { splitIds } from '../../batch/job-ids.ts'
+import { findLines, hasEnded, idsOfLines, isOwn } from '../../batch/rows.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
-import { splitIds } from '../batch/job-ids.ts'
 import {
   sendToEachJob,
   signalNumber,
   signalOf,
   type ControlRequest,
 } from '../batch/job-requests.ts'
-import { findLines, hasEnded, idsOfLines, isOwn } from '../batch/rows.ts'
 import { atSites, sitesOfClusters } from './clusters.ts'
 import { partition, qos, slurmStates } from './fields.ts'
 

@@ -6,9 +6,9 @@ import { mebibyte } from '../../../protocol/base/units.ts'
 import type { TaskMetrics } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
+import { findLines, hasEnded, isPending, type Line } from '../../batch/rows.ts'
 import { liveSamples } from '../../jobs/usage-text.ts'
 import { getopt } from '../batch/getopt.ts'
-import { findLines, hasEnded, isPending, type Line } from '../batch/rows.ts'
 import { findField, sacctState, sacctTime } from './fields.ts'
 
 const usage =

@@ -2,10 +2,10 @@
 
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
+import { splitIds } from '../../batch/job-ids.ts'
+import { findLines } from '../../batch/rows.ts'
 import { liveSamples } from '../../jobs/usage-text.ts'
 import { badUsage, getopt } from '../batch/getopt.ts'
-import { splitIds } from '../batch/job-ids.ts'
-import { findLines } from '../batch/rows.ts'
 import { hasStep, ofStep } from './fields.ts'
 import { accountingTable } from './sacct.ts'
 

@@ -2,9 +2,9 @@
 
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
-import { submitBatch } from '../batch/submission.ts'
-import { waitForJob } from '../batch/wait.ts'
-import { submitNative } from '../native/submit-native.ts'
+import { submitNative } from '../../batch/native/submit-native.ts'
+import { submitBatch } from '../../batch/submission.ts'
+import { waitForJob } from '../../batch/wait.ts'
 import { federationCluster, sitesOfClusters } from './clusters.ts'
 
 export async function sbatch(context: Context, args: readonly string[]): Promise<number> {

@@ -5,10 +5,10 @@ import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
 import { freshNonce, openUser } from '../../base/user-key.ts'
+import type { BatchJob } from '../../batch/batch-plan.ts'
 import { jobDocument } from '../../submit/job-request.ts'
 import { requestQuote } from '../../submit/plan-selection.ts'
 import { preflight } from '../../submit/preflight.ts'
-import type { BatchJob } from '../batch/batch-plan.ts'
 
 /** The job's files, dependencies and times are not considered. */
 export async function testJob(context: Context, batch: BatchJob): Promise<number> {

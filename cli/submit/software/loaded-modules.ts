@@ -5,8 +5,8 @@ import { dirname } from 'node:path'
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
-import { personalized } from '../home-setup/module-login.ts'
 import { realPathOf, textOf } from './file-lookup.ts'
+import { personalized } from './home-setup/module-login.ts'
 import { isOwn, listOf, type Search } from './search.ts'
 
 /** Requires the loaded modules that provide a file. Returns false if none is known to. */

@@ -2,7 +2,7 @@
 
 import { openChecks } from '../../../cli/agent/missed-files/check.ts'
 import type { Context } from '../../../cli/base/command.ts'
-import { rememberMisses, scriptKey } from '../../../cli/results/misses/memory.ts'
+import { rememberMisses, scriptKey } from '../../../cli/results/check/misses/memory.ts'
 import { assert, suite, type Context as TestContext } from '../../harness.ts'
 import { shareBench } from '../submit/share/share-bench.ts'
 

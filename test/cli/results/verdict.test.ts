@@ -1,7 +1,11 @@
 // Tests the verdict on a run, without files.
 
-import { scriptAcceptsDirectories } from '../../../cli/results/validation/common-directories.ts'
-import { verdictOf, type Divergence, type Run } from '../../../cli/results/validation/verdict.ts'
+import { scriptAcceptsDirectories } from '../../../cli/results/check/validation/common-directories.ts'
+import {
+  verdictOf,
+  type Divergence,
+  type Run,
+} from '../../../cli/results/check/validation/verdict.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite } from '../../harness.ts'

@@ -11,11 +11,11 @@ import type { JobOptions } from '../../../../protocol/scripts/options/job-option
 import type { Arguments } from '../../../base/arguments.ts'
 import type { Context } from '../../../base/command.ts'
 import { usageFailure } from '../../../base/failure.ts'
-import { readBatchScript } from '../../../compat/batch/script.ts'
-import { submitBatch } from '../../../compat/batch/submission.ts'
-import { repeatNative, repeatTranslated } from '../../../compat/native/repeat-native.ts'
+import { repeatNative, repeatTranslated } from '../../../batch/native/repeat-native.ts'
+import { readBatchScript } from '../../../batch/script.ts'
+import { submitBatch } from '../../../batch/submission.ts'
 import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
-import { storedHandling } from '../../../results/handlings.ts'
+import { storedHandling } from '../../../results/check/handlings.ts'
 import { finishCopyBack } from '../../../results/root-results.ts'
 import {
   commandLineOptions,

@@ -1,7 +1,7 @@
 // Tests how the dependencies of a job are applied for a scheduler that has none.
 
-import { review, type Surroundings } from '../../../../cli/compat/native/awaited-parents.ts'
-import type { AwaitedParents } from '../../../../cli/compat/native/native-records.ts'
+import { review, type Surroundings } from '../../../../cli/batch/native/awaited-parents.ts'
+import type { AwaitedParents } from '../../../../cli/batch/native/native-records.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('awaited parents')

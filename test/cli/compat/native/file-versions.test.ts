@@ -2,8 +2,8 @@
 
 import { execFileSync } from 'node:child_process'
 import type { Context } from '../../../../cli/base/command.ts'
-import { compareFiles, fileVersionsOf } from '../../../../cli/compat/native/file-versions.ts'
-import { planJobShare } from '../../../../cli/submit/share/job-share.ts'
+import { compareFiles, fileVersionsOf } from '../../../../cli/batch/native/file-versions.ts'
+import { planJobShare } from '../../../../cli/submit/plan/job-share.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { handlingOf } from '../../../../protocol/handling/handling.ts'
 import { assert, suite } from '../../../harness.ts'

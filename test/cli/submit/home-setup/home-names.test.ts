@@ -1,8 +1,8 @@
 // Tests how the home's names for nodes and GPUs become facts, from the output of sinfo.
 
-import { homeCpuFeatures } from '../../../../cli/submit/home-setup/home-cpu.ts'
-import { homeNames } from '../../../../cli/submit/home-setup/home-names.ts'
 import { wholeNode } from '../../../../cli/submit/node-size.ts'
+import { homeCpuFeatures } from '../../../../cli/submit/software/home-setup/home-cpu.ts'
+import { homeNames } from '../../../../cli/submit/software/home-setup/home-names.ts'
 import type { Config } from '../../../../node/config/config.ts'
 import { openKnownFacts } from '../../../../node/host/facts/known-facts.ts'
 import { parseAllNodeRows, parseNodes } from '../../../../node/scheduler/slurm/capacity.ts'

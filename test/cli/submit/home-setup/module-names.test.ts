@@ -1,7 +1,7 @@
 // Tests how full module names are written into a script, and how they match a site's modules.
 
-import { isModuleName } from '../../../../cli/submit/home-setup/module-login.ts'
-import { withFullName } from '../../../../cli/submit/home-setup/pin-modules.ts'
+import { isModuleName } from '../../../../cli/submit/software/home-setup/module-login.ts'
+import { withFullName } from '../../../../cli/submit/software/home-setup/pin-modules.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import { platformOf, withPlatform } from '../../../../protocol/rules/jobs/platform/platform-term.ts'
 import {

@@ -2,8 +2,8 @@
 
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { addedUse, jobUses } from '../../../../cli/submit/home-setup/added-uses.ts'
-import { additionsOf } from '../../../../cli/submit/home-setup/site-additions.ts'
+import { addedUse, jobUses } from '../../../../cli/submit/software/home-setup/added-uses.ts'
+import { additionsOf } from '../../../../cli/submit/software/home-setup/site-additions.ts'
 import { parseSlurmJobStart } from '../../../../node/scheduler/native/job-start.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
 import { scanJob } from '../../../../protocol/scripts/shell/scan-job.ts'

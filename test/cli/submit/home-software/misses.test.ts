@@ -1,8 +1,8 @@
 // Tests that a run does not count if the site's software differed from its layer.
 
 import { execFileSync } from 'node:child_process'
-import { softwareMiss } from '../../../../cli/results/misses/sent-software.ts'
-import type { TaskView } from '../../../../cli/results/misses/task-view.ts'
+import { softwareMiss } from '../../../../cli/results/check/misses/sent-software.ts'
+import type { TaskView } from '../../../../cli/results/check/misses/task-view.ts'
 import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite } from '../../../harness.ts'
 

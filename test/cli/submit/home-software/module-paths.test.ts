@@ -1,8 +1,8 @@
 // Tests which directories a job's modules stand for, and how collections and licenses are read.
 
 import { mkdirSync } from 'node:fs'
-import { collectionCommands } from '../../../../cli/submit/home-software/collections.ts'
-import { pathsOfSteps } from '../../../../cli/submit/home-software/module-paths.ts'
+import { collectionCommands } from '../../../../cli/submit/software/site-layers/collections.ts'
+import { pathsOfSteps } from '../../../../cli/submit/software/site-layers/module-paths.ts'
 import { licenseOf } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { assert, suite } from '../../../harness.ts'
 

@@ -2,9 +2,12 @@
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { listedLayerOf, settledPolicy } from '../../../../cli/submit/home-software/site-layers.ts'
-import type { JobShare } from '../../../../cli/submit/share/job-share.ts'
-import { sendLayers } from '../../../../cli/submit/share/send-layers.ts'
+import type { JobShare } from '../../../../cli/submit/plan/job-share.ts'
+import { sendLayers } from '../../../../cli/submit/plan/send-layers.ts'
+import {
+  listedLayerOf,
+  settledPolicy,
+} from '../../../../cli/submit/software/site-layers/site-layers.ts'
 import { openDataCache } from '../../../../node/data/cache.ts'
 import { openCachedFiles } from '../../../../node/host/data/cached-files.ts'
 import { stageRoots } from '../../../../node/host/data/stage-roots.ts'

@@ -9,7 +9,7 @@ import {
   describeSiteLayers,
   listedLayerOf,
   siteArchives,
-} from '../../../../cli/submit/home-software/site-layers.ts'
+} from '../../../../cli/submit/software/site-layers/site-layers.ts'
 import {
   openSiteSoftware,
   type SoftwareParts,

@@ -6,7 +6,7 @@ import {
   ownArguments,
   resourceArguments,
   supportedArguments,
-} from '../../../../cli/compat/native/translated-arguments.ts'
+} from '../../../../cli/batch/native/translated-arguments.ts'
 import { parseJobs } from '../../../../node/scheduler/lsf/job-blocks.ts'
 import { lsfListed, mayName } from '../../../../node/scheduler/native/lsf.ts'
 import type { NativeShell } from '../../../../node/scheduler/native/native-dialect.ts'

@@ -1,0 +1,137 @@
+// [MISS-8] Has the jobs of `gridnode submit` recorded. Their results wait for `fetch`, so
+// they need no agent: fetched-verdicts.ts judges them from what is stored here.
+
+import { readElf } from '../../../node/packing/elf.ts'
+import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
+import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Context } from '../../base/command.ts'
+import { messageOf } from '../../base/failure.ts'
+import { openTable, readEntry } from '../../base/state-table.ts'
+import { printNote } from '../../submit/notes.ts'
+import type { SubmitShare } from '../../submit/plan/submit-share.ts'
+import type { PreparedJob } from '../../submit/prepared-job.ts'
+import { destinationOf } from '../../submit/share/share.ts'
+import { listingOf } from '../rescan.ts'
+import { storeHandling } from './handlings.ts'
+import type { SentJob } from './misses/find-misses.ts'
+import { mayStop, planFactsOf, snapshotOf } from './request.ts'
+
+export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
+  /** The paths that the script writes. A test for one that was not sent is no miss. */
+  readonly written: readonly string[]
+  /** gridnode has chosen the job's files, so a task fails if it tries to read another. */
+  readonly failsOnMiss?: boolean
+  /** Its scripts name no temporary directory. */
+  readonly avoidsTmp?: boolean
+}
+
+interface RequestedCheck {
+  readonly handling: Handling
+  /** Absent if the job is not checked. */
+  readonly options?: JobOptions
+  store(job: string): Promise<void>
+}
+
+const tableName = 'fetched-jobs'
+const parentsTableName = 'fetched-parents'
+export const jobsMax = 5_000
+const programsMax = 256
+
+/** Completes the handling of a planned job. `programs` are those of its `--in` files. */
+export function submitHandling(
+  planned: SubmitShare,
+  {
+    hasFiles,
+    programs = [],
+  }: { readonly hasFiles: boolean; readonly programs?: readonly string[] },
+): Handling {
+  const { draft, facts, software } = planned
+  const plan = planFactsOf(planned)
+  const usesDebugger = plan.usesDebugger || checksLeaks([...draft.software.programs, ...programs])
+  return handlingOf({ ...facts, plan: { ...plan, usesDebugger, isBare: !hasFiles && !software } })
+}
+
+/** Returns undefined for the stored copy of an earlier job, which has no plan. */
+export function checkOfSubmission(
+  context: Context,
+  { sent, options, snapshot: tree }: PreparedJob,
+): RequestedCheck | undefined {
+  if (!sent) return undefined
+  const { terminal } = context
+  const { planned, epochMs, hasScript, seenAt } = sent
+  const { share, draft } = planned
+  const { manifest } = tree
+  const hasFiles = hasScript || manifest.files.some(({ path }) => path !== dataListPath)
+  const handling = submitHandling(planned, { hasFiles, programs: executablesOf(tree) })
+  if (handling.unchecked)
+    return { handling, store: async (job) => storeHandling(context, job, handling) }
+  const failsOnMiss = handling.ifInvalid === 'fail'
+  const snapshot = snapshotOf(context, planned, { epochMs, isChosen: !failsOnMiss })
+  const mayBeRead = new Set(
+    draft.scan.paths.flatMap((one) => (one.use === 'read' || one.mayBeRead ? one.path : [])),
+  )
+  const stored: Stored = {
+    record: { ...destinationOf(share), snapshot },
+    sent: listingOf({ manifest }),
+    written: draft.scan.writes.map(({ path }) => path).filter((path) => !mayBeRead.has(path)),
+    failsOnMiss,
+    avoidsTmp: !draft.scan.scripts.some(({ lines }) =>
+      lines.some(({ text }) => /tmp|temp/i.test(text)),
+    ),
+  }
+  const moved = seenAt !== share.root
+  const request = checkVariable({
+    home: true,
+    waits: false,
+    required: false,
+    moved,
+    full: true,
+    stops: mayStop(planned.policy, options),
+  })
+  return {
+    handling,
+    options: { environment: [request] },
+    async store(job) {
+      try {
+        openTable<Stored>(context, tableName, jobsMax).put(job, stored)
+        storeHandling(context, job, handling)
+      } catch (error) {
+        await printNote(
+          terminal,
+          `warning: the job is not checked for missed files: ${messageOf(error)}`,
+        )
+      }
+    },
+  }
+}
+
+function executablesOf({ manifest, chunks }: PreparedJob['snapshot']): string[] {
+  return manifest.files.flatMap(({ executable, chunks: [first] }) => {
+    const location = executable && first ? chunks.get(first) : undefined
+    return location?.kind === 'file' ? location.path : []
+  })
+}
+
+/** A leak checker fails only at the end of a run, which a host of 0.6.0 would not have repeated. */
+function checksLeaks(programs: readonly string[]): boolean {
+  return programs
+    .slice(0, programsMax)
+    .some((path) => readElf(path)?.needed.some((name) => /^lib(hwa|a|l)san\./.test(name)))
+}
+
+export function storedJob(context: Context, job: string): Stored | undefined {
+  return readEntry<Stored>(context, tableName, job)
+}
+
+/** A job inherits the verdicts of its parents, even if it is not checked itself. */
+export function storeParents(context: Context, job: string, { after }: JobDocument): void {
+  if (after) openTable(context, parentsTableName, jobsMax).put(job, after)
+}
+
+export function storedParents(context: Context, job: string): ResolvedDependencies {
+  return readEntry<ResolvedDependencies>(context, parentsTableName, job) ?? []
+}

@@ -1,0 +1,46 @@
+// [HANDLE-3] Stores how each job of this account is handled, for `status`.
+
+import { existsSync } from 'node:fs'
+import { uncheckedNote } from '../../../protocol/handling/handling-text.ts'
+import type { Handling } from '../../../protocol/handling/handling.ts'
+import type { Context } from '../../base/command.ts'
+import { stateDirectory } from '../../base/state-directory.ts'
+import { openTable, readEntry } from '../../base/state-table.ts'
+import { printNote } from '../../submit/notes.ts'
+import { openRecords, type JobRecord } from '../records.ts'
+
+const tableName = 'handlings'
+const jobsMax = 20_000
+
+export function storeHandling(context: Context, job: string, handling: Handling): void {
+  openTable(context, tableName, jobsMax).put(job, {
+    ...handling,
+    stays: handling.stays.slice(0, 1),
+  })
+}
+
+/** A job that cannot be checked says so at its submission. */
+export async function noteUnchecked({ terminal }: Context, handling: Handling, prefix: string) {
+  const note = uncheckedNote(handling)
+  if (note !== undefined) await printNote(terminal, `${prefix}: ${note}`)
+}
+
+export function storedHandling(context: Context, job: string): Handling | undefined {
+  const stored = readEntry<Handling>(context, tableName, job)
+  if (stored || !existsSync(stateDirectory(context.terminal))) return stored
+  const record = openRecords(context.terminal).get(job)
+  return record && !record.returnsOnlyRoots ? releasedHandling(record) : undefined
+}
+
+/** COMPAT(0.6): a record shows the handling only of a job that is checked. */
+function releasedHandling({ inPlace, snapshot }: JobRecord): Handling | undefined {
+  if (!snapshot) return undefined
+  const atHome = inPlace ? 'in_place' : snapshot.hasHome ? 'native' : 'copy'
+  return {
+    atHome,
+    asOwner: atHome === 'in_place',
+    stays: [],
+    unchecked: undefined,
+    ifInvalid: atHome === 'copy' || snapshot.runsOnce ? 'fail' : 'run_at_home',
+  }
+}

@@ -1,0 +1,90 @@
+// [MISS-5] Adds the files that a task has missed to the inputs of its job.
+//
+// Invariant: a host's record selects only files of the job's directories that were sent in part, and
+// of those in `--share`. The usual rules for private, ignored and excluded files apply to them.
+
+import type { TreeListing } from '../../../../protocol/api/batch.ts'
+import { unrecordedName } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import type { Context } from '../../../base/command.ts'
+import { noLine } from '../../../base/progress.ts'
+import { requestValue } from '../../../jobs/job-home.ts'
+import { packSnapshot } from '../../../submit/inputs.ts'
+import { listShare, selectorOf } from '../../../submit/share/list-share.ts'
+import { addPart } from '../../../submit/share/select-files.ts'
+import { isUnder } from '../../../submit/share/share-draft.ts'
+import { uploadSnapshot } from '../../../submit/upload.ts'
+import { openRecords, type JobRecord } from '../../records.ts'
+import { listingOf } from '../../rescan.ts'
+import { addMissed } from './add-missed.ts'
+import type { Miss } from './find-misses.ts'
+
+export interface Lack {
+  /** Empty if the task needs only the present versions of its files. */
+  readonly misses: readonly Miss[]
+  /** Returns what the task would still miss with these files. */
+  missesWith(given: TreeListing): readonly Miss[]
+  /** The inputs from the job's last repair, which other tasks may need as well. */
+  readonly repaired: TreeListing | undefined
+  /** The files that hold the output of the job's current runs. */
+  readonly outputs: readonly string[]
+  /** [MISS-10] The recorder has used up the task's time. */
+  readonly isSlowed?: true
+}
+
+/**
+ * Replaces the inputs of the job's further attempts, and returns them. Changes nothing unless that
+ * provides all that the task lacked.
+ *
+ * @throws CommandFailure if the daemon rejects the inputs
+ */
+export async function sendMissed(
+  context: Context,
+  record: JobRecord,
+  { misses: found, missesWith, repaired, outputs, isSlowed }: Lack,
+): Promise<TreeListing | undefined> {
+  // [HOST-3] Without a home, the task tries again wherever there is space.
+  const misses = found[0]?.kind === 'exhausted' && !record.snapshot?.hasHome ? [] : found
+  const { terminal } = context
+  const { job, root, snapshot } = record
+  const records = openRecords(terminal)
+  const rescan = records.rescanOf(job)
+  const extensible = snapshot?.extensible ?? []
+  // Without a home to run at, a debugger works only if the recorder is turned off.
+  const isTraced = !snapshot?.hasHome && misses.some(({ kind }) => kind === 'traced')
+  const isAddable = ({ path, isCertain }: Miss): boolean => !isCertain || isUnder(path, extensible)
+  const mayHelp =
+    misses.length === 0 ||
+    (misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible)))
+  if (!rescan?.share || !(isTraced || mayHelp)) return undefined
+  // A run without the recorder would hide the other misses, so they must be provided too.
+  const suffices = (given: TreeListing): boolean =>
+    misses.length === 0 ||
+    missesWith(given).every(({ kind, isCertain }) =>
+      kind === 'traced' && isTraced
+        ? given.files.some(([path]) => path === unrecordedName)
+        : !isCertain && misses[0]!.isCertain,
+    )
+  if (repaired && suffices(repaired)) return repaired
+  const selector = selectorOf(rescan.share, terminal)
+  if (!rescan.share.parts.every((part) => addPart(selector, part))) return undefined
+  const parts = [...rescan.share.parts, ...addMissed(selector, extensible, misses)]
+  const generated = new Map(rescan.share.generated)
+  if (isTraced || isSlowed) generated.set(`${root}/${unrecordedName}`, '\n')
+  const share = {
+    ...rescan.share,
+    parts: [...new Map(parts.map((one) => [`${one.extent} ${one.path}`, one])).values()],
+    generated: [...generated],
+  }
+  const listed = { ...share, truncated: [...(share.truncated ?? []), ...outputs] }
+  const { manifest, chunks } = await listShare(listed, selector.selection, terminal)
+  const listing = listingOf({ manifest })
+  if (!suffices(listing)) return undefined
+  const files = [...manifest.files, ...(rescan.archives ?? [])]
+  const packed = packSnapshot({ ...manifest, files }, chunks)
+  await uploadSnapshot(packed, context.client(), noLine)
+  const change = { inputs: packed.treeHash, inputs_bytes: packed.sizeBytes }
+  await requestValue(context, { site: '', job, verb: 'alter', params: { change } })
+  // The stored listing stays, because the tasks that have the earlier inputs are compared with it.
+  records.scheduleRescan({ ...rescan, share, tree: packed.treeHash }, false)
+  return listing
+}

@@ -1,0 +1,78 @@
+// [MISS-3] Decides whether a host lacked a program, a library or another file of the home's system.
+
+import { basename, dirname } from 'node:path'
+import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
+import { isOwn, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
+import { readableEntries } from '../../../submit/share/select-files.ts'
+import { isUnder, type Draft } from '../../../submit/share/share-draft.ts'
+import { installationAbove } from '../../../submit/software/installation-above.ts'
+import type { TaskView } from './task-view.ts'
+
+/** These describe one node and its processes, so their links must not be resolved here. */
+export const nodeFiles = /^\/(proc|sys|dev|boot|(var\/)?run|var\/(cache|lock|log|spool))(\/|$)/
+
+const siteSoftware = /^\/(opt|app[sl]?|sw|soft(ware)?|spack|cvmfs|nix|gnu|snap|var)(\/|$)/
+
+/** A host looks for these before the script starts, in order to replace them. */
+export const replacedCommands =
+  /^(gridnode|module|sbatch|salloc|srun|scontrol|q(re)?sub|qrsh|bsub|blaunch|condor_submit|pbsdsh|pbs_tmrsh|(ap|js)run)$/
+
+const ofEachSite = [
+  // Its identity, accounts, network, trust and clock.
+  /^\/(etc|var\/lib)\/([\w-]+[-_](release|version)|machine-id|host\w*|passwd|group|nsswitch|resolv|gai|netsvc|sss|krb5|selinux|pki|ssl|crypto-policies|gcrypt|gnutls|system-fips|localtime|timezone|sysconfig)\b/,
+  // The setup of its loader and its shells.
+  /^\/etc\/(ld\.so|profile|bash|csh|ksh|zsh|zprofile|zlog|inputrc|environment)/,
+  // Its scheduler, modules, interconnect and drivers, which a job is meant to take from the host.
+  /\/(lib)?(slurm|munge|lmod|modules|modulefiles|openmpi|pmix?|prte|ucx|ibverbs|rdma|nss|nvidia)([^a-z]|$)|\/libcuda\./i,
+  // Manuals, translated messages, terminal types, and data that the C library has built in.
+  /\/(share\/(man|info|doc|locale[\w-]*)|terminfo|zoneinfo\/(Etc\/)?UTC|gconv-modules\.\w+)(\/|$)/,
+]
+/** The files that a search path would have found in such a directory are lookups of their own. */
+const searchedDirectory =
+  /\/(s?bin|lib(32|64|exec)?|include|[\w-]+-linux(-gnu)?|tls|glibc-hwcaps(\/.*)?)$/
+
+/** Scripts run these to log their circumstances. */
+const reportingCommands = /^(sacct|seff|sinfo|squeue|sstat|qstat|bjobs|hostname|lscpu|free|uptime)$/
+
+/** Returns the system's programs without which even a job that has no home cannot be right. */
+export function requiredPrograms({ scan, software }: Pick<Draft, 'scan' | 'software'>): string[] {
+  const run = new Set(scan.commands.flatMap((one) => (one.isConditional ? [] : one.words[0]!)))
+  return software.systemPrograms.filter((name) => run.has(name) && !reportingCommands.test(name))
+}
+
+/** Returns whether the site's administrators have installed a path that the job was not given. */
+export function isSiteSoftware(
+  path: string,
+  { record, rules, layers }: Pick<TaskView, 'record' | 'rules' | 'layers'>,
+): boolean {
+  if (isUnder(path, [record.root, ...layers]) || isInside(path, rules.home)) return false
+  if (systemDirectories.test(path)) return true
+  if (isOwn(statusOf(path))) return false
+  const isModule = /\/(modulefiles|modules|lmod)(\/|$)/i.test(path)
+  return isModule || siteSoftware.test(path) || installationAbove(path) !== undefined
+}
+
+/** Returns whether a missing path of the system, as the task named it, would have served it here. */
+export function isLackOfSystem(path: string, { record, openedNames }: TaskView): boolean {
+  const status = statusOf(path)
+  if (!status || ofEachSite.some((pattern) => pattern.test(path))) return false
+  if (!status.isDirectory()) return !openedNames.has(basename(path))
+  const isSearched = searchedDirectory.test(path) || record.snapshot?.searched.includes(path)
+  return !isSearched && readableEntries(path, 1).length > 0
+}
+
+/** Returns whether a missing path is a step of a search for a command that the host rightly provides. */
+export function isCommandOfHost(path: string, view: TaskView): boolean {
+  const { record, rules, mayRunInPlace, openedNames } = view
+  const name = basename(path)
+  if (!replacedCommands.test(name) && !openedNames.has(name)) return false
+  const directory = resolveLinks(dirname(path)).real
+  const isOnOwnPath = record.snapshot?.searched.includes(directory) ?? false
+  if (!isOnOwnPath && !/\/(s?bin|shims)$/.test(directory)) return false
+  if (replacedCommands.test(name)) return true
+  // At its home, the job would have run the user's own version.
+  return (
+    !isInside(directory, record.root) &&
+    !(mayRunInPlace && (isOnOwnPath || isInside(directory, rules.home)))
+  )
+}

@@ -1,0 +1,123 @@
+// [MISS-3] Describes what a task had when it started and what it did, for the rules of this directory.
+
+import { lstatSync } from 'node:fs'
+import { basename, dirname, resolve } from 'node:path'
+import type { TaskLookups, TreeListing } from '../../../../protocol/api/batch.ts'
+import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { absolutePathOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
+import { attempt, statusOf, withDirectoriesAbove } from '../../../submit/local-paths.ts'
+import type { PathRules } from '../../../submit/share/path-rules.ts'
+import { isUnder } from '../../../submit/share/share-draft.ts'
+import type { JobRecord } from '../../records.ts'
+
+/** [NATIVE-14] The changes since the snapshot, when a task left. All paths are absolute. */
+export interface Outdated {
+  /** The time of the comparison. */
+  readonly epochMs: number
+  readonly paths: readonly string[]
+  /** Those that were added or removed, except the standard output and error of jobs. */
+  readonly entries: readonly string[]
+  /** Version 0.5.0 reads this subset of `entries` after a downgrade. */
+  readonly matches: readonly string[]
+}
+
+export interface SentJob {
+  readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'> &
+    Partial<Pick<JobRecord, 'streams' | 'directory' | 'name'>>
+  readonly sent: TreeListing
+  readonly startedEpochMs?: number | undefined
+  readonly outdated?: Outdated | undefined
+  readonly rules: PathRules
+}
+
+export interface TaskView extends SentJob {
+  readonly entries: readonly Lookup[]
+  readonly given: TreeListing | undefined
+  /** The job could have run on this cluster, which is therefore the reference for all its files. */
+  readonly mayRunInPlace: boolean
+  readonly layers: readonly string[]
+  /** The paths that the task had when it started, except those in layers. */
+  readonly seen: ReadonlySet<string>
+  /** The job's directory, and those from which it has a Python file. */
+  readonly scriptDirectories: ReadonlySet<string>
+  /** The names of the files that it has read or run, in any directory. */
+  readonly openedNames: ReadonlySet<string>
+  /** Returns the normalized paths of the entries of one kind. */
+  pathsOf(kind: Lookup['kind']): ReadonlySet<string>
+}
+
+export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob): TaskView {
+  const { record, sent } = job
+  const entries = inOwnHome(recorded, job)
+  const layers = record.covered ?? []
+  // A file that was sent but not given has been deleted by a parent job.
+  const own = [sent, ...(given ? [given] : [])]
+    .flatMap((one) => [
+      ...one.files.map(([path]) => path),
+      ...one.directories,
+      ...(one.links ?? []).map(({ path }) => path),
+    ])
+    .map((path) => absolutePathOf(record.root, path))
+  const mounted = [record.root, ...(record.directories ?? []), ...layers]
+  const byKind = new Map<Lookup['kind'], Set<string>>()
+  for (const { kind, path } of entries)
+    byKind.set(kind, (byKind.get(kind) ?? new Set<string>()).add(resolve(path)))
+  return {
+    ...job,
+    entries,
+    given,
+    mayRunInPlace: record.snapshot?.hasHome === true,
+    layers,
+    seen: withDirectoriesAbove([...own, ...mounted, ...(record.snapshot?.links ?? [])]),
+    scriptDirectories: new Set([
+      record.root,
+      record.directory ?? record.root,
+      ...own.filter((one) => one.endsWith('.py')).map((one) => dirname(one)),
+    ]),
+    openedNames: new Set(Array.from(byKind.get('opened') ?? [], (path) => basename(path))),
+    pathsOf: (kind) => byKind.get(kind) ?? new Set(),
+  }
+}
+
+/** A task whose HOME is that of the host's account would have looked in the user's. */
+function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): readonly Lookup[] {
+  const other = resolve(entries.find(({ kind }) => kind === 'home')?.path ?? '/')
+  const own = [record.root, ...(record.directories ?? []), ...(record.covered ?? [])]
+  if (other === '/' || other === rules.home) return entries
+  // The host's own setup tests whether its account has a home directory.
+  const ofTask = entries.filter(({ kind, path }) => kind !== 'missing' || path !== other)
+  return ofTask.map(({ kind, path }) => {
+    // A sandbox may use /tmp as the home directory too.
+    const isInHome = other === '/tmp' ? path.startsWith('/tmp/.') : isInside(path, other)
+    const isMoved = isInHome && !isUnder(path, own)
+    return { kind, path: isMoved ? rules.home + path.slice(other.length) : path }
+  })
+}
+
+/**
+ * Returns whether a path existed before the `snapshot`, or appeared while the task was `queued` and
+ * should have reached it. A job without a home and without parents runs on its files as submitted.
+ */
+export function ageOf(path: string, view: TaskView): 'snapshot' | 'queued' | undefined {
+  const { record, rules, startedEpochMs = 0, outdated, mayRunInPlace } = view
+  const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
+  if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return undefined
+  const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
+  if (createdMs < (record.snapshot?.epochMs ?? Infinity)) return 'snapshot'
+  const untilMs = Math.max(
+    mayRunInPlace || record.after ? startedEpochMs : 0,
+    outdated?.epochMs ?? 0,
+  )
+  return createdMs < untilMs && !isCommon(path, view) ? 'queued' : undefined
+}
+
+/** The first job of a sweep creates the directory and the table for all results. Any of them would. */
+export function isCommon(path: string, { record, pathsOf }: TaskView): boolean {
+  if (pathsOf('created').has(path)) return !pathsOf('claimed').has(path)
+  return !pathsOf('opened').has(path) && !!record.snapshot?.appended?.includes(path)
+}
+
+/** An invalid ignore file, which may be in any directory, must not stop the checks of all jobs. */
+export function isIgnored(path: string, { rules }: Pick<SentJob, 'rules'>): boolean {
+  return attempt(() => rules.isIgnored(path, statusOf(path)?.isDirectory())) ?? false
+}

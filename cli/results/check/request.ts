@@ -1,0 +1,259 @@
+// [MISS-1] Requests the check of a batch job's tasks for missed files, and applies what
+// earlier jobs of its script have missed [MISS-4].
+
+import { basename } from 'node:path'
+import type { TreeListing } from '../../../protocol/api/batch.ts'
+import type { SharePolicy } from '../../../protocol/api/quotes.ts'
+import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
+import type { PlanFacts } from '../../../protocol/handling/job-facts.ts'
+import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import { treePathOf } from '../../../protocol/rules/jobs/roots.ts'
+import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import type { Context } from '../../base/command.ts'
+import { staying } from '../../base/failure.ts'
+import { resolveLinks } from '../../submit/local-paths.ts'
+import { planJobShare, type JobShare, type ShareRequest } from '../../submit/plan/job-share.ts'
+import { isStorage } from '../../submit/plan/plan-share.ts'
+import { homeOnlyCommands, obstacleText } from '../../submit/plan/share-text.ts'
+import { sentLocales } from '../../submit/share/sent-locale.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
+import {
+  destinationOf,
+  layoutOf,
+  protectionOf,
+  type Destination,
+} from '../../submit/share/share.ts'
+import type { JobRecord } from '../records.ts'
+import { agentMayRun } from '../start-agent.ts'
+import { addMissed } from './misses/add-missed.ts'
+import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
+import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
+import { missCause } from './misses/miss-cause.ts'
+import { localeUseOf } from './misses/missing-locale.ts'
+import { addedSecondsFor } from './misses/recorder-cost.ts'
+import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
+import { requiredPrograms } from './misses/system-files.ts'
+import { scriptAcceptsDirectories } from './validation/common-directories.ts'
+
+type Snapshot = NonNullable<JobRecord['snapshot']>
+
+interface Job {
+  readonly directory: string
+  readonly script: string
+  readonly handling: Handling
+  /** Its owner has asked for other sites, so it also goes to those that do not record. */
+  readonly isSentAway: boolean
+  /** It is one task of a forwarded array. */
+  readonly isTask?: boolean | undefined
+  /** The time before its files were listed. */
+  readonly epochMs: number
+}
+
+const orderedNamesMax = 100_000
+/** These attach to other processes, which they cannot do under the recorder. */
+const tracers = /^((cuda-)?gdb(-oneapi)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|pstack|gstack)$/
+
+/** [HANDLE-1] */
+export function planFactsOf(planned: JobShare): PlanFacts {
+  const { draft, isHomeChosen } = planned
+  const obstacles = mayRunInPlace(draft.handling)
+    ? [...draft.obstacles, ...homeOnlyCommands(planned)]
+    : isHomeChosen
+      ? []
+      : draft.obstacles
+  return {
+    obstacles: obstacles.map((one) => ({ cause: one.cause, text: obstacleText(draft, one) })),
+    usesDebugger: usesTracer(draft.scan),
+  }
+}
+
+/** [HOST-6] */
+export function mayStop(policy: SharePolicy, { rerun }: JobOptions): boolean {
+  return policy.repeatsSpoiledRuns === true && rerun !== false
+}
+
+/** Returns the plan with the request for the lookups, and what the check will need. */
+export function withCheck(
+  context: Context,
+  planned: JobShare,
+  job: Job,
+): { readonly planned: JobShare; readonly snapshot: Snapshot } {
+  const { draft, options } = planned
+  const { isSentAway, epochMs } = job
+  const mayReturn = mayRunInPlace(job.handling)
+  const key = keyOf(planned, job)
+  const extensible = [
+    ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
+    ...draft.listed.filter(({ path, isReadOnly }) => !isReadOnly && draft.writable.has(path)),
+  ].flatMap(({ path }) => (isStorage(draft, path) ? [] : path))
+  // The plan was checked against `data.no_export` before these additions.
+  const covered = new Set([...draft.covered, ...planned.share.excluded])
+  const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
+  const isSingle = !draft.isArray && !job.isTask
+  // Listing these again would delay the start of every job.
+  const isTooLong = ({ dataset, names }: JobShare['layers'][number]): boolean =>
+    isSingle && (dataset !== undefined || names.length > orderedNamesMax)
+  const orderedLayers = planned.layers.flatMap((one) =>
+    one.isSoftware || isTooLong(one) ? [] : one.path,
+  )
+  const share = {
+    ...planned.share,
+    parts: [...planned.share.parts, ...added],
+    orderedLayers,
+    ...(isSingle && { mayLackOrder: true as const }),
+    ...(mayReturn && sentLocales(context.terminal.env)),
+    ...(!mayReturn && options.dependencies && { hasHostOrder: true as const }),
+  }
+  const isChosen = draft.hasDeclaredInputs && !mayReturn
+  const snapshot = snapshotOf(context, { ...planned, share }, { epochMs, isChosen })
+  const isPartial =
+    draft.scan.incomplete !== undefined ||
+    draft.selection.withheld.some(
+      (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
+    )
+  const needsRecord =
+    mayReturn &&
+    !isSentAway &&
+    !options.sites?.length &&
+    !draft.hasDeclaredInputs &&
+    planned.policy.validatesRuns === true
+  const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && mayReturn)]
+  const stops = mayStop(planned.policy, options)
+  const request = checkVariable({ home: true, waits, required, full: true, stops })
+  const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
+  const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)
+  const limit = addedSeconds > 0 && { walltimeSeconds: options.walltimeSeconds! + addedSeconds }
+  return {
+    planned: {
+      ...planned,
+      share,
+      options: { ...options, ...limit, environment: [...others, request] },
+    },
+    snapshot: {
+      ...snapshot,
+      extensible,
+      key,
+      ...(limit && { addedSeconds }),
+      ...(isPartial && { isPartial }),
+      ...(mayReturn && { hasHome: true }),
+      ...(options.rerun === false && { runsOnce: true }),
+      ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
+      ...(needsRecord && { needsRecord }),
+    },
+  }
+}
+
+/** What a job has missed says nothing about one that gets more of the site's software or data sets. */
+function keyOf({ software, layers }: JobShare, job: Pick<Job, 'directory' | 'script'>): string {
+  const sent = software?.layers.map(({ path }) => path) ?? []
+  const datasets = layers.flatMap(({ dataset }) => dataset ?? [])
+  return scriptKey({
+    ...job,
+    script: [job.script, ...[...sent, ...datasets].toSorted()].join('\0'),
+  })
+}
+
+/** [ROOT-8] Plans a job with the data sets that earlier ones have read without naming them. */
+export async function planWithMissedDatasets(
+  context: Context,
+  job: Pick<Job, 'directory' | 'script'>,
+  request: ShareRequest,
+): Promise<JobShare> {
+  const planned = await planJobShare(context, request)
+  const { missedPaths = [] } = request
+  const { usableDatasets, covered } = planned.draft
+  const unused = usableDatasets.map(({ path }) => path).filter((path) => !covered.has(path))
+  const added = ((unused.length > 0 && knownMisses(context, keyOf(planned, job))) || [])
+    .map(({ named }) => named)
+    .filter((path) => !missedPaths.includes(path) && isUnder(resolveLinks(path).real, unused))
+  if (added.length === 0) return planned
+  return planWithMissedDatasets(context, job, {
+    ...request,
+    missedPaths: [...missedPaths, ...added],
+  })
+}
+
+/**
+ * Returns what [MISS-3] needs to know of a plan.
+ *
+ * @param isChosen with `--in`, the user has chosen what a listing of the job's directory shows
+ */
+export function snapshotOf(
+  { terminal }: Context,
+  { share, roots, draft, software }: JobShare,
+  { epochMs, isChosen }: { readonly epochMs: number; readonly isChosen: boolean },
+): Snapshot {
+  const entries = Object.entries(terminal.env)
+    .filter(([name]) => searchPathNames.test(name))
+    .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
+  return {
+    epochMs,
+    whole: share.parts
+      .flatMap(({ path, extent }) => (extent === 'whole' ? path : []))
+      .concat(isChosen ? share.root : []),
+    links: roots?.links.map(({ path }) => path) ?? [],
+    searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+    ...(software && { software }),
+    ...localeUseOf(draft.scan),
+    programs: requiredPrograms(draft),
+    patterns: patternsOf(draft.scan),
+    appended: appendedFilesOf(draft.scan),
+    readOnly: draft.listed.flatMap(({ path, isReadOnly }) => (isReadOnly ? path : [])),
+    dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),
+  }
+}
+
+function usesTracer({ commands, wrappers }: Scan): boolean {
+  return [...wrappers, ...commands].some(({ words }) =>
+    words.some(
+      (word, at) => (at === 0 && tracers.test(basename(word))) || word.startsWith('-fsanitize='),
+    ),
+  )
+}
+
+/** @throws CommandFailure `stays_home` if the job still lacks what an earlier one needed */
+export function requireKnownFiles(
+  context: Context,
+  { draft: { rules } }: JobShare,
+  {
+    record,
+    sent,
+  }: { readonly record: SentJob['record'] & Destination; readonly sent: TreeListing },
+): void {
+  const { key, hasHome: mayReturn } = record.snapshot ?? {}
+  const known = (mayReturn && key !== undefined && knownMisses(context, key)) || []
+  // The job may have been given the directory since.
+  const entries = known
+    .filter(({ kind, path }) => kind !== 'unwritable' || protectionOf(record, rules, path))
+    .flatMap(({ kind, named: path }) =>
+      (kind === 'unwritable' ? ([kind, 'refused'] as const) : [kind]).map((one) => ({
+        kind: one,
+        path,
+      })),
+    )
+  const job = { record, sent, rules }
+  const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
+  const verdict = mayReturn && key !== undefined ? knownVerdict(context, key) : undefined
+  const text =
+    misses.length > 0
+      ? missText(misses, job)
+      : verdict && `${verdict}; any edit of the script lets it leave again`
+  if (text !== undefined)
+    throw staying(missCause(misses, job), `an earlier job of this script ${text}`, 'stays_home')
+}
+
+/** Like `requireKnownFiles`, for a preview, which has not read the files. */
+export function requireKnownPlan(
+  context: Context,
+  planned: JobShare,
+  check: Pick<JobRecord, 'snapshot'>,
+): void {
+  const record = { ...destinationOf(planned.share), ...check }
+  const { files, directories, links } = planned.draft.selection
+  const inTree = (paths: Iterable<string>): string[] =>
+    [...paths].flatMap((path) => treePathOf(layoutOf(record), path) ?? [])
+  const entries = inTree([...files.keys(), ...directories, ...links.keys()])
+  requireKnownFiles(context, planned, { record, sent: { files: [], directories: entries } })
+}

@@ -1,0 +1,33 @@
+// [VALID-3] Recognizes source code that accepts an existing directory. Its mkdir(2) is the same call as
+// one that claims a work item. A spelling that is missing here costs only a second run.
+
+import { readFileSync } from 'node:fs'
+import type { FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
+import { attempt } from '../../../submit/local-paths.ts'
+import type { Merge } from '../../merge-state.ts'
+import { localPath } from '../../result-paths.ts'
+import { fileOf } from '../../tree-entries.ts'
+
+const acceptingCall = /exist_ok\s*=\s*True|^\s*dir\.create\(|\b(mkpath|make_path)\b/m
+
+const sourcesMax = 200
+const sourceBytesMax = 2 ** 20
+
+/** Snakemake creates the directories of a step's outputs in code that is not among the job's files. */
+export function scriptAcceptsDirectories(script: string): boolean {
+  const isSnakemakeStep = script.includes(' -m snakemake ') && script.includes(' --mode ')
+  return isSnakemakeStep || acceptingCall.test(script)
+}
+
+export function acceptsDirectories({ record, share, sent }: Merge, uses: FileUses): boolean {
+  if (record.snapshot?.acceptsDirectories) return true
+  return [...sent]
+    .filter(
+      ([path, entry]) =>
+        /\.(py|r|jl|pl|sh)$/i.test(path) && (fileOf(entry)?.sizeBytes ?? Infinity) < sourceBytesMax,
+    )
+    .map(([path]) => localPath(share, path))
+    .filter((path) => uses.has(path, 'opened', 'examined'))
+    .slice(0, sourcesMax)
+    .some((path) => acceptingCall.test(attempt(() => readFileSync(path, 'latin1')) ?? ''))
+}
