@@ -16,23 +16,19 @@ import {
   type HomeParts,
 } from './home/home-work.ts'
 import { mergeInputs } from './home/inherit-inputs.ts'
-import type { Bidder } from './host/bidder.ts'
-import { collectTask } from './host/collect-task.ts'
-import {
-  cancelTranche,
-  controlTranche,
-  removeTranche,
-  stageTranche,
-  submitTranche,
-  workOf,
-  type HostParts,
-} from './host/host-work.ts'
-import { openGate } from './host/open-gate.ts'
-import type { Removals } from './host/removals.ts'
+import type { Bidder } from './host/capacity/bidder.ts'
+import { testRequest } from './host/capacity/test-request.ts'
+import { collectTask } from './host/collect/collect-task.ts'
+import type { Removals } from './host/collect/removals.ts'
+import { removeTranche } from './host/collect/remove-tranche.ts'
+import { openGate } from './host/launch/open-gate.ts'
+import { submitTranche } from './host/launch/submit-tranche.ts'
 import type { PeerFiles } from './host/rentals/peer-files.ts'
 import { readCalendar } from './host/rentals/read-calendar.ts'
-import { checkDiskAfter } from './host/staging-failure.ts'
-import { testRequest } from './host/test-request.ts'
+import { stageTranche } from './host/stage/stage-tranche.ts'
+import { checkDiskAfter } from './host/stage/staging-failure.ts'
+import { workOf, type HostParts } from './host/tranche-work.ts'
+import { cancelTranche, controlTranche } from './host/watch/control-tranche.ts'
 import { receiptMessages } from './ledger/create-receipts.ts'
 import { deniedHead, headMessage } from './ledger/head-message.ts'
 import type { LiveLog } from './ledger/live-log.ts'

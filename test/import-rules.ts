@@ -27,6 +27,10 @@ export const orders: Readonly<Record<string, string>> = {
     'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → attachments | config | ledger | time → ' +
     'loop → data | packing → http | net | scheduler | staging → web → store → system',
+  // A task's stages, from the last to the first, and then what they share.
+  'node/host':
+    'collect → watch → launch → stage → probe → capacity → tranche-work → data → system → lookups → ' +
+    'accounts → environment | files | in-place | platform | sessions → children | facts | rentals → foreign-scripts',
   'node/scheduler':
     'measured-driver → native → slurm | grid-engine | pbs | lsf | htcondor | kubernetes → ' +
     'batch | embedded | federation → no-scheduler | processes → ' +
@@ -139,7 +143,7 @@ const lazyForCli = [
   'node/site/personal/create-site.ts',
   'node/site/personal/adjust-config.ts',
   'node/remove-site.ts',
-  'node/host/system/personal-system.ts',
+  'node/host/probe/personal-system.ts',
   'node/site/local-daemons.ts',
   'node/site/failover/local-role.ts',
   'node/site/failover/status-files.ts',
@@ -155,7 +159,7 @@ const lazyForCli = [
   'node/data/s3.ts',
   'node/data/logins/s3-settings.ts',
   'node/host/foreign-scripts/variables.ts',
-  'node/host/script-setup.ts',
+  'node/host/environment/script-setup.ts',
   'node/data/proxy.ts',
   'node/data/registry.ts',
 ]

@@ -27,7 +27,7 @@ import {
 import { inputsOwner, retainInputs } from '../home/home-work.ts'
 import { liveMetrics } from '../home/live-metrics.ts'
 import type { OutputRelay } from '../home/native/output-relay.ts'
-import { taskRequestPrefix } from '../host/task-access.ts'
+import { taskRequestPrefix } from '../host/watch/task-access.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { argsShape, listMax } from '../http/job-request-schema.ts'
 import { refused, type ApiReason, type ApiRefusal, type Reply } from '../http/refusal.ts'

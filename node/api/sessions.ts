@@ -19,7 +19,7 @@ import {
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
 import { refuseSession } from '../host/sessions/streamed.ts'
-import type { TaskAccess } from '../host/task-access.ts'
+import type { TaskAccess } from '../host/watch/task-access.ts'
 import { checkSigner, type Viewer } from '../http/caller.ts'
 import { refused, type ApiRefused } from '../http/refusal.ts'
 import { requestReasons } from '../loop/refusals.ts'

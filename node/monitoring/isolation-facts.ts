@@ -5,7 +5,7 @@ import { resolve } from 'node:path'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Config } from '../config/config.ts'
 import { exposureOf } from '../config/isolation.ts'
-import { openAccountCheck } from '../host/account-check.ts'
+import { openAccountCheck } from '../host/accounts/account-check.ts'
 import type { Driver } from '../scheduler/driver.ts'
 import type { HealthFacts } from './health-facts.ts'
 

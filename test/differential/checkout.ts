@@ -8,8 +8,8 @@ import type * as Main from '../../cli/main.ts'
 import type * as Early from '../../cli/results/early/follow-files.ts'
 import type * as Records from '../../cli/results/records.ts'
 import type * as Rescan from '../../cli/results/rescan.ts'
+import type * as Large from '../../node/host/data/large-inputs.ts'
 import type * as Sharing from '../../node/host/data/shared-inputs.ts'
-import type * as Large from '../../node/host/files/large-inputs.ts'
 import type * as View from '../../node/scheduler/batch/view.ts'
 import type * as Embedded from '../../node/scheduler/embedded/driver.ts'
 import type * as Enroll from '../../node/site/enroll.ts'
@@ -23,6 +23,8 @@ interface Modules {
   'cli/results/records.ts': typeof Records
   'cli/results/rescan.ts': typeof Rescan
   'node/host/data/shared-inputs.ts': typeof Sharing
+  'node/host/data/large-inputs.ts': typeof Large
+  /** Its place up to version 0.6.0. */
   'node/host/files/large-inputs.ts': typeof Large
   'node/scheduler/batch/view.ts': typeof View
   'node/scheduler/embedded/driver.ts': typeof Embedded

@@ -42,9 +42,9 @@ export async function openLocalSites(options: {
     const { sharingThresholds } = await checkout.load('node/host/data/shared-inputs.ts')
     for (const threshold of Object.values(sharingThresholds)) threshold.entries = 1
   }
-  const large = checkout.has('node/host/files')
-    ? (await checkout.load('node/host/files/large-inputs.ts')).largeThresholds
-    : {}
+  const places = ['node/host/data/large-inputs.ts', 'node/host/files/large-inputs.ts'] as const
+  const place = places.find((one) => checkout.has(one))
+  const large = place ? (await checkout.load(place)).largeThresholds : {}
   const defaults = { ...large }
   const linkAll = (isOn: boolean): void =>
     void Object.assign(large, isOn ? { fileBytes: 1, totalBytes: 1 } : defaults)

@@ -9,7 +9,7 @@ import { decodeAttachment, encodeAttachment } from '../../node/attachments/forma
 import { ConfigProblem, parseConfig, parseSources } from '../../node/config/config.ts'
 import { tomlLines } from '../../node/config/toml-lines.ts'
 import { readUsageReport, usagePrefix } from '../../node/home/usage-reports.ts'
-import { parseBidderResponse } from '../../node/host/bidder-protocol.ts'
+import { parseBidderResponse } from '../../node/host/capacity/bidder-protocol.ts'
 import { logHeader, openPeerLog } from '../../node/ledger/peer-log.ts'
 import { readError } from '../../node/net/exchange.ts'
 import {

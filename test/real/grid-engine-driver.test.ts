@@ -4,7 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { chownSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { withGuestCores } from '../../node/host/guest-cores.ts'
+import { withGuestCores } from '../../node/host/capacity/guest-cores.ts'
 import type { Driver, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import {
   gridEngineDialect,

@@ -94,7 +94,7 @@ exit "$gn_code"
 /** The daemon must not supply code that runs under the user's account, so the command generates it. */
 async function programsOf({ document, site }: TranslatedJob) {
   const { dialectPreface } = await import('../../../node/host/foreign-scripts/variables.ts')
-  const { withPrologue } = await import('../../../node/host/script-setup.ts')
+  const { withPrologue } = await import('../../../node/host/environment/script-setup.ts')
   const tasks = tasksOf(document)
   const facts = { document, job: '', ...markedNumbers, task: marks.task, home: site, site }
   // The prologue checks whether the node has a module system.

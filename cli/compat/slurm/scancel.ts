@@ -2,15 +2,11 @@
 
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
+import { signalNumber } from '../../base/signals.ts'
 import { splitIds } from '../../batch/job-ids.ts'
 import { findLines, hasEnded, idsOfLines, isOwn } from '../../batch/rows.ts'
 import { badUsage, getopt, withVariables } from '../batch/getopt.ts'
-import {
-  sendToEachJob,
-  signalNumber,
-  signalOf,
-  type ControlRequest,
-} from '../batch/job-requests.ts'
+import { sendToEachJob, signalOf, type ControlRequest } from '../batch/job-requests.ts'
 import { atSites, sitesOfClusters } from './clusters.ts'
 import { partition, qos, slurmStates } from './fields.ts'
 

@@ -2,7 +2,7 @@
 
 import { ok } from '../../../protocol/base/outcome.ts'
 import { record } from '../../../protocol/base/shape.ts'
-import { packingJob } from '../../host/system/packing-job.ts'
+import { packingJob } from '../../host/probe/packing-job.ts'
 import { systemStatus, withdrawSystem } from '../../host/system/published-system.ts'
 import { json, noParams } from '../../http/params.ts'
 import { refused } from '../../http/refusal.ts'

@@ -4,7 +4,7 @@
 import { rangesSize } from '../../../protocol/base/ranges.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
 import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { optionalResources } from '../../host/host-work.ts'
+import { optionalResources } from '../../host/capacity/optional-resources.ts'
 import { clock } from '../../system/clock.ts'
 import type { Services } from '../services.ts'
 

@@ -17,7 +17,7 @@ import { accountArguments } from '../../scheduler/processes/switch-account.ts'
 import { clock } from '../../system/clock.ts'
 import { Problem } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
-import { forgetLogin, hostLogin } from '../host-logins.ts'
+import { forgetLogin, hostLogin } from '../environment/host-logins.ts'
 
 interface Cleanup {
   readonly driver: Driver

@@ -6,7 +6,7 @@
 import { lstat } from 'node:fs/promises'
 import type { AccountsConfig } from '../../config/accounts.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
-import { lookUp, userUidMin } from '../local-account.ts'
+import { lookUp, userUidMin } from './local-account.ts'
 
 const nobodyUid = 65_534
 

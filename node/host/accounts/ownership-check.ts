@@ -11,7 +11,7 @@ import { usesSudo } from '../../scheduler/processes/switch-account.ts'
 import type { AccessCheck } from '../../staging/jobs-space.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, Problem } from '../../system/failure.ts'
-import { lookUp } from '../local-account.ts'
+import { lookUp } from './local-account.ts'
 
 const validMs = 600_000
 const timeoutMs = 15_000

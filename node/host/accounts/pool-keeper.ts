@@ -23,10 +23,10 @@ import { clock, type Timer } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import { orAborted } from '../../system/waiting.ts'
-import { localAccount } from '../local-account.ts'
 import { cleanAccount } from './clean-account.ts'
 import { whyNotExclusive } from './exclusive.ts'
 import { addRecords, assignmentsOf, pruneHistory, recordsOf, type HistoryStore } from './history.ts'
+import { localAccount } from './local-account.ts'
 
 interface PoolKeeperParts {
   readonly site: string

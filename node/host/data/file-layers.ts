@@ -13,8 +13,8 @@ import { linkUnchanged } from '../../data/layer.ts'
 import { quoted } from '../../staging/staging-error.ts'
 import { codeOf, ignoreAbsent } from '../../system/failure.ts'
 import { inParallel } from '../../system/parallel.ts'
-import { obtainFiles } from '../files/obtain-files.ts'
 import type { DataDirectory } from './data-directory.ts'
+import { obtainFiles } from './obtain-files.ts'
 import type { Staging } from './staging.ts'
 
 interface LayerParts {

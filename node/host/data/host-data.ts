@@ -21,12 +21,12 @@ import { roundedDown } from '../../staging/space/default-limits.ts'
 import type { Counters } from '../../system/counters.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
-import { openDataObserver } from '../data-capacity.ts'
 import { openFileIndex, type FileIndex } from '../files/file-index.ts'
 import { filesDirectory } from '../files/staged-files.ts'
-import type { TicketClient } from '../ticket-client.ts'
+import { openDataObserver } from './data-capacity.ts'
 import { removeDataDirectory, tranchesWithData } from './data-directory.ts'
 import { openInputSharing, type InputSharing } from './shared-inputs.ts'
+import type { TicketClient } from './ticket-client.ts'
 
 export interface HostData {
   /** The real path of `staging.jobs`. */

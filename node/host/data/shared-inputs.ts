@@ -28,7 +28,7 @@ import type { Logger } from '../../system/logger.ts'
 import { sha256InPool } from '../../system/sha256.ts'
 import { openLinkConflicts } from '../files/link-conflicts.ts'
 import { filesDirectory } from '../files/staged-files.ts'
-import type { DirectoryPlan, SharedInputs } from '../job-directories.ts'
+import type { DirectoryPlan, SharedInputs } from './job-directories.ts'
 import { sharedPartOf, treeName, unpackInputs } from './unpack-inputs.ts'
 
 export interface InputSharing {

@@ -2,7 +2,7 @@
 // present count neither as done nor as expected, because the home derives a rate from the totals.
 
 import type { TransferProgress } from '../../staging/transfer.ts'
-import type { StagingProgress } from '../staging-progress.ts'
+import type { StagingProgress } from './staging-progress.ts'
 
 export interface Transfer {
   /** The bytes of the first call count as already present. */

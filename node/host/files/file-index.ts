@@ -20,6 +20,7 @@ import {
 } from '../../../protocol/rules/jobs/manifest.ts'
 import type { DataCache } from '../../data/interface.ts'
 import { readAll } from '../../staging/confined.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { ignoreAbsent, ignoring } from '../../system/failure.ts'
 import { hashChunk } from '../../web/chunk-hash.ts'
 
@@ -59,7 +60,7 @@ const usersMax = 16
 export function openFileIndex(cacheDirectory: string, cache: Pick<DataCache, 'pathOf'>): FileIndex {
   /** A list that a tranche still uses must not be read a second time. */
   const inUse = new Map<string, WeakRef<UserFiles>>()
-  const recent = new Map<string, Promise<UserFiles>>()
+  const recent = new BoundedMap<string, Promise<UserFiles>>(usersMax)
   const load = async (scope: string): Promise<UserFiles> => {
     for (const [one, files] of inUse) if (!files.deref()) inUse.delete(one)
     const files =
@@ -72,8 +73,7 @@ export function openFileIndex(cacheDirectory: string, cache: Pick<DataCache, 'pa
     const scope = sha256Hex(JSON.stringify([home, user, key]))
     const files = recent.get(scope) ?? load(scope)
     files.catch(() => recent.delete(scope))
-    recent.delete(scope)
-    if (recent.set(scope, files).size > usersMax) recent.delete(recent.keys().next().value!)
+    recent.refresh(scope, files)
     return files
   }
 }

@@ -11,7 +11,7 @@ import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manife
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { storedContent } from '../../staging/stored-tree.ts'
 import type { Workspace } from '../../staging/workspace.ts'
-import { readOwnFile } from '../own-file.ts'
+import { readOwnFile } from '../files/own-file.ts'
 import { incompleteLine, readRecord, recordBytes, recordLines } from './read-record.ts'
 import { releasedRecord } from './released-record.ts'
 

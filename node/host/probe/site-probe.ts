@@ -21,8 +21,8 @@ import { messageOf, Problem } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
 import { orTimeout } from '../../system/waiting.ts'
 import type { KnownFacts } from '../facts/known-facts.ts'
-import type { HostParts } from '../host-work.ts'
 import { notePackages } from '../system/published-system.ts'
+import type { HostParts } from '../tranche-work.ts'
 import { probeScript, surveyScript } from './script.ts'
 import {
   accountsToTest,

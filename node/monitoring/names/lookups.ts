@@ -4,7 +4,7 @@ import { unreachable } from '../../../protocol/base/assert.ts'
 import type { Config } from '../../config/config.ts'
 import type { NameKind } from '../../config/names/references.ts'
 import { listAccounts, listQueues } from '../../config/names/scheduler-names.ts'
-import { userUidMin } from '../../host/local-account.ts'
+import { userUidMin } from '../../host/accounts/local-account.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { clock } from '../../system/clock.ts'
 

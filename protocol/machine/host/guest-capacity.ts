@@ -2,7 +2,7 @@
 //
 // [GUEST-1] Tasks that cannot finish in time are not accepted.
 // [GUEST-3] A staged tranche waits here until the cores for one of its tasks are free. The daemon
-// then submits its tasks as cores become available (node/host/guest-cores.ts).
+// then submits its tasks as cores become available (node/host/capacity/guest-cores.ts).
 
 import { compareBytes, type SiteName, type TrancheId } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'

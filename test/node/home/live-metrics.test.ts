@@ -1,7 +1,7 @@
 // Tests the request for the metrics of running tasks, from the home's tables to the host's driver.
 
 import { liveMetrics } from '../../../node/home/live-metrics.ts'
-import { metricsHandler } from '../../../node/host/serve-metrics.ts'
+import { metricsHandler } from '../../../node/host/watch/serve-metrics.ts'
 import { clock } from '../../../node/system/clock.ts'
 import type { JobId, SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'

@@ -5,8 +5,11 @@ import { spawnSync } from 'node:child_process'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { helpPages } from '../../../cli/help-pages.ts'
-import { encodeBidderRequest, parseBidderResponse } from '../../../node/host/bidder-protocol.ts'
-import { checkProgram, openBidder } from '../../../node/host/bidder.ts'
+import {
+  encodeBidderRequest,
+  parseBidderResponse,
+} from '../../../node/host/capacity/bidder-protocol.ts'
+import { checkProgram, openBidder } from '../../../node/host/capacity/bidder.ts'
 import type { LoopEvent } from '../../../node/loop/loop.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'

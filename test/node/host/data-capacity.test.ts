@@ -2,7 +2,7 @@
 // offered.
 
 import type { Config } from '../../../node/config/config.ts'
-import { openDataObserver } from '../../../node/host/data-capacity.ts'
+import { openDataObserver } from '../../../node/host/data/data-capacity.ts'
 import { canMountSystem } from '../../../node/host/system/entry-program.ts'
 import type { Driver } from '../../../node/scheduler/driver.ts'
 import { assert, suite } from '../../harness.ts'

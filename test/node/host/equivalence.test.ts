@@ -2,8 +2,8 @@
 
 import { spawnSync } from 'node:child_process'
 import { chmodSync, chownSync, copyFileSync, readFileSync } from 'node:fs'
-import { ownerFiles } from '../../../node/host/account-files.ts'
-import { spoilerOf } from '../../../node/host/lookups/spoiled-run.ts'
+import { spoilerOf } from '../../../node/host/collect/spoiled-run.ts'
+import { ownerFiles } from '../../../node/host/environment/account-files.ts'
 import { openWaivers } from '../../../node/host/lookups/waivers.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
 import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'

@@ -2,7 +2,7 @@
 // driver suite, and the limit holds across restarts, lost responses and changes of the limit.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { withGuestCores } from '../../../node/host/guest-cores.ts'
+import { withGuestCores } from '../../../node/host/capacity/guest-cores.ts'
 import type { Driver, Submission } from '../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../node/scheduler/embedded/driver.ts'
 import { measuredDriver } from '../../../node/scheduler/measured-driver.ts'

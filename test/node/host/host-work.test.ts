@@ -4,8 +4,14 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync } from 'nod
 import { join } from 'node:path'
 import { inspect } from 'node:util'
 import { openInbox } from '../../../node/attachments/inbox.ts'
-import { removeTranche, stageTranche, type HostParts } from '../../../node/host/host-work.ts'
-import { backlogTasksMax, openRemovals, trancheTasksMin } from '../../../node/host/removals.ts'
+import {
+  backlogTasksMax,
+  openRemovals,
+  trancheTasksMin,
+} from '../../../node/host/collect/removals.ts'
+import { removeTranche } from '../../../node/host/collect/remove-tranche.ts'
+import { stageTranche } from '../../../node/host/stage/stage-tranche.ts'
+import type { HostParts } from '../../../node/host/tranche-work.ts'
 import { openLanes } from '../../../node/loop/lanes.ts'
 import { perform, type PerformParts } from '../../../node/perform.ts'
 import { openJobsSpace } from '../../../node/staging/jobs-space.ts'

@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process'
 import { userInfo } from 'node:os'
-import { localAccount } from '../../../node/host/local-account.ts'
+import { localAccount } from '../../../node/host/accounts/local-account.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('local accounts that run jobs')

@@ -6,7 +6,7 @@ import {
   maintainSpool,
   openSpoolSpace,
   releaseOrphans,
-} from '../../../node/host/spool-space.ts'
+} from '../../../node/host/capacity/spool-space.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { openJobsSpace } from '../../../node/staging/jobs-space.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'

@@ -1,7 +1,7 @@
 // Compares the inspection of a task's files as its account with the daemon's own.
 
 import { execFileSync } from 'node:child_process'
-import { inspectAsAccount } from '../../../node/host/sudo-inspect.ts'
+import { inspectAsAccount } from '../../../node/host/accounts/sudo-inspect.ts'
 import { openRoot } from '../../../node/staging/confined.ts'
 import { inspectPath, type InspectedPath } from '../../../node/staging/inspect.ts'
 import { messageOf } from '../../../node/system/failure.ts'

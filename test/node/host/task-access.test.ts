@@ -2,7 +2,7 @@
 // its signer, starts only once, and buffers a bounded amount of data.
 
 import { existsSync } from 'node:fs'
-import { openTaskAccess, taskRequestPrefix } from '../../../node/host/task-access.ts'
+import { openTaskAccess, taskRequestPrefix } from '../../../node/host/watch/task-access.ts'
 import type { Loop } from '../../../node/loop/loop.ts'
 import type { Workspace } from '../../../node/staging/workspace.ts'
 import { clock } from '../../../node/system/clock.ts'

@@ -4,9 +4,12 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { loginEnvironment } from '../../../node/host/login-environment.ts'
-import { isBareCommand, scriptFiles } from '../../../node/host/script-setup.ts'
-import { taskEnvironmentOf, type TaskEnvironment } from '../../../node/host/task-environment.ts'
+import { loginEnvironment } from '../../../node/host/environment/login-environment.ts'
+import { isBareCommand, scriptFiles } from '../../../node/host/environment/script-setup.ts'
+import {
+  taskEnvironmentOf,
+  type TaskEnvironment,
+} from '../../../node/host/environment/task-environment.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'

@@ -2,10 +2,11 @@
 
 import { execFileSync } from 'node:child_process'
 import { openDataCache } from '../../../node/data/cache.ts'
-import { collectTask } from '../../../node/host/collect-task.ts'
+import { collectTask } from '../../../node/host/collect/collect-task.ts'
 import { openInputSharing } from '../../../node/host/data/shared-inputs.ts'
 import { openFileIndex } from '../../../node/host/files/file-index.ts'
-import { stageTranche, type HostParts } from '../../../node/host/host-work.ts'
+import { stageTranche } from '../../../node/host/stage/stage-tranche.ts'
+import type { HostParts } from '../../../node/host/tranche-work.ts'
 import type { Driver } from '../../../node/scheduler/driver.ts'
 import { loadTree } from '../../../node/staging/stored-tree.ts'
 import type { ChunkSource } from '../../../node/staging/transfer.ts'

@@ -2,7 +2,7 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { parseConfig } from '../../../node/config/config.ts'
-import { watchScheduler } from '../../../node/host/watch-scheduler.ts'
+import { watchScheduler } from '../../../node/host/watch/watch-scheduler.ts'
 import type { Loop } from '../../../node/loop/loop.ts'
 import { clock } from '../../../node/system/clock.ts'
 import type { Logger } from '../../../node/system/logger.ts'

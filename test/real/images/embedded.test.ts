@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { accountFiles } from '../../../node/host/account-files.ts'
+import { accountFiles } from '../../../node/host/environment/account-files.ts'
 import type { Submission } from '../../../node/scheduler/driver.ts'
 import { EmbeddedDriver } from '../../../node/scheduler/embedded/driver.ts'
 import { checkImage, imageEntry } from '../../../node/scheduler/processes/image-command.ts'

@@ -9,9 +9,9 @@ import {
   settledPolicy,
 } from '../../../../cli/submit/software/site-layers/site-layers.ts'
 import { openDataCache } from '../../../../node/data/cache.ts'
+import { releaseOrphans } from '../../../../node/host/capacity/spool-space.ts'
 import { openCachedFiles } from '../../../../node/host/data/cached-files.ts'
 import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
-import { releaseOrphans } from '../../../../node/host/spool-space.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { contentIdOf } from '../../../../protocol/rules/jobs/data/cache-name.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'

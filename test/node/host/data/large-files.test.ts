@@ -1,9 +1,9 @@
 // Tests how a host stores, links and collects large files, with the host's own staging.
 
 import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { removeTranche } from '../../../../node/host/collect/remove-tranche.ts'
 import { openFileIndex } from '../../../../node/host/files/file-index.ts'
 import { openLinkConflicts } from '../../../../node/host/files/link-conflicts.ts'
-import { removeTranche } from '../../../../node/host/host-work.ts'
 import { loadTree } from '../../../../node/staging/stored-tree.ts'
 import type { Hash } from '../../../../protocol/base/ids.ts'
 import { lookupsVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'

@@ -5,8 +5,8 @@ import { generateKeyPairSync } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { zstdDecompressSync } from 'node:zlib'
+import { packingJob } from '../../../../node/host/probe/packing-job.ts'
 import { parseReport } from '../../../../node/host/probe/script.ts'
-import { packingJob } from '../../../../node/host/system/packing-job.ts'
 import {
   readPublishedSystem,
   systemStatus,

@@ -1,6 +1,6 @@
 // Tests the expected start of pending and queued jobs.
 
-import { expectedStarts } from '../../../../node/host/expected-starts.ts'
+import { expectedStarts } from '../../../../node/host/watch/expected-starts.ts'
 import { jobSummary } from '../../../../node/views/jobs/job-view.ts'
 import { freeAt, spreadWork } from '../../../../node/views/jobs/start/capacity-pool.ts'
 import {

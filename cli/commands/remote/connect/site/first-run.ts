@@ -138,7 +138,7 @@ async function probeNodes(run: FirstRun): Promise<void> {
 async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   const { context, owner, signal } = run
   const { needsRenewal, publishOwnSystem } =
-    await import('../../../../../node/host/system/personal-system.ts')
+    await import('../../../../../node/host/probe/personal-system.ts')
   const { layer } = await context.client().call('GET /v1/system')
   if (layer && (await needsRenewal(layer, signal))) markDone(run, 'system-allowed')
   else if ((layer && !layer.suspended) || isDone(run, 'system-refused')) return
