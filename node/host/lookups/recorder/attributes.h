@@ -33,7 +33,8 @@ static bool is_owner_group(__u32 group) { return group - OWNER_GROUP_FIRST < (__
 
 // cp -a tries to give a copy the group of a system file, which fails at the home too.
 static bool is_other_group(const Target *target, __u32 group) {
-  return group != (__u32)-1 && group != 0 && group != OVERFLOW_ID && group != target->status.st_gid;
+  return group != (__u32)-1 && group != 0 && group != OVERFLOW_ID && group != target->status.st_gid &&
+         group != SYS(getgid, 0);
 }
 
 // The other namespaces belong to the system, and ls queries them for every file.
