@@ -3,18 +3,20 @@
 import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import { quotedWord } from '../../protocol/base/shell-word.ts'
 import {
+  pbsServerVariable,
+  processVariable,
+  propagateVariable,
+  slurmPathsVariable,
+} from '../../protocol/rules/jobs/carried-fields.ts'
+import {
   isPlainName,
   isPossibleVariable,
   isSchedulerVariable,
-  pbsServerVariable,
-  slurmPathsVariable,
   type SlurmPaths,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
 import {
   encodeProcessSettings,
-  processVariable,
-  propagateVariable,
   type ResourceLimit,
 } from '../../protocol/rules/jobs/process-settings.ts'
 import { privateVariablesBytesMax } from '../../protocol/rules/jobs/users/as-owner.ts'

@@ -1,11 +1,10 @@
 // Reads the submitter's resource limits for `sbatch --propagate` and its default.
 
 import { readFileSync } from 'node:fs'
+import { processVariable, propagateVariable } from '../../protocol/rules/jobs/carried-fields.ts'
 import {
   encodeProcessSettings,
   limitNames,
-  processVariable,
-  propagateVariable,
   type LimitName,
   type ResourceLimit,
 } from '../../protocol/rules/jobs/process-settings.ts'

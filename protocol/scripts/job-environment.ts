@@ -1,6 +1,7 @@
 // Selects the environment variables to include in a job document, and lists those that are omitted.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
+import { redirectionsVariable } from '../rules/jobs/carried-fields.ts'
 import {
   encodeVariables,
   isPossibleVariable,
@@ -8,7 +9,6 @@ import {
   isSessionVariable,
 } from '../rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
-import { redirectionsVariable } from '../rules/jobs/redirections.ts'
 import { looksSecret } from '../rules/jobs/secret-variables.ts'
 import { hasQuery, urlsOf } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'

@@ -11,9 +11,10 @@ import {
 import type { SlurmFacts } from '../../../protocol/handling/job-facts.ts'
 import {
   arrayTaskVariable,
-  isSlurmLauncherSetting,
+  homeIdVariable,
   pbsIdVariable,
-} from '../../../protocol/rules/jobs/job-variables.ts'
+} from '../../../protocol/rules/jobs/carried-fields.ts'
+import { isSlurmLauncherSetting } from '../../../protocol/rules/jobs/job-variables.ts'
 import { readQueue, type EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
 import type { Launch } from './spool.ts'
 
@@ -36,7 +37,6 @@ const identityNames =
 /** The owner's defaults for srun that mean the same on every cluster. */
 const stepNames =
   /^SLURM_(LABELIO|STD(IN|OUT|ERR)MODE|UNBUFFEREDIO|KILL_BAD_EXIT|OVERLAP|OVERCOMMIT|EXACT|WAIT)$/
-const homeIdVariable = 'GRIDNODE_SLURM_JOB_ID'
 /** Slurm's pbs plugin, or the owner, sets these for the scripts of other schedulers. */
 const borrowedNames = /^(PBS_(O_\w+|JOBNAME|JOBDIR|ARRAY\w+|ACCOUNT|QUEUE)|SGE_O_\w+|LS_SUBCWD)$/
 /** These describe the proxy node, or would select another key and other records than the agent's. */

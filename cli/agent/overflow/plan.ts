@@ -6,6 +6,7 @@ import { assert } from '../../../protocol/base/assert.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { handlingOf } from '../../../protocol/handling/handling.ts'
 import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
+import { signalVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
 import { literalPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
@@ -60,8 +61,6 @@ type Plan = TravelPlan & {
     readonly signal: string | undefined
   }
 }
-
-const signalVariable = 'GRIDNODE_SIGNAL'
 
 /** Queues for the cores of a job whose launch is unknown. It has no files, and its gate never opens. */
 const unknownLaunch: Launch = {

@@ -8,6 +8,7 @@ import { userInfo } from 'node:os'
 import { dirname } from 'node:path'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
+import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { awaitingEpochMs } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
@@ -241,7 +242,7 @@ async function noteCopy({ terminal }: Context, reason: string): Promise<undefine
 
 /** Returns the arguments of the daemon's driver, or undefined if they cannot be used. */
 async function requestResources(context: Context, document: JobDocument) {
-  const environment = document.environment.filter(({ name }) => name === 'GRIDNODE_SLOTS')
+  const environment = document.environment.filter(({ name }) => name === slotsVariable)
   const body = { job: unshape({ ...document, script: '', environment }) }
   const { args, firstTaskNumber } = await context
     .client()

@@ -8,7 +8,7 @@ import { resolve } from 'node:path'
 import { secretIn } from '../../../node/packing/secret-text.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { isScheduled, mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
-import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import {
   isInside,
   isMountPoint,

@@ -3,12 +3,12 @@
 import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
 import { binaryNeeds, joinedNeeds, readElf } from '../../../node/packing/elf.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
-import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   siteBytesVariable,
   siteLayersVariable,
-} from '../../../protocol/rules/jobs/platform/home-software.ts'
+} from '../../../protocol/rules/jobs/carried-fields.ts'
+import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
+import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   archiveIdOf,
   archivePath,

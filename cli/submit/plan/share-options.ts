@@ -1,8 +1,8 @@
 // Derives from a job's share what it needs from a host, and the variables that lead to its files.
 
 import { isAbsolute } from 'node:path'
+import { groupVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import {
-  groupVariable,
   isSessionVariable,
   supplementaryGroupsMax,
 } from '../../../protocol/rules/jobs/job-variables.ts'

@@ -7,11 +7,13 @@ import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
+import {
+  lookupsVariable,
+  moduleStepsVariable,
+  redirectionsVariable,
+} from '../../../protocol/rules/jobs/carried-fields.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
-import { lookupsVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
-import { moduleStepsVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
-import { redirectionsVariable } from '../../../protocol/rules/jobs/redirections.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import {

@@ -6,10 +6,8 @@
 
 import { basename } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import {
-  isPlainName,
-  logicalDirectoryVariable,
-} from '../../../protocol/rules/jobs/job-variables.ts'
+import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { isPlainName } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { unloadedDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { submitFiles, submitSetup } from '../children/task-commands.ts'

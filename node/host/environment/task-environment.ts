@@ -6,22 +6,22 @@
 
 import { posix } from 'node:path'
 import {
+  additionsVariable,
+  groupVariable,
+  homeLoginVariable,
+  moduleStepsVariable,
+} from '../../../protocol/rules/jobs/carried-fields.ts'
+import {
   decodeVariables,
   isPlainName,
   isSlurmLauncherSetting,
   searchPathNames,
   unpackedVariables,
-  groupVariable,
   supplementaryGroupsMax,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { spansNodes } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
-import { additionsVariable } from '../../../protocol/rules/jobs/platform/home-facts.ts'
-import {
-  homeLoginVariable,
-  moduleStepsVariable,
-  systemLayerPath,
-} from '../../../protocol/rules/jobs/platform/home-software.ts'
+import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, rootPaths, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { SubmitCommands } from '../children/task-commands.ts'
 import { providedAdditions, type ProvidedAdditions } from '../facts/provided-additions.ts'

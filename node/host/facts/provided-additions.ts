@@ -1,10 +1,7 @@
 // [FACT-3] Generates the shell code that gives a task what the prologs of its home would add. Pure.
 
-import {
-  additionsVariable,
-  parseAdditions,
-  type Addition,
-} from '../../../protocol/rules/jobs/platform/home-facts.ts'
+import { additionsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { parseAdditions, type Addition } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 
 export interface ProvidedAdditions {
   /** Lines for the task's directory, before its script starts. */

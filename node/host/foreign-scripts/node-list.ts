@@ -1,5 +1,6 @@
 // Returns the parts of a task's preface that list its nodes and their slots.
 
+import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 
 /**
@@ -28,7 +29,7 @@ fi
  * scheduler, Open MPI would count the physical cores of a single node instead.
  */
 export function slotsSetup(document: JobDocument): string {
-  const specified = document.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
+  const specified = document.environment.find(({ name }) => name === slotsVariable)?.value
   const slots =
     specified !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(specified)
       ? specified

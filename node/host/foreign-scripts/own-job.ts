@@ -7,11 +7,8 @@
 import { posix } from 'node:path'
 import { shownId, shownTaskId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import {
-  slurmPathsIn,
-  slurmPathsVariable,
-  type JobVariables,
-} from '../../../protocol/rules/jobs/job-variables.ts'
+import { slurmPathsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { slurmPathsIn, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import { readProgram } from '../../system/program-file.ts'

@@ -1,12 +1,9 @@
 // [VAR-9] Generates the shell code that gives a task the submitter's umask and resource limits, and
 // joins its streams. The umask exposes nothing, because other accounts cannot enter the task's directory.
 
+import { processVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import {
-  processSettingsOf,
-  processVariable,
-  type LimitName,
-} from '../../../protocol/rules/jobs/process-settings.ts'
+import { processSettingsOf, type LimitName } from '../../../protocol/rules/jobs/process-settings.ts'
 
 /** The option of `ulimit` in a POSIX shell, and its unit. For processes, dash has -p and bash -u. */
 const ulimitOptions: Readonly<Record<LimitName, readonly [option: string, unit: bigint]>> = {

@@ -6,15 +6,18 @@ import { shownId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
+  impliedTasksVariable,
+  pbsIdVariable,
+  pbsServerVariable,
+  processVariable,
+  signalVariable,
+} from '../../../protocol/rules/jobs/carried-fields.ts'
+import {
   decodeVariables,
   type JobVariables,
   mpiTypeVariable,
-  pbsIdVariable,
-  pbsServerVariable,
-  impliedTasksVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { processVariable } from '../../../protocol/rules/jobs/process-settings.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { aprunProgram, jsrunProgram, srunProgram } from './launcher.ts'
@@ -139,7 +142,7 @@ function signalSetup(
   dialect: Dialect,
   { environment, walltime_seconds: walltime }: JobDocument,
 ): string[] {
-  const specified = environment.find(({ name }) => name === 'GRIDNODE_SIGNAL')?.value ?? ''
+  const specified = environment.find(({ name }) => name === signalVariable)?.value ?? ''
   const match = /^(B:)?([A-Z0-9]{1,4})@([0-9]{1,5})$/.exec(specified)
   if (!match) return []
   const [, script, signal, before] = match

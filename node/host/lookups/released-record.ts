@@ -3,7 +3,7 @@
 // Invariant: further lines only extend the result, because a home reads a running task's in pieces.
 
 import { basename, dirname } from 'node:path'
-import { lookupsVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { lookupsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import { incompleteLine } from './read-record.ts'

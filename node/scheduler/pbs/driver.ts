@@ -8,6 +8,7 @@
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
+import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -235,7 +236,7 @@ export function submitArguments(submission: JobRequest, config: PbsConfig): stri
     '-l',
     `${name}=${count}`,
   ])
-  const select = selectOf(submission, environment['GRIDNODE_SLOTS'])
+  const select = selectOf(submission, environment[slotsVariable])
   return [
     '-N',
     jobNameOf(tag),

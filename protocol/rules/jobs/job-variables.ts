@@ -6,6 +6,7 @@
 //   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, the overflow
 
 import { exceedsBytes } from '../../base/encoding.ts'
+import { moreEntry, namedEntry, slurmPathsVariable } from './carried-fields.ts'
 import type { JobDocument } from './job.ts'
 
 export interface JobVariables {
@@ -16,12 +17,6 @@ export interface JobVariables {
 }
 
 type Entries = JobDocument['environment']
-
-/** The `PBS_JOBID` that Slurm's pbs plugin has given to a forwarded job. */
-export const pbsIdVariable = 'GRIDNODE_PBS_JOBID'
-
-/** [VAR-1] The server in the ID of a job from PBS. Hosts up to version 0.5.0 merely set it. */
-export const pbsServerVariable = 'GRIDNODE_PBS_SERVER'
 
 /** [VAR-11] Selects the MPI plugin of srun. */
 export const mpiTypeVariable = 'SLURM_MPI_TYPE'
@@ -36,11 +31,6 @@ export interface SlurmPaths {
   readonly error: string
 }
 
-/** [VAR-12] Has `SlurmPaths` as JSON. Hosts up to version 0.5.0 merely set it. */
-export const slurmPathsVariable = 'GRIDNODE_SLURM_PATHS'
-
-const namedEntry = 'GRIDNODE_NAMED'
-const moreEntry = 'GRIDNODE_MORE_'
 const valueBytesMax = 32_768
 /** Leaves space for the reserved entries in a list of 512. */
 const plainEntriesMax = 400
@@ -192,16 +182,5 @@ export const searchPathNames = new RegExp(
     'PKG_CONFIG_|(C|CPLUS)_INCLUDE_|CMAKE_PREFIX_)PATH$|^(PERL5LIB|R_LIBS(_USER|_SITE)?)$',
 )
 
-/** [FORWARD-2] Names a forwarded task, as in `31_1`. Slurm's own variables may be inherited from another job. */
-export const arrayTaskVariable = 'GRIDNODE_SLURM_ARRAY_TASK'
-
-/** [HOST-11] The names of the owner's groups, separated by colons. The primary group is the first. */
-export const groupVariable = 'GRIDNODE_GROUP'
 /** The recorder has the same limit. */
 export const supplementaryGroupsMax = 64
-
-/** [HOST-14] The job's directory as its owner's shell names it. Hosts up to version 0.6.0 merely set it. */
-export const logicalDirectoryVariable = 'GRIDNODE_LOGICAL_DIRECTORY'
-
-/** [VAR-13] Marks a `SLURM_NTASKS` that only repeats the number of nodes. Earlier hosts need it. */
-export const impliedTasksVariable = 'GRIDNODE_IMPLIED_NTASKS'

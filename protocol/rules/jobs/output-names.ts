@@ -1,5 +1,7 @@
 // Defines the default output pattern, which selects the new and changed files of a task.
 
+import { gatewayVariable } from './carried-fields.ts'
+
 /**
  * [STAGE-10] The output pattern for new and changed files. Released sites treat it as `**`, so they
  * also return the unchanged inputs.
@@ -9,9 +11,6 @@ export const changedFilesPattern = '**/**'
 export function returnsChangedFiles({ outputs }: { readonly outputs: readonly string[] }): boolean {
   return outputs.length === 1 && outputs[0] === changedFilesPattern
 }
-
-/** [FED-1] Marks a job that a gateway site has submitted. Part of the protocol. */
-export const gatewayVariable = 'GRIDNODE_GATEWAY_SITE'
 
 export interface OutputRequest {
   readonly outputs: readonly string[]

@@ -1,6 +1,7 @@
 // [VAR-9] Encodes what a task's process inherits from the submitter besides variables: the umask and
 // the soft resource limits. A variable carries them, which a released host ignores.
 
+import { processVariable, umaskVariable } from './carried-fields.ts'
 import type { JobDocument } from './job.ts'
 
 /** The names of `sbatch --propagate`. */
@@ -34,12 +35,6 @@ interface ProcessSettings {
   readonly joinsStreams: boolean
   readonly limits: readonly ResourceLimit[]
 }
-
-export const processVariable = 'GRIDNODE_PROCESS'
-/** Carries `sbatch --propagate` from the parser to the batch commands, which read the limits. */
-export const propagateVariable = 'GRIDNODE_PROPAGATE'
-/** Set by `qsub -W umask`. It overrides the submitter's umask. */
-export const umaskVariable = 'GRIDNODE_UMASK'
 
 /** Returns words such as `umask=022 join STACK=unlimited CORE=0?`. */
 export function encodeProcessSettings({ umask, joinsStreams, limits }: ProcessSettings): string {

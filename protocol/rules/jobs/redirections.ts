@@ -6,6 +6,7 @@
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
+import { redirectionsVariable } from './carried-fields.ts'
 import { fileUsesOf } from './data/file-uses.ts'
 import { appendedPaths, isComplete, type Lookup } from './data/lookups.ts'
 import { decodeVariables } from './job-variables.ts'
@@ -53,9 +54,6 @@ const uses = new RegExp(
   'g',
 )
 const assignments = new RegExp(String.raw`(?:^|[\s;])([A-Za-z_]\w*)=${word}`, 'g')
-
-/** Version 0.4.0 lists only the redirections of helper scripts in it. */
-export const redirectionsVariable = 'GRIDNODE_REDIRECTIONS'
 
 type Source = Pick<JobDocument, 'script' | 'args' | 'environment'>
 

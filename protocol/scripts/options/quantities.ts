@@ -3,6 +3,7 @@
 import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { divUp } from '../../base/units.ts'
+import { signalVariable } from '../../rules/jobs/carried-fields.ts'
 import {
   badValue,
   integerIn,
@@ -233,7 +234,7 @@ export function readPriority(text: string): Read {
 
 /** Makes the task's preface signal the script `seconds` before the walltime expires. */
 export function signalBefore(signal: string, seconds: number): JobOptions {
-  return { environment: [{ name: 'GRIDNODE_SIGNAL', value: `B:${signal}@${seconds}` }] }
+  return { environment: [{ name: signalVariable, value: `B:${signal}@${seconds}` }] }
 }
 
 /** Parses a single range `n[-m[:s]]`, as in PBS Pro and Grid Engine. */

@@ -1,6 +1,6 @@
 // Parses the options of qsub (PBS Pro and Torque), except for -l (resources.ts).
 
-import { umaskVariable } from '../../rules/jobs/process-settings.ts'
+import { umaskVariable } from '../../rules/jobs/carried-fields.ts'
 import { readPosixBegin } from '../options/begin-time.ts'
 import { readPbsDependency } from '../options/dependency-syntax.ts'
 import {

@@ -3,6 +3,7 @@
 // and `pmem` is per process. With select, only job-wide resources are allowed outside the chunks.
 
 import { divUp } from '../../base/units.ts'
+import { slotsVariable } from '../../rules/jobs/carried-fields.ts'
 import { takeCpuResource } from '../options/cpu-options.ts'
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import {
@@ -254,7 +255,7 @@ function processesOf(
   const value = packed
     ? `1x${slots.reduce((sum, { nodes, each }) => sum + nodes * each, 0)}`
     : slots.map(({ nodes, each }) => `${nodes}x${each}`).join(' ')
-  const runVariables = [{ name: 'GRIDNODE_SLOTS', value }]
+  const runVariables = [{ name: slotsVariable, value }]
   reading.options.push({ runVariables })
 }
 

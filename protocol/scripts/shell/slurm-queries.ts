@@ -1,6 +1,7 @@
 // Recognizes the queries with which a script finds its own path, since `$0` is Slurm's copy of it.
 
-import { slurmPathsIn, slurmPathsVariable } from '../../rules/jobs/job-variables.ts'
+import { slurmPathsVariable } from '../../rules/jobs/carried-fields.ts'
+import { slurmPathsIn } from '../../rules/jobs/job-variables.ts'
 import type { Shell } from './shell-state.ts'
 import type { Statement } from './syntax/shell-syntax.ts'
 import type { Values } from './values.ts'

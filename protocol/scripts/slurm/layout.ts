@@ -6,7 +6,7 @@
 // - Nodes: one by default, the minimum of a range, and never more than there are tasks.
 
 import { divUp } from '../../base/units.ts'
-import { impliedTasksVariable } from '../../rules/jobs/job-variables.ts'
+import { impliedTasksVariable } from '../../rules/jobs/carried-fields.ts'
 import { integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import {
   countOf,

@@ -3,7 +3,8 @@
 // that they request in combination.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
-import { limitNames, propagateVariable } from '../../rules/jobs/process-settings.ts'
+import { propagateVariable, signalVariable } from '../../rules/jobs/carried-fields.ts'
+import { limitNames } from '../../rules/jobs/process-settings.ts'
 import { readAs, readTime } from '../options/begin-time.ts'
 import { readPyxisImage } from '../options/data-options.ts'
 import { readLicenses, readSlurmDependency } from '../options/dependency-syntax.ts'
@@ -343,7 +344,7 @@ function readSignal(text: string): Read {
   }
   const to = /B/i.test(match[1] ?? '') ? 'B:' : ''
   const value = `${to}${name}@${Number(match[3] ?? '60')}`
-  return ok({ environment: [{ name: 'GRIDNODE_SIGNAL', value }] })
+  return ok({ environment: [{ name: signalVariable, value }] })
 }
 
 /** Parses ALL (the entire environment), NONE, or names with optional values. */

@@ -2,6 +2,7 @@
 // schemas and the comments in those schemas.
 
 import * as messages from '../../../protocol/machine/model/messages.ts'
+import { carriedFields } from '../../../protocol/rules/jobs/carried-fields.ts'
 import * as dataList from '../../../protocol/rules/jobs/data/data-list.ts'
 import * as dataNeeds from '../../../protocol/rules/jobs/data/data-needs.ts'
 import * as jobData from '../../../protocol/rules/jobs/data/job-data.ts'
@@ -28,7 +29,7 @@ import * as offer from '../../../protocol/rules/market/offer.ts'
 import * as prices from '../../../protocol/rules/market/prices.ts'
 import * as siteData from '../../../protocol/rules/market/site-data.ts'
 import { fieldComments } from './field-comments.ts'
-import { code, page, table } from './markdown.ts'
+import { code, page, plain, table } from './markdown.ts'
 
 const modules = {
   'protocol/machine/model/messages.ts': messages,
@@ -179,6 +180,9 @@ export function formatsPage(): string {
       'messages, where they are ignored.',
     '## Job', 'A note of kind `job`, signed by `key` under `<user>/gridnode/user`.',
     fieldsOf(job.jobDocumentShape),
+    'These variables in `environment` carry further facts. An earlier version merely sets them for the task.',
+    table(['variable', 'since', 'value'],
+      Object.values(carriedFields).map(({ name, since, value }) => [code(name), since, plain(value)])),
     '## Offer', 'A note of kind `offer`, signed by the site\'s statement key.',
     fieldsOf(offer.offerShape),
     '## Call', "A note of kind `announce`, signed by the site's statement key.",

@@ -12,11 +12,8 @@ import { storeGeneratedFile } from '../../../node/staging/generated-file.ts'
 import { storeTree } from '../../../node/staging/stored-tree.ts'
 import { layouts, setLayout } from '../../../node/store/layout.ts'
 import { openStore, type Store } from '../../../node/store/level.ts'
-import {
-  isComplete,
-  lookupsPath,
-  lookupsVariable,
-} from '../../../protocol/rules/jobs/data/lookups.ts'
+import { lookupsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { isComplete, lookupsPath } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import * as pair from '../../protocol/machine/pair.ts'
 import { jobWith } from '../../sim/actors/users.ts'

@@ -11,9 +11,9 @@ import {
   type TaskEnvironment,
 } from '../../../node/host/environment/task-environment.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { homeLoginVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { homeLoginVariable } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { assert, suite } from '../../harness.ts'
 
 const t = suite('environment of a task')

@@ -3,7 +3,8 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { redirectionsOf, redirectionsVariable } from '../../../protocol/rules/jobs/redirections.ts'
+import { redirectionsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { redirectionsOf } from '../../../protocol/rules/jobs/redirections.ts'
 import { factsWithoutFiles, scanWithoutFiles } from '../../../protocol/scripts/script-facts.ts'
 import {
   namedEnvironmentWarnings,

@@ -1,9 +1,9 @@
 // [FACT-3] Decides which of the additions that the probe has found a host can give to a job.
 
 import { basename, resolve } from 'node:path'
+import { additionsVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { isSessionVariable } from '../../../../protocol/rules/jobs/job-variables.ts'
 import {
-  additionsVariable,
   formatAdditions,
   threadNames,
   type Addition,

@@ -4,14 +4,14 @@ import { binaryNeeds, readElf } from '../../../../node/packing/elf.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import type { SiteLayer } from '../../../../protocol/api/site-software.ts'
 import {
+  homeLoginVariable,
+  moduleStepsVariable,
+} from '../../../../protocol/rules/jobs/carried-fields.ts'
+import {
   isSchedulerVariable,
   isSessionVariable,
 } from '../../../../protocol/rules/jobs/job-variables.ts'
-import {
-  homeLoginVariable,
-  moduleStepsVariable,
-  systemLayerPath,
-} from '../../../../protocol/rules/jobs/platform/home-software.ts'
+import { systemLayerPath } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import { looksSecret } from '../../../../protocol/rules/jobs/secret-variables.ts'
 import { containerProgram } from '../../../../protocol/scripts/container-calls.ts'

@@ -30,7 +30,7 @@ import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
-import { arrayTaskVariable } from '../../../../protocol/rules/jobs/job-variables.ts'
+import { arrayTaskVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { excessOf } from '../../../../protocol/rules/market/announce.ts'
 
 const readyJobsMax = 256

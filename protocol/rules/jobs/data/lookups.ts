@@ -3,12 +3,11 @@
 
 import { limits } from '../../../base/limits.ts'
 import { integer, oneOf, optional, record, text, type Shaped } from '../../../base/shape.ts'
+import { lookupsVariable } from '../carried-fields.ts'
 import type { JobDocument } from '../job.ts'
 import { commitReasons } from '../task-reason.ts'
 import { dataDirectory } from './data-list.ts'
 
-/** A job with this variable asks its host for the record. Released hosts merely set it. */
-export const lookupsVariable = 'GRIDNODE_RECORD_LOOKUPS'
 export const lookupsPath = `${dataDirectory}/lookups`
 /** [MISS-5] A task with this input runs without the recorder. `record.sh` has the same name. */
 export const unrecordedName = '.gridnode-unrecorded'

@@ -2,13 +2,11 @@
 // They may be old copies of results, so inherited files replace them. The mark is a variable,
 // because released sites reject unknown fields in a job.
 
+import { replaceableVariable } from '../carried-fields.ts'
 import { decodeVariables } from '../job-variables.ts'
 import type { JobDocument } from '../job.ts'
 import type { Manifest } from '../manifest.ts'
 import { selfOrAbove } from './list-summary.ts'
-
-/** Has one file or directory per line. */
-export const replaceableVariable = 'GRIDNODE_REPLACEABLE_INPUTS'
 
 export function replaceablePaths(job: JobDocument): ReadonlySet<string> {
   return new Set(decodeVariables(job).named.get(replaceableVariable)?.split('\n'))

@@ -53,8 +53,6 @@ export interface HomeFacts {
 
 export const threadNames = /^[A-Z\d_]+_THREADS$/
 
-/** [FACT-3] Lists what the host sets for the script and again for each step, as `NAME:KIND:VALUE`. */
-export const additionsVariable = 'GRIDNODE_ADDITIONS'
 export const additionsMax = 128
 
 export function formatAdditions(additions: readonly Addition[]): string {

@@ -1,5 +1,6 @@
 // [SOFT-1] Defines how a job states that it runs its home's software, and which modules are licensed.
 
+import { siteBytesVariable, siteLayersVariable } from '../carried-fields.ts'
 import type { Layer, Roots } from '../roots.ts'
 
 /** `modules`: the job has its home's modules. `system`: it also has the system layer. */
@@ -9,19 +10,9 @@ export type HomeSoftware = 'modules' | 'system'
 export const systemLayerPath = '/.gridnode-system'
 /** The stand-in for a modulefile that is not sent looks up its own path below this directory. */
 export const withheldDirectory = '/.gridnode-withheld'
-/** Lists the positions in `roots.layers` of the layers that the home's daemon has packed. */
-export const siteLayersVariable = 'GRIDNODE_SITE_LAYERS'
 
-/** Has the variables of a login shell at the home, as a JSON list of pairs. They replace the host's. */
-export const homeLoginVariable = 'GRIDNODE_HOME_LOGIN'
-
-/** [SOFT-8] Has a line `ACTION|MODULES|ARGUMENT` for each module command, with what it loads at the home. */
-export const moduleStepsVariable = 'GRIDNODE_MODULE_STEPS'
 /** A task looks up the name of a module that does not load below this directory. */
 export const unloadedDirectory = '/.gridnode-unloaded'
-
-/** [EXPORT-6] The size of their archives. */
-export const siteBytesVariable = 'GRIDNODE_SITE_BYTES'
 
 export interface LayeredJob {
   readonly environment?: readonly { readonly name: string; readonly value: string }[]

@@ -13,12 +13,12 @@ import { releaseOrphans } from '../../../../node/host/capacity/spool-space.ts'
 import { openCachedFiles } from '../../../../node/host/data/cached-files.ts'
 import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
+import { siteLayersVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { contentIdOf } from '../../../../protocol/rules/jobs/data/cache-name.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { needsOf } from '../../../../protocol/rules/jobs/needs.ts'
 import {
   siteBytesOf,
-  siteLayersVariable,
   systemLayerPath,
   type LayeredJob,
 } from '../../../../protocol/rules/jobs/platform/home-software.ts'
