@@ -89,7 +89,7 @@ async function serve(context: Context, log: AgentLog, forwarding: readonly Duty[
       request,
     )
     rmSync(files.starting, { force: true })
-    // An agent of version 0.5.0 does not give way. Both then work, like those of two login nodes.
+    // COMPAT(0.5) An agent of version 0.5.0 does not give way. Both then work, like those of two login nodes.
     if (!release && !isSuccessor) return
     try {
       log.note(`started as process ${process.pid} for ${context.directory}`)

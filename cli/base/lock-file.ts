@@ -142,7 +142,7 @@ export function holderOf(path: string): Holder | undefined {
     if (isMissing(error)) return undefined
     if (codeOf(error) !== 'ENOTDIR') throw error
   }
-  // Up to version 0.4.0, a lock is a file with the pid of a process on any node.
+  // COMPAT(0.4) Up to version 0.4.0, a lock is a file with the pid of a process on any node.
   const pid = Number(attempt(() => readFileSync(path, 'utf8')))
   const isAlive = pid !== process.pid && isOwnProcess(pid)
   return { path, version: String(pid), liveness: isAlive ? 'alive' : 'unknown' }

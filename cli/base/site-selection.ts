@@ -31,7 +31,7 @@ export interface SelectedSite {
 }
 
 /**
- * Returns the path of the file that describes a remote site, which may not exist. A regular file
+ * COMPAT Returns the path of the file that describes a remote site, which may not exist. A regular file
  * with the released name takes precedence, because released versions update only that file.
  */
 export function siteFileIn(directory: string): string {

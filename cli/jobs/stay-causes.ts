@@ -24,7 +24,7 @@ export function stayCauseOf(error: unknown): StayCause {
 }
 
 /**
- * Returns the cause as the daemon knows it, also if none is given. The job does not depend on this
+ * COMPAT(0.5) Returns the cause as the daemon knows it, also if none is given. The job does not depend on this
  * request, which daemons up to version 0.5.0 refuse: it is then listed without its cause.
  *
  * @param quoted the job that no site has bid for. What the offers lack overrides `cause`.

@@ -33,7 +33,7 @@ export async function planDeletions(
   const reported = new Set(tree.changes?.deleted)
   const isGone = (path: string): boolean =>
     replaced.has(path) ||
-    // An incomplete tree also has the missing inputs, so that released clients keep them.
+    // COMPAT An incomplete tree also has the missing inputs, so that released clients keep them.
     (reported.has(path) && (!returned.has(path) || !tree.changes?.complete)) ||
     (!returned.has(path) &&
       ((!tree.changes && !record.hasPartialResults) ||

@@ -35,7 +35,7 @@ export function openChanges(context: Context, user?: string): NextChange {
       since = response.at
       return response.jobs
     } catch (error) {
-      // Version 0.4.0 lacks the route, and 0.5.0 the parameter.
+      // COMPAT(0.4) Version 0.4.0 lacks the route, and 0.5.0 the parameter.
       if (hasCode(error, 'not_found')) hasRoute = false
       else if (hasCode(error, 'malformed') && agent !== undefined) agent = undefined
       else throw error

@@ -120,7 +120,7 @@ export interface JobRecord extends Destination, Numbers {
   }
   /** [EARLY-1] Set if files return while a task runs. */
   readonly earlyNames?: 'provisional' | 'final'
-  /** Set by version 0.5.0, which copies them under their final names. */
+  /** COMPAT(0.5) Set by version 0.5.0, which copies them under their final names. */
   readonly earlyCopies?: object
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
@@ -149,7 +149,7 @@ export interface Overdue {
 export interface PendingRescan {
   readonly job: string
   readonly node: string
-  /** Absent in the records of version 0.3.0 and older, whose jobs start with their original files. */
+  /** COMPAT(0.3) Absent in the records of version 0.3.0 and older, whose jobs start with their original files. */
   readonly share?: Share
   /** The archives of the job's layers. */
   readonly archives?: readonly ManifestFile[]
@@ -375,7 +375,7 @@ export function openRecords(terminal: Terminal): Records {
     lock: lockNamed,
     async lockFiles(root) {
       using held = new DisposableStack()
-      // A process of version 0.4.0 or older takes only the lock of the root.
+      // COMPAT(0.4) A process of version 0.4.0 or older takes only the lock of the root.
       for (const name of ['files', root]) {
         const release = await lockNamed(name)
         if (!release) return undefined

@@ -98,7 +98,7 @@ export async function requireSiteWithSpace(
   if (small.length === 0 || !sites.every(({ reason = '' }) => lasting.includes(reason))) return
   const text = `no ${inPlaceAt ? 'other ' : ''}site can take the job with its ${formatBytes(sizeBytes)} of inputs${siteDetails(small)}`
   if (inPlaceAt) throw staying('too_large', text, 'share_too_large')
-  // Released versions queue such a job, and space may become free.
+  // COMPAT Released versions queue such a job, and space may become free.
   await printNote(context.terminal, `gridnode: warning: ${text}; it will wait for space`)
 }
 

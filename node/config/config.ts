@@ -215,7 +215,7 @@ export function loadConfig(path: string): LoadedConfig {
   const files = siteConfigFiles(path)
   const sources = readSources(files)
   const defaults = readInitDefaults(directory)
-  // Released versions accept a single file with any owner and mode.
+  // COMPAT Released versions accept a single file with any owner and mode.
   if (defaults || existsSync(files.include)) {
     requireProtected(files, { uid: statSync(directory).uid, directory })
   }

@@ -55,7 +55,7 @@ export function configText(
 /** By standard section and key: a line that is commented out. */
 type CommentedKeys = ReadonlyMap<string, Map<string, string>>
 
-/** The keys and sections that version 0.3.0 lacks. */
+/** COMPAT(0.3) The keys and sections that version 0.3.0 lacks. */
 const laterKeys: ReadonlySet<string> = new Set([
   ...newKeys.keys(),
   ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
@@ -66,7 +66,7 @@ const laterKeys: ReadonlySet<string> = new Set([
     price.NAME.gpu_model scheduler.apptainer scheduler.routes staging.share_max`.split(/\s+/),
 ])
 
-/** Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */
+/** COMPAT(0.3) Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */
 function commentedKeys(scheduler: SchedulerKind, machine: Machine): CommentedKeys {
   const sections = new Map<string, Map<string, string>>()
   for (const { section, name, table, byDefault, example, kinds } of configKeys(machine)) {

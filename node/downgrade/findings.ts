@@ -88,7 +88,7 @@ export const acceptableCodes: readonly string[] = Object.entries(kinds).flatMap(
   'isAcceptable' in kind ? code : [],
 )
 
-/** Released versions accept these codes. Their findings no longer occur. */
+/** COMPAT Released versions accept these codes. Their findings no longer occur. */
 export const formerCodes: readonly string[] =
   `downtime tokens assignments usage memory outside_writes
   kept_results allocations governance platform clock retention`.split(/\s+/)

@@ -50,7 +50,7 @@ async function* inspectJob({ store }: Site, job: Job): AsyncIterable<Found> {
     yield ['in_progress', `move of ${nameOf(job)} to another site`]
 }
 
-/** Released versions ignore these keys of the platform term. The home's own nodes satisfy most of them. */
+/** COMPAT Released versions ignore these keys of the platform term. The home's own nodes satisfy most of them. */
 function platformFeatures({
   requirements,
   place,

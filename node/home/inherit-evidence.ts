@@ -12,7 +12,7 @@ import { get } from '../loop/tables.ts'
 
 const ancestorsMax = 64
 
-/** Marks the results of a released host as incomplete if they may lack files that still exist. */
+/** COMPAT Marks the results of a released host as incomplete if they may lack files that still exist. */
 export function withCompleteness(
   tables: Tables,
   { job, task }: ParentOutput,

@@ -44,7 +44,7 @@ export async function* snapshotsOf(
 async function textOf(log: LogFiles, path: string): Promise<RemoteSnapshot['text'] | undefined> {
   const first = await log.read(`${path}/0`, snapshotPartBytes)
   if (first) return partsFrom(log, path, first)
-  // Up to version 0.5.0, a daemon serves only the whole text.
+  // COMPAT(0.5) Up to version 0.5.0, a daemon serves only the whole text.
   const whole = await log.read(path, textBytesMax)
   return whole && [Buffer.from(whole).toString()]
 }

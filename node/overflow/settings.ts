@@ -42,7 +42,7 @@ const settingsShape = openRecord({
   /** Limits on running proxies. */
   proxiesMax: count,
   proxiesPerUserMax: count,
-  /** [ADMIT-7] Whether automatic overflow includes jobs with a constraint. Version 0.5.0 omits it. */
+  /** [ADMIT-7] COMPAT(0.5) Whether automatic overflow includes jobs with a constraint. Version 0.5.0 omits it. */
   autoConstraints: optional(oneOf('on', 'off')),
   /** The path of `gridnode`. */
   launcher: path,

@@ -50,7 +50,7 @@ export interface Submission {
   readonly qos: string
   /** It also waits in a partition of compute nodes. */
   readonly hasHome: boolean
-  /** [FACT-5] The first such partition by name. Absent up to version 0.5.0. */
+  /** [FACT-5] COMPAT(0.5) The first such partition by name. Absent up to version 0.5.0. */
   readonly homeQueue?: string | undefined
   /** Why it can have no proxy. */
   readonly obstacle: string | undefined

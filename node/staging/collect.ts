@@ -94,7 +94,7 @@ export interface Baseline {
   readonly earlier: ChangeSet
   /** Writes outside the patterns are repeated by the next run, so they are not lost. */
   readonly isCheckpoint?: boolean
-  /** An incomplete tree lists all inputs, because released clients delete those that it lacks. */
+  /** COMPAT An incomplete tree lists all inputs, because released clients delete those that it lacks. */
   readonly keepsInputs?: boolean
 }
 

@@ -8,7 +8,7 @@ import { ownNamespace, storedKey } from './keyspace.ts'
 import { openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError } from './store-error.ts'
 
-/** Released versions print the value of `downgrading` when they reject it. */
+/** COMPAT Released versions print the value of `downgrading` when they reject it. */
 export const layouts = {
   first: 1,
   archive: 2,

@@ -425,7 +425,7 @@ interface Mark {
 
 interface Survey {
   readonly mark: Mark
-  /** The sequence number of the oldest mark. Released versions retain thousands. */
+  /** COMPAT The sequence number of the oldest mark. Released versions retain thousands. */
   readonly oldestMark: number
   /** The checksum of each hot record, by stored key. Undefined during a downgrade. */
   readonly checks: Map<string, number> | undefined

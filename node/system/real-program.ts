@@ -2,7 +2,7 @@
 
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs'
 
-/** Wrappers that released versions created are recognized by this exact line. */
+/** COMPAT Wrappers that released versions created are recognized by this exact line. */
 export const wrapperMark = '# Made by gridnode compat.'
 
 export function isRealProgram(path: string): boolean {

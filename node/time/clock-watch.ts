@@ -35,7 +35,7 @@ export function watchClock({ directory, tables, logger, onClockSetBack }: WatchP
   const changed = new Listeners<[ClockChange]>()
   let peers: Peers | undefined
   let saved = Promise.resolve()
-  // Version 0.1.0 sends its time only in offers.
+  // COMPAT(0.1) Version 0.1.0 sends its time only in offers.
   const timeOf = (site: SiteName): number | undefined => {
     const stored = get(tables, 'offers', site)
     return peers?.timeOf(site) ?? (stored && stored.offer.at + clock.now() - stored.receivedEpochMs)

@@ -4,7 +4,7 @@ import { copyFileSync, lstatSync, readlinkSync, renameSync, rmSync, symlinkSync 
 import { join } from 'node:path'
 import { releasedSiteFile, remoteSiteFile } from '../../protocol/rules/jobs/users/remote-site.ts'
 
-/** Atomically replaces a file that a released version wrote. */
+/** COMPAT Atomically replaces a file that a released version wrote. */
 export function linkReleasedSiteFile(directory: string): void {
   const path = join(directory, releasedSiteFile)
   const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()

@@ -88,7 +88,7 @@ export interface ResultTree {
     readonly executable: boolean
     /** Identifies the content: SHA-256 of the comma-separated text of its chunk hashes. */
     readonly digest: string
-    /** Those hashes, if there are several. Absent up to version 0.5.0. */
+    /** COMPAT(0.5) Those hashes, if there are several. Absent up to version 0.5.0. */
     readonly chunks?: readonly Hash[]
     /** Modification time. Absent if the host did not send it. */
     readonly modifiedEpochUs?: number

@@ -168,7 +168,7 @@ export interface FederationResponse {
   readonly founder: string
   /** Number of entries in the local ledger. */
   readonly entries: number
-  /** Absent up to version 0.4.0. */
+  /** COMPAT(0.4) Absent up to version 0.4.0. */
   readonly governance?: GovernanceView
   /** The federation's policy. Absent until a policy is set. */
   readonly policy?: {

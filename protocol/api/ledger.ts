@@ -3,7 +3,7 @@
 export interface LedgerSummary {
   readonly site: string
   readonly federation: string
-  /** Absent if the daemon runs version 0.3.0 or earlier. */
+  /** COMPAT(0.3) Absent if the daemon runs version 0.3.0 or earlier. */
   readonly federationName?: string
   readonly entries: number
   readonly rootHash: string

@@ -136,37 +136,37 @@ export interface SharePolicy {
 
   /** Whether one of the job's sites has the ability `roots`. */
   readonly isOffered: boolean
-  /** [INHERIT-9] Absent in version 0.4.0. */
+  /** [INHERIT-9] COMPAT(0.4) Absent in version 0.4.0. */
   readonly replacesInputs?: true
-  /** [MISS-2] Absent in version 0.4.0. */
+  /** [MISS-2] COMPAT(0.4) Absent in version 0.4.0. */
   readonly checksFiles?: true
-  /** Absent in version 0.5.0, which cannot select the hosts that keep a full record. */
+  /** COMPAT(0.5) Absent in version 0.5.0, which cannot select the hosts that keep a full record. */
   readonly validatesRuns?: true
-  /** [HOST-6] Absent up to version 0.6.0. */
+  /** [HOST-6] COMPAT(0.6) Absent up to version 0.6.0. */
   readonly repeatsSpoiledRuns?: true
   /** [MISS-10] The time limits of the sites and of the home's queues, in seconds. */
   readonly walltimeLimits?: readonly number[]
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */
   readonly inPlace?: true
-  /** [PLATFORM-7] [PLATFORM-8] Absent in version 0.4.0, which also rejects `software` in the request. */
+  /** [PLATFORM-7] [PLATFORM-8] COMPAT(0.4) Absent in version 0.4.0, which also rejects `software` in the request. */
   readonly matchesSoftware?: true
   /** Names a part of the requested `software` that the home lacks, and a site that has all of it. */
   readonly softwareElsewhere?: string
   /** Set if the job may run at no other member of the federation. */
   readonly isAlone?: true
-  /** The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
+  /** COMPAT(0.4) The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
   readonly spoolBytesMax?: number
   readonly shareBytesMax?: number
-  /** [SPACE-3] Absent up to version 0.5.0, and if `staging.share_max` is a size. */
+  /** [SPACE-3] COMPAT(0.5) Absent up to version 0.5.0, and if `staging.share_max` is a size. */
   readonly namedBytesMax?: number
-  /** [VAR-11] The `MpiDefault` of the home's Slurm. Absent up to version 0.5.0. */
+  /** [VAR-11] COMPAT(0.5) The `MpiDefault` of the home's Slurm. Absent up to version 0.5.0. */
   readonly mpiDefault?: string
-  /** [SOFT-1] Absent up to version 0.5.0. */
+  /** [SOFT-1] COMPAT(0.5) Absent up to version 0.5.0. */
   readonly software?: SoftwarePolicy
-  /** [FACT-2] Absent up to version 0.5.0. */
+  /** [FACT-2] COMPAT(0.5) Absent up to version 0.5.0. */
   readonly facts?: HomeFacts
   /**
-   * [ROOT-7] Whether the job may run at a site that mounts only archives. This field and the next
+   * [ROOT-7] COMPAT(0.5) Whether the job may run at a site that mounts only archives. This field and the next
    * are absent up to version 0.5.0.
    */
   readonly hasArchiveHosts?: boolean

@@ -165,7 +165,7 @@ export const stayRows: readonly StayRow[] = [
     scope: 'overflow',
     reason: 'it uses a reservation of this cluster',
     remedy: withoutOption,
-    // COMPAT(0.5): with that version's lines in slurm.conf, proxies run in a reservation of the service.
+    // COMPAT(0.5) With that version's lines in slurm.conf, proxies run in a reservation of the service.
     applies: ({ slurm }) => !/^(|gridnode-overflow-.*)$/.test(slurm?.fields.Reservation ?? ''),
   },
   {

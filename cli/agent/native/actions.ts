@@ -64,7 +64,7 @@ export interface Acting extends Shared {
   readonly stop: AbortController
 }
 
-/** An agent of version 0.5.0 takes the same lock. */
+/** COMPAT(0.5) An agent of version 0.5.0 takes the same lock. */
 const holdsLock = 'holds'
 const done: Outcome = { kind: 'done' }
 

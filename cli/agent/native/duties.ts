@@ -65,7 +65,7 @@ export function nativeDuties(context: Context): Duty[] {
       run: ({ scheduler }) => reviewDependents(context, scheduler),
     },
     {
-      // A daemon of version 0.5.0 returns an unplaced task to the scheduler only on request.
+      // COMPAT(0.5) A daemon of version 0.5.0 returns an unplaced task to the scheduler only on request.
       name: 'unplaced tasks',
       pauseMs: 20_000,
       applies: ({ work }) => work.some(({ waiting }) => waiting !== ''),

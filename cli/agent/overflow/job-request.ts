@@ -97,7 +97,7 @@ function exportedNames(env: Variables): string | undefined {
 }
 
 /**
- * The task sees the IDs and the name that the job has at its home. The host derives SLURM_JOB_ID from
+ * COMPAT(0.5) The task sees the IDs and the name that the job has at its home. The host derives SLURM_JOB_ID from
  * the job's number: up to version 0.5.0, its srun would take a value that is sent for a job of its own.
  */
 export function identityVariables(
@@ -117,7 +117,7 @@ export function arrayTaskVariables({ ArrayJobID, ArrayTaskID }: SlurmJob['fields
 }
 
 /**
- * Hosts up to version 0.4.0 do not know a job's number, so a shell script that uses its ID sets it
+ * COMPAT(0.4) Hosts up to version 0.4.0 do not know a job's number, so a shell script that uses its ID sets it
  * before its first command. No line is added, so that line numbers in error messages stay correct.
  */
 export function withHomeId(script: string): string {

@@ -106,7 +106,7 @@ function lightText(report: LightReport, isTerminal: boolean): string {
         ? 'is consistent with the one that this site cosigned'
         : 'was not compared: this site has not cosigned one'),
     ...findings.map((finding) => `  ${finding}`),
-    // Scripts that were written for version 0.3.0 search for this line.
+    // COMPAT(0.3) Scripts that were written for version 0.3.0 search for this line.
     ...(isTerminal ? [] : [`${site}: ${report.verdict}, ${from}`]),
   ]
   return `${lines.join('\n')}\n`

@@ -44,7 +44,7 @@ function storedLocation(context: Context, own: string | undefined): Location | u
   if (submission) return locationOf(submission)
   const stored = locations(context).get('last')
   if (stored) return stored
-  // Version 0.5.0 has stored the environment only with a job that may leave.
+  // COMPAT(0.5) Version 0.5.0 has stored the environment only with a job that may leave.
   for (const job of jobs.keys().slice(0, plansReadMax)) {
     const plan = jobs.get(job)?.plan
     if (!plan) continue

@@ -32,7 +32,7 @@ export function storedHandling(context: Context, job: string): Handling | undefi
   return record && !record.returnsOnlyRoots ? releasedHandling(record) : undefined
 }
 
-/** COMPAT(0.6): a record shows the handling only of a job that is checked. */
+/** COMPAT(0.6) A record shows the handling only of a job that is checked. */
 function releasedHandling({ inPlace, snapshot }: JobRecord): Handling | undefined {
   if (!snapshot) return undefined
   const atHome = inPlace ? 'in_place' : snapshot.hasHome ? 'native' : 'copy'

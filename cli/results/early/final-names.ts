@@ -148,7 +148,7 @@ export function keptCopyNotes({ files }: EarlyState): string[] {
 }
 
 /**
- * Version 0.5.0 keeps a replaced file under a hidden name. A local program may still write to it, so
+ * COMPAT(0.5) Version 0.5.0 keeps a replaced file under a hidden name. A local program may still write to it, so
  * it gets a visible name. Returns the messages.
  */
 export function revealBackups(files: readonly EarlyFile[], record: JobRecord | EarlyState) {

@@ -140,7 +140,7 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   }
 }
 
-/** Names a feature of the job that a daemon of version 0.3.0 lacks. */
+/** COMPAT(0.3) Names a feature of the job that a daemon of version 0.3.0 lacks. */
 export function newerFeatureOf({ list, secrets }: ResolvedData): string | undefined {
   if (list.image?.kind === 'url') return 'image files on a server, only downloaded ones'
   if (secrets.some((one) => one.kind === 's3' && one.requester_pays)) return 'payer=requester'

@@ -13,7 +13,7 @@ export function mpiVariables(
 ): { name: string; value: string }[] {
   if (sends !== 'directory') return []
   const isNamed = options.environment?.some(({ name }) => name === mpiTypeVariable)
-  // Up to version 0.5.0, a host's srun ignores the script's value if the job has one.
+  // COMPAT(0.5) Up to version 0.5.0, a host's srun ignores the script's value if the job has one.
   if (isNamed || new RegExp(`\\b${mpiTypeVariable}=`).test(script)) return []
   const value = (inheritsEnvironment && env[mpiTypeVariable]) || mpiDefault
   return value ? [{ name: mpiTypeVariable, value }] : []

@@ -120,7 +120,7 @@ export async function sendLayers(
   }
 }
 
-/** [ROOT-7] A released site cannot run a job that needs a full record or its home's software anyway. */
+/** [ROOT-7] COMPAT A released site cannot run a job that needs a full record or its home's software anyway. */
 function splitOf({ layers, options, share, draft }: JobShare): SplitLayer[] {
   const { hasArchiveHosts, selection } = draft
   const whole = layers.map((rest) => ({ rest, files: [] }))

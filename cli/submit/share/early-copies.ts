@@ -38,14 +38,14 @@ interface Located {
 }
 
 export interface EarlyFile extends Located {
-  /** Only from version 0.5.0: the sent file that the copy has replaced, and its hidden name. */
+  /** COMPAT(0.5) Only from version 0.5.0: the sent file that the copy has replaced, and its hidden name. */
   readonly before?: Version & { readonly backup: string }
   readonly mode: number
   /** Absent until the first write is known to be complete. */
   readonly written?: Version
   /** A write that may be incomplete: a new version, or bytes in base64 that are appended. */
   readonly pending?: Version | { readonly tail: string }
-  /** Keeps a process of version 0.5.0 from removing the file. */
+  /** COMPAT(0.5) Keeps a process of version 0.5.0 from removing the file. */
   readonly isKept?: true
 }
 
@@ -155,7 +155,7 @@ export function earlyDirectories(terminal: Environment): ReadonlySet<string> {
 
 type Environment = Pick<Terminal, 'env'>
 
-/** Version 0.5.0 takes every state in `early` for one of copies under their final names. */
+/** COMPAT(0.5) Version 0.5.0 takes every state in `early` for one of copies under their final names. */
 function directoryOf(terminal: Environment, isProvisional: boolean): string {
   return join(stateDirectory(terminal), isProvisional ? 'provisional' : 'early')
 }

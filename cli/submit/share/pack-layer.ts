@@ -38,7 +38,7 @@ interface PackedChanges {
 }
 
 export interface PackedLayer extends Uploaded, BinaryNeeds {
-  /** Absent in what version 0.4.0 has cached. */
+  /** COMPAT(0.4) Absent in what version 0.4.0 has cached. */
   readonly changes?: readonly PackedChanges[]
 }
 

@@ -71,7 +71,7 @@ export const nativeJobEndpoints = [
     },
   ),
 
-  /** An agent of version 0.5.0 submits a job after its proxy has started. */
+  /** COMPAT(0.5) An agent of version 0.5.0 submits a job after its proxy has started. */
   endpoint(
     'POST /v1/forwarded-jobs',
     localAccess,
@@ -135,7 +135,7 @@ export const nativeJobEndpoints = [
     access,
     query({ user: stringParam }),
     async (node, { user = '' }, caller) => {
-      // An agent of version 0.5.0 does not name its user when it waits for changes.
+      // COMPAT(0.5) An agent of version 0.5.0 does not name its user when it waits for changes.
       noteAgent(node.tables, user, clock.now())
       return ok(await node.outputRelay.take(user, ownedBy(node, caller), caller.signal))
     },

@@ -34,7 +34,7 @@ export async function lackedInputs(
 }
 
 /**
- * [STAGE-13] Returns whether the task has not finished copying its shared tree, and so never started.
+ * [STAGE-13] COMPAT(0.6) Returns whether the task has not finished copying its shared tree, and so never started.
  * @throws Failure `cleaned`, and `overlay` if the task was staged by version 0.6.0 for an overlay
  */
 export async function lackedSharedTree(parts: HostParts, work: Work, task: number) {

@@ -109,7 +109,7 @@ function lacksTaskCount(document: JobDocument): boolean {
   return document.dialect === 'slurm' && !isStated && !named.has('SLURM_HET_SIZE')
 }
 
-/** A job of `gridnode submit`, which has no process settings, keeps the variables of released versions. */
+/** COMPAT A job of `gridnode submit`, which has no process settings, keeps the variables of released versions. */
 function taskCountSetup(document: JobDocument): string[] {
   if (!lacksTaskCount(document) || !variablesIn(document).named.has(processVariable)) return []
   return [`unset SLURM_NTASKS SLURM_NPROCS ${impliedTasksVariable}`]

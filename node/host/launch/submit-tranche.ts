@@ -98,7 +98,7 @@ export async function submitTranche(
       parts.loop.push({ kind: 'trancheSubmitted', tranche: id, localId: submitted.value.localId })
     } else {
       const { reason, words } = submitted.refusal
-      // Released sites match this prefix: see `refusalMeaning`.
+      // COMPAT Released sites match this prefix: see `refusalMeaning`.
       const detail = `${reason}: ${words}`
       parts.logger.warn('the scheduler rejected a submission', { tranche: id, detail })
       parts.loop.push({ kind: 'trancheSubmitRefused', tranche: id, detail })

@@ -21,7 +21,7 @@ interface RecordedTask {
   readonly document: Pick<JobDocument, 'environment' | 'seen_at'>
 }
 
-/** Every request of a released home converts the record again. */
+/** COMPAT Every request of a released home converts the record again. */
 const convertedBytesMax = 4 * 2 ** 20
 
 /** Returns the record of a finished task. It is empty if the node did not record. */

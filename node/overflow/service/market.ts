@@ -21,7 +21,7 @@ export interface Market {
   freeCores(): Promise<number>
   /** Returns `unknown` unless the job was submitted with gridnode's batch commands. */
   nativeState(job: QueuedJob): Promise<'unknown' | 'stays' | 'may_leave'>
-  /** [STAY-3] Returns the revision of the daemon's settings, or 0 up to version 0.5.0. */
+  /** [STAY-3] COMPAT(0.5) Returns the revision of the daemon's settings, or 0 up to version 0.5.0. */
   reportStays(staying: readonly { job: QueuedJob; cause: StayCause }[]): Promise<number>
 }
 

@@ -12,7 +12,7 @@ import type { ServiceParts } from './state.ts'
 const endAgent = 'read -r pid <agent && [ "/proc/$pid/cwd" -ef . ] && kill -KILL "$pid"; exec "$@"'
 
 /**
- * Has no effect if the agent is running. Its environment is that of a proxy.
+ * COMPAT(0.5) Has no effect if the agent is running. Its environment is that of a proxy.
  *
  * @param replaces a running agent is of version 0.5.0, and ignores listed jobs
  */

@@ -35,7 +35,7 @@ const proxyShape = openRecord({
   uid: number,
   cores: number,
   limitMinutes: number,
-  /** Absent in the records of version 0.5.0. */
+  /** COMPAT(0.5) Absent in the records of version 0.5.0. */
   arrayId: optional(number),
   /** The time of the move, until the proxy has started. */
   moved: optional(number),
@@ -162,7 +162,7 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
     ...tables,
     save() {
       const lists = Object.entries(tables).map(([name, table]) => [name, [...table.values()]])
-      // Version 0.5.0 requires `moves`.
+      // COMPAT(0.5) Version 0.5.0 requires `moves`.
       const current = JSON.stringify({ ...Object.fromEntries(lists), moves: [] })
       if (current !== saved) replaceFile(file, current, 0o600)
       saved = current

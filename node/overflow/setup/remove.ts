@@ -87,7 +87,7 @@ async function emptyPartitions(
     const runsElsewhere =
       job.mark === 'reattaching' ||
       existsSync(`${overflowPaths.run}/recorded/${job.id}`) ||
-      // An agent of version 0.5.0 writes this file.
+      // COMPAT(0.5) An agent of version 0.5.0 writes this file.
       existsSync(`${overflowPaths.spool}/${job.uid}/${job.id}/running`)
     if (job.state !== 'PENDING' || runsElsewhere) continue
     try {

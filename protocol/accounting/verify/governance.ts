@@ -134,7 +134,7 @@ export function decisionText({ id, motion, votes, votesUnrecorded }: DecisionRep
   )
 }
 
-/** [GOVERN-11] Released versions export no head, so its absence is not a violation. */
+/** [GOVERN-11] COMPAT Released versions export no head, so its absence is not a violation. */
 export function omissionNotes(sites: readonly SiteName[]): string[] {
   if (sites.length === 0) return []
   return [

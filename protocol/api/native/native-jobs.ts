@@ -28,7 +28,7 @@ export interface NativeWork {
   /** [NATIVE-13] */
   readonly fence?: number
   /**
-   * The first two are empty, and the last has all sites, so that an agent of version 0.5.0 lets tasks
+   * COMPAT(0.5) The first two are empty, and the last has all sites, so that an agent of version 0.5.0 lets tasks
    * leave only for their copies. A daemon of that version lists its unplaced tasks in `waiting`.
    */
   readonly waiting: string
@@ -79,7 +79,7 @@ export interface OutputRead {
 export interface NativeJobs {
   /** The value of `scheduler.kind`. */
   readonly scheduler: string
-  /** Absent in version 0.5.0, which rejects `fence`, `unheld`, `waits` and `tasks_max`. */
+  /** COMPAT(0.5) Absent in version 0.5.0, which rejects `fence`, `unheld`, `waits` and `tasks_max`. */
   readonly hasFences?: true
   /** The ids of all unfinished native jobs of the owner. */
   readonly open: readonly string[]

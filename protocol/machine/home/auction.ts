@@ -296,7 +296,7 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   // Every member reads a gossiped call, which may name the user and the project.
   if (!isExportAllowed(turn, document, '*')) return false
   const { place, data, may_submit: maySubmit } = document
-  // [ANNOUNCE-13] Released sites treat a call with these requirements as malformed gossip.
+  // [ANNOUNCE-13] COMPAT Released sites treat a call with these requirements as malformed gossip.
   if (place === 'home' || data || maySubmit || job.rental) return false
   const others = [...view.entries('offers')].some(([site]) => site !== self.site)
   const kinds = Object.values(auction.entries).map((entry) => entry.kind)

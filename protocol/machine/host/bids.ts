@@ -270,7 +270,7 @@ function bid(
     tariff: tariff.value,
     factor_permille: factorPermille,
     speed_permille: rates.speed_permille,
-    // [BID-16] Released homes require a number, and 0.4.0 shows this one as an unknown start.
+    // [BID-16] COMPAT Released homes require a number, and 0.4.0 shows this one as an unknown start.
     queue_seconds:
       room.queueSeconds < unknownWaitSeconds ? room.queueSeconds : call.walltime_seconds,
     valid_seconds: self.market.bidValidSeconds,

@@ -153,7 +153,7 @@ function cancelLost(turn: Turn, { tranche, status, isRental }: ObservedTask): vo
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
   const { tree, treeBytes: tree_bytes, unreturned, upload, how, spoiled } = event
-  // Homes of released versions ignore `unreturned`, and fail the task for a missing output instead.
+  // COMPAT Homes of released versions ignore `unreturned`, and fail the task for a missing output instead.
   const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
   const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
   collected(turn, event, {

@@ -26,7 +26,7 @@ import type { CopyMark, Race } from './race-records.ts'
 export interface Job {
   readonly id: JobId
   readonly sid: Sid
-  /** [JOB-19] The id that users see. Absent in the records of version 0.4.0 and earlier. */
+  /** [JOB-19] COMPAT(0.4) The id that users see. Absent in the records of version 0.4.0 and earlier. */
   readonly number?: number
   /** The first of `total` consecutive numbers for the tasks. Only an array has it. */
   readonly firstTaskNumber?: number

@@ -65,7 +65,7 @@ export interface NativeJob {
   }
 }
 
-/** [FORWARD-2] The Slurm job of a forwarded job. Unless version 0.5.0 has sent it, that is native too. */
+/** [FORWARD-2] COMPAT(0.5) The Slurm job of a forwarded job. Unless version 0.5.0 has sent it, that is native too. */
 export interface ProxyJob {
   readonly id: number
   readonly partition: string

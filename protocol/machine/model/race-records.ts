@@ -48,9 +48,9 @@ export interface Race {
 /** Marks the tranche of a copy until its task has started. */
 export interface CopyMark {
   readonly user: string
-  /** The size of the inputs that its host had to fetch. Version 0.5.0 reads it after a downgrade. */
+  /** COMPAT(0.5) The size of the inputs that its host had to fetch. Version 0.5.0 reads it after a downgrade. */
   readonly bytes: number
-  /** The estimated time to fetch them. Absent up to version 0.5.0. */
+  /** COMPAT(0.5) The estimated time to fetch them. Absent up to version 0.5.0. */
   readonly seconds?: number
   /** [COPY-3] It may pass its gate. */
   readonly isGranted?: true

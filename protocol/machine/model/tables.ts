@@ -267,7 +267,7 @@ export interface CoreTables
   /** By peer: why its statements are refused. */
   troubles: { readonly detail: string; readonly epochMs: number }
   /**
-   * Key 'own' for offers. It also has the counter of job numbers and the start of the epoch, because
+   * COMPAT Key 'own' for offers. It also has the counter of job numbers and the start of the epoch, because
    * released versions reject a database with a table that they do not know.
    */
   offerSequence: number

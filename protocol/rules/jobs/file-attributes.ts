@@ -30,7 +30,7 @@ export interface ManifestLink {
 
 export interface DirectoryMode {
   readonly path: string
-  /** See `directoryModeOf`. Released clients create the directory with this mode. */
+  /** COMPAT See `directoryModeOf`. Released clients create the directory with this mode. */
   readonly mode: number
   /** The mode that a task left, if it restricts the owner. */
   readonly actualMode?: number

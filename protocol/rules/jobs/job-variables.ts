@@ -127,7 +127,7 @@ export function unpackedVariables(text: string): [string, string][] {
 }
 
 /**
- * Infers the named variables for version 0.2.0 and older, which do not mark them. Those versions
+ * COMPAT(0.2) Infers the named variables for version 0.2.0 and older, which do not mark them. Those versions
  * list the submitter's variables first; for a batch command, the first named variable is the
  * submission directory. Returns undefined if all variables are named.
  */

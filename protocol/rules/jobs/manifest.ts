@@ -39,7 +39,7 @@ export interface Manifest {
   readonly links?: readonly ManifestLink[]
   /** An entry does not imply that the tree has the directory. */
   readonly directoryModes?: readonly DirectoryMode[]
-  /** Only in the results of a task. Released hosts do not send it. */
+  /** COMPAT Only in the results of a task. Released hosts do not send it. */
   readonly changes?: ChangeSet
 }
 

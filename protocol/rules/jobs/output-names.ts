@@ -3,7 +3,7 @@
 import { gatewayVariable } from './carried-fields.ts'
 
 /**
- * [STAGE-10] The output pattern for new and changed files. Released sites treat it as `**`, so they
+ * [STAGE-10] COMPAT The output pattern for new and changed files. Released sites treat it as `**`, so they
  * also return the unchanged inputs.
  */
 export const changedFilesPattern = '**/**'

@@ -108,7 +108,7 @@ export function encodeRedirections(
   return [...listed].join('; ')
 }
 
-/** A special character is written as a variable, which version 0.4.0 reads as any text. */
+/** COMPAT(0.4) A special character is written as a variable, which version 0.4.0 reads as any text. */
 function statementOf({ mode, pattern }: StatedRedirection): string {
   const name = pattern.replaceAll(
     /[\p{Cc}"'`$\\;=\uFDD0\uFDD1]/gu,

@@ -95,7 +95,7 @@ export function layerFilesPath(layer: Archived): string {
   return `${archivePath(layer)}.files`
 }
 
-/** Names that archive. A released host does not find it, and so refuses the job. */
+/** COMPAT Names that archive. A released host does not find it, and so refuses the job. */
 export function restOf({ archive }: Archived): Archived {
   return { archive: `${archive}.rest` }
 }

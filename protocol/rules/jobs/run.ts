@@ -72,7 +72,7 @@ const reportFields = {
 export const taskReportShape = record(reportFields)
 
 /**
- * A report as the home receives it. The meter of a claim has only the fields of `taskReportShape`,
+ * COMPAT A report as the home receives it. The meter of a claim has only the fields of `taskReportShape`,
  * because released verifiers reject others.
  */
 export const sentReportShape = openRecord({
@@ -109,10 +109,10 @@ export function hasCheckpoint({ how, tree, unreturned }: TaskReport): boolean {
   return endsWithCheckpoint(how) && tree !== '' && !unreturned?.overflow
 }
 
-/** The reason of a `void` when no task was refused. Released sites match this exact text. */
+/** COMPAT The reason of a `void` when no task was refused. Released sites match this exact text. */
 export const nothingRan = 'nothing was run'
 
-/** A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
+/** COMPAT A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
 const refusalCodes = {
   tooLarge: 'never',
   rejected: 'never',

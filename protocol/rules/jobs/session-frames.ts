@@ -45,7 +45,7 @@ export const sessionBounds = {
 export const sessionVersion = 2
 
 /**
- * Returns the version that the user of a streamed session supports. Released sites reject a request
+ * COMPAT Returns the version that the user of a streamed session supports. Released sites reject a request
  * with a new field, so the version is in `before`, which they ignore in a streamed session.
  */
 export function requestedVersion({ before }: Exec): number {

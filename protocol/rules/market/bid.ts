@@ -188,7 +188,7 @@ export interface CallRefusal {
   readonly nextMs?: number
 }
 
-/** [BID-15] Released homes accept no new reason or field, so a prefix marks this refusal. */
+/** [BID-15] COMPAT Released homes accept no new reason or field, so a prefix marks this refusal. */
 export function rejectionRefusal(words: string): CallRefusal {
   return { reason: 'ability', detail: `rejected: ${words}` }
 }

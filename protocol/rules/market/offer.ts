@@ -78,7 +78,7 @@ export const offerShape = openRecord({
   cores_total: count(),
   cores_free: count(),
   /**
-   * Cores that run no task, even if they are reserved or a queued task waits for them, and cores
+   * COMPAT(0.4) Cores that run no task, even if they are reserved or a queued task waits for them, and cores
    * that other workloads than gridnode's use. Both are absent before version 0.4.0.
    */
   cores_idle: optional(count()),
@@ -142,16 +142,16 @@ export const offerShape = openRecord({
   prices: optional(priceListShape),
   /** Optional capabilities of the scheduler. Default: none. */
   abilities: optional(knownOf(abilityNames, { max: 64 })),
-  /** [RUN-13] Size limit for the new and changed files of one task; absent before version 0.3.0. */
+  /** [RUN-13] COMPAT(0.3) Size limit for the new and changed files of one task; absent before version 0.3.0. */
   results_mib_max: optional(count()),
   /** [DATA-3] Origins, data sets and cache size. Present with the ability `data`. */
   data: optional(offeredDataShape),
   /** [DATA-12] Every input that was used after this time is still in the cache or the spool. */
   kept_since_ms: optional(count()),
-  /** [PLATFORM-2] Absent before version 0.4.0. */
+  /** [PLATFORM-2] COMPAT(0.4) Absent before version 0.4.0. */
   platform: optional(offeredPlatformShape),
   /**
-   * [UNIT-2] The units in which the site's queues allocate. Even if empty, it shows that the site
+   * [UNIT-2] COMPAT(0.4) The units in which the site's queues allocate. Even if empty, it shows that the site
    * reads `allocated` in bids and `gpu_model` in calls. Absent up to version 0.4.0.
    */
   units: optional(list(unitShape, { max: 4 * unitLimits.units })),

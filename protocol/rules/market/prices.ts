@@ -348,7 +348,7 @@ const weekMs = 7 * 24 * hourMs
 const walltimeStepMs = 300_000
 
 /**
- * [PRICE-7] [PRICE-8] Returns the list to publish in an offer, and how long it is valid. Released
+ * [PRICE-7] [PRICE-8] COMPAT Returns the list to publish in an offer, and how long it is valid. Released
  * homes read only `offset_minutes` and `walltime_seconds_max`, so both have their current values.
  */
 export function offeredList(

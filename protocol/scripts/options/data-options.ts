@@ -230,7 +230,7 @@ export function splitReadOnly(text: string): {
 }
 
 /**
- * Returns whether an input that is not a URL uses `data:`, `{task}` or `,readonly`. If a local file
+ * COMPAT Returns whether an input that is not a URL uses `data:`, `{task}` or `,readonly`. If a local file
  * has that very path, the command line sends the file instead, as released versions did.
  */
 export function hasDataSyntax({

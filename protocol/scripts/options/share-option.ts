@@ -9,7 +9,7 @@ export interface ShareOption {
 /** What a job's document states about its script and the files that the script runs. */
 export interface ScriptFacts {
   readonly modules: readonly string[]
-  /** Absent in the records of version 0.4.0. */
+  /** COMPAT(0.4) Absent in the records of version 0.4.0. */
   readonly cvmfs?: readonly string[]
   /** The script unloads the modules of the submitting shell. */
   readonly resetsModules: boolean

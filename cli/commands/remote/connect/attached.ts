@@ -33,7 +33,7 @@ interface Attachment {
   readonly ports: PeerPorts
   readonly ending: AbortController
   readonly token: PromiseWithResolvers<string>
-  /** Undefined if the laptop has version 0.5.0. */
+  /** COMPAT(0.5) Undefined if the laptop has version 0.5.0. */
   setup?: Setup
   /** Resolved to restart the daemon. */
   restart: PromiseWithResolvers<void>

@@ -144,7 +144,7 @@ const othersRemain = 'not removed, because another host cannot be'
 const tooOld =
   'the gridnode that is installed there is too old for --set and --remove; upgrade or uninstall it'
 
-/** Version 0.5.0 does not change its own list. */
+/** COMPAT(0.5) Version 0.5.0 does not change its own list. */
 function missingNames({ site, ownSites }: Hello, sites: readonly string[]): string[] {
   return sites
     .filter((one) => one !== site && !ownSites.includes(one))

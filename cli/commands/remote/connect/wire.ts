@@ -35,7 +35,7 @@ export interface Setup {
 
 /** A message of an unknown kind is ignored. */
 export type Message =
-  /** The laptop's first message. Version 0.5.0 starts with `ping`, and responds with `hello`. */
+  /** COMPAT(0.5) The laptop's first message. Version 0.5.0 starts with `ping`, and responds with `hello`. */
   | { readonly kind: 'inspect' }
   /** `site` is absent if the host has none. The laptop continues with `setup` or `remove`. */
   | {

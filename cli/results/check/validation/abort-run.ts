@@ -97,7 +97,7 @@ export async function requestRerun(
   const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }) }
   const reported = updateNative(context, row.job, { checked: { ...checked, ...others } }).catch(
     (error: unknown) => {
-      // A daemon of version 0.5.0 does not know `fails`.
+      // COMPAT(0.5) A daemon of version 0.5.0 does not know `fails`.
       if (!hasCode(error, 'malformed')) throw error
       return updateNative(context, row.job, { checked })
     },

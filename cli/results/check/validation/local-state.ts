@@ -170,7 +170,7 @@ function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
   // The file is new, or the source of a hard link.
   if (uses.has(location, 'opened', 'deleted') && uses.has(location, 'written')) return true
   return [location, ...ancestorsOf(location)].some(
-    // COMPAT(0.6): on a host's overlay, mv copies a directory.
+    // COMPAT(0.6) On a host's overlay, mv copies a directory.
     (one) => uses.has(one, 'deleted') && uses.has(one, 'opened', 'listed'),
   )
 }

@@ -34,7 +34,7 @@ export function noteStaging(turn: Turn, tranche: HomeTranche, report: Report): v
   notePieces(turn, tranche.host, pieces.common)
 }
 
-/** [PLACE-2] Uses the home's own measurement for a released host, which reports none. */
+/** [PLACE-2] COMPAT Uses the home's own measurement for a released host, which reports none. */
 export function onInputsServed(turn: Turn, { contract, bytes, ms }: EventOf<'inputsServed'>): void {
   const host = turn.view.get('homeContracts', contract)?.host
   if (host === undefined || turn.view.get('siteRates', host)?.isReporting) return

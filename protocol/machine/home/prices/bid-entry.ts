@@ -65,7 +65,7 @@ export function bidEntry(
   }
 }
 
-/** [BID-16] A released host always states a wait, which ignores its GPUs and other workloads. */
+/** [BID-16] COMPAT A released host always states a wait, which ignores its GPUs and other workloads. */
 function isWaitKnown({ view }: Turn, bid: Bid, message: MessageOf<'answer'>): boolean {
   if (bid.queue_seconds === 0) return bid.slots > 0
   if (message.wait_known !== undefined) return message.wait_known === 1

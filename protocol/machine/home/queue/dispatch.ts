@@ -44,7 +44,7 @@ type Item = { readonly rank: Rank } & (
 /** Rebuilds the queue from the stored jobs and tranches. */
 export function openQueue(turn: Turn): void {
   const { view } = turn
-  // Released versions stored these timers for each pending job.
+  // COMPAT Released versions stored these timers for each pending job.
   for (const [name] of Array.from(view.entries('timers'))) {
     if (name.startsWith('round/') || name.startsWith('refill/')) view.remove('timers', name)
   }

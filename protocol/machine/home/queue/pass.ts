@@ -173,7 +173,7 @@ export function pendingRank({ turn, rank, slow }: Pass, job: Job, jobClass: JobC
   return isLast ? { ...ranked, tier: -1 } : ranked
 }
 
-/** Returns the cores that run no task. A released site states only those that are not reserved. */
+/** COMPAT Returns the cores that run no task. A released site states only those that are not reserved. */
 export function idleCores({ offer }: Host): number {
   return offer.cores_idle ?? (offer.tasks_queued === 0 ? offer.cores_total : offer.cores_free)
 }

@@ -48,7 +48,7 @@ export function prospectsOf(pass: Pass, contender: Contender, occasion: Occasion
     }
     const refused = (scope: string): boolean =>
       occasion !== 'retry' && hasRefused(state, scope, jobClass)
-    // A released site does not state whether it could backfill.
+    // COMPAT A released site does not state whether it could backfill.
     const mayBeFree = occasion !== 'parked' && host.offer.cores_idle === undefined
     const isFree = mayBeFree || (freeSlotsAt(host, jobClass) > 0 && !refused('slot'))
     const { room, isAssured, isOutOfTurn } = queueAccess(pass, contender, host, occasion)

@@ -8,7 +8,7 @@ import type { Turn } from '../../model/turn.ts'
 
 const clockOffsetMsMax = 5_000
 
-/** Returns why the site is not called for any rental. Released sites would reject the call. */
+/** COMPAT Returns why the site is not called for any rental. Released sites would reject the call. */
 export function whyNoRentals(turn: Turn, offer: ClusterOffer): Ineligibility | undefined {
   if (!offer.abilities?.includes('rentals')) {
     return { reason: 'ability', detail: 'the site does not rent out machines' }

@@ -38,7 +38,7 @@ export const lookupKinds = [
 
   /** A path was not found. */
   'missing',
-  /** The task tried to read, run or move such a file. Absent up to version 0.6.0. */
+  /** COMPAT(0.6) The task tried to read, run or move such a file. Absent up to version 0.6.0. */
   'needed',
   /** A directory was read: by a program, by a shell, or in Python's search for modules. */
   'listed',
@@ -47,7 +47,7 @@ export const lookupKinds = [
   /** A write failed, or a mode denied it. */
   'unwritable',
   'denied',
-  /** Such a write was more than a test [HOST-5]. Absent up to version 0.6.0. */
+  /** COMPAT(0.6) Such a write was more than a test [HOST-5]. Absent up to version 0.6.0. */
   'refused',
   /** `SOURCE//TARGET`: a rename or a link failed, because the paths are on different mounts. */
   'crossed',
@@ -80,7 +80,7 @@ export const lookupKinds = [
   /** An entry was removed, renamed with all below it, or replaced by a rename. */
   'deleted',
 
-  // Only version 0.5.0 has these.
+  // COMPAT(0.5) Only version 0.5.0 has these.
   /** A file was read, and then rewritten. */
   'updated',
   /** A file with a watched name was opened for reading. */

@@ -22,7 +22,7 @@ export function withoutVariant(url: string): string {
 }
 
 /**
- * Returns the name of the source's secret if nothing else identifies the content, as in the jobs of
+ * COMPAT Returns the name of the source's secret if nothing else identifies the content, as in the jobs of
  * released clients. The name has a meaning only within its job.
  */
 export function selectingSecret({ url, sha256, secret }: Source): string | undefined {

@@ -78,7 +78,7 @@ export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
 const defaultedLimits = list(oneOf('walltime', 'memory'), { max: 2 })
 export type DefaultedLimits = Shaped<typeof defaultedLimits>
 
-/** An agent of version 0.5.0 sends this for a Slurm job whose proxy runs in `partition`. */
+/** COMPAT(0.5) An agent of version 0.5.0 sends this for a Slurm job whose proxy runs in `partition`. */
 export const proxySubmissionShape = record({
   job: text({ bytesMax: jobNoteBytesMax }),
   alter: optional(text({ bytesMax: 65_536 })),
@@ -118,7 +118,7 @@ export const nativeUpdateShape = record({
       tasks: ranges,
       /** That of the job before the hold. */
       fence: optional(count),
-      /** An agent of version 0.5.0 sends these. */
+      /** COMPAT(0.5) An agent of version 0.5.0 sends these. */
       ...snapshotFields,
       at_gate: optional(integer({ min: 1, max: 1 })),
     }),
@@ -141,7 +141,7 @@ export const nativeUpdateShape = record({
   unheld: optional(ranges),
   /** Why the job gets no copies for the time being. */
   waits: optional(detail),
-  /** An agent of version 0.5.0 sends these. They are ignored. */
+  /** COMPAT(0.5) An agent of version 0.5.0 sends these. They are ignored. */
   stalled: optional(ranges),
   recall: optional(integer({ min: 1, max: 1 })),
   /** For a forwarded job, this also cancels it and discards its results [FORWARD-5]. */

@@ -30,7 +30,7 @@ export const offeredPlatformShape = openRecord({
   cpu_features: optional(list(word, { max: 64 })),
   /** The common programs that a login shell finds. */
   programs: optional(list(word, { max: 64 })),
-  /** [PLATFORM-7] Absent if the site has no repository, or is of version 0.4.0. */
+  /** [PLATFORM-7] COMPAT(0.4) Absent if the site has no repository, or is of version 0.4.0. */
   cvmfs: optional(list(word, { max: repositoriesMax })),
   /** The value of `platform.stack`. */
   stack: optional(word),
@@ -48,7 +48,7 @@ export type OfferedPlatform = Shaped<typeof offeredPlatformShape>
 /** The local platform, as detected and configured. */
 export interface OwnPlatform extends Omit<OfferedPlatform, 'modules'> {
   readonly modules?: ModuleList
-  /** One version of some modules, as attributes for expressions and for released homes. */
+  /** COMPAT One version of some modules, as attributes for expressions and for released homes. */
   readonly software: readonly { readonly name: string; readonly value: string }[]
 }
 
@@ -63,7 +63,7 @@ export interface SiteFacts {
   readonly accepts?: HomeSoftware | undefined
   /** [ROOT-7] [ROOT-8] The `datasetWord` of its data sets. Absent if all layers must be archives. */
   readonly datasets?: readonly string[] | undefined
-  /** `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
+  /** COMPAT `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
   readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
 }
 
@@ -202,7 +202,7 @@ function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
   )
 }
 
-/** A released site publishes one version of up to 40 modules. */
+/** COMPAT A released site publishes one version of up to 40 modules. */
 function isInAttributes(module: string, attributes: Attributes, needs: Platform): boolean {
   const [name = '', ...levels] = module.split('/')
   const version = attributes[softwareAttribute(name)]

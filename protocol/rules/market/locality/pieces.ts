@@ -39,7 +39,7 @@ export function piecesOf({
   readonly manifest: Pick<Manifest, 'files'>
   readonly dataList?: DataList | undefined
   readonly owner: string
-  /** The job's nonce, if a released client may have written the list. */
+  /** COMPAT The job's nonce, if a released client may have written the list. */
   readonly nonce?: string
 }): JobPieces | undefined {
   const tasks = new Map<number, { home: number; urls: number }>()

@@ -42,7 +42,7 @@ export function statedRedirections(
   const appends = all
     .filter(({ mode, names }) => mode === 'append' && !isVague(names.at(-1) ?? unknown))
     .slice(0, Math.ceil(comparedCharactersMax / characters))
-  // A home of version 0.4.0 also reads the script, and these statements correct what it finds.
+  // COMPAT(0.4) A home of version 0.4.0 also reads the script, and these statements correct what it finds.
   const overwritten = others.filter(({ mode, path }) => mode === 'overwrite' && isFixed(path))
   return [
     ...appends.map((append) => statementsOn(append, others)),

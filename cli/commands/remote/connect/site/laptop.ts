@@ -8,7 +8,7 @@ type Request = Extract<Message, { kind: 'inspect' | 'setup' | 'remove' | 'ping' 
 
 export interface Laptop {
   readonly wire: Wire
-  /** Resolves to the next request. `ping` is one only as the first message, from version 0.5.0. */
+  /** COMPAT(0.5) Resolves to the next request. `ping` is one only as the first message, from version 0.5.0. */
   request(): Promise<Request>
   readonly report: (message: string) => void
   readonly warn: (message: string) => void
