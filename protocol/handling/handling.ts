@@ -23,7 +23,7 @@ interface Rule {
   /** A clause that follows "because". */
   readonly reason: string
   applies(job: JobFacts, atHome: Handling['atHome']): boolean | undefined
-  /** The submission prints no note, because the owner has asked for it or gridnode chose no file. */
+  /** The submission prints no note, because it would be the same for all of its owner's jobs. */
   readonly isQuiet?: true
 }
 
@@ -60,8 +60,9 @@ export const uncheckedRows = {
   },
   image: { reason: 'it runs in an image', applies: ({ options }) => options.image !== undefined },
   old_daemon: {
-    reason: 'the daemon runs an older version',
+    reason: 'the daemon runs version 0.4.0 or earlier',
     applies: ({ home }) => home && !home.checksFiles,
+    isQuiet: true,
   },
   // Such a task cannot run again, and gridnode's own lookups would be reported.
   may_submit: {

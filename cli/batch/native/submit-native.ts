@@ -1,6 +1,12 @@
 // [NATIVE-1] Passes a submission to the home's own scheduler, as the user and with its original
 // arguments, and registers the job with the daemon. Nothing is listed, hashed or copied.
 //
+// 1. `examine` collects facts, and `handlingOf` decides. Another job goes to `submitBatch`.
+// 2. `runSubmitCommand` submits it. `track` registers it, and stores a plan if it may leave.
+// 3. While it waits, the agent's `quoteJob` and `uploadJob` ask other sites and send its files.
+// 4. `handOver` holds it when a sibling has its cores. The host has run `stageTranche` and `submitTranche`.
+// 5. After the host's `collectTask`, the agent's `openReview` validates the run, and copies it back.
+//
 // Invariant: once the scheduler has accepted a job, no failure of gridnode changes the command's
 // exit code, or keeps the job from running.
 

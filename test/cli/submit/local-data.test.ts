@@ -92,7 +92,7 @@ local(
     ]
     writeFiles(at.cwd, { 'job.sh': script(...lines), 'index/a.fa': '' })
     const ran = await at.command('submit', 'job.sh')
-    assert.equal(ran.err, '')
+    assert.equal(ran.err, `note: ${uncheckedImage}`)
     assert.match(ran.out, '1 task; data sets cvmfs and genomes')
     const { list, document } = at.received()
     assert.equal(list, {
@@ -162,7 +162,7 @@ local(
       'sub/x.sqsh': image,
     })
     const ran = await rig.call('slurm/sbatch', '-D', 'sub', 'sub/j.sh')
-    assert.equal([ran.code, ran.err], [0, ''])
+    assert.equal([ran.code, ran.err], [0, `gridnode: ${uncheckedImage}`])
     assert.equal(rig.job().body['tasks'], '0-1')
     const tree = sent(rig)
     assert.equal([tree['.gridnode-data/image'], tree['sub/x.sqsh']], [image, undefined])
