@@ -44,8 +44,10 @@ export async function batchPreview(context: Context, work: Work): Promise<string
   const script = source.text
   let text = title(submitCommands[dialect].name)
   text += await sectionText(context, (section) => planCommand(context, section, dialect, script))
-  const hasSlurm = (await sharePolicy(context, {})).scheduler === 'slurm'
-  const partition = hasSlurm && dialect === 'slurm' && (await findOverflowPartition(context))
+  const { scheduler } = await sharePolicy(context, {})
+  // An sinfo without a cluster would query DNS.
+  const isForSbatch = dialect === 'slurm' && scheduler === submitCommands[dialect].scheduler
+  const partition = isForSbatch && (await findOverflowPartition(context))
   if (partition) {
     text += `\n${title(`overflow, to the partition ${partition.name}`)}`
     text += await sectionText(

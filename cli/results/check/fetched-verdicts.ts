@@ -57,7 +57,7 @@ const ancestorsMax = 256
 /**
  * Its failure does not fail the command.
  *
- * @returns `isInvalid` if a task fails for its verdict, which the job's home has then been told
+ * @returns `isInvalid` if a task fails for its verdict, which is then reported to the job's home
  */
 export async function judgeJob(
   context: Context,

@@ -150,7 +150,7 @@ export const carriedFields = {
   },
 } as const satisfies Record<string, CarriedField>
 
-type Names = { readonly [Key in keyof typeof carriedFields]: (typeof carriedFields)[Key]['name'] }
+type Names = Readonly<Record<keyof typeof carriedFields, string>>
 
 export const {
   namedEntry,

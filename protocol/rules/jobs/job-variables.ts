@@ -6,7 +6,7 @@
 //   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, the overflow
 
 import { exceedsBytes } from '../../base/encoding.ts'
-import { moreEntry, namedEntry, slurmPathsVariable } from './carried-fields.ts'
+import { moreEntry, namedEntry } from './carried-fields.ts'
 import type { JobDocument } from './job.ts'
 
 export interface JobVariables {
@@ -21,7 +21,7 @@ type Entries = JobDocument['environment']
 /** [VAR-11] Selects the MPI plugin of srun. */
 export const mpiTypeVariable = 'SLURM_MPI_TYPE'
 
-/** The paths that the home's Slurm would report for the job. */
+/** The paths that the home's Slurm would report for the job. They travel in `slurmPathsVariable`. */
 export interface SlurmPaths {
   /** The script, or `(null)`. */
   readonly command: string

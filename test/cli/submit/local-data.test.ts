@@ -16,6 +16,7 @@ import { openRig, put, sent } from '../compat/batch/submit-rig.ts'
 import { dataBench, writeFiles } from './data-bench.ts'
 
 const local = suite('submit with per-task inputs and data sets')
+const uncheckedImage = 'the job is not checked for missed files, because it runs in an image\n'
 
 const script = (...lines: readonly string[]): string => ['#!/bin/sh', ...lines, 'true\n'].join('\n')
 
