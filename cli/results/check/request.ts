@@ -31,7 +31,7 @@ import { addMissed } from './misses/add-missed.ts'
 import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
 import { missCause } from './misses/miss-cause.ts'
-import { localeUseOf } from './misses/missing-locale.ts'
+import { localeUseOf, mayNeedEnglish } from './misses/missing-locale.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
 import { requiredPrograms } from './misses/system-files.ts'
@@ -103,7 +103,8 @@ export function withCheck(
     parts: [...planned.share.parts, ...added],
     orderedLayers,
     ...(isSingle && { mayLackOrder: true as const }),
-    ...(mayReturn && sentLocales(context.terminal.env)),
+    // A job that can return does so if it turns out to need English.
+    ...sentLocales(context.terminal.env, !mayReturn && mayNeedEnglish(draft.scan)),
     ...(!mayReturn && options.dependencies && { hasHostOrder: true as const }),
   }
   const isChosen = draft.hasDeclaredInputs && !mayReturn

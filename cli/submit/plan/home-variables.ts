@@ -1,15 +1,18 @@
 // Sends the settings that a job would have at its home, and that a host would otherwise choose.
 
 import { readlinkSync } from 'node:fs'
+import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
 import type { ScannedWork } from './scan-work.ts'
 
 /** A program that needs what these name, and finds it missing, returns the job to its home. */
 export function homeVariables(
-  work: ScannedWork,
+  { handling, ...work }: ScannedWork & { readonly handling: Handling; readonly sends: string },
   env: Terminal['env'],
 ): { name: string; value: string }[] {
+  if (!mayRunInPlace(handling) && !handling.asOwner)
+    return work.sends === 'directory' ? zoneVariables(work, env) : []
   const names = ['SHELL', ...(work.inheritsEnvironment ? ['XDG_CONFIG_HOME', 'XDG_DATA_HOME'] : [])]
   const settings = names
     .filter((name) => !work.options.environment?.some((one) => one.name === name))

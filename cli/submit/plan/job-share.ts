@@ -320,14 +320,13 @@ function completed(draft: Draft, decided: Decided): JobShare {
     const text = 'the job script or its arguments may contain credentials, which the host can read'
     draft.warnings.unshift({ text })
   }
-  const hasOwnersSettings = mayRunInPlace(request.handling) || request.handling.asOwner
   const [names, provided] = place === 'home' ? [] : [decided.names, setup.provided]
   const added = [
     ...startup.variables,
     ...(provided?.variables ?? []),
     ...(sent?.environment ?? []),
     ...mpiVariables(request, policy, terminal.env),
-    ...(hasOwnersSettings && !hasImage ? homeVariables(request, terminal.env) : []),
+    ...(hasImage ? [] : homeVariables(request, terminal.env)),
     ...(decided.logical ? [{ name: logicalDirectoryVariable, value: decided.logical }] : []),
   ]
   const exported =

@@ -36,6 +36,16 @@ export function localeUseOf(scan: Scan): { readonly localeUse?: 'always' | 'text
   return tools.length > 0 ? { localeUse: 'text' } : {}
 }
 
+/** Returns whether a script shows that its results may depend on an English locale. */
+export function mayNeedEnglish(scan: Scan): boolean {
+  const { localeUse } = localeUseOf(scan)
+  if (localeUse !== undefined) return localeUse !== 'never'
+  const programs = scan.commands.map(({ words: [program = ''] }) => `/bin/${basename(program)}`)
+  return (
+    scan.patterns.length > 0 || programs.some((one) => collators.test(one) || one === '/bin/ls')
+  )
+}
+
 /** The shell has looked for the submitter's locale by then, but nothing has used it. */
 function startsWithoutLocale({ scripts }: Scan): boolean {
   const own = scripts.find(({ file }) => file === '')?.lines ?? []
