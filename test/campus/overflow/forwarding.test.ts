@@ -187,7 +187,7 @@ t.together('[FORWARD-1] [FORWARD-9] a job with another group runs at home', asyn
   const id = await one.run(
     "sg lab -c 'sbatch --parsable -p grid --no-requeue --comment mine job.sh'",
   )
-  await one.until(id, /^COMPLETED main mine; gridnode: returned: .*primary group$/)
+  await one.until(id, /^COMPLETED main mine; gridnode: returned: .*primary group; submit/)
   assert.equal(
     await one.run(`stat -c %G made; squeue -h -t all -j ${id} -O Requeue:/,RestartCnt:`),
     'lab\n0/0',
