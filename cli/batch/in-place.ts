@@ -248,7 +248,7 @@ async function draftAtHome(
     }
     if (batch.invocation)
       recordSubmission(terminal, job, batch.invocation, { options, data: undefined })
-    storeHandling(context, job, handling)
+    await storeHandling(context, job, handling)
     await printNotes(context, notes, 'gridnode')
     return { response, document }
   }

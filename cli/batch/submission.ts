@@ -258,7 +258,7 @@ async function submitOnce(
     if (batch.invocation) recordSubmission(terminal, job, batch.invocation, { options, data })
     await reportObstacle(context, job, planned.draft.obstacles)
     for (const text of shareLines(planned)) await printNote(terminal, `gridnode: ${text}`)
-    storeHandling(context, job, prepared.handling)
+    await storeHandling(context, job, prepared.handling)
     await noteUnchecked(context, prepared.handling, 'gridnode')
     await reportVariables(terminal, options)
     const isSolved = ({ code }: PreflightNote): boolean =>

@@ -55,11 +55,12 @@ export const quote: Command = {
 async function runQuote(context: Context): Promise<number> {
   const { args, terminal, json } = context
   if (args.flag('dry-run')) return explain.run(context)
-  const previewed = await previewedJob(context)
-  if (!json && args.flag('all')) {
+  // A scheduler accepts options that `submit` rejects.
+  if (!json && args.flag('all') && args.value('template') === undefined) {
     const { batchPreview } = await import('./jobs/batch-preview.ts')
-    await terminal.out.write(await batchPreview(context, previewed.work))
+    await terminal.out.write(await batchPreview(context))
   }
+  const previewed = await previewedJob(context)
   if (!json) await terminal.out.write(previewText(context, previewed))
   const job = await quotedJob(context, previewed)
   const response = await requestQuote(context, job)

@@ -97,7 +97,7 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
     .client()
     .call('POST /v1/native-jobs', { body: { job: note, id: candidate.id, proxy } })
   records.jobs.put(jobIdOf(sid), { plan })
-  storeHandling(context, jobIdOf(sid), handling)
+  await storeHandling(context, jobIdOf(sid), handling)
   openRecords(context.terminal).supersedeOverdue(planned.share.root)
   return jobIdOf(sid)
 }
@@ -125,7 +125,11 @@ export async function planOf(
   const context = { ...agent.context, terminal: { ...terminal, env, cwd: directory, err } }
   const text = scriptText(launch.script)
   const request = sbatchArguments(job, launch.env, candidate.homeQueue)
-  const [stay] = handlingOf(factsOf({ job, launch }, { script: text?.text, request, site })).stays
+  const facts = factsOf({ job, launch }, { script: text?.text, request, site })
+  const info = facts.options.sites?.length
+    ? await agent.context.client().call('GET /v1/info')
+    : undefined
+  const [stay] = handlingOf({ ...facts, site: info?.site ?? '' }).stays
   if (stay) throw staying(stay.cause, stay.text)
   assert(text, 'a job whose script is not a text file stays')
   const { text: script, isUtf8 } = text

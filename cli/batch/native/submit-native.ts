@@ -369,7 +369,7 @@ async function track(context: Context, accepted: Accepted): Promise<string | und
     const job = jobIdOf(sid)
     const handling = await withAgentFacts(context, accepted.facts)
     const [stays] = handling.stays
-    storeHandling(context, job, handling)
+    await storeHandling(context, job, handling)
     storeSchedulerLocation(context)
     const { site } = openNativeRecords(context)
     if (server !== undefined && server !== site.get('server')) site.put('server', server)

@@ -1,12 +1,15 @@
 // [HANDLE-4] Describes for `quote --all` how the batch commands and overflow would handle a script, and
 // what they would send. It uses their planners, and submits and uploads nothing.
 
-import { relative } from 'node:path'
+import { relative, resolve } from 'node:path'
+import { readAtMost } from '../../../node/system/bounded-read.ts'
+import { limits } from '../../../protocol/base/limits.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { atHomeTexts, checkText } from '../../../protocol/handling/handling-text.ts'
 import { handlingOf, isScheduled } from '../../../protocol/handling/handling.ts'
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { planQueued } from '../../agent/native/snapshot.ts'
 import { findOverflowPartition, previewOverflow } from '../../agent/overflow/preview.ts'
 import type { Context } from '../../base/command.ts'
@@ -19,11 +22,11 @@ import { submitCommands } from '../../batch/native/submit-commands.ts'
 import { previewNative } from '../../batch/native/submit-native.ts'
 import { noParents } from '../../batch/parent-files.ts'
 import { requireKnownPlan } from '../../results/check/request.ts'
-import type { Work } from '../../submit/job-script.ts'
-import { resolveLinks, statusOf } from '../../submit/local-paths.ts'
+import { attempt, statusOf } from '../../submit/local-paths.ts'
 import { hangingText } from '../../submit/notes.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
 import { shareTable } from '../../submit/plan/share-table.ts'
+import { scriptText } from '../../submit/script-text.ts'
 import { sharePolicy } from '../../submit/share/share-settings.ts'
 
 /** What is known of a job before its files are planned. */
@@ -35,13 +38,14 @@ interface Section {
 
 const entriesShown = 100
 
-export async function batchPreview(context: Context, work: Work): Promise<string> {
-  const { source, directives, args } = work
-  // The script is read again, which a pipe does not allow.
-  if (source?.path === undefined || !statusOf(resolveLinks(source.path).real)?.isFile()) return ''
-  const { dialect = 'slurm' } = directives
+export async function batchPreview(context: Context): Promise<string> {
+  const [name, ...args] = context.args.words
+  const script =
+    name === undefined || name === '-' ? undefined : scriptAt(resolve(context.terminal.cwd, name))
+  if (script === undefined) return ''
+  const read = readDirectives(script)
+  const dialect = (read.ok ? read.value : read.refusal.understood)?.dialect ?? 'slurm'
   const title = (text: string): string => `${context.style.bold(`with ${text}`)}\n`
-  const script = source.text
   let text = title(submitCommands[dialect].name)
   text += await sectionText(context, (section) => planCommand(context, section, dialect, script))
   const { scheduler } = await sharePolicy(context, {})
@@ -61,6 +65,12 @@ export async function batchPreview(context: Context, work: Work): Promise<string
     )
   }
   return `${text}\n${title('gridnode submit')}`
+}
+
+/** The script is read again, which a pipe does not allow. `submit` reports what is wrong with it. */
+function scriptAt(path: string): string | undefined {
+  const read = statusOf(path)?.isFile() && attempt(() => readAtMost(path, limits.scriptBytes))
+  return read && 'bytes' in read ? scriptText(read.bytes)?.text : undefined
 }
 
 /** Follows `submitNative` and `submitBatch`. */

@@ -199,7 +199,14 @@ function detailText(
     ...agentLines(detail.agent).map((line) => `  ${style.dim('agent'.padEnd(10))} ${line}`),
   )
   if (detail.isPurged) fact('results', 'purged')
-  for (const text of copyBackWarnings(detail, context.suggest, localInstant))
+  // The verdict explains such a run of `gridnode submit`, whose results are for `fetch`.
+  const { keptRuns: _, ...withoutKeptRuns } = detail
+  const isJudged = detail.verdicts?.some(({ fails }) => fails)
+  for (const text of copyBackWarnings(
+    isJudged ? withoutKeptRuns : detail,
+    context.suggest,
+    localInstant,
+  ))
     fact('copy-back', text)
   for (const [at, text] of handlingLines(detail).entries()) fact(at === 0 ? 'handling' : '', text)
   for (const text of verdictLines(detail)) fact('verdict', text)

@@ -71,7 +71,7 @@ export async function submitPrepared(
   const choice = await choiceOf(context, request)
   const { note, sid } = signJob(document, user.signer)
   await check?.store(jobIdOf(sid))
-  storeParents(context, jobIdOf(sid), document)
+  await storeParents(context, jobIdOf(sid), document)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared

@@ -1,22 +1,22 @@
 // [MISS-8] Has the jobs of `gridnode submit` recorded. Their results wait for `fetch`, so
 // they need no agent: fetched-verdicts.ts judges them from what is stored here.
 
+import { join, relative } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
 import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
+import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { messageOf } from '../../base/failure.ts'
 import { openTable, readEntry } from '../../base/state-table.ts'
-import { printNote } from '../../submit/notes.ts'
 import type { SubmitShare } from '../../submit/plan/submit-share.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
 import { destinationOf } from '../../submit/share/share.ts'
 import { listingOf } from '../rescan.ts'
-import { storeHandling } from './handlings.ts'
+import { storeHandling, storeOrWarn } from './handlings.ts'
 import type { SentJob } from './misses/find-misses.ts'
 import { mayStop, planFactsOf, snapshotOf } from './request.ts'
 
@@ -27,6 +27,14 @@ export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
   readonly failsOnMiss?: boolean
   /** Its scripts name no temporary directory. */
   readonly avoidsTmp?: boolean
+  /** The files that `--out` selects and the script writes, and that were sent too. */
+  readonly earlierOutputs?: readonly string[]
+}
+
+export interface Parents {
+  readonly after: NonNullable<JobDocument['after']>
+  /** One of the dependencies suffices. */
+  readonly isAny: boolean
 }
 
 interface RequestedCheck {
@@ -61,14 +69,12 @@ export function checkOfSubmission(
   { sent, options, snapshot: tree }: PreparedJob,
 ): RequestedCheck | undefined {
   if (!sent) return undefined
-  const { terminal } = context
   const { planned, epochMs, hasScript, seenAt } = sent
   const { share, draft } = planned
   const { manifest } = tree
   const hasFiles = hasScript || manifest.files.some(({ path }) => path !== dataListPath)
   const handling = submitHandling(planned, { hasFiles, programs: executablesOf(tree) })
-  if (handling.unchecked)
-    return { handling, store: async (job) => storeHandling(context, job, handling) }
+  if (handling.unchecked) return { handling, store: (job) => storeHandling(context, job, handling) }
   const failsOnMiss = handling.ifInvalid === 'fail'
   const snapshot = snapshotOf(context, planned, { epochMs, isChosen: !failsOnMiss })
   const mayBeRead = new Set(
@@ -79,6 +85,7 @@ export function checkOfSubmission(
     sent: listingOf({ manifest }),
     written: draft.scan.writes.map(({ path }) => path).filter((path) => !mayBeRead.has(path)),
     failsOnMiss,
+    earlierOutputs: earlierOutputsOf(planned),
     avoidsTmp: !draft.scan.scripts.some(({ lines }) =>
       lines.some(({ text }) => /tmp|temp/i.test(text)),
     ),
@@ -96,17 +103,20 @@ export function checkOfSubmission(
     handling,
     options: { environment: [request] },
     async store(job) {
-      try {
-        openTable<Stored>(context, tableName, jobsMax).put(job, stored)
-        storeHandling(context, job, handling)
-      } catch (error) {
-        await printNote(
-          terminal,
-          `warning: the job is not checked for missed files: ${messageOf(error)}`,
-        )
-      }
+      const put = (): void => openTable<Stored>(context, tableName, jobsMax).put(job, stored)
+      if (await storeOrWarn(context, 'the job is not checked for missed files', put))
+        await storeHandling(context, job, handling)
     },
   }
+}
+
+function earlierOutputsOf({ draft: { scan, selection, top }, options }: SubmitShare): string[] {
+  const patterns = parseOutputPatterns(options.outputs ?? [])
+  const files = scan.paths
+    .filter(({ use, path }) => use === 'write' && selection.files.has(path) && isInside(path, top))
+    .map(({ path }) => relative(top, path))
+  const matched = patterns.ok ? matchOutputs(patterns.value, { files, directories: [] }).files : []
+  return matched.map((name) => join(top, name))
 }
 
 function executablesOf({ manifest, chunks }: PreparedJob['snapshot']): string[] {
@@ -128,10 +138,20 @@ export function storedJob(context: Context, job: string): Stored | undefined {
 }
 
 /** A job inherits the verdicts of its parents, even if it is not checked itself. */
-export function storeParents(context: Context, job: string, { after }: JobDocument): void {
-  if (after) openTable(context, parentsTableName, jobsMax).put(job, after)
+export async function storeParents(
+  context: Context,
+  job: string,
+  { after, after_any }: JobDocument,
+) {
+  if (!after) return
+  await storeOrWarn(context, 'the job does not inherit the verdicts of its parents', () =>
+    openTable<Parents>(context, parentsTableName, jobsMax).put(job, {
+      after,
+      isAny: after_any === 1,
+    }),
+  )
 }
 
-export function storedParents(context: Context, job: string): ResolvedDependencies {
-  return readEntry<ResolvedDependencies>(context, parentsTableName, job) ?? []
+export function storedParents(context: Context, job: string): Parents | undefined {
+  return readEntry<Parents>(context, parentsTableName, job)
 }

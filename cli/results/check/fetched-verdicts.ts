@@ -11,7 +11,6 @@ import { formatRanges, rangesOf, shortRanges } from '../../../protocol/base/rang
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { isComplete, type Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import type { ResolvedDependencies } from '../../../protocol/scripts/job-document.ts'
 import type { Context } from '../../base/command.ts'
 import { hasCode, messageOf } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
@@ -21,7 +20,7 @@ import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRowsOf } from '../../jobs/task-rows.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import { protectionOf } from '../../submit/share/share.ts'
-import { jobsMax, storedJob, storedParents, type Stored } from './fetched-jobs.ts'
+import { jobsMax, storedJob, storedParents, type Parents, type Stored } from './fetched-jobs.ts'
 import { atOwnPaths } from './fetched-paths.ts'
 import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { isHarmless } from './misses/harmless-paths.ts'
@@ -30,7 +29,7 @@ import { verdictOf, type Verdict } from './validation/verdict.ts'
 
 interface Finding {
   /** `unchecked`: this command could not judge the task. */
-  readonly reason: Verdict['code'] | 'unchecked' | 'unreturned'
+  readonly reason: Verdict['code'] | 'unchecked' | 'unreturned' | 'stale'
   readonly detail: string
   /** The task's results are wrong. Otherwise they only may be. */
   readonly fails?: true
@@ -117,12 +116,13 @@ async function findingsOf(
   try {
     const stored = storedJob(context, job)
     const parents = storedParents(context, job)
-    if (!stored && parents.length === 0) return undefined
+    if (!stored && !parents) return undefined
     const reader = localJob(context.client(), job)
     const detail = await reader.status()
     const rows = (await taskRowsOf(reader, detail, tasks)).filter(hasRunInCopy)
     const own = stored ? await ownFindings(context, { ...stored, job }, { detail, rows }) : []
-    const inherited = rows.length > 0 ? await inheritedFindings(judging, parents, rows) : []
+    const inherited =
+      parents && rows.length > 0 ? await inheritedFindings(judging, parents, rows) : []
     const findings = [...own, ...inherited]
     jobs.set(job, { findings, isArray: detail.tasks.total > 1, label: jobLabel(detail) })
     await reportFailures(context, job, { findings, rows })
@@ -167,11 +167,13 @@ async function ownFindings(
 /** A task fails with a parent only if it would not have started after that parent's failure. */
 async function inheritedFindings(
   judging: Judging,
-  parents: ResolvedDependencies,
+  { after, isAny }: Parents,
   rows: readonly TaskRow[],
 ): Promise<TaskFinding[]> {
   const inherited = new Map<number, Finding>()
-  for (const { kind, job } of parents) {
+  /** By task, the dependencies that no longer hold. */
+  const broken = new Map<number, number>()
+  for (const { kind, job } of after) {
     if (kind === 'after' || kind === 'singleton') continue
     const { findings = [], label } = (await findingsOf(judging, job)) ?? {}
     // The findings that fail come last, so they replace the others.
@@ -182,7 +184,9 @@ async function inheritedFindings(
     for (const { task } of rows) {
       const found = kind === 'aftercorr' ? byTask.get(task) : sorted.at(-1)?.finding
       if (!found || inherited.get(task)?.fails) continue
-      const fails = found.fails && (kind === 'afterok' || kind === 'aftercorr')
+      if (found.fails && (kind === 'afterok' || kind === 'aftercorr'))
+        broken.set(task, (broken.get(task) ?? 0) + 1)
+      const fails = (broken.get(task) ?? 0) >= (isAny ? after.length : 1)
       const detail = `it depends on job ${label}, ${found.detail.replace(/^it (depends on job \S+, which )?/, 'which ')}`
       inherited.set(task, { reason: found.reason, detail, ...(fails && { fails }) })
     }
@@ -238,10 +242,23 @@ async function judgeTask(
     unlisted: [],
     contended: [],
   })
-  if (!verdict) return unreturnedWrite({ ...lookups, entries }, job)
+  if (!verdict) return unreturnedWrite({ ...lookups, entries }, job) ?? staleOutput(entries, job)
   const [first] = misses
   const fails = job.failsOnMiss && state === 'done' && first?.isCertain && first.isNeeded
   return { reason: verdict.code, detail: `it ${verdict.text}`, ...(fails && { fails }) }
+}
+
+/** The file was sent in case the task continues from it, and so returns even if the task has not run. */
+function staleOutput(
+  entries: readonly Lookup[],
+  { earlierOutputs = [] }: Stored,
+): Finding | undefined {
+  const changes = ['written', 'appended', 'deleted']
+  const changed = new Set(entries.flatMap(({ kind, path }) => (changes.includes(kind) ? path : [])))
+  const stale = isComplete(entries) && earlierOutputs.find((path) => !changed.has(path))
+  return stale
+    ? { reason: 'stale', detail: `it did not write ${stale}, so that result is the earlier file` }
+    : undefined
 }
 
 /** A program may compute the path of a result outside the directories that return. */

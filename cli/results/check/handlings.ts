@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import { uncheckedNote } from '../../../protocol/handling/handling-text.ts'
 import type { Handling } from '../../../protocol/handling/handling.ts'
 import type { Context } from '../../base/command.ts'
+import { messageOf } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
 import { openTable, readEntry } from '../../base/state-table.ts'
 import { printNote } from '../../submit/notes.ts'
@@ -12,11 +13,26 @@ import { openRecords, type JobRecord } from '../records.ts'
 const tableName = 'handlings'
 const jobsMax = 20_000
 
-export function storeHandling(context: Context, job: string, handling: Handling): void {
-  openTable(context, tableName, jobsMax).put(job, {
-    ...handling,
-    stays: handling.stays.slice(0, 1),
-  })
+export async function storeHandling(
+  context: Context,
+  job: string,
+  handling: Handling,
+): Promise<void> {
+  const first = { ...handling, stays: handling.stays.slice(0, 1) }
+  await storeOrWarn(context, "'gridnode status' will not show how the job is handled", () =>
+    openTable(context, tableName, jobsMax).put(job, first),
+  )
+}
+
+/** A full or read-only state directory must not prevent a job that can do without the entry. */
+export async function storeOrWarn({ terminal }: Context, consequence: string, store: () => void) {
+  try {
+    store()
+    return true
+  } catch (error) {
+    await printNote(terminal, `warning: ${consequence}: ${messageOf(error)}`)
+    return false
+  }
 }
 
 /** A job that cannot be checked says so at its submission. */

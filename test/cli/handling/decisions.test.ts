@@ -80,3 +80,8 @@ t('[HANDLE-4] quote agrees with overflow', async (ctx) => {
   assert.match(await outcomeOf('-C milan'), /lack its features/)
   assert.match(await outcomeOf('-w node1'), /node_name/)
 })
+
+t('[HANDLE-4] quote previews sbatch also for a script that submit rejects', async (ctx) => {
+  const text = await quoted(ctx, sites['a workstation']!, { lines: '#SBATCH -i input' })
+  assert.match(text, /^with sbatch\n.*-i/)
+})

@@ -198,6 +198,8 @@ t('[MISS-8] submit only warns of a test, a listing, a miss beside --in, or a los
     [`[ -e ${rate} ] || echo default`, [], /needed \S+rate/],
     [`ls ${computed('../settings')} || true`, [], /needed \S+settings.*readonly/],
     [readsRate, ['--in=input'], /needed \S+rate/],
+    [`perl -e 'open F, "+<", shift' ${rate}`, [], /needed \S+rate/],
+    ['perl -e 1 -- --output input', ['--out=input'], /did not write \S+input/],
     [`d=${computed('../settings')}; [ -d $d ]; echo >$d/new; true`, [], /settings(?!,readonly)/],
     [
       `echo >"$(printenv ${computed('HOME')})"${computed('/result')}`,
@@ -221,12 +223,15 @@ t('[MISS-8] a dependent job inherits the verdicts of its parents', async () => {
   const parent = submit().out.trim()
   const child = after(`afterok:${parent}`)
   const [grandchild, other] = [after(`afterok:${child}`), after(`afterany:${parent}`)]
+  const either = after(`afterok:${parent}?afterok:${call('submit', '-q', '--', 'true').out.trim()}`)
   // The chain continues while no command of its owner runs.
   const stateOf = async (id: string) =>
     (await home().client.get<{ state: string }>(`/v1/jobs/${id}`)).state
-  for (const id of [grandchild, other]) await eventually(async () => (await stateOf(id)) === 'done')
+  for (const id of [grandchild, other, either])
+    await eventually(async () => (await stateOf(id)) === 'done')
   const [failed, warned] = [call('wait', grandchild), call('wait', other)]
   assert.equal([failed.code, warned.code, await stateOf(parent)], [79, 0, 'failed'])
+  assert.equal(call('wait', either).code, 0)
   for (const { err } of [failed, warned])
     assert.match(err, /depends on job \d+, which needed \S+rate/)
 })
@@ -272,6 +277,13 @@ t('[HANDLE-3] a job that is not checked says so at its submission, and in its st
     assert.equal(JSON.parse(gridnode(here, 'status', '--json', id)).handling.unchecked, 'no_share')
     gridnode(here, 'wait', id)
   }
+})
+
+t('submit works without a state directory', () => {
+  const here = newPlace({ file: '' })
+  const env = { ...here.env, XDG_STATE_HOME: join(here.directory, 'file') }
+  const { code, err } = attempt({ ...here, env }, [program, 'submit', '--', 'true'])
+  assert.equal([code, /will not show how the job is handled/.test(err)], [0, true])
 })
 
 t('[MISS-8] submit reports a run without a record, and keeps its exit code', () => {

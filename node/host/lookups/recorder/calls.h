@@ -417,7 +417,8 @@ static void note_failed_change(Thread *thread, int error) {
   else if (error == EXDEV) {
     if (source) note_crossing(source, target);
   } else if (!creates && is_absence(target->error))
-    note_absence(target, action == OPEN && (thread->flags & O_ACCMODE) == O_RDWR);
+    // HDF5 and Fortran try O_RDWR on an output before they create it.
+    note_absence(target, false);
   else if (error == EROFS || error == EPERM || is_absence(error)) {
     bool is_test = action == OPEN && !target->error && (thread->flags & (O_ACCMODE | O_TRUNC | O_APPEND)) == O_RDWR;
     note_refusal(thread, error == EACCES || error == EPERM ? DENIED : UNWRITABLE, is_test);
