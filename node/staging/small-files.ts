@@ -341,6 +341,8 @@ export function readSmallFile(
 ): ManifestFile {
   const { size, mode, mtimeMs } = stats
   if ((mode & constants.S_IFMT) !== constants.S_IFREG) throw new NotSmall()
+  // [HOST-10] Only the general path finds the other names of a file.
+  if (stats.nlink > 1) throw new NotSmall()
   const executable = (mode & 0o100) === 0 ? 0 : 1
   if (size === 0) return withAttributes({ path, executable, sizeBytes: size, chunks: [] }, stats)
   using open = openScoped(pathOf(found), O_RDONLY | O_NONBLOCK | O_NOCTTY)

@@ -46,6 +46,17 @@ t(
   },
 )
 
+t('[HOST-10] every collection path keeps the hard links among small results', async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  for (const others of [':', 'touch $(seq 600)']) {
+    const { manifest } = await run(`${others}; echo new >a; ln a b`)
+    assert.equal(
+      manifest.files.flatMap(({ path, linkGroup }) => (linkGroup ? path : [])),
+      ['a', 'b'],
+    )
+  }
+})
+
 t('[STAGE-11] a write outside the patterns is reported if it withholds a deletion', async (ctx) => {
   const { run } = await openHost(ctx, `${inputs}; touch -d yesterday top`)
   const outcome = async (command: string) => {
