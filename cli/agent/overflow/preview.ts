@@ -12,7 +12,7 @@ import {
 import { proxyStayOf } from '../../../protocol/handling/handling.ts'
 import { sbatchComponents } from '../../../protocol/scripts/slurm/script.ts'
 import type { Context } from '../../base/command.ts'
-import { failure, staying } from '../../base/failure.ts'
+import { staying } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { captureRealCommand, findRealCommand } from '../../base/real-command.ts'
 import type { TravelPlan } from '../../batch/native/native-records.ts'
@@ -28,15 +28,15 @@ export interface OverflowPartition {
   readonly features: readonly string[]
 }
 
-/** Returns undefined if Slurm has no such partition. @throws CommandFailure `scheduler_down` */
+/** Returns undefined if Slurm has no such partition, and `unknown` if it does not respond. */
 export async function findOverflowPartition({
   terminal,
-}: Context): Promise<OverflowPartition | undefined> {
+}: Context): Promise<OverflowPartition | 'unknown' | undefined> {
   const path = findRealCommand(terminal, 'sinfo')
   if (path === undefined) return undefined
   const args = ['--all', '--local', '--noheader', '--Node', '--format=%R|%N|%f']
-  const { code, out, err } = await captureRealCommand(terminal, path, args)
-  if (code !== 0) throw failure('scheduler_down', err.toString().trim())
+  const { code, out } = await captureRealCommand(terminal, path, args)
+  if (code !== 0) return 'unknown'
   const rows = out
     .toString()
     .split('\n')

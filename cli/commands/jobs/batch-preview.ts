@@ -51,8 +51,9 @@ export async function batchPreview(context: Context): Promise<string> {
   const { scheduler } = await sharePolicy(context, {})
   // An sinfo without a cluster would query DNS.
   const isForSbatch = dialect === 'slurm' && scheduler === submitCommands[dialect].scheduler
-  const partition = isForSbatch && (await findOverflowPartition(context))
-  if (partition) {
+  const partition = isForSbatch ? await findOverflowPartition(context) : undefined
+  if (partition === 'unknown') text += `\n${title('overflow')}no preview: Slurm does not respond\n`
+  else if (partition) {
     text += `\n${title(`overflow, to the partition ${partition.name}`)}`
     text += await sectionText(
       context,

@@ -118,10 +118,16 @@ function bodyOf(note: string): Record<string, unknown> {
 }
 
 /** Returns what `quote --all` says of the job with sbatch. */
-export async function quoted(ctx: Context, policy: object, job: Job): Promise<string> {
-  const { cwd, env } = placeOf(ctx, job)
+export async function quoted(
+  ctx: Context,
+  policy: object,
+  job: Job,
+  sinfo?: string,
+): Promise<string> {
+  const { cwd, env, bin } = placeOf(ctx, job)
+  if (sinfo) writeFileSync(join(bin, 'sinfo'), `#!/bin/sh\n${sinfo}\n`, { mode: 0o755 })
   const { directory, stop } = await fixtureNode(ctx, routesAt(policy))
-  const options = { cwd, env: { ...env, PATH: '/nowhere', GRIDNODE_BATCH_HELPER: 'off' } }
+  const options = { cwd, env: { ...env, PATH: bin, GRIDNODE_BATCH_HELPER: 'off' } }
   const { out } = await run(ctx, ['quote', '--dir', directory, '--all', 'job.sh'], options)
   await stop()
   return out.split('with gridnode submit')[0]!

@@ -85,3 +85,13 @@ t('[HANDLE-4] quote previews sbatch also for a script that submit rejects', asyn
   const text = await quoted(ctx, sites['a workstation']!, { lines: '#SBATCH -i input' })
   assert.match(text, /^with sbatch\n.*-i/)
 })
+
+t('[HANDLE-4] quote finds the overflow partition, and continues if Slurm is down', async (ctx) => {
+  const policy = { ...sites['a site without in_place'], scheduler: 'slurm' }
+  const nodes = "printf 'main|n1|\\ngrid|p1|\\ngrid-proxy|p1|\\n'"
+  assert.match(
+    await quoted(ctx, policy, {}, nodes),
+    'with overflow, to the partition grid\nit may leave',
+  )
+  assert.match(await quoted(ctx, policy, {}, 'exit 1'), 'with overflow\nno preview')
+})
