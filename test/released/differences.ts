@@ -31,4 +31,12 @@ export const differences: readonly Difference[] = [
     kind: 'wrong_result',
     reason: 'Statements that a site lost in a restore are incomplete evidence, not a violation.',
   },
+  {
+    file: 'e2e/in-place/missed-files.test.ts',
+    was: "'submit', '-q', '--out=rate'",
+    now: "'submit', '-q', '--in=quiet.sh', '--out=rate'",
+    kind: 'wrong_result',
+    reason:
+      'A task that reads a file which was not sent fails with 79. Beside --in, it still only warns.',
+  },
 ]
