@@ -360,7 +360,8 @@ export function openRecords(terminal: Terminal): Records {
         .map((job) => {
           try {
             renameSync(join(notesDirectory, job), taken)
-            return readFileSync(taken, 'utf8')
+            // A killed process may have left half a line.
+            return readFileSync(taken, 'utf8').replace(/[^\n]$/, '$&\n')
           } catch {
             // Another command has already printed them.
             return ''

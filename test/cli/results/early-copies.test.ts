@@ -94,6 +94,8 @@ t('[EARLY-1] a visit is bounded, and the owner learns of a file that is too larg
   }
   assert.equal(sh(rig.provisional, 'find . -type f | wc -l; wc -l <big'), '64\n9\n')
   assert.match(rig.records.takeNotes(), /^gridnode: job 7: \S+big is too large to be updated.*\n$/)
+  rig.records.addNotes('job', 'half a li')
+  assert.equal(rig.records.takeNotes(), 'half a li\n')
 })
 
 t('[EARLY-2] the output file names the provisional files until the task ends', async (ctx) => {
