@@ -79,7 +79,10 @@ t('quote --all shows what sbatch would send, or why the job would stay', async (
   assert.match(plain, 'data/ (2 files), job.sh, notes\n')
   assert.match(await preview('sbatch job.sh'), /^it stays at this site: line 3: .*submits jobs/m)
   assert.match(await preview('#GRID --sites home'), /^it stays at this site: it is restricted/m)
-  assert.match(await preview('#GRID --cores 1'), 'with sbatch\nit may leave')
+  assert.match(
+    await preview('#GRID --cores 1'),
+    /bypasses this cluster's queue.*\n.*copy.*\nit may leave/,
+  )
   assert.equal(await user.plain('squeue -h -t all -n job.sh'), '')
 })
 
