@@ -39,4 +39,11 @@ export const differences: readonly Difference[] = [
     reason:
       'A task that reads a file which was not sent fails with 79. Beside --in, it still only warns.',
   },
+  {
+    file: 'e2e/slurm.test.ts',
+    was: "[0, '', 'true|COMPLETED",
+    now: "[0, 'gridnode: the job is not checked for missed files, because it has --may-submit\\n', 'true|COMPLETED",
+    kind: 'addition',
+    reason: 'A job that is not checked for missed files says so on standard error.',
+  },
 ]
