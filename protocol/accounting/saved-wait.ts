@@ -64,6 +64,8 @@ const steps = (savedWaitWindow.days * dayMs) / stepMs
 /** Much smaller mean backlogs do not explain any wait, and leave the peers' waits uncorrected. */
 const backlogSecondsMin = 20
 const correctionPercentMax = 300
+/** Times the change of the mean backlog, it bounds the correction of a wait. */
+const backlogFactorMax = 2
 const [lowPercent, highPercent] = [35, 220]
 
 /**
@@ -80,17 +82,22 @@ export function estimateSavedWaits(seen: Observations): (SavedWaitEstimate | und
     real: meanBacklogSeconds(homeJobs, cluster),
   }
   const percent = correctionPercent(backlogs)
+  // Jobs also wait for limits, which a small change of the backlog does not multiply.
+  const changeSecondsMax = backlogFactorMax * Math.abs(backlogs.alone - backlogs.real)
   const leastPercent = mayWaitOnlyForGuests(seen, backlogs) ? 0 : lowPercent
   const [peers, ownUsage] = [peersOf(own), usageOf(own)]
   return departures.map((job) => {
     const homeMs = waitOfPeersMs(job, peers) ?? waitForCoresMs(job, ownUsage, cluster)
     if (homeMs === undefined) return undefined
-    const homeSeconds = percentOf(Math.floor(homeMs / 1_000), percent)
+    const seenSeconds = Math.floor(homeMs / 1_000)
+    const homeSeconds = Math.min(percentOf(seenSeconds, percent), seenSeconds + changeSecondsMax)
+    // The estimate may fall further, because a guest blocks wide jobs without much backlog.
+    const mostSeconds = Math.max(homeSeconds, seenSeconds - changeSecondsMax)
     const waitedSeconds = Math.floor(waitMs(job) / 1_000)
     return {
       seconds: homeSeconds - waitedSeconds,
       lowSeconds: percentOf(homeSeconds, leastPercent) - waitedSeconds,
-      highSeconds: percentOf(homeSeconds, highPercent) - waitedSeconds,
+      highSeconds: percentOf(mostSeconds, highPercent) - waitedSeconds,
     }
   })
 }

@@ -68,6 +68,11 @@ t('the wait grows with the load that left', () => {
   assert.equal(saved([run(0, 0, 1), run(0, 0, 3_000, { cores: 64 })], home)![1], 3 * alone)
 })
 
+t('a small backlog does not multiply a long wait', () => {
+  const blocker = run(0, 0, 600, { cores: 8 })
+  assert.equal(Math.floor(saved([run(60, 0, 120, { cores: 4 })], [blocker])![1]!), 545)
+})
+
 t('a job that waited only for guests has lost time', () => {
   const guest = run(0, 0, 1_000, { cores: 8, isGuest: true })
   const queue = [0, 1, 2].map((turn) => run(100 * turn + 1, 999, 100, { cores: 8 }))
