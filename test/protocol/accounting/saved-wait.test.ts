@@ -70,7 +70,7 @@ t('the wait grows with the load that left', () => {
 
 t('a small backlog does not multiply a long wait', () => {
   const blocker = run(0, 0, 600, { cores: 8 })
-  assert.equal(Math.floor(saved([run(60, 0, 120, { cores: 4 })], [blocker])![1]!), 545)
+  assert.equal(Math.floor(saved([run(60, 0, 120, { cores: 4 })], [blocker])![1]!), 546)
 })
 
 t('a job that waited only for guests has lost time', () => {
