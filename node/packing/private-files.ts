@@ -1,5 +1,6 @@
 // Recognizes the credentials and license keys among the files of installed software. Pure.
 
+import { hasLicenseKey } from './license-keys.ts'
 import { hasPrivateKey, roleOf, secretIn } from './secret-text.ts'
 
 export const inspectedBytesMax = 64 * 1024
@@ -45,6 +46,7 @@ export function isLicenseName(path: string): boolean {
 export function mustNotLeave(path: string, bytes: Buffer): boolean {
   const text = inspectedText(bytes)
   if (hasPrivateKey(text) || licenseLines.test(text) || registration.test(text)) return true
+  if (hasLicenseKey(path, text, bytes.length)) return true
   const isEdited =
     !languagePackages.test(path) && (editedFiles.test(path) || roleOf(path) !== 'other')
   return (

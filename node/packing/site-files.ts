@@ -2,6 +2,7 @@
 // undefined; any other error is thrown, because the result would be incomplete.
 
 import {
+  accessSync,
   closeSync,
   constants,
   lstatSync,
@@ -32,6 +33,9 @@ export const realPathAt = (path: string) => ifAccessible(() => realpathSync.nati
 
 export const namesIn = (path: string): string[] =>
   ifAccessible(() => readdirSync(path).sort(compareBytes)) ?? []
+
+export const isListable = (path: string): boolean =>
+  ifAccessible(() => accessSync(path, constants.R_OK | constants.X_OK) ?? true) ?? false
 
 export function textAt(path: string, bytesMax: number): string | undefined {
   return ifAccessible(() => {

@@ -11,7 +11,7 @@ import { entryAt, realPathAt, textAt } from '../../packing/site-files.ts'
 import type { Entry, Listing } from './list-entries.ts'
 
 /** Increment this when the same files yield another archive or description. */
-const formatVersion = 1
+const formatVersion = 2
 const blockBytes = 4_096
 const pathsMax = 1_000
 const mpiLibraries = /\/libmpi(ch|_cray|_gnu\w*|_intel|_ibm)?\.(so|a$)/

@@ -15,6 +15,7 @@ import {
   type ExportRules,
   type Refusal,
 } from './export-rules.ts'
+import { linksToClosedFiles } from './hard-links.ts'
 
 export interface ListRequest extends Pick<SiteLayerRequest, 'path' | 'content'> {
   readonly rules: ExportRules
@@ -60,7 +61,16 @@ export function listEntries(request: ListRequest): Listing | Refusal {
   else addInstallation(walk, path)
   if (walk.visited > entriesMax)
     return { refusal: 'too_large', detail: `has more than ${entriesMax} files` }
-  return walk.entries.length > 0 ? walk : (refusal ?? notReadable)
+  if (walk.entries.length === 0) return refusal ?? notReadable
+  const linked = linksToClosedFiles(walk.entries, request.rules)
+  const entries = walk.entries.flatMap((entry): Entry | [] => {
+    if (!linked.has(entry)) return entry
+    if (content !== 'modulefiles') return []
+    return defaultsFiles.test(entry.source) ? entry : { ...entry, kind: 'stand_in' }
+  })
+  return entries.length > 0
+    ? { entries, omitted: walk.omitted }
+    : { refusal: 'licensed', detail: 'may be a hard link to licensed software' }
 }
 
 function isPublic(status: BigIntStats): boolean {

@@ -67,6 +67,56 @@ t('[EXPORT-2] only public, free and exported files leave, whatever is requested'
   assert.equal(list(apps, '/a').refusal, 'too_large')
 })
 
+t(
+  '[EXPORT-11] a hard link to a licensed or excluded file stays, and other hard links leave',
+  (ctx) => {
+    const names =
+      'g16/solver g16/env/conda-meta/h g16/env/z a/patients/x b/own c/conda-meta/h free/y'
+    const apps = createTree(ctx, Object.fromEntries(names.split(' ').map((name) => [name, name])))
+    shell(
+      apps,
+      'ln g16/solver a/patients/x g16/env/z free/y b; ln b/own b/twin; ln g16/env/z g16/solver c',
+    )
+    assert.equal(list(apps, '/b').names().join(' '), 'b b/own b/twin b/y')
+    assert.equal(list(apps, '/c').names().join(' '), 'c c/conda-meta c/conda-meta/h c/z')
+    assert.equal(list(apps, '/b/solver').refusal, 'licensed')
+  },
+)
+
+t(
+  '[EXPORT-2] a file with a serial number or a key stays, and the terms of a license leave',
+  (ctx) => {
+    const terms = 'Copyright (c) 1998-2024 A. Author, ORCID 0000-0002, commit 5f3a9c1e77\n'
+    const keys = {
+      'etc/license.txt': 'Serial number: 4711-0815-2342\n',
+      LICENSE: `${terms}Your license key is X7K29QD41B\n`,
+      'etc/site-license': 'issued to North\n',
+      'license.txt': `${terms}Serial: NORTH\n`,
+      'share/licence': 'AB12-CD34-EF56-7890\n',
+      'lib/product_key.txt': 'c2VyaWFs0815Zm9v4711\n',
+      'etc/a.conf': 'threads = 4\nserial = 20481234\n',
+      'license.bin': '\0key',
+      'registration.xml': '<a><ActivationCode>9981273645</ActivationCode></a>',
+    }
+    const free = {
+      COPYING: terms,
+      'LICENSE.txt': terms,
+      'R/LICENSE': 'YEAR: 2019-2023\nCOPYRIGHT HOLDER: A. Author\n',
+      'etc/b.conf': 'mode = serial\nsize = 1048576\n',
+      'lib/license.py': 'SERIAL = "4711-0815-2342"\n',
+      'share/serial.txt': '1048576 2097152\n',
+    }
+    const files = Object.entries({ ...keys, ...free }).map(([name, text]) => [`a/${name}`, text])
+    const apps = createTree(ctx, Object.fromEntries(files))
+    assert.equal(
+      shell(apps, `find ${list(apps, '/a').names().join(' ')} -maxdepth 0 -type f`),
+      Object.keys(free)
+        .map((name) => `a/${name}\n`)
+        .join(''),
+    )
+  },
+)
+
 t('[EXPORT-2] a file that is replaced after the listing is not read', (ctx) => {
   const apps = createTree(ctx, { 'a/lib/x': 'public', '../other/x': 'secret' })
   const { names } = list(apps, '/a')
