@@ -1,4 +1,5 @@
-// The health checks for the data of jobs: missing data sets and missing programs for images.
+// The health checks for the data of jobs: missing data sets, missing programs for images, and the
+// published system.
 
 import type { Finding } from '../../protocol/api/health.ts'
 import { get } from '../loop/tables.ts'
@@ -24,6 +25,16 @@ export function checkImages({ tables }: HealthFacts): Found | undefined {
   return {
     text,
     todo: 'fix that or set data.images = "none", then run: gridnode admin reload',
+    count: 1,
+  }
+}
+
+/** [SYSTEM-11] */
+export function checkSystemLayer({ hasUncheckedSystem }: HealthFacts): Found | undefined {
+  if (!hasUncheckedSystem) return undefined
+  return {
+    text: 'the published system includes files of no package, which may be licensed or contain passwords',
+    todo: 'run: gridnode admin publish-system --preview; then publish it again, or withdraw it',
     count: 1,
   }
 }

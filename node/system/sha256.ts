@@ -10,7 +10,12 @@ interface Sha256 {
 }
 
 export function createSha256(): Sha256 {
-  const hash = createHash('sha256')
+  return createDigest('sha256')
+}
+
+/** For the digests that other programs have recorded, such as dpkg's MD5. */
+export function createDigest(algorithm: string): Sha256 {
+  const hash = createHash(algorithm)
   return { update: (bytes) => void hash.update(bytes), hex: () => hash.digest('hex') }
 }
 

@@ -56,6 +56,7 @@ export const healthChecks = {
   results: 'warning',
   backup: 'warning',
   root_key: 'warning',
+  system_layer: 'warning',
   drained: 'info',
   future_dates: 'info',
   new_members: 'info',

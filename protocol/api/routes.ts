@@ -178,7 +178,12 @@ export interface Routes {
   'GET /v1/probe': { response: ProbeResponse }
   'POST /v1/probe/cancel': { body: Empty; response: Done }
   'POST /v1/system': {
-    body: { timeout_seconds: number; account?: string }
+    body: {
+      timeout_seconds: number
+      account?: string
+      include?: readonly string[]
+      action?: 'publish' | 'preview'
+    }
     response: ProbeResponse
   }
   'GET /v1/system': { response: SystemLayerResponse }

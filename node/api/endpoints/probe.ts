@@ -9,18 +9,16 @@ import { messageOf } from '../../system/failure.ts'
 import { endpoint } from './endpoint.ts'
 
 export const access = { socket: 'admin', browser: 'none', remote: 'admin' } as const
-export const probeParams = json(
-  record({
-    timeout_seconds: integer({ min: 1, max: 7 * 86_400 }),
-    account: optional(text({ bytesMax: 300, pattern: accountPattern })),
-  }),
-)
+export const probeFields = {
+  timeout_seconds: integer({ min: 1, max: 7 * 86_400 }),
+  account: optional(text({ bytesMax: 300, pattern: accountPattern })),
+}
 
 export const probeEndpoints = [
   endpoint(
     'POST /v1/probe',
     { ...access, log: ({ account }) => ['probe', ...(account ? ['--job-account', account] : [])] },
-    probeParams,
+    json(record(probeFields)),
     async ({ probe, portAddresses }, { timeout_seconds: timeoutSeconds, account }) =>
       probe
         .start({ timeoutSeconds, account, addresses: portAddresses() })

@@ -4,6 +4,8 @@ import { basename } from 'node:path'
 import type { OmissionReason } from '../../../protocol/api/system-layer.ts'
 import { licenseOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { packageDirectories } from '../../packing/private-files.ts'
+import { restricted } from '../../packing/propose-export.ts'
 import { mergedNames } from '../../scheduler/system-entry.ts'
 import { driverLibraries } from './entry-program.ts'
 
@@ -47,6 +49,9 @@ const schedulerCommands = new RegExp(
     'login|conf|mgr|mod|host)|pbs(dsh|nodes|_\\w+)|b(sub|jobs|kill|queues|launch)|condor_\\w+)$',
 )
 
+/** `licenseOf` is too slow for every file. */
+const restrictedStart = new RegExp(`/\\.?(${restricted.join('|')})`, 'i')
+
 /** Returns whether the allow list has this absolute path. */
 export function isAllowed(path: string): boolean {
   if (!packed.test(path) || /\/\.{0,2}(\/|$)/.test(path)) return false
@@ -70,10 +75,29 @@ export function omissionOf(path: string, rules: SystemRules): OmissionReason | u
 
 export function settingCovering(path: string, rules: SystemRules) {
   if (rules.noExport.some((one) => isInside(path, one))) return 'no_export'
-  // Elsewhere, a name such as gaussian.py belongs to other software.
-  const named = isModulefile(path) ? path : /^\/usr\/local(\/[^/]+){1,2}/.exec(path)?.[0]
+  const named = productNames(path)
   const isLicensed =
     rules.licensedPaths.some((one) => isInside(path, one)) ||
-    (named !== undefined && licenseOf(named, rules.licensed) !== undefined)
+    (named.length > '/usr'.length && licenseOf(named, rules.licensed) !== undefined)
   return isLicensed ? 'licensed' : undefined
+}
+
+/** Returns whether the path is named after well-known licensed software. */
+export function looksLicensed(path: string): boolean {
+  const named = productNames(path)
+  return restrictedStart.test(named) && !!licenseOf(named, restricted)
+}
+
+/** Returns the part of a path that can name a product. Elsewhere, gaussian.py belongs to other software. */
+function productNames(path: string): string {
+  if (isModulefile(path)) return path
+  if (!path.startsWith('/usr/')) return ''
+  const inner = path.search(packageDirectories)
+  const local = /^\/usr\/local(\/[^/]+){1,2}/.exec(path)?.[0].length ?? 0
+  return path.slice(0, Math.max(local, inner < 0 ? path.length : inner))
+}
+
+/** Returns the path that a file has if /bin, /sbin and /lib* are links into /usr. */
+export function mergedPath(path: string): string {
+  return path.replace(/^\/(s?bin|lib(x?32|64)?)(\/|$)/, '/usr$&')
 }

@@ -1,5 +1,5 @@
 // [SYSTEM-2] Turns the archive of a compute node into that of the system layer. The daemon unpacks
-// nothing, and inspects exactly the bytes that it publishes.
+// nothing, and searches exactly the bytes that it publishes for credentials.
 
 import { basename, dirname } from 'node:path'
 import type { OmissionReason } from '../../../protocol/api/system-layer.ts'
@@ -7,22 +7,33 @@ import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-soft
 import { defaultsFiles, standInFor } from '../../packing/modulefiles.ts'
 import { tarEnd, tarPadding } from '../../packing/tar.ts'
 import { Failure } from '../../system/failure.ts'
+import type { Offer } from './choices.ts'
 import { isAllowed, isModulefile, omissionOf, type SystemRules } from './contents.ts'
 import { hasCredential } from './credentials.ts'
 import { driverPrograms } from './entry-program.ts'
-import { headerOf, readEntries, type ArchiveEntry, type ReadArchive } from './tar-entries.ts'
+import type { Selection } from './selection.ts'
+import { standInsFor } from './stand-ins.ts'
+import {
+  headerOf,
+  pathOf,
+  pieceBytes,
+  readEntries,
+  type ArchiveEntry,
+  type ReadArchive,
+} from './tar-entries.ts'
 
 /** Is filled while the archive is written. */
 export interface Inventory {
   /** The files and links of the node that the layer has. */
   readonly paths: Set<string>
   readonly omitted: Partial<Record<OmissionReason, string[]>>
+  /** The files that need a choice, unless another rule has left them out. */
+  readonly offered: Offer[]
   sizeBytes: number
 }
 
 export const omittedMax = 1_000
-export const pieceBytes = 2 ** 20
-const [entriesMax, sizeBytesMax] = [1_000_000, 64 * 2 ** 30]
+const sizeBytesMax = 64 * 2 ** 30
 const top = systemLayerPath.slice(1)
 const plain = { target: '', mode: 0o755, modifiedSeconds: 0, sizeBytes: 0 }
 const openedByName = ['cuda.so', 'cuda.so.1', 'nvidia-ml.so.1', 'nvidia-ptxjitcompiler.so.1']
@@ -30,19 +41,21 @@ const openedByName = ['cuda.so', 'cuda.so.1', 'nvidia-ml.so.1', 'nvidia-ptxjitco
 /** @throws Failure `archive` */
 export async function* filterArchive(
   read: ReadArchive,
-  rules: SystemRules,
+  { rules, selection }: { readonly rules: SystemRules; readonly selection: Selection },
   inventory: Inventory,
 ): AsyncIterable<Buffer> {
   const { paths, omitted } = inventory
   const directories = new Set(['/', '/etc'])
   const reasons = new Map<string, OmissionReason>()
   for (const name of [top, `${top}/etc`]) yield headerOf({ ...plain, kind: 'directory', name })
-  for await (const [entry, offset] of readEntries(read)) {
-    const { kind, sizeBytes } = entry
-    const [path, name] = [pathOf(entry.name), `${top}/${entry.name}`]
+  const withheld = new Map<string, [ArchiveEntry, number]>()
+  for await (const found of readEntries(read)) {
+    const [path, name] = [pathOf(found[0].name), `${top}/${found[0].name}`]
     if (!directories.has(dirname(path)) || paths.has(path) || !isAllowed(path)) continue
-    if (paths.size + directories.size + reasons.size > entriesMax)
-      throw new Failure('archive', `the system has more than ${entriesMax} files`)
+    // The archive has the content of a hard link under its first name, which may stay.
+    const [entry, offset] =
+      (found[0].kind === 'hard_link' && withheld.get(pathOf(found[0].target))) || found
+    const { kind, sizeBytes } = entry
     const start = await read(offset, Math.min(sizeBytes, pieceBytes))
     const original = kind === 'hard_link' ? pathOf(entry.target) : undefined
     let reason = omissionOf(path, rules)
@@ -54,12 +67,18 @@ export async function* filterArchive(
     if (reason && !(hasStandIn && kind === 'directory')) {
       reasons.set(path, reason)
       if ((omitted[reason] ??= []).length < omittedMax) omitted[reason]!.push(path)
-      if (hasStandIn && !defaultsFiles.test(path) && basename(path) !== 'default')
-        yield* fileBlocks(name, Buffer.from(standInFor(path)))
+      if (hasStandIn) yield* moduleStandIn(path, name)
       continue
     }
     if (kind === 'directory') directories.add(path)
-    else paths.add(path)
+    const offer = selection.offers.get(path)
+    if (offer) inventory.offered.push(offer)
+    if (!selection.sent.has(path)) {
+      withheld.set(path, [entry, offset])
+      if (hasStandIn) yield* moduleStandIn(path, name)
+      continue
+    }
+    if (kind !== 'directory') paths.add(path)
     if ((inventory.sizeBytes += sizeBytes) > sizeBytesMax)
       throw new Failure('archive', 'the system exceeds 64 GiB')
     yield headerOf({ ...entry, name, ...(original && { target: `${top}/${entry.target}` }) })
@@ -70,12 +89,18 @@ export async function* filterArchive(
   }
   if (!paths.has('/usr/bin/sh') && !paths.has('/bin/sh'))
     throw new Failure('archive', 'the layer would lack /bin/sh')
+  const topmost = [...withheld].flatMap(([path, [entry]]) =>
+    withheld.has(dirname(path)) ? [] : [[path, entry] as const],
+  )
+  for (const [path, text] of standInsFor(topmost, paths))
+    yield* fileBlocks(top + path, Buffer.from(text))
   yield* hostLinks(paths, reasons).map(headerOf)
   yield tarEnd
 }
 
-function pathOf(name: string): string {
-  return `/${Buffer.from(name, 'latin1').toString()}`
+function moduleStandIn(path: string, name: string): Buffer[] {
+  const isDefault = defaultsFiles.test(path) || basename(path) === 'default'
+  return isDefault ? [] : fileBlocks(name, Buffer.from(standInFor(path)))
 }
 
 function fileBlocks(name: string, content: Buffer): Buffer[] {

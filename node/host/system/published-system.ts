@@ -9,22 +9,32 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
 import { createZstdCompress } from 'node:zlib'
 import type { ProbeCheck } from '../../../protocol/api/health.ts'
-import type { SystemLayer } from '../../../protocol/api/system-layer.ts'
+import type { SystemLayer, SystemPreview } from '../../../protocol/api/system-layer.ts'
 import { clock } from '../../system/clock.ts'
 import { ignoreAbsent } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
 import { createSha256 } from '../../system/sha256.ts'
-import { settingCovering, type SystemRules } from './contents.ts'
-import { filterArchive, pieceBytes, type Inventory } from './filter-archive.ts'
-import type { ReadArchive } from './tar-entries.ts'
+import { approvedOf, listChoices, type Approved } from './choices.ts'
+import { mergedPath, settingCovering, type SystemRules } from './contents.ts'
+import { filterArchive, type Inventory } from './filter-archive.ts'
+import { selectFiles, type SelectionInput } from './selection.ts'
+import { pieceBytes } from './tar-entries.ts'
 
 type Origin = Pick<SystemLayer, 'listedEpochMs' | 'node' | 'arch' | 'packages'> &
   Pick<Inventory, 'omitted'>
 
+export interface SystemRequest {
+  /** The paths, packages and vendors that the administrator chooses. */
+  readonly include: readonly string[]
+  readonly isPreview: boolean
+}
+
+type Source = SystemRequest & Omit<SelectionInput, 'earlier'> & { readonly origin: Origin }
+
 export const layerDirectoryName = 'system-layer'
 /** Precedes `packages` in a layer of the daemon's machine, which no compute node has to match. */
 export const ownMachineMark = 'login:'
-const recordName = 'published.json'
+const [recordName, previewName] = ['published.json', 'preview.json']
 const entryBytes = 4_096
 const pathsPerTurn = 10_000
 const pathIn = (directory: string, name = ''): string => join(directory, layerDirectoryName, name)
@@ -97,18 +107,43 @@ function suspend(directory: string, suspended: string, applies: (layer: SystemLa
   if (layer && applies(layer)) writeRecord(directory, { suspended, ...layer })
 }
 
-/** Replaces the published layer. The earlier one remains if this fails. */
+/** Replaces the published layer, or only the preview. The earlier one remains if this fails. */
 export async function storeSystem(
   directory: string,
-  { read, rules, ...origin }: Origin & { readonly read: ReadArchive; readonly rules: SystemRules },
+  { origin, isPreview, ...given }: Source,
   signal: AbortSignal,
 ): Promise<void> {
-  const inventory: Inventory = { paths: new Set(), omitted: origin.omitted, sizeBytes: 0 }
-  const [hash, partial] = [createSha256(), pathIn(directory, 'partial')]
+  const rules = await withRealPaths(given.rules)
+  const selection = await selectFiles({ ...given, rules, earlier: readApproved(directory) })
+  const inventory: Inventory = {
+    paths: new Set(),
+    omitted: origin.omitted,
+    offered: [],
+    sizeBytes: 0,
+  }
+  const filtered = filterArchive(given.read, { rules, selection }, inventory)
+  const describe = (): SystemPreview => {
+    const [paths, { sizeBytes, offered }] = [[...inventory.paths], inventory]
+    const hasMpi = paths.some((path) => /\/libmpi(ch)?\.so/.test(path))
+    const diskBytes = sizeBytes + entryBytes * paths.length
+    return {
+      ...origin,
+      entries: paths.length,
+      sizeBytes,
+      diskBytes,
+      hasMpi,
+      ...listChoices(offered),
+    }
+  }
   await mkdir(pathIn(directory), { recursive: true, mode: 0o700 })
+  if (isPreview) {
+    for await (const _ of filtered) signal.throwIfAborted()
+    return replaceFile(pathIn(directory, previewName), JSON.stringify(describe()), 0o600)
+  }
+  const [hash, partial] = [createSha256(), pathIn(directory, 'partial')]
   try {
     await pipeline(
-      filterArchive(read, await withRealPaths(rules), inventory),
+      filtered,
       async function* (blocks: AsyncIterable<Buffer>) {
         for await (const block of blocks) {
           hash.update(block)
@@ -119,17 +154,42 @@ export async function storeSystem(
       createWriteStream(partial, { flush: true }),
       { signal },
     )
-    const [key, paths, { sizeBytes }] = [hash.hex(), [...inventory.paths], inventory]
+    const key = hash.hex()
     await rename(partial, pathIn(directory, `${key}.tar.zst`))
-    await writeFile(partial, paths.join('\0'), { flush: true })
-    await rename(partial, pathIn(directory, `${key}.paths`))
+    const lists = {
+      paths: [...inventory.paths].join('\0'),
+      chosen: JSON.stringify(approvedOf(inventory.offered)),
+    }
+    for (const [suffix, text] of Object.entries(lists)) {
+      await writeFile(partial, text, { flush: true })
+      await rename(partial, pathIn(directory, `${key}.${suffix}`))
+    }
     signal.throwIfAborted()
-    const hasMpi = paths.some((path) => /\/libmpi(ch)?\.so/.test(path))
-    const diskBytes = sizeBytes + entryBytes * paths.length
-    writeRecord(directory, { ...origin, key, entries: paths.length, sizeBytes, diskBytes, hasMpi })
+    writeRecord(directory, { key, ...describe() })
   } finally {
     await removeUnused(directory)
   }
+}
+
+export function readPreview(directory: string): SystemPreview | undefined {
+  return readJson<SystemPreview>(pathIn(directory, previewName))
+}
+
+/** [SYSTEM-11] COMPAT(0.6) Returns whether jobs take along a layer that has all readable files. */
+export function hasUncheckedSystem(directory: string): boolean {
+  try {
+    const layer = readRecord(directory)
+    return !!layer && layer.suspended === undefined && !layer.chosen
+  } catch {
+    // No job takes a layer whose record is unreadable, and `publish-system --show` reports the error.
+    return false
+  }
+}
+
+function readApproved(directory: string): Approved {
+  const key = readRecord(directory)?.key
+  const stored = key === undefined ? key : readJson<Approved>(pathIn(directory, `${key}.chosen`))
+  return stored ?? approvedOf([])
 }
 
 export async function withdrawSystem(directory: string): Promise<void> {
@@ -148,13 +208,17 @@ async function removeUnused(directory: string): Promise<void> {
 /** A path may exist only on the compute nodes, where /lib is usually /usr/lib. */
 async function withRealPaths(rules: SystemRules): Promise<SystemRules> {
   const real = await Promise.all(rules.noExport.map((path) => realpath(path).catch(() => path)))
-  const merged = rules.noExport.map((path) => path.replace(/^\/(s?bin|lib\w*)\//, '/usr$&'))
+  const merged = rules.noExport.map(mergedPath)
   return { ...rules, noExport: [...new Set([...rules.noExport, ...real, ...merged])] }
 }
 
 function readRecord(directory: string): SystemLayer | undefined {
+  return readJson<SystemLayer>(pathIn(directory, recordName))
+}
+
+function readJson<T>(path: string): T | undefined {
   try {
-    return JSON.parse(readFileSync(pathIn(directory, recordName), 'utf8')) as SystemLayer
+    return JSON.parse(readFileSync(path, 'utf8')) as T
   } catch (error) {
     return ignoreAbsent(error)
   }

@@ -17,6 +17,7 @@ export interface ArchiveEntry {
 /** Returns exactly this part of the archive, or throws. */
 export type ReadArchive = (offset: number, sizeBytes: number) => Promise<Buffer>
 
+export const pieceBytes = 2 ** 20
 const typeFlags = { file: '0', hard_link: '1', link: '2', directory: '5' } as const
 const kinds = new Map(Object.entries(typeFlags).map(([kind, flag]) => [flag as string, kind]))
 const [blockBytes, nameBytes, longNameBytesMax] = [512, 100, 4_097]
@@ -45,6 +46,10 @@ export async function* readEntries(read: ReadArchive): AsyncIterable<[ArchiveEnt
     } else long.set(flag, textOf(await read(offset, sizeBytes)))
     offset += sizeBytes + tarPadding(sizeBytes).length
   }
+}
+
+export function pathOf(name: string): string {
+  return `/${Buffer.from(name, 'latin1').toString()}`
 }
 
 /** Returns the blocks that precede an entry's content. */

@@ -143,7 +143,7 @@ export async function openCenters(ctx: Context, plan: CentersPlan): Promise<Cent
   if (hasDaemons && systems !== 'machine') {
     await Promise.all([home, host].map((site) => site.user('gridnode').run('gridnode admin probe')))
   }
-  if (systems === 'published') await home.user('gridnode').run('gridnode admin publish-system')
+  if (systems === 'published') await publishSystem(home)
   await Promise.all([home, host].map(queueBlockedJobs))
   await Promise.all((plan.hasBusyHost ? [home, host] : [home]).map(queueWideJob))
   const overflow = hasDaemons && home.scheduler === 'slurm' ? await setUpOverflow(home) : undefined
@@ -248,6 +248,18 @@ function slurm_job_modify(change, job, partitions, uid) return slurm.SUCCESS end
       while sleep 5; do
         find /scratch /shared -type f -atime +30 -mtime +30 -delete || :
       done </dev/null &>/dev/null &`),
+}
+
+/** The administrator chooses what `prepareSystem` has installed without a package. */
+async function publishSystem(home: CampusSite): Promise<void> {
+  // Versions up to 0.6 send all files, and lack the option.
+  await home.user('gridnode').run(`set --
+    if gridnode admin publish-system --help | grep -q -e --include; then
+      for path in /etc /usr/bin/bc /usr/lib/*/libfftw3.so*; do
+        [ ! -e "$path" ] || set -- "$@" --include "$path"
+      done
+    fi
+    gridnode admin publish-system "$@"`)
 }
 
 function withOwnSystem(id: CenterId, options: SiteOptions, isHome: boolean): SiteOptions {

@@ -57,13 +57,19 @@ export async function openSystems(ctx: Context, home: Center): Promise<Campus> {
   await campus.site(home).user('root').run(`set -e
       echo 'export MONITOR_TOKEN=${token}' >/etc/profile.d/monitor.sh
       printf '#!/bin/sh\\n. /etc/os-release; echo $VERSION_ID\\n' >/usr/local/bin/release
+      mkdir /usr/local/sbin; echo 'ipmitool -P ${token}' >/usr/local/sbin/power
       chmod 755 /usr/local/bin/release; mkdir -p ~ada/mpi; cd ~ada/mpi; cp -r /opt/mpich/lib .
       cc -I /opt/mpich/include ${checkoutMount}/test/fixtures/ordinary-jobs/mpi/sum.c -o sum \\
         -L lib -lmpich -Wl,--disable-new-dtags,-rpath,"$PWD/lib"
       install /opt/built/open-sum /usr/local/bin
       chown -R ada: .`)
   await setUpOverflow(campus.site(home), { skipsSelfTest: true })
-  await campus.site(home).user('gridnode').run('gridnode admin publish-system')
+  // South's env has the limits of RHEL 8.
+  const chosen = ['local/bin', 'bin/env', 'libexec'].map((path) => `--include /usr/${path}`)
+  await campus
+    .site(home)
+    .user('gridnode')
+    .run(`gridnode admin publish-system ${chosen.join(' ')}`)
   return campus
 }
 

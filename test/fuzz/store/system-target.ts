@@ -1,6 +1,8 @@
 // Fuzzes the filter for the archive that a compute node writes of its system.
 
+import { Readable } from 'node:stream'
 import { filterArchive } from '../../../node/host/system/filter-archive.ts'
+import { selectFiles } from '../../../node/host/system/selection.ts'
 import { headerOf } from '../../../node/host/system/tar-entries.ts'
 import { tarEnd, tarPadding } from '../../../node/packing/tar.ts'
 import { Failure, ignoring } from '../../../node/system/failure.ts'
@@ -36,8 +38,12 @@ export const systemTarget: Target = {
     }
     const paths = new Set<string>()
     const filter = async (): Promise<void> => {
+      const packageLines = Readable.from([input.split('\n', 200)])
+      const earlier = { packages: [], files: {} }
+      const selection = await selectFiles({ read, rules, packageLines, include: ['/'], earlier })
+      const inventory = { paths, omitted: {}, offered: [], sizeBytes: 0 }
       let written = 0
-      for await (const block of filterArchive(read, rules, { paths, omitted: {}, sizeBytes: 0 }))
+      for await (const block of filterArchive(read, { rules, selection }, inventory))
         written += block.length
       requireThat(written % 512 === 0, 'the result has whole blocks')
     }

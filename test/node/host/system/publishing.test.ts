@@ -2,17 +2,16 @@
 
 import { execFileSync } from 'node:child_process'
 import { generateKeyPairSync } from 'node:crypto'
-import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { zstdDecompressSync } from 'node:zlib'
-import { packingJob } from '../../../../node/host/probe/packing-job.ts'
-import { parseReport } from '../../../../node/host/probe/script.ts'
 import {
   readPublishedSystem,
   systemStatus,
   withdrawSystem,
 } from '../../../../node/host/system/published-system.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
+import { openNode, writeFiles } from './node-rig.ts'
 
 const t = suite('publishing the system layer')
 
@@ -38,29 +37,14 @@ const credentials = {
 const others = `etc/passwd etc/slurm/slurm.conf etc/ssl/private/a etc/modulefiles/gaussian/16.lua
   usr/bin/srun usr/lib/libcuda.so.1 usr/lib/modules/a usr/g16/a usr/share/own/a usr/closed/a usr/group`
 
-/** Runs the job on a small tree, and returns the site's data directory. */
+/** Runs the job on a small tree, all of whose files are chosen. */
 function pack(ctx: Context) {
-  const [root, task, site] = [ctx.tmp(), ctx.tmp(), ctx.tmp()]
+  const node = openNode(ctx, rules)
   const withheld = Object.fromEntries(others.split(/\s+/).map((name) => [name, 'withheld']))
-  for (const [name, content] of Object.entries({ ...kept, ...credentials, ...withheld })) {
-    mkdirSync(dirname(join(root, name)), { recursive: true })
-    writeFileSync(join(root, name), content)
-  }
-  const setup = `chmod -R a+rX .; chmod o= usr/closed usr/group; touch -d @1000 usr/bin/sh
-    ln usr/bin/sh usr/bin/dash; ln usr/share/a usr/share/c; mkdir ${task}/.gridnode`
-  execFileSync('sh', ['-ec', setup], { cwd: root })
-  const job = packingJob(site, rules)
-  const script = job.script.replace('\ncd /\n', `\ncd ${root}\n`)
-  assert.ok(script !== job.script)
-  const report = parseReport(execFileSync('sh', ['-c', script], { cwd: task, encoding: 'utf8' }))
-  const archive = readFileSync(join(task, '.gridnode/system.tar'))
-  const publish = (bytes = archive): Promise<void> =>
-    job.collect(
-      report,
-      async (_, { offset, bytesMax }) => bytes.subarray(offset, offset + bytesMax),
-      new AbortController().signal,
-    )
-  return { site, archive, publish }
+  const setup = `chmod o= usr/closed usr/group; touch -d @1000 usr/bin/sh
+    ln usr/bin/sh usr/bin/dash; ln usr/share/a usr/share/c`
+  writeFiles(node.root, { ...kept, ...credentials, ...withheld }, setup)
+  return { site: node.site, ...node.pack({ include: ['/'] }) }
 }
 
 t('[SYSTEM-2] the layer has only public files, and lists the others', async (ctx) => {
@@ -119,6 +103,6 @@ t(
     for (const bytes of [archive.subarray(0, 2 ** 21), Buffer.from(archive).fill(1, 512, 513)])
       assert.match(await publish(bytes).then(String, String), /incomplete|invalid header/)
     assert.equal(await systemStatus(site, rules), before)
-    assert.equal(readdirSync(join(site, 'system-layer')).length, 3)
+    assert.equal(readdirSync(join(site, 'system-layer')).length, 4)
   },
 )

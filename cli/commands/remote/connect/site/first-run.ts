@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import type { ProbeResponse } from '../../../../../protocol/api/health.ts'
+import { plural } from '../../../../../protocol/base/units.ts'
 import { hasOwnNodes } from '../../../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { Context } from '../../../../base/command.ts'
 import { messageOf } from '../../../../base/failure.ts'
@@ -167,6 +168,11 @@ async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   // The owner is asked again after a withdrawal.
   rmSync(pathOf(run, 'system-allowed'))
   owner.report('the system is packed, and jobs take it along')
+  const unchosen = (await context.client().call('GET /v1/system')).layer?.unchosen?.files
+  if (unchosen)
+    owner.report(
+      `it lacks ${plural(unchosen, 'file')} from outside the distribution; see 'gridnode admin publish-system --show' there`,
+    )
 }
 
 /** Waits until a site offers another distribution than this one, or all have made their offers. */
