@@ -1,7 +1,7 @@
 // Builds the table of `gridnode billing report`, for the terminal and for the printable page.
 
 import { hoursText } from '../../protocol/accounting/report-csv.ts'
-import { usedText, waitText } from '../../protocol/accounting/report-values.ts'
+import { discardedText, usedText, waitText } from '../../protocol/accounting/report-values.ts'
 import type { ReportResponse, ReportSumsResponse } from '../../protocol/api/report.ts'
 
 type Cell = readonly [
@@ -28,6 +28,8 @@ export function reportTable(
     total.refunded === undefined
       ? []
       : [['refunded (cr)', ({ refunded = '0' }) => credits(refunded)]]
+  const discarded: readonly Cell[] =
+    total.discardedSeconds === undefined ? [] : [['discarded', discardedText]]
   const numbers: readonly Cell[] = rows.some(({ number }) => number !== undefined)
     ? [['job number', ({ number }) => String(number ?? '-')]]
     : []
@@ -35,6 +37,7 @@ export function reportTable(
     ? [
         ['tasks', ({ tasks }) => String(tasks)],
         ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 2)],
+        ...discarded,
         ['CPU used', usedText],
         ['cost (cr)', ({ amount }) => credits(amount)],
         ...refunds,
@@ -44,6 +47,7 @@ export function reportTable(
         ['tasks', ({ tasks }) => String(tasks)],
         ['failed', ({ failed }) => String(failed)],
         ['core-hours', ({ coreSeconds }) => hoursText(coreSeconds, 1)],
+        ...discarded,
         ['CPU used', usedText],
         ...(total.gpuSeconds === undefined
           ? []

@@ -95,6 +95,7 @@ export const report: Command = {
   ],
   notes:
     'The text format rounds amounts; the other formats are exact. ' +
+    'DISCARDED is the part of the core time whose results were dropped, so that the task ran again. ' +
     'CPU USED is the CPU efficiency of the tasks, where the host reports it. WAIT is the mean time ' +
     'from the submission of a job to the start of a task. REFUNDED is the part of COST that ' +
     "was returned to users with 'gridnode billing refund'.\n\nUsers and projects are reported only for " +

@@ -18,6 +18,7 @@ interface SentReport {
     readonly cpuSeconds?: number
     readonly gpuSeconds?: number
     readonly waitedSeconds?: number
+    readonly discardedSeconds?: number
   }[]
 }
 
@@ -35,6 +36,7 @@ export function reportCsv({ by, rows }: SentReport, form?: CsvForm): string {
       'gpu_hours',
       'waited_hours',
       'refunded_credits',
+      'discarded_core_hours',
     ],
     rows.map((row): Cell[] => [
       ...row.of,
@@ -48,6 +50,7 @@ export function reportCsv({ by, rows }: SentReport, form?: CsvForm): string {
         decimal: hoursText(seconds, 4),
       })),
       { decimal: decimalCredits(BigInt(row.refunded ?? 0)) },
+      { decimal: hoursText(row.discardedSeconds ?? 0, 4) },
     ]),
     form,
   )

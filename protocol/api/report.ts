@@ -17,6 +17,8 @@ export interface ReportSumsResponse {
   readonly waitedSeconds?: number
   /** Core-seconds of failed tasks. Absent if there are none or the value is unknown. */
   readonly failedSeconds?: number
+  /** The part of `coreSeconds` whose results were discarded. Absent if there is none. */
+  readonly discardedSeconds?: number
   /** Cost of this site's jobs, or revenue from guest jobs, in microcredits. */
   readonly amount: string
   /** The part of `amount` that was refunded to users. Absent if there is none. */

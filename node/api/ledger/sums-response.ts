@@ -5,7 +5,7 @@ import type { ReportSumsResponse } from '../../../protocol/api/report.ts'
 
 export function sumsResponse(sums: ReportSums): ReportSumsResponse {
   const { tasks, failed, core_s, gib_s, amount, jobs } = sums
-  const { cpu_ms, measured_s, gpu_s, waited_s, failed_s } = sums
+  const { cpu_ms, measured_s, gpu_s, waited_s, failed_s, discarded_s } = sums
   return {
     tasks,
     failed,
@@ -19,5 +19,6 @@ export function sumsResponse(sums: ReportSums): ReportSumsResponse {
     ...(gpu_s !== undefined && { gpuSeconds: gpu_s }),
     ...(waited_s !== undefined && { waitedSeconds: waited_s }),
     ...(failed_s !== undefined && { failedSeconds: failed_s }),
+    ...(discarded_s !== undefined && { discardedSeconds: discarded_s }),
   }
 }

@@ -40,7 +40,8 @@ import {
   type Refusal,
 } from './refusals.ts'
 import { noteMachineReport } from './rentals/confirmation.ts'
-import { awaitsResult, countRun, fetchResult, finish, freeIfLocalDone } from './results.ts'
+import { awaitsResult, fetchResult, finish, freeIfLocalDone } from './results.ts'
+import { countDiscardedRun, countRun } from './run-usage.ts'
 import { noteRan } from './sharing.ts'
 import { cancelRecalls, endAdoption, onHostReturned, reviewAdoption } from './silence/adoption.ts'
 import { saveRuns } from './silence/lapsed-runs.ts'
@@ -392,7 +393,10 @@ function onTaskReport(
       noteReturnedTasks(turn, job, tranche.host, verdict.detail)
     }
     // A run with a checkpoint is counted when the checkpoint arrives.
-    if (preempted && !isSaved) countRun(turn, { ...known, report })
+    if (preempted && !isSaved) {
+      countRun(turn, { ...known, report })
+      countDiscardedRun(turn, { ...known, report })
+    }
     if (!isSaved) {
       const isAttempt = !job || !isReturnedForCopy(job, report)
       return placeAgain(turn, tranche.job, one, `${tranche.host}: ${verdict.detail}`, { isAttempt })

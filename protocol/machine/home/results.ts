@@ -9,7 +9,6 @@ import type { Checked } from '../../rules/jobs/data/lookups.ts'
 import { spoiledTexts } from '../../rules/jobs/data/spoiled-runs.ts'
 import { withUpload } from '../../rules/jobs/data/upload-report.ts'
 import { rentalVerdictOf, verdictOf, type Verdict } from '../../rules/jobs/run.ts'
-import { countOwnTask } from '../ledger/usage-months.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HomeTask } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
@@ -33,8 +32,8 @@ import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
 import { noteResultRate } from './locality/staging.ts'
 import { returnsHome } from './native/return-home.ts'
-import { noteUsed } from './queue/priority.ts'
-import { changeJob, documentOf, placeAgain, withoutTree } from './records.ts'
+import { changeJob, placeAgain, withoutTree } from './records.ts'
+import { countDiscardedRun, countRun } from './run-usage.ts'
 import { isStalled } from './stall-timeout.ts'
 import { noteTimeout } from './users/notices.ts'
 
@@ -105,6 +104,8 @@ export function conclude(
   turn.view.put('homeTasks', key, { ...task, state: verdict.kind, ...why })
   const job = turn.view.get('jobs', task.job)
   if (!job) return
+  // [FORWARD-5] The job has returned during this run.
+  if (job.proxy?.returnedBecause !== undefined) countDiscardedRun(turn, task)
   const { tasks = 0, first = task.task } = job.incomplete ?? {}
   const upload = task.report?.upload
   changeJob(turn, job.id, {
@@ -155,20 +156,6 @@ function closeRun(turn: Turn, task: HomeTask): void {
 function endRetries(turn: Turn, { job, task }: HomeTask): void {
   setTimer(turn, `result/${taskKey(job, task)}`, undefined)
   if (turn.view.get('jobs', job)?.resultsWait) changeJob(turn, job, { resultsWait: '' })
-}
-
-/** Adds the usage of a task's latest run to its owner's share and to the site's reports. */
-export function countRun(turn: Turn, task: HomeTask): void {
-  const job = turn.view.get('jobs', task.job)
-  // [RUN-4] A lost task has no usage, even if its checkpoint arrives.
-  if (!job || task.report?.how === 'lost') return
-  // Regardless of the host's report, usage cannot exceed the task's cores times its walltime.
-  const document = documentOf(turn, job.id)
-  const { cores, walltime_seconds: walltime } = document
-  const allocated = turn.view.get('homeContracts', task.contract)?.allocated
-  const core_s = Math.min(task.report?.core_s ?? 0, (allocated?.cores ?? cores) * walltime)
-  noteUsed(turn, document, core_s)
-  if (task.report) countOwnTask(turn, task, { ...task.report, core_s })
 }
 
 function releaseTranche(turn: Turn, { job, tranche }: HomeTask): void {

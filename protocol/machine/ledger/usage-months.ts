@@ -125,6 +125,16 @@ export function countOwnTask(
   }
 }
 
+/** Marks core time that `countOwnTask` has counted as discarded. */
+export function countDiscardedTime(
+  turn: Turn,
+  { job, host }: { readonly job: string; readonly host: SiteName },
+  discarded_s: number,
+): void {
+  const group = { month: monthOf(turn.now), home: turn.self.site, site: host }
+  add(turn, { ...group, ...ownerOf(turn, job) }, { ...nothing, discarded_s }, { id: job })
+}
+
 /** [ALLOW-4] Counts a local user's charge for work at the home. */
 export function countOwnWork(turn: Turn, job: JobId, amount: Microcredits): void {
   const { site } = turn.self

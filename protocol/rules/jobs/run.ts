@@ -253,9 +253,11 @@ export interface UsageDetails {
   readonly waited_s?: number
   /** Core-seconds of failed tasks. */
   readonly failed_s?: number
+  /** Core-seconds of the runs whose results were discarded. Only the home knows them. */
+  readonly discarded_s?: number
 }
 
-const details = ['cpu_ms', 'measured_s', 'gpu_s', 'waited_s', 'failed_s'] as const
+const details = ['cpu_ms', 'measured_s', 'gpu_s', 'waited_s', 'failed_s', 'discarded_s'] as const
 
 export function addDetails(known: UsageDetails, more: UsageDetails): UsageDetails {
   return Object.fromEntries(

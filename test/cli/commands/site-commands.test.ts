@@ -271,9 +271,9 @@ t('report prints the same rows as a table and for spreadsheets', async (ctx) => 
     csv.out,
     'month,project,tasks,' +
       'failed,core_hours,gib_hours,credits,jobs,cpu_hours,gpu_hours,' +
-      'waited_hours,refunded_credits\r\n' +
-      '"2026-02","",3,1,1.5000,0.0000,0.000000,2,0.0000,0.0000,0.0000,0.000000\r\n' +
-      '"2026-02","\'=cmd()",3,1,1.5000,0.0000,12.000001,2,0.0000,0.0000,0.0000,0.000000\r\n',
+      'waited_hours,refunded_credits,discarded_core_hours\r\n' +
+      '"2026-02","",3,1,1.5000,0.0000,0.000000,2,0.0000,0.0000,0.0000,0.000000,0.0000\r\n' +
+      '"2026-02","\'=cmd()",3,1,1.5000,0.0000,12.000001,2,0.0000,0.0000,0.0000,0.000000,0.0000\r\n',
   )
   const opened = await run(ctx, [...words, '--spreadsheet', '--comma'])
   assert.match(opened.out, '\ufeffmonth;project;')

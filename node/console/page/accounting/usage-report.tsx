@@ -2,7 +2,7 @@
 
 import { useEffect, useMemo, useRef } from 'preact/hooks'
 import { hoursText, reportCsv } from '../../../../protocol/accounting/report-csv.ts'
-import { usedText, waitText } from '../../../../protocol/accounting/report-values.ts'
+import { discardedText, usedText, waitText } from '../../../../protocol/accounting/report-values.ts'
 import { reportGroups } from '../../../../protocol/accounting/report.ts'
 import type { ReportResponse } from '../../../../protocol/api/report.ts'
 import { monthOf, parseMonths } from '../../../../protocol/base/months.ts'
@@ -223,6 +223,9 @@ function columnsOf(
     { title: 'Tasks', number: true, cell: ({ tasks }) => grouped(tasks) },
     { title: 'Failed', number: true, cell: ({ failed }) => grouped(failed) },
     { title: 'Core-hours', number: true, cell: (row) => hoursText(row.coreSeconds, decimals) },
+    ...(total.discardedSeconds === undefined
+      ? []
+      : [{ title: 'Discarded', number: true, cell: discardedText }]),
     { title: 'CPU used', number: true, cell: usedText },
     ...(total.gpuSeconds === undefined
       ? []

@@ -16,7 +16,7 @@ import { changeNative, mayRunAgain, returnTask } from '../native/native-tasks.ts
 import { changeJob, documentOf, isOver, keepAtHome, placeAgain } from '../records.ts'
 import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
 import { updateWaiting } from '../waiting.ts'
-import { keepRun } from './kept-runs.ts'
+import { discardRun, keepRun } from './kept-runs.ts'
 
 /** Without the owner's agent, the results do not reach the jobs that run in place either. */
 const uncheckedMsMax = 7 * dayMs
@@ -150,7 +150,7 @@ export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
     return true
   }
   turn.view.put('homeTasks', taskKey(job.id, task.task), discarded)
-  keepRun(turn, task, why)
+  discardRun(turn, task, why)
   const { ready } = turn.view.get('jobOrders', job.id) ?? {}
   // The files of its parents are merged with the new inputs first.
   if (isMissSent && ready)

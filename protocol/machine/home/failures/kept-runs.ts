@@ -10,8 +10,15 @@ import { taskKey } from '../../model/tables.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { firstInputs } from '../inherited-inputs.ts'
 import { changeJob, isOver } from '../records.ts'
+import { countDiscardedRun } from '../run-usage.ts'
 
 type Reads = Pick<Turn['view'], 'get' | 'having'>
+
+/** Like `keepRun`, for a task that runs again. */
+export function discardRun(turn: Turn, task: HomeTask, why: string): void {
+  countDiscardedRun(turn, task)
+  keepRun(turn, task, why)
+}
 
 /** Call this after the task's record was replaced. `task` is the record of the discarded run. */
 export function keepRun(turn: Turn, task: HomeTask, why: string): void {

@@ -18,6 +18,7 @@ import { auctionRequestFor } from '../auction-request.ts'
 import { wakeAll } from '../queue/parking.ts'
 import { ownTasksLeft, placeAgain } from '../records.ts'
 import { conclude } from '../results.ts'
+import { countDiscardedRun } from '../run-usage.ts'
 import { eligibilityJudge } from '../shortlist.ts'
 import { usableSites } from './avoidance.ts'
 import { withdrawFaultyHost } from './hosts.ts'
@@ -280,6 +281,7 @@ function repeat(turn: Turn, { undecided, ...task }: HomeTask, at: Place): void {
   const failedAt = [...(task.failedAt ?? []), placeOf(task)]
   turn.view.put('homeTasks', taskKey(task.job, task.task), { ...task, failedAt })
   count(turn, 'tasks_repeated')
+  countDiscardedRun(turn, task)
   const why = `failed quickly at ${placeText(at)}: ${undecided!.detail}`
   placeAgain(turn, task.job, [[task.task, task.task]], why, { isAttempt: false })
   turn.toPlace.add(task.job)

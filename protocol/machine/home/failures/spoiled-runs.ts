@@ -9,7 +9,7 @@ import { mayRunAgain } from '../native/native-tasks.ts'
 import { changeJob, placeAgain } from '../records.ts'
 import { updateWaiting } from '../waiting.ts'
 import { mayRunInPlace, missText, repeatsForMiss } from './file-check.ts'
-import { keepRun } from './kept-runs.ts'
+import { discardRun } from './kept-runs.ts'
 
 /** Returns false if the task's outcome stands. */
 export function repeatsSpoiled(turn: Turn, task: HomeTask): boolean {
@@ -22,7 +22,7 @@ export function repeatsSpoiled(turn: Turn, task: HomeTask): boolean {
   if (by === 'recorder') changeJob(turn, job, { isUnrecorded: true })
   const why = missText(host, spoiledTexts[by])
   turn.view.put('homeTasks', taskKey(job, task.task), task)
-  keepRun(turn, task, why)
+  discardRun(turn, task, why)
   placeAgain(turn, job, [[task.task, task.task]], why)
   updateWaiting(turn, job)
   return true

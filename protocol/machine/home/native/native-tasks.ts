@@ -18,7 +18,7 @@ import type { HomeTask, Job } from '../../model/home-records.ts'
 import type { NativeJob } from '../../model/native-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
-import { keepRun } from '../failures/kept-runs.ts'
+import { discardRun } from '../failures/kept-runs.ts'
 import { isRepeatable } from '../failures/series.ts'
 import { ownPrice, ownTaskCap } from '../prices/local-price.ts'
 import { changeJob, documentOf } from '../records.ts'
@@ -119,5 +119,5 @@ export function returnTask(turn: Turn, known: HomeTask, why: string): void {
     takeHome(turn, job, [[task, task]], why)
     changeNative(turn, job, { staysBecause: why })
   }
-  keepRun(turn, known, why)
+  discardRun(turn, known, why)
 }

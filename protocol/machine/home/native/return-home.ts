@@ -10,7 +10,7 @@ import { minuteMs } from '../../../base/units.ts'
 import type { HomeTask, Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { count, type Turn } from '../../model/turn.ts'
-import { keepRun } from '../failures/kept-runs.ts'
+import { discardRun } from '../failures/kept-runs.ts'
 import { barHost } from '../failures/refusers.ts'
 import { needsNoGate } from './copies.ts'
 import { changeNative, mayRunAgain, returnTask, takeHome, unfinishedAway } from './native-tasks.ts'
@@ -61,7 +61,7 @@ export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Fail
   else if (proxy) returnTask(turn, task, why)
   else {
     keepTask(turn, task, why)
-    keepRun(turn, task, why)
+    discardRun(turn, task, why)
     const job = turn.view.get('jobs', task.job)!
     if (failsMostly(job)) barHost(turn, job, task.host, { reason: detail, isTemporary: true })
   }
