@@ -259,6 +259,7 @@ export const commandTable: CommandTable = {
       'balance',
       'invoice',
       'report',
+      'gain',
       'project',
       'allocation',
       'refund',
@@ -281,6 +282,11 @@ export const commandTable: CommandTable = {
     role: 'administrator',
     summary: 'report usage and cost by month',
     load: async () => (await import('./commands/report.ts')).report,
+  },
+  gain: {
+    role: 'user',
+    summary: 'report what the federation has saved',
+    load: async () => (await import('./commands/gain.ts')).gain,
   },
   project: {
     role: 'administrator',

@@ -182,6 +182,7 @@ The data directory contains the following. Some entries exist only when they are
   people/                    temporary files with which users prove their login
   usage/                     usage records for an accounting system, which deletes them
   history                    load and price history for 90 days; safe to delete
+  gain/                      the records of 'gridnode billing gain', for 400 days; not backed up
   stay-reasons.json          why jobs have stayed here, for 30 days; safe to delete
   clock                      the last confirmed time
   last-backup                a record of the most recent backup

@@ -17,6 +17,7 @@ import { queuesIn } from './config/prices.ts'
 import { taskProgramOf } from './config/task-program.ts'
 import { openHttpClient } from './data/client.ts'
 import type { AddressPolicy } from './data/interface.ts'
+import { openGainRecords, type GainRecords } from './home/gain/gain-records.ts'
 import {
   nativeSchedulerOf,
   watchNative,
@@ -62,6 +63,7 @@ import type { Network } from './net/interface.ts'
 import { checkConfigUsable, openDriver } from './open-driver.ts'
 import { openNetwork } from './open-network.ts'
 import type { Storage, StorageParts } from './open-storage.ts'
+import { probeName } from './overflow/setup/self-test/probe.ts'
 import { perform, type PerformParts } from './perform.ts'
 import { measuredDriver, type MeasuredDriver } from './scheduler/measured-driver.ts'
 import { membersOf } from './self.ts'
@@ -79,6 +81,7 @@ import { Listeners } from './system/listeners.ts'
 import { openMeasurements, type Measurements } from './system/measurements.ts'
 import { openPhase, type Opened, type Phase } from './system/opened.ts'
 import { portAddresses } from './users/gateway-info.ts'
+import { jobsWithNumber } from './views/jobs/archived-jobs.ts'
 import { openOverview, type Overview } from './views/jobs/overview.ts'
 import { progressOf } from './views/jobs/transfer-progress.ts'
 
@@ -122,6 +125,7 @@ export interface Core extends Phase {
   readonly measures: Measurements
   readonly overview: Overview
   readonly tally: Tally
+  readonly gain: GainRecords
   readonly attachmentCounters: Counters
   readonly data: HostData
   readonly pool: PoolKeeper
@@ -163,9 +167,11 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const privacy = opened.add(await watchPrivacy(native, logger), (one) => one.stop())
   const overview = openOverview(tables, site)
   const tally = openTally(tables, site)
+  const gain = opened.add(openGain(parts), (one) => one.stop())
   const writing = (writes: readonly Write[]): void => {
     overview.writing(writes)
     tally.writing(writes)
+    gain.writing(writes)
   }
   // Effects are dropped until the network is open. The `started` event reissues the pending ones.
   const effects = new Listeners<[Effect]>()
@@ -324,6 +330,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     measures,
     overview,
     tally,
+    gain,
     attachmentCounters,
     data,
     pool,
@@ -470,3 +477,18 @@ function openLoop(
 }
 
 const asError = (error: unknown) => (error instanceof Error ? error : new Error(messageOf(error)))
+
+function openGain({ directory, tables, self, logger }: CoreParts): GainRecords {
+  return openGainRecords({
+    directory,
+    tables,
+    logger,
+    site: self.site,
+    testName: probeName,
+    now: () => clock.now(),
+    isNative: async ({ arrayId, user }) =>
+      (await jobsWithNumber(tables, arrayId)).some(
+        (job) => job.native && !job.proxy && job.user === user,
+      ),
+  })
+}

@@ -184,7 +184,26 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     ...core.attachmentCounters.all(),
     ...core.data.counters.all(),
   })
+  const stays = opened.add(
+    openStayRecords({
+      directory,
+      loop,
+      watchers,
+      logger,
+      self: () => current.self,
+      settings() {
+        const { data, platform, staging } = current.config
+        const versions = ['system-layer/published.json', 'probe-findings.json'].map(
+          (name) => statSync(join(directory, name), { throwIfNoEntry: false })?.mtimeMs,
+        )
+        return [data, platform, staging, versions]
+      },
+    }),
+    (one) => one.stop(),
+  )
   const metrics = openSiteMetrics({
+    gain: core.gain,
+    stays,
     self: () => current.self,
     loop,
     overview,
@@ -217,23 +236,6 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
       logger,
       sample: () => historySamples(loop.tables, self.site, clock.now()),
       own: ownSamples(loop.tables, tally),
-    }),
-    (one) => one.stop(),
-  )
-  const stays = opened.add(
-    openStayRecords({
-      directory,
-      loop,
-      watchers,
-      logger,
-      self: () => current.self,
-      settings() {
-        const { data, platform, staging } = current.config
-        const versions = ['system-layer/published.json', 'probe-findings.json'].map(
-          (name) => statSync(join(directory, name), { throwIfNoEntry: false })?.mtimeMs,
-        )
-        return [data, platform, staging, versions]
-      },
     }),
     (one) => one.stop(),
   )
@@ -306,6 +308,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     metrics,
     history,
     stays,
+    gain: core.gain,
     trade,
     today: () => todayView({ ...core, tables: loop.tables, history, trade }),
     snapshots: parts.snapshots,

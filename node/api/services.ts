@@ -8,6 +8,7 @@ import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { DataConfig } from '../config/data.ts'
 import type { Reload } from '../config/reload.ts'
 import type { SourceLookups } from '../data/lookups.ts'
+import type { GainRecords } from '../home/gain/gain-records.ts'
 import type { OutputRelay } from '../home/native/output-relay.ts'
 import type { NativeWatch } from '../home/native/watch-native.ts'
 import type { SiteSoftware } from '../home/software/site-software.ts'
@@ -84,6 +85,7 @@ export interface Services {
   readonly metrics: SiteMetrics
   readonly history: History
   readonly stays: StayRecords
+  readonly gain: GainRecords
   readonly trade: Trade
   /** Returns the site's status and a summary of today's activity. */
   today(): Promise<TodayResponse>

@@ -16,8 +16,9 @@ import { manualDrain, refusedWork } from '../views/site/admission-status.ts'
 import { poolCounts } from './account-findings.ts'
 import { creditFamilies, type CreditFacts } from './credit-metrics.ts'
 import { by, counter, gauge, type Family, type HistogramFamily } from './exposition.ts'
+import { gainFamilies, type GainFacts } from './gain-metrics.ts'
 
-export interface MetricsFacts extends CreditFacts {
+export interface MetricsFacts extends CreditFacts, GainFacts {
   readonly version: string
   readonly startedEpochMs: number
   readonly isReady: boolean
@@ -52,6 +53,7 @@ export function metricsOf(facts: MetricsFacts): AnyFamily[] {
     ...jobFamilies(facts),
     ...marketFamilies(facts),
     ...creditFamilies(facts),
+    ...gainFamilies(facts),
     ...daemonFamilies(facts),
   ]
 }

@@ -15,12 +15,13 @@ import type { Opened } from '../system/opened.ts'
 import type { Overview } from '../views/jobs/overview.ts'
 import { spoolUsage } from './disk-findings.ts'
 import { contentTypes, exposition, type Format } from './exposition.ts'
+import type { GainFacts } from './gain-metrics.ts'
 import { metricsOf } from './metrics.ts'
 import { openPagesSeen, type OpenPages } from './open-pages.ts'
 import type { SiteHealth } from './site-health.ts'
 import type { Tally } from './tally.ts'
 
-interface SiteMetricsParts {
+interface SiteMetricsParts extends GainFacts {
   /** Reflects the current config. */
   self(): Self
   readonly loop: Loop

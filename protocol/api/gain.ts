@@ -1,6 +1,40 @@
 // Types of the report on what a site gains from the federation. Each task of an array counts as a job.
 
+import { integer, list, oneOf, openRecord, optional, text, type Shaped } from '../base/shape.ts'
+
 export const gainDaysMax = 400
+export const clusterRunsMax = 2_000
+
+const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
+/** What the estimate of the saved wait needs to know about a run. */
+export const observedRunFields = {
+  eligibleEpochMs: count,
+  startEpochMs: count,
+  endEpochMs: optional(count),
+  cores: count,
+  limitSeconds: count,
+  /** At the home. */
+  partition: optional(text({ bytesMax: 256 })),
+}
+
+const clusterRunShape = openRecord({
+  ...observedRunFields,
+  id: count,
+  arrayId: count,
+  user: text({ bytesMax: 256 }),
+  /** `daemon`: the daemon has submitted it, for a job of `home`. */
+  kind: oneOf('job', 'daemon', 'proxy'),
+  home: optional(text({ bytesMax: 400 })),
+  /** 1: the job has ended with this run. */
+  isFinal: optional(count),
+})
+/** [GAIN-3] The runs in Slurm that have started or ended, and the number of running proxies. */
+export const clusterReportShape = openRecord({
+  runs: list(clusterRunShape, { max: clusterRunsMax }),
+  proxies: count,
+})
+export type ClusterRun = Shaped<typeof clusterRunShape>
+export type ClusterReport = Shaped<typeof clusterReportShape>
 
 export interface GainSums {
   /** Started at another site, and did not come back. */
@@ -15,7 +49,7 @@ export interface GainSums {
   /** Finished guest jobs. */
   readonly hostedJobs: number
   readonly hostedCoreSeconds: number
-  /** The jobs that were sent, and whose saved wait has an estimate. */
+  /** The jobs that have left, and whose saved wait has an estimate. */
   readonly estimatedJobs: number
   /** The estimate for these jobs, and its range. A negative time is a loss. */
   readonly savedSeconds: number

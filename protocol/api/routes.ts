@@ -49,6 +49,7 @@ import type {
   TreeResponse,
 } from './drafts.ts'
 import type { EvidenceDocument, EvidenceRow } from './evidence.ts'
+import type { ClusterReport, GainResponse } from './gain.ts'
 import type { ChallengeResponse, GatewayResponse, ProofResponse } from './gateway.ts'
 import type { GuestsEnded, GuestsResponse, HostedJobsResponse } from './guests.ts'
 import type { ClockStatus, HealthResponse, ProbeResponse, RepairResponse } from './health.ts'
@@ -338,6 +339,11 @@ export interface Routes {
   'GET /v1/native-jobs': { query: { user?: string; forwarded?: 0 | 1 }; response: NativeJobs }
   'GET /v1/native-jobs/task': { query: { id: number }; response: NativeTask }
   'GET /v1/native-jobs/reads': { query: { user?: string }; response: readonly OutputRead[] }
+  'GET /v1/gain': {
+    query: { days?: number; from?: string; until?: string; user?: string }
+    response: GainResponse
+  }
+  'PUT /v1/native-jobs/runs': { body: ClusterReport; response: undefined }
   'GET /v1/stays': { query: { days?: number }; response: StaysResponse }
   'PUT /v1/jobs/:id/stay': { body: { cause?: StayCause; quoted?: unknown }; response: StayCause }
   'PUT /v1/native-jobs/stays': {

@@ -10,6 +10,7 @@ import { clockEndpoints } from './clock.ts'
 import { consoleJobEndpoints } from './console-jobs.ts'
 import { consoleEndpoints } from './console.ts'
 import { copyBackEndpoints } from './copy-back.ts'
+import { gainEndpoints } from './gain.ts'
 import { gatewayEndpoints } from './gateway.ts'
 import { inputEndpoints } from './inputs.ts'
 import { invitationEndpoints } from './invitations.ts'
@@ -46,6 +47,7 @@ export const endpoints: readonly Endpoint<Services>[] = complete([
   ...copyBackEndpoints,
   ...nativeJobEndpoints,
   ...stayEndpoints,
+  ...gainEndpoints,
   ...jobEndpoints,
   ...sessionEndpoints,
   ...quoteEndpoints,

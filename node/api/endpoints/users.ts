@@ -207,7 +207,12 @@ export const usersEndpoints = [
       if (!userPattern.test(login) || !parseSiteName(home) || more.length > 0) {
         return refused('malformed', `expected USER or USER@SITE, got ${JSON.stringify(name)}`)
       }
-      return home === node.self.site ? node.users.erase(login) : eraseGuest(node, name)
+      if (home !== node.self.site) return eraseGuest(node, name)
+      const done = await node.users.erase(login)
+      if (!done.ok && done.refusal.reason !== 'not_found') return done
+      // The report on the gain also has the users of the cluster who never used gridnode.
+      const hadGain = await node.gain.erase(login)
+      return !done.ok && hadGain ? ok({ detail: `erased ${login}` }) : done
     },
   ),
 ]

@@ -80,7 +80,8 @@ export function openOutcomes(parts: Parts): (writes: readonly Write[]) => void {
       if (table === 'jobs') {
         const job = value as Job | undefined
         if (!job) readySince.delete(key)
-        else if (job.native?.ready.length && !readySince.has(key)) readySince.set(key, parts.now())
+        else if (isReady(job) && !isReady(resident(tables, 'jobs', key)) && !readySince.has(key))
+          readySince.set(key, parts.now())
         if (job?.proxy?.returnedBecause === undefined || !counted(key)) continue
         if (get(tables, 'jobs', key)?.proxy?.returnedBecause !== undefined) continue
         const before = get(tables, 'homeTasks', taskKey(job.id, 0))
@@ -112,6 +113,10 @@ export function openOutcomes(parts: Parts): (writes: readonly Write[]) => void {
       }
     }
   }
+}
+
+function isReady(job: Job | undefined): boolean {
+  return (job?.native?.ready.length ?? 0) > 0
 }
 
 /** A native task gets an attempt only by leaving. */

@@ -33,6 +33,8 @@ export interface StayRecords {
   /** [STAY-3] `revision` changes with the settings. `isFirst`: there was no current report. */
   setOverflow(report: OverflowStays): { revision: number; isFirst: boolean }
   read(days: number): Promise<StaysResponse>
+  /** The tasks that waited at the last sample, by the code of their cause. */
+  waitingByCode(): Record<string, number>
   stop(): Promise<void>
 }
 
@@ -139,6 +141,11 @@ export function openStayRecords(parts: Parts): StayRecords {
       // With a long queue, the previous sample must do.
       if ((loop.tables.get('jobs')?.size ?? 0) <= freshJobsMax) await sample()
       return staysResponse(totals, waiting, { days, nowEpochMs: clock.now() })
+    },
+    waitingByCode() {
+      const counts: Record<string, number> = {}
+      for (const { cause, tasks } of waiting) counts[cause.code] = (counts[cause.code] ?? 0) + tasks
+      return counts
     },
     async stop() {
       timer.stop()

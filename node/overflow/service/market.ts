@@ -3,6 +3,7 @@
 // Invariant: the daemon has fewer rights than this process. Its responses are reduced to bounded
 // numbers, and none of their text reaches a command or a path [ADMIT-9].
 
+import type { ClusterRun } from '../../../protocol/api/gain.ts'
 import type { Abortable, ArgsList, JsonRoute } from '../../../protocol/api/route-request.ts'
 import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { domainLogin } from '../../../protocol/rules/jobs/users/login-name.ts'
@@ -16,6 +17,8 @@ export interface Daemon {
   call<R extends JsonRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<unknown>
 }
 
+export type UnnamedRun = Omit<ClusterRun, 'user'> & { readonly uid: number }
+
 export interface Market {
   /** Only `gridnode overflow status` uses these. */
   freeCores(): Promise<number>
@@ -23,6 +26,8 @@ export interface Market {
   nativeState(job: QueuedJob): Promise<'unknown' | 'stays' | 'may_leave'>
   /** [STAY-3] COMPAT(0.5) Returns the revision of the daemon's settings, or 0 up to version 0.5.0. */
   reportStays(staying: readonly { job: QueuedJob; cause: StayCause }[]): Promise<number>
+  /** [GAIN-3] COMPAT(0.6) Does nothing up to version 0.6.0. */
+  reportRuns(runs: readonly UnnamedRun[], proxies: number): Promise<void>
 }
 
 const rowsMax = 10_000
@@ -55,6 +60,16 @@ export function openMarket(client: Daemon, stop: AbortSignal): Market {
         .catch(ignoring('not_found'))
       const revision = isRecord(response) && response['revision']
       return Number.isSafeInteger(revision) ? Number(revision) : 0
+    },
+    async reportRuns(unnamed, proxies) {
+      const runs = []
+      for (const [uid, own] of Map.groupBy(unnamed, (run) => run.uid)) {
+        const user = (await userOf(uid)) ?? String(uid)
+        for (const { uid: _, ...run } of own) runs.push({ ...run, user })
+      }
+      await client
+        .call('PUT /v1/native-jobs/runs', { body: { runs, proxies }, signal: within(10_000) })
+        .catch(ignoring('not_found'))
     },
     freeCores: async () =>
       parseOffers(await client.call('GET /v1/offers', { query: {}, signal: within(5_000) })),

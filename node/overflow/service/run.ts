@@ -12,6 +12,7 @@ import { isOverflowPartition } from '../slurm-job.ts'
 import { openAgents } from './agents.ts'
 import { changeJobs } from './changes.ts'
 import { openConsent } from './consent.ts'
+import { openRunReports } from './gain.ts'
 import { restoreLimits } from './limits.ts'
 import { openListing } from './listing.ts'
 import { isAway, writeGrants } from './moves.ts'
@@ -107,6 +108,7 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
     repeat('follow the proxies', pauseMs.watch, withSlurm(openWatch(service))),
     repeat('list the waiting jobs', pauseMs.prompt, openListing(service, consent)),
     repeat('report why jobs stay', pauseMs.stays, () => reportStays(service, consent)),
+    repeat('report the runs', pauseMs.stays, openRunReports(service)),
     repeat('start the agents', pauseMs.watch, openAgents(service)),
     repeat(
       'change jobs for their owners',

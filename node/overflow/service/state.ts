@@ -107,6 +107,8 @@ export interface Service extends ServiceParts {
     readonly at: number
     readonly atMs: number
     readonly jobs: readonly QueuedJob[]
+    /** The finished jobs that Slurm still has. */
+    readonly ended?: readonly QueuedJob[]
     readonly ties: Ties
     /** A job for overflow has just been submitted, or has ended. */
     readonly hasNews: boolean

@@ -123,7 +123,7 @@ async function scanQueue(watch: Watch): Promise<QueuedJob[]> {
       (job.partitions.includes(settings.partition) || records.proxies.has(job.id)) &&
       (hasEnded(job) ? job.ends : job.submitted) + 20 > at,
   )
-  service.queue = { at, atMs, jobs, ties: tiesOf(jobs), hasNews }
+  service.queue = { at, atMs, jobs, ended: all.filter(hasEnded), ties: tiesOf(jobs), hasNews }
   const unfinished = new Set(jobs.flatMap(({ id, arrayId }) => [id, arrayId]))
   for (const table of [records.barred, records.pauses, records.causes])
     for (const id of table.keys()) if (!unfinished.has(id)) table.delete(id)

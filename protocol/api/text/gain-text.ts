@@ -59,11 +59,11 @@ export function gainLines({ total, user }: Pick<GainReport, 'total' | 'user'>): 
 /** The estimate never appears without its range, or without the jobs that it omits. */
 export function savedWait(total: GainSums): Omit<GainLine, 'label'> {
   const { estimatedJobs, savedSeconds, savedSecondsLow, savedSecondsHigh } = total
-  const sent = total.leftJobs + total.returnedJobs
-  if (sent === 0 && estimatedJobs === 0) return { value: 'none', detail: 'no job was sent' }
-  if (estimatedJobs === 0) return { value: 'unknown', detail: 'no job has an estimate yet' }
+  const left = total.leftJobs
+  if (left === 0 && estimatedJobs === 0) return { value: 'none', detail: 'no job has left' }
+  if (estimatedJobs === 0) return { value: 'unknown', detail: 'no job has an estimate' }
   const range = `between ${waitTime(savedSecondsLow)} and ${waitTime(savedSecondsHigh)}`
-  const unknown = sent > estimatedJobs ? `; unknown for ${plural(sent - estimatedJobs, 'job')}` : ''
+  const unknown = left > estimatedJobs ? `; unknown for ${plural(left - estimatedJobs, 'job')}` : ''
   return { value: `about ${waitTime(savedSeconds)}`, detail: range + unknown }
 }
 

@@ -92,7 +92,7 @@ export const plainGroup = shareCampus(async (ctx) => {
     site.user('root').run(String.raw`install -D /bin/echo /apps/solver/bin/solve
       printf '#%%Module\nsetenv MESHER 1\n' | install -D -m 644 /dev/stdin /apps/modulefiles/mesher/2`)
   const campus = await openCampus(ctx, {
-    sites: { slurm: { slurm, prepare, users: ['ada', 'bob', 'eve'] }, embedded: {} },
+    sites: { slurm: { slurm, prepare, users: ['ada', 'bob', 'eve', 'fay'] }, embedded: {} },
     inPlace: true,
   })
   return { campus, overflow: await setUpOverflow(campus.site('slurm'), { skipsSelfTest: true }) }

@@ -59,6 +59,8 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'GET /v1/native-jobs': "Lists the user's jobs in the scheduler, and what their background process must do.",
   'GET /v1/native-jobs/task': 'Finds the array task that has this ID in the scheduler.',
   'GET /v1/native-jobs/reads': 'Waits for requests for the output of these jobs.',
+  'GET /v1/gain': 'Reports the jobs sent and hosted and the wait saved, by day. A user gets only their own jobs.',
+  'PUT /v1/native-jobs/runs': 'Records the runs in Slurm that have started or ended.',
   'GET /v1/stays': 'Lists the reasons for which jobs stay at this site, by waiting core time.',
   'PUT /v1/jobs/:id/stay': 'Records why a job stays at this site, and returns its cause.',
   'PUT /v1/native-jobs/stays': 'Replaces the list of the waiting jobs that overflow does not forward.',

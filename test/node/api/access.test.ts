@@ -83,6 +83,8 @@ sweoA ---- -  GET /v1/guests
 -w--A ---- -  PUT /v1/jobs/:id/stay
 ----A ---- -  PUT /v1/native-jobs/stays
 ----A ---a -  GET /v1/stays
+----A ---- -  PUT /v1/native-jobs/runs
+-weoA -u-a -  GET /v1/gain
 sweoA ---- -  POST /v1/native-jobs
 sweoA ---- -  POST /v1/forwarded-jobs
 sweoA ---- -  POST /v1/native-jobs/arguments

@@ -13,6 +13,7 @@ import { openTally, type Tally } from '../../../node/monitoring/tally.ts'
 import { ownSamples } from '../../../node/monitoring/today.ts'
 import { openMeasurements } from '../../../node/system/measurements.ts'
 import { openOverview, type Overview } from '../../../node/views/jobs/overview.ts'
+import { noGain } from '../../../protocol/api/gain.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
 import { applyWrites, type Write } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -79,6 +80,8 @@ function scene(ctx: Context, sites = 2): Scene {
         diskBytesFree: 7,
         process: { cpuSeconds: 1, residentBytes: 2, openFiles: 3 },
         peersMax: 64,
+        gain: { metrics: () => ({ total: noGain, proxies: undefined }) },
+        stays: { waitingByCode: () => ({}) },
         ...change,
       }),
   }

@@ -13,6 +13,7 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { afterParent } from '../../../protocol/rules/jobs/native/slurm-dependencies.ts'
 import { assert, suite } from '../../harness.ts'
+import { recordGain } from '../../node/home/recorded-gain.ts'
 import { seed } from '../../seed.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { seededRandom } from '../../sim/random.ts'
@@ -245,6 +246,17 @@ t('[MISS-9] a discarded run outlasts the next run, also in the archive', () => {
   assert.ok(pair.view(home).get('archivedJobs', job().id))
   assert.equal([task(0).state, task(0).discarded?.report.exit_code], ['done', 3])
   assert.match(keptRuns(home.tables, job()).keptRuns!.detail, 'exit code 3')
+})
+
+t('[GAIN-1] the tasks of an array leave, return and stay', async (ctx) => {
+  const { world, home, leave, endAway, observe, ran } = scene()
+  const { total } = recordGain(ctx, world, home)
+  leave('2-3')
+  endAway(2, { how: 'exited', exitCode: 0 }, 20_000)
+  endAway(3, { how: 'exited', exitCode: 3 }, 5_000)
+  observe([ran('1'), ran('3')])
+  const jobs = { leftJobs: 1, returnedJobs: 1, stayedJobs: 1 }
+  assert.equal(await total(), { ...jobs, sentCoreSeconds: 25, discardedCoreSeconds: 5 })
 })
 
 t('[NATIVE-6] a task that its owner ends with a signal does not run again', () => {

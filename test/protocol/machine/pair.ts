@@ -63,6 +63,8 @@ export interface Site {
   readonly cold: Map<string, unknown>
   /** Messages that have not been delivered yet. */
   readonly out: { readonly to: SiteName; readonly message: Message }[]
+  /** Sees the writes of each step before they are applied. */
+  writing?: (writes: Parameters<typeof applyWrites>[1]) => void
 }
 
 export interface World {
@@ -76,6 +78,7 @@ export function view(site: Site): Draft<CoreTables> {
 
 /** Applies and stores the writes of a step. */
 export function commit(site: Site, writes: Parameters<typeof applyWrites>[1]): void {
+  site.writing?.(writes)
   applyWrites(site.tables, writes, coldTables)
   for (const { table, key, value } of writes) {
     if (coldTables.has(table)) site.cold.set(`${table}/${key}`, value)

@@ -58,6 +58,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const market = {
     freeCores: async () => 0,
     reportStays: async () => 0,
+    reportRuns: async () => undefined,
     nativeState: async () => 'unknown' as const,
   }
   const log: string[] = []

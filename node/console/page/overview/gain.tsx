@@ -19,7 +19,7 @@ import { useResponse } from '../shared/live.ts'
 import { Pending } from '../shared/status.tsx'
 import { Chart } from '../sites/chart.tsx'
 
-const periods = [7, 30, 90, 365] as const
+const periods = [7, 30, 365] as const
 const pollIntervalMs = 60_000
 /** A line spans up to two steps, so a day without a value breaks it. */
 const stepMs = 0.75 * dayMs
@@ -89,7 +89,7 @@ function Report({ report }: { report: GainResponse }): Rendered {
     <>
       <Stats>
         {gainLines(report).map(({ label, value, detail }) => (
-          <Stat key={label} label={label} value={value} note={detail} />
+          <Stat key={label} label={label} value={withGroups(value)} note={withGroups(detail)} />
         ))}
       </Stats>
       <p class="note">{sentence(report.method)}</p>
@@ -139,6 +139,10 @@ function Days({ report: { days, user } }: { report: GainResponse }): Rendered {
       </details>
     </>
   )
+}
+
+function withGroups(text: string): string {
+  return text.replaceAll(/\d{4,}/g, (digits) => grouped(Number(digits)))
 }
 
 function axisText(value: number): string {

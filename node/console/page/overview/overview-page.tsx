@@ -22,6 +22,7 @@ import { unavailableReason } from '../sites/site-text.ts'
 import { FirstSteps } from './first-steps.tsx'
 
 const SiteSummary = later('SiteSummary', () => import('./site-summary.tsx'))
+const Gain = later('Gain', () => import('./gain.tsx'))
 
 const pollIntervalMs = 30_000
 const sitesShown = 6
@@ -41,6 +42,7 @@ export function Overview({ who }: PageProps): Rendered {
         </LinkButton>
       </PageHeader>
       {who.isAdmin ? <SiteSummary /> : hasJobs && <JobStats counts={recent.counts} />}
+      {who.isAdmin && <Gain />}
       <div class="grid with-aside">
         <div>
           {!recent ? (
@@ -80,6 +82,7 @@ export function Overview({ who }: PageProps): Rendered {
           <Capacity />
         </div>
       </div>
+      {!who.isAdmin && <Gain />}
     </>
   )
 }

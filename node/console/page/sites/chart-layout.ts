@@ -51,6 +51,7 @@ export function chartShape({
   isNarrow,
   offsetMs,
   letters,
+  tickMsMin = 0,
 }: {
   readonly lines: readonly ChartLine[]
   /** Minimum upper bound of the value axis. */
@@ -63,12 +64,16 @@ export function chartShape({
   readonly offsetMs: number
   /** Length of the longest line label. */
   readonly letters: number
+  /** Minimum interval between the ticks of the time axis. */
+  readonly tickMsMin?: number
 }): ChartShape {
   const { width, height, left, end } = isNarrow ? narrow : wide
   const [right, bottom] = [width - Math.min(end, 40 + 9 * letters), height - foot]
-  const largest = roundUp(
-    Math.max(most, ...lines.flatMap(({ points }) => points.map(({ value }) => value))),
-  )
+  const all = lines.flatMap(({ points }) => points.map(({ value }) => value))
+  const largest = roundUp(Math.max(most, ...all, -Math.min(0, ...all) / 5))
+  const lowest = Math.min(0, ...all)
+  // The label of a negative bound needs space below that of zero.
+  const least = lowest < 0 ? -roundUp(Math.max(-lowest, largest / 5)) : 0
   const xOf = (epochMs: number): number =>
     tenth(
       Math.min(
@@ -79,7 +84,8 @@ export function chartShape({
         ),
       ),
     )
-  const yOf = (value: number): number => tenth(bottom - (value / largest) * (bottom - top))
+  const yOf = (value: number): number =>
+    tenth(bottom - ((value - least) / (largest - least)) * (bottom - top))
   const ends = spreadLabels(
     lines.map(({ points }) => yOf(points.at(-1)?.value ?? 0)),
     {
@@ -99,9 +105,13 @@ export function chartShape({
       y: ends[at]!,
       path: linePath(points, { stepMs, xOf, yOf }),
     })),
-    values: [0, largest / 2, largest].map((value) => ({ value, y: yOf(value) })),
+    values: (least < 0 ? [least, 0, largest] : [0, largest / 2, largest]).map((value) => ({
+      value,
+      y: yOf(value),
+    })),
     moments: timesOf(fromMs, untilMs, {
       offsetMs,
+      tickMsMin,
       most: timesMax[isNarrow ? 'narrow' : 'wide'],
     }).map((epochMs) => ({ epochMs, x: xOf(epochMs) })),
   }
@@ -175,13 +185,17 @@ function timesOf(
   untilMs: number,
   {
     offsetMs,
+    tickMsMin,
     most,
   }: {
     readonly offsetMs: number
+    readonly tickMsMin: number
     readonly most: number
   },
 ): readonly number[] {
-  const eachMs = tickIntervalsMs.find((one) => (untilMs - fromMs) / one <= most) ?? 30 * dayMs
+  const eachMs =
+    tickIntervalsMs.find((one) => one >= tickMsMin && (untilMs - fromMs) / one <= most) ??
+    30 * dayMs
   const unitMs = Math.min(dayMs, eachMs)
   const last = Math.floor((untilMs + offsetMs) / unitMs) * unitMs - offsetMs
   return Array.from(

@@ -35,7 +35,7 @@ export function Chart({
   lines: readonly ChartLine[]
   /** Minimum upper bound of the value axis. */
   most?: number
-  span: { readonly fromMs: number; readonly untilMs: number; readonly stepMs: number }
+  span: Readonly<Record<'fromMs' | 'untilMs' | 'stepMs', number>> & { readonly tickMsMin?: number }
   /** Times to mark on the time axis. */
   marks?: readonly number[]
   text: (value: number) => string
