@@ -196,6 +196,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/program-file.ts',
     'node/system/decoding.ts',
     'node/system/addon.ts',
+    'node/system/file-times.ts',
     'node/staging/buffer-pool.ts',
     'node/system/files.ts',
     'node/system/clock.ts',

@@ -3,13 +3,13 @@
 // Standard output and standard error get the names specified by the job's script.
 
 import { createReadStream, statSync } from 'node:fs'
-import { mkdir, open, rm, utimes, writeFile } from 'node:fs/promises'
+import { mkdir, open, rm, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { setFileTime } from '../../node/system/file-times.ts'
 import { inParallel } from '../../node/system/parallel.ts'
 import { noteTransientBytes } from '../../node/web/transient-buffers.ts'
 import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
 import { uploadedText, type Uploads } from '../../protocol/rules/jobs/data/upload-text.ts'
-import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { returnsUnrequestedFiles } from '../../protocol/rules/jobs/output-names.ts'
 import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
@@ -107,9 +107,7 @@ export async function fetchResults(
       }
       for (const file of next) await fetchFile(job, file, { ...location, onBytes })
     })
-    for (const { target, modifiedEpochUs: time } of files) {
-      if (time !== undefined) await utimes(join(directory, target), utimeOf(time), utimeOf(time))
-    }
+    for (const file of files) await setFileTime(join(directory, file.target), file)
   } catch (error) {
     if (!interrupt.signal.aborted) throw error
     const detail = `interrupted; the completed files are in ${directory}`

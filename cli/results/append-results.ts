@@ -11,12 +11,11 @@ import {
   openSync,
   renameSync,
   statSync,
-  utimesSync,
   writeFileSync,
   type Stats,
 } from 'node:fs'
 import { open, readFile } from 'node:fs/promises'
-import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { setFileTimeSync } from '../../node/system/file-times.ts'
 import { isAppend } from '../../protocol/rules/jobs/redirections.ts'
 import { setMode } from '../base/file-modes.ts'
 import { attempt, isOwn } from '../submit/local-paths.ts'
@@ -118,8 +117,7 @@ export async function planRewrite(
     setMode(target, mode | 0o200)
     writeFileSync(target, content)
     setMode(target, mode)
-    const time = file.modifiedEpochUs && utimeOf(file.modifiedEpochUs)
-    if (time && isOwn(local.status)) utimesSync(target, time, time)
+    if (isOwn(local.status)) setFileTimeSync(target, file)
   }
 }
 
@@ -154,8 +152,10 @@ function appender(
     // The file must not become newer than the results that the task derived from it.
     if (file.modifiedEpochUs === undefined || (local && local.uid !== process.getuid?.())) return
     const localEpochUs = isOnlyChange ? 0 : Math.round((local?.mtimeMs ?? 0) * 1_000)
-    const time = utimeOf(Math.max(file.modifiedEpochUs, localEpochUs))
-    utimesSync(target, time, time)
+    setFileTimeSync(
+      target,
+      localEpochUs > file.modifiedEpochUs ? { modifiedEpochUs: localEpochUs } : file,
+    )
   }
 }
 

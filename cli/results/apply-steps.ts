@@ -14,16 +14,11 @@ import {
   statSync,
   symlinkSync,
   unlinkSync,
-  utimesSync,
   type Stats,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import {
-  directoryModeOf,
-  fileModeOf,
-  isNewer,
-  utimeOf,
-} from '../../protocol/rules/jobs/file-attributes.ts'
+import { setFileTimeSync } from '../../node/system/file-times.ts'
+import { directoryModeOf, fileModeOf, isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
 import { ownUmask, resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
@@ -190,8 +185,7 @@ function publisherOf(
   const status = merge.local(origin)?.status
   const mode = modeFor(file, before, status)
   if (step.action === 'append') return () => step.append(mode)
-  const time = utimeOf(file.modifiedEpochUs ?? nowEpochUs)
-  utimesSync(part, time, time)
+  setFileTimeSync(part, { modifiedEpochUs: nowEpochUs, ...file })
   setMode(part, mode)
   return () => {
     const written = file.chunks && statSync(part, { bigint: true })
@@ -378,7 +372,5 @@ function touch(location: string, file: ResultFile, before: SentFile | undefined)
   const mode = modeFor(file, before, status)
   if (mode !== (status.mode & 0o777)) setMode(location, mode)
   if (time === undefined || status.mtimeMs * 1_000 >= time || !isOwn(status)) return
-  if (before?.digest !== file.digest || isNewer(file, before)) {
-    utimesSync(location, utimeOf(time), utimeOf(time))
-  }
+  if (before?.digest !== file.digest || isNewer(file, before)) setFileTimeSync(location, file)
 }

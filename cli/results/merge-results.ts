@@ -14,6 +14,7 @@ import {
   whyNothingIsDeleted,
 } from './apply-deletions.ts'
 import { applySteps, noteInexactResults, planAttributes } from './apply-steps.ts'
+import { planDirectoryTimes } from './directory-times.ts'
 import { openDownloads } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
@@ -83,6 +84,7 @@ export async function planResults(
     unapplied: new Map(),
   }
   revalidate(changedPaths(merge).map((path) => localPath(merge.share, path)))
+  const applyDirectoryTimes = planDirectoryTimes(merge, results.given ?? sent)
   const changes = await selectChanges(merge)
   const files = changes.flatMap(({ after }) => fileOf(after) ?? [])
   using resources = new DisposableStack()
@@ -115,6 +117,9 @@ export async function planResults(
       await applySteps(merge, last, downloads)
       await syncResults(merge, last)
       await restoreLinks(merge, moved)
+      // Removing the downloads changes their directories.
+      held.dispose()
+      applyDirectoryTimes(all)
       return outcomeOf(merge)
     },
     [Symbol.dispose]: () => held.dispose(),

@@ -3,10 +3,10 @@
 // Invariants: nothing is lost. Only an entry that is exactly the job's result is overwritten, and
 // `fetch` still has it; anything else in the way is renamed. Nothing is written through a link.
 
-import { createReadStream, mkdirSync, renameSync, rmSync, symlinkSync, utimesSync } from 'node:fs'
+import { createReadStream, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { setFileTimeSync } from '../../node/system/file-times.ts'
 import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
-import { utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../base/command.ts'
@@ -141,8 +141,7 @@ async function createPart(
         throw cause instanceof CommandFailure && cause.code !== 'unreachable' ? error : cause
       })
     })
-    const time = utimeOf(before.file.modifiedEpochUs!)
-    utimesSync(location, time, time)
+    setFileTimeSync(location, before.file)
   }
   setGroup(location, gid)
   setMode(location, before.kind === 'file' ? before.file.mode! : before.mode! | 0o700)

@@ -23,10 +23,10 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   directoryModeOf,
-  epochUsOf,
   fileModeOf,
-  type DirectoryMode,
+  fileTimeOf,
   isBelowLink,
+  type DirectoryMode,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
@@ -79,6 +79,7 @@ interface FoundFile {
   readonly executable: 0 | 1
   readonly sizeBytes: number
   readonly modifiedEpochUs?: number
+  readonly modifiedExtraNs?: number
   readonly mode?: number
 }
 
@@ -321,9 +322,9 @@ function addFile(source: string, path: string, status: Stats, found: Found): voi
     )
   }
   const executable = (status.mode & 0o100) === 0 ? 0 : 1
-  const modifiedEpochUs = epochUsOf(status.mtimeMs)
+  const time = fileTimeOf(statSync(source, { bigint: true }))
   const mode = fileModeOf(status.mode)
-  found.files.push({ source, path, executable, sizeBytes: status.size, modifiedEpochUs, mode })
+  found.files.push({ source, path, executable, sizeBytes: status.size, ...time, mode })
 }
 
 function checkUnique(found: Found): void {

@@ -1,23 +1,24 @@
-// Reads and sets the modes, and sets the times, of the directories in a task's directory. No link is followed.
+// Reads and sets the modes and times of the directories in a task's directory. No link is followed.
 
-import { chmod, utimes, type FileHandle } from 'node:fs/promises'
+import { chmod, type FileHandle } from 'node:fs/promises'
 import {
   directoryModeAt,
   directoryModesMax,
-  utimeOf,
+  fileTimeOf,
   type DirectoryMode,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { comparePaths, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
+import { setFileTime } from '../system/file-times.ts'
 import { openDirectories, openDirectory, pathOf, type OriginalModes } from './confined.ts'
 import { ancestorsOf, pathsOf } from './tree-builder.ts'
 
 export async function setDirectoryModes(root: FileHandle, manifest: Manifest): Promise<void> {
-  for (const { path, mode, modifiedEpochUs: time } of manifest.directoryModes ?? []) {
+  for (const { path, mode, ...time } of manifest.directoryModes ?? []) {
     await ifDirectory(root, path, async (directory) => {
       await chmod(pathOf(directory), mode)
-      if (time) await utimes(pathOf(directory), clock.systemNow() / 1_000, utimeOf(time))
+      await setFileTime(pathOf(directory).toString(), time, clock.systemNow())
     })
   }
 }
@@ -31,8 +32,9 @@ export async function withDirectoryModes(
   const directoryModes: DirectoryMode[] = []
   for (const path of paths.toSorted(comparePaths).slice(0, directoryModesMax)) {
     await ifDirectory(root, path, async (directory) => {
-      const { ino, mode } = await directory.stat({ bigint: true })
-      directoryModes.push(directoryModeAt(path, originals?.get(ino) ?? Number(mode)))
+      const stats = await directory.stat({ bigint: true })
+      const mode = originals?.get(stats.ino) ?? Number(stats.mode)
+      directoryModes.push({ ...directoryModeAt(path, mode), ...fileTimeOf(stats) })
     })
   }
   return directoryModes.length > 0 ? { ...manifest, directoryModes } : manifest

@@ -7,6 +7,7 @@
 
 import { constants, fchmodSync } from 'node:fs'
 import type { Hash } from '../../protocol/base/ids.ts'
+import type { FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
 import { below, type Opened } from './confined.ts'
 import { readChunk } from './small-chunks.ts'
 import {
@@ -26,7 +27,7 @@ export interface PlaceChunks {
   readonly files: readonly PlacedChunk[]
 }
 
-interface PlacedChunk {
+interface PlacedChunk extends FileTime {
   /** Relative to the task's directory. */
   readonly path: string
   readonly mode: number
@@ -34,7 +35,6 @@ interface PlacedChunk {
   /** The chunk's verified bytes, or the path of its file. */
   readonly source: Uint8Array | string
   readonly sizeBytes: number
-  readonly modifiedEpochUs?: number | undefined
 }
 
 const { O_CREAT, O_EXCL, O_NOFOLLOW, O_WRONLY } = constants
@@ -83,6 +83,6 @@ function placeOne(at: ScopedDescriptor, file: PlacedChunk): true {
   )
   writeAll(created, bytes)
   fchmodSync(created.fd, mode)
-  setTime(created, file.modifiedEpochUs)
+  setTime(created, file)
   return true
 }

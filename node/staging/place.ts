@@ -3,7 +3,7 @@
 
 import { link, open, rm, symlink, unlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { modeOf, utimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
+import { modeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   chunkLength,
   reservedName,
@@ -12,6 +12,7 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Failure } from '../system/failure.ts'
+import { setFileTime } from '../system/file-times.ts'
 import { inParallel } from '../system/parallel.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import {
@@ -129,8 +130,7 @@ async function placeFile(
     // The file may end with a hole.
     if (file.sizeBytes >= holeBytes) await created.truncate(file.sizeBytes)
     await created.chmod(modeOf(file))
-    const { modifiedEpochUs: time } = file
-    if (time !== undefined) await created.utimes(clock.systemNow() / 1_000, utimeOf(time))
+    await setFileTime(created, file, clock.systemNow())
   } catch (error) {
     await unlink(below(directory, name)).catch(() => undefined)
     throw writeError(error, where, file.sizeBytes)

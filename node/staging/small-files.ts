@@ -14,8 +14,6 @@ import {
   fchmodSync,
   fchownSync,
   fstatSync,
-  futimesSync,
-  utimesSync,
   lchownSync,
   mkdirSync,
   openSync,
@@ -32,9 +30,10 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   directoryModeAt,
-  utimeOf,
+  fileTimeOf,
   type ChangeSet,
   type DirectoryMode,
+  type FileTime,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
   packTree,
@@ -48,15 +47,15 @@ import { parseOutputPatterns } from '../../protocol/rules/jobs/output-patterns.t
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
+import { setFileTimeSync } from '../system/file-times.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
 import { openOutputFilter, type OutputFilter } from './output-filter.ts'
 import { manifestFrom, withAttributes } from './tree-builder.ts'
 
-export interface SmallFile {
+export interface SmallFile extends FileTime {
   readonly path: string
   readonly bytes: Uint8Array
   readonly mode: number
-  readonly modifiedEpochUs?: number | undefined
 }
 
 export interface PlaceSmall {
@@ -170,17 +169,17 @@ function placeOne(
         file.mode,
       )
       writeAll(created, file.bytes)
-      setTime(created, file.modifiedEpochUs)
+      setTime(created, file)
       // The umask may have removed bits.
       fchmodSync(created.fd, file.mode)
       if (account) fchownSync(created.fd, account.uid, account.gid)
     })
   }
-  for (const { path, mode, modifiedEpochUs: time } of request.directoryModes ?? []) {
+  for (const { path, mode, ...time } of request.directoryModes ?? []) {
     if (!createdPaths.has(path)) continue
     inside(directory, path.split('/'), createdPaths, (at) => {
       chmodSync(pathOf(at), mode)
-      if (time) utimesSync(pathOf(at), clock.systemNow() / 1_000, utimeOf(time))
+      setFileTimeSync(pathOf(at), time, clock.systemNow())
     })
   }
   if (!account) return true
@@ -229,8 +228,8 @@ export function writeAll({ fd }: ScopedDescriptor, bytes: Uint8Array): void {
 }
 
 /** Sets the modification time. The access time is current, because scratch cleaners go by it. */
-export function setTime({ fd }: ScopedDescriptor, epochUs: number | undefined): void {
-  if (epochUs !== undefined) futimesSync(fd, clock.systemNow() / 1_000, utimeOf(epochUs))
+export function setTime(file: ScopedDescriptor, time: FileTime): void {
+  setFileTimeSync(file.fd, time, clock.systemNow())
 }
 
 interface Gathering {
@@ -312,7 +311,7 @@ function gather(all: Gathering, directory: ScopedDescriptor, path: string): void
       const before = all.files.size + all.directories.size
       gather(all, inner, child)
       if (all.files.size + all.directories.size === before) continue
-      all.directoryModes.push(directoryModeAt(child, stats.mode))
+      all.directoryModes.push({ ...directoryModeAt(child, stats.mode), ...timeOf(found) })
     } else if (stats.isSymbolicLink() || all.filter.isShadowed(child)) throw new NotSmall()
     else if (all.filter.takes(child, 'file')) addFile(all, found, child)
   }
@@ -344,14 +343,20 @@ export function readSmallFile(
   // [HOST-10] Only the general path finds the other names of a file.
   if (stats.nlink > 1) throw new NotSmall()
   const executable = (mode & 0o100) === 0 ? 0 : 1
-  if (size === 0) return withAttributes({ path, executable, sizeBytes: size, chunks: [] }, stats)
+  const attributed = (hashes: readonly Hash[]): ManifestFile =>
+    withAttributes({ path, executable, sizeBytes: size, chunks: hashes }, stats, timeOf(found))
+  if (size === 0) return attributed([])
   using open = openScoped(pathOf(found), O_RDONLY | O_NONBLOCK | O_NOCTTY)
   const bytes = new Uint8Array(size)
   const after = readSync(open.fd, bytes) === size ? fstatSync(open.fd) : undefined
   if (after?.size !== size || after.mtimeMs !== mtimeMs) throw new NotSmall()
   const hash = sha256Hex(bytes)
   chunks.set(hash, bytes)
-  return withAttributes({ path, executable, sizeBytes: size, chunks: [hash] }, stats)
+  return attributed([hash])
+}
+
+function timeOf({ fd }: ScopedDescriptor) {
+  return fileTimeOf(fstatSync(fd, { bigint: true }))
 }
 
 /** Deletes task directories. Returns the tasks that are left to the general path. */

@@ -8,11 +8,13 @@ import { limits } from '../../protocol/base/limits.ts'
 import type { Outcome } from '../../protocol/base/outcome.ts'
 import {
   epochUsOf,
-  resultModeOf,
+  fileTimeOf,
   isBelowLink,
   isNewer,
   linksMax,
+  resultModeOf,
   type ChangeSet,
+  type FileAttributes,
   type ManifestLink,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import {
@@ -176,7 +178,8 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     stored,
     async file(path, handle, stats) {
       const large = stats.size >= (options.large?.bytesMin ?? 0) ? options.large : undefined
-      const linked = large?.linkedInput(await handle.stat({ bigint: true }))
+      const exact = await handle.stat({ bigint: true })
+      const linked = large?.linkedInput(exact)
       if (linked) return stored({ ...linked, path })
       // A file with the size of its input must be read to determine whether it has changed.
       const input = inputs.get(path)
@@ -186,7 +189,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
         await using open = await reopenForReading(handle)
         const cached = await large?.add(open, path)
         const content = cached ?? (await store.addFile(open, path, input?.chunks))
-        const file = { ...withAttributes(content, stats), ...(await linkGroupOf(handle, stats)) }
+        const file = { ...withAttributes(content, stats, fileTimeOf(exact)), ...linkGroupOf(exact) }
         if (mayBeInput) stored(file)
         else files.set(path, file)
       } catch (error) {
@@ -236,9 +239,8 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
 /** Inode numbers can exceed the safe integers. */
 function openLinkGroups() {
   const groups = new Map<string, number>()
-  return async (handle: FileHandle, { nlink }: Stats): Promise<Pick<ManifestFile, 'linkGroup'>> => {
+  return ({ dev, ino, nlink }: BigIntStats): Pick<ManifestFile, 'linkGroup'> => {
     if (nlink < 2) return {}
-    const { dev, ino } = await handle.stat({ bigint: true })
     const key = `${dev} ${ino}`
     if (!groups.has(key)) groups.set(key, groups.size + 1)
     return { linkGroup: groups.get(key)! }
@@ -246,11 +248,15 @@ function openLinkGroups() {
 }
 
 /** Adds times and mode, except to streams, so that identical output yields identical trees. */
-export function withAttributes(file: ManifestFile, stats: Stats): ManifestFile {
+export function withAttributes(
+  file: ManifestFile,
+  stats: Stats,
+  time: FileAttributes,
+): ManifestFile {
   if (streamNames.includes(file.path)) return file
   return {
     ...file,
-    modifiedEpochUs: epochUsOf(stats.mtimeMs),
+    ...time,
     changedEpochUs: epochUsOf(stats.ctimeMs),
     ...resultModeOf(stats.mode),
   }

@@ -1,15 +1,20 @@
-// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and dup.
+// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, dup and utimensat.
 // It declares what it uses of Node's stable ABI, so that it compiles without Node's headers.
 
 #include <fcntl.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
 
 typedef void *Env, *Value, *Handle;
 int napi_get_cb_info(Env, Handle info, size_t *count, Value *arguments, Value *self, void **data);
 int napi_get_buffer_info(Env, Value, void **data, size_t *length);
 int napi_get_value_int32(Env, Value, int32_t *);
+int napi_get_value_bigint_int64(Env, Value, int64_t *, bool *is_lossless);
+int napi_get_boolean(Env, bool, Value *);
 int napi_create_int32(Env, int32_t, Value *);
 int napi_create_string_utf8(Env, const char *, size_t, Value *);
 int napi_create_buffer_copy(Env, size_t, const void *, void **, Value *);
@@ -193,12 +198,67 @@ static Value duplicate(Env env, Handle info) {
   return value;
 }
 
+typedef struct {
+  struct timespec times[2];
+  int32_t fd;
+  bool is_set;
+  Handle deferred, work;
+  // Empty for a descriptor.
+  char path[];
+} Touch;
+
+static void touch(Env env, void *data) {
+  Touch *call = data;
+  call->is_set = !(*call->path ? utimensat(AT_FDCWD, call->path, call->times, 0) : futimens(call->fd, call->times));
+}
+
+static void complete_touch(Env env, int status, void *data) {
+  Touch *call = data;
+  Value result;
+  if (!napi_get_boolean(env, call->is_set, &result)) napi_resolve_deferred(env, call->deferred, result);
+  napi_delete_async_work(env, call->work);
+  free(call);
+}
+
+static Value set_times(Env env, Handle info) {
+  Value given[4], name, result = NULL;
+  void *path = "";
+  size_t length = 0;
+  int32_t fd = -1, is_async = 0;
+  MUST(napi_get_cb_info(env, info, &(size_t){4}, given, NULL, NULL));
+  if (napi_get_value_int32(env, given[0], &fd)) napi_get_buffer_info(env, given[0], &path, &length);
+  napi_get_value_int32(env, given[3], &is_async);
+  Touch *call = calloc(1, sizeof *call + length + 1);
+  MUST(!call);
+  call->fd = fd;
+  if (length) memcpy(call->path, path, length);
+  bool is_valid = strlen(call->path) == length;
+  for (int i = 0; i < 2; i++) {
+    int64_t ns = 0;
+    bool is_lossless = false;
+    is_valid &= !napi_get_value_bigint_int64(env, given[1 + i], &ns, &is_lossless) && is_lossless;
+    call->times[i] = (struct timespec){ns / 1000000000, ns % 1000000000};
+  }
+  if (is_valid && is_async && !napi_create_promise(env, &call->deferred, &result)) {
+    MUST(napi_create_string_utf8(env, "setTimes", SIZE_MAX, &name));
+    MUST(napi_create_async_work(env, NULL, name, touch, complete_touch, call, &call->work));
+    MUST(napi_queue_async_work(env, call->work));
+    return result;
+  }
+  if (is_valid && !is_async) touch(env, call);
+  napi_get_boolean(env, call->is_set, &result);
+  free(call);
+  return result;
+}
+
 Value napi_register_module_v1(Env env, Value exports) {
   Value value;
   MUST(napi_create_function(env, NULL, 0, sha256, NULL, &value));
   MUST(napi_set_named_property(env, exports, "sha256", value));
   MUST(napi_create_function(env, NULL, 0, duplicate, NULL, &value));
   MUST(napi_set_named_property(env, exports, "dup", value));
+  MUST(napi_create_function(env, NULL, 0, set_times, NULL, &value));
+  MUST(napi_set_named_property(env, exports, "setTimes", value));
   MUST(napi_create_int32(env, useful_lanes(), &value));
   MUST(napi_set_named_property(env, exports, "lanes", value));
   return exports;

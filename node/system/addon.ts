@@ -1,4 +1,4 @@
-// Loads the optional native addon (addon.c), which makes large transfers cheaper. A package has it in
+// Loads the optional native addon (addon.c), which makes large transfers cheaper and file times exact. A package has it in
 // `lib/`, and a checkout compiles it. Every caller also works without it.
 
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
@@ -16,6 +16,13 @@ export interface Addon {
   sha256(...buffers: Uint8Array[]): Promise<Buffer>
   /** Returns -1 on failure. */
   dup(fd: number): number
+  /** Calls utimensat(2), in the thread pool if `isAsync` is 1. Returns whether it has succeeded. */
+  setTimes(
+    file: Buffer | number,
+    accessedNs: bigint,
+    modifiedNs: bigint,
+    isAsync: 0 | 1,
+  ): boolean | Promise<boolean>
 }
 
 type Loaded = Outcome<

@@ -92,6 +92,7 @@ export interface ResultTree {
     readonly chunks?: readonly Hash[]
     /** Modification time. Absent if the host did not send it. */
     readonly modifiedEpochUs?: number
+    readonly modifiedExtraNs?: number
     /** Status change time by the host's clock, and permission bits. Absent likewise. */
     readonly changedEpochUs?: number
     readonly mode?: number

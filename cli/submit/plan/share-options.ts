@@ -1,7 +1,7 @@
 // Derives from a job's share what it needs from a host, and the variables that lead to its files.
 
 import { isAbsolute } from 'node:path'
-import { groupVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { groupVariable, idsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import {
   isSessionVariable,
   supplementaryGroupsMax,
@@ -99,5 +99,9 @@ function groupsOfUser(): { name: string; value: string }[] {
     .filter((name, index) => index === 0 || /\D/.test(name))
     .slice(0, 1 + supplementaryGroupsMax)
     .join(':')
-  return /\D/.test(groups) ? [{ name: groupVariable, value: groups }] : []
+  if (!/\D/.test(groups)) return []
+  return [
+    { name: groupVariable, value: groups },
+    { name: idsVariable, value: `${process.getuid!()}:${process.getgid!()}` },
+  ]
 }

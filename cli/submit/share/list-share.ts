@@ -10,8 +10,8 @@ import { limits } from '../../../protocol/base/limits.ts'
 import { listingOrderName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import {
   directoryModeOf,
-  epochUsOf,
   fileModeOf,
+  fileTimeOf,
   isBelowLink,
   type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
@@ -109,13 +109,14 @@ export async function listShare(
   const directoryModes = [...new Set([...parents, ...named])].flatMap((path) => {
     const absolute = absolutePathOf(share.root, path)
     const status =
-      path !== '.' && nameOf(absolute) === path && lstatSync(absolute, { throwIfNoEntry: false })
+      path !== '.' &&
+      nameOf(absolute) === path &&
+      lstatSync(absolute, { throwIfNoEntry: false, bigint: true })
     if (!status || !status.isDirectory()) return []
     // The directories above the parts change for other reasons, and would make every tree a new one.
-    const time = [absolute, ...ancestorsOf(absolute)].some((one) => tops.has(one)) && {
-      modifiedEpochUs: epochUsOf(status.mtimeMs),
-    }
-    return { path, mode: directoryModeOf(status.mode), ...time }
+    const time =
+      [absolute, ...ancestorsOf(absolute)].some((one) => tops.has(one)) && fileTimeOf(status)
+    return { path, mode: directoryModeOf(Number(status.mode)), ...time }
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }
@@ -138,9 +139,8 @@ export function treeFileOf(
     if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
   })
   const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
-  const modifiedEpochUs = epochUsOf(Number(stats.mtimeNs / 1_000n) / 1_000)
   const mode = fileModeOf(Number(stats.mode))
-  return { path: name, executable, sizeBytes, chunks: hashes, modifiedEpochUs, mode }
+  return { path: name, executable, sizeBytes, chunks: hashes, ...fileTimeOf(stats), mode }
 }
 
 /** If the target of a link inside a part is not itself sent, only the copy is sent. */

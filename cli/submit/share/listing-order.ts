@@ -64,7 +64,7 @@ function changeTimes({ files, links }: Selection): string {
   return Array.from(
     Map.groupBy(changed, ([path]) => dirname(path)),
     ([directory, entries]) =>
-      `/${directory}\0${entries.map(([path, timeNs]) => `${timeNs / 1_000n}/${basename(path)}\0`).join('')}`,
+      `/${directory}\0${entries.map(([path, timeNs]) => `${timeNs}/${basename(path)}\0`).join('')}`,
   ).join('')
 }
 

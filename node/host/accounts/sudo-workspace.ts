@@ -12,6 +12,7 @@ import { outsideDirectory, outsideFiles } from '../../../protocol/rules/jobs/dat
 import {
   directoryModeAt,
   epochUsOf,
+  knownTimeOf,
   resultModeOf,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
@@ -234,9 +235,10 @@ async function readOriginals(
       const changedEpochUs = Math.max(epochUsOf(original.changedEpochMs), file.modifiedEpochUs ?? 0)
       return { ...file, ...resultModeOf(original.mode), changedEpochUs }
     }),
-    directoryModes: (manifest.directoryModes ?? []).map((one) =>
-      directoryModeAt(one.path, originalOf(one)?.mode ?? one.actualMode ?? one.mode),
-    ),
+    directoryModes: (manifest.directoryModes ?? []).map((one) => ({
+      ...directoryModeAt(one.path, originalOf(one)?.mode ?? one.actualMode ?? one.mode),
+      ...knownTimeOf(one),
+    })),
   })
 }
 

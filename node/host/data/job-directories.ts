@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
 import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
-import { modeOf as inputModeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { knownTimeOf, modeOf as inputModeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { reservedName, sizeOf, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
@@ -311,11 +311,10 @@ async function smallInputs(
   if (manifest.links?.length) return undefined
   const files: SmallFile[] = []
   for (const file of manifest.files) {
-    const { path, modifiedEpochUs } = file
     const [hash] = file.chunks
     const bytes = hash === undefined ? new Uint8Array(0) : await store.read(hash)
     if (!bytes) return undefined
-    files.push({ path, bytes, mode: inputModeOf(file), modifiedEpochUs })
+    files.push({ path: file.path, bytes, mode: inputModeOf(file), ...knownTimeOf(file) })
   }
   return files
 }

@@ -3,14 +3,14 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Stats } from 'node:fs'
-import { chmod, open, stat, utimes } from 'node:fs/promises'
-import { utimeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { chmod, open, stat } from 'node:fs/promises'
 import { sizeOf, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { shortLivedName, type CacheRequest, type DataCache } from '../../data/interface.ts'
 import { openAssembler, wrongChunks } from '../../staging/assemble-file.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, ignoreAbsent, ignoring } from '../../system/failure.ts'
+import { setFileTime } from '../../system/file-times.ts'
 import { inParallel } from '../../system/parallel.ts'
 import type { UserFiles } from '../files/file-index.ts'
 import { asResumable } from './cached-files.ts'
@@ -80,8 +80,7 @@ export async function obtainFiles(
       async fill(path, stop, onBytes) {
         await assemble({ file, path, signal: stop, onBytes }).catch(asResumable)
         if (file.executable) await chmod(path, 0o700)
-        const time = file.modifiedEpochUs
-        if (time !== undefined) await utimes(path, clock.systemNow() / 1_000, utimeOf(time))
+        await setFileTime(path, file, clock.systemNow())
       },
     })
     expected.get(file)!.finish(entry.isHit)

@@ -8,7 +8,7 @@
 import { chmod, chown, mkdir, rename, rmdir, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
-import { modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { knownTimeOf, modeOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { removeTree } from '../../data/cache-tree.ts'
@@ -45,8 +45,8 @@ export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
   const modes = new Map(manifest.directoryModes?.map((one) => [one.path, one]))
   const directories = new Set([...ancestorsOf(pathsOf(entries)), ...entries.directories])
   const directoryModes = [...directories].map((path) => {
-    const { mode = 0o755, modifiedEpochUs } = modes.get(path) ?? {}
-    return { path, mode, ...(modifiedEpochUs && { modifiedEpochUs }) }
+    const { mode = 0o755, ...time } = modes.get(path) ?? {}
+    return { path, mode, ...knownTimeOf(time) }
   })
   return { ...entries, directoryModes }
 }

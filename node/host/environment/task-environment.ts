@@ -8,6 +8,7 @@ import { posix } from 'node:path'
 import {
   additionsVariable,
   groupVariable,
+  idsVariable,
   homeLoginVariable,
   moduleStepsVariable,
 } from '../../../protocol/rules/jobs/carried-fields.ts'
@@ -183,7 +184,12 @@ function ownerOf(
     .split(':', 1 + supplementaryGroupsMax)
     .map((one) => (one.length > 256 ? undefined : field(one)))
   const shell = field(variables.get('SHELL')) ?? '/bin/sh'
-  return { owner: { name, group, otherGroups: others.flatMap((one) => one ?? []), home, shell } }
+  const otherGroups = others.flatMap((one) => one ?? [])
+  // The name of root must not change.
+  const [, uid, gid] =
+    /^([1-9]\d{0,9}):([1-9]\d{0,9})$/.exec(variables.get(idsVariable) ?? '') ?? []
+  const ids = group !== undefined && uid && { ids: { uid: Number(uid), gid: Number(gid) } }
+  return { owner: { name, group, otherGroups, home, shell, ...ids } }
 }
 
 interface Merged extends Pick<

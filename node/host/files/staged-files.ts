@@ -87,7 +87,8 @@ export function linkedList(files: readonly StagedFile[]): string {
   return files
     .map(({ file, inode, modifiedEpochMs }) => {
       const time = file.modifiedEpochUs ?? Math.round(modifiedEpochMs * 1_000)
-      const seconds = `${Math.floor(time / 1e6)}.${String(time % 1e6).padStart(6, '0')}`
+      const ns = (time % 1e6) * 1_000 + (file.modifiedExtraNs ?? 0)
+      const seconds = `${Math.floor(time / 1e6)}.${String(ns).padStart(9, '0')}`
       return `${modeOf(file).toString(8)} ${seconds} ${inode} ${file.sizeBytes} ${file.path}\0`
     })
     .join('')

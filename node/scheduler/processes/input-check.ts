@@ -10,7 +10,7 @@ export const inputListName = 'inputs'
 export const inputsMissingName = 'inputs-missing'
 /** [STAGE-13] Names the shared tree, until the task has copied it. */
 export const inputTreeName = 'input-tree'
-/** Lists the inputs that are links to cached files: `MODE SECONDS.MICROSECONDS INODE SIZE PATH\0`. */
+/** Lists the inputs that are links to cached files: `MODE SECONDS.NANOSECONDS INODE SIZE PATH\0`. */
 export const linkedListName = 'record-linked'
 /** Is not empty until a task without the recorder has replaced those links by copies. */
 export const copyLinkedName = 'copy-linked'

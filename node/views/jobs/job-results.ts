@@ -142,11 +142,11 @@ function filesOf(
  * Corrects file times from a host whose clock is clearly wrong, so that results are newer than the
  * job's inputs and none is in the future.
  */
-export function byHomeClock(
-  files: readonly ManifestFile[],
+export function byHomeClock<Entry extends { readonly modifiedEpochUs?: number }>(
+  files: readonly Entry[],
   { submittedEpochMs }: Job,
   { report }: HomeTask,
-): readonly ManifestFile[] {
+): readonly Entry[] {
   const startedUs = (report?.started_ms ?? 0) * 1_000
   const behindUs = startedUs === 0 ? 0 : submittedEpochMs * 1_000 - startedUs
   const shifted =

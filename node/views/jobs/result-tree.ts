@@ -13,6 +13,7 @@ import type { HomeTask, KeptRun } from '../../../protocol/machine/model/home-rec
 import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import { asksForLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { withUpload } from '../../../protocol/rules/jobs/data/upload-report.ts'
+import type { DirectoryMode } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   linesBytesMax,
@@ -52,8 +53,12 @@ export async function resultTree(parts: TreeParts, job: JobId, query: RunQuery):
   if (!run.ok) return run
   const { task, tree, kept } = run.value
   const outputs = await declaredOutputs(parts, job, tree)
-  const { files, directories, links = [], directoryModes, changes } = outputs
-  const timed = byHomeClock(files, get(parts.tables, 'jobs', job)!, task)
+  const { files, directories, links = [], changes } = outputs
+  // One correction for all entries keeps their order.
+  const entries = [...files, ...(outputs.directoryModes ?? [])]
+  const corrected = byHomeClock(entries, get(parts.tables, 'jobs', job)!, task)
+  const timed = corrected.filter((one) => 'chunks' in one)
+  const directoryModes = corrected.slice(files.length) as DirectoryMode[]
   const unreturned = task.report?.unreturned
   const hasAttributes =
     changes !== undefined || links.length > 0 || files.some((file) => file.modifiedEpochUs)
@@ -70,7 +75,7 @@ export async function resultTree(parts: TreeParts, job: JobId, query: RunQuery):
   return ok({
     ...(kept && { kept: { root: kept.root, tranche: kept.tranche } }),
     ...(given && { given: listingOf(given) }),
-    ...(directoryModes && { directoryModes }),
+    ...(outputs.directoryModes && { directoryModes }),
     ...(hasAttributes && { links }),
     ...(changes && { changes }),
     ...(unreturned && { unreturned }),

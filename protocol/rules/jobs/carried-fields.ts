@@ -135,6 +135,12 @@ export const carriedFields = {
     since: '0.7',
     value: "The names of the owner's groups, separated by colons. The primary group is the first.",
   },
+  // [HOST-15]
+  idsVariable: {
+    name: 'GRIDNODE_IDS',
+    since: '0.7',
+    value: "The numbers of the owner and of the owner's primary group, as UID:GID.",
+  },
   // [HOST-14]
   logicalDirectoryVariable: {
     name: 'GRIDNODE_LOGICAL_DIRECTORY',
@@ -175,6 +181,7 @@ export const {
   homeLoginVariable,
   moduleStepsVariable,
   groupVariable,
+  idsVariable,
   logicalDirectoryVariable,
   impliedTasksVariable,
 } = Object.fromEntries(Object.entries(carriedFields).map(([key, { name }]) => [key, name])) as Names

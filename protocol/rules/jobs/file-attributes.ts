@@ -28,14 +28,21 @@ export interface ManifestLink {
   readonly actualTarget?: string
 }
 
+/** A modification time, if it is known. */
+export interface FileTime {
+  readonly modifiedEpochUs?: number | undefined
+  /** The nanoseconds past that microsecond. Absent for 0. */
+  readonly modifiedExtraNs?: number | undefined
+}
+
 export interface DirectoryMode {
   readonly path: string
   /** COMPAT See `directoryModeOf`. Released clients create the directory with this mode. */
   readonly mode: number
   /** The mode that a task left, if it restricts the owner. */
   readonly actualMode?: number
-  /** Only inputs have it. */
   readonly modifiedEpochUs?: number
+  readonly modifiedExtraNs?: number
 }
 
 /** [STAGE-11] What a host has verified about the results of a task. */
@@ -49,6 +56,7 @@ export interface ChangeSet {
 /** An attribute is absent if it is unknown. */
 export interface FileAttributes {
   readonly modifiedEpochUs?: number
+  readonly modifiedExtraNs?: number
   /** The status change time of a result, which `mv` and `cp -p` do not preserve. */
   readonly changedEpochUs?: number
   /** See `fileModeOf`. */
@@ -86,6 +94,7 @@ const stepUs = 1_000
 const timesShape = list(integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), {
   max: limits.filesPerManifest,
 })
+const extraNsShape = integer({ min: 0, max: 999 })
 const modeShape = integer({ min: 0, max: 0o777 })
 
 export const attributesShape = openRecord({
@@ -104,6 +113,7 @@ export const attributesShape = openRecord({
   directory_modes: optional(
     list(
       openRecord({
+        extra_ns: optional(extraNsShape),
         mode: modeShape,
         modified_us: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
         path: text({ bytesMax: limits.pathBytes }),
@@ -113,6 +123,8 @@ export const attributesShape = openRecord({
       },
     ),
   ),
+  /** For each other file in order: the nanoseconds past its `modified_us`. */
+  extra_ns: optional(list(extraNsShape, { max: limits.filesPerManifest })),
   /** SHA-256 over all other files: path, a zero byte, chunks joined by commas, a newline. */
   files: hash(),
   kind: literal(attributesKind),
@@ -166,6 +178,7 @@ export function encodeAttributes(
   if (links.length + directoryModes.length === 0 && !modified && !modes && !changes)
     return undefined
   const groups = column('linkGroup')
+  const extraNs = column('modifiedExtraNs')
   const denied = files.flatMap((file, at) => (file.isReadDenied ? at : []))
   return new TextEncoder().encode(
     encode({
@@ -173,13 +186,15 @@ export function encodeAttributes(
       ...(changes && { changes: { complete: Number(changes.complete), deleted: changes.deleted } }),
       ...(directoryModes.length > 0 && {
         directory_modes: directoryModes.map(
-          ({ path, mode, actualMode = mode, modifiedEpochUs }) => ({
+          ({ path, mode, actualMode = mode, modifiedEpochUs, modifiedExtraNs }) => ({
+            ...(modifiedExtraNs && { extra_ns: modifiedExtraNs }),
             mode: actualMode,
             ...(modifiedEpochUs && { modified_us: modifiedEpochUs }),
             path,
           }),
         ),
       }),
+      ...(extraNs && { extra_ns: extraNs }),
       files: hashOfFiles(files),
       kind: attributesKind,
       ...(groups && { link_groups: groups }),
@@ -204,11 +219,13 @@ export function decodeAttributes(
   const read = value.ok ? shaped(attributesShape, value.value) : value
   if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
   const { modified_us: times, changed_us: changed, modes, links, changes } = read.value
-  if ([times, changed, modes].some((one) => one && one.length !== files.length)) return undefined
+  const extraNs = read.value.extra_ns
+  if ([times, changed, modes, extraNs].some((one) => one && one.length !== files.length))
+    return undefined
   const [denied, groups] = [new Set(read.value.read_denied), read.value.link_groups]
   return {
     files: times.map((time, at) => ({
-      ...(time > 0 && { modifiedEpochUs: time }),
+      ...knownTimeOf({ modifiedEpochUs: time, modifiedExtraNs: extraNs?.[at] }),
       ...(changed?.[at] ? { changedEpochUs: changed[at] } : {}),
       ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
       ...(groups?.[at] ? { linkGroup: groups[at] } : {}),
@@ -220,9 +237,9 @@ export function decodeAttributes(
       ...(actualTarget && { actualTarget }),
     })),
     ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
-    directoryModes: (read.value.directory_modes ?? []).map(({ path, mode, modified_us: time }) => ({
-      ...directoryModeAt(path, mode),
-      ...(time && { modifiedEpochUs: time }),
+    directoryModes: (read.value.directory_modes ?? []).map((one) => ({
+      ...directoryModeAt(one.path, one.mode),
+      ...knownTimeOf({ modifiedEpochUs: one.modified_us, modifiedExtraNs: one.extra_ns }),
     })),
   }
 }
@@ -261,6 +278,20 @@ function hashOfFiles(files: readonly TimedFile[]): string {
 /** Converts the `mtimeMs` of a file. Times before 1970 count as the earliest known time. */
 export function epochUsOf(modifiedEpochMs: number): number {
   return Math.min(Number.MAX_SAFE_INTEGER, Math.max(1, Math.round(modifiedEpochMs * 1_000)))
+}
+
+type KnownTime = Pick<FileAttributes, 'modifiedEpochUs' | 'modifiedExtraNs'>
+
+/** Like `epochUsOf`, but exact. */
+export function fileTimeOf({ mtimeNs }: { readonly mtimeNs: bigint }): KnownTime {
+  const modifiedEpochUs = Math.min(Number.MAX_SAFE_INTEGER, Number(mtimeNs / 1_000n))
+  if (modifiedEpochUs < 1) return { modifiedEpochUs: 1 }
+  return knownTimeOf({ modifiedEpochUs, modifiedExtraNs: Number(mtimeNs % 1_000n) })
+}
+
+/** Returns the keys of an entry's time that have a value. */
+export function knownTimeOf({ modifiedEpochUs, modifiedExtraNs }: FileTime): KnownTime {
+  return modifiedEpochUs ? { modifiedEpochUs, ...(modifiedExtraNs && { modifiedExtraNs }) } : {}
 }
 
 /** Returns false if either time is unknown. Ignores differences that are rounding errors. */
@@ -330,12 +361,4 @@ export function absoluteDestination({ path, target }: ManifestLink): string | un
   if (target.startsWith('/')) return target
   const destination = linkDestination({ path: path.slice(1), target })
   return destination === undefined ? undefined : `/${destination}`
-}
-
-/**
- * Formats a file time in decimal seconds for utimes(2). Adds half a microsecond against rounding.
- */
-export function utimeOf(epochUs: number): string {
-  const digits = String(epochUs).padStart(7, '0')
-  return `${digits.slice(0, -6)}.${digits.slice(-6)}5`
 }

@@ -326,6 +326,27 @@ t.together('[HOST-2] a job has the shell and the times of links of its home', as
   assert.match(await compared('times', setup, script), /ran at/)
 })
 
+t.together(
+  "[HOST-10] [HOST-15] times travel to the nanosecond, and archives equal the home's",
+  async () => {
+    const setup = `mkdir -p in/sub kept; echo >in/sub/a; echo >kept/k; yes | head -c 3000000 >in/big
+    touch -d @1700000000.123456789 in/sub/a in/big in/sub in kept/k kept`
+    const script = `tar cf - --sort=name in kept | tar tvf - --full-time; tar cf - --sort=name in kept | cksum
+    stat -c '%n %.9Y' in in/big in/sub in/sub/a
+    cp -a in copy; echo new >kept/k; mkdir made; echo >made/f; sleep 0.1; touch stamp`
+    assert.match(await compared('exact', setup, script), /ran at/)
+    const after = `stat -c '%n %.9Y' copy copy/big copy/sub copy/sub/a kept; find made -newer stamp`
+    const times = ['copy', 'copy/big', 'copy/sub', 'copy/sub/a', 'kept'].map(
+      (one) => `${one} 1700000000.123456789`,
+    )
+    for (const partition of ['main', 'grid'])
+      assert.equal(
+        (await directory(`exact-${partition}`, script).run(after)).trim(),
+        times.join('\n'),
+      )
+  },
+)
+
 t.together('[HOST-13] a job returns if it could write where its owner cannot', async () => {
   const setup = 'mkdir raw; echo >raw/r; chmod 555 raw'
   for (const [name, script] of [

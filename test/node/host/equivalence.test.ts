@@ -66,7 +66,7 @@ t('[HOST-2] git accepts a shallow clone among the inputs', async (ctx) => {
 })
 
 t('[HOST-2] an input has the change time of its home until the task changes it', async (ctx) => {
-  const order = ['$PWD', '/$PWD', '3000000000000000/a', '2000000000000001/b', ''].join('\0')
+  const order = ['$PWD', '/$PWD', '3000000000000000000/a', '2000000000000001002/b', ''].join('\0')
   const { out } = await run(
     ctx,
     `stat -c %Z a b c; find b -printf '%C@\\n'
@@ -79,7 +79,7 @@ t('[HOST-2] an input has the change time of its home until the task changes it',
   )
   assert.equal(
     await out,
-    '3000000000\n2000000000\n1000000000\n2000000000.0000010000\n2000000000000001000 2\n0\n',
+    '3000000000\n2000000000\n1000000000\n2000000000.0000010020\n2000000000000001002 2\n0\n',
   )
 })
 
@@ -235,6 +235,16 @@ t(
     assert.equal(await lines(/attribute/), ['attribute /job/given', 'attribute /job/number'])
   },
 )
+
+t('[HOST-15] an archive has the ids of the home, and other programs see their own', async (ctx) => {
+  const { out } = await run(
+    ctx,
+    `mkdir d; echo >d/f; ln -s f d/l; tar czf a.tgz d; tar tvf a.tgz --numeric-owner | cut -d' ' -f2
+    tar df a.tgz && tar xf a.tgz --no-same-owner -C d && stat -c %u d/d/f; id -u`,
+    { files: { '.gridnode/ids': '4711 815\n' } },
+  )
+  assert.equal(await out, '4711/815\n'.repeat(3) + `${process.getuid!()}\n`.repeat(2))
+})
 
 t('[HOST-12] the record has the extended attributes of users that a task uses', async (ctx) => {
   const call = (text: string) => `python3 -c 'import os; os.${text}'`

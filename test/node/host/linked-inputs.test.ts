@@ -48,14 +48,14 @@ async function stage(ctx: Context, { who = 'other', isPlain, prepare }: Setup = 
     fs.chmodSync(`${cwd}/${path}`, mode)
   }
   const setup = `${prepare ?? ':'}; chmod 555 sealed; chown -R ${uid}:${uid} ..
-    find . -exec touch -d @1500000000.012345 {} +`
+    find . -exec touch -d @1500000000.012345678 {} +`
   execFileSync('sh', ['-ec', setup], { cwd })
   const paths = isPlain ? [] : Object.keys(inputs)
   for (const [at, path] of paths.entries()) {
     const cached = `${top}/${at}`
     fs.linkSync(`${cwd}/${path}`, cached)
     const { mode, ino, size } = fs.statSync(cached)
-    const entry = `${(mode & 0o777).toString(8)} 1500000000.012345 ${ino} ${size} ${path}\0`
+    const entry = `${(mode & 0o777).toString(8)} 1500000000.012345678 ${ino} ${size} ${path}\0`
     fs.appendFileSync(`${cwd}/.gridnode/${linkedListName}`, entry)
     fs.chownSync(cached, owner, owner)
     fs.utimesSync(cached, 1_700_000_000, 1_700_000_000)
@@ -234,7 +234,7 @@ t('[PRIVATE-6] a task that is not traced gets copies, also if it is requeued', a
     [`echo >${request}; (ulimit -f 500; ${copyInputs()}) && exit 1; ${copyInputs()}`],
     ['chmod 0 .gridnode/recorder'],
     [':', 'strace -fo /dev/null -e trace=none'],
-    [`sed -zi 's/012345 /&9/' ${list}`],
+    [`sed -zi 's/012345678 /&9/' ${list}`],
     [`echo >${request}; ${copyInputs()} && [ ! -e ${request} ]`],
   ]) {
     const { shell, run, unlinked, hasConflict } = await stage(ctx, { prepare })

@@ -121,7 +121,11 @@ export async function localStateOf(
     contended,
     unlisted: unlistedIn(merge, uses, new Set(changed.size > 0 ? ['.', ...used] : []))
       .filter((path) => counts(path) && !changed.has(path))
-      .map((path) => ({ path: at(path), epochMs: statusOf(at(path))?.mtimeMs })),
+      .map((path) => {
+        // Copy-back sets the modification time of a directory to the task's.
+        const status = statusOf(at(path))
+        return { path: at(path), epochMs: status?.isDirectory() ? status.ctimeMs : status?.mtimeMs }
+      }),
   }
 }
 

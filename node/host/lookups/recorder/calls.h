@@ -21,6 +21,10 @@ typedef struct Thread {
   // The status that the call returns needs the home's change time.
   long status_address;
   bool has_tested;
+  // See archivers.h.
+  bool is_archiver;
+  int filter_attempts;
+  long ids_address;
   Action action;
   long flags, result;
   // See linked.h: how often the call has waited, and what remains to be done at its exit.

@@ -1,7 +1,9 @@
 // [HOST-2] Provides the change times that the inputs have at the job's home. Those at the host are
 // the times of staging, whose order is arbitrary.
 
-// In `.gridnode-order`, a slash before the path of a directory starts its `MICROSECONDS/NAME` strings.
+static const __u64 SECOND_NS = 1000000000;
+
+// In `.gridnode-order`, a slash before the path of a directory starts its `NANOSECONDS/NAME` strings.
 // The name `.` has the number of the directory's file system instead.
 static void read_change_times(void) {
   static Path word, path;
@@ -52,13 +54,13 @@ static bool restore_change_time(const char *real, struct stat *status) {
   if (fact && fact->marks & (1 << WRITTEN | 1 << APPENDED)) return false;
   if (is_link && !(fact && fact->inode)) return false;
   if (is_link) {
-    status->st_mtime = fact->inode / 1000000;
-    status->st_mtime_nsec = fact->inode % 1000000 * 1000;
+    status->st_mtime = fact->inode / SECOND_NS;
+    status->st_mtime_nsec = fact->inode % SECOND_NS;
   }
   // The list omits the files that have not changed since their modification, and inherited ones.
-  __u64 changed_us = status->st_mtime * 1000000ull + status->st_mtime_nsec / 1000;
-  if (fact && fact->inode > changed_us) changed_us = fact->inode;
-  status->st_ctime = changed_us / 1000000;
-  status->st_ctime_nsec = changed_us % 1000000 * 1000;
+  __u64 changed_ns = status->st_mtime * SECOND_NS + status->st_mtime_nsec;
+  if (fact && fact->inode > changed_ns) changed_ns = fact->inode;
+  status->st_ctime = changed_ns / SECOND_NS;
+  status->st_ctime_nsec = changed_ns % SECOND_NS;
   return true;
 }

@@ -91,7 +91,7 @@ static bool load_links(void) {
     Link *link = &links->all[++links->count];
     link->mode = take_number(&at, 8, ' ') & 07777;
     link->modified.tv_sec = take_number(&at, 10, '.');
-    link->modified.tv_nsec = take_number(&at, 10, ' ') * 1000;
+    link->modified.tv_nsec = take_number(&at, 10, ' ');
     link->inode = take_number(&at, 10, ' ');
     link->size = take_number(&at, 10, ' ');
     if (!at || length_of(at) >= PATH_MAX) return false;

@@ -23,6 +23,7 @@
 #include "filter.h"
 #include "calls.h"
 #include "linked.h"
+#include "archivers.h"
 #include "restarts.h"
 #include "tracer.h"
 #include "mounts.h"
@@ -139,6 +140,7 @@ __attribute__((used)) void start(long *stack) {
     command_pid = SYS(getpid, 0);
     for (const char *at = variable("GRIDNODE_RECORD_LOOKUPS="); *at; at++) may_stop |= !!after(at, ",stops");
     count_owner_groups();
+    read_owner_ids();
     if (!load_links() || (links && !recognizes_links())) copy_before_start();
     bool is_first_run = links && is_task && !has_entry(own_fd, "record-traced");
     bool starts_record = is_task && !has_entry(own_fd, "lookups");

@@ -121,6 +121,7 @@ static bool handle_entry(Thread *thread) {
   if (links) release_links(thread);
   const Call *call = enter_call(thread);
   if (links) enter_linked(thread, call);
+  enter_archiver(thread, call);
   return true;
 }
 
@@ -139,6 +140,7 @@ static void handle_exit(Thread *thread) {
   set_caller(thread->tid);
   if (result == -EXDEV) result = complete_crossing(thread, registers);
   if (links) exit_linked(thread, result);
+  exit_archiver(thread, result);
   exit_call(thread, result);
 }
 

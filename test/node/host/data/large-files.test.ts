@@ -56,7 +56,7 @@ t(
     assert.ok(host.store.usage().bytes < MiB)
     assert.equal(
       readFileSync(`${first.directory}/.gridnode/record-linked`, 'utf8'),
-      `640 1500000000.000000 ${first.inode()} ${20 * MiB} data/big\0`,
+      `640 1500000000.000000000 ${first.inode()} ${20 * MiB} data/big\0`,
     )
     const foreign = await stage(big, { user: 'bob' })
     assert.equal([foreign.mib, foreign.inode() === first.inode()], [20, false])
