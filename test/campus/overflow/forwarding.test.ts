@@ -331,7 +331,7 @@ t.together(
   async () => {
     const setup = `mkdir -p in/sub kept; echo >in/sub/a; echo >kept/k; yes | head -c 3000000 >in/big
     touch -d @1700000000.123456789 in/sub/a in/big in/sub in kept/k kept`
-    const script = `tar cf - --sort=name in kept | tar tvf - --full-time; tar cf - --sort=name in kept | cksum
+    const script = `tar cf - --sort=name in kept | cksum
     stat -c '%n %.9Y' in in/big in/sub in/sub/a
     cp -a in copy; echo new >kept/k; mkdir made; echo >made/f; sleep 0.1; touch stamp`
     assert.match(await compared('exact', setup, script), /ran at/)

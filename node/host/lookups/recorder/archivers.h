@@ -16,12 +16,8 @@ static void read_owner_ids(void) {
 
 // Follows `enter_linked`.
 static void enter_archiver(Thread *thread, const Call *call) {
-  if (!call || !owner_uid) return;
-  if (call->action == EXECUTE && !thread->target.error) {
-    thread->is_archiver = !is_contained && starts_with_any(base_name(thread->target.real), "tar gtar bsdtar cpio zip ");
-    thread->filter_attempts = 0;
-  }
-  if (!thread->is_archiver || (thread->phase != RUNNING && thread->phase != OBSERVED)) return;
+  if (!call || !owner_uid || !thread->is_archiver) return;
+  if (thread->phase != RUNNING && thread->phase != OBSERVED) return;
   if (call->traits & STATUS) {
     thread->ids_address = ARGUMENT(thread->entry, call->number == __NR_statx ? 4 : call->path);
     observe_exit(thread);

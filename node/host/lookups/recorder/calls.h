@@ -253,6 +253,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");
+    thread->is_archiver = !is_contained && starts_with_any(base_name(target->real), "tar gtar bsdtar cpio zip ");
     if (gains_privileges(target)) note_obstruction(target->real);
     note_attribute_program(target, next);
     note_execution(target);
