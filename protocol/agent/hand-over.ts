@@ -6,6 +6,7 @@
 // It is released only after the daemon has raised the fence, and does not list it as away.
 
 import type { NativeWork } from '../api/native/native-jobs.ts'
+import { assert } from '../base/assert.ts'
 import { clip } from '../base/clip.ts'
 import { limits } from '../base/limits.ts'
 import {
@@ -80,7 +81,40 @@ export function handOver(before: HandOver, seen: Observation, now: number): Step
   const record = { ...before, pending: undefined }
   const step = pending ? proceed(record, pending, seen.outcome!, seen, now) : { record }
   const next = step.action || step.dueEpochMs ? step : decide(step.record, seen, now)
+  assertInvariants(before, step.record, next, seen)
   return next.action ? { ...next, record: { ...next.record, pending: next.action } } : next
+}
+
+/** @param applied the record with the outcome of the pending action */
+function assertInvariants(
+  { claim, pending }: HandOver,
+  applied: HandOver,
+  { record, action }: Step,
+  { work, outcome }: Observation,
+): void {
+  const isWithin = (tasks: Ranges, all = emptyRanges) => subtractRanges(tasks, all).length === 0
+  if (action?.kind === 'observe') {
+    const isCurrent = applied.compared !== undefined && applied.compared === work?.copies.snapshot
+    const isAtGate = isWithin(action.tasks, tasksIn(work?.copies.atGate))
+    assert(isCurrent && isAtGate, 'a task is held only for a current copy at its gate')
+  } else if (action?.kind === 'claim') {
+    assert(
+      pending?.kind === 'observe' && record.isLocked,
+      'a hold follows its checks under the lock',
+    )
+    assert(isWithin(action.tasks, record.claim?.tasks), 'a task is claimed before it is held')
+  } else if (action?.kind === 'release') {
+    assert(isWithin(action.tasks, applied.fenced), 'a task is released only behind the fence')
+    const away = commonRanges(action.tasks, tasksIn(work?.away))
+    assert(away.length === 0, 'a task that is away is not released')
+  }
+  const isFreed =
+    (pending?.kind === 'release' || pending?.kind === 'finish') && outcome?.kind === 'done'
+  const dropped = subtractRanges(claim?.tasks ?? emptyRanges, record.claim?.tasks ?? emptyRanges)
+  assert(
+    isWithin(dropped, isFreed ? pending.tasks : emptyRanges),
+    'a task stays claimed until it is released or its placeholder is removed',
+  )
 }
 
 /** Applies an outcome. The result has an action only if that must follow at once. */
