@@ -3,6 +3,7 @@
 
 import { runDecade } from './decade/run.ts'
 import { runHandOvers } from './native/hand-overs.ts'
+import { runProxies } from './native/proxy/proxies.ts'
 import { commandFor, profileOf, type Overrides } from './profile.ts'
 import { campaignAuditRounds, runAudited } from './run.ts'
 
@@ -86,6 +87,7 @@ export function addCounts(
 async function runSeed(seed: number, overrides: Overrides, options: Pick<Campaign, 'trace'>) {
   const { kind } = overrides
   if (kind === 'hand-over') return { name: kind, ...(await runHandOvers(seed, options)) }
+  if (kind === 'proxy') return { name: kind, ...runProxies(seed, options) }
   const { world, ...result } =
     kind === 'decade'
       ? await runDecade(seed, options)

@@ -69,7 +69,7 @@ function number(text: string, least = 0, most = seedMax): number {
 
 function overridesSaid(): Overrides {
   const { kind, liar, sites, jobs, tasks, length, without } = values
-  const ownKinds = ['decade', 'hand-over']
+  const ownKinds = ['decade', 'hand-over', 'proxy']
   const kinds = [...kindNames, ...ownKinds]
   if (
     ownKinds.includes(kind ?? '') &&

@@ -111,6 +111,7 @@ export function allCampaigns(root: string): readonly Campaign[] {
     simulatorKind('queues', 'users with different priorities at full sites, with faults'),
     simulatorKind('copies', 'tasks that get cores at several sites at once, with faults'),
     simulatorKind('hand-over', "native jobs that their owners' agents hand over, with faults"),
+    simulatorKind('proxy', 'forwarded jobs with crashes, requeues and holds'),
     simulatorKind('silences', 'outages and partitions that outlast the lease, with faults'),
     simulatorKind('deadlines', 'jobs with deadlines, with faults'),
     simulatorKind('allowances', 'users and projects with allocations, with faults'),

@@ -64,7 +64,7 @@ export async function forwardingDuties(given: Context): Promise<Duty[]> {
     const known = all.get(id) ?? {
       id,
       stored: agent.table.get(String(id)),
-      since: {},
+      tending: {},
       isBusy: false,
     }
     all.set(id, Object.assign(known, { dueMs: 0, pauseMs: tickMs }))
@@ -145,7 +145,7 @@ async function step(
 async function showFailure(agent: Agent, one: Scheduled, error: unknown): Promise<void> {
   const now = agent.activeMs
   if (now - (one.failingMs ??= now) < unreportedMsMax) return
-  if (one.seen?.state !== 'running' || one.hasOutcome) return
+  if (one.seen?.state !== 'running' || one.tending.hasOutcome) return
   await showPhase(agent, one, `retrying: ${messageOf(error)}`)
 }
 

@@ -1,54 +1,21 @@
-// Defines what the agent stores about a job between the start of its proxy and its end or return.
-//
-// Invariant: each decision is stored before it is carried out, so that the next agent can repeat it.
+// Defines what the agent knows about a job between the start of its proxy and its end or return.
 
 import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { ListedJob } from '../../../node/overflow/spool.ts'
+import { proxyStateOf, type Forwarded } from '../../../protocol/agent/proxy-record.ts'
+import type { Tending } from '../../../protocol/agent/proxy-types.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
+import { assert } from '../../../protocol/base/assert.ts'
 import type { JobAction } from '../../../protocol/rules/jobs/request.ts'
-import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
 import type { NativeRecords } from '../../batch/native/native-records.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
-import type { StreamName } from '../../results/write-streams.ts'
 import type { ChangeJob } from './changes.ts'
 import type { Start } from './forecast.ts'
 import type { Slurm } from './slurm.ts'
 import { grantOf, readProxy, type Launch, type Proxy } from './spool.ts'
-
-export interface Forwarded {
-  /** The proxy partition, and the job's own time limit and `Requeue` flag. */
-  readonly partition: string
-  readonly minutes: number | undefined
-  readonly mayRequeue: boolean
-  /** Slurm's count of restarts when the latest proxy started, and that proxy's process ID. */
-  readonly restarts: number
-  readonly pid: number
-  /** Tells the job from a later one with the same ID. */
-  readonly digest: string
-  /** The job's id at the daemon, from the claim on. */
-  readonly job?: string | undefined
-  /** The value of `--signal` that the host applies. */
-  readonly signal?: string | undefined
-  /** The longest time limit that the agent has asked for. */
-  readonly extendedMinutes?: number
-  /** Present if the proxy was replaced: the streams whose files Slurm is known to have emptied. */
-  readonly emptied?: readonly StreamName[] | undefined
-  readonly returning?: Return
-  /** When the proxy was given the exit code, and whether it has exited with it. */
-  readonly deliveredEpochMs?: number | undefined
-  readonly isDone?: boolean
-}
-
-export interface Return {
-  readonly why: string
-  /** Absent if the daemon knows it. */
-  readonly cause?: StayCause
-  /** The job could run at another site later. */
-  readonly isTemporary?: boolean
-}
 
 /** What all jobs of the agent share. */
 export interface Agent {
@@ -69,42 +36,41 @@ export interface Agent {
   activeMs: number
 }
 
-type Wait = 'copy' | 'phase' | 'timeout' | 'withdrawn' | 'orphaned'
-
 /** One job, as the agent last saw it. */
 export interface Tracked {
   readonly id: number
   stored: Forwarded | undefined
+  /** The memory of `proxyStep`. */
+  tending: Omit<Tending, 'stored'>
   seen?: SlurmJob | undefined
-  /** Identifies the circumstances under which `seen` was read. */
-  seenAt?: string
-  /** Null if the daemon does not have the job. */
+  /** That of the stored job. Null if the daemon does not have it. */
   row?: BatchRow | null | undefined
-  /** That of a proxy whose job has not left. */
+  /** That of the stored proxy, while its job has not left. */
   launch?: Launch | undefined
-  /** The phase in the comment, and the current one. */
+  /** The phase in the comment. */
   phase?: string | undefined
-  nextPhase?: string
-  /** The start of the current wait of each kind. */
-  since: { [Kind in Wait]?: number | undefined }
-  hasStarted?: boolean
-  /** The comment shows how the run has ended. */
-  hasOutcome?: boolean
 }
 
-export function store({ table }: Agent, one: Tracked, change: Partial<Forwarded>): void {
-  const stored = { ...one.stored!, ...change }
+export function store({ table }: Agent, one: Tracked, stored: Forwarded | undefined): void {
+  const before = one.stored
   try {
-    table.put(String(one.id), stored)
+    if (stored) table.put(String(one.id), stored)
+    else table.remove(String(one.id))
   } catch (error) {
     // A job must be able to return, even if its owner's quota is exhausted.
-    if (change.job) throw error
+    if (!stored || (stored.job !== undefined && stored.job !== before?.job)) throw error
   }
   one.stored = stored
+  if (stored?.job !== before?.job) one.row = undefined
+  if (stored && (stored.pid !== before?.pid || stored.restarts !== before.restarts))
+    Object.assign(one, { launch: undefined, phase: undefined })
 }
 
-export function waitedMs({ activeMs }: Agent, one: Tracked, kind: Wait): number {
-  return activeMs - (one.since[kind] ??= activeMs)
+/** Changes the record of a job whose proxy has started. */
+export function amend(agent: Agent, id: number, change: Partial<Forwarded>): void {
+  const one = agent.tracked.get(id)
+  assert(one?.stored, 'a job with a proxy has a record')
+  store(agent, one, { ...one.stored, ...change })
 }
 
 /** Returns the running proxy of a job that the service has moved, and that has not left yet. */
@@ -115,7 +81,7 @@ export function awaitingProxy(
   | { readonly proxy: Proxy; readonly start: Start; readonly hasComputePartition: boolean }
   | undefined {
   const { stored, seen, launch } = tracked.get(id) ?? {}
-  if (!stored || !launch || seen?.state !== 'running' || (stored.job ?? stored.returning))
+  if (!stored || !launch || seen?.state !== 'running' || proxyStateOf(stored).kind !== 'awaiting')
     return undefined
   const [proxy, grant] = [readProxy(spool, id), grantOf(spool, id)]
   if (!proxy?.isAlive || proxy.pid !== stored.pid || !grant) return undefined
@@ -140,12 +106,12 @@ export async function showPhase(agent: Agent, one: Tracked, phase: string): Prom
 /** A refusal means that the task is no longer in a state for the request. */
 export async function request(
   { context }: Agent,
-  one: Tracked,
+  job: string,
   verb: JobAction,
   params: RequestParams = {},
 ): Promise<void> {
   try {
-    await requestValue(context, { site: '', job: one.stored!.job!, verb, params })
+    await requestValue(context, { site: '', job, verb, params })
   } catch (error) {
     if (!(error instanceof CommandFailure) || error.code === 'busy' || isUnreachable(error))
       throw error

@@ -21,9 +21,9 @@ export function progressDuty(
     jobs: () => [],
     async round() {
       const transfers = new Map(waiting())
-      for (const { id, row, stored, hasOutcome } of agent.tracked.values())
+      for (const { id, row, stored, tending } of agent.tracked.values())
         if (stored?.job !== undefined)
-          transfers.set(id, hasOutcome ? undefined : row?.progress?.[0])
+          transfers.set(id, tending.hasOutcome ? undefined : row?.progress?.[0])
       const ended = [...shown].find((id) => !transfers.get(id))
       if (ended !== undefined) {
         await agent.change(ended, 'progress ')

@@ -5,7 +5,7 @@ import { nativeJobs } from '../../jobs/native/owner-scheduler.ts'
 import { nameOf, type Acting, type Custody } from '../native/actions.ts'
 import type { Placeholder } from '../placeholder.ts'
 import { differenceOf } from './forecast.ts'
-import { awaitingProxy, store, type Agent } from './forwarded.ts'
+import { amend, awaitingProxy, type Agent } from './forwarded.ts'
 import { outputPattern, planOfJob } from './plan.ts'
 import { claim, grantOf } from './spool.ts'
 
@@ -62,7 +62,7 @@ function proxyOf(agent: Agent, acting: Acting): Placeholder {
       const [found, planned] = [awaitingProxy(agent, id), planOfJob(agent, job)?.forwarded]
       if (!found || !planned || differenceOf(planned.start, found.start) || !claim(found.proxy))
         return emptyRanges
-      store(agent, agent.tracked.get(id)!, { job, signal: planned.signal })
+      amend(agent, id, { job, signal: planned.signal })
       agent.launches.remove(String(id))
       // Slurm has opened the files, and appends its own messages to them.
       const { snapshot, outdated } = acting.current!
@@ -84,8 +84,7 @@ function proxyOf(agent: Agent, acting: Acting): Placeholder {
     async release() {
       const one = agent.tracked.get(id)
       // A proxy that has started waits for the next copy, because a requeue costs the job its turn.
-      if (one?.stored?.job === job)
-        store(agent, Object.assign(one, { row: undefined }), { job: undefined })
+      if (one?.stored?.job === job) amend(agent, id, { job: undefined })
       else if (!one?.stored && isGranted()) await agent.change(id, 'back')
     },
     // Slurm counts a proxy toward its array's limit, and takes the outcome from its exit code.

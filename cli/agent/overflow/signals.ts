@@ -28,7 +28,7 @@ export async function forwardSignal(agent: Agent, one: Tracked, proxy: Proxy): P
   const signal = signalNames.find((known) => known === name)
   if (signal && !isWarning(agent, one, name)) {
     const isSent = first === name && !isPair && (await signalScript(agent, one, name))
-    if (!isSent) await request(agent, one, 'signal', { signal })
+    if (!isSent) await request(agent, one.stored!.job!, 'signal', { signal })
   }
   takeSignal(proxy)
   if (isPair) takeSignal(proxy)

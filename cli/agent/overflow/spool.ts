@@ -211,10 +211,18 @@ export function removeChange(spool: string, id: number): void {
   rmSync(join(spool, 'changes', String(id)), { force: true })
 }
 
-/** Without a code, the job has no outcome: it is being requeued or cancelled. */
+/** Without a code, the job has no outcome. */
 export function endProxy(proxy: Proxy, code = -1): void {
   write(proxy, 'exit', code)
   withFifo(proxy.path, (descriptor) => writeSync(descriptor, '\n'))
+}
+
+export function killProxy({ pid }: Proxy): void {
+  try {
+    process.kill(pid, 'SIGKILL')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error
+  }
 }
 
 export function removeProxy(spool: string, id: number): void {

@@ -1,207 +1,219 @@
-// Takes the next step for one job, from the state of its proxy, its Slurm job and its job at the daemon.
+// Makes one pass for a forwarded job: observes its proxy, and performs the actions that `proxyStep`
+// decides.
+//
+// Invariant: the record is read before each step, and stored before the step's action.
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import {
   isOverflowPartition,
   markOf,
   minutesOf,
   type SlurmJob,
 } from '../../../node/overflow/slurm-job.ts'
+import type {
+  NextPass,
+  ProxyAction,
+  ProxyObservation,
+  ProxyOutcome,
+  SeenJob,
+  SeenProxy,
+} from '../../../protocol/agent/proxy-types.ts'
+import { proxyStep } from '../../../protocol/agent/proxy.ts'
+import { unreachable } from '../../../protocol/base/assert.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { messageOf } from '../../base/failure.ts'
+import { failure, hasCode, messageOf } from '../../base/failure.ts'
+import { provisionalDirectory } from '../../base/state-directory.ts'
+import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
+import { reportStay } from '../../jobs/stay-causes.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
+import { withRejection } from '../../results/copy-back.ts'
 import { openRecords } from '../../results/records.ts'
 import { attempt } from '../../submit/local-paths.ts'
-import { request, showPhase, store, waitedMs, type Agent, type Tracked } from './forwarded.ts'
-import { isEndSaved, isOutcomeLost, repeatLostRequeue, saveMsMax } from './lost-outcome.ts'
-import { deliver } from './outcome.ts'
-import { extendLimit, followRun } from './remote-run.ts'
-import { isWithdrawn, returnHome } from './return-home.ts'
+import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
+import { restoreOutput } from './restore-output.ts'
+import { forwardSignal } from './signals.ts'
 import {
   accept,
   claim,
   endProxy,
+  errorPath,
+  grantOf,
+  killProxy,
   pendingSignals,
   readLaunch,
   readProxy,
   removeProxy,
   requestedLimit,
+  requestLimit,
   type Proxy,
-  grantOf,
 } from './spool.ts'
+import { appendNote, reportStranded, sendCause } from './stay-reports.ts'
 
-/** `soon`: the next step waits for something that nothing reports, and that takes little time. */
-export type Next = 'soon' | 'later' | 'never'
-
-/** The intervals of the queries for a job with a proxy, and for one without. */
-const [attachedPollMs, detachedPollMs] = [60_000, 4_000]
-/** [FORWARD-4] The job has no place in the queue while its proxy waits for another copy. */
-const copyMsMax = 60_000
-
-export async function tendProxy(agent: Agent, one: Tracked): Promise<Next> {
-  const found = readProxy(agent.spool, one.id)
-  if (found?.isDone) {
-    if (one.stored && !one.stored.isDone) store(agent, one, { isDone: true })
-    if (!found.isAlive) removeProxy(agent.spool, one.id)
-    return 'soon'
-  }
-  if (found?.claimant === 'proxy') {
-    const isOver = !one.stored || (await isWithdrawn(agent, one, 'its proxy has returned it'))
-    return isOver ? forget(agent, one, found) : 'later'
-  }
-  const proxy = found?.isAlive ? found : undefined
-  // [FORWARD-8] A query would not show yet whether the controller has saved the end.
-  const doneMs = agent.context.terminal.nowEpochMs() - (one.stored?.deliveredEpochMs ?? 0)
-  if (!found && one.stored?.isDone && Math.abs(doneMs) < saveMsMax) return 'later'
-  const job = await observe(agent, one, proxy)
-  if (proxy && job?.state === 'running') await attach(agent, one, proxy, job)
-  const { stored } = one
-  if (!stored) {
-    if (proxy) endProxy(proxy)
-    // A proxy creates its directory before it has written all files.
-    return job?.state === 'running' && isOnProxyNodes(agent, job)
-      ? 'later'
-      : forget(agent, one, found)
-  }
-  if (stored.isDone)
-    return (await isEndSaved(agent, one, job)) ? forget(agent, one, found) : 'later'
-  one.hasStarted ||= one.row?.taskRows.some(({ startedEpochMs }) => startedEpochMs) ?? false
-  const isAttached = proxy !== undefined && job?.state === 'running'
-  if (isAttached && stored.job !== undefined && !proxy.claimant && !claim(proxy)) return 'soon'
-  if (isAttached && (!stored.returning || one.hasStarted)) extendLimit(agent, one, proxy)
-  if (stored.returning) {
-    return (await returnHome(agent, one, proxy)) ? forget(agent, one, found) : 'soon'
-  }
-  if (isAttached) return advance(agent, one, proxy)
-  const isOver = await settleDetached(agent, one, job)
-  if (isOver && !one.hasOutcome && stored.job !== undefined) await showEnd(agent, one)
-  if (proxy) endProxy(proxy)
-  return isOver ? forget(agent, one, found) : 'later'
+interface Pass {
+  readonly agent: Agent
+  readonly one: Tracked
+  readonly proxy: (Proxy & SeenProxy) | undefined
 }
 
-/** Slurm signals a proxy whenever it takes its job away, so a quiet one needs few queries. */
-async function observe(agent: Agent, one: Tracked, proxy: Proxy | undefined) {
-  const pollMs = proxy && one.seen?.state === 'running' ? attachedPollMs : detachedPollMs
-  const period = Math.floor(agent.context.terminal.nowEpochMs() / pollMs)
-  const seenAt = `${period} ${proxy?.pid} ${proxy ? pendingSignals(proxy).join() : ''}`
-  if (seenAt === one.seenAt) return one.seen
-  if (proxy) accept(proxy)
+export async function tendProxy(agent: Agent, one: Tracked): Promise<NextPass> {
+  const found = readProxy(agent.spool, one.id)
+  const pass = { agent, one, proxy: found && { ...found, signals: pendingSignals(found) } }
+  for (let outcome: ProxyOutcome | undefined; ;) {
+    const { record, next } = proxyStep(
+      one.id,
+      { ...one.tending, stored: one.stored },
+      observation(pass, outcome),
+      agent.context.terminal.nowEpochMs(),
+    )
+    if (record.stored !== one.stored) store(agent, one, record.stored)
+    one.tending = record
+    if (typeof next === 'string') return next
+    outcome = (await perform(pass, next)) ?? {}
+  }
+}
+
+/** Most steps need little of this, so files are read on demand. */
+function observation(pass: Pass, outcome: ProxyOutcome | undefined): ProxyObservation {
+  const { agent, one, proxy } = pass
+  const { terminal } = agent.context
+  const { row, stored } = one
+  const readRecord = () => openRecords(terminal).get(stored?.job ?? '')
+  const task = row?.taskRows[0]
+  let isCopiedBack: boolean | undefined
+  return {
+    proxy,
+    run: row && { ...row, task: task?.state === 'done' ? withRejection(task, readRecord()) : task },
+    get isCopiedBack() {
+      return (isCopiedBack ??= readRecord()?.whole !== false)
+    },
+    get provisionalDirectory() {
+      const directory = row && provisionalDirectory(terminal, row.job)
+      return directory && existsSync(directory) ? directory : undefined
+    },
+    get hasGrant() {
+      return grantOf(agent.spool, one.id) !== undefined
+    },
+    hasLaunch: one.launch !== undefined,
+    activeMs: agent.activeMs,
+    outcome,
+  }
+}
+
+async function perform(pass: Pass, action: ProxyAction): Promise<ProxyOutcome | void> {
+  const { agent, one, proxy } = pass
+  const { context, slurm } = agent
+  switch (action.kind) {
+    case 'observe':
+      return { job: await observe(pass) }
+    case 'query':
+      return { job: seenJob(agent, await slurm.job(one.id)) }
+    case 'readBoot':
+      return { bootEpochMs: await slurm.bootEpochMs() }
+    case 'readDigest': {
+      // An unreadable script makes the job return when it is sent.
+      const script = attempt(() => readFileSync(proxy!.scriptPath, 'latin1'))
+      const identity = JSON.stringify([script, proxy!.args, one.seen!.fields.WorkDir])
+      return liveProxy(pass) && { digest: sha256Hex(identity) }
+    }
+    case 'readLaunch':
+      try {
+        one.launch = readLaunch(proxy!)
+        return
+      } catch (error) {
+        return liveProxy(pass) && { refusal: messageOf(error) }
+      }
+    case 'claim':
+      return claim(proxy!) ? {} : { refusal: 'the proxy is returning the job' }
+    case 'signal':
+      return forwardSignal(agent, one, proxy!)
+    case 'extend':
+      return requestLimit(proxy!, action.minutes)
+    case 'stopExtending':
+      return requestLimit(proxy!, undefined)
+    case 'note':
+      // Once the proxy has ended, the file may belong to the next run.
+      for (const line of action.lines) appendNote(errorFileOf(pass), line)
+      return
+    case 'end':
+      return liveProxy(pass) && endProxy(proxy!, action.code)
+    case 'kill':
+      return liveProxy(pass) && killProxy(proxy!)
+    case 'remove': {
+      const current = readProxy(agent.spool, one.id)
+      if (current?.isAlive || current?.pid !== proxy?.pid) return { refusal: 'it is in use' }
+      return removeProxy(agent.spool, one.id)
+    }
+    case 'cancelRun':
+      return request(agent, action.job, 'cancel')
+    case 'copyBack':
+      return copyCancelledBack(context, [{ job: action.job }])
+    case 'withdraw':
+      return updateNative(context, action.job, { stays: asDetail(action.why) }).catch(
+        (error: unknown) => {
+          if (!hasCode(error, 'not_found')) throw error
+        },
+      )
+    case 'restoreOutput':
+      return restoreOutput(context, one.row!, action.emptied)
+    case 'cancelJob':
+      return { refusal: await slurm.cancel(one.seen!) }
+    case 'comment':
+      // A crash of the controller can undo the comment.
+      if (action.mark && markOf(one.seen!.fields.Comment) !== action.mark) one.phase = undefined
+      return showPhase(agent, one, action.phase)
+    case 'cause': {
+      const { cause } = action
+      return sendCause(agent, one.id, 'job' in cause ? await reportStay(context, cause.job) : cause)
+    }
+    case 'return': {
+      const { why, isTemporary } = action
+      const path = errorFileOf(pass)
+      const refusal = await agent.change(one.id, `${isTemporary ? 'retry' : 'return'} ${why}`)
+      return { refusal, isStranded: reportStranded(path, why, refusal) }
+    }
+    case 'requeue':
+      return { refusal: await agent.change(one.id, 'requeue') }
+    case 'lowerLimit':
+      return { refusal: await agent.change(one.id, `limit ${action.minutes}`) }
+    case 'fail':
+      throw failure('not_run', action.message)
+    default:
+      return unreachable(action)
+  }
+}
+
+async function observe({ agent, one, proxy }: Pass): Promise<SeenJob | undefined> {
+  if (proxy?.isAlive) accept(proxy)
   const job = await agent.slurm.job(one.id)
   // The host must not get the time that the proxy has added.
-  const requested = proxy && !proxy.claimant && requestedLimit(proxy)
+  const requested = proxy?.isAlive && !proxy.claimant && requestedLimit(proxy)
   one.seen = job && requested ? { ...job, minutes: minutesOf(requested) } : job
-  one.seenAt = seenAt
-  return one.seen
+  return seenJob(agent, one.seen)
 }
 
-/** [FORWARD-8] Begins a new job, or continues the run of one that has been requeued. */
-async function attach(agent: Agent, one: Tracked, proxy: Proxy, job: SlurmJob): Promise<void> {
-  const { stored } = one
-  if (stored?.pid === proxy.pid && stored.restarts === job.restarts) return
-  const { restarts, minutes, fields } = job
-  // An unreadable script makes the job return when it is sent.
-  const script = attempt(() => readFileSync(proxy.scriptPath, 'latin1'))
-  if (!readProxy(agent.spool, one.id)?.isAlive) return
-  const digest = sha256Hex(JSON.stringify([script, proxy.args, fields.WorkDir]))
-  const isRerun =
-    stored && (proxy.isRerun || stored.isDone) && !(await isOutcomeLost(agent, stored))
-  const { pid, empty: emptied } = proxy
-  if (stored?.digest === digest && stored.job !== undefined && !isRerun) {
-    const cleared = { isDone: false, deliveredEpochMs: undefined }
-    store(agent, one, { restarts, pid, emptied, ...cleared })
-  } else {
-    if (stored?.job !== undefined) await request(agent, one, 'cancel')
-    const [partition = ''] = job.partitions
-    Object.assign(one, { row: undefined, hasStarted: false, hasOutcome: false })
-    const mayRequeue = one.seen!.fields.Requeue !== '0'
-    one.stored = { partition, minutes, mayRequeue, restarts, pid, digest }
-    store(agent, one, {})
+function seenJob({ partition }: Agent, job: SlurmJob | undefined): SeenJob | undefined {
+  if (!job) return undefined
+  const { state, partitions, restarts, startEpochMs, minutes, fields } = job
+  return {
+    state,
+    partition: partitions[0] ?? '',
+    isOnProxyNodes: partitions.some((name) => isOverflowPartition(name, partition)),
+    restarts,
+    startEpochMs,
+    minutes,
+    mayRequeue: fields.Requeue !== '0',
+    isHeld: /held/i.test(fields.Reason),
+    isArrayTask: fields.ArrayTaskID !== '',
   }
-  Object.assign(one, { since: {}, phase: undefined, launch: undefined })
 }
 
-async function advance(agent: Agent, one: Tracked, proxy: Proxy): Promise<Next> {
-  const { row, stored } = one
-  if (stored!.job === undefined) awaitCopy(agent, one, proxy)
-  else if (row === null || row?.proxy?.returnedBecause !== undefined) {
-    const { returnedBecause: why = 'the daemon no longer has its results', isTemporary = false } =
-      row?.proxy ?? {}
-    store(agent, one, { returning: { why, isTemporary } })
-  } else if (row) {
-    const isEnded = row.endedEpochMs !== undefined
-    if (isEnded && openRecords(agent.context.terminal).get(row.job)?.whole !== false) {
-      await deliver(agent, one, proxy, row)
-    } else await followRun(agent, one, proxy, row)
-    if (!isEnded) return 'later'
-  }
-  return 'soon'
+/** While an action waits, Slurm can start another proxy in the same directory. */
+function liveProxy({ agent, one, proxy }: Pass): Proxy | undefined {
+  const current = readProxy(agent.spool, one.id)
+  return current?.isAlive && current.pid === proxy?.pid ? current : undefined
 }
 
-function awaitCopy(agent: Agent, one: Tracked, proxy: Proxy): void {
-  try {
-    one.launch ??= readLaunch(proxy)
-  } catch (error) {
-    if (readProxy(agent.spool, one.id)?.isAlive)
-      store(agent, one, { returning: { why: messageOf(error) } })
-  }
-  if (waitedMs(agent, one, 'copy') < copyMsMax) return
-  const why = 'no other site had cores for it when its proxy started'
-  store(agent, one, { returning: { why, isTemporary: true } })
-}
-
-function isOnProxyNodes({ partition }: Agent, { partitions }: SlurmJob): boolean {
-  return partitions.some((name) => isOverflowPartition(name, partition))
-}
-
-/** Handles a job that has no running proxy. Returns whether it needs nothing more. */
-async function settleDetached(
-  agent: Agent,
-  one: Tracked,
-  job: SlurmJob | undefined,
-): Promise<boolean> {
-  const { job: id, restarts } = one.stored!
-  if (job?.state === 'running' && isOnProxyNodes(agent, job)) {
-    await repeatLostRequeue(agent, one, job)
-    return false
-  }
-  one.since.orphaned = undefined
-  const isEnded =
-    !job || job.state === 'ended' || (job.state === 'completing' && job.restarts === restarts)
-  if (id === undefined) {
-    if (!isEnded) await agent.change(one.id, 'retry its proxy has failed')
-    return true
-  }
-  // The service moves a pending job again if a crash of the controller has undone that.
-  if (
-    job &&
-    !(job.state === 'pending' ? grantOf(agent.spool, one.id) : isOnProxyNodes(agent, job))
-  ) {
-    return isWithdrawn(agent, one, 'it was moved to a partition of this cluster')
-  }
-  if (isEnded) {
-    // [FORWARD-7] Slurm waits for the proxy until KillWait.
-    await request(agent, one, 'cancel')
-    await copyCancelledBack(agent.context, [{ job: id }])
-    return true
-  }
-  // A crash of the controller can undo the comment.
-  if (markOf(job.fields.Comment) !== 'reattaching') one.phase = undefined
-  await showPhase(agent, one, 'reattaching to its run at another site')
-  return false
-}
-
-async function showEnd(agent: Agent, one: Tracked): Promise<void> {
-  const site = one.hasStarted && one.row?.taskRows[0]?.site
-  await showPhase(agent, one, site ? `stopped at ${site}` : 'not forwarded')
-}
-
-/** A proxy needs its directory until it has exited. */
-function forget({ table, spool }: Agent, one: Tracked, proxy: Proxy | undefined): Next {
-  const { stored } = one
-  if (stored) table.remove(String(one.id))
-  Object.assign(one, { stored: undefined, seenAt: '' })
-  const current = readProxy(spool, one.id)
-  if (current?.isAlive || current?.pid !== proxy?.pid) return 'later'
-  removeProxy(spool, one.id)
-  return 'never'
+function errorFileOf(pass: Pass): string | undefined {
+  const proxy = liveProxy(pass)
+  return proxy && attempt(() => errorPath(proxy))
 }

@@ -14,11 +14,11 @@ import { reportStay, stayCauseOf } from '../../jobs/stay-causes.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import type { Duty, Round } from '../duty.ts'
 import { differenceOf, filesOf, forecast } from './forecast.ts'
-import { awaitingProxy, store, type Agent } from './forwarded.ts'
+import { amend, awaitingProxy, type Agent } from './forwarded.ts'
 import { planOfJob, registerJob, type Candidate } from './plan.ts'
 import { progressDuty } from './progress-comments.ts'
-import { reportStranded, sendCause } from './return-home.ts'
 import { grantedQueue, grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
+import { reportStranded, sendCause } from './stay-reports.ts'
 
 interface Registered {
   readonly job: string
@@ -235,8 +235,7 @@ function keepAtHome(waiting: Waiting, id: number, reason: string, cause: StayCau
   const [why, listed] = [asDetail(reason), agent.listed.get(id)]
   agent.launches.remove(String(id))
   round.note(`job ${id}: stays at home: ${why}`)
-  if (awaitingProxy(agent, id))
-    return store(agent, agent.tracked.get(id)!, { returning: { why, cause } })
+  if (awaitingProxy(agent, id)) return amend(agent, id, { returning: { why, cause } })
   if (!listed) return
   const path = errorFileOf(agent, listed)
   inBackground(waiting, id, async () => {

@@ -80,7 +80,7 @@ const [done, failed]: [Outcome, Outcome] = [{ kind: 'done' }, { kind: 'failed' }
 export function startAgent(
   world: AgentWorld,
   state: UserState,
-  overflow?: { hasWork(): boolean; tend(): void },
+  overflow?: { hasWork(): boolean; tend(): void } & Omit<Agent, 'wake'>,
 ): Agent {
   const { federation, machine, ownJobs, random, decide = handOver } = world
   const { time } = federation
@@ -212,15 +212,11 @@ export function startAgent(
       })
     }
     /** The controller executes a command that it has received, also after the caller's timeout. */
-    const command = (execute: () => Ranges | void, responseMs = 0): void => {
+    const command = (execute: () => Ranges | void): void => {
       const waitMs =
         ownJobs.silentMs() + random.between(10, 300) * (ownJobs.silentMs() > 0 ? 20 : 1)
       if (waitMs > timeoutMs) time.after(timeoutMs, () => then(failed))
-      time.after(waitMs, () => {
-        const outcome: Outcome = { kind: 'done', tasks: execute() ?? [] }
-        if (responseMs > 0) time.after(responseMs, () => then(outcome))
-        else then(outcome)
-      })
+      time.after(waitMs, () => then({ kind: 'done', tasks: execute() ?? [] }))
     }
     switch (action.kind) {
       case 'lock': {
@@ -262,7 +258,9 @@ export function startAgent(
           leave: { tasks: formatRanges(action.tasks), at_gate: 1, fence: action.fence! },
         })
       case 'claim':
-        return command(() => placeholder.claim(action.tasks), placeholder.claimMs?.())
+        return placeholder.awaitClaim
+          ? placeholder.awaitClaim(action.tasks, (tasks) => then({ kind: 'done', tasks }))
+          : command(() => placeholder.claim(action.tasks))
       case 'release': {
         const { resume } = placeholder
         const away = subtractRanges(state.claims.get(job)!.tasks, action.tasks)
@@ -289,12 +287,14 @@ export function startAgent(
     wake,
     crash(downMs) {
       if ([...all.values()].some((one) => one === state.lockHolder)) state.lockHolder = undefined
+      overflow?.crash(downMs)
       all = new Map()
       stalledUntilMs = time.now() + downMs
       dueMs = Infinity
       wake()
     },
     stall(milliseconds) {
+      overflow?.stall(milliseconds)
       stalledUntilMs = Math.max(stalledUntilMs, time.now() + milliseconds)
     },
   }

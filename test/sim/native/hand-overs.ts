@@ -1,6 +1,6 @@
 // `--kind hand-over`: native and forwarded jobs at busy sites, with crashes and stalls of the agents,
 // controllers and daemons, with refusing and broken hosts, and with slow transfers. Most faults aim at
-// the moment at which a copy is at its gate.
+// the moment at which a copy is at its gate. Proxies are killed, requeued and held.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -23,6 +23,7 @@ import {
 import type { TraceJob } from '../swf/workload.ts'
 import type { AgentWorld } from './agent.ts'
 import { openNativeUsers, type NativeUsers, type Way } from './native-users.ts'
+import { disturbProxies, type Repeated } from './proxy-faults.ts'
 
 export interface HandOverOptions extends Pick<AgentWorld, 'decide'> {
   readonly trace?: (line: string) => void
@@ -121,6 +122,8 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
   for (let count = 0; count < 6; count++) {
     time.after(random.int(workloadMs), () => inject(random.int(machines.length)))
   }
+  const repeated =
+    seed % 2 === 0 ? [] : disturbProxies(federation, natives, { seed, isFaulty, log })
   const holding = new Set<string>()
   const discarded: HomeTask[] = []
   let commits = 0
@@ -171,7 +174,7 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
     time.runUntil(time.now() + 3 * minuteMs)
     const isBroken = (at: number): boolean => kinds[at] === 'broken'
     const elsewhere = natives.startedElsewhere().filter(({ at }) => !isBroken(at))
-    check(federation, natives, { elsewhere, discarded })
+    check(federation, natives, { elsewhere, discarded, repeated })
     requireThat(isOver(), 'law 5', () => 'an agent or a daemon still has work')
     requireConserved(machines)
     const forwarded = natives.submitted.flatMap(({ own, owner }) =>
@@ -194,6 +197,7 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
         'of them forwarded': elsewhere.filter(({ job }) => forwarded.includes(job)).length,
         'failed early elsewhere': federation.started.length - elsewhere.length,
         'discarded by their owners': discarded.length,
+        'held or undone in Slurm': repeated.length,
         'reached a gate': holding.size,
         ...faults,
       },
@@ -277,7 +281,15 @@ function delayEvents(
 function check(
   { machines }: Federation,
   natives: NativeUsers,
-  { elsewhere, discarded }: { elsewhere: Federation['started']; discarded: readonly HomeTask[] },
+  {
+    elsewhere,
+    discarded,
+    repeated,
+  }: {
+    elsewhere: Federation['started']
+    discarded: readonly HomeTask[]
+    repeated: readonly Repeated[]
+  },
 ): void {
   const runs = [...natives.startedAtHome, ...elsewhere]
   for (const [number, { own, owner, throttle, ids }] of natives.submitted.entries()) {
@@ -289,11 +301,12 @@ function check(
         const origin = natives.originOf(one)
         return origin.job === own.trace && origin.task === task
       })
-      const sites = runs
+      const all = runs
         .filter((one) => one.job === own.trace && one.task === task)
         .toSorted((a, b) => a.startMs - b.startMs)
         .slice(repeats.length)
-        .map(({ at }) => at)
+      const excused = repeated.filter((one) => one.own === own && one.task === task).length
+      const sites = all.slice(Math.min(excused, all.length - 1)).map(({ at }) => at)
       requireThat(
         sites.length <= 1,
         'law 2',
@@ -321,6 +334,7 @@ function check(
       const isRight = !record || (record.state.kind === 'ended' && record.state.how === how)
       requireThat(isRight, 'NATIVE-6', () => `${name} is not ${how}: ${record!.note}`)
     }
+    if (repeated.some((one) => one.own === own)) continue
     const starts = runs.filter(({ job }) => job === own.trace).map(({ startMs }) => startMs)
     const atOnce = (ms: number): number =>
       starts.filter((one) => one <= ms && ms < one + own.trace.runMs).length

@@ -12,8 +12,8 @@ import type { TraceJob } from '../swf/workload.ts'
 export interface Placeholder {
   observe(tasks: Ranges): Ranges
   claim(tasks: Ranges): Ranges
-  /** The time from a claim's effect until the agent sees it. */
-  claimMs?(): number
+  /** Replaces `claim` if that waits for more than a command. */
+  awaitClaim?(tasks: Ranges, then: (held: Ranges) => void): void
   release(tasks: Ranges): void
   /** [NATIVE-16] Replaces `release` if a claim pauses the entire array. */
   resume?(away: Ranges): void
@@ -54,6 +54,7 @@ export function openOwnJobs(
   let isPollDue = false
   /** The controller responds to nothing until then. */
   let silentUntilMs = 0
+  let bootEpochMs = 0
 
   const poll = (): void => {
     isPollDue = false
@@ -162,7 +163,8 @@ export function openOwnJobs(
         finish: () => change(job, inState(job, all, 'paused'), 'cancelled'),
       }
     },
-    startProxy: (job: OwnJob, tasks: Ranges) => change(job, inState(job, tasks, 'ready'), 'proxy'),
+    startProxy: (job: OwnJob, tasks: Ranges) =>
+      change(job, inState(job, tasks, 'ready', 'blocked'), 'proxy'),
     /** `blocked` requeues the tasks. */
     endProxy: (job: OwnJob, tasks: Ranges, state: 'blocked' | 'exited') =>
       change(job, inState(job, tasks, 'proxy'), state),
@@ -172,6 +174,9 @@ export function openOwnJobs(
     silence(milliseconds: number): void {
       silentUntilMs = Math.max(silentUntilMs, time.now() + milliseconds)
     },
+    /** The controller starts again at the end of its silence. */
+    restart: (): void => void (bootEpochMs = silentUntilMs),
+    bootEpochMs: (): number => bootEpochMs,
     silentMs: (): number => Math.max(0, silentUntilMs - time.now()),
   }
 }

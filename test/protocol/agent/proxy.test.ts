@@ -1,0 +1,133 @@
+// Tests the step for a proxy with the records of released versions, and with the faults that the
+// simulator has found. The simulator covers the rest.
+
+import { proxyStateOf, type Forwarded } from '../../../protocol/agent/proxy-record.ts'
+import type {
+  ProxyAction,
+  ProxyObservation,
+  ProxyOutcome,
+  Run,
+  SeenJob,
+  SeenProxy,
+} from '../../../protocol/agent/proxy-types.ts'
+import { proxyStep } from '../../../protocol/agent/proxy.ts'
+import { assert, suite } from '../../harness.ts'
+
+const t = suite('the step for a proxy')
+const now = 1_750_000_000_000
+const start = { partition: 'grid-proxy', minutes: 10, mayRequeue: true, restarts: 0 }
+const awaiting: Forwarded = { ...start, pid: 7, digest: 'd' }
+const away: Forwarded = { ...awaiting, job: 'j' }
+const delivered: Forwarded = { ...away, deliveredEpochMs: now - 1_000 }
+const running: SeenJob = {
+  ...start,
+  state: 'running',
+  isOnProxyNodes: true,
+  startEpochMs: now - 60_000,
+  isHeld: false,
+  isArrayTask: false,
+}
+const proxy: SeenProxy = {
+  pid: 7,
+  isAlive: true,
+  isDone: false,
+  isRerun: false,
+  empty: [],
+  claimant: 'agent',
+  signals: [],
+}
+const active: Run = {
+  state: 'active',
+  note: '',
+  task: { state: 'running', site: 'b', startedEpochMs: 1 },
+}
+const ended: Run = { ...active, endedEpochMs: 2, task: { ...active.task!, state: 'done' } }
+
+/** Makes one pass, in which no action is refused. */
+function pass(stored: Forwarded | undefined, job: SeenJob, given: Partial<ProxyObservation> = {}) {
+  const seen = {
+    proxy,
+    run: active,
+    isCopiedBack: true,
+    provisionalDirectory: undefined,
+    hasGrant: true,
+    hasLaunch: true,
+    activeMs: 0,
+    ...given,
+  }
+  const outcome: ProxyOutcome = { job, digest: 'd', bootEpochMs: now - 600_000 }
+  const actions: ProxyAction[] = []
+  let step = proxyStep(31, { stored }, seen, now)
+  while (typeof step.next !== 'string') {
+    assert.ok(actions.push(step.next) < 20)
+    step = proxyStep(31, step.record, { ...seen, outcome }, now)
+  }
+  return { actions, kinds: actions.map(({ kind }) => kind).join(' '), stored: step.record.stored }
+}
+
+t(
+  'every record of a released version is continued, and keeps to the fields of that version',
+  () => {
+    const optional: Partial<Forwarded>[] = [
+      { job: 'j', signal: 'B:USR1@40' },
+      { extendedMinutes: 12 },
+      { emptied: ['stdout'] },
+      { returning: { why: 'it needed a file', isTemporary: false } },
+      { deliveredEpochMs: now - 30_000 },
+      { isDone: true },
+      { isDone: false },
+    ]
+    const released = new Set([awaiting, ...optional].flatMap((one) => Object.keys(one)))
+    const states = new Set<string>()
+    const records = optional.reduce<Forwarded[]>(
+      (all, fields) => all.flatMap((one) => [one, { ...one, ...fields }]),
+      [awaiting],
+    )
+    for (const record of records) {
+      states.add(proxyStateOf(record).kind)
+      for (const state of ['pending', 'running', 'completing', 'ended'] as const)
+        for (const found of [undefined, proxy, { ...proxy, pid: 8 }])
+          for (const run of record.job ? [undefined, null, active, ended] : [undefined]) {
+            const { stored = {} } = pass(record, { ...running, state }, { proxy: found, run })
+            assert.ok(Object.keys(stored).every((key) => released.has(key)))
+          }
+    }
+    assert.equal([released.size, states.size], [13, 5])
+    assert.equal(pass(away, running).stored, away)
+  },
+)
+
+t('[FORWARD-8] a proxy is killed if its job is requeued, and exits if its job has ended', () => {
+  const completing = { ...running, state: 'completing' } as const
+  assert.equal(pass(away, { ...completing, restarts: 1 }).kinds, 'observe comment kill')
+  assert.equal(pass(away, completing).kinds, 'observe cancelRun copyBack comment end remove')
+  assert.equal(
+    pass({ ...away, returning: { why: 'x' } }, running).kinds,
+    'observe withdraw stopExtending cause return note kill remove',
+  )
+})
+
+t('[FORWARD-8] a finished job runs again after a requeue, but not after a lost start', () => {
+  const next = { proxy: { ...proxy, pid: 8, isRerun: true }, run: ended }
+  assert.equal(pass(delivered, running, next).actions.at(-1), { kind: 'end', code: 0 })
+  const { stored } = pass(delivered, { ...running, restarts: 1 }, next)
+  assert.equal(proxyStateOf(stored).kind, 'awaiting')
+})
+
+t('[FORWARD-6] the time limit is extended during a return, and again for the next proxy', () => {
+  const late = { ...running, startEpochMs: now - 580_000 }
+  const extension = { kind: 'extend', minutes: 12 }
+  const returning = { ...awaiting, returning: { why: 'x' } }
+  assert.equal(pass(returning, late, { run: undefined }).actions[1], extension)
+  const next = { proxy: { ...proxy, pid: 8 } }
+  assert.equal(pass({ ...away, extendedMinutes: 12 }, late, next).actions[2], extension)
+})
+
+t('[FORWARD-8] the run of a held job is withdrawn once the service has revoked its grant', () => {
+  const held = { ...running, state: 'pending', restarts: 1, isHeld: true } as const
+  const { actions, stored } = pass(away, held, { proxy: undefined, hasGrant: false })
+  assert.equal(
+    [actions[1], stored],
+    [{ kind: 'withdraw', job: 'j', why: 'it was held in Slurm' }, undefined],
+  )
+})
