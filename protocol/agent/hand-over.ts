@@ -106,7 +106,7 @@ function assertInvariants(
   } else if (action?.kind === 'release') {
     assert(isWithin(action.tasks, applied.fenced), 'a task is released only behind the fence')
     const away = commonRanges(action.tasks, tasksIn(work?.away))
-    assert(away.length === 0, 'a task that is away is not released')
+    assert(away.length === 0, 'a task that has left is not released')
   }
   const isFreed =
     (pending?.kind === 'release' || pending?.kind === 'finish') && outcome?.kind === 'done'
