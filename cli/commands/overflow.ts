@@ -14,6 +14,10 @@ const setupOptions: OptionTable = {
     value: 'N',
     help: 'proxy nodes, and so the most nodes of a forwarded job (default 2 to 8, from the offers)',
   },
+  resize: {
+    kind: 'flag',
+    help: 'size the proxy nodes from the current offers, even if they shrink',
+  },
   address: {
     kind: 'value',
     value: 'HOST',

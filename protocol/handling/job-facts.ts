@@ -89,6 +89,10 @@ export interface ProxyFacts {
   readonly wholeNodesMax: number
   readonly proxyNodes: number
   readonly proxiesHaveFeatures: boolean
+  /** What it requests of one node beyond the size of a proxy node. */
+  readonly excess?:
+    | { readonly unit: string; readonly requested: number; readonly available: number }
+    | undefined
 }
 
 /** From the scan of the script and the plan of its files. */

@@ -154,6 +154,15 @@ export const stayRows: readonly StayRow[] = [
       proxy && proxy.nodes > proxy.proxyNodes && `it has more than ${proxy.proxyNodes} nodes`,
   },
   {
+    code: 'proxy_nodes',
+    scope: 'proxy',
+    reason: 'it needs more CPUs, memory or GPUs on one node than a proxy node has',
+    remedy: `request less of each node; if another site has such nodes, ${moreProxies}`,
+    applies: ({ proxy }) =>
+      proxy?.excess &&
+      `it needs ${proxy.excess.requested} ${proxy.excess.unit} on one node, and a proxy node has ${proxy.excess.available}`,
+  },
+  {
     code: 'job_option',
     scope: 'overflow',
     reason: 'it uses licenses of this cluster',

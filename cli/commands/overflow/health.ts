@@ -9,7 +9,9 @@ import { checkInstallation } from '../../../node/overflow/setup/check.ts'
 import {
   definedNodes,
   featuresOf,
+  hasGangScheduling,
   planLayout,
+  proxyNodeOf,
   type Offer,
 } from '../../../node/overflow/setup/layout.ts'
 import {
@@ -25,7 +27,7 @@ import { isLocked } from '../../base/lock-file.ts'
 import { attempt } from '../../submit/local-paths.ts'
 
 export type ProxyFinding = Omit<Finding, 'check'> & {
-  readonly check: 'overflow_service' | 'overflow_self_test' | 'overflow_offers'
+  readonly check: 'overflow_service' | 'overflow_self_test' | 'overflow_offers' | 'overflow_size'
 }
 
 type Problem = Readonly<Record<'problem' | 'fix', string>>
@@ -45,7 +47,8 @@ export async function proxyMachineFindings(
     further.push(...selfTestFindings())
     const offers = await context.client().call('GET /v1/offers', { query: {}, signal })
     const others = offers.filter(({ own }) => !own)
-    further.push(...uncoveredOffers(settings, readSlurmConf(settings.slurmConf), others))
+    const conf = readSlurmConf(settings.slurmConf)
+    further.push(...uncoveredOffers(settings, conf, others), ...sharingFindings(settings, conf))
   } catch (error) {
     problems.push({
       problem: `cannot check overflow: ${messageOf(error)}`,
@@ -81,22 +84,25 @@ function selfTestFindings(): ProxyFinding[] {
 
 /** Other sites decide their offers, so this is no warning. */
 export function uncoveredOffers(
-  previous: Pick<OverflowSettings, 'nodes' | 'cpusPerNode'>,
+  previous: Pick<OverflowSettings, 'nodes' | 'partition'>,
   conf: SlurmConf,
   offers: readonly Offer[],
 ): ProxyFinding[] {
   const [defined] = definedNodes(previous, conf).values()
-  if (!defined) return []
+  const present = proxyNodeOf(previous, conf)
+  if (!defined || !present) return []
   const cluster = { conf, nodes: [], release: 0 }
-  const { cpusPerNode, gpuModels, features } = planLayout(cluster, offers, { previous })
+  const { node, gpuModels, features } = planLayout(cluster, offers, { previous })
   const { nodeCount } = planLayout(cluster, offers, {})
   const hasFewerNodes =
     nodeCount > previous.nodes.length && offers.some((one) => one.coresTotal > one.coresPerTaskMax)
   const lacking = [
     ...(hasFewerNodes ? [`${nodeCount} nodes`] : []),
-    ...(cpusPerNode > previous.cpusPerNode
-      ? [`more than ${previous.cpusPerNode} cores per proxy node`]
+    ...(node.cpus > present.cpus ? [`more than ${present.cpus} cores per proxy node`] : []),
+    ...(node.memoryMib > present.memoryMib
+      ? [`more than ${present.memoryMib} MiB per proxy node`]
       : []),
+    ...(present.gpus > 0 && node.gpus > present.gpus ? [`more than ${present.gpus} GPUs`] : []),
     ...gpuModels
       .filter((model) => !defined.get('gres')?.includes(`gpu:${model}:`))
       .map((model) => `GPU model ${model}`),
@@ -113,6 +119,30 @@ export function uncoveredOffers(
       count: lacking.length,
       text: `other sites offer what the proxy nodes lack: ${lacking.slice(0, 8).join(', ')}`,
       todo: `run '${command}' as root, and update slurm.conf`,
+    },
+  ]
+}
+
+/** COMPAT(0.6) Up to version 0.6.0, proxies did not share their nodes. */
+export function sharingFindings(
+  settings: Pick<OverflowSettings, 'nodes' | 'partition'>,
+  conf: SlurmConf,
+): ProxyFinding[] {
+  const node = proxyNodeOf(settings, conf)
+  if (!node || node.isShared !== hasGangScheduling(conf)) return []
+  const count = settings.nodes.length
+  if (node.isShared) {
+    const text = 'with PreemptMode=GANG, Slurm suspends the proxies that share cores'
+    const todo = "run 'gridnode overflow setup' as root, and update slurm.conf"
+    return [{ check: 'overflow_size', severity: 'warning', count, text, todo }]
+  }
+  return [
+    {
+      check: 'overflow_size',
+      severity: 'info',
+      count,
+      text: `the proxy nodes add ${count * node.cpus} CPUs to job size priorities and to sreport; they can now be as small as the nodes of other sites`,
+      todo: "run 'gridnode overflow setup' as root to see the gain, and add --resize to get the new lines",
     },
   ]
 }

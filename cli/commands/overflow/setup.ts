@@ -45,6 +45,7 @@ export async function setup(context: Context): Promise<number> {
     offers,
     partition,
     nodeCount,
+    resizes: args.flag('resize'),
     address: args.value('address'),
     port: countOption(context, 'port'),
     proxiesMax: countOption(context, 'max-proxies'),
@@ -96,10 +97,16 @@ function countOption({ args }: Context, name: string, max = 65_000): number | un
   throw usageFailure(`--${name}: expected a number from 1 to ${max}, got '${text}'`)
 }
 
-function resultText(
-  { changed, configured, lines, warnings, selfTest }: SetupResult,
-  partition: string,
-): string {
+function resultText(result: SetupResult, partition: string): string {
+  const { changed, configured, lines, effects, utilizationCommand, warnings, selfTest } = result
+  const proxies = proxyPartitionOf({ partition })
+  const restart = result.changesSize
+    ? [
+        'The proxy nodes change their size, for which Slurm requeues or aborts their jobs. So first run',
+        `'scontrol update PartitionName=${proxies} State=DOWN', and wait until 'squeue -t R -p ${partition},${proxies}' is empty.`,
+        'Then replace the lines, and restart slurmctld and every slurmd. All other jobs continue.',
+      ]
+    : ['Then restart slurmctld and every slurmd, as for any new node. Running jobs continue.']
   return [
     changed
       ? 'Installed the hook and the overflow service.'
@@ -110,9 +117,13 @@ function resultText(
     '',
     ...lines,
     '',
-    ...(configured
-      ? []
-      : ['Then restart slurmctld and every slurmd, as for any new node. Running jobs continue.']),
+    'Slurm counts the proxy nodes as part of the cluster, even while they are idle:',
+    ...effects.map((effect) => `- ${effect}`),
+    ...(utilizationCommand
+      ? ['This prints the true utilization of the last 30 days:', `  ${utilizationCommand}`]
+      : []),
+    '',
+    ...(configured ? [] : restart),
     ...(hasSystemd() || isLocked(serviceLock)
       ? []
       : ["This machine has no systemd, so keep 'gridnode overflow serve' running as root."]),

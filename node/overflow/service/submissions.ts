@@ -4,6 +4,7 @@ import { constants, open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { proxyStayOf } from '../../../protocol/handling/handling.ts'
 import { codeOf } from '../../system/failure.ts'
+import { excessOf } from '../setup/excess.ts'
 import { definedNodes, featuresOf } from '../setup/layout.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { hasFeatures, jobFormat, parseJobs, wholeNodesMax, type SlurmJob } from '../slurm-job.ts'
@@ -56,11 +57,6 @@ export function openSubmissions(service: Service) {
     }
   }
 
-  function proxyFeatures(): readonly string[] {
-    const [node] = definedNodes(settings, readSlurmConf(settings.slurmConf)).values()
-    return featuresOf(node)
-  }
-
   return async (job: QueuedJob): Promise<Submission | undefined> => {
     const name = nameOf({ ...job, tasks: job.tasks.split(',', 1)[0]! })
     const argv = ['squeue', '--all', '--local', '--array', '--noconvert', '-h', `--jobs=${name}`]
@@ -73,6 +69,9 @@ export function openSubmissions(service: Service) {
     const perNode = Number.parseInt(fieldOf(request, 'NtasksPerN:B:S:C')) || Infinity
     const stated = Number(/^(\d+)-/.exec(fieldOf(request, 'NumNodes'))?.[1] ?? 1)
     const nodes = Math.max(stated, Math.ceil(Number(record.fields.NumTasks) / perNode) || 1)
+    const isMemoryPerCpu = fieldOf(request, 'MinMemoryCPU') !== ''
+    const conf = readSlurmConf(settings.slurmConf)
+    const [proxyNode] = definedNodes(settings, conf).values()
     const { Feature } = record.fields
     const stay = proxyStayOf({
       hasPrimaryGroup: job.gid === (await readLogin(job.uid))?.gid,
@@ -81,13 +80,14 @@ export function openSubmissions(service: Service) {
       wholeNodes: job.isExclusive ? job.nodes : 0,
       wholeNodesMax: wholeNodesMax(settings.nodes.length),
       proxyNodes: settings.nodes.length,
-      proxiesHaveFeatures: Feature === '' || hasFeatures(proxyFeatures(), Feature),
+      proxiesHaveFeatures: Feature === '' || hasFeatures(featuresOf(proxyNode), Feature),
+      excess: excessOf(record.fields, { nodes, isMemoryPerCpu }, settings, conf),
     })
     return {
       ...saved,
       fields: { ...record.fields, ...transient, NumNodes: String(nodes) },
       submittedEpochMs: job.submitted * 1_000,
-      isMemoryPerCpu: fieldOf(request, 'MinMemoryCPU') !== '',
+      isMemoryPerCpu,
       throttle: Number(fieldOf(shown, 'ArrayTaskThrottle')) || 0,
       cluster: fieldOf(cluster.config, 'ClusterName'),
       qos: job.qos,

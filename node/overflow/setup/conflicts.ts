@@ -2,7 +2,14 @@
 
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
 import { proxyPartitionOf, type OverflowSettings } from '../settings.ts'
-import { definedNodes, enforcesAllPartitions, hasGpuType, namesOf, type Offer } from './layout.ts'
+import {
+  definedNodes,
+  enforcesAllPartitions,
+  hasGangScheduling,
+  hasGpuType,
+  namesOf,
+  type Offer,
+} from './layout.ts'
 import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
 
 type Names = Pick<OverflowSettings, 'partition' | 'nodes'>
@@ -100,9 +107,19 @@ export function warningsOf(
       `with EnforcePartLimits=ALL, sbatch rejects a job that lists ${partition} and has --nodelist`,
     ],
     [
+      hasGangScheduling(conf),
+      'with PreemptMode=GANG, proxies cannot share cores, so their nodes are large, and the proxy of ' +
+        'an exclusive job counts all CPUs of one toward its limits',
+    ],
+    [
       /limits|safe|all/i.test(settingOf(conf, 'accountingstorageenforce')),
       'forwarded jobs count toward the job and CPU limits of their association and QOS; ' +
         `a QOS on the line of ${proxyPartitionOf({ partition })} can give them higher ones`,
+    ],
+    [
+      settingOf(conf, 'schedulerparameters').includes('disable_job_shrink'),
+      'with disable_job_shrink, a job that returns from another site runs here without billing; ' +
+        'remove it from SchedulerParameters',
     ],
     [
       /tree|block/i.test(settingOf(conf, 'topologyplugin')),

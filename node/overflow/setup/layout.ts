@@ -1,7 +1,8 @@
 // [PROXY-1] Sizes the proxy nodes from the offers, and formats their lines of slurm.conf.
 //
-// Invariants: the nodes never shrink by themselves, so a site that is down changes nothing. Other
-// sites write the offers, so only bounded numbers and plain names reach slurm.conf.
+// Invariants: the nodes never shrink by themselves, because Slurm aborts the jobs of a node whose size
+// changes, and a site may only be down. Other sites write the offers, so only bounded numbers and
+// plain names reach slurm.conf.
 
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import { expandHostlist } from '../../../protocol/base/hostlist.ts'
@@ -29,11 +30,28 @@ export interface Cluster {
   readonly nodes: readonly LiveNode[]
 }
 
-export type Offer = Pick<OfferRow, 'coresTotal' | 'coresPerTaskMax' | 'gpusTotal' | 'attributes'>
+export type Offer = Pick<
+  OfferRow,
+  | 'coresTotal'
+  | 'coresPerTaskMax'
+  | 'memoryMibTotal'
+  | 'memoryMibPerTaskMax'
+  | 'gpusTotal'
+  | 'attributes'
+>
+
+export interface NodeSize {
+  readonly cpus: number
+  readonly memoryMib: number
+  /** Of each model. */
+  readonly gpus: number
+  /** Proxies oversubscribe it. Otherwise it is large enough for all of them. */
+  readonly isShared: boolean
+}
 
 export interface Layout {
   readonly nodeCount: number
-  readonly cpusPerNode: number
+  readonly node: NodeSize
   /** Nodes that never start, and only let the partition accept jobs with many nodes. */
   readonly fillerCount: number
   readonly features: readonly string[]
@@ -41,13 +59,17 @@ export interface Layout {
 }
 
 /** 16 TiB. slurmd computes its memory in floating point, where a power of two is exact. */
-export const memoryMibPerNode = 2 ** 24
+export const memoryMibMax = 2 ** 24
+const [dedicatedCpusMin, cpusMax] = [256, 4_096]
+/** The limit of `OverSubscribe`, less one for preemption by QOS. */
+const sharesMax = 32_766
 /** Slurm allows 1,024 GPUs on a node. */
-const [gpuModelsMax, gpusPerModel] = [16, 64]
+const [gpuModelsMax, gpusMax] = [16, 64]
 const featuresMax = 256
 const unknownModel = 'other'
 /** These concern submission, and would block or hide a job that the service has moved. */
 const accessKey = /^(allow|deny|allocnodes|alternate|default$|hidden|reqresv|rootonly)/
+const sharingKey = /^(oversubscribe|selecttypeparameters)$/
 
 /** Returns the proxy nodes that slurm.conf defines. */
 export function definedNodes(
@@ -60,6 +82,36 @@ export function definedNodes(
       .flatMap((fields) => namesOf(fields).map((name) => [name, fields] as const))
       .filter(([name]) => nodes.includes(name)),
   )
+}
+
+/** Returns the size of the proxy nodes in slurm.conf, or undefined if it lacks them. */
+export function proxyNodeOf(
+  settings: Pick<OverflowSettings, 'nodes' | 'partition'>,
+  conf: SlurmConf,
+): NodeSize | undefined {
+  const [fields] = definedNodes(settings, conf).values()
+  if (!fields) return undefined
+  const partition = recordsOf(conf, 'partitionname').find(
+    (one) => one.get('partitionname') === proxyPartitionOf(settings),
+  )
+  return {
+    cpus: Number(fields.get('cpus')) || 1,
+    memoryMib: Number(fields.get('realmemory')) || 1,
+    gpus: Math.max(0, ...nodeGpus(fields.get('gres')).map(({ count }) => count)),
+    isShared: /^FORCE/i.test(partition?.get('oversubscribe') ?? ''),
+  }
+}
+
+/** Parses the `Gres` of a node. */
+export function nodeGpus(gres = ''): { model: string | undefined; count: number }[] {
+  return [...gres.replaceAll(':no_consume', '').matchAll(/gpu:(?:([^:,(]+):)?(\d+)/g)].map(
+    ([, model, count]) => ({ model, count: Number(count) }),
+  )
+}
+
+/** Gang scheduling would suspend proxies that share cores, even with `PreemptMode=OFF`. */
+export function hasGangScheduling(conf: SlurmConf): boolean {
+  return /gang/i.test(settingOf(conf, 'preemptmode'))
 }
 
 export function namesOf(fields: Fields): readonly string[] {
@@ -84,9 +136,12 @@ export function planLayout(
   {
     previous,
     nodeCount: requested,
+    resizes = false,
   }: {
-    previous?: Pick<OverflowSettings, 'nodes' | 'cpusPerNode'> | undefined
+    previous?: Pick<OverflowSettings, 'nodes' | 'partition'> | undefined
     nodeCount?: number | undefined
+    /** Ignores the size that the nodes have in slurm.conf. */
+    resizes?: boolean | undefined
   },
 ): Layout {
   const widest = Math.max(
@@ -98,13 +153,7 @@ export function planLayout(
   const matched = enforcesAllPartitions(conf)
     ? [...Map.groupBy(nodes, (one) => one.partition).values()]
     : []
-  const cpus = Math.max(
-    previous?.cpusPerNode ?? 256,
-    // A proxy keeps its cores while results return, when the host already runs the next job.
-    (2 * offers.reduce((sum, one) => sum + one.coresTotal, 0)) / nodeCount,
-    ...offers.map((one) => 2 * one.coresPerTaskMax),
-    ...matched.map((members) => members.reduce((sum, one) => sum + one.cpus, 0) / nodeCount),
-  )
+  const earlier = previous && !resizes ? proxyNodeOf(previous, conf) : undefined
   const [defined] = previous ? definedNodes(previous, conf).values() : []
   const offered = offers.flatMap((one) => words(one.attributes['cpu_features']))
   // A node set would add the proxy nodes to the partitions that use it.
@@ -117,7 +166,7 @@ export function planLayout(
     ...[...cpuFeatureNames, 'avx512'].filter((name) => offered.includes(cpuFeatureNamed(name)!)),
     ...own.slice(0, featuresMax),
   ]
-  const typesIn = (gres = ''): string[] => gres.match(/(?<=gpu:)[\w.-]+(?=:)/g) ?? []
+  const typesIn = (gres?: string): string[] => nodeGpus(gres).flatMap(({ model }) => model ?? [])
   const models = [
     ...typesIn(defined?.get('gres')),
     ...offers
@@ -130,11 +179,10 @@ export function planLayout(
         )
       }),
   ]
-  if (models.length > 0)
-    models.push(...nodes.flatMap(({ gres }) => typesIn(gres.replaceAll(':no_consume', ''))))
+  if (models.length > 0) models.push(...nodes.flatMap(({ gres }) => typesIn(gres)))
   return {
     nodeCount,
-    cpusPerNode: Math.min(4_096, 2 ** Math.ceil(Math.log2(cpus))),
+    node: sizeNode({ conf, nodes }, offers, { nodeCount, matched, earlier }),
     fillerCount: Math.max(0, ...matched.map((members) => members.length - nodeCount)),
     features: [...new Set([proxyFeature, ...featuresOf(defined), ...features])].filter(
       (name) => !selecting.includes(name),
@@ -143,26 +191,90 @@ export function planLayout(
   }
 }
 
+function sizeNode(
+  { conf, nodes }: Pick<Cluster, 'conf' | 'nodes'>,
+  offers: readonly Offer[],
+  {
+    nodeCount,
+    matched,
+    earlier,
+  }: {
+    nodeCount: number
+    /** The partitions whose largest jobs the proxy partitions must accept. */
+    matched: readonly (readonly LiveNode[])[]
+    earlier: NodeSize | undefined
+  },
+): NodeSize {
+  const isShared = !hasGangScheduling(conf) && (earlier?.isShared ?? true)
+  // A proxy keeps its resources while results return, when the host already runs the next job.
+  const forAll = (key: 'coresTotal' | 'memoryMibTotal' | 'gpusTotal'): number =>
+    (2 * offers.reduce((sum, one) => sum + (one[key] ?? 0), 0)) / nodeCount
+  // A closed site offers no node size, so the home's nodes stand for its own.
+  const open = offers.filter((one) => one.coresPerTaskMax > 0)
+  const isUnknown = !earlier && (offers.length === 0 || open.length < offers.length)
+  const home = isUnknown ? nodes : []
+  const cpus = Math.max(
+    earlier?.cpus ?? 1,
+    ...open.map((one) => one.coresPerTaskMax),
+    home.reduce((max, one) => Math.max(max, one.cpus), 0),
+    ...matched.map((members) => members.reduce((sum, one) => sum + one.cpus, 0) / nodeCount),
+  )
+  if (!isShared) {
+    const twice = offers.map((one) => 2 * one.coresPerTaskMax)
+    const all = Math.max(dedicatedCpusMin, cpus, forAll('coresTotal'), ...twice)
+    return {
+      cpus: Math.min(cpusMax, 2 ** Math.ceil(Math.log2(all))),
+      memoryMib: memoryMibMax,
+      gpus: gpusMax,
+      isShared,
+    }
+  }
+  const memoryMib = Math.max(
+    earlier?.memoryMib ?? 1,
+    ...open.map((one) => one.memoryMibPerTaskMax),
+    home.reduce((max, one) => Math.max(max, one.memoryMib), 0),
+    // Only with CR_Core can a partition stop counting memory.
+    /CR_CPU_Memory/i.test(settingOf(conf, 'selecttypeparameters')) ? forAll('memoryMibTotal') : 0,
+  )
+  // Proxies consume GPUs, because Slurm never frees the devices of one with `no_consume`.
+  const gpus = Math.max(
+    earlier?.gpus ?? 0,
+    forAll('gpusTotal'),
+    ...offers.map((one) => one.gpusTotal ?? 0),
+  )
+  return {
+    cpus: Math.min(cpusMax, Math.ceil(cpus)),
+    memoryMib: Math.min(memoryMibMax, Math.ceil(memoryMib)),
+    gpus: Math.min(gpusMax, Math.ceil(gpus)),
+    isShared,
+  }
+}
+
 function words(value: string | number | undefined): readonly string[] {
   return String(value ?? '').match(/[\w.-]+/g) ?? []
 }
 
-export function gresOf({ gpuModels }: Layout): string {
-  return gpuModels.map((model) => `gpu:${model}:${gpusPerModel}`).join()
+export function gresOf({ gpuModels, node }: Layout): string {
+  return gpuModels.map((model) => `gpu:${model}:${node.gpus}`).join()
 }
 
 export function confLines(
   { conf, release }: Cluster,
   layout: Layout,
-  { partition, port, address }: Pick<OverflowSettings, 'partition' | 'port' | 'address'>,
+  {
+    partition,
+    port,
+    address,
+    proxiesMax,
+  }: Pick<OverflowSettings, 'partition' | 'port' | 'address' | 'proxiesMax'>,
 ): string[] {
-  const { nodeCount, fillerCount, cpusPerNode, features } = layout
+  const { nodeCount, fillerCount, node, features } = layout
   const gres = gresOf(layout)
   // Without NodeHostname, a normal slurmd on this machine cannot mistake itself for a proxy node.
   const nodes = [
     `NodeName=${partition}${range(1, nodeCount)} NodeAddr=${Array(nodeCount).fill(address).join()}`,
-    `Port=${range(port, nodeCount)} CPUs=${cpusPerNode} Sockets=1 CoresPerSocket=${cpusPerNode}`,
-    `ThreadsPerCore=1 RealMemory=${memoryMibPerNode}`,
+    `Port=${range(port, nodeCount)} CPUs=${node.cpus} Sockets=1 CoresPerSocket=${node.cpus}`,
+    `ThreadsPerCore=1 RealMemory=${node.memoryMib}`,
     ...(gres === '' ? [] : [`Gres=${gres}`]),
     `Features=${features.join()}`,
   ]
@@ -170,20 +282,27 @@ export function confLines(
     `NodeName=${partition}${range(nodeCount + 1, fillerCount)} State=FUTURE`,
     `Features=${proxyFeature}`,
   ]
-  const shared = [
+  const common = [
     `Nodes=${partition}${range(1, nodeCount + fillerCount)} PriorityTier=${proxyTier}`,
     'MaxTime=UNLIMITED DefMemPerCPU=1 OverTimeLimit=0 PreemptMode=OFF TRESBillingWeights=CPU=0',
     ...(release >= 2108 && settingOf(conf, 'suspendprogram') !== ''
       ? ['SuspendTime=INFINITE']
       : []),
   ].join(' ')
+  // Slurm marks a job as shared when it merely tries such a partition, so `partition` is not one.
+  const sharing = [
+    `OverSubscribe=FORCE:${Math.min(sharesMax, Math.max(2, proxiesMax))}`,
+    ...(/CR_CPU/i.test(settingOf(conf, 'selecttypeparameters'))
+      ? []
+      : ['SelectTypeParameters=CR_Core']),
+  ]
   const proxies = proxyPartitionOf({ partition })
   const earlier = partitionSettings(conf, partition) ?? []
   return [
     ...[nodes, ...(fillerCount > 0 ? [fillers] : [])].map((line) => line.join(' ')),
-    withAdditions(`PartitionName=${partition} State=DOWN ${shared}`, earlier),
+    withAdditions(`PartitionName=${partition} State=DOWN ${common}`, earlier),
     withAdditions(
-      `PartitionName=${proxies} State=UP ${shared}`,
+      [`PartitionName=${proxies} State=UP ${common}`, ...(node.isShared ? sharing : [])].join(' '),
       partitionSettings(conf, proxies) ?? earlier.filter(([key]) => !accessKey.test(key)),
     ),
   ]
@@ -199,7 +318,8 @@ function partitionSettings({ lines }: SlurmConf, name: string): Setting[] | unde
 /** Keeps what the administrator has added to an earlier line, such as AllowGroups. */
 function withAdditions(line: string, earlier: readonly Setting[]): string {
   const own = fieldsOf(line)
-  return [line, ...earlier.filter(([key]) => !own.has(key)).map(([, text]) => text)].join(' ')
+  const added = earlier.filter(([key]) => !own.has(key) && !sharingKey.test(key))
+  return [line, ...added.map(([, text]) => text)].join(' ')
 }
 
 function range(first: number, count: number): string {

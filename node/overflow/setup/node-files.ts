@@ -9,7 +9,7 @@ import { compileLibrary } from '../../system/compile-library.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { proxyScript } from '../proxy-script.ts'
 import { overflowPaths, slurmEnvironment, type OverflowSettings } from '../settings.ts'
-import { definedNodes, memoryMibPerNode } from './layout.ts'
+import { definedNodes, nodeGpus, memoryMibMax } from './layout.ts'
 import { hasText, updateFile } from './root-files.ts'
 import { privateConf, type SlurmConf } from './slurm-conf.ts'
 import { programPath } from './slurm-programs.ts'
@@ -63,7 +63,7 @@ function buildHook(settings: OverflowSettings, release: number): boolean {
     PATH: settings.searchPath,
     DIRECTORY: directory,
     SPOOL: overflowPaths.spool,
-    MEMORY_MIB: memoryMibPerNode,
+    MEMORY_MIB: memoryMibMax,
   }
   const text = [
     ...Object.entries(macros).map(
@@ -121,9 +121,9 @@ function placeholderGpus(settings: OverflowSettings, cluster: SlurmConf): string
   let text = ''
   for (const [node, fields] of definedNodes(settings, cluster)) {
     let next = 0
-    for (const [, type, count] of (fields.get('gres') ?? '').matchAll(/gpu:(?:([^:,]+):)?(\d+)/g)) {
-      const end = next + Number(count)
-      text += `NodeName=${node} Name=gpu ${type ? `Type=${type} ` : ''}File=${prefix}[${next}-${end - 1}]\n`
+    for (const { model, count } of nodeGpus(fields.get('gres'))) {
+      const end = next + count
+      text += `NodeName=${node} Name=gpu ${model ? `Type=${model} ` : ''}File=${prefix}[${next}-${end - 1}]\n`
       for (; next < end; next++)
         if (!existsSync(prefix + next)) symlinkSync('/dev/null', prefix + next)
     }

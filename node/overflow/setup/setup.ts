@@ -12,7 +12,16 @@ import {
   type OverflowSettings,
 } from '../settings.ts'
 import { conflictsOf, unsupportedOf, warningsOf } from './conflicts.ts'
-import { confLines, gresOf, planLayout, type Layout, type Offer } from './layout.ts'
+import { effectsOf, gainOfResize, utilizationCommand } from './effects.ts'
+import {
+  confLines,
+  gresOf,
+  planLayout,
+  proxyNodeOf,
+  type Layout,
+  type Offer,
+  type NodeSize,
+} from './layout.ts'
 import { installHook } from './node-files.ts'
 import { requireTrusted, requireTrustedTree, untrustedPart, updateFile } from './root-files.ts'
 import { forgetVerdict, readVerdict, type Verdict } from './self-test/verdict.ts'
@@ -27,6 +36,8 @@ export interface SetupRequest {
   readonly offers: readonly Offer[]
   readonly partition: string
   readonly nodeCount: number | undefined
+  /** Sizes the nodes from the current offers alone, so they may shrink. */
+  readonly resizes: boolean
   readonly address: string | undefined
   readonly port: number | undefined
   readonly proxiesMax: number | undefined
@@ -48,6 +59,12 @@ export interface SetupResult {
   /** slurm.conf has the lines, and slurmctld has read them. */
   readonly configured: boolean
   readonly lines: readonly string[]
+  /** What the idle nodes change in priorities and reports. */
+  readonly effects: readonly string[]
+  /** Prints the utilization of the compute nodes. Absent without accounting. */
+  readonly utilizationCommand?: string
+  /** Slurm would abort the running proxies when it reads the lines. */
+  readonly changesSize: boolean
   readonly warnings: readonly string[]
   /** The last state. The service repeats a test that has failed. */
   readonly selfTest: Verdict
@@ -77,7 +94,7 @@ const constraintsWarning =
 
 /** Must run as root. */
 export async function setUp(request: SetupRequest): Promise<SetupResult> {
-  const { previous, offers, partition, nodeCount, launcher } = request
+  const { previous, offers, partition, nodeCount, resizes, launcher } = request
   const slurm = findSlurm(request)
   const conf = readSlurmConf(slurm.slurmConf)
   await requireTrustedFiles({ ...slurm, launcher }, conf)
@@ -85,10 +102,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   const release = await slurmRelease(slurm)
   const own = [partition, proxyPartitionOf(request)]
   const cluster = { conf, release, nodes: nodes.filter((one) => !own.includes(one.partition)) }
-  const layout = planLayout(cluster, offers, {
-    previous,
-    nodeCount,
-  })
+  const layout = planLayout(cluster, offers, { previous, nodeCount, resizes })
   const autoConstraints = request.autoConstraints ?? (previous ? previous.autoConstraints : 'on')
   const settings = parseSettings(
     {
@@ -96,7 +110,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
       nodes: Array.from({ length: layout.nodeCount }, (_, at) => `${partition}${at + 1}`),
       address: request.address ?? previous?.address ?? hostname(),
       port: request.port ?? previous?.port ?? 6_830,
-      cpusPerNode: layout.cpusPerNode,
+      cpusPerNode: layout.node.cpus,
       proxiesMax: request.proxiesMax ?? previous?.proxiesMax ?? 500,
       proxiesPerUserMax: request.proxiesPerUserMax ?? previous?.proxiesPerUserMax ?? 200,
       ...(autoConstraints && { autoConstraints }),
@@ -112,6 +126,9 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   if (conflicts.length > 0) throw new Failure('slurm_conf', conflicts.join('\n'))
 
   const lines = confLines(cluster, layout, settings)
+  const defined = previous && proxyNodeOf(previous, conf)
+  const resized = planLayout(cluster, offers, { previous, nodeCount, resizes: true })
+  const command = utilizationCommand(cluster, live, settings)
   const selfTest = readVerdict()
   const changes = [
     installHook(settings, release),
@@ -130,7 +147,11 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
     changed: changes.includes(true),
     configured: hasLines(conf, lines) && hasNodes(nodes, settings, layout),
     lines,
+    effects: effectsOf(cluster, live, layout),
+    ...(command && { utilizationCommand: command }),
+    changesSize: defined !== undefined && changesSize(defined, layout),
     warnings: [
+      ...gainOfResize(cluster, live, { layout, resized }),
       ...warningsOf(settings, conf, offers),
       ...savedStateWarnings(live),
       ...(autoConstraints ? [] : [constraintsWarning]),
@@ -138,6 +159,11 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
     ],
     selfTest,
   }
+}
+
+/** Slurm checks the cores and the GPUs of a running job's nodes, but not their memory. */
+function changesSize({ cpus, gpus }: NodeSize, { node }: Layout): boolean {
+  return cpus !== node.cpus || (gpus > 0 && gpus !== node.gpus)
 }
 
 function testSettings(request: SetupRequest) {
@@ -222,7 +248,7 @@ function hasNodes(
   const current = live.filter(
     (one) =>
       one.partition === proxyPartitionOf({ partition }) &&
-      one.cpus === layout.cpusPerNode &&
+      one.cpus === layout.node.cpus &&
       layout.features.every((name) => one.features.includes(name)) &&
       gresOf(layout)
         .split(',')

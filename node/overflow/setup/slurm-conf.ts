@@ -94,6 +94,10 @@ export function privateConf(cluster: SlurmConf, own: Readonly<Record<string, str
   const settings = {
     ...(/alloc|contain|x11|runinjob|forcerequeue/i.test(flags) && { PrologFlags: 'Alloc' }),
     ...(/nohold/i.test(flags) && { PrologFlags: 'NoHold' }),
+    // Each slurmd would replace the socket through which this machine's commands authenticate.
+    ...(/\bslurm$/.test(settingOf(cluster, 'authtype')) && {
+      AuthInfo: [settingOf(cluster, 'authinfo'), 'disable_sack'].filter(Boolean).join(),
+    }),
     ...own,
   }
   const replaced = new Set(Object.keys(settings).map((key) => key.toLowerCase()))

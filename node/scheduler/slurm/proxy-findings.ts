@@ -23,7 +23,7 @@ const commonRules: readonly Rule[] = [
 
 const runningRules: readonly Rule[] = [
   ['OverTimeLimit', ['0'], 'a job that exceeds its time limit may not end as TIMEOUT'],
-  ['OverSubscribe', ['NO'], 'a proxy may not get the CPUs that its job requests'],
+  ['OverSubscribe', ['NO', 'FORCE'], 'a proxy may not get the CPUs that its job requests'],
   ['PreemptMode', ['OFF'], 'Slurm may preempt forwarded jobs'],
 ]
 
@@ -114,7 +114,7 @@ function* settingFaults(
     if (!proxies.partitions.includes(name)) continue
     for (const [key, values, harm] of partitionRules[roleOf(name, proxies.partitions)]) {
       const value = fields.get(key)
-      if (values.includes(value ?? '')) continue
+      if (values.includes(value?.replace(/(?<=^FORCE):\d+$/, '') ?? '')) continue
       yield {
         text: `partition ${name} has ${value ? `${key}=${value}` : `no ${key}`}, so ${harm}`,
         todo: `set ${key}=${values[0]} for partition ${name} in slurm.conf`,

@@ -45,6 +45,18 @@ t('it starts in a backfill hole at the host', async (ctx) => {
   }
 })
 
+t('[PROXY-13] the idle proxy nodes change a priority as setup has announced', async () => {
+  const announced = /falls by at most (\d+) of the 500 points/.exec(centers.overflow!.printed)![1]
+  const ada = home.user('ada')
+  const id = await submit('whole', '-p main -N 2 -n 64')
+  // Without the proxy nodes, a job for the whole cluster has all points.
+  const points = await eventually(() => ada.run(`sprio -h -j ${id} -o %J | grep .`))
+  await ada.run(`scancel ${id}`)
+  assert.equal([500 - Number(points), Number(announced)], [250, 250])
+  const command = /^ +(sacct .*)/m.exec(centers.overflow!.printed)![1]!
+  assert.match(await home.user('root').run(command), /^[\d.e-]+%\n$/)
+})
+
 t(
   'it ages at home like its twins without grid, and starts there if that comes first',
   async (ctx) => {
@@ -113,6 +125,18 @@ t(
     }
   },
   { timeoutSeconds: 1_500 },
+)
+
+// This case ends the host's running job, so it comes last.
+t(
+  "[PROXY-1] an exclusive job leaves, although its user's QOS allows only 128 CPUs",
+  async (ctx) => {
+    ctx.after(await centers.fillHome())
+    await host.user('bob').run('scancel -n after-wide; scancel -n wide; scancel -n long')
+    const id = await submit('exclusive', '--exclusive')
+    assert.equal(await siteOfOnlyRun('exclusive'), host.name)
+    assert.equal(await field(home, id, 'NumCPUs'), '32')
+  },
 )
 
 async function fillBoth(ctx: Context) {

@@ -250,7 +250,7 @@ t.together(
   '[FORWARD-3] [FORWARD-7] a job that fits no site says so, and gridnode can cancel it',
   async () => {
     const one = directory('large', 'true')
-    const id = await one.submit('-p grid -t 5 -c 32')
+    const id = await one.submit('-p grid -t 5 -N 2 -c 24')
     await one.until(id, /^PENDING grid gridnode: waiting: no other site can run it .*cores/)
     await group.home().user('ada').run(`gridnode cancel ${id}`)
     await one.until(id, /^CANCELLED/)

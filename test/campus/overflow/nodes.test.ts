@@ -113,7 +113,7 @@ t('the printed lines suffice, and a second setup changes nothing', async () => {
   assert.ok(overflow.printed.includes(lines.join('\n')))
   assert.match(
     await root.run('scontrol -o show partition grid-proxy'),
-    /MaxNodes=UNLIMITED .*OverSubscribe=NO .*DefMemPerCPU=1 /,
+    /MaxNodes=UNLIMITED .*OverSubscribe=FORCE:500 .*DefMemPerCPU=1 /,
   )
   assert.equal(root.read(`${slurmDirectory}/log/slurmctld.log`).match(/Node grid\d appears/), null)
   assert.match((await root.attempt('gridnode overflow serve')).err, /already running/)
@@ -128,7 +128,8 @@ t('sbatch accepts what either the offers or the home partition provide', async (
   await until(blocker, /^RUNNING main/)
   const local = [await submit('-p main,grid -N3 mark'), await submit('-p main,grid -C ib mark')]
   const feature = /Features=gridnode-proxy,(\w+)/.exec(overflow.printed)![1]
-  await submit('-H -p grid -N2 --mem=900G mark')
+  const large = await ada.attempt('sbatch -p grid --mem=900G mark', { cwd: 'work' })
+  assert.match(large.err, 'Memory specification can not be satisfied')
   await until(
     await submit(`-p grid --gres=gpu:2 -C ${feature} mark`),
     /^COMPLETED grid-proxy .*ran at sge/,
@@ -137,6 +138,26 @@ t('sbatch accepts what either the offers or the home partition provide', async (
   for (const job of local) await until(job, /^COMPLETED main/)
   await clear()
 })
+
+t(
+  '[PROXY-1] proxies share the cores and the memory of their nodes, and free their GPUs',
+  async () => {
+    const size = (key: RegExp) => key.exec(overflow.printed)![1]
+    const whole = `-N2 -c ${size(/ CPUs=(\d+)/)} --mem ${size(/RealMemory=(\d+)/)}`
+    // The service would return these jobs.
+    await root.run(`kill -STOP ${servicePid}`)
+    try {
+      for (const more of ['--gpus=8', '--exclusive', '--gpus=8']) {
+        for (const options of [more, ''])
+          await until(await submit(`-p grid-proxy ${whole} ${options} mark`), /^RUNNING/)
+        assert.equal(await run('squeue -h -t R -p grid-proxy -o %D'), '2\n2')
+        await clear()
+      }
+    } finally {
+      await root.run(`kill -CONT ${servicePid}`)
+    }
+  },
+)
 
 t('no step, task prolog or task epilog runs on the proxy machine', async () => {
   const job = await forwarded()

@@ -5,7 +5,13 @@ import { confLines, planLayout } from '../../../node/overflow/setup/layout.ts'
 import { requireThat } from '../require-that.ts'
 import type { Target } from '../target.ts'
 
-const settings = { partition: 'grid', nodes: ['grid1'], port: 6830, address: 'head' }
+const settings = {
+  partition: 'grid',
+  nodes: ['grid1'],
+  port: 6830,
+  address: 'head',
+  proxiesMax: 500,
+}
 
 export const proxyNodesTarget: Target = {
   name: 'the configuration of proxy nodes',
@@ -22,12 +28,21 @@ export const proxyNodesTarget: Target = {
     const attributes = { gpu_models: text, cpu_features: text }
     const layout = planLayout(
       cluster,
-      [{ coresTotal: 8, coresPerTaskMax: 8, gpusTotal: 1, attributes }],
+      [
+        {
+          coresTotal: 8,
+          coresPerTaskMax: 8,
+          memoryMibTotal: 8,
+          memoryMibPerTaskMax: 8,
+          gpusTotal: 1,
+          attributes,
+        },
+      ],
       {},
     )
     const [line = ''] = confLines(cluster, layout, settings)
     requireThat(
-      /^(\S+ ){8}Gres=(gpu:[\w.-]+:64,?){1,16} Features=[\w,-]+$/.test(line),
+      /^(\S+ ){8}Gres=(gpu:[\w.-]+:1,?){1,16} Features=[\w,-]+$/.test(line),
       `an offer adds only names: ${line}`,
     )
   },
