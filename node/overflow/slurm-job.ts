@@ -87,8 +87,8 @@ export function exclusivityOf({
 }
 
 /** [FACT-7] Returns how many proxy nodes the exclusive jobs may take from all others. */
-export function wholeNodesMax(proxyNodes: number): number {
-  return Math.floor(proxyNodes / 2)
+export function wholeNodesMax(proxyNodes: number, areShared = false): number {
+  return areShared ? Infinity : Math.floor(proxyNodes / 2)
 }
 
 /** Returns whether a node satisfies a job's constraint. One that cannot be read is left to Slurm. */

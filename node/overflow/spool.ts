@@ -27,6 +27,11 @@ export const changeBytesMax = 2_048
 export const strandedPrefix = 'stranded: '
 
 export const indexName = 'index'
+/**
+ * [ADMIT-17] Ends the name of a file beside a grant. It has those of the job's fields, in JSON, that
+ * its proxy shows differently.
+ */
+export const fieldsSuffix = '.fields'
 
 /** [ADMIT-1] An entry of the index: a pending job or array task that may leave. */
 export interface ListedJob {

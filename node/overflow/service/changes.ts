@@ -1,18 +1,20 @@
 // [ADMIT-14] Changes a job for its owner, whom a submit filter may forbid to do so.
 //
-// Invariant: a request names only the kind of change, and counts only for a job of its author that is
-// listed or has been moved.
+// Invariants: a request names only the kind of change, and counts only for a job of its author that is
+// listed or has been moved. The job is read just before the change, because the list may be minutes old.
 
 import { clip } from '../../../protocol/base/clip.ts'
 import { clock } from '../../system/clock.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
 import { commentWith, isOverflowPartition } from '../slurm-job.ts'
 import { strandedPrefix } from '../spool.ts'
-import { mayHavePreempted } from './candidates.ts'
+import { hasAutomaticOptions, isWaiting, mayHavePreempted } from './candidates.ts'
+import type { openConsent } from './consent.ts'
 import { setLimit } from './limits.ts'
 import {
   beginReturn,
   isAway,
+  isHeld,
   isOnRoute,
   keepAtHome,
   moveBack,
@@ -20,36 +22,37 @@ import {
   recordOf,
   refused,
   requeue,
-  showComment,
+  returnHeld,
   showWait,
   storeRecord,
 } from './moves.ts'
 import { inTurns, readChanges, replyTo, type ChangeRequest } from './requests.ts'
+import { sharingOf } from './sharing.ts'
 import { readJob, readJobs, updateJob, type QueuedJob } from './slurm.ts'
-import { whyBytesMax, type Service } from './state.ts'
+import { nowSeconds, whyBytesMax, type Service } from './state.ts'
 import { recordCause } from './stays.ts'
 
+type Consent = ReturnType<typeof openConsent>
+
 const changesPerPassMax = 16
-/** [ADMIT-8] The most frequent changes need no query if the list of all jobs is this recent. */
-const listAgeMsMax = 8_000
 const progressMsMin = 500
 
 /** Makes one pass. */
-export async function changeJobs(service: Service): Promise<void> {
+export async function changeJobs(service: Service, consent: Consent): Promise<void> {
   const { settings, paths } = service
   const requests = inTurns(readChanges(paths.spool, settings.proxiesMax + 320)).filter(
     ({ id }) => service.isListing || service.records.proxies.has(id),
   )
   const outcomes = await service.exclusively(() =>
     Promise.allSettled(
-      requests.slice(0, changesPerPassMax).map((request) => answer(service, request)),
+      requests.slice(0, changesPerPassMax).map((request) => answer(service, consent, request)),
     ),
   )
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
 }
 
-async function answer(service: Service, request: ChangeRequest): Promise<void> {
-  const refusal = await apply(service, request).then(
+async function answer(service: Service, consent: Consent, request: ChangeRequest): Promise<void> {
+  const refusal = await apply(service, consent, request).then(
     () => '',
     async (error: unknown) => {
       if (codeOf(error) === 'stranded') return strandedPrefix + messageOf(error)
@@ -61,16 +64,21 @@ async function answer(service: Service, request: ChangeRequest): Promise<void> {
   replyTo(service.paths.spool, request, refusal)
 }
 
-async function apply(service: Service, { id, uid, change }: ChangeRequest): Promise<void> {
-  const { settings, records, queue, listed, touched } = service
+async function apply(
+  service: Service,
+  consent: Consent,
+  { id, uid, change }: ChangeRequest,
+): Promise<void> {
+  const { settings, records, listed, touched } = service
   const [, verb = '', text = ''] = /^(\w+)(?: (.*))?$/s.exec(change) ?? []
   if (verb === 'progress') return showProgress(service, { id, uid }, text)
   const own = records.proxies.get(id) ?? listed.get(id)
   if (own?.uid !== uid) throw refused('you have no such forwarded job')
   if (verb === 'cause') return recordCause(service, own.arrayId ?? id, text)
-  const isFrequent = ['move', 'comment'].includes(verb)
-  const isRecent = isFrequent && clock.monotonicMs() < queue.atMs + listAgeMsMax
-  const job = (isRecent && queue.jobs.find((one) => one.id === id)) || (await readJob(settings, id))
+  const candidate = listed.get(id)
+  // This can take seconds, so it precedes the query.
+  const hasConsent = verb === 'move' && candidate && (await consent.isCurrent(candidate))
+  const job = await readJob(settings, id)
   if (job?.uid !== uid) throw refused('the job has ended')
   const [known, why] = [records.proxies.get(id), clip(text, whyBytesMax)]
   const isPending = job.state === 'PENDING'
@@ -79,8 +87,9 @@ async function apply(service: Service, { id, uid, change }: ChangeRequest): Prom
   try {
     if (!known || known.returned) {
       if (isReturn && known?.returning) return
-      if (!isPending || !listed.has(id)) throw refused('the job no longer waits')
-      if (verb === 'move') return await move(service, job)
+      if (!isPending || !candidate) throw refused('the job no longer waits')
+      if (verb === 'move' && !hasConsent) throw refused('overflow is no longer on for the job')
+      if (verb === 'move') return await move(service, job, candidate)
       if (verb === 'wait') return await showWait(service, job, why)
       if (verb === 'stay') return await stay(service, job, why)
     } else if (isPending || isProxy || job.state === 'COMPLETING') {
@@ -88,6 +97,11 @@ async function apply(service: Service, { id, uid, change }: ChangeRequest): Prom
       if (verb === 'back' && isPending && known.moved) return await moveBack(service, job, known)
       if (isReturn)
         return await beginReturn(service, job, known, { why, isTemporary: verb === 'retry' })
+      // [ADMIT-15] The agent comments on a requeue at once, and the next list may be minutes away.
+      if (verb === 'comment' && isHeld(job, known)) {
+        touched.set(id, clock.monotonicMs())
+        return await returnHeld(service, job, known)
+      }
       if (verb === 'comment')
         return await updateJob(settings, job, `Comment=${commentWith(job.comment, text)}`)
       if (verb === 'requeue' && isProxy) return await requeue(service, job)
@@ -121,22 +135,37 @@ async function showProgress(
   const job = await readJob(settings, id)
   if (job?.uid !== uid) throw refused('the job has ended')
   // The service acts on the other marks.
-  if (job.mark === 'transfer' || (job.mark === undefined && text !== ''))
-    await showComment(service, job, text && `transfer: ${text}`)
+  if (job.mark !== 'transfer' && (job.mark !== undefined || text === '')) return
+  const comment = commentWith(job.comment, text && `transfer: ${text}`)
+  if (comment !== job.comment) await updateJob(settings, job, `Comment=${comment}`)
 }
 
 /** [ADMIT-3] */
-async function move(service: Service, job: QueuedJob): Promise<void> {
-  const { settings, records, queue } = service
+async function move(service: Service, job: QueuedJob, listed: QueuedJob): Promise<void> {
+  const { settings, records, queue, cluster } = service
   if ([...records.proxies.values()].filter(isAway).length >= settings.proxiesMax) {
     throw refused(`the site has ${settings.proxiesMax} forwarded jobs`)
   }
   if (isOnRoute(service, job)) throw refused('the job has just been moved back')
+  // The consent was checked for these.
+  const [now, before] = [job, listed].map((one) =>
+    [one.account, one.qos, ...one.partitions.toSorted()].join(),
+  )
+  const isNamed = job.partitions.includes(settings.partition)
+  if (now !== before || !(isNamed || hasAutomaticOptions(job, settings)))
+    throw refused('the job has been changed since it was listed')
+  // The home has had its first turn, whichever partition's reason Slurm shows now.
+  if (!isWaiting({ ...job, isReady: true }, settings.partition, nowSeconds(), cluster.hasOwnLimits))
+    throw refused(`the job no longer waits for cores (${job.reason})`)
   const victims = queue.jobs.filter(({ state, preempted }) => state !== 'PENDING' && preempted > 0)
   if (job.partitions.join() !== settings.partition && mayHavePreempted(job, victims)) {
     throw refused('Slurm may be preempting another job for it')
   }
-  const record = recordOf(service, job)
+  const record = {
+    ...recordOf(service, job),
+    sharing: sharingOf(service, job),
+    nodes: listed.nodes,
+  }
   storeRecord(service, record)
   try {
     await moveToProxies(service, job)

@@ -86,5 +86,11 @@ export function openConsent(service: Service) {
     return native === 'unknown' || (isNamed && native === 'stays') ? 'yes' : 'no'
   }
 
-  return { of, refusalOf }
+  /** Reads the owner's choice and the administrator's again. */
+  async function isCurrent(job: QueuedJob): Promise<boolean> {
+    for (const key of [`owner ${job.uid}`, 'enrolled']) known.delete(key)
+    return !(await refusalOf(job))
+  }
+
+  return { of, refusalOf, isCurrent }
 }

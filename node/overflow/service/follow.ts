@@ -7,16 +7,22 @@ import { isOverflowPartition } from '../slurm-job.ts'
 import { restoreLimit, setLimit } from './limits.ts'
 import {
   beginReturn,
+  computePartitions,
   continueReturn,
+  isHeld,
   isOnRoute,
   moveBack,
   moveToProxies,
   recordOf,
+  returnHeld,
   storeRecord,
 } from './moves.ts'
 import type { SpoolEntry } from './requests.ts'
-import { cancelJob, fieldOf, hasEnded, scontrol, type QueuedJob } from './slurm.ts'
+import { restoreSharing } from './sharing.ts'
+import { cancelJob, fieldOf, hasEnded, readJob, scontrol, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type ProxyRecord, type Service } from './state.ts'
+
+type Change = () => Promise<void>
 
 const extensionMinutesMax = 1_440
 /** A copy waits no longer at its gate. */
@@ -50,61 +56,78 @@ export function extendedLimit(
   return request.uid === job.uid && isLimited && minutes > job.limitMinutes ? minutes : undefined
 }
 
+/** The list may be old, so a job that seems to need a change is read again. */
 export async function follow(
   service: Service,
   job: QueuedJob,
   entry: SpoolEntry | undefined,
 ): Promise<void> {
+  if (!(await changeFor(service, job, entry))) return
+  const current = await readJob(service.settings, job.id, 'all')
+  const change = current && (await changeFor(service, current, entry))
+  await change?.()
+}
+
+/** Updates the job's record, but nothing in Slurm. */
+async function changeFor(
+  service: Service,
+  job: QueuedJob,
+  entry: SpoolEntry | undefined,
+): Promise<Change | undefined> {
   const { settings, records } = service
   const known = records.proxies.get(job.id)
   if (isUseless(service, job)) {
-    await cancelJob(settings, job)
-    service.log(`job ${job.id}: cancelled, because ${settings.partition} runs only batch jobs`)
-  } else if (!job.isBatch || job.state === 'COMPLETING') return
-  else if (isProxy(service, job)) await followProxy(service, job, entry)
-  else if (!known) return
-  else if (job.state === 'PENDING') await followPending(service, job, known, entry)
-  else if (!job.partitions.some((name) => isOverflowPartition(name, settings.partition))) {
-    records.proxies.delete(job.id)
-    await restoreLimit(service, job)
-  } else if (hasEnded(job) && !known.ended) {
+    return async () => {
+      await cancelJob(settings, job)
+      service.log(`job ${job.id}: cancelled, because ${settings.partition} runs only batch jobs`)
+    }
+  }
+  if (!job.isBatch || job.state === 'COMPLETING') return undefined
+  if (isProxy(service, job)) return changeForProxy(service, job, entry)
+  if (!known) return undefined
+  if (job.state === 'PENDING') return changeForPending(service, job, known, entry)
+  if (!job.partitions.some((name) => isOverflowPartition(name, settings.partition)))
+    return () => release(service, job, known)
+  if (hasEnded(job) && !known.ended) {
     // Its owner can requeue it for as long as Slurm has it.
     const { moved: _, ...started } = known
     records.proxies.set(job.id, { ...started, ended: job.ends || nowSeconds() })
   }
+  return undefined
 }
 
-async function followProxy(
+function changeForProxy(
   service: Service,
   job: QueuedJob,
   entry: SpoolEntry | undefined,
-): Promise<void> {
+): Change | undefined {
   const { records } = service
   const stored = records.proxies.get(job.id)
   if (!stored) {
     // Slurm shows its other partitions only after the requeue.
     const { homes: _, ...record } = recordOf(service, job)
     const why = 'Slurm started it on a proxy node before another site had cores for it'
-    return beginReturn(service, job, record, { why, isTemporary: false })
+    return () => beginReturn(service, job, record, { why, isTemporary: false })
   }
   const { moved, ended: _, returned, ...known } = stored
   if (known.returning || returned)
-    return beginReturn(service, job, known, { why: '', isTemporary: true })
+    return () => beginReturn(service, job, known, { why: '', isTemporary: true })
   // A pending job without a limit shows that of a partition.
   const { limitMinutes } = moved && !records.limits.has(job.id) ? job : known
   records.proxies.set(job.id, { ...known, limitMinutes, ...(moved && !entry && { moved }) })
   const minutes = entry && extendedLimit(job, entry, limitMinutes)
-  if (minutes !== undefined) await setLimit(service, job, minutes)
+  return minutes === undefined ? undefined : () => setLimit(service, job, minutes)
 }
 
-async function followPending(
+async function changeForPending(
   service: Service,
   job: QueuedJob,
   stored: ProxyRecord,
   entry: SpoolEntry | undefined,
-): Promise<void> {
-  const { settings, records } = service
+): Promise<Change | undefined> {
+  const { records } = service
   const { returned, ...known } = stored
+  const retry = (why: string) => () => beginReturn(service, job, known, { why, isTemporary: true })
   // Release 0.5.0 did not record its extensions.
   if (
     !known.arrayId &&
@@ -114,29 +137,37 @@ async function followPending(
     records.limits.set(job.id, { id: job.id, minutes: known.limitMinutes, at: 0 })
   if (returned && !isOnRoute(service, job)) {
     if (returned + saveSecondsMax < nowSeconds()) records.proxies.delete(job.id)
-    return
+    return undefined
   }
-  if (known.returning) return continueReturn(service, job, known)
-  if (returned) return moveBack(service, job, known)
+  if (known.returning) return () => continueReturn(service, job, known)
+  if (returned) return () => moveBack(service, job, known)
+  if (isTakenBack(service, job, known)) return () => release(service, job, known)
+  if (isHeld(job, known)) return () => returnHeld(service, job, known)
   const isRequeued = job.restarts > known.restarts
-  if (isRequeued && !job.partitions.some((name) => isOverflowPartition(name, settings.partition))) {
-    // Its owner or an administrator has moved it.
-    records.proxies.delete(job.id)
-    return restoreLimit(service, job)
-  }
-  if (known.ended && isRequeued && !(await hasRestartedSince(service, known.ended))) {
-    return beginReturn(service, job, known, { why: '', isTemporary: true })
-  }
+  if (known.ended && isRequeued && !(await hasRestartedSince(service, known.ended)))
+    return retry('')
   if (known.moved && !entry) {
-    if (isRequeued)
-      return beginReturn(service, job, known, { why: 'its proxy has failed', isTemporary: true })
+    if (isRequeued) return retry('its proxy has failed')
     if (known.moved + startSecondsMax < nowSeconds() || job.priority === 0)
-      return moveBack(service, job, known)
+      return () => moveBack(service, job, known)
   }
   const { ended, ...away } = known
   if (ended || !known.homes) storeRecord(service, { ...away, homes: known.homes ?? job.partitions })
   // [FORWARD-8] A crash of the controller has undone the move, or the lines of slurm.conf have changed.
-  if (!isOnRoute(service, job)) await moveToProxies(service, job)
+  return isOnRoute(service, job) ? undefined : () => moveToProxies(service, job)
+}
+
+/** Detects partitions that the owner or an administrator has set. A crash restores the earlier ones. */
+function isTakenBack(service: Service, job: QueuedJob, { restarts, homes }: ProxyRecord): boolean {
+  const own = computePartitions(service, job.partitions)
+  if (job.restarts > restarts) return own.length === job.partitions.length
+  return own.length > 0 && !!homes && homes.toSorted().join() !== job.partitions.toSorted().join()
+}
+
+async function release(service: Service, job: QueuedJob, known: ProxyRecord): Promise<void> {
+  service.records.proxies.delete(job.id)
+  await restoreLimit(service, job)
+  await restoreSharing(service, job, known)
 }
 
 async function hasRestartedSince({ settings }: Service, time: number): Promise<boolean> {

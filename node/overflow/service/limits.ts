@@ -22,6 +22,8 @@ import { nowSeconds, type Service } from './state.ts'
 export interface HomePartition {
   readonly name: string
   readonly isDefault: boolean
+  /** Jobs that agree to it share CPUs. */
+  readonly allowsSharing: boolean
   readonly minutesMax: number
   /** The limit of a job that requests none. */
   readonly minutesUsual: number
@@ -125,6 +127,7 @@ export async function readHomePartitions(
     return {
       name,
       isDefault: fields.get('default') === 'YES',
+      allowsSharing: /^YES:(?!1$)/.test(fields.get('oversubscribe') ?? ''),
       minutesMax: own.flags.includes('PartitionTimeLimit') ? wall : usual,
       minutesUsual: Math.min(usual, time('defaulttime')),
     }

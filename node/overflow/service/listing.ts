@@ -16,7 +16,8 @@ import { isAtLimit, isAutomatic, isWaiting, windowOf } from './candidates.ts'
 import type { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { byTurn } from './place.ts'
-import { updateJob, type QueuedJob } from './slurm.ts'
+import { sharingOf } from './sharing.ts'
+import { readJob, updateJob, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Service } from './state.ts'
 import { openSubmissions } from './submissions.ts'
 
@@ -25,6 +26,8 @@ interface Published {
   readonly key: string
   readonly bytes: number
   readonly throttle: number
+  /** The requested number. `squeue` shows an estimate. */
+  readonly nodes: number
   /** Unless a job states them, it shows the limits of the partition that Slurm has tried last. */
   readonly limits: ReadonlySet<string>
 }
@@ -72,7 +75,7 @@ export function openListing(service: Service, consent: Pass['consent']): () => P
       moved: Map.groupBy(records.proxies.values(), ({ arrayId = 0 }) => arrayId),
       wholeNodes: away.reduce(
         (left, job) => left - (job.isExclusive ? job.nodes : 0),
-        wholeNodesMax(settings.nodes.length),
+        wholeNodesMax(settings.nodes.length, cluster.isShared),
       ),
       active: Map.groupBy(active, ({ arrayId }) => arrayId),
     }
@@ -193,7 +196,10 @@ async function listUser(
     const used = taken.get(job.arrayId) ?? 0
     // A job that can never fit is listed, so that its owner gets the reason.
     const whole =
-      job.isExclusive && job.nodes <= wholeNodesMax(service.settings.nodes.length) ? job.nodes : 0
+      sharingOf(service, job) === 'exclusive' &&
+      job.nodes <= wholeNodesMax(service.settings.nodes.length)
+        ? job.nodes
+        : 0
     const fitting = whole > 0 ? Math.floor(pass.wholeNodes / whole) : Infinity
     const count = Math.min(window - used, left.room, fitting, job.tasks.split(',').length)
     if (count <= 0) continue
@@ -201,14 +207,16 @@ async function listUser(
     taken.set(job.arrayId, used + count)
     left.room -= count
     if (isUnsplit(job)) await split(service, job, count)
-    else listing.jobs.set(job, file.key)
+    else listing.jobs.set({ ...job, nodes: file.nodes }, file.key)
   }
   return listing
 }
 
 /** Any update gives a task the job ID that it will run with. The home starts the first tasks next. */
-async function split(service: Service, job: QueuedJob, count: number): Promise<void> {
+async function split(service: Service, { id }: QueuedJob, count: number): Promise<void> {
   const { settings } = service
+  const job = await readJob(settings, id)
+  if (!job?.tasks.includes(',')) return
   const all = job.tasks.split(',')
   // An update of all tasks would not split them.
   const size = Math.min(count, all.length - 1)
@@ -226,7 +234,12 @@ async function publishSubmission({ service, read }: Pass, job: QueuedJob) {
   const text = JSON.stringify(submission)
   const key = sha256Hex(text).slice(0, 32)
   publish(service, job.uid, key, text)
-  return { key, bytes: text.length, throttle: submission.throttle }
+  return {
+    key,
+    bytes: text.length,
+    throttle: submission.throttle,
+    nodes: Number(submission.fields.NumNodes),
+  }
 }
 
 function publishIndex(service: Service, uid: number, listing: Listing): void {

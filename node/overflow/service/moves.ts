@@ -11,11 +11,13 @@ import { run } from '../../scheduler/processes/exec.ts'
 import { Failure } from '../../system/failure.ts'
 import { slurmEnvironment } from '../settings.ts'
 import { commentWith, isOverflowPartition, yearMinutes } from '../slurm-job.ts'
+import { fieldsSuffix } from '../spool.ts'
 import { barAfterReturn } from './candidates.ts'
 import { readHomePartitions, restoreLimit, setLimit } from './limits.ts'
 import { hasForfeited, placeOf } from './place.ts'
 import { recordReturn } from './returns.ts'
 import { reservationPrefix } from './route.ts'
+import { restoreSharing } from './sharing.ts'
 import {
   cancelJob,
   nameOf,
@@ -69,7 +71,14 @@ export function writeGrants(service: Service): void {
   const directory = join(service.paths.run, 'recorded')
   const present = new Set(readdirSync(directory))
   for (const known of service.records.proxies.values()) {
-    if (known.returning || known.returned || present.delete(String(known.id))) continue
+    if (known.returning || known.returned) continue
+    const fieldsName = known.id + fieldsSuffix
+    if (known.nodes && !present.delete(fieldsName)) {
+      const Exclusive = known.sharing === 'exclusive' ? 'NODE' : 'NO'
+      const fields = { Exclusive, NumNodes: String(known.nodes) }
+      writeFileSync(join(directory, fieldsName), JSON.stringify(fields))
+    }
+    if (present.delete(String(known.id))) continue
     const [homeQueue] = computePartitions(service, known.homes ?? []).sort()
     writeFileSync(join(directory, String(known.id)), homeQueue ? `home ${homeQueue}\n` : '')
   }
@@ -94,7 +103,7 @@ function withoutReservation({ reservation }: QueuedJob): string[] {
   return reservation.startsWith(reservationPrefix) ? ['ReservationName='] : []
 }
 
-function computePartitions({ settings }: Service, names: readonly string[]): string[] {
+export function computePartitions({ settings }: Service, names: readonly string[]): string[] {
   return [...new Set(names)].filter((name) => !isOverflowPartition(name, settings.partition))
 }
 
@@ -121,6 +130,7 @@ export async function moveBack(
   // Under MaxJobsAccrue, a change of partitions resets the age.
   const after = await readJob(settings, job.id)
   if (after?.state !== 'PENDING') return
+  await restoreSharing(service, after, known)
   if (after.accrued > known.place.accrued) recordReturn(service, after, known.place, nowSeconds())
   await showWait(service, after, `Slurm did not start its proxy (${why})`)
 }
@@ -141,13 +151,25 @@ export async function showWait(service: Service, job: QueuedJob, why: string): P
   )
 }
 
-export async function showComment(
-  { settings }: Service,
-  job: QueuedJob,
-  phase: string,
-): Promise<void> {
-  const comment = commentWith(job.comment, phase)
-  if (comment !== job.comment) await updateJob(settings, job, `Comment=${comment}`)
+/** Slurm replaces the entire comment, so the owner's part is read again first. */
+async function showComment({ settings }: Service, job: QueuedJob, phase: string): Promise<void> {
+  if (commentWith(job.comment, phase) === job.comment) return
+  const current = await readJob(settings, job.id)
+  // A mark that the caller has not seen keeps the job at home.
+  if (!current || (current.mark === 'returned' && job.mark !== 'returned')) return
+  await updateJob(settings, current, `Comment=${commentWith(current.comment, phase)}`)
+}
+
+/** [ADMIT-15] Slurm's own hold after a failed launch says nothing about the run [ADMIT-12]. */
+export function isHeld(job: QueuedJob, known: ProxyRecord): boolean {
+  const isRequeued = job.state === 'PENDING' && job.restarts > known.restarts
+  return isRequeued && job.priority === 0 && !job.hasLaunchFailed
+}
+
+/** The agent ends the run of a job that has lost its grant. */
+export function returnHeld(service: Service, job: QueuedJob, known: ProxyRecord): Promise<void> {
+  const why = known.ended ? '' : 'it was held, which has ended its run at another site'
+  return beginReturn(service, job, known, { why, isTemporary: true })
 }
 
 /** Keeps a pending job from other sites. @throws Failure `stranded` after cancelling one that can run nowhere */
@@ -198,7 +220,11 @@ export async function requeue({ settings }: Service, job: QueuedJob): Promise<vo
 async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): Promise<void> {
   const { settings, records } = service
   const { why, mayRetry } = known.returning!
-  const listed = known.homes ?? job.partitions
+  // Its owner may have chosen other partitions since the requeue.
+  const listed =
+    computePartitions(service, job.partitions).length > 0
+      ? job.partitions
+      : (known.homes ?? job.partitions)
   const own = computePartitions(service, listed)
   const partitions = mayRetry
     ? inSubmittedOrder(service, listed)
@@ -211,11 +237,13 @@ async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): P
   // Slurm delays a requeued job, which is necessary only on the node that it has left.
   if (mayRetry) pause(service, job, job.eligible)
   else records.barred.set(job.arrayId, barAfterReturn(job, records.barred, nowSeconds()))
-  // A job that has ended is requeued by its owner, who expects no earlier place.
-  if (!known.ended) recordReturn(service, job, known.place, job.submitted)
+  // The owner of a job that has ended, or is held, expects no earlier place.
+  const keepsPlace = !known.ended && !isHeld(job, known)
+  if (keepsPlace) recordReturn(service, job, known.place, job.submitted)
   storeRecord(service, { ...known, returned: nowSeconds() })
   const moved = await readJob(settings, job.id)
   if (!moved) return
+  await restoreSharing(service, moved, known)
   await restoreLimit(service, moved)
   const homes = (await readHomePartitions(settings, job)).filter(({ name }) =>
     partitions.includes(name),
@@ -224,7 +252,7 @@ async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): P
   const usual = Math.min(...homes.map(({ minutesUsual }) => minutesUsual))
   const isUnlimited = moved.limitMinutes === yearMinutes || (moved.limitMinutes === 0 && !mayRetry)
   if (isUnlimited && usual < Infinity) await setLimit(service, moved, usual)
-  if (homes.length > 0 && !known.ended && !hasForfeited(job, job.submitted))
+  if (homes.length > 0 && keepsPlace && !hasForfeited(job, job.submitted))
     await updateJob(settings, job, 'StartTime=now')
 }
 

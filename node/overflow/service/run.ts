@@ -10,6 +10,7 @@ import { replaceFile } from '../../system/files.ts'
 import { livePartitions } from '../setup/slurm-programs.ts'
 import { isOverflowPartition } from '../slurm-job.ts'
 import { openAgents } from './agents.ts'
+import { openBilling } from './billing.ts'
 import { changeJobs } from './changes.ts'
 import { openConsent } from './consent.ts'
 import { openRunReports } from './gain.ts'
@@ -24,7 +25,14 @@ import { reportStays } from './stays.ts'
 import { openUnblocking } from './unblock.ts'
 import { openWatch } from './watch.ts'
 
-const pauseMs = { prompt: 100, watch: 500, routine: 2_000, stays: 10_000, cluster: 30_000 } as const
+const pauseMs = {
+  prompt: 100,
+  watch: 500,
+  billing: 1_000,
+  routine: 2_000,
+  stays: 10_000,
+  cluster: 30_000,
+} as const
 const problemMs = 120_000
 const problemsMax = 64
 
@@ -46,7 +54,14 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
     ...parts,
     records: openRecords(parts),
     queue: { at: 0, atMs: -Infinity, jobs: [], ties: new Map(), hasNews: false },
-    cluster: { route: settings, config: '', partitions: [], isOpen: false, hasOwnLimits: false },
+    cluster: {
+      route: settings,
+      config: '',
+      partitions: [],
+      isOpen: false,
+      hasOwnLimits: false,
+      isShared: false,
+    },
     touched: new Map(),
     listed: new Map(),
     isListing: false,
@@ -113,9 +128,10 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
     repeat(
       'change jobs for their owners',
       pauseMs.prompt,
-      withSlurm(() => changeJobs(service)),
+      withSlurm(() => changeJobs(service, consent)),
     ),
     repeat('restore time limits', pauseMs.routine, () => restoreLimits(service)),
+    repeat('correct the billing of jobs', pauseMs.billing, openBilling(service)),
     repeat('unblock the partition', pauseMs.cluster, openUnblocking(service)),
   ])
   publish('stopped')
@@ -135,6 +151,7 @@ async function readCluster({ settings }: Service): Promise<Cluster> {
     isOpen:
       proxies.get('state') === 'UP' && partitions.every((one) => one.get('state') !== 'INACTIVE'),
     hasOwnLimits: !/^(N\/A|)$/.test(proxies.get('qos') ?? ''),
+    isShared: /^FORCE:(?!1$)/.test(proxies.get('oversubscribe') ?? ''),
   }
 }
 

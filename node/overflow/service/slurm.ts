@@ -102,6 +102,10 @@ export interface QueuedJob {
   readonly hasConstraint?: true
   /** It requests whole nodes. */
   readonly isExclusive?: true
+  /** It accepts CPUs that other jobs use, or has been in a partition that enforces that. */
+  readonly isOversubscribed?: true
+  /** Its resources include `billing`, which Slurm omits below 1. */
+  readonly isBilled: boolean
   readonly reservation: string
   /** Slurm holds the job for this reason. */
   readonly hasLaunchFailed: boolean
@@ -206,19 +210,20 @@ export function hasEnded({ state }: QueuedJob): boolean {
   return endedStates.test(state)
 }
 
-/** Returns undefined if the job has ended. */
+/** Returns undefined if the job has ended, or with `all` if Slurm has forgotten it. */
 export async function readJob(
   settings: OverflowSettings,
   id: number,
+  states?: 'all',
 ): Promise<QueuedJob | undefined> {
-  return (await readJobs(settings, id)).find((job) => job.id === id)
+  return (await readJobs(settings, id, states)).find((job) => job.id === id)
 }
 
 /** With any filter but a single ID, slurmctld would still send all jobs. */
 export async function readJobs(
   settings: OverflowSettings,
   id?: number | string,
-  states = 'PD,R,S,CG,CF,ST',
+  states = 'PD,R,S,CG,CF,ST,SE',
 ): Promise<QueuedJob[]> {
   const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
   // Users can read the arguments of a process, but not its environment.
@@ -290,7 +295,8 @@ function jobOf(row: JobRow): QueuedJob {
     account: row.Account,
     qos: row.QOS,
     reason: row.Reason,
-    state: row.State,
+    // These are the states of jobs that have been requeued and held.
+    state: /^(SPECIAL_EXIT|REQUEUE_HOLD)$/.test(row.State) ? 'PENDING' : row.State,
     // The long text is how Slurm describes `Resources` if partitions share nodes.
     isReady:
       row.State === 'PENDING' && /^(Resources$|Priority$|Nodes required for job)/.test(row.Reason),
@@ -319,6 +325,8 @@ function jobOf(row: JobRow): QueuedJob {
     isPortable: isBatch && row.Requeue === '1' && local === '' && exclusivityOf(row) === 'NO',
     ...(row.Feature !== '' && { hasConstraint: true }),
     ...(exclusivityOf(row) === 'NODE' && { isExclusive: true }),
+    ...(row.OverSubscribe === 'YES' && { isOversubscribed: true }),
+    isBilled: /\bbilling=[1-9]/.test(resources),
     reservation: row.Reservation,
     hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
     comment: row.Comment,
@@ -359,10 +367,14 @@ export function parseNodes(text: string): ProxyNode[] {
     }))
 }
 
+export function hasAccounting(config: string): boolean {
+  return fieldOf(config, 'AccountingStorageType') === 'accounting_storage/slurmdbd'
+}
+
 export function parsePriorityRule(config: string): PriorityRule {
   if (fieldOf(config, 'PriorityType') === 'priority/basic') return { kind: 'basic' }
   // Without slurmdbd, Slurm shows the weight but ignores it.
-  const hasAge = fieldOf(config, 'AccountingStorageType') === 'accounting_storage/slurmdbd'
+  const hasAge = hasAccounting(config)
   return {
     kind: 'multifactor',
     ageWeight: hasAge ? numberOf(fieldOf(config, 'PriorityWeightAge')) : 0,

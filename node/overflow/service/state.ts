@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import {
   integer,
   list,
+  oneOf,
   openRecord,
   optional,
   shaped,
@@ -45,6 +46,9 @@ const proxyShape = openRecord({
   ended: optional(number),
   /** Its partitions before the move. */
   homes: optional(list(text({ bytesMax: 1_024 }), { max: 10_000 })),
+  /** [ADMIT-17] What it requested before the move. COMPAT(0.6) Absent in earlier records. */
+  sharing: optional(oneOf('exclusive', 'default', 'oversubscribed')),
+  nodes: optional(number),
 })
 /** A job whose limit the service has changed from `minutes`. Slurm last confirmed the job `at`. */
 const limitShape = openRecord({
@@ -68,6 +72,7 @@ const storedShape = openRecord({
   pauses: optional(list(pauseShape, bounds)),
   causes: optional(list(causeShape, bounds)),
   limits: optional(list(limitShape, bounds)),
+  unshared: optional(list(openRecord({ id: number }), bounds)),
   barred: list(openRecord({ arrayId: number, until: number, seconds: number }), bounds),
 })
 
@@ -79,6 +84,8 @@ export interface Records {
   readonly pauses: Map<number, Shaped<typeof pauseShape>>
   readonly causes: Map<number, Shaped<typeof causeShape>>
   readonly limits: Map<number, Shaped<typeof limitShape>>
+  /** [ADMIT-17] The jobs that only appear exclusive, because the service has ended their sharing. */
+  readonly unshared: Map<number, { readonly id: number }>
   /** The jobs and arrays that have returned. */
   readonly barred: Map<number, Bar>
   save(): void
@@ -134,6 +141,8 @@ export interface Cluster {
   readonly isOpen: boolean
   /** The proxy partition has a QOS. */
   readonly hasOwnLimits: boolean
+  /** The proxy partition is oversubscribed. */
+  readonly isShared: boolean
 }
 
 /** Slurm's times follow the system clock. */
@@ -158,6 +167,7 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
     pauses: new Map(stored?.pauses?.map((one) => [one.id, one])),
     causes: new Map(stored?.causes?.map((one) => [one.id, one])),
     limits: new Map(stored?.limits?.map((one) => [one.id, one])),
+    unshared: new Map(stored?.unshared?.map((one) => [one.id, one])),
     barred: new Map(stored?.barred.map((one) => [one.arrayId, one])),
   }
   return {

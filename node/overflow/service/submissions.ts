@@ -11,6 +11,7 @@ import { hasFeatures, jobFormat, parseJobs, wholeNodesMax, type SlurmJob } from 
 import type { Submission } from '../spool.ts'
 import { readLogin } from './opt-in.ts'
 import { findArguments, parseEnvironment } from './saved-job.ts'
+import { sharingOf } from './sharing.ts'
 import { command, fieldOf, nameOf, scontrol, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Service } from './state.ts'
 
@@ -73,19 +74,25 @@ export function openSubmissions(service: Service) {
     const conf = readSlurmConf(settings.slurmConf)
     const [proxyNode] = definedNodes(settings, conf).values()
     const { Feature } = record.fields
+    const isExclusive = sharingOf(service, job) === 'exclusive'
     const stay = proxyStayOf({
       hasPrimaryGroup: job.gid === (await readLogin(job.uid))?.gid,
       namesNodes: fieldOf(request, 'ReqNodeList') !== '(null)',
       nodes,
-      wholeNodes: job.isExclusive ? job.nodes : 0,
-      wholeNodesMax: wholeNodesMax(settings.nodes.length),
+      wholeNodes: isExclusive ? job.nodes : 0,
+      wholeNodesMax: wholeNodesMax(settings.nodes.length, cluster.isShared),
       proxyNodes: settings.nodes.length,
       proxiesHaveFeatures: Feature === '' || hasFeatures(featuresOf(proxyNode), Feature),
       excess: excessOf(record.fields, { nodes, isMemoryPerCpu }, settings, conf),
     })
     return {
       ...saved,
-      fields: { ...record.fields, ...transient, NumNodes: String(nodes) },
+      fields: {
+        ...record.fields,
+        ...transient,
+        NumNodes: String(nodes),
+        ...(job.isExclusive && !isExclusive && { Exclusive: 'NO' }),
+      },
       submittedEpochMs: job.submitted * 1_000,
       isMemoryPerCpu,
       throttle: Number(fieldOf(shown, 'ArrayTaskThrottle')) || 0,

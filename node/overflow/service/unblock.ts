@@ -1,7 +1,7 @@
 // [ADMIT-12] Resumes the proxy nodes and releases the jobs that a crash of slurmctld, or a reboot of
 // the proxy machine, has left out of service.
 
-import { nameOf, parseNodes, scontrol, type QueuedJob } from './slurm.ts'
+import { nameOf, parseNodes, readJob, scontrol, type QueuedJob } from './slurm.ts'
 import type { Service } from './state.ts'
 
 const releasesPerJobMax = 3
@@ -25,6 +25,8 @@ export function openUnblocking(service: Service): () => Promise<void> {
       handled.add(job)
       releases.set(job.id, count + 1)
       await service.attempt('unblock a job', async () => {
+        // An administrator may have held it since.
+        if (!(await readJob(settings, job.id))?.hasLaunchFailed) return
         await scontrol(settings, 'release', nameOf(job))
         log(`job ${nameOf(job)}: released after a failed launch`)
       })

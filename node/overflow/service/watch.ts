@@ -9,7 +9,7 @@ import { isOnRoute, writeGrants } from './moves.ts'
 import { tiesOf } from './place.ts'
 import { inTurns, readSpool, type SpoolEntry } from './requests.ts'
 import { restorePlace } from './returns.ts'
-import { hasEnded, parsePriorityRule, readJobs, type QueuedJob } from './slurm.ts'
+import { hasEnded, parsePriorityRule, readJob, readJobs, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type Service } from './state.ts'
 
 interface Watch {
@@ -97,10 +97,7 @@ async function readDue(
     }
   } else if (scan.pauseMs - sinceMs > idleScanMs) {
     for (const id of new Set(urgent.slice(0, lookupsPerPassMax))) {
-      due.set(
-        id,
-        (await readJobs(settings, id, 'all')).find((job) => job.id === id),
-      )
+      due.set(id, await readJob(settings, id, 'all'))
     }
   }
   return due
@@ -125,7 +122,7 @@ async function scanQueue(watch: Watch): Promise<QueuedJob[]> {
   )
   service.queue = { at, atMs, jobs, ended: all.filter(hasEnded), ties: tiesOf(jobs), hasNews }
   const unfinished = new Set(jobs.flatMap(({ id, arrayId }) => [id, arrayId]))
-  for (const table of [records.barred, records.pauses, records.causes])
+  for (const table of [records.barred, records.pauses, records.causes, records.unshared])
     for (const id of table.keys()) if (!unfinished.has(id)) table.delete(id)
   for (const [id, ms] of touched) if (ms + idleScanMs < atMs) touched.delete(id)
   return all

@@ -45,7 +45,9 @@ t.alone(
     for (const one of [requeued, ended, returned]) await one.untilOutput('started')
 
     await undoByCrash(async () => {
-      await requeued.run(`scontrol requeuehold ${requeuedId}`)
+      await requeued.run(
+        `scontrol requeue ${requeuedId}; scontrol update job ${requeuedId} StartTime=now+1hour`,
+      )
       await requeued.until(requeuedId, /^PENDING.*reattaching/)
       await returned.run(`scancel -b -s USR1 ${returnedId}`)
       await eventually(() => !root.exists(`${returned.spool}/${returnedId}`))
@@ -68,6 +70,18 @@ t.alone(
     assert.equal(returned.read('out'), '7\n')
   },
 )
+
+t.alone('[ADMIT-15] a hold ends the run at the host, and a release starts another', async () => {
+  const one = directory('held', `echo started; [ -e again ] || sleep 1h`)
+  const id = await one.submit('-p grid -t 70 -o out')
+  await one.untilOutput('started')
+  await group.home().user('root').run(`scontrol requeuehold ${id}`)
+  await one.until(id, /^PENDING grid gridnode: waiting: it was held/)
+  await eventually(async () => (await one.status(id)).endedEpochMs !== undefined)
+  await one.run('touch again')
+  await group.home().user('root').run(`scontrol release ${id}`)
+  await one.until(id, /^COMPLETED grid-proxy gridnode: ran at/)
+})
 
 t.alone('[FORWARD-3] the comment shows why a signal has not arrived', async () => {
   const one = directory('outage', `trap 'touch stop' USR1; echo started; ${waits}`)

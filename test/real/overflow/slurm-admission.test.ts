@@ -1,9 +1,10 @@
 // Tests the loops of the overflow service against a real Slurm in several configurations. The test
 // acts as the agent, and its jobs as proxies; test/campus/overflow/ has the real ones.
 
-import { chownSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chownSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import {
+  grantOf,
   readIndex,
   readReply,
   readSubmission,
@@ -13,6 +14,8 @@ import { enrolledFile } from '../../../node/overflow/service/opt-in.ts'
 import { runLoops } from '../../../node/overflow/service/run.ts'
 import { nameOf, readJobs } from '../../../node/overflow/service/slurm.ts'
 import { readStatus } from '../../../node/overflow/service/status.ts'
+import { exclusivityOf } from '../../../node/overflow/slurm-job.ts'
+import { fieldsSuffix } from '../../../node/overflow/spool.ts'
 import { assert, eventually, type Context } from '../../harness.ts'
 import { overlappingSuite } from '../../overlap.ts'
 import { slurmPath } from '../debian/slurm-installation.ts'
@@ -21,8 +24,10 @@ import { openCluster } from '../slurm-rig.ts'
 const t = overlappingSuite('admission on Slurm', 4)
 const withLimits = 'AccountingStorageEnforce=limits'
 
-/** Returns a cluster whose only core in `main` is busy. */
-async function openRig(ctx: Context, configuration: readonly string[] = []) {
+const shared = 'OverSubscribe=FORCE:500'
+
+/** Returns a cluster whose only core in `main` is busy. `sharing` is that of the proxy partition. */
+async function openRig(ctx: Context, configuration: readonly string[] = [], sharing = '') {
   const nodes = ['g1', 'g2']
   const cluster = await openCluster(ctx, {
     ...(configuration.includes(withLimits) && { accounting: true }),
@@ -36,7 +41,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
       'PartitionName=main Nodes=n1 Default=YES MaxTime=30',
       'PartitionName=wide Nodes=n2',
       'PartitionName=grid Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF State=DOWN',
-      'PartitionName=grid-proxy Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF',
+      `PartitionName=grid-proxy Nodes=g1,g2 PriorityTier=9 PreemptMode=OFF TRESBillingWeights=CPU=0 ${sharing}`,
     ],
     configuration,
   })
@@ -86,6 +91,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = []) {
   const rig = {
     spoolOf,
     cluster,
+    market,
     paths,
     log,
     start,
@@ -335,6 +341,160 @@ t('[ADMIT-7] a move exempts a job from no limit or access rule of a partition', 
   start()
   await eventually(async () => (await job(barred)).comment.includes('you may not use grid'))
   assert.match(await request(barred, 'move'), /no such forwarded job/)
+})
+
+t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ctx) => {
+  const { sh, submit, listed, request, job, forward, reaches, market, paths, blocker } =
+    await openRig(ctx)
+  const enroll = (...accounts: string[]) =>
+    writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: [], accounts }))
+  enroll('physics')
+  const edits = [
+    'Partition=main',
+    'Priority=0',
+    `Dependency=afterok:${blocker}`,
+    'StartTime=now+1hour',
+    'Comment="gridnode: returned"',
+  ]
+  const ids = await Promise.all(edits.map(() => submit('-t 5 -p main,grid')))
+  const [kept, automatic] = [await submit('-t 5 -p main,grid'), await submit('-t 5 -A physics')]
+  for (const id of [...ids, kept, automatic]) await listed(id)
+  // Without the daemon, the list is not renewed.
+  market.freeCores = () => Promise.reject(new Error('down'))
+  await reaches('no_daemon')
+  for (const [at, id] of ids.entries()) {
+    await eventually(() => sh(`scontrol update job ${id} ${edits[at]}; echo done`))
+    assert.match(await request(id, 'move'), /has been changed|no longer waits for cores/)
+    assert.ok((await job(id)).partitions.includes('main'))
+  }
+  enroll()
+  assert.match(await request(automatic, 'move'), /no longer on/)
+
+  await forward(kept)
+  for (const own of ['v1', 'v2']) {
+    await sh(`scontrol update job ${kept} Comment=${own}`)
+    await request(kept, 'comment running')
+    assert.equal((await job(kept)).comment, `${own}; gridnode: running`)
+  }
+})
+
+t(
+  '[ADMIT-15] a job loses its grant if it is held, or taken from the proxy partition',
+  async (ctx) => {
+    const { sh, submit, forward, listed, request, job, spoolOf } = await openRig(ctx)
+    const isRevoked = (id: string) => eventually(() => !grantOf(spoolOf(), Number(id)))
+    const ids = await Promise.all([0, 1, 2, 3].map(() => submit('-t 5 -p main,grid')))
+    const [held = '', special = '', requeued = '', taken = ''] = ids
+    await Promise.all([held, special, requeued].map(forward))
+    await sh(`scontrol requeue ${requeued}; scontrol requeuehold ${held}
+    scontrol requeuehold State=SpecialExit ${special}`)
+    for (const id of [held, special]) {
+      await isRevoked(id)
+      await eventually(async () => (await job(id)).partitions.toSorted().join() === 'grid,main')
+      assert.match((await job(id)).comment, /it was held/)
+      assert.equal((await job(id)).priority, 0)
+    }
+    assert.ok(grantOf(spoolOf(), Number(requeued)))
+
+    await sh('scontrol update node=g1,g2 State=DRAIN Reason=repair')
+    await listed(taken)
+    assert.equal(await request(taken, 'move'), '')
+    await eventually(() => sh(`scontrol update job ${taken} Partition=main; echo done`))
+    await isRevoked(taken)
+    assert.equal((await job(taken)).partitions, ['main'])
+  },
+)
+
+t('[ADMIT-16] each run is billed by its partition', async (ctx) => {
+  const { sh, submit, forward, sendBack, runs, log, blocker } = await openRig(
+    ctx,
+    [withLimits],
+    shared,
+  )
+  const isBilled = (id: string, expected: string) =>
+    eventually(async () => {
+      const resources = await sh(`squeue -h -t R -j ${id} -O tres-alloc:`)
+      return resources !== '' && (/billing=(\d+)/.exec(resources)?.[1] ?? '') === expected
+    })
+  const restart = async (id: string, partitions: string) => {
+    await eventually(() => sh(`scontrol requeue ${id}; echo done`))
+    await eventually(() =>
+      sh(`scontrol update job ${id} Partition=${partitions} StartTime=now; echo done`),
+    )
+  }
+  await sh('scontrol update PartitionName=main TRESBillingWeights=CPU=5')
+  await sh('scontrol create PartitionName=free Nodes=n2 TRESBillingWeights=CPU=0')
+  const [free, moved] = [await submit('-t 5 -p free'), await submit('-t 5 -p main,grid')]
+  const returned = `${await submit('-t 5 -p main,grid -a 3')}_3`
+  await runs(free)
+  await restart(free, 'free')
+  await Promise.all([moved, returned].map(forward))
+  await sendBack(returned)
+  await sh(`scontrol update job ${returned} ReqNodeList=n1; scancel ${blocker}`)
+  await isBilled(returned, '5')
+  await restart(moved, 'wide')
+  await isBilled(moved, '1')
+  await restart(moved, 'grid')
+  await forward(moved)
+  await isBilled(moved, '')
+  await runs(free)
+  await eventually(() => log.filter((line) => line.includes('resized')).length >= 3)
+  assert.equal(
+    log.flatMap((line) => /^job (\S+): resized/.exec(line)?.[1] ?? []),
+    [returned, moved, moved],
+  )
+})
+
+t('[ADMIT-16] the status names a job that cannot be resized', async (ctx) => {
+  const { sh, submit, forward, sendBack, paths, blocker } = await openRig(ctx, [
+    withLimits,
+    'SchedulerParameters=disable_job_shrink',
+  ])
+  const id = await submit('-t 5 -p main,grid')
+  await forward(id)
+  await sendBack(id)
+  await sh(`scancel ${blocker}`)
+  const expected = `billing of jobs: ${id}: SchedulerParameters has disable_job_shrink`
+  await eventually(() => readStatus(paths.run).problems.join().includes(expected))
+})
+
+t('[ADMIT-17] a job keeps its kind of sharing across oversubscribed proxy nodes', async (ctx) => {
+  const { sh, submit, forward, request, listed, job, paths, spoolOf } = await openRig(
+    ctx,
+    [],
+    shared,
+  )
+  await sh('scontrol create PartitionName=open Nodes=n1 OverSubscribe=YES:2 State=DOWN')
+  const ids = []
+  for (const options of [
+    '--exclusive',
+    '--exclusive',
+    '--exclusive',
+    '',
+    '-p open,grid',
+    '-p open,grid -s',
+  ])
+    ids.push(await submit(`-t 5 -p main,grid ${options}`))
+  await Promise.all(ids.map(forward))
+  const fields = (id: string): unknown =>
+    JSON.parse(readFileSync(join(paths.run, 'recorded', id + fieldsSuffix), 'utf8'))
+  assert.equal(
+    ids.slice(2, 4).map(fields),
+    ['NODE', 'NO'].map((Exclusive) => ({ Exclusive, NumNodes: '1' })),
+  )
+  const shown = []
+  for (const id of ids.slice(2)) assert.equal(await request(id, 'retry lost'), '')
+  for (const id of ids.slice(2)) {
+    await eventually(async () => !(await job(id)).partitions.includes('grid-proxy'))
+    const submission = readSubmission(spoolOf(), (await listed(id)).key)!
+    shown.push([exclusivityOf(submission.fields), !!(await job(id)).isOversubscribed])
+  }
+  assert.equal(shown, [
+    ['NODE', false],
+    ['NO', true],
+    ['NO', false],
+    ['NO', true],
+  ])
 })
 
 t('[ADMIT-10] an allocation without a script is cancelled', async (ctx) => {

@@ -1,0 +1,39 @@
+// [ADMIT-17] Keeps a job's request for whole nodes, or for CPUs of its own, across its time on
+// oversubscribed proxy nodes. Slurm marks each job that it tries there as if it had `--oversubscribe`.
+//
+// Invariant: `OverSubscribe=YES` is never set, because that erases `--exclusive`.
+
+import { ignoring } from '../../system/failure.ts'
+import { readHomePartitions } from './limits.ts'
+import { updateJob, type QueuedJob } from './slurm.ts'
+import type { ProxyRecord, Service } from './state.ts'
+
+/** The job must not be in the proxy partition. */
+export function sharingOf(
+  { records }: Service,
+  job: QueuedJob,
+): NonNullable<ProxyRecord['sharing']> {
+  if (records.unshared.has(job.id)) return 'default'
+  if (job.isExclusive) return 'exclusive'
+  return job.isOversubscribed ? 'oversubscribed' : 'default'
+}
+
+/**
+ * Slurm cannot restore the default. With `NO`, a job waits for idle nodes, so it keeps the mark where
+ * that has no effect.
+ */
+export async function restoreSharing(
+  service: Service,
+  job: QueuedJob,
+  { sharing = 'oversubscribed' }: ProxyRecord,
+): Promise<void> {
+  const { settings, records } = service
+  if (job.state !== 'PENDING' || !job.isOversubscribed || sharing === 'oversubscribed') return
+  if (sharing === 'default') {
+    const homes = await readHomePartitions(settings, job)
+    if (!homes.some((one) => one.allowsSharing && job.partitions.includes(one.name))) return
+    records.unshared.set(job.id, { id: job.id })
+    records.save()
+  }
+  await updateJob(settings, job, 'OverSubscribe=NO').catch(ignoring('not_pending'))
+}
