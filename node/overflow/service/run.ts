@@ -7,6 +7,8 @@ import { printable } from '../../../protocol/base/printable.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
+import { definedNodes } from '../setup/layout.ts'
+import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { livePartitions } from '../setup/slurm-programs.ts'
 import { isOverflowPartition } from '../slurm-job.ts'
 import { openAgents } from './agents.ts'
@@ -144,6 +146,7 @@ async function readCluster({ settings }: Service): Promise<Cluster> {
   )
   const proxies = partitions.find((one) => one.get('partitionname') === route.partition)
   if (!proxies) throw new Error(`slurmctld has no partition ${route.partition}`)
+  const [node] = definedNodes(settings, readSlurmConf(settings.slurmConf)).values()
   return {
     route,
     config: await scontrol(settings, 'show', 'config'),
@@ -151,7 +154,7 @@ async function readCluster({ settings }: Service): Promise<Cluster> {
     isOpen:
       proxies.get('state') === 'UP' && partitions.every((one) => one.get('state') !== 'INACTIVE'),
     hasOwnLimits: !/^(N\/A|)$/.test(proxies.get('qos') ?? ''),
-    isShared: /^FORCE:(?!1$)/.test(proxies.get('oversubscribe') ?? ''),
+    isShared: /^FORCE:(?!1$)/.test(proxies.get('oversubscribe') ?? '') && !node?.has('gres'),
   }
 }
 

@@ -141,7 +141,7 @@ export interface Cluster {
   readonly isOpen: boolean
   /** The proxy partition has a QOS. */
   readonly hasOwnLimits: boolean
-  /** The proxy partition is oversubscribed. */
+  /** Exclusive proxies share nodes: these are oversubscribed, and have no GPUs, which cannot be. */
   readonly isShared: boolean
 }
 
