@@ -13,6 +13,7 @@ import {
 import { enrolledFile } from '../../../node/overflow/service/opt-in.ts'
 import { runLoops } from '../../../node/overflow/service/run.ts'
 import { nameOf, readJobs } from '../../../node/overflow/service/slurm.ts'
+import { openRecords } from '../../../node/overflow/service/state.ts'
 import { readStatus } from '../../../node/overflow/service/status.ts'
 import { exclusivityOf } from '../../../node/overflow/slurm-job.ts'
 import { fieldsSuffix } from '../../../node/overflow/spool.ts'
@@ -406,7 +407,7 @@ t(
 )
 
 t('[ADMIT-16] each run is billed by its partition', async (ctx) => {
-  const { sh, submit, forward, sendBack, runs, log, blocker } = await openRig(
+  const { sh, submit, forward, sendBack, runs, job, log, blocker } = await openRig(
     ctx,
     [withLimits],
     shared,
@@ -417,10 +418,11 @@ t('[ADMIT-16] each run is billed by its partition', async (ctx) => {
       return resources !== '' && (/billing=(\d+)/.exec(resources)?.[1] ?? '') === expected
     })
   const restart = async (id: string, partitions: string) => {
-    await eventually(() => sh(`scontrol requeue ${id}; echo done`))
-    await eventually(() =>
-      sh(`scontrol update job ${id} Partition=${partitions} StartTime=now; echo done`),
-    )
+    const retried = (line: string) => eventually(() => sh(`${line}; echo done`))
+    await retried(`scontrol requeue ${id}`)
+    await retried(`scontrol update job ${id} Partition=${partitions}`)
+    await eventually(async () => (await job(id)).state === 'PENDING')
+    await retried(`scontrol update job ${id} StartTime=now`)
   }
   await sh('scontrol update PartitionName=main TRESBillingWeights=CPU=5')
   await sh('scontrol create PartitionName=free Nodes=n2 TRESBillingWeights=CPU=0')
@@ -459,7 +461,7 @@ t('[ADMIT-16] the status names a job that cannot be resized', async (ctx) => {
 })
 
 t('[ADMIT-17] a job keeps its kind of sharing across oversubscribed proxy nodes', async (ctx) => {
-  const { sh, submit, forward, request, listed, job, paths, spoolOf } = await openRig(
+  const { sh, submit, forward, request, listed, job, paths, spoolOf, stop, start } = await openRig(
     ctx,
     [],
     shared,
@@ -484,8 +486,15 @@ t('[ADMIT-17] a job keeps its kind of sharing across oversubscribed proxy nodes'
   )
   const shown = []
   for (const id of ids.slice(2)) assert.equal(await request(id, 'retry lost'), '')
-  for (const id of ids.slice(2)) {
+  for (const id of ids.slice(2))
     await eventually(async () => !(await job(id)).partitions.includes('grid-proxy'))
+  // This skips the two minutes for which a requeued job is not listed.
+  await stop()
+  const records = openRecords({ paths, log: console.error })
+  records.pauses.clear()
+  records.save()
+  start()
+  for (const id of ids.slice(2)) {
     const submission = readSubmission(spoolOf(), (await listed(id)).key)!
     shown.push([exclusivityOf(submission.fields), !!(await job(id)).isOversubscribed])
   }
