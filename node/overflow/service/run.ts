@@ -7,7 +7,7 @@ import { printable } from '../../../protocol/base/printable.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
-import { definedNodes } from '../setup/layout.ts'
+import { proxyNodeOf } from '../setup/layout.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { livePartitions } from '../setup/slurm-programs.ts'
 import { isOverflowPartition } from '../slurm-job.ts'
@@ -146,7 +146,7 @@ async function readCluster({ settings }: Service): Promise<Cluster> {
   )
   const proxies = partitions.find((one) => one.get('partitionname') === route.partition)
   if (!proxies) throw new Error(`slurmctld has no partition ${route.partition}`)
-  const [node] = definedNodes(settings, readSlurmConf(settings.slurmConf)).values()
+  const node = proxyNodeOf(settings, readSlurmConf(settings.slurmConf))
   return {
     route,
     config: await scontrol(settings, 'show', 'config'),
@@ -154,7 +154,7 @@ async function readCluster({ settings }: Service): Promise<Cluster> {
     isOpen:
       proxies.get('state') === 'UP' && partitions.every((one) => one.get('state') !== 'INACTIVE'),
     hasOwnLimits: !/^(N\/A|)$/.test(proxies.get('qos') ?? ''),
-    isShared: /^FORCE:(?!1$)/.test(proxies.get('oversubscribe') ?? '') && !node?.has('gres'),
+    isShared: node?.isShared === true && node.gpus === 0,
   }
 }
 
