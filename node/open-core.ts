@@ -256,6 +256,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
       get outputBytesMax() {
         return space.resultBytesMax()
       },
+      moduleMaintainers: () => current.config.data.moduleMaintainers,
       guestYieldSeconds: () => current.config.guestQueue.yieldSeconds,
       chargeAccount: (owner) =>
         schedulerAccountFor(current.self.billing?.schedulerAccounts ?? [], owner),

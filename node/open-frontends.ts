@@ -323,7 +323,15 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     exportRules() {
       const { noExport, exportedSoftware, licensedModules, datasets } = current.config.data
       const limits = shareLimits(current.config.staging, parts.chunks.usage().bytesMax)
-      return { noExport, exportedSoftware, keepsModules: !licensedModules, datasets, ...limits }
+      const { moduleMaintainers } = current.config.data
+      return {
+        noExport,
+        exportedSoftware,
+        keepsModules: !licensedModules,
+        ...(moduleMaintainers && { moduleMaintainers }),
+        datasets,
+        ...limits,
+      }
     },
     probe: core.probe,
     portAddresses: () => portAddresses(config, network),
@@ -358,6 +366,7 @@ function openSoftware({ directory, config, current, chunks, logger }: FrontendPa
         noExport,
         own,
         licensed: licensedModules ?? [],
+        maintainers: current.config.data.moduleMaintainers,
         stack: current.config.platform.stack,
       }
     },

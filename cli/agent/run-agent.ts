@@ -40,7 +40,7 @@ export const runForwardingAgent = (context: Context): Promise<number> => run(con
 async function run(given: Context, forwards: boolean): Promise<number> {
   const log = openAgentLog(given)
   const err = { ...given.terminal.err, write: async (text: unknown) => log.warn(String(text)) }
-  const context = { ...given, terminal: { ...given.terminal, err } }
+  const context = { ...given, terminal: { ...given.terminal, err }, isOnProxyMachine: forwards }
   const onCrash = (error: unknown): void => log.failed(exitSubject, error)
   process.once('uncaughtExceptionMonitor', onCrash)
   try {

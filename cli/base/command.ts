@@ -25,6 +25,8 @@ export interface Context {
   client(): SiteClient
   /** Ends the packing and hashing of a job's files, if the agent no longer needs them. */
   readonly signal?: AbortSignal
+  /** [TRUST-3] Set in the agent of overflow, which must run no code of a user. */
+  readonly isOnProxyMachine?: boolean
   /** All commands, by name, in the order in which the help lists them. */
   readonly commands: CommandTable
 }

@@ -100,6 +100,7 @@ export interface Services {
     readonly spoolBytesMax: number
     readonly shareBytesMax: number
     readonly keepsModules?: boolean
+    readonly moduleMaintainers?: readonly string[]
   }
   /** See `Driver`. */
   mpiDefault(): string | undefined

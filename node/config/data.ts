@@ -46,6 +46,8 @@ export interface DataConfig {
   readonly exportedSoftware: readonly string[]
   /** [SOFT-1] If undefined, no module leaves. */
   readonly licensedModules?: readonly string[] | undefined
+  /** [TRUST-1] If undefined, the administrator has not decided, and there are none. */
+  readonly moduleMaintainers?: readonly string[] | undefined
   readonly datasets: ReadonlyMap<string, DatasetConfig>
 }
 
@@ -195,6 +197,13 @@ export const dataSections = {
       fields.words('module names', /^\w[\w+./-]{0,99}\*?$/, 256),
       { otherwise: 'no job takes modules along', example: '["VASP"]' },
     ),
+    module_maintainers: optionalKey(
+      'Accounts, and groups as "@NAME", that install the modules of this site. The daemon and ' +
+        "overflow's proxy machine evaluate a modulefile only if no other account can change it, " +
+        "except root and the owner of the module system. Maintainers can run code under the daemon's account.",
+      fields.words('accounts, or groups such as "@apps"', /^@?\w[\w.@-]{0,63}$/),
+      { otherwise: 'none', example: '["easybuild", "@apps"]' },
+    ),
   }),
   dataset: requiredKey(
     'Data sets: local directories that jobs can request with --in data:NAME, each defined in a ' +
@@ -227,6 +236,7 @@ export function buildData({ data, dataset }: DataRead): DataConfig {
     noExport: data.no_export,
     exportedSoftware: data.export_software,
     licensedModules: data.licensed_modules,
+    moduleMaintainers: data.module_maintainers,
     datasets: new Map(
       dataset.map(([name, { path, version = '', homes, mirrored }]) => [
         name,

@@ -19,11 +19,12 @@ import type { PoolKeeper } from './accounts/pool-keeper.ts'
 import type { TaskSubmission } from './children/task-submission.ts'
 import { DataDirectory } from './data/data-directory.ts'
 import type { HostData } from './data/host-data.ts'
+import type { LoginParts } from './environment/host-logins.ts'
 import type { KnownFacts } from './facts/known-facts.ts'
 import { withoutFilesInPlace } from './in-place/owner-work.ts'
 import type { Waivers } from './lookups/waivers.ts'
 
-export interface HostParts {
+export interface HostParts extends Pick<LoginParts, 'moduleMaintainers'> {
   readonly site: string
   readonly loop: Loop
   readonly driver: Driver

@@ -1,12 +1,16 @@
 // Finds the site's modulefiles, also those of a hierarchy, and the paths that they set. The site's
-// own module system evaluates them, with `module show`.
+// own module system evaluates them, with `module show`, if no ordinary user can change them [TRUST-3].
 
 import { basename, dirname } from 'node:path'
 import { singleQuoted } from '../../protocol/base/shell-word.ts'
-import { ancestorsOf } from '../../protocol/rules/jobs/roots.ts'
-import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { fileVersion } from './file-version.ts'
+import {
+  checkCommand,
+  runGuarded,
+  withOwnAccount,
+  type Refused,
+} from './module-guard/guarded-shell.ts'
 import { isModulefile } from './modulefiles.ts'
 import { entryAt, namesIn, realPathAt, textAt } from './site-files.ts'
 
@@ -19,6 +23,8 @@ interface Directory {
   readonly directory: string
   /** The modules that make it available. */
   readonly parents: readonly string[]
+  /** A login has it, or reaches it through modules. */
+  readonly isOfLogin: boolean
 }
 
 export interface SiteModule extends Directory {
@@ -26,20 +32,25 @@ export interface SiteModule extends Directory {
   /** A real path. */
   readonly file: string
   readonly isEvaluated: boolean
+  /** What has prevented its evaluation, if the guard did. */
+  readonly refused?: Refused | undefined
   /** Unless it is evaluated, these are the absolute paths in its text. */
   readonly settings: readonly Setting[]
 }
 
 /** The settings of evaluated modulefiles, by their versions. */
-export type Evaluations = Record<
-  string,
-  { readonly epochMs: number; readonly settings: readonly Setting[] | null }
->
+export type Evaluations = Record<string, Evaluation & { readonly epochMs: number }>
+
+interface Evaluation extends Pick<SiteModule, 'refused'> {
+  readonly settings: readonly Setting[] | null
+}
 
 export interface TreeRequest {
   isWanted(module: Pick<SiteModule, 'name' | 'file'>): boolean
   /** Directories that a login shell may not have. */
   readonly directories?: readonly string[]
+  /** The value of `data.module_maintainers`. */
+  readonly maintainers?: readonly string[] | undefined
   readonly evaluationsMax?: number
   readonly earlier?: Evaluations | undefined
   /** Replaces /etc/profile in tests. */
@@ -56,6 +67,7 @@ export interface ModuleTree {
 
 const filesMax = 200_000
 const depthMax = 8
+const checkedMax = 200
 const textBytesMax = 64 * 1024
 /** A modulefile may include another file, whose version is unknown. */
 const evaluationMs = 3_600_000
@@ -68,42 +80,57 @@ export async function readModuleTree(request: TreeRequest): Promise<ModuleTree> 
     throw new Error('the login shell exited early')
   const [modulePath = '', system = ''] = login.stdout.split('\0')
   const found = new Map<string, Directory>()
-  const add = (path: string, parents: readonly string[]): void => {
+  const add = (path: string, place: Omit<Directory, 'directory'>): void => {
     const directory = path.startsWith('/') && realPathAt(path)
-    if (directory && !found.has(directory)) found.set(directory, { directory, parents })
+    if (directory && !found.has(directory)) found.set(directory, { ...place, directory })
   }
-  for (const path of modulePath.split(':')) add(path, [])
-  const owners = new Set([0, process.getuid!(), ...Array.from(found.keys(), ownerOf)])
+  for (const path of modulePath.split(':')) add(path, { parents: [], isOfLogin: true })
   const [modules, evaluations]: [SiteModule[], Evaluations] = [[], {}]
   const budget = { files: filesMax, evaluations: request.evaluationsMax ?? filesMax }
-  function* places(): Generator<Directory & { readonly isTrusted: boolean }> {
-    for (const place of found.values()) yield { ...place, isTrusted: true }
-    const ofLogin = new Set(found.values())
-    for (const path of request.directories ?? []) add(path, [])
-    // Users may maintain these, and their code must not run under this account.
-    for (const place of found.values())
-      if (!ofLogin.has(place)) yield { ...place, isTrusted: isControlled(place.directory, owners) }
+  function* places(): Generator<Directory> {
+    yield* found.values()
+    for (const path of request.directories ?? []) add(path, { parents: [], isOfLogin: false })
+    for (const place of found.values()) if (!place.isOfLogin) yield place
   }
-  for (const { isTrusted, ...place } of places()) {
-    for (const { name, file, version, text } of modulefilesIn(place.directory, '', budget)) {
+  for (const place of places()) {
+    const { directory, parents, isOfLogin } = place
+    for (const { name, file, version, text } of modulefilesIn(directory, '', budget)) {
       const isWanted = request.isWanted({ name, file }) || /MODULEPATH|module\s+use/.test(text)
-      const key = `${place.directory}/${name} ${version}`
-      if (isWanted && isTrusted && budget.evaluations-- > 0) {
+      const key = `${directory}/${name} ${version} ${request.maintainers?.join() ?? ''}`
+      if (isWanted && budget.evaluations-- > 0) {
         const [earlier, epochMs] = [request.earlier?.[key], clock.systemNow()]
         evaluations[key] =
           earlier && Math.abs(epochMs - earlier.epochMs) < evaluationMs
             ? earlier
-            : { epochMs, settings: await evaluate(request, place, name) }
+            : { epochMs, ...(await evaluate(request, place, { name, file })) }
       }
-      const shown = evaluations[key]?.settings
+      const { settings: shown, refused } = evaluations[key] ?? {}
       const settings = shown ?? settingsIn(text)
-      modules.push({ ...place, name, file, settings, isEvaluated: !!shown })
-      for (const { variable, path } of shown ?? []) {
-        if (variable === 'MODULEPATH') add(path, [...place.parents, name])
+      modules.push({ ...place, name, file, settings, isEvaluated: !!shown, refused })
+      for (const { variable, path } of shown || (refused && isOfLogin) ? settings : []) {
+        if (variable === 'MODULEPATH') add(path, { parents: [...parents, name], isOfLogin })
       }
     }
   }
   return { system, directories: [...found.keys()], modules, evaluations }
+}
+
+/** Returns what the guard would refuse, judging by one modulefile for each set of owners and modes. */
+export async function refusedModules(
+  request: Pick<TreeRequest, 'profile' | 'maintainers'>,
+  modules: readonly SiteModule[],
+): Promise<readonly Refused[]> {
+  const accessOf = (path: string): string => {
+    const status = entryAt(path)
+    return `${status?.uid} ${status?.gid} ${status?.mode}`
+  }
+  const samples = new Map(
+    modules.map(({ directory, file }) => [
+      `${directory} ${accessOf(file)} ${accessOf(dirname(file))}`,
+      file,
+    ]),
+  )
+  return (await shell(request, checkCommand([...samples.values()].slice(0, checkedMax)))).refused
 }
 
 /** Returns the absolute paths in a modulefile, or in the output of `module show`. */
@@ -155,10 +182,15 @@ function* modulefilesIn(
 }
 
 /** A modulefile may read the variables of its dependencies, which only loading it sets. */
-async function evaluate(request: TreeRequest, { directory, parents }: Directory, name: string) {
-  const { code, stdout } = await shell(
+async function evaluate(
+  request: TreeRequest,
+  { directory, parents }: Directory,
+  { name, file }: Pick<SiteModule, 'name' | 'file'>,
+): Promise<Evaluation> {
+  const { code, stdout, refused } = await shell(
     request,
-    `${parents.map((one) => `module load ${singleQuoted(one)} >/dev/null 2>&1`).join('\n')}
+    `${checkCommand([file])} || exit
+${parents.map((one) => `module load ${singleQuoted(one)} >/dev/null 2>&1`).join('\n')}
 export MODULEPATH=${singleQuoted(directory)}:$MODULEPATH LMOD_PAGER=none LMOD_IGNORE_CACHE=1
 set -- ${singleQuoted(name)}
 shown=$(module show "$1" 2>&1) && case $shown in *' load '* | *'load('* | *depends[-_]on* | *prereq*) false ;; esac || {
@@ -166,26 +198,14 @@ shown=$(module show "$1" 2>&1) && case $shown in *' load '* | *'load('* | *depen
   shown=$(module show "$1" 2>&1)
 } && printf %s "$shown"`,
   )
-  return code === 0 ? settingsIn(stdout) : null
+  return code === 0 ? { settings: settingsIn(stdout) } : { settings: null, refused: refused.at(-1) }
 }
 
-function shell({ profile = '/etc/profile' }: TreeRequest, commands: string) {
+function shell(
+  { profile = '/etc/profile', maintainers }: Pick<TreeRequest, 'profile' | 'maintainers'>,
+  commands: string,
+) {
   const script = `. ${singleQuoted(profile)} >/dev/null 2>&1\nset +eu\n${commands}`
-  return run(['bash', '--noprofile', '--norc', '-c', script], { timeoutMs: 120_000, env, cwd: '/' })
-}
-
-/** Returns whether only these accounts can change the tree. */
-function isControlled(top: string, owners: ReadonlySet<number>): boolean {
-  const isSafe = (path: string, isAbove: boolean): boolean => {
-    const status = entryAt(path || '/')
-    if (!status || !owners.has(Number(status.uid))) return false
-    if (status.isSymbolicLink() || (isAbove && status.mode & 0o1000n)) return true
-    const names = status.isDirectory() && !isAbove ? namesIn(path) : []
-    return !(status.mode & 0o022n) && names.every((name) => isSafe(`${path}/${name}`, false))
-  }
-  return ancestorsOf(top).every((one) => isSafe(one, true)) && isSafe(top, false)
-}
-
-function ownerOf(path: string): number {
-  return Number(entryAt(path)?.uid ?? -1)
+  const options = { timeoutMs: 120_000, env, cwd: '/' }
+  return runGuarded(script, { ...options, maintainers: withOwnAccount(maintainers) })
 }

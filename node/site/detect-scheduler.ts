@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { schedulerVariables, shortKeysOf } from '../config/scheduler-environment.ts'
+import { loginFiles, runGuarded, withOwnAccount } from '../packing/module-guard/guarded-shell.ts'
 import type { BatchShell, SchedulerDialect } from '../scheduler/batch/dialect.ts'
 import { batchShell, type ShellConfig } from '../scheduler/batch/shell.ts'
 import type { Capacity } from '../scheduler/capacity.ts'
@@ -300,8 +301,12 @@ export function parseComplexes(
 
 /** Returns the directories that contain the site's modules and software, based on MODULEPATH. */
 export async function detectSoftwareRoots(environment: Environment): Promise<string[]> {
-  const argv = ['bash', '-lc', 'printf "\\nroots=%s\\n" "$MODULEPATH:$MODULESHOME"']
-  const paths = /^roots=(.*)$/m.exec(await outputOf(argv, environment))?.[1]?.split(':') ?? []
+  const script = `${loginFiles}\nprintf '\\nroots=%s\\n' "$MODULEPATH:$MODULESHOME"`
+  const options = { timeoutMs, env: definedIn(environment), isLogin: true }
+  const login = await runGuarded(script, { ...options, maintainers: withOwnAccount() }).catch(
+    () => undefined,
+  )
+  const paths = /^roots=(.*)$/m.exec(login?.stdout ?? '')?.[1]?.split(':') ?? []
   const roots = paths
     .filter((path) => /^\/(?!(usr|etc|opt)\/)./.test(path))
     .map((path) => path.replace(/(?<=.)\/(modulefiles|modules|share|lmod)(\/.*)?$/i, ''))
@@ -309,12 +314,16 @@ export async function detectSoftwareRoots(environment: Environment): Promise<str
   return [...new Set(roots)].filter((root) => !`${environment['HOME']}/`.startsWith(`${root}/`))
 }
 
+function definedIn(environment: Environment): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(environment).filter((pair): pair is [string, string] => pair[1] !== undefined),
+  )
+}
+
 /** Returns a command's stdout and stderr, or '' if it cannot be run or times out. */
 async function outputOf(argv: readonly string[], environment: Environment): Promise<string> {
   try {
-    const env = Object.fromEntries(
-      Object.entries(environment).filter((pair): pair is [string, string] => pair[1] !== undefined),
-    )
+    const env = definedIn(environment)
     const output = await run(argv, { timeoutMs, env, outputBytesMax: 4 * 1024 * 1024 })
     return `${output.stdout}\n${output.stderr}`
   } catch {

@@ -182,6 +182,8 @@ export interface SharePolicy {
   readonly exportedSoftware: readonly string[]
   /** [SOFT-1] `data.licensed_modules` is unset, so a job takes only the software that it names by path. */
   readonly keepsModules?: boolean
+  /** [TRUST-1] The value of `data.module_maintainers`, if it is set. */
+  readonly moduleMaintainers?: readonly string[]
 }
 
 /** The effect of the site's config on a job that is about to be submitted. */

@@ -12,7 +12,7 @@ type Texts = readonly [reason: string, fix: string]
 const commonTexts: Readonly<Record<StayCode, Texts>> = {
   software_not_exported: [
     'software is not exported',
-    'add its directory and its modulefiles to data.export_software, and set data.licensed_modules',
+    'if its license allows copies, add its directory and its modulefiles to data.export_software, and set data.licensed_modules',
   ],
   software_licensed: [
     'software is licensed',
@@ -20,7 +20,19 @@ const commonTexts: Readonly<Record<StayCode, Texts>> = {
   ],
   software_unpacked: [
     'software cannot be packed',
-    'make it world-readable; if it is too large, raise staging.spool_max',
+    "if it is too large, raise staging.spool_max; the job's status or comment has the details",
+  ],
+  software_restricted: [
+    'software is restricted to some users',
+    'keep the restriction, which may enforce a license; such jobs can move between sites that share a platform.stack',
+  ],
+  software_of_users: [
+    'software is in a directory of a user or a project',
+    "the job's status or comment names it; add only that installation to data.export_software, and only if its owner and its license allow copies",
+  ],
+  software_untrusted: [
+    'needs modulefiles that users can change',
+    "if they belong to staff who install the site's software, name those in data.module_maintainers; otherwise the owner can submit with gridnode's sbatch",
   ],
   modules_unknown: ['modules are not known before the run', owner],
   system: ["needs this site's operating system", "run 'gridnode admin publish-system'"],

@@ -394,8 +394,15 @@ async function setupFor(
   const applies = queuedBy !== undefined || (isAtHome && mayLeave && homeAccess !== 'none')
   if (!applies || options.image !== undefined) return { obstacles: [] }
   if (site === '') throw failure('unreachable', 'the daemon does not respond')
+  const maintainers = (queuedBy ?? context).isOnProxyMachine
+    ? (policy.moduleMaintainers ?? [])
+    : undefined
   const software = hasRoots
-    ? await planSoftware(context, { ...work, lines: linesOf(work) }, { policy, waits: !queuedBy })
+    ? await planSoftware(
+        context,
+        { ...work, maintainers, lines: linesOf(work) },
+        { policy, waits: !queuedBy },
+      )
     : {}
   if (software.obstacle) return { ...software, obstacles: [] }
   const moduleVariables = software.sent?.variables
@@ -404,6 +411,7 @@ async function setupFor(
     ...(await homeSetup(queuedBy ?? context, {
       ...work,
       scheduler,
+      maintainers,
       moduleVariables,
       probed: policy.facts?.additions,
     })),

@@ -12,6 +12,7 @@ import {
   isUnder,
   keepAtHome,
   lacksRoot,
+  siteDirectoryOf,
   withhold,
   type Draft,
   type Obstacle,
@@ -98,7 +99,9 @@ function problemOf(
     return {
       kind: 'site_software',
       text: mayBeColleagues ? `is ${noun} of another user` : 'is software of this site',
-      cause: { code: 'software_not_exported', subject: path },
+      cause: siteDirectoryOf(path)
+        ? { code: 'software_not_exported', subject: path }
+        : { code: 'software_of_users' },
     }
   }
   if (rules.isIgnored(path))

@@ -190,14 +190,20 @@ export function withhold(draft: Draft, path: string, kind: ObstacleKind, given: 
 function causeOf(path: string, kind: ObstacleKind): StayCause {
   if (kind === 'too_large') return { code: kind }
   if (kind === 'other' || isOwn(statusOf(path))) return { code: 'unsent_file' }
-  return { code: 'software_not_exported', subject: siteDirectoryOf(path) }
+  const subject = siteDirectoryOf(path)
+  return subject ? { code: 'software_not_exported', subject } : { code: 'software_of_users' }
 }
 
-/** [STAY-1] Returns the start of a path, such as `/apps/vasp`, without a name that a user may have chosen. */
-export function siteDirectoryOf(path: string): string {
-  const start = path.split('/', 3).join('/')
-  const isOfSite = Number(statusOf(start)?.uid) === 0 && isWorldReadable(start)
-  return isOfSite ? start : path.split('/', 2).join('/')
+/**
+ * [STAY-1] Returns the start of a path, such as `/apps/vasp`, without a name that a user may have chosen.
+ * The administrator may export it, so it is never a directory such as `/proj`, which several owners share.
+ */
+export function siteDirectoryOf(path: string): string | undefined {
+  const [top, start] = [2, 3].map((count) => path.split('/', count).join('/')) as [string, string]
+  const status = statusOf(start)
+  if (!status || !isWorldReadable(start)) return undefined
+  if (Number(status.uid) === 0) return Number(status.mode) & 0o022 ? undefined : start
+  return statusOf(top)?.uid === status.uid ? top : undefined
 }
 
 function isVisibleAtHome(draft: Draft, path: string, kind: ObstacleKind): boolean {

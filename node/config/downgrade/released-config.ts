@@ -28,6 +28,7 @@ interface ReleasedConfig {
 /** The keys that 0.5.0 lacks. */
 export const newKeys: ReadonlyMap<string, Difference[0]> = new Map([
   ['data.licensed_modules', 'config_limits'],
+  ['data.module_maintainers', 'settings'],
   ['dataset.NAME.mirrored', 'settings'],
   ['platform.node_names', 'settings'],
   ['platform.stack', 'settings'],

@@ -3,9 +3,11 @@
 import { basename, dirname } from 'node:path'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { refusalAdvice } from '../../packing/module-guard/guarded-shell.ts'
 import {
   prefixOf,
   readModuleTree,
+  refusedModules,
   type ModuleTree,
   type SiteModule,
   type TreeRequest,
@@ -51,6 +53,13 @@ export async function findLicensedPaths(request: SurveyRequest): Promise<Survey>
     isLicensed,
   )
   const found = licensed.map((module) => ({ ...module, paths: installationsOf(module) }))
+  // [TRUST-4] Such a module may be installed anywhere. The administrator has not yet decided on it.
+  const advice = refusalAdvice(
+    found.flatMap(
+      ({ refused, isOfLogin, paths }) => (isOfLogin && paths.length === 0 && refused) || [],
+    ),
+  )
+  if (advice && !request.maintainers) throw new Error(`${advice}; otherwise set that key to []`)
   const all = new Set([
     ...named.filter((path) => !tree.directories.some((one) => isInside(path, one))),
     ...found.flatMap(({ paths }) => paths),
@@ -64,14 +73,18 @@ export async function findLicensedPaths(request: SurveyRequest): Promise<Survey>
   }
 }
 
-/** [EXPORT-10] Returns the entries that match nothing, and the well-known names that would leave. */
+/**
+ * [EXPORT-10] Returns the entries that match nothing, the well-known names that would leave, and
+ * the exported modulefiles that are not evaluated.
+ */
 export async function compareLicensed(request: SurveyRequest & Pick<ExportRules, 'noExport'>) {
-  const { licensed, profile } = request
+  const { licensed, profile, maintainers } = request
   const [exported, kept] = [realPaths(request.exported), realPaths(request.noExport)]
   const isRelevant = openNameCheck([...licensed, ...restricted])
   const { named, directories } = walkTrees(exported, isRelevant)
   const tree = await readModuleTree({
     profile,
+    maintainers,
     directories,
     // Modulefiles are another account's code. It must not run as root, or unless modules are listed.
     evaluationsMax: process.getuid!() === 0 || licensed.length === 0 ? 0 : 15,
@@ -99,6 +112,10 @@ export async function compareLicensed(request: SurveyRequest & Pick<ExportRules,
   return {
     unmatched: licensed.filter((entry) => !matches(entry, found)),
     unlisted: restricted.filter((entry) => matches(entry, leaving)),
+    refused: await refusedModules(
+      request,
+      tree.modules.filter(({ file }) => isIn([file], exported)),
+    ),
   }
 }
 

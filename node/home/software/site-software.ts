@@ -51,6 +51,7 @@ export interface SoftwareParts {
     readonly own: readonly string[]
     /** `data.licensed_modules` is unset. */
     readonly keepsModules?: boolean
+    readonly maintainers?: readonly string[] | undefined
     readonly stack?: string | undefined
   }
   system?(rules: ExportRules): Promise<PublishedSystem | undefined>
@@ -104,8 +105,8 @@ export function openSiteSoftware(given: SoftwareParts): SiteSoftware {
   setMaxListeners(0, signal)
   const [run, directory] = [openPackers(signal), join(parts.directory, 'site-layers')]
   const request = () => {
-    const { exported, licensed } = parts.settings()
-    return { exported, licensed, profile: parts.profile }
+    const { exported, licensed, maintainers } = parts.settings()
+    return { exported, licensed, maintainers, profile: parts.profile }
   }
   const licensedPaths = watchLicenses({ ...parts, directory, run, signal, request })
   const store = openLayerStore(directory, parts.chunks)

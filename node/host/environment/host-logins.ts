@@ -10,6 +10,13 @@ import type { Logger } from '../../system/logger.ts'
 import { loginEnvironment } from './login-environment.ts'
 import type { TaskHost } from './task-environment.ts'
 
+export interface LoginParts {
+  readonly driver: Driver
+  readonly logger: Logger
+  /** Returns `data.module_maintainers`, which applies to the daemon's own login. */
+  readonly moduleMaintainers?: () => readonly string[] | undefined
+}
+
 interface Cached {
   readonly atMs: number
   readonly login: Promise<TaskHost['login']>
@@ -25,7 +32,7 @@ const caches = new WeakMap<Driver, Map<string, Cached>>()
  * previous result.
  */
 export async function hostLogin(
-  { driver, logger }: { readonly driver: Driver; readonly logger: Logger },
+  { driver, logger, moduleMaintainers }: LoginParts,
   account: LocalAccount | undefined,
   asOwner?: AsOwner,
 ): Promise<Omit<TaskHost, 'isHome'>> {
@@ -40,7 +47,11 @@ export async function hostLogin(
   const [name, atMs] = [account?.name ?? '', clock.monotonicMs()]
   const last = cache.get(keyOf(name, isSandboxed))
   if (last && atMs - last.atMs < cacheMs) return { login: await last.login, isSandboxed }
-  const login = loginEnvironment({ account, isSandboxed }).catch((error: unknown) => {
+  const login = loginEnvironment({
+    account,
+    isSandboxed,
+    maintainers: moduleMaintainers?.(),
+  }).catch((error: unknown) => {
     logger.warn('the login shell failed; tasks may lack modules', {
       account: name,
       error: messageOf(error),

@@ -7,6 +7,12 @@ import {
   isSessionVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import {
+  loginFiles,
+  printUnguarded,
+  runGuarded,
+  withOwnAccount,
+} from '../../packing/module-guard/guarded-shell.ts'
 import { SchedulerFailure, type LocalAccount } from '../../scheduler/driver.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
@@ -21,6 +27,8 @@ export interface Login {
    * variables that this profile sets.
    */
   readonly isSandboxed: boolean
+  /** The value of `data.module_maintainers`. */
+  readonly maintainers?: readonly string[] | undefined
   /** The environment that the login shell starts with; the daemon's by default. */
   readonly base?: Readonly<Record<string, string>>
 }
@@ -28,7 +36,8 @@ export interface Login {
 const timeoutMs = 30_000
 /** Separates the variables from any output of the profile. */
 const marker = 'gridnode-environment'
-const print = `printf '\\0${marker}\\0'; exec /usr/bin/env -0`
+const separate = `printf '\\0${marker}\\0'`
+const print = `${separate}; exec /usr/bin/env -0`
 
 /**
  * Returns the login environment without secrets and session variables. PATH includes the daemon's
@@ -39,24 +48,34 @@ const print = `printf '\\0${marker}\\0'; exec /usr/bin/env -0`
 export async function loginEnvironment({
   account,
   isSandboxed,
+  maintainers,
   base = ownEnvironment(),
 }: Login): Promise<Map<string, string>> {
   const env = {
     ...base,
     ...(account && { HOME: account.home, USER: account.name, LOGNAME: account.name }),
   }
-  const read = async (...args: readonly string[]): Promise<[string, string][]> => {
+  const options = { timeoutMs, env, cwd: '/' }
+  // [TRUST-3] A task without a sandbox has the same rights as this shell.
+  const isGuarded = isSandboxed && !account
+  const read = async (files: string, ...args: readonly string[]): Promise<[string, string][]> => {
     try {
-      const argv = [...accountArguments(account), 'bash', ...args]
-      return variablesIn((await run(argv, { timeoutMs, env, cwd: '/' })).stdout)
+      const { stdout } = await (isGuarded
+        ? runGuarded(`${files}\n${separate}; ${printUnguarded}`, {
+            ...options,
+            maintainers: withOwnAccount(maintainers),
+            isLogin: true,
+          })
+        : run([...accountArguments(account), 'bash', ...args], options))
+      return variablesIn(stdout)
     } catch (error) {
       if (error instanceof SchedulerFailure && error.code === 'missing') return []
       throw error
     }
   }
   const [own, system] = await Promise.all([
-    read('-lc', print),
-    isSandboxed ? read('--noprofile', '-lc', `. /etc/profile; ${print}`) : [],
+    read(loginFiles, '-lc', print),
+    isSandboxed ? read('. /etc/profile', '--noprofile', '-lc', `. /etc/profile; ${print}`) : [],
   ])
   const shown = own.filter(([name]) => !isSandboxed || isSiteVariable(name))
   const found = new Map([...system, ...shown])

@@ -12,7 +12,12 @@ import {
 import { loadsOf, type ModuleEntry } from '../../../protocol/rules/jobs/platform/module-list.ts'
 import { systemPrograms } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { OfferedPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
-import { run } from '../../scheduler/processes/exec.ts'
+import {
+  loginFiles,
+  runGuarded,
+  withOwnAccount,
+  type Refused,
+} from '../../packing/module-guard/guarded-shell.ts'
 import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
 import { Failure } from '../../system/failure.ts'
 import { parseSpider, withLoadedParents } from './module-output.ts'
@@ -24,6 +29,14 @@ export interface Detected {
   readonly loaded: readonly string[]
   readonly separators: string
   readonly isLmod: boolean
+}
+
+export interface Detection {
+  readonly signal: AbortSignal
+  /** The value of `data.module_maintainers`. */
+  readonly maintainers: readonly string[] | undefined
+  /** [TRUST-3] Receives the files that were not evaluated. */
+  onRefused(refused: readonly Refused[]): void
 }
 
 const marker = '\0gridnode\0'
@@ -47,9 +60,9 @@ const outputBytesMax = 256 * 1024 * 1024
 const modulefilesMax = 50_000
 
 /** @throws if the login shell does not finish */
-export async function detectPlatform(signal: AbortSignal): Promise<Detected> {
+export async function detectPlatform(detection: Detection): Promise<Detected> {
   const [libc = '', programs = '', loaded = '', lmod = '', setting = '', available = ''] =
-    await sectionsOf(survey, 120_000, signal)
+    await sectionsOf(survey, 120_000, detection)
   const [cpus = '', ...releases] = await Promise.all(
     ['/proc/cpuinfo', ...osReleasePaths].map(textOf),
   )
@@ -87,26 +100,39 @@ export function repositoriesOf(mounted: readonly string[], settings: string): st
 
 /**
  * Lists the modules of a hierarchical Lmod tree, which `avail` shows only after their parents are
- * loaded. This evaluates every modulefile, and can take minutes. Returns none if the tree is flat.
+ * loaded. This evaluates every trusted modulefile, and can take minutes. Returns none if the tree is flat.
  */
-export async function detectHierarchy(signal: AbortSignal): Promise<ModuleEntry[]> {
+export async function detectHierarchy(detection: Detection): Promise<ModuleEntry[]> {
   const spider = '"${LMOD_CMD%/*}/spider" -o spider-json "$MODULEPATH"'
-  const [json = ''] = await sectionsOf(`${separate}; ${spider}; ${separate}`, 20 * 60_000, signal)
+  const [json = ''] = await sectionsOf(
+    `${separate}; ${spider}; ${separate}`,
+    20 * 60_000,
+    detection,
+  )
   const tree = parseSpider(json).slice(0, modulefilesMax)
   if (!tree.some(({ parents = [] }) => parents.length > 0)) return []
   const direct = new Map<string, string[]>()
   for (const { file } of tree) {
-    signal.throwIfAborted()
+    detection.signal.throwIfAborted()
     if (!direct.has(file)) direct.set(file, loadsOf(await textOf(file)))
   }
   return withLoadedParents(tree, direct)
 }
 
 /** Runs a script in a login shell, and returns its output between the markers. */
-async function sectionsOf(script: string, timeoutMs: number, signal: AbortSignal) {
+async function sectionsOf(script: string, timeoutMs: number, detection: Detection) {
   const env = ownEnvironment()
-  const argv = ['bash', '-lc', script, env['PATH'] ?? '', ...systemPrograms]
-  const { stdout } = await run(argv, { timeoutMs, env, cwd: '/', outputBytesMax, signal })
+  const { stdout, refused } = await runGuarded(`${loginFiles}\n${script}`, {
+    timeoutMs,
+    env,
+    cwd: '/',
+    outputBytesMax,
+    signal: detection.signal,
+    maintainers: withOwnAccount(detection.maintainers),
+    isLogin: true,
+    args: [env['PATH'] ?? '', ...systemPrograms],
+  })
+  detection.onRefused(refused)
   const sections = stdout.split(marker).slice(1, -1)
   if (sections.length === 0) throw new Failure('malformed', 'bash exited while reading the profile')
   return sections

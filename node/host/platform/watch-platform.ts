@@ -13,12 +13,19 @@ import {
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { OwnPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import type { CurrentConfig } from '../../config/current-config.ts'
+import { refusalAdvice } from '../../packing/module-guard/guarded-shell.ts'
 import type { Capacity } from '../../scheduler/capacity.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { Logger } from '../../system/logger.ts'
 import type { KnownFacts } from '../facts/known-facts.ts'
-import { detectHierarchy, detectPlatform, type Detected } from './detect-platform.ts'
+import {
+  detectHierarchy,
+  detectPlatform,
+  type Detected,
+  type Detection,
+} from './detect-platform.ts'
 import { parseAvailable, softwareOf } from './module-output.ts'
 
 export interface PlatformWatch {
@@ -37,6 +44,7 @@ const surveyMs = 10 * 60_000
 /** Walking a hierarchy is expensive, so it is repeated less often unless its top level changes. */
 const hierarchyMs = 60 * 60_000
 const firstWaitMs = 10_000
+const warnedMax = 64
 /** The software of the daemon's machine says nothing about that of pods or of other sites. */
 const nothing: Detected = { machine: {}, available: '', loaded: [], separators: '.', isLmod: false }
 
@@ -57,6 +65,7 @@ export function watchPlatform(parts: Parts): PlatformWatch {
   let running: Promise<void> | undefined
   let dueMs = -Infinity
   let hierarchy = { available: '', dueMs, entries: [] as readonly ModuleEntry[] }
+  const warned = new BoundedMap<string, true>(warnedMax)
 
   const publish = (detected: Detected, below: readonly ModuleEntry[]): void => {
     const available = parseAvailable(detected.available)
@@ -74,7 +83,17 @@ export function watchPlatform(parts: Parts): PlatformWatch {
   }
 
   const detect = async (): Promise<void> => {
-    const detected = login === 'host' ? await detectPlatform(stopping.signal) : nothing
+    const detection: Detection = {
+      signal: stopping.signal,
+      maintainers: current.config.data.moduleMaintainers,
+      onRefused(refused) {
+        const detail = refusalAdvice(refused)
+        if (detail === undefined || warned.get(detail)) return
+        warned.refresh(detail, true)
+        logger.warn('skipped modulefiles that users can change', { detail })
+      },
+    }
+    const detected = login === 'host' ? await detectPlatform(detection) : nothing
     const file = current.config.platform.modules_file
     if (file !== undefined)
       return publish({ ...detected, available: await readFile(file, 'utf8') }, [])
@@ -83,7 +102,7 @@ export function watchPlatform(parts: Parts): PlatformWatch {
     const { available } = detected
     if (available === hierarchy.available && clock.monotonicMs() < hierarchy.dueMs) return
     hierarchy = { ...hierarchy, available, dueMs: clock.monotonicMs() + hierarchyMs }
-    hierarchy.entries = await detectHierarchy(stopping.signal)
+    hierarchy.entries = await detectHierarchy(detection)
     publish(detected, hierarchy.entries)
   }
 

@@ -60,7 +60,7 @@ export interface TestJob {
   observe(status: TaskStatus, sinceEpochMs: number): void
 }
 
-type Parts = Pick<HostParts, 'driver' | 'workspace' | 'logger'>
+type Parts = Pick<HostParts, 'driver' | 'workspace' | 'logger' | 'moduleMaintainers'>
 
 const retryMs = 15_000
 /** A shared file system may show the output long after the scheduler has reported the end. */

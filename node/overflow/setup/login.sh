@@ -9,10 +9,14 @@ fi
 readonly gridnode_home=$home gridnode_command=$2 gridnode_placeholder=/dev/null/home
 export HOME=$gridnode_placeholder USER=$name LOGNAME=$name SHELL=$shell
 cd / || exit
+# The profile may load modules, or read their defaults [TRUST-3].
+# shellcheck source=/dev/null
+. "${0%/*}/module-guard/start.sh" || exit
 set --
 # shellcheck source=/dev/null
 . /etc/profile
 unset IFS
+gridnode_unguard
 for name in $(compgen -e); do
   export "$name=${!name//$gridnode_placeholder/"$gridnode_home"}"
 done

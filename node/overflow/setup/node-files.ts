@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, statSync, symlinkSync } fr
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
+import { guardFiles } from '../../packing/module-guard/guarded-shell.ts'
 import { compileLibrary } from '../../system/compile-library.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { proxyScript } from '../proxy-script.ts'
@@ -50,6 +51,9 @@ read -r line <${plugstack} && [ "$line" = 'required ${hook}' ] && [ -s ${proxy} 
     buildHook(settings, release),
     updateFile(proxy, proxyScript({ ...settings, spool: overflowPaths.spool })),
     updateFile(requeue, readProgram('./requeue.sh', import.meta.url)),
+    ...guardFiles([]).map(([name, text]) =>
+      updateFile(join(directory, 'module-guard', name), text),
+    ),
     updateFile(login, readProgram('./login.sh', import.meta.url)),
     updateFile(plugstack, `required ${hook}\n`),
     updateFile(stepDaemon, guard, 0o755),

@@ -4,8 +4,14 @@ export const stayCodes = [
   /** A module, or other software of the site, is not in `data.export_software`. */
   'software_not_exported',
   'software_licensed',
-  /** The daemon cannot pack it: it is too large, or not world-readable. */
+  /** The daemon cannot pack it. Up to version 0.6.0, this includes `software_restricted`. */
   'software_unpacked',
+  /** It is not world-readable, or its modulefile tests the user's groups. */
+  'software_restricted',
+  /** It is not exported, and is in a directory that root does not maintain alone. */
+  'software_of_users',
+  /** [TRUST-5] */
+  'software_untrusted',
   /** Its modules are not known before it runs. */
   'modules_unknown',
   /** It needs the home's distribution, or a file of the home's system. */

@@ -3,6 +3,8 @@
 import type { CampusSite } from '../campus.ts'
 
 export const licensedText = 'only-for-the-licensee'
+/** Lists the accounts that have evaluated a modulefile of a user. */
+export const evaluationLog = '/var/log/who-evaluated'
 
 export async function installAtHome(site: CampusSite): Promise<void> {
   install(site, '/apps', 'nwchem/2021.1 nwchem/2022.5 nwchem/2024 lmp/1.0 siesta', '2022.5')
@@ -53,6 +55,27 @@ async function installExported(site: CampusSite): Promise<void> {
   })
   add('viewer/1', { more: 'depends_on("gaussian")' })
   add('extra/1', { top: '/opt/extra/1' })
+  // A community's collection, behind a gateway module as in Lmod's manual, and an installer's module.
+  const mark = `os.execute("id -un >>${evaluationLog}")\n`
+  root.write(
+    '/apps/modulefiles/biology/1.lua',
+    'if mode() ~= "spider" then prepend_path("MODULEPATH", "/proj/bio/modulefiles") end\n',
+  )
+  root.write(
+    '/apps/modulefiles/community/1.lua',
+    'prepend_path("MODULEPATH", "/proj/bio/modulefiles")\n',
+  )
+  root.write(
+    '/proj/bio/modulefiles/suite/1.lua',
+    `${mark}prepend_path("MODULEPATH", "/proj/bio/more")\n`,
+  )
+  root.write(
+    '/proj/bio/modulefiles/aligner/1.lua',
+    `${mark}prepend_path("PATH", "/proj/bio/bin")\n`,
+  )
+  root.write(evaluationLog, '')
+  add('installed/1')
+  await root.run(`chmod 666 ${evaluationLog}; chown -R daemon /proj/bio`)
   for (const name of ['linked/1', 'plugin/1', 'mpi/4']) add(name)
   await root.run(`set -e; cd /apps; ln -s 2022.5.lua modulefiles/gmx/default
     build() {

@@ -6,7 +6,7 @@ import type { Campus } from '../campus.ts'
 import { inOneBatch } from '../native/batches.ts'
 import { setTemporarily } from '../shared.ts'
 import { homeCampus } from './home-campus.ts'
-import { licensedText } from './module-trees.ts'
+import { evaluationLog, licensedText } from './module-trees.ts'
 import { waysAt, type Files } from './ways.ts'
 
 let campus: Campus
@@ -182,6 +182,25 @@ together('[SOFT-8] a run is repeated at the home if a module does not load at th
     },
   }),
 )
+
+t("[SOFT-7] [TRUST-3] [TRUST-5] only a job's owner evaluates a user's modulefile", async (ctx) => {
+  const [site, root] = [campus.site('slurm'), campus.site('slurm').user('root')]
+  const community = job('module load biology; module load aligner')
+  const installed = job('module load installed; installed')
+  await root.run('chown -R bin /apps/modulefiles/installed')
+  ctx.after(() => root.run('chown -R root /apps/modulefiles/installed'))
+  await compare({
+    community: { files: community, reason: 'aligner/1.lua, which users can change' },
+    unlisted: { files: installed, reason: 'installed/1.lua, which users can change' },
+  })
+  // The job and its twin have run on a compute node.
+  assert.equal(root.read(evaluationLog), `${owner}\n${owner}\n`)
+  await predict({ login: { files: community, reason: '/proj/bio/modulefiles is software that' } })
+
+  await setTemporarily(ctx, site, { 'data.module_maintainers': '["bin"]' })
+  await compare({ listed: { files: installed } })
+  assert.notMatch(root.read(evaluationLog), /gridnode|root/)
+})
 
 t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async (ctx) => {
   const user = campus.site('slurm').user(owner)

@@ -1,8 +1,9 @@
 // Repeats module commands with the site's own module system, to learn which versions they load.
 //
-// Invariant: only the site's profile and modulefiles are evaluated. The shell has none of the user's
-// variables and files, because no code of a user may run on the proxy machine of overflow.
+// Invariant: the shell has none of the user's variables and files. On the proxy machine of overflow,
+// where no code of a user may run, it evaluates no file that one can change [TRUST-3].
 
+import type { Refused } from '../../../../node/packing/module-guard/guarded-shell.ts'
 import { singleQuoted } from '../../../../protocol/base/shell-word.ts'
 
 export interface ModuleState {
@@ -17,6 +18,7 @@ export interface ModuleRun {
   readonly login: ModuleState
   /** The state before the first command, and after each. */
   readonly states: readonly ModuleState[]
+  readonly refused?: readonly Refused[]
 }
 
 export interface ModuleSteps {
@@ -26,6 +28,8 @@ export interface ModuleSteps {
   readonly directories?: readonly string[]
   /** The caller must ensure that the directory of a `use` is the site's. */
   readonly commands: readonly (readonly [action: string, name: string])[]
+  /** If set, only these accounts' files are evaluated, and those of root. */
+  readonly maintainers?: readonly string[] | undefined
 }
 
 const timeoutMs = 60_000
@@ -57,10 +61,12 @@ export async function runModules({
   loaded,
   directories,
   commands,
+  maintainers,
 }: ModuleSteps): Promise<ModuleRun> {
   const { run } = await import('../../../../node/scheduler/processes/exec.ts')
+  const guard = await import('../../../../node/packing/module-guard/guarded-shell.ts')
   const word = (name: string): string => (isModuleName(name) ? singleQuoted(name) : '')
-  const state = String.raw`{ /usr/bin/env -0; printf '\0'; } >&9`
+  const state = String.raw`{ ${maintainers ? guard.printUnguarded : '/usr/bin/env -0'}; printf '\0'; } >&9`
   const replacement =
     directories &&
     `case ${singleQuoted(loaded.join(':'))}: in "$LOADEDMODULES":*) ;;
@@ -84,12 +90,14 @@ done
 [ $# = 0 ] || module load "$@" || for name; do module load "$name"; done
 ${state}
 ${lines.join('\n')}`
-  const argv = ['bash', '--noprofile', '--norc', '-c', script]
-  const { stdout } = await run(argv, { timeoutMs, env, cwd: '/', outputBytesMax })
+  const options = { timeoutMs, env, cwd: '/', outputBytesMax }
+  const { stdout, refused } = maintainers
+    ? await guard.runGuarded(script, { ...options, maintainers })
+    : { ...(await run(['bash', '--noprofile', '--norc', '-c', script], options)), refused: [] }
   const [type, ...sections] = stdout.split('\0\0').slice(0, -1)
   if (sections.length !== commands.length + 2) throw new Error('the login shell exited early')
   const [login, ...states] = sections.map(stateOf)
-  return { hasModules: type !== 'is ', login: login!, states }
+  return { hasModules: type !== 'is ', login: login!, states, refused }
 }
 
 function stateOf(section: string): ModuleState {

@@ -13,8 +13,9 @@ import { listOf } from '../search.ts'
 import type { JobLine } from './added-uses.ts'
 import { isModuleName, type ModuleRun, type ModuleState, type ModuleSteps } from './module-login.ts'
 import { withFullName } from './pin-modules.ts'
+import { untrustedModule } from './untrusted-modules.ts'
 
-export interface ModuleJob {
+export interface ModuleJob extends Pick<ModuleSteps, 'maintainers'> {
   readonly script: string
   readonly scan: Scan
   readonly lines: readonly JobLine[]
@@ -42,6 +43,7 @@ const ownDefaults = ['.modulerc', '.modulerc.lua']
 export function moduleSteps(job: ModuleJob): ModuleSteps {
   const { env, inheritsEnvironment } = job
   return {
+    maintainers: job.maintainers,
     loaded: inheritsEnvironment ? (env['LOADEDMODULES']?.split(':') ?? []) : [],
     commands: callsOf(job.scan)
       .slice(0, commandsMax)
@@ -49,7 +51,10 @@ export function moduleSteps(job: ModuleJob): ModuleSteps {
   }
 }
 
-export function moduleVersions(job: ModuleJob, { hasModules, states }: ModuleRun): ModuleVersions {
+export function moduleVersions(job: ModuleJob, run: ModuleRun): ModuleVersions {
+  const { hasModules, states } = run
+  const untrusted = untrustedModule(run, moduleSteps(job))
+  if (untrusted) return { kind: 'unknown', obstacle: untrusted }
   const { scan, env } = job
   const calls = callsOf(scan)
   if (!hasModules && !env['MODULEPATH']) return { kind: 'lacking' }

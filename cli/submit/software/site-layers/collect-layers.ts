@@ -5,7 +5,7 @@ import type { RefusedLayer, SiteLayer } from '../../../../protocol/api/site-soft
 import { repositoryAt } from '../../../../protocol/rules/jobs/platform/cvmfs.ts'
 import { isInside, layersMax, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../../base/command.ts'
-import { resolveLinks, type PassedLink } from '../../local-paths.ts'
+import { isWorldReadable, resolveLinks, type PassedLink } from '../../local-paths.ts'
 import { isUnder, siteDirectoryOf, type Obstacle } from '../../share/share-draft.ts'
 import { exists } from '../file-lookup.ts'
 import { prefixOf, wanted, type Wanted } from './module-paths.ts'
@@ -39,7 +39,7 @@ const pathsLengthMax = 14_000
 const refusalCodes = {
   not_exported: 'software_not_exported',
   licensed: 'software_licensed',
-  unreadable: 'software_unpacked',
+  unreadable: 'software_restricted',
   too_large: 'software_unpacked',
 } as const satisfies Record<RefusedLayer['refusal'], string>
 
@@ -131,11 +131,17 @@ function mayBeLayer(
       found.obstacles.push({
         text: `${subject} ${detail}`,
         origin,
-        cause: { code, subject: shown },
+        cause:
+          code === 'software_not_exported' && !shown
+            ? { code: 'software_of_users' }
+            : { code, subject: shown },
       })
     return false
   }
   const [refusal, repository] = [refused.get(path), repositoryAt(path)]
+  // The daemon also calls a layer unreadable if packing it has failed.
+  if (refusal?.refusal === 'unreadable' && isWorldReadable(path))
+    return stay('software_unpacked', refusal.detail)
   if (refusal) return stay(refusalCodes[refusal.refusal], refusal.detail)
   if (content === 'system') return true
   if (site.own.some((one) => isInside(one, path))) return stay('other', "contains the job's files")

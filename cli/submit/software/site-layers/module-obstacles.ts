@@ -39,7 +39,7 @@ export function moduleObstacle(
       if (hasCredential(textOf(file)))
         return stay('software_unpacked', 'whose modulefile may contain credentials')
       if (!isWorldReadable(realPathOf(file)) || groupTest.test(codeOfModule(file)))
-        return stay('software_unpacked', "which depends on the user's groups")
+        return stay('software_restricted', "which depends on the user's groups")
       const isNamed = !origin || verb === 'unloads' || origin.name === name
       if (!isNamed && defaults.includes(`${name.split('/', 1)[0]}/`))
         return stay('modules_unknown', 'whose version your own .modulerc may change')

@@ -24,6 +24,7 @@ import {
   type ModuleJob,
 } from '../home-setup/module-versions.ts'
 import { cached } from '../home-setup/recent.ts'
+import { untrustedModule } from '../home-setup/untrusted-modules.ts'
 import { listOf } from '../search.ts'
 import { isStartupFile, scanStartup, startupNames } from '../startup-file.ts'
 import { withCollections } from './collections.ts'
@@ -53,7 +54,7 @@ const noState: ModuleState = { loaded: [], directories: [], env: {} }
 const cause = { code: 'modules_unknown' } as const
 
 /**
- * @param exported the real paths of `data.export_software`, whose modulefiles are trusted
+ * @param exported the real paths of `data.export_software`, in which a job may `use` directories
  * @throws if the login shell does not finish
  */
 export async function resolveModules(
@@ -61,14 +62,17 @@ export async function resolveModules(
   job: ModuleJob,
   exported: readonly string[],
 ): Promise<ResolvedModules> {
-  const { env } = job
+  const { env, maintainers } = job
   const run = (steps: ModuleSteps): Promise<ModuleRun> =>
-    cached(context, JSON.stringify(steps), () => runModules(steps))
-  const { login } = await run({ loaded: [], commands: [] })
-  const isTrusted = (path: string): boolean =>
+    cached(context, JSON.stringify([steps, maintainers]), () =>
+      runModules({ ...steps, maintainers }),
+    )
+  const first = await run({ loaded: [], commands: [] })
+  const { login } = first
+  const isOfSite = (path: string): boolean =>
     login.directories.includes(path) || (isUnder(realPathOf(path), exported) && !isUsers(path))
   const { scan, files: collections } = withCollections(job.scan, { ...login.env, ...env })
-  const calls = callsOf(scan, ({ action, name }) => action === 'use' && isTrusted(name))
+  const calls = callsOf(scan, ({ action, name }) => action === 'use' && isOfSite(name))
   const isInherited = job.inheritsEnvironment && env['MODULEPATH'] !== undefined
   const submitted = isInherited ? listOf(env['MODULEPATH']) : login.directories
   const loaded = isInherited
@@ -85,10 +89,11 @@ export async function resolveModules(
   const commands = (unlisted ? [] : calls).map(
     ({ action, name }) => [loads.test(action) ? 'load' : action, name] as const,
   )
-  const { states } =
+  const last =
     commands.length === 0 && loaded.join() === login.loaded.join()
-      ? { states: [login] }
-      : await run({ loaded, directories: submitted.filter(isTrusted), commands })
+      ? first
+      : await run({ loaded, directories: submitted.filter(isOfSite), commands })
+  const { states } = last
   const steps = commands.map((_, at) => ({
     before: states[at]!,
     after: states[at + 1]!,
@@ -118,7 +123,10 @@ export async function resolveModules(
         action === 'load' && !isFailureHandled && !isTested(name) && !loadedAs(name, before, after),
     ),
     obstacle:
-      unlisted ?? doubts[0] ?? (isInherited && isKept ? unrepeated(job, states[0]!) : undefined),
+      unlisted ??
+      untrustedModule(last, { loaded, commands }) ??
+      doubts[0] ??
+      (isInherited && isKept ? unrepeated(job, states[0]!) : undefined),
   }
 }
 

@@ -1,33 +1,17 @@
 // Tests the licensed paths, the stand-ins and the proposal with the real Lmod and Environment Modules.
 
-import { existsSync, writeFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { localMachine, parseConfig } from '../../../../node/config/config.ts'
 import { configText, initDefaults } from '../../../../node/config/text.ts'
 import { checkLicensedModules } from '../../../../node/monitoring/names/licensed-modules.ts'
 import { proposedKeys, proposeExport } from '../../../../node/packing/propose-export.ts'
 import { withheldDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
-import { modulePackages } from '../../../campus/software.ts'
-import { assert, suite, type Context } from '../../../harness.ts'
-import { createTree, openSite, shell } from './software-rig.ts'
+import { assert, suite } from '../../../harness.ts'
+import { createTree, openSite, profileOf, shell, tcl } from './software-rig.ts'
 
 const t = suite('exported module trees')
-const tcl = (...lines: string[]): string => ['#%Module', ...lines, ''].join('\n')
 const programs = (names: string) =>
   Object.fromEntries(names.split(' ').map((name) => [`${name}/run`, '']))
-
-/** Returns a profile that defines `module`. */
-function profileOf(ctx: Context, isLmod: boolean, modulePath: string): string {
-  if (!existsSync(modulePackages)) ctx.skip('run test/campus/install-modules')
-  const profile = `${ctx.tmp()}/profile`
-  const command = isLmod
-    ? `${modulePackages}/lmod/usr/share/lmod/lmod/libexec/lmod`
-    : `tclsh ${modulePackages}/environment-modules/usr/lib/*/modulecmd.tcl`
-  writeFileSync(
-    profile,
-    `export MODULEPATH=${modulePath} LMOD_FAST_TCL_INTERP=no\nmodule() { eval "$(${command} bash "$@")"; }`,
-  )
-  return profile
-}
 
 t('[EXPORT-10] a misspelled entry and an omitted licensed module are reported', async (ctx) => {
   const apps = createTree(ctx, {

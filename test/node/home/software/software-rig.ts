@@ -1,7 +1,7 @@
 // Creates a software tree and the service that exports it, with real packer processes.
 
 import { execFileSync } from 'node:child_process'
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { zstdDecompressSync } from 'node:zlib'
 import type { Context as Command } from '../../../../cli/base/command.ts'
@@ -20,12 +20,29 @@ import type {
   SiteLayerRequest,
   SiteLayersBody,
 } from '../../../../protocol/api/site-software.ts'
+import { modulePackages } from '../../../campus/software.ts'
 import { assert, type Context } from '../../../harness.ts'
 
 export const line = { show() {}, transfer() {}, print() {}, clear() {} }
 
 export function shell(cwd: string, script: string): string {
   return execFileSync('bash', ['-ec', script], { cwd, encoding: 'utf8' })
+}
+
+export const tcl = (...lines: string[]): string => ['#%Module', ...lines, ''].join('\n')
+
+/** Returns a profile that defines `module`. */
+export function profileOf(ctx: Context, isLmod: boolean, modulePath: string): string {
+  if (!existsSync(modulePackages)) ctx.skip('run test/campus/install-modules')
+  const profile = `${ctx.tmp()}/profile`
+  const command = isLmod
+    ? `${modulePackages}/lmod/usr/share/lmod/lmod/libexec/lmod`
+    : `tclsh ${modulePackages}/environment-modules/usr/lib/*/modulecmd.tcl`
+  writeFileSync(
+    profile,
+    `export MODULEPATH=${modulePath} LMOD_FAST_TCL_INTERP=no\nmodule() { eval "$(${command} bash "$@")"; }`,
+  )
+  return profile
 }
 
 /** In `files`, paths are relative to the tree, and `@` stands for it. */
