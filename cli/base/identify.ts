@@ -10,7 +10,7 @@ export type SignRequest = (target: string) => Promise<string | undefined>
 
 /** The routes whose response depends on the user. */
 const personalRoutes =
-  /^\/v1\/((jobs|native-jobs|view\/jobs|projects)\/|(jobs|native-jobs|batch|report|projects|guests|assignments)(\?|$))/
+  /^\/v1\/((jobs|native-jobs|view\/jobs|projects)\/|(jobs|native-jobs|batch|report|gain|projects|guests|assignments)(\?|$))/
 
 /** [GATE-3] Stored files belong to a key, also for an administrator, whose jobs use node.sock. */
 const fileRoutes = /^\/v1\/(chunks|site-layers|quotes)(\/|$)/

@@ -5,8 +5,10 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { join } from 'node:path'
+import { identification } from '../../cli/base/identify.ts'
 import { endpoints } from '../../node/api/endpoints/table.ts'
 import type { MissingChunks } from '../../protocol/api/chunk-bundle.ts'
+import type { GainResponse } from '../../protocol/api/gain.ts'
 import type { JobDetail, SubmitResponse } from '../../protocol/api/jobs.ts'
 import { keyPairFromSeed, sha256Hex, sign, toHex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -317,6 +319,27 @@ t('this suite has a valid request for every route that can select a job', () => 
 
 t("a user cannot report the copy-back of another user's job", async () => {
   assert.match((await reportCopyBack('eve')).text, /not_owner|not_found/)
+})
+
+t('[GAIN-1] a command identifies its user, who gets only their own gain', async () => {
+  const call = { method: 'GET', url: '/v1/gain?days=2', body: '' }
+  assert.ok(identification(site.directory, { ...call, path: call.url }) !== 'none')
+  const seen = async (door: Door, more = '') => {
+    const { status, text } = await send(door, { ...call, url: call.url + more })
+    const { user, total } = JSON.parse(text) as GainResponse
+    return status === 200 ? `${user ?? 'all'} ${total.stayedJobs}` : 'refused'
+  }
+  const doors = [
+    signedBy('ada'),
+    signedBy('eve'),
+    signedBy('olga'),
+    signedBy('new', 'ada'),
+    anonymous,
+  ]
+  assert.equal(
+    await Promise.all([...doors.map((door) => seen(door)), seen(signedBy('eve'), '&user=ada')]),
+    ['ada 1', 'eve 0', 'all 1', 'refused', 'refused', 'refused'],
+  )
 })
 
 t("[NAME-7] the owner and operators can read a job's contents", async () => {
