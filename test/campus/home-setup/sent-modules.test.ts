@@ -199,7 +199,18 @@ t("[SOFT-7] [TRUST-3] [TRUST-5] only a job's owner evaluates a user's modulefile
 
   await setTemporarily(ctx, site, { 'data.module_maintainers': '["bin"]' })
   await compare({ listed: { files: installed } })
-  assert.notMatch(root.read(evaluationLog), /gridnode|root/)
+
+  // Only the logins of the daemon and of the proxy machine have this home directory.
+  const before = root.read(evaluationLog)
+  const profile = '/etc/profile.d/zz.sh'
+  root.write(
+    profile,
+    '[ "$HOME" != /dev/null/home ] || { module load biology; module load aligner; }\n',
+  )
+  ctx.after(() => root.run(`rm ${profile}`))
+  await compare({ login: { files: job('echo', '#!/bin/bash\n#SBATCH --export=NONE') } })
+  assert.equal(root.read(evaluationLog), before)
+  assert.notMatch(before, /gridnode|root/)
 })
 
 t('[EXPORT-9] a module that becomes licensed does not leave with a queued job', async (ctx) => {
