@@ -23,6 +23,7 @@ import { rulesTargets } from './rules-targets.ts'
 import { scanTarget } from './scan-target.ts'
 import { calendarTargets } from './schedulers/calendar-targets.ts'
 import { kubernetesTargets } from './schedulers/kubernetes-targets.ts'
+import { sacctExportTarget } from './schedulers/sacct-export-target.ts'
 import { slurmPolicyTarget } from './schedulers/slurm-policy-target.ts'
 import { sessionTargets } from './session-targets.ts'
 import { stepTargets } from './step-targets.ts'
@@ -43,6 +44,7 @@ export function allTargets(): Target[] {
     ...federationTargets,
     ...calendarTargets,
     slurmPolicyTarget,
+    sacctExportTarget,
     ...nativeTargets,
     ...metricsTargets,
     ...userTargets(),

@@ -1,13 +1,14 @@
 // Tests the Slurm driver with accounting in slurmdbd and MariaDB, the usual setup: the outcome of
 // tasks that squeue no longer lists, enforced associations, and a database that hangs.
 
-import { chownSync, existsSync, rmSync, writeFileSync } from 'node:fs'
+import { chownSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { localMachine, parseConfig } from '../../node/config/config.ts'
 import { unknownNames } from '../../node/monitoring/names/unknown-names.ts'
 import type { Driver, EndedTask, Submission, TaskStatus } from '../../node/scheduler/driver.ts'
 import { slurmDriver } from '../../node/scheduler/slurm/driver.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
+import { parseExport } from '../sim/center/forecast/sacct-export.ts'
 import { openBench, readOutput, type Bench } from './batch-rig.ts'
 import { slurmBin, slurmMissing, startSlurmCluster, type SlurmCluster } from './slurm-cluster.ts'
 
@@ -232,4 +233,20 @@ t('misspelled partitions and accounts in the config are reported', async () => {
       'scheduler.partition: partition nosuch does not exist',
     ],
   )
+})
+
+t('a forecast reads the output of the command in its guide', async () => {
+  const guide = readFileSync(join(import.meta.dirname, '../../docs/admin/forecast.md'), 'utf8')
+  const command = /TZ=UTC [^>]*/
+    .exec(guide)![0]
+    .replace(/--starttime=\S+ --endtime=\S+/, '--starttime=now-1days --endtime=now')
+  const before = Date.now()
+  await shared!.command(['sbatch', '-o/dev/null', '-n3', '-t77', '--wrap=srun -n1 sleep 2'])
+  const run = await eventually(async () => {
+    const text = await shared!.command(['sh', '-c', command])
+    if (!/:\d\d\|3\|01:17:00$/m.test(text)) return undefined
+    return parseExport(text).runs.find(({ limitSeconds }) => limitSeconds === 77 * 60)
+  })
+  assert.equal(run.cores, 3)
+  assert.ok(run.eligibleEpochMs > before - 1_000 && run.endEpochMs >= run.startEpochMs + 2_000)
 })

@@ -1,6 +1,6 @@
 // `npm run scenarios`: runs all scheduling scenarios, or the named ones. `queue`, `native`,
-// `native-in-order` and `native-limit` are groups. It prints each result beside its goal or its peer,
-// and asserts nothing.
+// `native-in-order`, `native-limit`, `saved-wait` and `saved-wait-overflow` are groups. It prints each
+// result beside its goal or its peer, and asserts nothing. `forecast FILE…` replays exports of `sacct`.
 //
 //   --before COMMIT   also run the same scenarios against the sources of that commit
 //   --size N          the size of each scenario, in its own unit
@@ -11,8 +11,11 @@ import { parseArgs } from 'node:util'
 import { benchContext } from '../../bench/context.ts'
 import { printRows } from '../../bench/results.ts'
 import { checkout, extractWithScenarios, measureIn } from './compare.ts'
+import { forecastCommand } from './forecast/command.ts'
 import { figureOf, valueText } from './measure.ts'
 import { groups, scenarios } from './scenarios.ts'
+
+if (process.argv[2] === 'forecast') process.exit(forecastCommand(process.argv.slice(3)))
 
 const text = { type: 'string' } as const
 const { values, positionals } = parseArgs({
@@ -25,7 +28,7 @@ const names = (positionals.length > 0 ? positionals : ['center', ...groups.keys(
 const unknown = names.filter((name) => !Object.hasOwn(scenarios, name))
 if (unknown.length > 0) {
   const available = [...groups.keys(), ...Object.keys(scenarios)].join(', ')
-  fail(`unknown scenario ${unknown.join(', ')}; available: ${available}`)
+  fail(`unknown scenario ${unknown.join(', ')}; available: ${available}, forecast FILE…`)
 }
 const overrides = {
   ...(values.size !== undefined && { size: positive('size', values.size) }),

@@ -12,9 +12,16 @@ export interface MixedLoad {
   readonly untilMs: number
 }
 
+export interface Start {
+  readonly startMs: number
+  readonly at: number
+  /** Set if the replay has rounded the run time. */
+  readonly endMs?: number
+}
+
 export interface Replay {
   /** It lacks the jobs that have not started by `untilMs`. */
-  readonly starts: ReadonlyMap<TraceJob, { readonly startMs: number; readonly at: number }>
+  readonly starts: ReadonlyMap<TraceJob, Start>
   readonly untilMs: number
 }
 
@@ -22,7 +29,7 @@ export interface Replay {
 export function replayModel(load: MixedLoad, model: 'at home' | 'everywhere'): Replay {
   const { workloads, gridJobs, guests, untilMs } = load
   const time = virtualTime(0)
-  const starts = new Map<TraceJob, { startMs: number; at: number }>()
+  const starts = new Map<TraceJob, Start>()
   const unused = { runMs: () => 0, started: () => undefined, ended: () => undefined }
   const schedulers = workloads.map(({ processors: cores }) => {
     const size = { cores, memoryMib: cores * 1_024, walltimeSecondsMax: Infinity }

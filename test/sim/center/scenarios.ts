@@ -3,7 +3,7 @@
 import { arrayBehindStream, costOfWaiting, jobBehindBacklog, orderAfterRestart } from './backlog.ts'
 import { runCenter } from './center.ts'
 import type { Measure } from './measure.ts'
-import { nativeRuns } from './native-load.ts'
+import { nativeRuns, windows } from './native-load.ts'
 import type { RunOptions } from './new-sites.ts'
 import { silenceDuringTask } from './silence.ts'
 import { tailBehindLongJob, taskBehindReservation } from './stuck.ts'
@@ -44,10 +44,35 @@ const native: Scenarios = Object.fromEntries(
   ]),
 )
 
+/** Loaded on demand, because the other scenarios also run against commits without the estimator. */
+const accuracy = () => import('./saved-wait.ts')
+
+const savedWait: Scenarios = Object.fromEntries(
+  (Object.keys(windows) as (keyof typeof windows)[]).flatMap((name) =>
+    (['model', 'overflow'] as const).map((way): [string, Scenario] => [
+      `saved-wait-${name}-${way}`,
+      {
+        size: way === 'model' ? 20 : 5,
+        unit: 'days',
+        cpuSecondsMax: 300,
+        seeds: 8,
+        run: async (one) => (await accuracy()).checkWindow(name, way, one),
+      },
+    ]),
+  ),
+)
+
 export const scenarios: Scenarios = {
   center: { size: 12, unit: 'hours', cpuSecondsMax: 180, run: (one) => runCenter(one).measures },
   ...queue,
   ...native,
+  ...savedWait,
+  'saved-wait-random': {
+    size: 100,
+    unit: 'federations',
+    cpuSecondsMax: 300,
+    run: async (one) => (await accuracy()).checkRandomLoads(one),
+  },
 }
 
 /** The scenarios that `queue` stands for. */
@@ -58,4 +83,9 @@ export const groups: ReadonlyMap<string, readonly string[]> = new Map([
   ['native', Object.keys(native).filter((name) => name.endsWith('-last'))],
   ['native-in-order', Object.keys(native).filter((name) => name.endsWith('-in-order'))],
   ['native-limit', Object.keys(native).filter((name) => name.endsWith('-last-limit'))],
+  [
+    'saved-wait',
+    [...Object.keys(savedWait).filter((name) => name.endsWith('-model')), 'saved-wait-random'],
+  ],
+  ['saved-wait-overflow', Object.keys(savedWait).filter((name) => name.endsWith('-overflow'))],
 ])

@@ -12,7 +12,7 @@ interface Waiting {
 }
 
 /** The default of `bf_max_job_test`. */
-const testedMax = 500
+export const testedMax = 500
 
 /** Returns the positions in the queue. */
 export function backfilled(
@@ -21,14 +21,19 @@ export function backfilled(
   queue: readonly Waiting[],
 ): number[] {
   const tested = queue.slice(0, testedMax)
-  const lastFitting = (free: number): number => tested.findLastIndex(({ cores }) => cores <= free)
-  let last = lastFitting(coresFree)
+  let last = tested.findLastIndex(({ cores }) => cores <= coresFree)
   if (last < 0) return []
   // From `times[i]` until the next, `free[i]` cores are neither used nor reserved.
   const [times, free] = [[nowEpochMs], [coresFree]]
   for (const { cores, endsEpochMs } of running().sort((a, b) => a.endsEpochMs - b.endsEpochMs)) {
     times.push(Math.max(endsEpochMs, nowEpochMs + 1))
     free.push(free.at(-1)! + cores)
+  }
+  const fitsNow = ({ cores, walltimeMs }: Waiting): boolean => {
+    for (let step = 0; step < times.length && times[step]! < nowEpochMs + walltimeMs; step++) {
+      if (free[step]! < cores) return false
+    }
+    return true
   }
   const starts: number[] = []
   for (let at = 0; at <= last; at++) {
@@ -43,9 +48,9 @@ export function backfilled(
       free.splice(to, 0, free[to - 1]!)
     }
     for (let step = from; step < to; step++) free[step]! -= cores
-    if (from > 0) continue
-    starts.push(at)
-    last = lastFitting(free[0]!)
+    if (from === 0) starts.push(at)
+    // Reservations matter only as long as a later job could still start now.
+    while (last > at && !fitsNow(tested[last]!)) last--
   }
   return starts
 }
