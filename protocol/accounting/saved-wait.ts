@@ -63,6 +63,7 @@ const stepMs = 600_000
 const steps = (savedWaitWindow.days * dayMs) / stepMs
 /** Much smaller mean backlogs do not explain any wait, and leave the peers' waits uncorrected. */
 const backlogSecondsMin = 20
+const busyBacklogSeconds = 1_200
 const correctionPercentMax = 300
 /** Times the change of the mean backlog, it bounds the correction of a wait. */
 const backlogFactorMax = 2
@@ -223,12 +224,16 @@ function correctionPercent(backlogs: Backlogs): number {
   return percent
 }
 
-/** Whether the site hosts 50% more than it sends, or the federation has raised its backlog by 50%. */
+/**
+ * Whether the site has guests, and hosts 50% more than it sends, or its backlog has grown by 50%, or
+ * its own jobs would hardly cause one.
+ */
 function mayWaitOnlyForGuests(seen: Observations, { alone, real }: Backlogs): boolean {
   const coreSeconds = (jobs: readonly ObservedRun[]): number =>
     jobs.reduce((sum, job) => sum + job.cores * Math.floor(runMs(job, seen) / 1_000), 0)
   const hosted = coreSeconds(seen.homeJobs.filter(({ isGuest }) => isGuest))
-  return hosted > 0 && (2 * hosted > 3 * coreSeconds(seen.departures) || 2 * real > 3 * alone)
+  const isHost = 2 * hosted > 3 * coreSeconds(seen.departures) || 2 * real > 3 * alone
+  return hosted > 0 && (isHost || alone < busyBacklogSeconds)
 }
 
 /**

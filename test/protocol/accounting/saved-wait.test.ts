@@ -45,7 +45,7 @@ t('a job would have waited like the most similar jobs that waited longer', () =>
     run(10, 900, 1, { isGuest: true }),
   ]
   const departure = run(10, 10, 5, { partition: 'main' })
-  assert.equal(saved([departure], [wide, ...others, ...peers]), [25, 90, 210])
+  assert.equal(saved([departure], [wide, ...others, ...peers]), [-10, 90, 210])
 })
 
 t('without peers, a job would have waited until enough cores were free', () => {
