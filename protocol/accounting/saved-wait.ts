@@ -71,7 +71,7 @@ const [lowPercent, highPercent] = [35, 220]
 
 /**
  * Returns an estimate for each departure, which can be added to others. It is undefined if the job
- * has no peer, and the home seemed to have enough free cores for it.
+ * has no peer, and neither the home's jobs nor its guests explain why it waited.
  */
 export function estimateSavedWaits(seen: Observations): (SavedWaitEstimate | undefined)[] {
   const { departures, homeJobs, nowEpochMs } = seen
@@ -88,7 +88,11 @@ export function estimateSavedWaits(seen: Observations): (SavedWaitEstimate | und
   const leastPercent = mayWaitOnlyForGuests(seen, backlogs) ? 0 : lowPercent
   const [peers, ownUsage] = [peersOf(own), usageOf(own)]
   return departures.map((job) => {
-    const homeMs = waitOfPeersMs(job, peers) ?? waitForCoresMs(job, ownUsage, cluster)
+    const homeMs =
+      waitOfPeersMs(job, peers) ??
+      waitForCoresMs(job, ownUsage, cluster) ??
+      // Omitting the jobs that waited longest for guests would hide a loss.
+      (leastPercent === 0 ? waitMs(job) : undefined)
     if (homeMs === undefined) return undefined
     const seenSeconds = Math.floor(homeMs / 1_000)
     const homeSeconds = Math.min(percentOf(seenSeconds, percent), seenSeconds + changeSecondsMax)
