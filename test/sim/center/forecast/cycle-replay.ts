@@ -113,8 +113,8 @@ function limitCycles({ walltimeSeconds }: TraceJob): number {
   return Math.ceil((walltimeSeconds * 1_000) / cycleMs)
 }
 
-/** Rounds up by at most 1/64 of the limit, so that a plan has few distinct times. */
+/** Rounds by at most a sixteenth of the limit, so that a plan has few distinct times. */
 function plannedEnd(cycle: number, job: TraceJob): number {
-  const resolution = 2 ** Math.max(0, Math.floor(Math.log2(limitCycles(job) / 64)))
-  return Math.ceil((cycle + limitCycles(job)) / resolution) * resolution
+  const resolution = 2 ** Math.max(0, Math.floor(Math.log2(limitCycles(job) / 8)))
+  return Math.round((cycle + limitCycles(job)) / resolution) * resolution
 }
