@@ -98,7 +98,8 @@ export function estimateSavedWaits(seen: Observations): (SavedWaitEstimate | und
     const homeSeconds = Math.min(percentOf(seenSeconds, percent), seenSeconds + changeSecondsMax)
     // The estimate may fall further, because a guest blocks wide jobs without much backlog.
     const mostSeconds = Math.max(homeSeconds, seenSeconds - changeSecondsMax)
-    const waitedSeconds = Math.floor(waitMs(job) / 1_000)
+    // Rounded up, so that the range contains the loss of a job that would not have waited.
+    const waitedSeconds = Math.ceil(waitMs(job) / 1_000)
     return {
       seconds: homeSeconds - waitedSeconds,
       lowSeconds: percentOf(homeSeconds, leastPercent) - waitedSeconds,

@@ -79,7 +79,8 @@ t('a job that waited only for guests has lost time', () => {
   const [low, estimate] = saved([run(5, 120, 1)], [guest, ...queue])!
   assert.equal(low, -120)
   assert.ok(estimate! < -60, `${estimate}`)
-  assert.equal(saved([run(5, 120, 1)], [guest])![0], -120)
+  const peerless = run(5, 120, 1, { startEpochMs: at(125) - 500 })
+  assert.equal(saved([peerless], [guest])![0], -120)
 })
 
 t('a full window gives ordered integers for every job', () => {
