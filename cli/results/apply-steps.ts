@@ -18,7 +18,12 @@ import {
 } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { setFileTimeSync } from '../../node/system/file-times.ts'
-import { directoryModeOf, fileModeOf, isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  directoryModeOf,
+  epochUsOf,
+  fileModeOf,
+  isNewer,
+} from '../../protocol/rules/jobs/file-attributes.ts'
 import { ownUmask, resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
@@ -278,8 +283,12 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
   for (const [path, after] of merge.returned) {
     const before = sent.get(path)
     if (after.kind === 'file' && before?.kind === 'file') {
-      const isTouched = isNewer(after.file, before.file) || hasNewMode(after.file, before.file)
       const isRewritten = after.file.digest !== before.file.digest
+      // Without the record, an older time may be that of the host's cached copy.
+      const isBackdated =
+        isNewer(before.file, after.file) && !!merge.uses?.has(localPath(share, path), 'written')
+      const hasNewTime = isBackdated || isNewer(after.file, before.file)
+      const isTouched = hasNewTime || hasNewMode(after.file, before.file)
       if (!(isRewritten ? hasNewMode(after.file, before.file) : isTouched)) continue
       if (protectionAt(merge, path)) continue
       await tryPath(merge.unapplied, path, async () => {
@@ -292,10 +301,17 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
             withheld.set(path, foreignAttributeText)
         }
         if (isRewritten) return
-        if (isNewer(after.file, before.file) && isForeign(local))
-          withheld.set(path, foreignAttributeText)
+        if (hasNewTime && isForeign(local)) withheld.set(path, foreignAttributeText)
         if (await isSame(local, after))
-          updates.set(path, () => touch(local.location, after.file, before.file))
+          updates.set(path, () => {
+            touch(local.location, after.file, before.file)
+            const hasSentTime = !isNewer(
+              { modifiedEpochUs: epochUsOf(local.status.mtimeMs) },
+              before.file,
+            )
+            if (isBackdated && hasSentTime && isOwn(local.status))
+              setFileTimeSync(local.location, after.file)
+          })
         else updates.set(path, () => setMode(local.location, set))
       })
     } else if (after.kind === 'directory' && before?.kind === 'directory') {

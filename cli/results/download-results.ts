@@ -3,11 +3,13 @@
 // Invariants: the temporary directories are private, are not sent with other jobs, and have the same
 // names in every attempt, so that a retry removes what an interrupted attempt has left.
 
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
+import { setFileTimeSync } from '../../node/system/file-times.ts'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
+import { fileTimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
 import { inBundles, isSmall } from '../jobs/fetch-small.ts'
@@ -52,13 +54,12 @@ export function openDownloads(
   for (const parent of new Set(all.flatMap(({ path }) => existingParents(share, path)))) {
     remove(join(parent, name))
   }
-  const directories = new Set<string>()
+  const directories = new Map<string, (isUnused: boolean) => void>()
   const parts = new Map<string, string>()
   // The nearest existing parent is on the file system of the target, and has its group.
   const newPart = ({ path }: ResultFile): string => {
     const directory = join(existingParents(share, path).at(-1)!, name)
-    if (!directories.has(directory)) mkdirSync(directory, { recursive: true, mode: 0o700 })
-    directories.add(directory)
+    if (!directories.has(directory)) directories.set(directory, createTemporary(directory))
     parts.set(path, join(directory, String(parts.size)))
     return parts.get(path)!
   }
@@ -88,7 +89,28 @@ export function openDownloads(
       await add([file])
       return parts.get(file.path)!
     },
-    [Symbol.dispose]: () => directories.forEach(remove),
+    [Symbol.dispose]() {
+      const isUnused = [...parts.values()].every((part) => existsSync(part))
+      for (const removeTemporary of directories.values()) removeTemporary(isUnused)
+    },
+  }
+}
+
+/**
+ * Returns the function that removes the directory. [HOST-10] If no result was put in place, its parent
+ * gets its earlier time back, because the task runs again and may select a directory by its time.
+ */
+function createTemporary(directory: string): (isUnused: boolean) => void {
+  const parent = dirname(directory)
+  const status = () => statSync(parent, { bigint: true, throwIfNoEntry: false })
+  const before = status()
+  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  const created = status()
+  return (isUnused) => {
+    const isOnlyChange = isUnused && status()?.ctimeNs === created?.ctimeNs
+    rmSync(directory, { recursive: true, force: true })
+    if (isOnlyChange && before && Number(before.uid) === process.getuid?.())
+      setFileTimeSync(parent, fileTimeOf(before), Number(before.atimeMs))
   }
 }
 

@@ -5,6 +5,7 @@ import {
   directoryModeAt,
   directoryModesMax,
   fileTimeOf,
+  stagedModeOf,
   type DirectoryMode,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { comparePaths, type Manifest } from '../../protocol/rules/jobs/manifest.ts'
@@ -15,10 +16,10 @@ import { openDirectories, openDirectory, pathOf, type OriginalModes } from './co
 import { ancestorsOf, pathsOf } from './tree-builder.ts'
 
 export async function setDirectoryModes(root: FileHandle, manifest: Manifest): Promise<void> {
-  for (const { path, mode, ...time } of manifest.directoryModes ?? []) {
-    await ifDirectory(root, path, async (directory) => {
-      await chmod(pathOf(directory), mode)
-      await setFileTime(pathOf(directory).toString(), time, clock.systemNow())
+  for (const one of manifest.directoryModes ?? []) {
+    await ifDirectory(root, one.path, async (directory) => {
+      await chmod(pathOf(directory), stagedModeOf(one))
+      await setFileTime(pathOf(directory).toString(), one, clock.systemNow())
     })
   }
 }

@@ -31,6 +31,7 @@ import { limits } from '../../protocol/base/limits.ts'
 import {
   directoryModeAt,
   fileTimeOf,
+  stagedModeOf,
   type ChangeSet,
   type DirectoryMode,
   type FileTime,
@@ -175,11 +176,11 @@ function placeOne(
       if (account) fchownSync(created.fd, account.uid, account.gid)
     })
   }
-  for (const { path, mode, ...time } of request.directoryModes ?? []) {
-    if (!createdPaths.has(path)) continue
-    inside(directory, path.split('/'), createdPaths, (at) => {
-      chmodSync(pathOf(at), mode)
-      setFileTimeSync(pathOf(at), time, clock.systemNow())
+  for (const one of request.directoryModes ?? []) {
+    if (!createdPaths.has(one.path)) continue
+    inside(directory, one.path.split('/'), createdPaths, (at) => {
+      chmodSync(pathOf(at), stagedModeOf(one))
+      setFileTimeSync(pathOf(at), one, clock.systemNow())
     })
   }
   if (!account) return true

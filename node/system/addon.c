@@ -1,4 +1,4 @@
-// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, dup and utimensat.
+// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and three system calls.
 // It declares what it uses of Node's stable ABI, so that it compiles without Node's headers.
 
 #include <fcntl.h>
@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 
 typedef void *Env, *Value, *Handle;
 int napi_get_cb_info(Env, Handle info, size_t *count, Value *arguments, Value *self, void **data);
@@ -251,6 +252,17 @@ static Value set_times(Env env, Handle info) {
   return result;
 }
 
+static Value list_attributes(Env env, Handle info) {
+  char names[1 << 16], *path;
+  size_t length;
+  Value value;
+  MUST(napi_get_cb_info(env, info, &(size_t){1}, &value, NULL, NULL));
+  bool is_path = !napi_get_buffer_info(env, value, (void **)&path, &length) && length && !path[length - 1];
+  ssize_t size = is_path ? listxattr(path, names, sizeof names) : 0;
+  MUST(napi_create_buffer_copy(env, size < 0 ? 0 : size, names, NULL, &value));
+  return value;
+}
+
 Value napi_register_module_v1(Env env, Value exports) {
   Value value;
   MUST(napi_create_function(env, NULL, 0, sha256, NULL, &value));
@@ -259,6 +271,8 @@ Value napi_register_module_v1(Env env, Value exports) {
   MUST(napi_set_named_property(env, exports, "dup", value));
   MUST(napi_create_function(env, NULL, 0, set_times, NULL, &value));
   MUST(napi_set_named_property(env, exports, "setTimes", value));
+  MUST(napi_create_function(env, NULL, 0, list_attributes, NULL, &value));
+  MUST(napi_set_named_property(env, exports, "listAttributes", value));
   MUST(napi_create_int32(env, useful_lanes(), &value));
   MUST(napi_set_named_property(env, exports, "lanes", value));
   return exports;

@@ -16,6 +16,8 @@ export interface Addon {
   sha256(...buffers: Uint8Array[]): Promise<Buffer>
   /** Returns -1 on failure. */
   dup(fd: number): number
+  /** Calls listxattr(2) on a path that ends with NUL. The list is empty on failure. */
+  listAttributes(path: Buffer): Buffer
   /** Calls utimensat(2), in the thread pool if `isAsync` is 1. Returns whether it has succeeded. */
   setTimes(
     file: Buffer | number,

@@ -13,6 +13,7 @@ import {
   fileModeOf,
   fileTimeOf,
   isBelowLink,
+  setgidBit,
   type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
@@ -116,7 +117,13 @@ export async function listShare(
     // The directories above the parts change for other reasons, and would make every tree a new one.
     const time =
       [absolute, ...ancestorsOf(absolute)].some((one) => tops.has(one)) && fileTimeOf(status)
-    return { path, mode: directoryModeOf(Number(status.mode)), ...time }
+    const mode = Number(status.mode)
+    return {
+      path,
+      mode: directoryModeOf(mode),
+      ...time,
+      ...(mode & setgidBit && { isSetgid: true as const }),
+    }
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }

@@ -45,8 +45,8 @@ export function sharedPartOf(tranche: TrancheId, manifest: Manifest): Manifest {
   const modes = new Map(manifest.directoryModes?.map((one) => [one.path, one]))
   const directories = new Set([...ancestorsOf(pathsOf(entries)), ...entries.directories])
   const directoryModes = [...directories].map((path) => {
-    const { mode = 0o755, ...time } = modes.get(path) ?? {}
-    return { path, mode, ...knownTimeOf(time) }
+    const { mode = 0o755, isSetgid, ...time } = modes.get(path) ?? {}
+    return { path, mode, ...knownTimeOf(time), ...(isSetgid && { isSetgid }) }
   })
   return { ...entries, directoryModes }
 }
@@ -60,6 +60,13 @@ export async function unpackInputs(
   const placed = workspace.directory(treeDirectoryName(tranche) as TrancheId, 0)
   const tree = join(entry, treeName)
   const lists = new Map([['paths', pathsOf(manifest)]])
+  // cp(1) does not copy this bit, and a numeric mode does not clear it on a directory.
+  const setgid = manifest.directoryModes?.filter(({ isSetgid }) => isSetgid) ?? []
+  if (setgid.length > 0)
+    lists.set(
+      'mode-g+s',
+      setgid.map(({ path }) => path),
+    )
   const readable = (path: string, mode: number, bits: number): number => {
     const changed = (mode | bits) & ~0o022
     const name = `mode-${mode.toString(8)}`

@@ -41,6 +41,8 @@ export interface DirectoryMode {
   readonly mode: number
   /** The mode that a task left, if it restricts the owner. */
   readonly actualMode?: number
+  /** Only inputs have it. */
+  readonly isSetgid?: true
   readonly modifiedEpochUs?: number
   readonly modifiedExtraNs?: number
 }
@@ -117,6 +119,7 @@ export const attributesShape = openRecord({
         mode: modeShape,
         modified_us: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
         path: text({ bytesMax: limits.pathBytes }),
+        setgid: optional(integer({ min: 1, max: 1 })),
       }),
       {
         max: directoryModesMax,
@@ -186,11 +189,12 @@ export function encodeAttributes(
       ...(changes && { changes: { complete: Number(changes.complete), deleted: changes.deleted } }),
       ...(directoryModes.length > 0 && {
         directory_modes: directoryModes.map(
-          ({ path, mode, actualMode = mode, modifiedEpochUs, modifiedExtraNs }) => ({
+          ({ path, mode, actualMode = mode, modifiedEpochUs, modifiedExtraNs, isSetgid }) => ({
             ...(modifiedExtraNs && { extra_ns: modifiedExtraNs }),
             mode: actualMode,
             ...(modifiedEpochUs && { modified_us: modifiedEpochUs }),
             path,
+            ...(isSetgid && { setgid: 1 }),
           }),
         ),
       }),
@@ -239,6 +243,7 @@ export function decodeAttributes(
     ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
     directoryModes: (read.value.directory_modes ?? []).map((one) => ({
       ...directoryModeAt(one.path, one.mode),
+      ...(one.setgid && { isSetgid: true }),
       ...knownTimeOf({ modifiedEpochUs: one.modified_us, modifiedExtraNs: one.extra_ns }),
     })),
   }
@@ -264,6 +269,12 @@ export function modeOf(file: { readonly executable: number; readonly mode?: numb
 /** Like `fileModeOf`. The owner keeps full access, so that results can be written and removed. */
 export function directoryModeOf(mode: number): number {
   return (mode & 0o777) | 0o700
+}
+
+export const setgidBit = 0o2000
+
+export function stagedModeOf({ mode, isSetgid }: DirectoryMode): number {
+  return isSetgid ? mode | setgidBit : mode
 }
 
 export function directoryModeAt(path: string, statMode: number): DirectoryMode {

@@ -88,6 +88,7 @@ export function openInheritance(): Inheritance {
   const conflicts: { readonly path: string; readonly change: Change }[] = []
   const created = new Set<string>()
   const removed = new Set<string>()
+  const erased = new Set<string>()
   const listed = new Map<Manifest, Files>()
   const links: LinkChanges = new Map()
   // Cached, because all tasks of a job have the same inputs.
@@ -151,6 +152,7 @@ export function openInheritance(): Inheritance {
         }
       }
       noteDirectories(taskFiles, gone, { created, removed })
+      for (const path of left.changes?.complete ? left.changes.deleted : []) erased.add(path)
       noteLinks(taskFiles, gone, links)
       noteModes(taskFiles, modes)
     },
@@ -169,6 +171,12 @@ export function openInheritance(): Inheritance {
       for (const [path, { mode }] of modes) allModes.set(path, mode)
       const directories = new Set([...sent.directories].filter((path) => !removed.has(path)))
       for (const path of created) directories.add(path)
+      // Several tasks together may have emptied a directory that none has seen empty.
+      for (const path of erased) {
+        const parent = parentDirectories(path)[0]
+        if (parent === undefined || erased.has(parent) || removed.has(parent)) continue
+        if (!isLinked(parent, links)) directories.add(parent)
+      }
       const files = sent.files.map((file) => {
         const later = touched.get(file.path)
         return later && hasSameContent(later, file) && !isNewer(file, later) ? later : file

@@ -330,13 +330,13 @@ t.together(
   "[HOST-10] [HOST-15] times travel to the nanosecond, and archives equal the home's",
   async () => {
     const setup = `mkdir -p in/sub kept; echo >in/sub/a; echo >kept/k; yes | head -c 3000000 >in/big
-    touch -d @1700000000.123456789 in/sub/a in/big in/sub in kept/k kept`
+    chmod g+s in/sub; echo >aged; touch -d @1700000000.123456789 in/sub/a in/big in/sub in kept/k kept`
     const script = `tar cf - --sort=name in kept | cksum
-    stat -c '%n %.9Y' in in/big in/sub in/sub/a
+    stat -c '%n %a %.9Y' in in/big in/sub in/sub/a; touch -r in aged
     cp -a in copy; echo new >kept/k; mkdir made; echo >made/f; sleep 0.1; touch stamp`
     assert.match(await compared('exact', setup, script), /ran at/)
-    const after = `stat -c '%n %.9Y' copy copy/big copy/sub copy/sub/a kept; find made -newer stamp`
-    const times = ['copy', 'copy/big', 'copy/sub', 'copy/sub/a', 'kept'].map(
+    const after = `stat -c '%n %.9Y' copy copy/big copy/sub copy/sub/a kept aged; find made -newer stamp`
+    const times = ['copy', 'copy/big', 'copy/sub', 'copy/sub/a', 'kept', 'aged'].map(
       (one) => `${one} 1700000000.123456789`,
     )
     for (const partition of ['main', 'grid'])
@@ -344,6 +344,21 @@ t.together(
         (await directory(`exact-${partition}`, script).run(after)).trim(),
         times.join('\n'),
       )
+  },
+)
+
+t.together(
+  '[HOST-10] [HOST-12] a job that lists extended attributes returns to unchanged times',
+  async () => {
+    const setup = `mkdir old; touch -d @1700000000 old; touch plain tagged
+    python3 -c 'import os; os.setxattr("tagged", "user.sum", b"1")'`
+    const script = (file: string) =>
+      `stat -c %Y old; echo >old/result; python3 -c 'import os; print(os.listxattr("${file}"))'`
+    assert.match(await compared('listed-plain', setup, script('plain')), /ran at/)
+    assert.match(
+      await compared('listed-tagged', setup, script('tagged')),
+      /extended attribute of \S*tagged,/,
+    )
   },
 )
 

@@ -23,6 +23,8 @@ import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './sy
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
 import {
   attributePrograms,
+  hasUserAttributes,
+  userAttributePrefix,
   weightOf,
   weightOfAttribute,
   weightOfCrossing,
@@ -122,7 +124,11 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   const { record, rules, seen, mayRunInPlace } = check
   if (kind === 'traced' || kind === 'illegal') return [path, 'always']
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
-  if (kind === 'attribute') return [path, weightOfAttribute(path, check)]
+  if (kind === 'attribute') {
+    const listed = basename(path) === userAttributePrefix ? dirname(path) : undefined
+    if (listed && !hasUserAttributes(listed)) return undefined
+    return [listed ?? path, weightOfAttribute(listed ?? path, check)]
+  }
   if (kind === 'permitted') return [path, weightOfPermission(path, check)]
   const isListing = listingKinds.includes(kind)
   if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined

@@ -1,6 +1,7 @@
 // [MISS-3] Decides when a path counts that exists here, and that a task did not find or could not write.
 
 import { dirname } from 'node:path'
+import { addon } from '../../../../node/system/addon.ts'
 import { crossedPaths } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { isHomeCache } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
 import { ancestorsOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
@@ -95,6 +96,19 @@ export function weightOfCrossing(both: string, view: TaskView): Weight {
 
 /** The recorder has the same names. */
 export const attributePrograms = /\/(tar|attr|[gs]etfattr|setfacl|chgrp|newgrp)$/
+
+/** The recorder appends it to the path of a file whose extended attributes a task has listed. */
+export const userAttributePrefix = 'user.'
+
+/** Node cannot list them, so the answer is false without the addon. */
+export function hasUserAttributes(path: string): boolean {
+  const names =
+    addon()
+      ?.listAttributes(Buffer.from(`${path}\0`))
+      .toString()
+      .split('\0') ?? []
+  return names.some((name) => name.startsWith(userAttributePrefix))
+}
 
 /** [HOST-12] No other site has the attributes either, so only a run at the home would differ. */
 export function weightOfAttribute(path: string, view: TaskView): Weight {

@@ -43,6 +43,14 @@ static void note_extended_attribute(const Target *target, long name_address) {
   if (read_name(name_address, name) && after(name, "user.")) note(ATTRIBUTED, target->real);
 }
 
+// The list is empty here. Only the home knows whether it has any name with this prefix.
+static void note_attribute_list(const Target *target) {
+  static Path path;
+  if (length_of(target->real) + sizeof "/user." > PATH_MAX) return;
+  put(put(path, target->real), "/user.");
+  note(ATTRIBUTED, path);
+}
+
 // Whether an argument of tar selects files by their change times or inodes, or copies attributes.
 static bool is_attribute_option(const char *word, bool is_first) {
   const char *name = after(word, "--");

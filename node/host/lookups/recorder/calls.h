@@ -269,6 +269,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
     }
     if (call->number == __NR_getxattr || (call->traits & (ATTRIBUTE | AT)) == ATTRIBUTE)
       note_extended_attribute(target, next);
+    if (call->number == __NR_listxattr) note_attribute_list(target);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);

@@ -57,7 +57,10 @@ export const lookupKinds = [
   'traced',
   /** This program died of an illegal instruction. */
   'illegal',
-  /** [HOST-12] The task used an attribute of this file that does not travel. Or this program does. */
+  /**
+   * [HOST-12] The task used an attribute of this file that does not travel. Or this program does.
+   * `FILE/user.` means that the task listed the extended attributes.
+   */
   'attribute',
   /** [HOST-13] A shell has found that it may write to this path. */
   'permitted',

@@ -238,3 +238,16 @@ t("[INHERIT-2] a directory's new mode overrides the unchanged copy of another ta
     assert.equal(made.ok && made.value.manifest.directoryModes, [{ path: 'd', mode }])
   }
 })
+
+t(
+  '[INHERIT-1] a directory that several tasks have emptied remains, unless one has removed it',
+  () => {
+    const sent = { 'todo/1': 'a', 'todo/2': 'b' }
+    const deleting = (...deleted: string[]): TaskFiles => {
+      const task = ran(sent, [], (at) => deleted.forEach((path) => delete at[path]))
+      return { ...task, left: { ...task.left, changes: { complete: true, deleted } } }
+    }
+    assert.equal(files(sent, [deleting('todo/1'), deleting('todo/2')]), { 'todo/': '' })
+    assert.equal(files(sent, [deleting('todo/1'), deleting('todo', 'todo/1', 'todo/2')]), {})
+  },
+)
