@@ -310,7 +310,8 @@ async function compared(name: string, setup: string, script: string) {
     const one = directory(`${name}-${partition}`, script)
     const id = await one.run(`${setup}
       SHELL=/bin/bash sbatch --parsable -p ${partition} -t 5 -o out job.sh`)
-    await one.until(id, /^COMPLETED/)
+    // The final comment follows the end of the proxy.
+    await one.until(id, partition === 'main' ? /^COMPLETED/ : /^COMPLETED.*(ran at|returned)/)
     outputs!.push(await one.run('cat out; ls -R; cksum big 2>&1; true'))
     comments!.push(await one.run(`squeue -h -t all -j ${id} -o %k`))
   }
