@@ -15,7 +15,7 @@ import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import type { ChangeJob } from './changes.ts'
 import type { Start } from './forecast.ts'
 import type { Slurm } from './slurm.ts'
-import { grantOf, readProxy, type Launch, type Proxy } from './spool.ts'
+import { grantedFields, grantOf, readProxy, type Launch, type Proxy } from './spool.ts'
 
 /** What all jobs of the agent share. */
 export interface Agent {
@@ -85,10 +85,11 @@ export function awaitingProxy(
     return undefined
   const [proxy, grant] = [readProxy(spool, id), grantOf(spool, id)]
   if (!proxy?.isAlive || proxy.pid !== stored.pid || !grant) return undefined
+  const fields = { ...seen.fields, ...grantedFields(spool, id) }
   return {
     ...grant,
     proxy,
-    start: { job: { fields: seen.fields, minutes: stored.minutes }, launch },
+    start: { job: { fields, minutes: stored.minutes }, launch },
   }
 }
 

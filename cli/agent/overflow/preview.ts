@@ -26,6 +26,8 @@ export interface OverflowPartition {
   readonly name: string
   readonly nodes: number
   readonly features: readonly string[]
+  /** Exclusive jobs can share a proxy node. */
+  readonly isShared: boolean
 }
 
 /** Returns undefined if Slurm has no such partition, and `unknown` if it does not respond. */
@@ -34,7 +36,7 @@ export async function findOverflowPartition({
 }: Context): Promise<OverflowPartition | 'unknown' | undefined> {
   const path = findRealCommand(terminal, 'sinfo')
   if (path === undefined) return undefined
-  const args = ['--all', '--local', '--noheader', '--Node', '--format=%R|%N|%f']
+  const args = ['--all', '--local', '--noheader', '--Node', '--format=%R|%N|%f|%h|%G']
   const { code, out } = await captureRealCommand(terminal, path, args)
   if (code !== 0) return 'unknown'
   const rows = out
@@ -44,7 +46,10 @@ export async function findOverflowPartition({
   const names = new Set(rows.map(([name]) => name))
   const name = [...names].find((one) => names.has(`${one}-proxy`))
   const nodes = rows.filter(([one]) => one === name)
-  return name ? { name, nodes: nodes.length, features: nodes[0]![2]!.split(',') } : undefined
+  if (!name) return undefined
+  const [, , , sharing = '', gres] = rows.find(([one]) => one === `${name}-proxy`)!
+  const isShared = /^FORCE:(?!1$)/.test(sharing) && gres === '(null)'
+  return { name, nodes: nodes.length, features: nodes[0]![2]!.split(','), isShared }
 }
 
 /** @throws CommandFailure if the job would stay */
@@ -63,7 +68,7 @@ export async function previewOverflow(
     namesNodes: given.has('nodelist') || given.has('nodefile'),
     nodes,
     wholeNodes: fields.Exclusive === 'NODE' ? nodes : 0,
-    wholeNodesMax: wholeNodesMax(partition.nodes),
+    wholeNodesMax: wholeNodesMax(partition.nodes, partition.isShared),
     proxyNodes: partition.nodes,
     proxiesHaveFeatures: hasFeatures(partition.features, fields.Feature),
   })

@@ -18,7 +18,13 @@ import {
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { statusFile } from '../../../node/overflow/service/status.ts'
-import { indexName, type ListedJob, type Submission } from '../../../node/overflow/spool.ts'
+import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
+import {
+  fieldsSuffix,
+  indexName,
+  type ListedJob,
+  type Submission,
+} from '../../../node/overflow/spool.ts'
 import { replaceThrough } from '../../base/shared-files.ts'
 import type { StreamName } from '../../results/write-streams.ts'
 import { attempt } from '../../submit/local-paths.ts'
@@ -160,6 +166,11 @@ export function grantedQueue(spool: string, id: number): string | undefined {
   return /^home (\S+)/.exec(readFileSync(join(spool, '../../recorded', String(id)), 'utf8'))?.[1]
 }
 
+/** [ADMIT-17] Returns the fields of a moved job that its proxy shows differently. */
+export function grantedFields(spool: string, id: number): Partial<SlurmJob['fields']> {
+  return readJson(join(spool, '../../recorded', id + fieldsSuffix)) ?? {}
+}
+
 /** Shows the service that the agent reads its lists. */
 export function announceAgent(spool: string): void {
   writeFileSync(join(spool, 'lists'), '')
@@ -184,8 +195,12 @@ export function readSubmission(spool: string, key: string): Submission | undefin
 }
 
 function readListed(spool: string, name: string): unknown {
+  return readJson(listedPath(spool, name))
+}
+
+function readJson(path: string): unknown {
   try {
-    return JSON.parse(readFileSync(listedPath(spool, name), 'utf8'))
+    return JSON.parse(readFileSync(path, 'utf8'))
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
     throw error
