@@ -128,8 +128,11 @@ t('sbatch accepts what either the offers or the home partition provide', async (
   await until(blocker, /^RUNNING main/)
   const local = [await submit('-p main,grid -N3 mark'), await submit('-p main,grid -C ib mark')]
   const feature = /Features=gridnode-proxy,(\w+)/.exec(overflow.printed)![1]
-  const large = await ada.attempt('sbatch -p grid --mem=900G mark', { cwd: 'work' })
-  assert.match(large.err, 'Memory specification can not be satisfied')
+  // Slurm 22.05 rejects such a job.
+  if (slurmMajorVersion() >= 24) {
+    const large = await submit('-p grid --mem=900G mark')
+    await until(large, /it needs 921600 MiB on one node, and a proxy node has \d+/)
+  }
   await until(
     await submit(`-p grid --gres=gpu:2 -C ${feature} mark`),
     /^COMPLETED grid-proxy .*ran at sge/,
