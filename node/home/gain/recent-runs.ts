@@ -12,7 +12,7 @@ import {
   text,
   type Shaped,
 } from '../../../protocol/base/shape.ts'
-import { dayMs, hourMs } from '../../../protocol/base/units.ts'
+import { dayMs, hourMs, minuteMs } from '../../../protocol/base/units.ts'
 import { BoundedMap } from '../../system/bounded-map.ts'
 import { dayOf, signedShape } from './daily-totals.ts'
 
@@ -67,6 +67,8 @@ interface Parts {
 
 /** A shorter pause in the reports hides only short jobs. */
 const gapMsMax = hourMs
+/** The first report also has the jobs that Slurm still lists, by default for this long. */
+const listedMs = 5 * minuteMs
 
 const keyOf = ({ id, startEpochMs }: Pick<HomeRun, 'id' | 'startEpochMs'>): string =>
   `${id} ${startEpochMs}`
@@ -106,7 +108,7 @@ export function openRecentRuns({ site, stored, now, add }: Parts): RecentRuns {
     noteReturn: (id) => void returned.set(id, true),
     hasReturned: (id) => returned.has(id),
     noteReport(runs) {
-      if (!isObserved()) observedEpochMs = now()
+      if (!isObserved()) observedEpochMs = now() - listedMs
       reportedEpochMs = now()
       if (runs.length === 0) return []
       const ended: ClusterRun[] = []

@@ -95,8 +95,9 @@ t("[GAIN-4] a revised estimate replaces the earlier one, and uses Slurm's times"
   const startEpochMs = world.nowMs
   const { endEpochMs: _, isFinal: __, ...blocker } = run(1, { limitSeconds: 86_400 })
   const proxy = run(7, { kind: 'proxy', eligibleEpochMs: startEpochMs - 500_000 })
-  await gain.noteReport({ runs: [blocker], proxies: 0 })
   forward()
+  world.nowMs += 10_000
+  await gain.noteReport({ runs: [blocker], proxies: 0 })
   const saved = async () => {
     const { estimatedJobs, savedSeconds, savedSecondsLow, savedSecondsHigh } = (await read(owner))
       .total

@@ -69,11 +69,15 @@ export function Gain(): Rendered {
         subtitle={
           value && `${value.user === undefined ? 'All jobs' : 'Your jobs'}, ${gainPeriod(value)}`
         }
-        actions={<div class="row periods" role="group" aria-label="period">{periods.map((one) => (
-          <Button small key={one} aria-pressed={one === days} onClick={() => setDays(one)}>
-            {one} days
-          </Button>
-        ))}</div>}
+        actions={
+          <div class="row periods" role="group" aria-label="period">
+            {periods.map((one) => (
+              <Button small key={one} aria-pressed={one === days} onClick={() => setDays(one)}>
+                {one} days
+              </Button>
+            ))}
+          </div>
+        }
       >
         {value ? <Report report={value} /> : <Pending error={error} />}
       </Card>
