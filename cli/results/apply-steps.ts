@@ -289,7 +289,8 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         isNewer(before.file, after.file) && !!merge.uses?.has(localPath(share, path), 'written')
       const hasNewTime = isBackdated || isNewer(after.file, before.file)
       const isTouched = hasNewTime || hasNewMode(after.file, before.file)
-      if (!(isRewritten ? hasNewMode(after.file, before.file) : isTouched)) continue
+      const isUnlinked = !isRewritten && hasLeftItsLinks(merge, after.file)
+      if (!isUnlinked && !(isRewritten ? hasNewMode(after.file, before.file) : isTouched)) continue
       if (protectionAt(merge, path)) continue
       await tryPath(merge.unapplied, path, async () => {
         const local = merge.local(path)
@@ -302,7 +303,9 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         }
         if (isRewritten) return
         if (hasNewTime && isForeign(local)) withheld.set(path, foreignAttributeText)
-        if (await isSame(local, after))
+        if (isUnlinked && (await isSame(local, after)))
+          updates.set(path, () => separate(merge, after.file, set))
+        else if (await isSame(local, after))
           updates.set(path, () => {
             touch(local.location, after.file, before.file)
             const hasSentTime = !isNewer(
@@ -338,6 +341,23 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
   return async () => {
     for (const [path, update] of updates) await tryPath(merge.unapplied, path, update)
   }
+}
+
+/** [HOST-10] Whether the task has replaced a file that has other names here with an equal one. */
+function hasLeftItsLinks({ uses, share, local }: Merge, { path, linkGroup }: ResultFile): boolean {
+  if (!uses || linkGroup !== undefined || !hasDeleted(uses, localPath(share, path))) return false
+  return (local(path)?.status.nlink ?? 1) > 1
+}
+
+function separate(merge: Merge, file: ResultFile, mode: number): void {
+  const local = merge.local(file.path)!
+  const part = partBeside(merge, local.location, 'copy')
+  rmSync(part, { force: true })
+  copyFileSync(local.location, part, constants.COPYFILE_FICLONE)
+  setFileTimeSync(part, file)
+  setMode(part, mode)
+  requireUnchanged(local.location, local)
+  renameSync(part, local.location)
 }
 
 /** The owner keeps access, so that later results can be merged and earlier files restored. */

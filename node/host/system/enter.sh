@@ -19,9 +19,9 @@ gn_is_directory() { [ -d "$1" ] && [ ! -h "$1" ]; }
 gn_plan_etc() {
   gn_taken=' passwd group nsswitch.conf mtab '
   gn_add file "$({ getent passwd "$(id -u)" ${USER:+"$USER"}; head -n 500 /etc/passwd; } |
-    awk -F: '!seen[$1]++')$gn_newline" "$gn_top/etc/passwd"
+    awk -F: '!seen[$1, $3]++')$gn_newline" "$gn_top/etc/passwd"
   gn_add file "$({ getent group "$(id -g)"; head -n 500 /etc/group; } |
-    awk -F: '!seen[$1]++ { print $1 ":x:" $3 ":" }')$gn_newline" "$gn_top/etc/group"
+    awk -F: '!seen[$1, $3]++ { print $1 ":x:" $3 ":" }')$gn_newline" "$gn_top/etc/group"
   gn_add file "passwd: files${gn_newline}group: files${gn_newline}hosts: files dns myhostname$gn_newline" \
     "$gn_top/etc/nsswitch.conf" link /proc/self/mounts "$gn_top/etc/mtab"
   for gn_name in resolv.conf hosts host.conf gai.conf hostname machine-id OpenCL; do

@@ -363,6 +363,25 @@ t.together(
   },
 )
 
+t.together(
+  '[HOST-10] a file that a job replaces with an equal one leaves its hard links',
+  async () => {
+    const script = 'cp -p b t; mv t b'
+    assert.match(await compared('unlinked', 'echo 1 >a; ln a b', script), /ran at/)
+    assert.equal(await directory('unlinked-grid', script).run('echo 2 >>b; cat a'), '1')
+  },
+)
+
+t.together(
+  '[MISS-3] a job returns if it lists a name that is not UTF-8, or reads its own log',
+  async () => {
+    const setup = `echo 1 >a.txt; echo 2 >"$(printf 'm\\374.txt')"`
+    assert.match(await compared('latin', setup, 'cat *.txt'), /returned/)
+    const reading = '#SBATCH --open-mode=append\necho WARN; grep -c WARN out >count; cat count'
+    assert.match(await compared('own-log', 'echo earlier >out', reading), /its output file out/)
+  },
+)
+
 t.together('[HOST-13] a job returns if it could write where its owner cannot', async () => {
   const setup = 'mkdir raw; echo >raw/r; chmod 555 raw'
   for (const [name, script] of [

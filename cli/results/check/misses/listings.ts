@@ -73,12 +73,15 @@ export function openListings(
     const { selects } = selectionIn(directory, patterns)
 
     const weightOfEntry = (path: string): Weight => {
-      const [name, age] = [basename(path), ageOf(path, view)]
+      const name = basename(path)
+      // A name that is not UTF-8 is never sent, and its decoded form names no file.
+      const isUndecodable = name.includes('\ufffd') && !statusOf(path)
+      const age = isUndecodable ? 'snapshot' : ageOf(path, view)
       if (!age || (age === 'queued' && isOutput(path))) return 'never'
       // A layer has its other entries. Without a home, `--in` may have chosen those of a directory.
       const isChosen =
         isLayer || (isWhole && !mayRunInPlace && !attempt(() => rules.isResult(path)))
-      if (isChosen && age === 'snapshot' && !isExcluded(path)) return 'never'
+      if (isChosen && age === 'snapshot' && !isExcluded(path) && !isUndecodable) return 'never'
       const weight = weightOf(path, view)
       if (weight !== 'always') return weight === 'never' ? weight : 'not_found'
       // The scan has followed the imports, and the other modules are rarely optional.
