@@ -377,8 +377,12 @@ t.together(
   async () => {
     const setup = `echo 1 >a.txt; echo 2 >"$(printf 'm\\374.txt')"`
     assert.match(await compared('latin', setup, 'cat *.txt'), /returned/)
-    const reading = '#SBATCH --open-mode=append\necho WARN; grep -c WARN out >count; cat count'
-    assert.match(await compared('own-log', 'echo earlier >out', reading), /its output file out/)
+    const one = directory('own-log', 'echo WARN; grep -c WARN out >count')
+    const id = await one.run(
+      'echo earlier >out; sbatch --parsable -p grid -t 5 -o out --open-mode=append job.sh',
+    )
+    await one.until(id, /^COMPLETED.*returned.*its output file out/)
+    assert.equal(one.read('count'), '1\n')
   },
 )
 

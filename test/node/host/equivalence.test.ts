@@ -103,6 +103,7 @@ fd = os.open("large", os.O_WRONLY | os.O_CREAT); os.write(fd, bytes(2 << 20)); o
     [ignoring, true],
     ['fallocate -l 2M large || :', true],
     ['rm large', true, fill],
+    ...[1, 2, 3].map((pages) => [':', true, `${fill}; truncate -s -${4 * pages}k large`] as const),
   ] as const) {
     const { lines } = await run(ctx, script, { within: smallDisk(first) })
     assert.equal(await lines(/exhausted/), isFull ? ['exhausted /'] : [], script)

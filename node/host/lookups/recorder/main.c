@@ -146,7 +146,8 @@ __attribute__((used)) void start(long *stack) {
     bool starts_record = is_task && !has_entry(own_fd, "lookups");
     bool is_traced = (!is_first_run || set_traced()) && open_log(is_task) &&
                      start_tracer(words[1]) && install_filter();
-    if (!is_traced && is_exhaustion(create_marker("lookups-space"))) set_exhausted("record");
+    // The other markers may already have their blocks.
+    if (!is_traced && is_exhaustion(create_marker("lookups-probe"))) set_exhausted("record");
     if (links && !is_traced) {
       if (is_first_run) SYS(unlinkat, own_fd, "record-traced");
       copy_before_start();
