@@ -17,7 +17,7 @@ import {
   type Stats,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { setFileTimeSync } from '../../node/system/file-times.ts'
+import { setFileTimeSync, setLinkTime } from '../../node/system/file-times.ts'
 import {
   directoryModeOf,
   epochUsOf,
@@ -36,6 +36,7 @@ import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts
 import { movedEntries } from './moved-entries.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, parentsOf, safePath, statusOf, treeParentsOf } from './result-paths.ts'
+import { noteSeparatedLinks } from './separated-links.ts'
 import {
   fileOf,
   isSame,
@@ -182,6 +183,7 @@ function publisherOf(
       const link = partBeside(merge, location, 'link')
       rmSync(link, { force: true })
       symlinkSync(after.target, link)
+      setLinkTime(link, after.time ?? {})
       replace(merge, step, link)
     }
   }
@@ -221,23 +223,7 @@ function keepAside(location: string, aside: string): void {
 export function noteInexactResults(merge: Merge, steps: readonly Step[]): void {
   noteRestrictedModes(merge)
   noteBrokenLinks(merge, steps)
-  noteUsedLinks(merge, steps)
-}
-
-/** At the host, the hard links of a file are separate files. */
-function noteUsedLinks({ share, sent, local, uses, notes }: Merge, steps: readonly Step[]): void {
-  const linked = new Map(
-    steps.flatMap(({ path, action }) => {
-      const status = action === 'append' ? local(path)?.status : undefined
-      return status && status.nlink > 1 ? [[status.ino, path] as const] : []
-    }),
-  )
-  for (const path of linked.size > 0 ? sent.keys() : []) {
-    if (!uses?.has(localPath(share, path), 'opened', 'examined', 'appended')) continue
-    const other = linked.get(local(path)?.status.ino ?? -1) ?? path
-    if (other !== path)
-      notes.push(`${path} lacked what the task appended to its hard link ${other}`)
-  }
+  noteSeparatedLinks(merge)
 }
 
 /** Writing in place would change files that the job does not name. */

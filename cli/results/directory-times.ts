@@ -1,32 +1,40 @@
 // [HOST-10] Gives directories the modification times that the task has left. Copy-back would otherwise
 // make them newer than the stamp files that depend on them, and undo `cp -a` and `tar -x`.
+// It also adds the setgid bit where the task has.
 
 import { dirname } from 'node:path'
-import { ignoring } from '../../node/system/failure.ts'
 import { setFileTimeSync } from '../../node/system/file-times.ts'
 import type { TreeListing } from '../../protocol/api/batch.ts'
-import { epochUsOf, type FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
-import { isOwn } from '../submit/local-paths.ts'
-import { protectionAt, type Merge } from './merge-state.ts'
+import { epochUsOf, setgidBit, type FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
+import { setMode } from '../base/file-modes.ts'
+import { attempt, isOwn } from '../submit/local-paths.ts'
+import type { Downloads } from './download-results.ts'
+import { protectionAt, tryPath, type Merge } from './merge-state.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 
-/** Call this before the merge writes anything. Returns the function that completes the merge. */
-export function planDirectoryTimes(
-  merge: Merge,
-  sent: TreeListing,
-): (steps: readonly Step[]) => void {
+interface DirectoryTimes {
+  /** Call this just before the first step. A directory that others have changed keeps its time. */
+  omitChanged(downloads: Downloads): void
+  apply(steps: readonly Step[]): Promise<void>
+}
+
+/** Call this before anything is downloaded. */
+export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTimes {
   const { share, tree, rules } = merge
-  const sentTimes = new Map(sent.directoryModes?.map((one) => [one.path, one.modifiedEpochUs]))
+  const before = new Map(sent.directoryModes?.map((one) => [one.path, one]))
   // The host has created mount points in these.
   const mountParents = new Set(share.covered?.map((path) => dirname(path)))
+  const setgid: string[] = []
   const times = new Map<string, FileTime>()
   for (const left of tree.directoryModes ?? []) {
     const { path, modifiedEpochUs: leftUs } = left
     const location = localPath(share, path)
     if (leftUs === undefined || merge.returned.get(path)?.kind !== 'directory') continue
     if (protectionAt(merge, path) || rules.isIgnored(location, true)) continue
-    const [status, sentUs] = [merge.local(path)?.status, sentTimes.get(path)]
+    if (left.isSetgid && !before.get(path)?.isSetgid) setgid.push(path)
+    const status = attempt(() => merge.local(path))?.status
+    const sentUs = before.get(path)?.modifiedEpochUs
     if (!status?.isDirectory()) {
       times.set(path, left)
       continue
@@ -37,24 +45,37 @@ export function planDirectoryTimes(
     const isAsSent = Math.abs(localUs - (sentUs ?? Infinity)) <= 1
     if (isAsSent || (leftUs !== sentUs && leftUs > localUs)) times.set(path, left)
   }
-  return (steps) => {
-    // A file that the task has rewritten in place is replaced by a rename.
-    const parents = new Set(steps.flatMap(({ path }) => treeParentsOf(share, path)))
-    for (const [path, time] of times) {
-      if (time.modifiedEpochUs !== sentTimes.get(path) || parents.has(path))
-        apply(safePath(share, path), time)
-    }
+  const directoryAt = (path: string) => {
+    const location = attempt(() => safePath(share, path))
+    const status = location === undefined ? undefined : attempt(() => statusOf(location))
+    return status?.isDirectory() ? { location: location!, status } : undefined
   }
-}
-
-function apply(location: string | undefined, time: FileTime): void {
-  const status = location === undefined ? undefined : statusOf(location)
-  if (!status?.isDirectory() || !isOwn(status)) return
-  if (Math.abs(epochUsOf(status.mtimeMs) - time.modifiedEpochUs!) <= 1) return
-  try {
-    setFileTimeSync(location!, time, status.atimeMs)
-  } catch (error) {
-    // A concurrent task has removed it.
-    ignoring('ENOENT')(error)
+  return {
+    omitChanged(downloads) {
+      for (const path of times.keys()) {
+        const now = directoryAt(path)
+        const isSame = !now || now.status.ctimeMs === merge.local(path)?.status.ctimeMs
+        if (!isSame && !downloads.isLastChangeIn(now.location)) times.delete(path)
+      }
+    },
+    async apply(steps) {
+      for (const path of setgid) {
+        const now = directoryAt(path)
+        if (!now || now.status.mode & setgidBit) continue
+        const mode = (now.status.mode & 0o7777) | setgidBit
+        await tryPath(merge.unapplied, path, () => setMode(now.location, mode))
+      }
+      // A file that the task has rewritten in place may be replaced by a rename.
+      const parents = new Set(steps.flatMap(({ path }) => treeParentsOf(share, path)))
+      for (const [path, time] of times) {
+        const leftUs = time.modifiedEpochUs!
+        const now =
+          (leftUs !== before.get(path)?.modifiedEpochUs || parents.has(path)) && directoryAt(path)
+        if (!now || !isOwn(now.status) || Math.abs(epochUsOf(now.status.mtimeMs) - leftUs) <= 1)
+          continue
+        // The task's own call would have failed too on a file system that refuses this.
+        attempt(() => setFileTimeSync(now.location, time, now.status.atimeMs))
+      }
+    },
   }
 }

@@ -15,6 +15,7 @@ import { CommandFailure, failure } from '../base/failure.ts'
 import { inBundles, isSmall } from '../jobs/fetch-small.ts'
 import { reportProgress } from '../jobs/report-progress.ts'
 import { totalBytes } from '../submit/inputs.ts'
+import { attempt } from '../submit/local-paths.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Destination } from '../submit/share/share.ts'
@@ -39,6 +40,8 @@ export interface Downloads extends Disposable {
   add(files: readonly ResultFile[]): Promise<void>
   /** Returns the temporary path of a file, which is downloaded first if necessary. */
   partOf(file: ResultFile): Promise<string>
+  /** Returns whether a directory has not changed since the downloads got their place in it. */
+  isLastChangeIn(directory: string): boolean
 }
 
 const zeros = Buffer.alloc(64 * 1024)
@@ -54,7 +57,7 @@ export function openDownloads(
   for (const parent of new Set(all.flatMap(({ path }) => existingParents(share, path)))) {
     remove(join(parent, name))
   }
-  const directories = new Map<string, (isUnused: boolean) => void>()
+  const directories = new Map<string, ReturnType<typeof createTemporary>>()
   const parts = new Map<string, string>()
   // The nearest existing parent is on the file system of the target, and has its group.
   const newPart = ({ path }: ResultFile): string => {
@@ -89,28 +92,33 @@ export function openDownloads(
       await add([file])
       return parts.get(file.path)!
     },
+    isLastChangeIn: (parent) => directories.get(join(parent, name))?.isLastChange() ?? false,
     [Symbol.dispose]() {
       const isUnused = [...parts.values()].every((part) => existsSync(part))
-      for (const removeTemporary of directories.values()) removeTemporary(isUnused)
+      for (const one of directories.values()) one.remove(isUnused)
     },
   }
 }
 
-/**
- * Returns the function that removes the directory. [HOST-10] If no result was put in place, its parent
- * gets its earlier time back, because the task runs again and may select a directory by its time.
- */
-function createTemporary(directory: string): (isUnused: boolean) => void {
+function createTemporary(directory: string) {
   const parent = dirname(directory)
-  const status = () => statSync(parent, { bigint: true, throwIfNoEntry: false })
+  const status = () => attempt(() => statSync(parent, { bigint: true }))
   const before = status()
   mkdirSync(directory, { recursive: true, mode: 0o700 })
   const created = status()
-  return (isUnused) => {
-    const isOnlyChange = isUnused && status()?.ctimeNs === created?.ctimeNs
-    rmSync(directory, { recursive: true, force: true })
-    if (isOnlyChange && before && Number(before.uid) === process.getuid?.())
-      setFileTimeSync(parent, fileTimeOf(before), Number(before.atimeMs))
+  const isLastChange = (): boolean => status()?.ctimeNs === created?.ctimeNs
+  return {
+    isLastChange,
+    /**
+     * [HOST-10] If no result was put in place, the parent gets its earlier time back, because the task
+     * runs again and may select a directory by its time. Only its owner can do that.
+     */
+    remove(isUnused: boolean): void {
+      const isRestored = isUnused && isLastChange()
+      rmSync(directory, { recursive: true, force: true })
+      if (isRestored && before)
+        attempt(() => setFileTimeSync(parent, fileTimeOf(before), Number(before.atimeMs)))
+    },
   }
 }
 

@@ -84,7 +84,7 @@ export async function planResults(
     unapplied: new Map(),
   }
   revalidate(changedPaths(merge).map((path) => localPath(merge.share, path)))
-  const applyDirectoryTimes = planDirectoryTimes(merge, results.given ?? sent)
+  const directoryTimes = planDirectoryTimes(merge, results.given ?? sent)
   const changes = await selectChanges(merge)
   const files = changes.flatMap(({ after }) => fileOf(after) ?? [])
   using resources = new DisposableStack()
@@ -108,6 +108,7 @@ export async function planResults(
     shortfall: shortfallOf(merge) ?? keptDeletionLines(merge, deletions)[0],
     async apply() {
       const all = [...now, ...(await planMerge(merge, joined, downloads))]
+      directoryTimes.omitChanged(downloads)
       await applyAttributes()
       const moved = await movedFiles(merge, all, deletions)
       await applySteps(merge, all, downloads, moved)
@@ -119,7 +120,7 @@ export async function planResults(
       await restoreLinks(merge, moved)
       // Removing the downloads changes their directories.
       held.dispose()
-      applyDirectoryTimes(all)
+      await directoryTimes.apply(all)
       return outcomeOf(merge)
     },
     [Symbol.dispose]: () => held.dispose(),

@@ -4,6 +4,7 @@ import { basename, normalize } from 'node:path'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
+import { knownTimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
@@ -145,7 +146,8 @@ export function withoutStreams(tree: ResultTree): ResultTree {
   const files = tree.files.filter(
     ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
   )
-  const links = tree.links?.map(({ path, target, actualTarget: actual }) => ({
+  const links = tree.links?.map(({ path, target, actualTarget: actual, ...time }) => ({
+    ...knownTimeOf(time),
     path,
     target: actual && normalize(actual) === actual ? actual : target,
   }))

@@ -4,7 +4,12 @@
 import { readlinkSync, type Stats } from 'node:fs'
 import { dirname, isAbsolute } from 'node:path'
 import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
-import { attributesName, isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  attributesName,
+  isBelowLink,
+  knownTimeOf,
+  type FileTime,
+} from '../../protocol/rules/jobs/file-attributes.ts'
 import { failure } from '../base/failure.ts'
 import { resultMode } from '../base/file-modes.ts'
 import { resolveLinks, withDirectoriesAbove } from '../submit/local-paths.ts'
@@ -27,7 +32,7 @@ export interface SentFile {
 
 export type Entry<File = SentFile> =
   | { readonly kind: 'file'; readonly file: File }
-  | { readonly kind: 'link'; readonly target: string }
+  | { readonly kind: 'link'; readonly target: string; readonly time?: FileTime }
   | { readonly kind: 'directory'; readonly mode: number | undefined }
 
 /** By tree path, including every ancestor. */
@@ -69,7 +74,8 @@ export function entriesOf<File extends SentFile>(
   for (const path of withDirectoriesAbove([...parents, ...tree.directories])) {
     add(path, { kind: 'directory', mode: modes.get(path) })
   }
-  for (const [path, target] of links) add(path, { kind: 'link', target })
+  for (const { path, target, ...time } of tree.links ?? [])
+    add(path, { kind: 'link', target, ...(time.modifiedEpochUs && { time: knownTimeOf(time) }) })
   return entries
 }
 

@@ -10,6 +10,7 @@ import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
   absoluteDestination,
+  fileTimeOf,
   linkDestination,
   type ChangeSet,
 } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -157,7 +158,7 @@ export async function collectTree(
         builder.emptyDirectory(path)
         filter.note(path, 'directory')
       },
-      link(path, content) {
+      link(path, content, stats) {
         if (options.isStagedLink?.(path, content)) return true
         const link = { path, target: portableTarget(path, content, isRootPath(path) ? [] : roots) }
         if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
@@ -170,7 +171,9 @@ export async function collectTree(
           normalize(content) === content &&
           !isInside(content, top.path) &&
           !exceedsBytes(content, limits.pathBytes)
-        if (builder.link(isRewritten ? { ...link, actualTarget: content } : link)) return true
+        const time = stats.ctimeMs - stats.mtimeMs > 1_000 && fileTimeOf(stats)
+        if (builder.link({ ...link, ...(isRewritten && { actualTarget: content }), ...time }))
+          return true
         const to = shared && absoluteDestination({ ...link, path: absolutePathOf(seenAt!, path) })
         const leadsToRoot = !!to && [seenAt!, ...rootPaths(shared)].some((one) => isInside(to, one))
         return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)

@@ -2,9 +2,8 @@
 
 import { chmod, type FileHandle } from 'node:fs/promises'
 import {
-  directoryModeAt,
   directoryModesMax,
-  fileTimeOf,
+  resultDirectoryAt,
   stagedModeOf,
   type DirectoryMode,
 } from '../../protocol/rules/jobs/file-attributes.ts'
@@ -31,11 +30,12 @@ export async function withDirectoryModes(
 ): Promise<Manifest> {
   const paths = [...new Set([...ancestorsOf(pathsOf(manifest)), ...manifest.directories])]
   const directoryModes: DirectoryMode[] = []
+  const topMode = paths.length > 0 ? (await root.stat()).mode : 0
   for (const path of paths.toSorted(comparePaths).slice(0, directoryModesMax)) {
     await ifDirectory(root, path, async (directory) => {
       const stats = await directory.stat({ bigint: true })
-      const mode = originals?.get(stats.ino) ?? Number(stats.mode)
-      directoryModes.push({ ...directoryModeAt(path, mode), ...fileTimeOf(stats) })
+      const mode = BigInt(originals?.get(stats.ino) ?? stats.mode)
+      directoryModes.push(resultDirectoryAt(path, { mode, mtimeNs: stats.mtimeNs }, topMode))
     })
   }
   return directoryModes.length > 0 ? { ...manifest, directoryModes } : manifest

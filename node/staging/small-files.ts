@@ -29,8 +29,8 @@ import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import {
-  directoryModeAt,
   fileTimeOf,
+  resultDirectoryAt,
   stagedModeOf,
   type ChangeSet,
   type DirectoryMode,
@@ -242,6 +242,7 @@ interface Gathering {
   readonly bytesMax: number
   bytes: number
   entries: number
+  topMode: number
 }
 
 export function collectSmall(root: Opened, request: CollectSmall): SmallTree | undefined {
@@ -257,13 +258,15 @@ export function collectSmall(root: Opened, request: CollectSmall): SmallTree | u
     bytesMax: Math.min(bytesMax, collectedBytes),
     bytes: 0,
     entries: 0,
+    topMode: 0,
   }
   return tryFastPath(() => {
     using parent = directoryIn(root, tranche)
     using directory = directoryIn(parent, String(task))
+    all.topMode = fstatSync(directory.fd).mode
     if (globs.length > 0) gather(all, directory, '')
     using own = directoryIn(directory, reservedName)
-    if ((fstatSync(directory.fd).mode & fstatSync(own.fd).mode & 0o500) !== 0o500) {
+    if ((all.topMode & fstatSync(own.fd).mode & 0o500) !== 0o500) {
       throw new NotSmall()
     }
     for (const name of streamNames) addStream(all, own, name)
@@ -312,7 +315,9 @@ function gather(all: Gathering, directory: ScopedDescriptor, path: string): void
       const before = all.files.size + all.directories.size
       gather(all, inner, child)
       if (all.files.size + all.directories.size === before) continue
-      all.directoryModes.push({ ...directoryModeAt(child, stats.mode), ...timeOf(found) })
+      all.directoryModes.push(
+        resultDirectoryAt(child, fstatSync(found.fd, { bigint: true }), all.topMode),
+      )
     } else if (stats.isSymbolicLink() || all.filter.isShadowed(child)) throw new NotSmall()
     else if (all.filter.takes(child, 'file')) addFile(all, found, child)
   }

@@ -5,8 +5,8 @@
 // The number of entries and the depth (through the path length) are bounded. A link loop ends at
 // the directory that is its own ancestor.
 
-import type { Dir, Stats } from 'node:fs'
-import { opendir, readlink, type FileHandle } from 'node:fs/promises'
+import type { BigIntStats, Dir, Stats } from 'node:fs'
+import { lstat, opendir, readlink, type FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import { isLinked } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
@@ -41,7 +41,7 @@ export interface Walk {
   /**
    * Receives a symbolic link and its target. True suppresses the problem if it cannot be followed.
    */
-  link?(path: string, target: string): boolean
+  link?(path: string, target: string, stats: BigIntStats): boolean
   problem(problem: Problem): void
   readonly signal?: AbortSignal | undefined
 }
@@ -178,7 +178,9 @@ async function resolve(
     await found.close()
     found = undefined
     isLink = true
-    isPreserved = walk.link?.(path, await readlink(below(directory, name))) ?? false
+    const content = await readlink(below(directory, name))
+    isPreserved =
+      walk.link?.(path, content, await lstat(below(directory, name), { bigint: true })) ?? false
     if (isPreserved) state.preserved.add(path)
     isPreserved ||= isLinked(path, state.preserved)
     await using target = await openFollowing(directory, name)

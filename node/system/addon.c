@@ -201,7 +201,7 @@ static Value duplicate(Env env, Handle info) {
 
 typedef struct {
   struct timespec times[2];
-  int32_t fd;
+  int32_t fd, flags;
   bool is_set;
   Handle deferred, work;
   // Empty for a descriptor.
@@ -210,7 +210,7 @@ typedef struct {
 
 static void touch(Env env, void *data) {
   Touch *call = data;
-  call->is_set = !(*call->path ? utimensat(AT_FDCWD, call->path, call->times, 0) : futimens(call->fd, call->times));
+  call->is_set = !(*call->path ? utimensat(AT_FDCWD, call->path, call->times, call->flags) : futimens(call->fd, call->times));
 }
 
 static void complete_touch(Env env, int status, void *data) {
@@ -225,13 +225,15 @@ static Value set_times(Env env, Handle info) {
   Value given[4], name, result = NULL;
   void *path = "";
   size_t length = 0;
-  int32_t fd = -1, is_async = 0;
+  int32_t fd = -1, flags = 0;
   MUST(napi_get_cb_info(env, info, &(size_t){4}, given, NULL, NULL));
   if (napi_get_value_int32(env, given[0], &fd)) napi_get_buffer_info(env, given[0], &path, &length);
-  napi_get_value_int32(env, given[3], &is_async);
+  napi_get_value_int32(env, given[3], &flags);
   Touch *call = calloc(1, sizeof *call + length + 1);
   MUST(!call);
   call->fd = fd;
+  call->flags = flags & 2 ? AT_SYMLINK_NOFOLLOW : 0;
+  bool is_async = flags & 1;
   if (length) memcpy(call->path, path, length);
   bool is_valid = strlen(call->path) == length;
   for (int i = 0; i < 2; i++) {

@@ -18,12 +18,12 @@ export interface Addon {
   dup(fd: number): number
   /** Calls listxattr(2) on a path that ends with NUL. The list is empty on failure. */
   listAttributes(path: Buffer): Buffer
-  /** Calls utimensat(2), in the thread pool if `isAsync` is 1. Returns whether it has succeeded. */
+  /** Calls utimensat(2): with flag 1 in the thread pool, with 2 on a link itself. Returns whether it has succeeded. */
   setTimes(
     file: Buffer | number,
     accessedNs: bigint,
     modifiedNs: bigint,
-    isAsync: 0 | 1,
+    flags: number,
   ): boolean | Promise<boolean>
 }
 

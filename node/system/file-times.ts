@@ -1,10 +1,12 @@
 // Sets the modification time of a file to the nanosecond, so that `cp -u` and make(1) find a copy as
 // old as its source. Node passes times as floating-point seconds, which resolve a quarter of a microsecond.
 
-import { futimesSync, utimesSync } from 'node:fs'
+import { futimesSync, lutimesSync, utimesSync } from 'node:fs'
 import { utimes, type FileHandle } from 'node:fs/promises'
 import type { FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
 import { addon } from './addon.ts'
+
+const flags = { isAsync: 1, ofLink: 2 }
 
 /** Does nothing if the time is unknown. The access time defaults to the modification time. */
 export function setFileTimeSync(
@@ -19,6 +21,12 @@ export function setFileTimeSync(
   else utimesSync(target, ...times)
 }
 
+export function setLinkTime(path: string, time: FileTime): void {
+  if (time.modifiedEpochUs === undefined) return
+  if (!addon()?.setTimes(...exactArguments(path, time, undefined), flags.ofLink))
+    lutimesSync(path, ...nearestTimes(time, undefined))
+}
+
 export async function setFileTime(
   target: string | FileHandle,
   time: FileTime,
@@ -26,7 +34,7 @@ export async function setFileTime(
 ): Promise<void> {
   if (time.modifiedEpochUs === undefined) return
   const file = typeof target === 'string' ? target : target.fd
-  if (await addon()?.setTimes(...exactArguments(file, time, accessedEpochMs), 1)) return
+  if (await addon()?.setTimes(...exactArguments(file, time, accessedEpochMs), flags.isAsync)) return
   const times = nearestTimes(time, accessedEpochMs)
   await (typeof target === 'string' ? utimes(target, ...times) : target.utimes(...times))
 }

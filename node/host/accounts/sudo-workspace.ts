@@ -238,6 +238,7 @@ async function readOriginals(
     directoryModes: (manifest.directoryModes ?? []).map((one) => ({
       ...directoryModeAt(one.path, originalOf(one)?.mode ?? one.actualMode ?? one.mode),
       ...knownTimeOf(one),
+      ...(one.isSetgid && { isSetgid: true }),
     })),
   })
 }

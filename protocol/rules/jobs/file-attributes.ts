@@ -26,6 +26,9 @@ export interface ManifestLink {
   readonly target: string
   /** The absolute target that a task wrote, if the host has made `target` relative. */
   readonly actualTarget?: string
+  /** Only a result has these, if the task has backdated it. */
+  readonly modifiedEpochUs?: number
+  readonly modifiedExtraNs?: number
 }
 
 /** A modification time, if it is known. */
@@ -41,7 +44,6 @@ export interface DirectoryMode {
   readonly mode: number
   /** The mode that a task left, if it restricts the owner. */
   readonly actualMode?: number
-  /** Only inputs have it. */
   readonly isSetgid?: true
   readonly modifiedEpochUs?: number
   readonly modifiedExtraNs?: number
@@ -138,6 +140,8 @@ export const attributesShape = openRecord({
     openRecord({
       /** The absolute target that the task wrote, if `target` is its relative form. */
       actual_target: optional(text({ bytesMax: limits.pathBytes, pattern: /^\/[^\u0000]*$/ })),
+      extra_ns: optional(extraNsShape),
+      modified_us: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })),
       path: text({ bytesMax: limits.pathBytes }),
       target: text({ bytesMax: limits.pathBytes, pattern: /^[^\u0000]+$/ }),
     }),
@@ -202,8 +206,10 @@ export function encodeAttributes(
       files: hashOfFiles(files),
       kind: attributesKind,
       ...(groups && { link_groups: groups }),
-      links: links.map(({ path, target, actualTarget }) => ({
+      links: links.map(({ path, target, actualTarget, modifiedEpochUs, modifiedExtraNs }) => ({
         ...(actualTarget && { actual_target: actualTarget }),
+        ...(modifiedExtraNs && { extra_ns: modifiedExtraNs }),
+        ...(modifiedEpochUs && { modified_us: modifiedEpochUs }),
         path,
         target,
       })),
@@ -235,9 +241,10 @@ export function decodeAttributes(
       ...(groups?.[at] ? { linkGroup: groups[at] } : {}),
       ...(denied.has(at) && { isReadDenied: true }),
     })),
-    links: links.map(({ path, target, actual_target: actualTarget }) => ({
+    links: links.map(({ path, target, actual_target: actualTarget, ...time }) => ({
       path,
       target,
+      ...knownTimeOf({ modifiedEpochUs: time.modified_us, modifiedExtraNs: time.extra_ns }),
       ...(actualTarget && { actualTarget }),
     })),
     ...(changes && { changes: { complete: changes.complete === 1, deleted: changes.deleted } }),
@@ -280,6 +287,17 @@ export function stagedModeOf({ mode, isSetgid }: DirectoryMode): number {
 export function directoryModeAt(path: string, statMode: number): DirectoryMode {
   const [mode, actualMode] = [directoryModeOf(statMode), statMode & 0o777]
   return { path, mode, ...(actualMode !== mode && { actualMode }) }
+}
+
+/** @param topMode that of the task's directory. If it has the setgid bit, all others inherit it. */
+export function resultDirectoryAt(
+  path: string,
+  stats: { readonly mode: bigint; readonly mtimeNs: bigint },
+  topMode: number,
+): DirectoryMode {
+  const mode = Number(stats.mode)
+  const isSetgid = (mode & ~topMode & setgidBit) !== 0
+  return { ...directoryModeAt(path, mode), ...fileTimeOf(stats), ...(isSetgid && { isSetgid }) }
 }
 
 function hashOfFiles(files: readonly TimedFile[]): string {

@@ -331,13 +331,14 @@ t.together(
   "[HOST-10] [HOST-15] times travel to the nanosecond, and archives equal the home's",
   async () => {
     const setup = `mkdir -p in/sub kept; echo >in/sub/a; echo >kept/k; yes | head -c 3000000 >in/big
-    chmod g+s in/sub; echo >aged; touch -d @1700000000.123456789 in/sub/a in/big in/sub in kept/k kept`
+    chmod g+s in/sub; echo >aged; ln -s a in/sub/l; touch -h -d @1700000000.123456789 in/sub/l
+    touch -d @1700000000.123456789 in/sub/a in/big in/sub in kept/k kept`
     const script = `tar cf - --sort=name in kept | cksum
     stat -c '%n %a %.9Y' in in/big in/sub in/sub/a; touch -r in aged
     cp -a in copy; echo new >kept/k; mkdir made; echo >made/f; sleep 0.1; touch stamp`
     assert.match(await compared('exact', setup, script), /ran at/)
-    const after = `stat -c '%n %.9Y' copy copy/big copy/sub copy/sub/a kept aged; find made -newer stamp`
-    const times = ['copy', 'copy/big', 'copy/sub', 'copy/sub/a', 'kept', 'aged'].map(
+    const after = `stat -c '%n %.9Y' copy copy/big copy/sub copy/sub/a kept aged copy/sub/l; test -g copy/sub || echo no setgid; find made -newer stamp`
+    const times = ['copy', 'copy/big', 'copy/sub', 'copy/sub/a', 'kept', 'aged', 'copy/sub/l'].map(
       (one) => `${one} 1700000000.123456789`,
     )
     for (const partition of ['main', 'grid'])
@@ -385,6 +386,18 @@ t.together(
     assert.equal(one.read('count'), '1\n')
   },
 )
+
+t.together('[HOST-16] a job returns if it depends on the hard links of an input', async () => {
+  for (const [name, script] of [
+    ['moved', 'mv a c; echo new >>c'],
+    ['removed', 'echo new >>a; cat b; rm a b'],
+    ['counted', 'stat -c %h a b'],
+  ])
+    assert.match(
+      await compared(`links-${name}`, 'echo old >a; ln a b', script!),
+      /returned.*hard link/,
+    )
+})
 
 t.together('[HOST-13] a job returns if it could write where its owner cannot', async () => {
   const setup = 'mkdir raw; echo >raw/r; chmod 555 raw'

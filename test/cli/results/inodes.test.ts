@@ -48,3 +48,24 @@ t('[HOST-10] a host cannot link a private file to one that the next job sends', 
   })
   assert.equal(sh(rig.work, 'stat -c %h notes .pgpass'), '1\n1\n')
 })
+
+t(
+  "[HOST-10] a directory gets the task's time, unless it changes during the download",
+  async (ctx) => {
+    for (const isChanged of [false, true]) {
+      const rig = openMergeRig(ctx.tmp())
+      rig.send('mkdir d other; touch -d @1000000000 d other')
+      await rig.run('echo new >d/f; touch -d @1100000000 d other')
+      const { bytes } = rig.context.client()
+      Object.assign(rig.context.client(), {
+        bytes(...given: Parameters<typeof bytes>) {
+          if (isChanged) sh(rig.work, 'sleep 0.02; touch d/local other/local')
+          return bytes(...given)
+        },
+      })
+      await rig.merge()
+      const dated = sh(rig.work, 'find d other -type d ! -newermt @1100000000 -newermt @1099999999')
+      assert.equal(dated, isChanged ? '' : 'd\nother\n')
+    }
+  },
+)

@@ -116,7 +116,7 @@ function changedDirectories({ pathsOf, seen, rules, mayRunInPlace }: TaskView): 
   const added = [...pathsOf('written'), ...pathsOf('created')].filter((path) => !seen.has(path))
   const changed = [...added, ...pathsOf('deleted')].filter((path) => !isHarmless(path, rules.home))
   return [...new Set(changed.map((path) => dirname(path)))]
-    .filter((path) => seen.has(path))
+    .filter((path) => seen.has(path) && statusOf(path)?.isDirectory())
     .map((path) => ({ kind: 'permitted', path }))
 }
 

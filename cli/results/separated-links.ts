@@ -1,0 +1,46 @@
+// [HOST-16] Finds the runs that may have noticed that the hard links of an input are separate files at the host.
+
+import { treePathOf } from '../../protocol/rules/jobs/roots.ts'
+import { attempt } from '../submit/local-paths.ts'
+import { layoutOf } from '../submit/share/share.ts'
+import { inodeOf } from './linked-results.ts'
+import type { Merge } from './merge-state.ts'
+import { localPath } from './result-paths.ts'
+import { fileOf } from './tree-entries.ts'
+
+export function noteSeparatedLinks(merge: Merge): void {
+  const { share, sent, returned, local, uses, notes, record } = merge
+  if (!uses) return
+  const layout = layoutOf(share)
+  const isLinked = (path: string): boolean =>
+    sent.get(path)?.kind === 'file' && (attempt(() => local(path))?.status.nlink ?? 1) > 1
+  const linked = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(isLinked)
+  if (linked.length === 0) return
+  const has = (path: string, ...kinds: Parameters<typeof uses.has>[1][]): boolean =>
+    uses.has(localPath(share, path), ...kinds)
+  // Only a run at the home would be better, so other jobs fail only for a difference that is certain.
+  const mayReturn = record.snapshot?.hasHome && !record.snapshot.runsOnce
+  const digests = new Set(merge.tree.files.map(({ digest }) => digest))
+  for (const names of Map.groupBy(new Set(linked), (path) => inodeOf(local(path)!)).values()) {
+    const appended = names.find((path) => has(path, 'appended'))
+    const other = names.find(
+      (path) => path !== (appended ?? names[0]) && has(path, 'opened', 'examined', 'appended'),
+    )
+    // As after `program >result; ln -f result latest`.
+    const groups = new Set(names.map((path) => fileOf(returned.get(path))?.linkGroup))
+    const isRelinked = groups.size === 1 && !groups.has(undefined)
+    const changedAfterMove = names.find(
+      (path) =>
+        has(path, 'opened') &&
+        !returned.has(path) &&
+        has(path, 'deleted') &&
+        !digests.has(fileOf(sent.get(path))!.digest),
+    )
+    if (appended && other)
+      notes.push(`${other} lacked what the task appended to its hard link ${appended}`)
+    else if (mayReturn && other && !isRelinked)
+      notes.push(`${names[0]} and ${other} are hard links here, but were separate files`)
+    else if (mayReturn && changedAfterMove)
+      notes.push(`${changedAfterMove} has hard links here, which a change after a move would reach`)
+  }
+}
