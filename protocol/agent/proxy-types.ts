@@ -116,7 +116,12 @@ export type ProxyAction =
   | { readonly kind: 'restoreOutput'; readonly emptied: readonly OutputStream[] }
   | { readonly kind: 'cancelJob' }
   /** These are requests to the service [ADMIT-14]. */
-  | { readonly kind: 'comment'; readonly phase: string; readonly mark?: 'reattaching' }
+  | {
+      readonly kind: 'comment'
+      readonly phase: string
+      readonly mark?: 'reattaching'
+      readonly isOutcome?: true
+    }
   | { readonly kind: 'cause'; readonly cause: StayCause | { readonly job: string } }
   | ({ readonly kind: 'return' } & Pick<Return, 'why' | 'isTemporary'>)
   | { readonly kind: 'requeue' }

@@ -83,6 +83,7 @@ function apply(turn: Turn, action: ProxyAction, { job }: ProxyOutcome): void {
   if (action.kind === 'observe') Object.assign(turn.record, { job, seenAt: action.at })
   else if (action.kind === 'extend') store(turn, { extendedMinutes: action.minutes })
   else if (action.kind === 'restoreOutput') store(turn, { emptied: undefined })
+  else if (action.kind === 'comment' && action.isOutcome) turn.record.hasOutcome = true
 }
 
 function decide(turn: Turn): Next {
@@ -224,8 +225,9 @@ function deliver(turn: Turn, job: SeenJob, run: Run): Next {
   if (run.state !== 'cancelled' && (mayRunAgain || !record.hasStarted))
     return beginReturn(turn, { why: task?.detail ?? run.note })
   if (emptied) return { kind: 'restoreOutput', emptied }
-  if (!done.comment) return { kind: 'comment', phase: outcomeText(task) }
-  record.hasOutcome = true
+  // The results may have arrived while this pass showed an earlier phase.
+  if (!done.comment || !record.hasOutcome)
+    return { kind: 'comment', phase: outcomeText(task), isOutcome: true }
   if (!task || task.state === 'cancelled') return once(turn, { kind: 'cancelJob' }) ?? 'soon'
   if (task.reason === 'walltime') {
     // A proxy that has been replaced is younger than the run.

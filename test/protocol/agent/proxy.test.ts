@@ -131,3 +131,20 @@ t('[FORWARD-8] the run of a held job is withdrawn once the service has revoked i
     [{ kind: 'withdraw', job: 'j', why: 'it was held in Slurm' }, undefined],
   )
 })
+
+t('[FORWARD-3] the final comment follows a phase that the same pass has shown', () => {
+  const phases: string[] = []
+  let record: Parameters<typeof proxyStep>[1] = { stored: away }
+  for (const activeMs of [0, 60_000]) {
+    for (let outcome: ProxyOutcome | undefined; ; outcome = { job: running, digest: 'd' }) {
+      const isCopiedBack = phases.length > 0
+      const files = { isCopiedBack, provisionalDirectory: undefined }
+      const seen = { proxy, run: ended, hasGrant: true, hasLaunch: true, activeMs, outcome }
+      const step = proxyStep(31, record, { ...seen, ...files }, now)
+      record = step.record
+      if (typeof step.next === 'string') break
+      if (step.next.kind === 'comment') phases.push(step.next.phase)
+    }
+  }
+  assert.match(phases.join('|'), /^copying results from b\|ran at b /)
+})
