@@ -20,7 +20,11 @@ export function noteSeparatedLinks(merge: Merge): void {
     uses.has(localPath(share, path), ...kinds)
   // Only a run at the home would be better, so other jobs fail only for a difference that is certain.
   const mayReturn = record.snapshot?.hasHome && !record.snapshot.runsOnce
-  const digests = new Set(merge.tree.files.map(({ digest }) => digest))
+  const digests = new Set(
+    merge.tree.files.flatMap(({ path, digest }) =>
+      fileOf(sent.get(path))?.digest === digest ? [] : digest,
+    ),
+  )
   for (const names of Map.groupBy(new Set(linked), (path) => inodeOf(local(path)!)).values()) {
     const appended = names.find((path) => has(path, 'appended'))
     const other = names.find(

@@ -96,20 +96,29 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   }
   const delivered = deliveredFiles(context.terminal, runOf(row, task))
   const { uses, supersedes } = review ?? {}
-  using planned = await planResults(
-    { ...mergeTaskOf(context, one), uses, supersedes },
-    sent,
-    results,
-    delivered,
-  )
+  using plans = new DisposableStack()
+  const plan = async () =>
+    plans.use(
+      await planResults(
+        { ...mergeTaskOf(context, one), uses, supersedes },
+        sent,
+        results,
+        delivered,
+      ),
+    )
+  let planned = await plan()
 
   const invalid =
     storedVerdict(context, one) ?? (await review?.verdictOn(planned.merge, planned.steps))
   const lacking = record.snapshot?.hasHome && (shortfalls[0] ?? planned.shortfall)
   const verdict = invalid ?? (lacking ? unappliedVerdict(lacking) : undefined)
   if (one.isUncommitted) {
-    if (review && !review.isBegun && (await runsAgain(context, one, { tree, review, verdict })))
-      return undefined
+    if (review && !review.isBegun) {
+      // The next run may start at once, and no later merge would remove the downloads.
+      if (verdict) planned[Symbol.dispose]()
+      if (await runsAgain(context, one, { tree, review, verdict })) return undefined
+      if (verdict && !invalid) planned = await plan()
+    }
     await writeStreams(context, one, tree)
   }
   if (invalid) {

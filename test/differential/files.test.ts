@@ -41,6 +41,11 @@ t('concurrent changes of types and modes keep the rule', async (ctx) => {
   assert.equal(code, 0, out + err)
 })
 
+t('a full disk at the start, and a kill before a second run, keep the rule', async (ctx) => {
+  const { code, out, err } = await runProgram(ctx, ['--host', '--seeds', '770196,771436'])
+  assert.equal(code, 0, out + err)
+})
+
 t('a link that becomes a directory needs no second run', async (ctx) => {
   const { code, out, err } = await runProgram(ctx, ['--seeds', '780823'])
   assert.equal(code, 0, out + err)
