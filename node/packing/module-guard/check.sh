@@ -10,10 +10,11 @@ shift
 
 # is_maintainer UID. The owner of the module system runs code in every login anyway.
 is_maintainer() {
-  local group
+  local name group
   [[ " 0 $maintainers " = *" $1 "* ]] && return
   [[ -n $program && $(stat -Lc %u -- "$program") = "$1" ]] && return
-  [[ " $maintainers " = *" $(id -nu "$1") "* ]] && return
+  name=$(id -nu "$1") || return
+  [[ " $maintainers " = *" $name "* ]] && return
   for group in $maintainers; do
     [[ $group = @* ]] && IFS=: read -r _ _ group _ < <(getent group -- "${group#@}") &&
       [[ " $(id -G "$1") " = *" $group "* ]] && return
@@ -24,6 +25,7 @@ is_maintainer() {
 # is_closed GID. Besides the listed groups, this accepts root's and a maintainer's private group.
 is_closed() {
   local name members user
+  [[ " $maintainers " = *" @$1 "* ]] && return
   IFS=: read -r name _ _ members < <(getent group "$1") || return
   [[ " $maintainers " = *" @$name "* ]] && return
   [[ $(id -g -- "$name") = "$1" ]] || return
@@ -32,14 +34,21 @@ is_closed() {
   done
 }
 
+# name_of passwd|group ID. An ID without an entry stands for itself.
+name_of() {
+  local entry
+  entry=$(getent "$1" "$2") || entry=$2
+  echo "${entry%%:*}"
+}
+
 # Sets `writer` unless the ACL of $1 is harmless. With an ACL, the mode's group bits are only its mask.
 check_acl() {
   local entries kind id rights
   entries=$(getfacl -cnpE -- "$1") || return
   while IFS=: read -r kind id rights; do
     case $kind:$id:$rights in
-      user:?*:?w?) is_maintainer "$id" || writer=$(id -nu "$id") ;;
-      group:*:?w?) is_closed "${id:-$2}" || writer=@$(getent group "${id:-$2}" | cut -d: -f1) ;;
+      user:?*:?w?) is_maintainer "$id" || writer=$(name_of passwd "$id") ;;
+      group:*:?w?) is_closed "${id:-$2}" || writer=@$(name_of group "${id:-$2}") ;;
       *) continue ;;
     esac
     [[ $writer = - ]] || return
@@ -65,17 +74,17 @@ resolve() {
 
 # On failure, `part` is what `writer` can change: an account, @GROUP, or - for any other cause.
 check() {
-  local rows uid user gid mode group at=0
+  local rows uid gid mode at=0
   part=$1 writer=-
-  resolve "$1" && rows=$(stat -c '%u %U %g %A %G' -- "${parts[@]}") || return
-  while read -r uid user gid mode group; do
+  resolve "$1" && rows=$(stat -c '%u %g %A' -- "${parts[@]}") || return
+  while read -r uid gid mode; do
     part=${parts[at++]}
-    is_maintainer "$uid" || { writer=${user/#UNKNOWN/$uid} && return 1; }
+    is_maintainer "$uid" || { writer=$(name_of passwd "$uid") && return 1; }
     # In a sticky directory, only the owner of an entry can replace it.
     case $mode in l* | c* | d*[tT]) continue ;; ????????w?) return 1 ;; esac
     if [[ $mode != ?????w* ]]; then :
     elif [[ $(ls -ld -- "$part") = ??????????+* ]]; then check_acl "$part" "$gid" || return
-    elif ! is_closed "$gid"; then writer=@$group && return 1
+    elif ! is_closed "$gid"; then writer=@$(name_of group "$gid") && return 1
     fi
     # The ACLs of NFSv4 and GPFS need not show in the mode. Only this account's rights can be tested.
     [[ ! -w $part ]] || is_maintainer "$EUID" || return

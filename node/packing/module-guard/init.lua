@@ -2,7 +2,7 @@
 
 local guard = os.getenv("GRIDNODE_MODULE_GUARD")
 local open, lines, popen, execute = io.open, io.lines, io.popen, os.execute
-local rawLoadfile, rawRequire = loadfile, require
+local input, loadlib, rawLoadfile, rawRequire = io.input, package.loadlib, loadfile, require
 local verdicts = {}
 local setenv = function() end
 
@@ -65,6 +65,11 @@ function io.lines(path, ...)
   return lines(path, ...)
 end
 
+function io.input(file)
+  if type(file) == "string" and not isTrusted(file) then error(refusal(file), 2) end
+  return input(file)
+end
+
 function loadfile(path, ...)
   if path and not isTrusted(path) then return nil, refusal(path) end
   return rawLoadfile(path, ...)
@@ -73,6 +78,46 @@ end
 function dofile(path)
   return assert(loadfile(path))()
 end
+
+-- Without a slash, the dynamic linker would choose the file.
+function package.loadlib(path, ...)
+  if not (path:find("/") and isTrusted(path)) then return nil, refusal(path), "open" end
+  return loadlib(path, ...)
+end
+
+-- Each command loads about a hundred files of Lmod and the distribution, which run in every login anyway.
+local function isInstalled(pattern)
+  local own = tostring((rawget(_G, "arg") or {})[0]):match("^/.*/libexec/")
+  if own and pattern:sub(1, #own) == own then return true end
+  return pattern:find("^/usr/share/lua/") or pattern:find("^/usr/lib[^.]*/lua/")
+end
+
+-- The searcher gets only the checked file, because a user could add one earlier in the path meanwhile.
+local function guarded(search, key, namePattern)
+  return function(name)
+    local patterns, stem = package[key], name:match(namePattern):gsub("%.", "/")
+    for pattern in patterns:gmatch("[^;]+") do
+      local path = pattern:gsub("%?", function() return stem end)
+      local file = open(path)
+      if file then
+        file:close()
+        if not path:find("/") then path = "./" .. path end
+        if path:find("[;?]") or not (isInstalled(pattern) or isTrusted(path)) then error(refusal(path), 0) end
+        package[key] = path
+        local isDone, loader, data = pcall(search, name)
+        package[key] = patterns
+        if not isDone then error(loader, 0) end
+        return loader, data
+      end
+    end
+    return "\n\tno file in " .. patterns
+  end
+end
+
+local searchers = package.searchers or package.loaders
+searchers[2] = guarded(searchers[2], "path", ".*")
+searchers[3] = guarded(searchers[3], "cpath", ".*")
+searchers[4] = guarded(searchers[4], "cpath", "[^.]*")
 
 -- Lmod applies a module's variables to its own process, which starts the interpreters of later modules.
 local function protect(posix)

@@ -57,9 +57,13 @@ namespace eval ::gridnode {
     tailcall ::gridnode::real_source {*}[lrange $args 0 end-1] [::gridnode::checked [lindex $args end]]
   }
 
-  # Its optional library reads files without `open`.
+  # `package require` and `auto_path` use `open`, `source` and this.
   wrap load args {
+    set at [lsearch -not -glob $args -*]
+    # An empty name means a library that is loaded already. With a bare one, the dynamic linker would search.
+    if {[lindex $args $at] ne {}} {lset args $at [::gridnode::checked [file join [pwd] [lindex $args $at]]]}
     set result [::gridnode::real_load {*}$args]
+    # The optional library of Environment Modules reads files without `open`.
     if {[info commands ::readFile] ne {} && [info procs ::readFile] eq {}} {
       ::gridnode::wrap readFile {path {firstline 0} args} {
         if {!$firstline} {set path [::gridnode::checked $path]}

@@ -104,6 +104,40 @@ t(
   },
 )
 
+t('[TRUST-1] an owner or a group without a name is no maintainer', async (ctx) => {
+  const tree = openTree(ctx, { a: '', b: '' }, 'chown 4242 a; chgrp 4242 b; chmod 664 b')
+  const command = checkCommand(['a', 'b'])
+  assert.equal((await tree.run(command)).lines, ['a a 4242', 'b b @4242'])
+  assert.equal((await tree.run(command, ['4242', '@4242'])).code, 0)
+})
+
+t("[TRUST-2] Lua and Tcl load no user's library", async (ctx) => {
+  const tree = openTree(
+    ctx,
+    {
+      'lib/a.lua': lua('require'),
+      'lib/pkgIndex.tcl': 'exec echo index >>@/../evaluated',
+      'lib/tclIndex': '# Tcl autoload index file, version 2.0\nexec echo auto >>@/../evaluated',
+      'lib/m-1.tm': 'exec echo tm >>@/../evaluated',
+      ...Object.fromEntries(['b', 'c', 'd', 'e'].map((name) => [`lib/${name}.so`, ''])),
+      'use.lua': `for _, name in ipairs({"a", "b", "c.part"}) do pcall(require, name) end
+        package.loadlib("@/lib/d.so", "*")`,
+      'use.tcl': `lappend auto_path @/lib; tcl::tm::path add @/lib
+        foreach one {{package require m} {package require p} absent {load -lazy lib/e.so}} {catch $one}`,
+    },
+    `chown -R ${bob} lib`,
+  )
+  const script = `LUA_PATH="$PWD/lib/?.lua" LUA_CPATH="$PWD/lib/?.so" lua use.lua; tclsh use.tcl`
+  const { lines } = await tree.run(script)
+  assert.equal(
+    lines.map((line) => /\/(\S+)/.exec(line)![1]!).toSorted(),
+    'a.lua b.so c.so d.so e.so m-1.tm pkgIndex.tcl tclIndex'.split(' '),
+  )
+  assert.equal(tree.evaluated(), [])
+  await tree.run(script, [bob])
+  assert.equal(tree.evaluated(), ['auto', 'index', 'require', 'tm'])
+})
+
 t(
   "[TRUST-3] the daemon's survey and Lmod's spider skip the collection behind a gateway",
   async (ctx) => {
