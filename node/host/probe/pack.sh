@@ -26,7 +26,7 @@ for gn_top in $gn_tops; do
   cat "$gn_own/links" >>"$gn_own/$gn_packages"
 done
 gn_list_dpkg() {
-  dpkg-query -W -f 'deb\t${Package}\t${Maintainer}\t${Pre-Depends},${Depends},${Recommends}\t${Essential}\n${db-fsys:Files}\n'
+  dpkg-query -W -f 'deb\t${Package}\t${Maintainer}\t${Pre-Depends},${Depends},${Recommends}\n${db-fsys:Files}\n'
   dpkg-query -W -f 'digests\t${Package}\n${Conffiles}\n' >"$gn_own/conffiles"
   sed -E 's/( (obsolete|remove-on-upgrade))+$//; s/^ .* /=/' "$gn_own/conffiles"
   find "$gn_dpkg/info" -name '*.md5sums' -exec awk 'FNR == 1 {

@@ -27,7 +27,6 @@ export interface Packages {
 interface Listed extends Pick<Package, 'name' | 'vendor'> {
   readonly format: 'deb' | 'rpm'
   readonly needs: readonly string[]
-  readonly isEssential: boolean
   readonly paths: string[]
   readonly digests: string[]
 }
@@ -40,8 +39,11 @@ const algorithmsByLength = new Map([
   [96, 'sha384'],
   [128, 'sha512'],
 ])
-const distributionAddress = /[@.](debian\.(org|net)|ubuntu\.com|canonical\.com)>/
-const basePaths = ['/etc/os-release', '/usr/lib/os-release', '/usr/bin/bash', '/usr/bin/rpm']
+/** Debian's team for sysvinit-utils, which is essential, has its list elsewhere. */
+const distributionAddress =
+  /[@.](debian\.(org|net)|ubuntu\.com|canonical\.com)>|<debian-init-diversity@/
+const releasePaths = ['/etc/os-release', '/usr/lib/os-release']
+const basePrograms = ['/usr/bin/bash', '/usr/bin/ls', '/usr/bin/rpm']
 
 /** @param isApproved such a package is preferred if several have a path or a content */
 export async function readPackages(
@@ -56,7 +58,7 @@ export async function readPackages(
       if (line.startsWith(' /')) current?.paths.push(mergedPath(line.slice(1)))
       else if (line.startsWith('=')) current?.digests.push(line.slice(1))
       else {
-        const [key, name = '', vendor = '', needs = '', essential] = line.split('\t')
+        const [key, name = '', vendor = '', needs = ''] = line.split('\t')
         if (key === 'maintainer') maintainers.add(name)
         else if (key === 'links') linkCounts.set(name, Number(line.slice(line.lastIndexOf('\t'))))
         else if (key === 'digests') current = listed.get(`deb ${name}`)
@@ -69,7 +71,6 @@ export async function readPackages(
             name,
             vendor,
             needs: first,
-            isEssential: essential === 'yes',
             paths: [],
             digests: [],
           }
@@ -110,18 +111,21 @@ export async function readPackages(
 /** @param maintainers those in APT's lists of the distribution, which images of nodes often lack */
 function ofDistribution(listed: ReadonlyMap<string, Listed>, maintainers: ReadonlySet<string>) {
   const all = [...listed.values()]
-  const vendors = new Set(
+  const vendorsOf = (files: readonly string[]): string[] =>
     all
-      .filter(
-        ({ format, paths }) => format === 'rpm' && basePaths.some((one) => paths.includes(one)),
-      )
-      .map(({ vendor }) => vendor),
+      .filter(({ format, paths }) => format === 'rpm' && files.some((one) => paths.includes(one)))
+      .map(({ vendor }) => vendor)
+  // A site may have rebuilt one of the programs.
+  const base = vendorsOf(basePrograms)
+  const usual = base.filter((one) => 2 * base.filter((other) => other === one).length > base.length)
+  const vendors = new Set(
+    [...vendorsOf(releasePaths), ...usual].filter((one) => one && one !== '(none)'),
   )
   const own = new Set(
-    all.filter(({ format, vendor, isEssential }) =>
+    all.filter(({ format, vendor }) =>
       format === 'rpm'
         ? vendors.has(vendor)
-        : isEssential || maintainers.has(vendor) || distributionAddress.test(vendor),
+        : maintainers.has(vendor) || distributionAddress.test(vendor),
     ),
   )
   if (maintainers.size > 0) return own

@@ -2,6 +2,7 @@
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readPackages } from '../../../../node/host/system/packages.ts'
 import {
   hasUncheckedSystem,
   readPreview,
@@ -157,11 +158,14 @@ t("[SYSTEM-9] a package that is not the distribution's needs a choice", async (c
   install('gpfs', vendor, 'usr/lpp/mmfs/bin/mmlsquota')
   install('matlab', vendor, 'usr/bin/m')
   install('solver', vendor, 'usr/bin/s')
+  node.installDeb('site', `Maintainer: S <s@site.example>\nEssential: yes\nDepends: gpfs`, {
+    'usr/bin/site': 'MARKER-site',
+  })
   const bare = await node.publish()
   assert.equal(markersIn(bare), ['libc'])
   assert.equal(
     namesOf(bare.unchosen).join(),
-    'foreign gpfs,foreign leaf,foreign matlab,foreign solver',
+    'foreign gpfs,foreign leaf,foreign matlab,foreign site,foreign solver',
   )
   assert.equal(bare.unchosen!.listed[0]!.vendor, vendor)
 
@@ -174,6 +178,26 @@ t("[SYSTEM-9] a package that is not the distribution's needs a choice", async (c
   assert.equal(markersIn(await node.publish(vendor, 'solver')), ['gpfs', 'leaf', 'libc'])
   install('gpfs', vendor, 'usr/lpp/mmfs/bin/mmlsquota', 'MARKER-update')
   assert.equal(markersIn(await node.publish()), ['leaf', 'libc', 'update'])
+})
+
+t('[SYSTEM-9] the vendor of a rebuilt RPM is not the distribution', async () => {
+  for (const [vendor, rebuilt] of [
+    ['(none)', ['bash']],
+    ['Site', ['bash']],
+    ['(none)', ['bash', 'ls']],
+  ] as const) {
+    const local: readonly string[] = [...rebuilt, 'scripts']
+    async function* lines() {
+      yield ['rpm\trelease\tRocky', ' /etc/os-release']
+      for (const name of ['bash', 'ls', 'rpm', 'scripts'])
+        yield [`rpm\t${name}\t${local.includes(name) ? vendor : 'Rocky'}`, ` /usr/bin/${name}`]
+    }
+    const { all } = await readPackages(lines(), () => false)
+    assert.equal(
+      all.filter(({ isForeign }) => isForeign).map(({ name }) => name),
+      local,
+    )
+  }
 })
 
 t(
