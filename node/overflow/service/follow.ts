@@ -18,7 +18,7 @@ import {
   storeRecord,
 } from './moves.ts'
 import type { SpoolEntry } from './requests.ts'
-import { restoreSharing } from './sharing.ts'
+import { hasMissedRestore, isMarked, restoreSharing } from './sharing.ts'
 import { cancelJob, fieldOf, hasEnded, readJob, scontrol, type QueuedJob } from './slurm.ts'
 import { nowSeconds, type ProxyRecord, type Service } from './state.ts'
 
@@ -136,8 +136,12 @@ async function changeForPending(
   )
     records.limits.set(job.id, { id: job.id, minutes: known.limitMinutes, at: 0 })
   if (returned && !isOnRoute(service, job)) {
-    if (returned + saveSecondsMax < nowSeconds()) records.proxies.delete(job.id)
-    return undefined
+    const isSaved = returned + saveSecondsMax < nowSeconds()
+    if (isSaved && isMarked(job, known)) return () => release(service, job, known)
+    if (isSaved) records.proxies.delete(job.id)
+    return hasMissedRestore(service, job, known)
+      ? () => restoreSharing(service, job, known)
+      : undefined
   }
   if (known.returning) return () => continueReturn(service, job, known)
   if (returned) return () => moveBack(service, job, known)
@@ -165,9 +169,10 @@ function isTakenBack(service: Service, job: QueuedJob, { restarts, homes }: Prox
 }
 
 async function release(service: Service, job: QueuedJob, known: ProxyRecord): Promise<void> {
+  // Only the record has the job's request. A limit has a record of its own.
+  await restoreSharing(service, job, known)
   service.records.proxies.delete(job.id)
   await restoreLimit(service, job)
-  await restoreSharing(service, job, known)
 }
 
 async function hasRestartedSince({ settings }: Service, time: number): Promise<boolean> {

@@ -234,6 +234,9 @@ async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): P
   if (mayRetry) await showWait(service, { ...job, partitions }, why)
   else await showComment(service, job, `returned: ${why}`)
   await setPartitions(settings, job, partitions, ...withoutReservation(job))
+  const moved = await readJob(settings, job.id)
+  // After a failure up to here, the next pass repeats the return.
+  if (moved) await restoreSharing(service, moved, known)
   // Slurm delays a requeued job, which is necessary only on the node that it has left.
   if (mayRetry) pause(service, job, job.eligible)
   else records.barred.set(job.arrayId, barAfterReturn(job, records.barred, nowSeconds()))
@@ -241,9 +244,7 @@ async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): P
   const keepsPlace = !known.ended && !isHeld(job, known)
   if (keepsPlace) recordReturn(service, job, known.place, job.submitted)
   storeRecord(service, { ...known, returned: nowSeconds() })
-  const moved = await readJob(settings, job.id)
   if (!moved) return
-  await restoreSharing(service, moved, known)
   await restoreLimit(service, moved)
   const homes = (await readHomePartitions(settings, job)).filter(({ name }) =>
     partitions.includes(name),

@@ -15,7 +15,23 @@ export function sharingOf(
 ): NonNullable<ProxyRecord['sharing']> {
   if (records.unshared.has(job.id)) return 'default'
   if (job.isExclusive) return 'exclusive'
-  return job.isOversubscribed ? 'oversubscribed' : 'default'
+  if (!job.isOversubscribed) return 'default'
+  // The mark may be left from an earlier move.
+  return records.proxies.get(job.id)?.sharing ?? 'oversubscribed'
+}
+
+/** Returns whether the job has a mark that its owner has not requested. */
+export function isMarked(job: QueuedJob, { sharing = 'oversubscribed' }: ProxyRecord): boolean {
+  return job.state === 'PENDING' && !!job.isOversubscribed && sharing !== 'oversubscribed'
+}
+
+/** Returns whether the mark is known to need removal, without a query to Slurm. */
+export function hasMissedRestore(
+  { records }: Service,
+  job: QueuedJob,
+  known: ProxyRecord,
+): boolean {
+  return isMarked(job, known) && (known.sharing === 'exclusive' || records.unshared.has(job.id))
 }
 
 /**
@@ -25,11 +41,11 @@ export function sharingOf(
 export async function restoreSharing(
   service: Service,
   job: QueuedJob,
-  { sharing = 'oversubscribed' }: ProxyRecord,
+  known: ProxyRecord,
 ): Promise<void> {
   const { settings, records } = service
-  if (job.state !== 'PENDING' || !job.isOversubscribed || sharing === 'oversubscribed') return
-  if (sharing === 'default') {
+  if (!isMarked(job, known)) return
+  if (known.sharing === 'default') {
     const homes = await readHomePartitions(settings, job)
     if (!homes.some((one) => one.allowsSharing && job.partitions.includes(one.name))) return
     records.unshared.set(job.id, { id: job.id })

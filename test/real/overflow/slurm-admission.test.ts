@@ -12,7 +12,7 @@ import {
 } from '../../../cli/agent/overflow/spool.ts'
 import { enrolledFile } from '../../../node/overflow/service/opt-in.ts'
 import { runLoops } from '../../../node/overflow/service/run.ts'
-import { nameOf, readJobs } from '../../../node/overflow/service/slurm.ts'
+import { nameOf, readJobs, setPartitions } from '../../../node/overflow/service/slurm.ts'
 import { openRecords } from '../../../node/overflow/service/state.ts'
 import { readStatus } from '../../../node/overflow/service/status.ts'
 import { exclusivityOf } from '../../../node/overflow/slurm-job.ts'
@@ -58,7 +58,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = [], shar
     proxiesPerUserMax: 99,
     launcher: '/bin/true',
     directory,
-    searchPath: slurmPath,
+    searchPath: `${directory}:${slurmPath}`,
     slurmConf: cluster.confPath,
   }
   const market = {
@@ -91,6 +91,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = [], shar
   const spoolOf = (uid = process.getuid!()) => join(paths.spool, String(uid))
   const rig = {
     spoolOf,
+    settings,
     cluster,
     market,
     paths,
@@ -461,11 +462,8 @@ t('[ADMIT-16] the status names a job that cannot be resized', async (ctx) => {
 })
 
 t('[ADMIT-17] a job keeps its kind of sharing across oversubscribed proxy nodes', async (ctx) => {
-  const { sh, submit, forward, request, listed, job, paths, spoolOf, stop, start } = await openRig(
-    ctx,
-    [],
-    shared,
-  )
+  const { settings, ...rig } = await openRig(ctx, [], shared)
+  const { sh, submit, forward, request, listed, job, paths, spoolOf, stop, start } = rig
   await sh('scontrol create PartitionName=open Nodes=n1 OverSubscribe=YES:2 State=DOWN')
   const ids = []
   for (const options of [
@@ -478,6 +476,15 @@ t('[ADMIT-17] a job keeps its kind of sharing across oversubscribed proxy nodes'
   ])
     ids.push(await submit(`-t 5 -p main,grid ${options}`))
   await Promise.all(ids.map(forward))
+  const late = await submit('-t 5 -p main,grid --exclusive')
+  await forward(late)
+  // The first restore of each job times out.
+  const flaky = `#!/bin/sh
+case "$*" in *OverSubscribe=NO*) if mkdir "$0 $*" 2>/dev/null; then
+  echo 'Socket timed out on send/recv operation' >&2; exit 1
+fi; esac
+PATH=${slurmPath} exec scontrol "$@"`
+  writeFileSync(join(paths.run, 'scontrol'), flaky, { mode: 0o755 })
   const fields = (id: string): unknown =>
     JSON.parse(readFileSync(join(paths.run, 'recorded', id + fieldsSuffix), 'utf8'))
   assert.equal(
@@ -488,12 +495,21 @@ t('[ADMIT-17] a job keeps its kind of sharing across oversubscribed proxy nodes'
   for (const id of ids.slice(2)) assert.equal(await request(id, 'retry lost'), '')
   for (const id of ids.slice(2))
     await eventually(async () => !(await job(id)).partitions.includes('grid-proxy'))
+  for (const id of [ids[2]!, ids[4]!])
+    await eventually(async () => !(await job(id)).isOversubscribed)
   // This skips the two minutes for which a requeued job is not listed.
   await stop()
   const records = openRecords({ paths, log: console.error })
   records.pauses.clear()
+  // This one is recorded as moved back, and still has its mark.
+  await sh(`scontrol requeue ${late}`)
+  await eventually(async () => (await job(late)).state === 'PENDING')
+  await setPartitions(settings, await job(late), ['main'])
+  assert.ok((await job(late)).isOversubscribed)
+  records.proxies.set(Number(late), { ...records.proxies.get(Number(late))!, returned: 1 })
   records.save()
   start()
+  await eventually(async () => !(await job(late)).isOversubscribed)
   for (const id of ids.slice(2)) {
     const submission = readSubmission(spoolOf(), (await listed(id)).key)!
     shown.push([exclusivityOf(submission.fields), !!(await job(id)).isOversubscribed])
