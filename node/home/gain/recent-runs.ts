@@ -69,6 +69,8 @@ interface Parts {
 const gapMsMax = hourMs
 /** The first report also has the jobs that Slurm still lists, by default for this long. */
 const listedMs = 5 * minuteMs
+/** An estimate blocks the daemon for about 20 ms per thousand runs, which this keeps below 1% of the time. */
+const pauseMsPerThousand = 3_000
 
 const keyOf = ({ id, startEpochMs }: Pick<HomeRun, 'id' | 'startEpochMs'>): string =>
   `${id} ${startEpochMs}`
@@ -82,6 +84,7 @@ export function openRecentRuns({ site, stored, now, add }: Parts): RecentRuns {
   const proxies = new BoundedMap<number, Pick<Departure, 'eligibleEpochMs' | 'partition'>>(jobsMax)
   let { observedEpochMs = 0, reportedEpochMs = 0, forgottenEpochMs = 0 } = stored ?? {}
   let hasNews = true
+  let last = { epochMs: 0, pauseMs: 0 }
 
   const isObserved = (): boolean => now() - reportedEpochMs <= gapMsMax
   const withProxy = (one: Departure): Departure => {
@@ -130,6 +133,7 @@ export function openRecentRuns({ site, stored, now, add }: Parts): RecentRuns {
     isObserved,
     estimate() {
       const nowEpochMs = now()
+      if (Math.abs(nowEpochMs - last.epochMs) < last.pauseMs) return
       const settledEpochMs = nowEpochMs - savedWaitWindow.settledDays * dayMs
       const isOpen = ({ startEpochMs, eligibleEpochMs, day }: Departure): boolean =>
         (startEpochMs > settledEpochMs || day >= dayOf(nowEpochMs) - 1) &&
@@ -138,6 +142,8 @@ export function openRecentRuns({ site, stored, now, add }: Parts): RecentRuns {
       if (!hasNews || !isObserved() || !departures.some(isOpen)) return
       hasNews = false
       trim()
+      const thousands = Math.floor((departures.length + homeRuns.size) / 1_000)
+      last = { epochMs: nowEpochMs, pauseMs: thousands * pauseMsPerThousand }
       const homeJobs = Array.from(homeRuns.values(), (one) => ({
         ...one,
         endEpochMs: likelyEnd(one, nowEpochMs),

@@ -106,6 +106,18 @@ t("[GAIN-4] a revised estimate replaces the earlier one, and uses Slurm's times"
   }
   world.nowMs = startEpochMs + 600_000
   assert.equal(await saved(), [1, 600])
+  // With many runs, a read does not repeat the estimate at once.
+  const others = Array.from({ length: 1_000 }, (_, at) => ({ ...blocker, id: 100 + at }))
+  for (const [passedMs, seconds] of [
+    [0, 600],
+    [2_000, 600],
+    [1_000, 603],
+  ] as const) {
+    world.nowMs += passedMs
+    await gain.noteReport({ runs: others, proxies: 0 })
+    assert.equal(await saved(), [1, seconds])
+  }
+  world.nowMs += 3_000
   await gain.noteReport({ runs: [proxy], proxies: 0 })
   const peer = run(2, { eligibleEpochMs: world.nowMs - hourMs - 1_000 })
   await gain.noteReport({ runs: [peer], proxies: 0 })
