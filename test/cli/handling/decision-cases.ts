@@ -240,6 +240,6 @@ export function forwarded(ctx: Context, job: Job) {
 export function predicted(ctx: Context, job: Job) {
   const place = placeOf(ctx, job)
   const context = commandAt(ctx, place, 'slurm')
-  const partition = { name: 'grid', nodes: 4, features: ['skylake'] }
+  const partition = { name: 'grid', nodes: 4, features: ['skylake'], isShared: false }
   return leaving(context, () => previewOverflow(context, partition, { ...place, args: [] }))
 }
