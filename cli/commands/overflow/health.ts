@@ -9,9 +9,9 @@ import { checkInstallation } from '../../../node/overflow/setup/check.ts'
 import {
   definedNodes,
   featuresOf,
-  hasGangScheduling,
   planLayout,
   proxyNodeOf,
+  unsharingSetting,
   type Offer,
 } from '../../../node/overflow/setup/layout.ts'
 import {
@@ -129,10 +129,11 @@ export function sharingFindings(
   conf: SlurmConf,
 ): ProxyFinding[] {
   const node = proxyNodeOf(settings, conf)
-  if (!node || node.isShared !== hasGangScheduling(conf)) return []
+  const setting = unsharingSetting(conf)
+  if (!node || node.isShared === (setting === undefined)) return []
   const count = settings.nodes.length
   if (node.isShared) {
-    const text = 'with PreemptMode=GANG, Slurm suspends the proxies that share cores'
+    const text = `with ${setting}, proxies must not share cores: Slurm suspends them, or their jobs wait for idle nodes after a return`
     const todo = "run 'gridnode overflow setup' as root, and update slurm.conf"
     return [{ check: 'overflow_size', severity: 'warning', count, text, todo }]
   }

@@ -5,9 +5,9 @@ import { proxyPartitionOf, type OverflowSettings } from '../settings.ts'
 import {
   definedNodes,
   enforcesAllPartitions,
-  hasGangScheduling,
   hasGpuType,
   namesOf,
+  unsharingSetting,
   type Offer,
 } from './layout.ts'
 import { recordsOf, settingOf, type Fields, type SlurmConf } from './slurm-conf.ts'
@@ -107,8 +107,8 @@ export function warningsOf(
       `with EnforcePartLimits=ALL, sbatch rejects a job that lists ${partition} and has --nodelist`,
     ],
     [
-      hasGangScheduling(conf),
-      'with PreemptMode=GANG, proxies cannot share cores, so their nodes are large, and the proxy of ' +
+      unsharingSetting(conf) !== undefined,
+      `with ${unsharingSetting(conf)}, proxies cannot share cores, so their nodes are large, and the proxy of ` +
         'an exclusive job counts all CPUs of one toward its limits',
     ],
     [

@@ -109,9 +109,15 @@ export function nodeGpus(gres = ''): { model: string | undefined; count: number 
   )
 }
 
-/** Gang scheduling would suspend proxies that share cores, even with `PreemptMode=OFF`. */
-export function hasGangScheduling(conf: SlurmConf): boolean {
-  return /gang/i.test(settingOf(conf, 'preemptmode'))
+/** Returns the setting with which proxies cannot share cores. */
+export function unsharingSetting(conf: SlurmConf): string | undefined {
+  // Gang scheduling would suspend them, even with `PreemptMode=OFF`.
+  if (/gang/i.test(settingOf(conf, 'preemptmode'))) return 'PreemptMode=GANG'
+  // [ADMIT-17] A returned job would either share its CPUs there, or wait for idle nodes.
+  const allowsSharing = recordsOf(conf, 'partitionname').some((fields) =>
+    /^YES(?!:1$)/i.test(fields.get('oversubscribe') ?? fields.get('shared') ?? ''),
+  )
+  return allowsSharing ? 'OverSubscribe=YES' : undefined
 }
 
 export function namesOf(fields: Fields): readonly string[] {
@@ -205,7 +211,7 @@ function sizeNode(
     earlier: NodeSize | undefined
   },
 ): NodeSize {
-  const isShared = !hasGangScheduling(conf) && (earlier?.isShared ?? true)
+  const isShared = !unsharingSetting(conf) && (earlier?.isShared ?? true)
   // A proxy keeps its resources while results return, when the host already runs the next job.
   const forAll = (key: 'coresTotal' | 'memoryMibTotal' | 'gpusTotal'): number =>
     (2 * offers.reduce((sum, one) => sum + (one[key] ?? 0), 0)) / nodeCount

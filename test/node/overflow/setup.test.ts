@@ -133,6 +133,8 @@ t('[PROXY-1] proxies share what the cluster lets them share', () => {
   assert.match(linesWith('SelectTypeParameters=CR_CPU'), /=65536 [^]*FORCE:500$/)
   assert.match(linesWith('SelectTypeParameters=CR_CPU_Memory'), /=131072 [^]*FORCE:500$/)
   assert.equal(linesWith('PreemptMode=SUSPEND,GANG'), releasedLines.join('\n'))
+  assert.equal(linesWith('PartitionName=open OverSubscribe=YES:2'), releasedLines.join('\n'))
+  assert.match(linesWith('PartitionName=open OverSubscribe=YES:1'), /FORCE:500/)
   const later = clusterOf('PreemptMode=GANG', ...linesWith('').split('\n'))
   const layout = planLayout(later, [small], { previous: settings })
   assert.equal(confLines(later, layout, settings), releasedLines)
