@@ -40,9 +40,9 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
       continue
     }
     // The time that the task has started with is unknown, so its own is no change.
-    if (mountParents.has(location) || (merge.sent.has(path) && sentUs === undefined)) continue
+    if (mountParents.has(location) || sentUs === undefined) continue
     const localUs = epochUsOf(status.mtimeMs)
-    const isAsSent = Math.abs(localUs - (sentUs ?? Infinity)) <= 1
+    const isAsSent = Math.abs(localUs - sentUs) <= 1
     if (isAsSent || (leftUs !== sentUs && leftUs > localUs)) times.set(path, left)
   }
   const directoryAt = (path: string) => {

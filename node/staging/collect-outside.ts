@@ -60,8 +60,8 @@ export async function walkOutside(walk: Walk, seenAt: string): Promise<void> {
       emptyDirectory(path) {
         if (!isHosts(path)) walk.emptyDirectory(path)
       },
-      link(path, target) {
-        if (!listed.has(path)) return walk.link?.(path, target) ?? false
+      link(path, target, stats) {
+        if (!listed.has(path)) return walk.link?.(path, target, stats) ?? false
         links.set(path, target)
         return true
       },

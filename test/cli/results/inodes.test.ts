@@ -69,3 +69,12 @@ t(
     }
   },
 )
+
+t('[HOST-10] an append leaves the time of a directory that was not sent', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send(':')
+  sh(rig.work, 'mkdir d; echo a >d/all.log; touch -d @1000000000 d')
+  await rig.run('mkdir d; echo b >>d/all.log')
+  await rig.merge()
+  assert.equal(sh(rig.work, 'cat d/all.log; stat -c %Y d'), 'a\nb\n1000000000\n')
+})

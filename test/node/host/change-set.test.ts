@@ -112,9 +112,11 @@ t('a link to one of its parent directories is returned as a link', async (ctx) =
 
 t('results have the modes of read-only directories, and of those with only a link', async (ctx) => {
   const { run } = await openHost(ctx, 'mkdir -m 750 d; touch f; ln -s ../nowhere d/l')
-  assert.equal((await run('mkdir -m 555 e')).manifest.directoryModes, [
-    { path: 'd', mode: 0o750 },
-    { path: 'e', mode: 0o755, actualMode: 0o555 },
+  const { manifest } = await run('mkdir -m 555 e; touch -d @1000000000.000000007 d e')
+  const time = { modifiedEpochUs: 1e15, modifiedExtraNs: 7 }
+  assert.equal(manifest.directoryModes, [
+    { path: 'd', mode: 0o750, ...time },
+    { path: 'e', mode: 0o755, actualMode: 0o555, ...time },
   ])
 })
 

@@ -100,7 +100,7 @@ export const attributePrograms = /\/(tar|attr|[gs]etfattr|setfacl|chgrp|newgrp)$
 /** The recorder appends it to the path of a file whose extended attributes a task has listed. */
 export const userAttributePrefix = 'user.'
 
-/** Node cannot list them, so the answer is false without the addon. */
+/** Node cannot list them, so this returns false without the addon. */
 export function hasUserAttributes(path: string): boolean {
   const names =
     addon()

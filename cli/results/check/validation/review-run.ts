@@ -61,7 +61,11 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
   const outputs = outputFilesOf(one)
     .map(({ target }) => resolveLinks(target).real)
-    .filter((path) => uses.has(path, 'missing', 'opened') && !uses.has(path, 'written', 'appended'))
+    .filter((path) => !uses.has(path, 'written'))
+    .filter(
+      (path) =>
+        uses.has(path, 'opened') || (uses.has(path, 'missing') && !uses.has(path, 'appended')),
+    )
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
   // A task whose outcome is decided can no longer return.
   const misses = found.filter(({ kind, path }) =>

@@ -72,7 +72,9 @@ t("a file written just after submission is added to the job's inputs by a rescan
     job?: string
     change?: Record<string, unknown>
   }[]
-  assert.equal([verb, job, change?.['begin_ms'], change?.['inputs_bytes']], ['alter', id, 0, 206])
+  assert.equal([verb, job, change?.['begin_ms']], ['alter', id, 0])
+  // The attributes of the two files have up to 21 bytes for nanoseconds.
+  assert.ok(Number(change?.['inputs_bytes']) >= 206 && Number(change?.['inputs_bytes']) <= 227)
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
   assert.equal(await look(2 * rescanDelayMs), 0)
