@@ -64,6 +64,11 @@ async function open(ctx: Context) {
       assert.equal(stderr, '')
       return {
         ...rest,
+        directoryModes: rest.directoryModes?.map(
+          ({ path, mode, actualMode, modifiedEpochUs = 0 }) => {
+            return { path, mode, actualMode, isOld: modifiedEpochUs < 1.6e15 }
+          },
+        ),
         files: files
           .filter(({ path }) => !path.startsWith('.gridnode'))
           .map(({ path, chunks, mode, modifiedEpochUs = 0 }) => {
