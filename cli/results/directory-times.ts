@@ -2,10 +2,16 @@
 // make them newer than the stamp files that depend on them, and undo `cp -a` and `tar -x`.
 // It also adds the setgid bit where the task has.
 
+import { lstatSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setFileTimeSync } from '../../node/system/file-times.ts'
 import type { TreeListing } from '../../protocol/api/batch.ts'
-import { epochUsOf, setgidBit, type FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  epochUsOf,
+  fileTimeOf,
+  setgidBit,
+  type FileTime,
+} from '../../protocol/rules/jobs/file-attributes.ts'
 import { setMode } from '../base/file-modes.ts'
 import { attempt, isOwn } from '../submit/local-paths.ts'
 import type { Downloads } from './download-results.ts'
@@ -27,6 +33,7 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
   const mountParents = new Set(share.covered?.map((path) => dirname(path)))
   const setgid: string[] = []
   const times = new Map<string, FileTime>()
+  const earlier = new Map<string, FileTime>()
   for (const left of tree.directoryModes ?? []) {
     const { path, modifiedEpochUs: leftUs } = left
     const location = localPath(share, path)
@@ -39,8 +46,13 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
       times.set(path, left)
       continue
     }
-    // The time that the task has started with is unknown, so its own is no change.
-    if (mountParents.has(location) || sentUs === undefined) continue
+    if (mountParents.has(location)) continue
+    if (sentUs === undefined) {
+      // The task's time is no change if it has not started with this one.
+      const exact = attempt(() => lstatSync(location, { bigint: true }))
+      if (exact) earlier.set(path, fileTimeOf(exact))
+      continue
+    }
     const localUs = epochUsOf(status.mtimeMs)
     const isAsSent = Math.abs(localUs - sentUs) <= 1
     if (isAsSent || (leftUs !== sentUs && leftUs > localUs)) times.set(path, left)
@@ -52,10 +64,12 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
   }
   return {
     omitChanged(downloads) {
-      for (const path of times.keys()) {
+      for (const path of [...times.keys(), ...earlier.keys()]) {
         const now = directoryAt(path)
         const isSame = !now || now.status.ctimeMs === merge.local(path)?.status.ctimeMs
-        if (!isSame && !downloads.isLastChangeIn(now.location)) times.delete(path)
+        if (isSame || downloads.isLastChangeIn(now.location)) continue
+        times.delete(path)
+        earlier.delete(path)
       }
     },
     async apply(steps) {
@@ -67,6 +81,16 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
       }
       // A file that the task has rewritten in place may be replaced by a rename.
       const parents = new Set(steps.flatMap(({ path }) => treeParentsOf(share, path)))
+      // An append needs a temporary file beside its target.
+      const isAppend = ({ path, action }: Step): boolean =>
+        action === 'append' && !!merge.local(path)
+      const changed = [
+        ...steps.filter((one) => !isAppend(one)).map(({ path }) => path),
+        ...(tree.changes?.deleted ?? []),
+      ]
+      const above = new Set(changed.flatMap((path) => treeParentsOf(share, path)))
+      for (const [path, time] of earlier)
+        if (parents.has(path) && !above.has(path)) times.set(path, time)
       for (const [path, time] of times) {
         const leftUs = time.modifiedEpochUs!
         const now =
