@@ -256,7 +256,7 @@ submit(
     for (let file = 0; file < 3_000; file++) writeFileSync(join(at.cwd, `data/${file}`), `${file}`)
     const puts = (): number => at.node.asked.filter((one) => one.method === 'PUT').length
     await at.submit('--in', 'data', '--', 'true')
-    assert.equal(puts(), 3, 'the last request is the manifest')
+    assert.equal(puts(), 4, 'the last requests are the attributes and the manifest')
     assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
     assert.equal(at.node.chunks.size, 3_000 + 3)
     const old = await bench(
