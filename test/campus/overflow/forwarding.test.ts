@@ -378,7 +378,7 @@ t.together(
   async () => {
     const setup = `echo 1 >a.txt; echo 2 >"$(printf 'm\\374.txt')"`
     assert.match(await compared('latin', setup, 'cat *.txt'), /returned/)
-    const one = directory('own-log', 'echo WARN; echo x >>out; grep -c WARN out >count')
+    const one = directory('own-log', 'echo WARN; echo x >>out; grep -c WARN out >count; echo end')
     const id = await one.run(
       'echo earlier >out; sbatch --parsable -p grid -t 5 -o out --open-mode=append job.sh',
     )
