@@ -194,7 +194,9 @@ t("[SOFT-7] [TRUST-3] [TRUST-5] only a job's owner evaluates a user's modulefile
     unlisted: { files: installed, reason: 'installed/1.lua, which users can change' },
   })
   // The job and its twin have run on a compute node.
-  assert.equal(root.read(evaluationLog), `${owner}\n${owner}\n`)
+  // So may the jobs of other files, if Lmod has searched for an unknown module.
+  const evaluators = root.read(evaluationLog).split('\n')
+  assert.equal(evaluators.filter((one) => one === owner).length, 2)
   await predict({ login: { files: community, reason: '/proj/bio/modulefiles is software that' } })
 
   await setTemporarily(ctx, site, { 'data.module_maintainers': '["bin"]' })
