@@ -206,6 +206,9 @@ export async function followTheRest(site: Terminal): Promise<void> {
   await site.follow('Export your software')
   assert.match((await site.attempt('gridnode', 'gridnode health')).out, 'modules: omits stata,')
   await site.follow('What keeps jobs here')
+  await site.run('root', 'useradd easybuild && groupadd apps')
+  await site.follow('Name who maintains your modules')
+  assert.match(await site.follow('What the federation has saved'), /^Hosted +\d+ jobs?,/m)
   await site.run('gridnode', 'gridnode admin reload')
 }
 
