@@ -197,10 +197,12 @@ t("[SOFT-7] [TRUST-3] [TRUST-5] only a job's owner evaluates a user's modulefile
   // So may the jobs of other files, if Lmod has searched for an unknown module.
   const evaluators = root.read(evaluationLog).split('\n')
   assert.equal(evaluators.filter((one) => one === owner).length, 2)
-  await predict({ login: { files: community, reason: '/proj/bio/modulefiles is software that' } })
+  await predict({
+    previewed: { files: community, reason: '/proj/bio/modulefiles is software that' },
+  })
 
   await setTemporarily(ctx, site, { 'data.module_maintainers': '["bin"]' })
-  await compare({ listed: { files: installed } })
+  await compare({ maintained: { files: installed } })
 
   // Only the logins of the daemon and of the proxy machine have this home directory.
   const before = root.read(evaluationLog)
@@ -210,7 +212,7 @@ t("[SOFT-7] [TRUST-3] [TRUST-5] only a job's owner evaluates a user's modulefile
     '[ "$HOME" != /dev/null/home ] || { module load biology; module load aligner; }\n',
   )
   ctx.after(() => root.run(`rm ${profile}`))
-  await compare({ login: { files: job('echo', '#!/bin/bash\n#SBATCH --export=NONE') } })
+  await compare({ profile: { files: job('echo', '#!/bin/bash\n#SBATCH --export=NONE') } })
   assert.equal(root.read(evaluationLog), before)
   assert.notMatch(before, /gridnode|root/)
 })
