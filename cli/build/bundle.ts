@@ -21,6 +21,8 @@ import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
 
 const mainEntry = 'cli/main.ts'
+/** The commands that the launcher runs as cached scripts. */
+const scripts = ['compat', 'submit']
 const native = ['classic-level', 'sodium-native']
 const copied = [
   'cli/gridnode',
@@ -90,7 +92,8 @@ export async function bundleProgram(
     plugins: [sourceRelativePaths(root), lazyCrypto],
   })
   optimizeImports(join(directory, 'lib'), constants)
-  if (entry === mainEntry) await bundleCompat(root, join(directory, 'lib'))
+  if (entry === mainEntry)
+    await Promise.all(scripts.map((name) => bundleScript(root, join(directory, 'lib'), name)))
   const { buildPage } = await import('../../node/console/page-build.ts')
   const page = buildPage(root)
   writeFileSync(join(directory, 'lib/console-page.json'), JSON.stringify(page.scripts))
@@ -107,8 +110,8 @@ export async function bundleProgram(
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
 }
 
-/** Compiles `gridnode compat` a second time, as the one function that compat-entry.ts calls. */
-async function bundleCompat(root: string, lib: string): Promise<void> {
+/** Compiles a command a second time, as the one function that script-entry.ts calls. */
+async function bundleScript(root: string, lib: string, name: string): Promise<void> {
   const options = { ...common, absWorkingDir: root, format: 'cjs' } as const
   // Like a top-level await, a command that never settles must not exit with 0.
   const contents = `import { processTerminal } from './base/terminal.ts'
@@ -118,36 +121,36 @@ async function bundleCompat(root: string, lib: string): Promise<void> {
   await build({
     ...options,
     stdin: { contents, resolveDir: join(root, 'cli') },
-    outfile: join(lib, 'compat-script.js'),
+    outfile: join(lib, `${name}-script.js`),
     banner: { js: '(function (require, programRoot) {"use strict";' },
     footer: { js: '})' },
     define: { 'import.meta.main': 'false' },
     supported: { 'dynamic-import': false },
     minifyWhitespace: true,
     lineLimit: 200,
-    plugins: [sourceRelativePaths(root), onlyCompat()],
+    plugins: [sourceRelativePaths(root), onlyCommand(name)],
   })
   await build({
     ...options,
-    entryPoints: ['cli/build/compat-entry.ts'],
-    outfile: join(lib, 'compat.cjs'),
+    entryPoints: ['cli/build/script-entry.ts'],
+    outfile: join(lib, `${name}.cjs`),
   })
 }
 
 /** Omits the other commands, and with them the daemon. */
-function onlyCompat(): Plugin {
+function onlyCommand(name: string): Plugin {
   return {
-    name: 'only compat',
+    name: 'only one command',
     setup(bundler) {
       bundler.onResolve({ filter: /^\.\// }, ({ path, kind, resolveDir, importer }) => {
         const isTable = basename(resolveDir) === 'cli' || basename(importer) === 'admin-commands.ts'
         const isCommand = kind === 'dynamic-import' && isTable
-        const isNeeded = path === './commands/compat.ts' || path.startsWith('./results/')
+        const isNeeded = path === `./commands/${name}.ts` || path.startsWith('./results/')
         return isCommand && !isNeeded ? { external: true } : undefined
       })
       // Each start reads the whole script, so even unused code slows every sbatch.
       bundler.onResolve({ filter: /^(libp2p|level|classic-level)$/ }, ({ path }) => ({
-        errors: [{ text: `the batch commands must not include the daemon's package ${path}` }],
+        errors: [{ text: `gridnode ${name} must not include the daemon's package ${path}` }],
       }))
     },
   }

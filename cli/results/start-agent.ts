@@ -16,6 +16,8 @@ import { expiredJobs, openRecords, type JobRecord } from './records.ts'
 import { reportToHome } from './report-outcome.ts'
 
 const program = fileURLToPath(new URL('../main.ts', import.meta.url))
+/** A login node has an agent for each user. A small young generation saves a third of its memory. */
+const nodeFlags = ['--disable-warning=ExperimentalWarning', '--max-semi-space-size=1']
 
 /** Returns false if $GRIDNODE_BATCH_HELPER=off. In that case only commands copy results back. */
 export function agentMayRun({ env }: Pick<Terminal, 'env'>): boolean {
@@ -110,11 +112,12 @@ function spawnAgent(place: AgentPlace): Promise<void> {
   // Loaded here, because most submissions find the agent running.
   const { spawn } = process.getBuiltinModule('node:child_process')
   const log = openSync(files.log, 'a', 0o600)
-  const child = spawn(
-    process.execPath,
-    ['--disable-warning=ExperimentalWarning', program, ...command],
-    { detached: true, stdio: ['ignore', log, log], cwd: '/', env: place.terminal.env },
-  )
+  const child = spawn(process.execPath, [...nodeFlags, program, ...command], {
+    detached: true,
+    stdio: ['ignore', log, log],
+    cwd: '/',
+    env: place.terminal.env,
+  })
   closeSync(log)
   child.unref()
   if (child.pid) writeFileSync(files.starting, String(child.pid), { mode: 0o600 })

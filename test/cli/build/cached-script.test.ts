@@ -1,8 +1,9 @@
-// Tests the code cache of the batch commands, with a process for each run.
+// Tests the code cache of `compat` and `submit`, with a process for each run.
 
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { agentCommand } from '../../../node/overflow/proxy-script.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('the code cache of a script')
@@ -61,4 +62,27 @@ t('is in a private directory whatever the umask', (ctx) => {
     encoding: 'utf8',
   })
   assert.equal([stdout, statSync(join(home, '.cache/gridnode')).mode & 0o777], ['2\n', 0o700])
+})
+
+t('serves compat and submit, and the overflow agent has a small young generation', (ctx) => {
+  const home = ctx.tmp()
+  cpSync(new URL('../../../cli/gridnode', import.meta.url), join(home, 'cli/gridnode'))
+  mkdirSync(join(home, 'lib'))
+  for (const name of ['main.js', 'compat.cjs', 'submit.cjs'])
+    writeFileSync(join(home, 'lib', name), `console.log('${name}', ...process.execArgv.slice(1))`)
+  const launcher = join(home, 'cli/gridnode')
+  const forward = agentCommand({ launcher, directory: home })
+  const started = (...args: string[]): string =>
+    spawnSync('sh', [launcher, ...args], {
+      env: { HOME: home, PATH: `${dirname(process.execPath)}:/usr/bin:/bin` },
+      encoding: 'utf8',
+    }).stdout.trim()
+  assert.equal(
+    [started('status'), started('submit', 'job.sh'), started('compat', '--as', 'slurm/sbatch')],
+    ['main.js', 'submit.cjs', 'compat.cjs'],
+  )
+  assert.equal(
+    started(...forward.slice(forward.indexOf(launcher) + 1)),
+    'compat.cjs --max-semi-space-size=1',
+  )
 })

@@ -12,6 +12,8 @@ export async function requiredFiles(): Promise<string[]> {
     'lib/main.js',
     'lib/compat.cjs',
     'lib/compat-script.js',
+    'lib/submit.cjs',
+    'lib/submit-script.js',
     'lib/LICENCES.txt',
     'lib/console-page.json',
     `lib/${addonName}`,
