@@ -57,7 +57,7 @@ const endToEnd = [
   'many-sites',
   'slurm-array',
   'slurm-jobs',
-  'native-array',
+  'cost',
   'forward',
   'relays',
   'verify',

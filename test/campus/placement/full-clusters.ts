@@ -23,7 +23,7 @@ const commands = {
 }
 
 function run(site: CampusSite, name: keyof typeof commands.slurm): Promise<string> {
-  return site.user('bob').run(commands[site.id as keyof typeof commands][name])
+  return site.user('bob').run(commands[site.scheduler === 'slurm' ? 'slurm' : 'sge'][name])
 }
 
 export async function fill(site: CampusSite): Promise<void> {
