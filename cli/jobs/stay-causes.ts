@@ -1,5 +1,6 @@
 // [STAY-2] Carries the cause for which a job stays at its home from its failure to the daemon.
 
+import { codeOf } from '../../node/system/failure.ts'
 import type { AdvisedCause } from '../../protocol/api/stays.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import { receivedCause } from '../../protocol/handling/stay-causes.ts'
@@ -29,6 +30,11 @@ const outageCodes = [
   'scheduler_down',
   'service_down',
 ]
+/** The same for the scheduler's commands, a file system, and the resources of the login node. */
+const systemOutageCodes = (
+  'unreachable timeout aborted stopped ENOSPC EDQUOT EROFS EIO ESTALE ETIMEDOUT ENOTCONN ESHUTDOWN ' +
+  'EHOSTDOWN EHOSTUNREACH EAGAIN ENOMEM EMFILE ENFILE'
+).split(' ')
 const passingCodes = [
   'timeout',
   'too_slow',
@@ -47,8 +53,9 @@ const passingCodes = [
  * one may be the job's own, so its attempts are counted. A `lasting` one keeps the job at home.
  */
 export function failureKindOf(error: unknown): 'outage' | 'passing' | 'lasting' {
-  // Other errors are those of the file system, and of the scheduler's commands.
-  if (!(error instanceof CommandFailure) || outageCodes.includes(error.code)) return 'outage'
+  if (!(error instanceof CommandFailure))
+    return systemOutageCodes.includes(codeOf(error)) ? 'outage' : 'passing'
+  if (outageCodes.includes(error.code)) return 'outage'
   return passingCodes.includes(error.code) ? 'passing' : 'lasting'
 }
 
