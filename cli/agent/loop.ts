@@ -8,6 +8,7 @@ import { existsSync } from 'node:fs'
 import { dayMs } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
 import { isUnreachable } from '../base/failure.ts'
+import { reuseConnections } from '../base/socket-transport.ts'
 import { userName } from '../base/user-key.ts'
 import { openChanges } from '../results/job-changes.ts'
 import type { Duty, Round } from './duty.ts'
@@ -34,6 +35,8 @@ const listPollMs = 1_000
 const needPollMs = 10_000
 /** Between two rounds of a duty, and between two long polls. */
 const pauseMsMin = 25
+/** The pause between two long polls doubles up to this while changes follow each other without a gap. */
+const pollPauseMsMax = 200
 const [pacedMsMin, pacedMsMax] = [250, 1_000]
 const [retryMsMin, retryMsMax] = [1_000, 10_000]
 /** Also keeps a due time within the range of a timer. */
@@ -57,6 +60,7 @@ export async function runDuties(
     alarm: new AbortController(),
   }))
   context.client().awaitJob(signal)
+  reuseConnections()
   let poll = new AbortController()
   signal.addEventListener('abort', () => {
     for (const one of [poll, ...runners.map(({ alarm }) => alarm)]) one.abort()
@@ -99,8 +103,9 @@ export async function runDuties(
   const followDaemon = async (): Promise<void> => {
     const next = openChanges(context, userName(terminal))
     let [refusals, contactEpochMs] = [0, terminal.nowEpochMs()]
-    while (!signal.aborted) {
+    for (let pauseMs = pauseMsMin; !signal.aborted;) {
       poll = new AbortController()
+      const startedEpochMs = terminal.nowEpochMs()
       try {
         const all = new Set(runners.flatMap(({ jobs }) => [...jobs]))
         const changed = await next([...all], poll.signal)
@@ -121,7 +126,9 @@ export async function runDuties(
         reporter.failed(contactSubject, error)
         await pause(isUnreachable(error) ? retryMsMax : retryMsMin)
       }
-      await pause(pauseMsMin)
+      const isBusy = terminal.nowEpochMs() - startedEpochMs < pauseMs
+      pauseMs = isBusy ? Math.min(pollPauseMsMax, 2 * pauseMs) : pauseMsMin
+      await pause(pauseMs)
     }
   }
 

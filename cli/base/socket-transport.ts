@@ -1,6 +1,6 @@
 // Sends requests to the daemon of a data directory over its Unix socket. Commands are short-lived,
 // so each request uses its own connection. Only small chunks and results, which may number in the
-// thousands, reuse connections.
+// thousands, reuse connections, and so does the agent.
 //
 // Every request has an idle timeout. Streams may be idle indefinitely once they have started; they
 // end when the daemon closes the socket.
@@ -26,6 +26,26 @@ import { packagedDirectory } from './site-selection.ts'
 /** The size of a full chunk. Loading the protocol's limits would delay every command. */
 const ownConnectionBytes = 4 * 2 ** 20
 
+/** The daemon limits the connections of all users together. */
+const keptMsMax = 1_000
+
+let pool: Agent | undefined
+let isLongLived = false
+
+/** From now on, every request of this process that may be repeated reuses a connection. */
+export function reuseConnections(): void {
+  isLongLived = true
+}
+
+function openPool(): Agent {
+  return new (class extends loadHttp().Agent {
+    override keepSocketAlive(socket: Socket): boolean {
+      socket.setTimeout(keptMsMax).unref()
+      return true
+    }
+  })({ keepAlive: true, maxFreeSockets: 16 })
+}
+
 interface SocketUser {
   /** Proves the user's login if the site requires it. */
   readonly prove?: (() => Promise<void>) | undefined
@@ -44,7 +64,6 @@ interface Attempt<Result> {
 }
 
 export function socketTransport(directory: string, { prove, name, sign }: SocketUser): Transport {
-  let keepAliveAgent: Agent | undefined
   let proven: Promise<void> | undefined
   const sendAsUser = async <Result>(attempt: Attempt<Result>): Promise<Result> => {
     const { call } = attempt
@@ -76,12 +95,12 @@ export function socketTransport(directory: string, { prove, name, sign }: Socket
     }
   }
   return (call, exchange) => {
+    const isPooled = call.isPooled ?? (isLongLived && call.isRepeatable && !call.isStream)
     // [BULK-4] The daemon reads a full chunk in another thread if it has its own connection.
-    if (!call.isPooled || (call.body?.length ?? 0) >= ownConnectionBytes)
-      return send({ call, exchange })
-    keepAliveAgent ??= new (loadHttp().Agent)({ keepAlive: true, maxFreeSockets: 16 })
+    if (!isPooled || (call.body?.length ?? 0) >= ownConnectionBytes) return send({ call, exchange })
+    pool ??= openPool()
     // The daemon may have just closed the connection.
-    return send({ call, exchange, agent: keepAliveAgent }).catch((error: unknown) => {
+    return send({ call, exchange, agent: pool }).catch((error: unknown) => {
       if (!isUnreachable(error) || call.signal?.aborted) throw error
       return send({ call, exchange })
     })

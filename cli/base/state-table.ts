@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { deserialize, serialize } from 'node:v8'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Context } from './command.ts'
-import { replaceThrough, revalidate, uniqueSuffix } from './shared-files.ts'
+import { replaceThrough, uniqueSuffix } from './shared-files.ts'
 import { prune, stateDirectory } from './state-directory.ts'
 
 export interface Table<Value> {
@@ -25,11 +25,16 @@ export function openTable<Value>(
   // Each site has its own entries in these directories, so that an empty one means no work.
   const prefix = `${sha256Hex(directory).slice(0, 16)}-`
   const [own, parts] = [join(state, name), join(state, 'parts')]
-  mkdirSync(own, { recursive: true, mode: 0o700 })
+  let isCreated = false
+  const create = (): void => {
+    if (!isCreated) mkdirSync(own, { recursive: true, mode: 0o700 })
+    isCreated = true
+  }
   const pathOf = (key: string): string => join(own, prefix + key)
   return {
     keys() {
-      revalidate([own])
+      create()
+      // Opening the directory revalidates it.
       const names = readdirSync(own).filter((one) => one.startsWith(prefix))
       return names.map((one) => one.slice(prefix.length))
     },
@@ -43,6 +48,7 @@ export function openTable<Value>(
       }
     },
     put(key, value) {
+      create()
       mkdirSync(parts, { recursive: true, mode: 0o700 })
       replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value))
       // Listing the directory every time would slow down a stream of submissions.

@@ -14,7 +14,13 @@ import {
 } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { fromHex, keyPairFromSeed, toHex, type KeyPair } from '../../protocol/base/crypto.ts'
+import {
+  fromHex,
+  keyPairFromSeed,
+  sameBytes,
+  toHex,
+  type KeyPair,
+} from '../../protocol/base/crypto.ts'
 import type { Signer } from '../../protocol/base/note.ts'
 import { signCaller } from '../../protocol/rules/jobs/users/caller.ts'
 import { domainLogin, userSignerName } from '../../protocol/rules/jobs/users/login-name.ts'
@@ -35,11 +41,15 @@ export function openUser(terminal: SiteTerminal): User {
   return { name, signer: { name: userSignerName(name), key } }
 }
 
+/** Importing a key takes longer than signing with it, and a submission opens it three times. */
+let lastKey: KeyPair | undefined
+
 /** Reads a key file, creating it if necessary. */
 export function openKey(path: string): KeyPair {
   const seed = readSeed(path)
+  if (seed && lastKey && sameBytes(seed, lastKey.secretKey)) return lastKey
   try {
-    return keyPairFromSeed(seed ?? createSeed(path))
+    return (lastKey = keyPairFromSeed(seed ?? createSeed(path)))
   } catch (error) {
     if (error instanceof CommandFailure) throw error
     throw failure(

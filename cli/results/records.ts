@@ -17,7 +17,7 @@ import {
   rmSync,
   statSync,
 } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import type { TreeListing } from '../../protocol/api/batch.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -31,6 +31,7 @@ import { loginNodeId } from '../base/lock-holder.ts'
 import { replaceThrough, revalidate, uniqueSuffix } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
+import { attempt } from '../submit/local-paths.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
 import type { SoftwareSnapshot } from '../submit/software/site-layers/sent-software.ts'
 
@@ -235,6 +236,7 @@ export function openRecords(terminal: Terminal): Records {
   const partDirectory = join(directory, 'parts')
   const overdueDirectory = join(directory, 'overdue')
   const numberDirectory = join(directory, 'numbers')
+  const present = attempt(() => readdirSync(directory)) ?? []
   for (const one of [
     numberDirectory,
     overdueDirectory,
@@ -247,6 +249,7 @@ export function openRecords(terminal: Terminal): Records {
     scanDirectory,
     appendDirectory,
   ]) {
+    if (present.includes(basename(one))) continue
     try {
       mkdirSync(one, { recursive: true, mode: 0o700 })
     } catch (error) {
@@ -287,12 +290,14 @@ export function openRecords(terminal: Terminal): Records {
   }
   const overdueOf = (job: string): Overdue =>
     read<Overdue>(join(overdueDirectory, job)) ?? { tasks: [], superseded: [] }
+  let isRevalidated = false
   const readOpen = (job: string): JobRecord | undefined => {
+    if (!isRevalidated) revalidate([openDirectory, completeDirectory])
+    isRevalidated = true
     const record = read(join(openDirectory, job))
     if (!record || record.number !== undefined) return record
     return { ...record, ...read<Numbers>(join(numberDirectory, job)) }
   }
-  revalidate([openDirectory, completeDirectory])
   return {
     appendDirectory,
     get: (job) => readOpen(job) ?? read(join(completeDirectory, job)),
@@ -302,7 +307,8 @@ export function openRecords(terminal: Terminal): Records {
       write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record))
       if (!whole) return
       remove(job)
-      for (const old of prune(completeDirectory, recordsMax))
+      // Listing the directory every time would make each job cost as much as all before it.
+      for (const old of job.endsWith('00') ? prune(completeDirectory, recordsMax) : [])
         rmSync(join(appendDirectory, old), { force: true, recursive: true })
     },
     // A file of their own, because another process may already be updating the record.

@@ -93,6 +93,7 @@ const repeatablePosts: ReadonlySet<Route> = new Set([
   'POST /v1/native-jobs',
   'POST /v1/preflight',
   'POST /v1/preflight/mail',
+  'POST /v1/preflight/share',
   'POST /v1/quotes',
   'POST /v1/quotes/rental',
 ] as const)

@@ -5,9 +5,15 @@ import { closeSync, constants, openSync, readSync, statSync, type BigIntStats } 
 import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
 import { inspectedBytesMax, inspectedText } from '../../../node/packing/private-files.ts'
 import { roleOf, rulesVersion, secretIn, type Secret } from '../../../node/packing/secret-text.ts'
+import { BoundedMap } from '../../../node/system/bounded-map.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../local-paths.ts'
-import { cacheFilesMin, readCacheFile, writeCacheFile } from '../share/file-hashes.ts'
+import {
+  cacheFilesMin,
+  readCacheFile,
+  rememberedFilesMax,
+  writeCacheFile,
+} from '../share/file-hashes.ts'
 
 /** Disposal saves the cache. */
 export interface Inspection extends Disposable {
@@ -16,6 +22,7 @@ export interface Inspection extends Disposable {
 }
 
 const buffer = Buffer.allocUnsafe(inspectedBytesMax)
+const remembered = new BoundedMap<string, true>(rememberedFilesMax)
 
 /** @param permitted the real paths of the files that the user sends deliberately */
 export function openInspection(
@@ -35,12 +42,13 @@ export function openInspection(
       const role = roleOf(path)
       const key = `${role} ${fileVersion(stats)}`
       cached ??= new Set(attempt(() => readCacheFile<string[]>(terminal, cacheKey)?.values()))
-      if (!cached.has(key)) {
+      if (!cached.has(key) && !remembered.has(`${key} ${path}`)) {
         const text = attempt(() => readText(path))
         // A file that cannot be read cannot be sent either.
         if (text === undefined) return undefined
         const secret = secretIn(text, role)
         if (secret || !isQuiet(changedEpochMsOf(stats), nowEpochMs)) return secret
+        remembered.set(`${key} ${path}`, true)
         uncached++
       }
       clean.push(key)

@@ -17,6 +17,7 @@ import { mkdir, open, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
+import { BoundedMap } from '../../../node/system/bounded-map.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
 import { failure } from '../../base/failure.ts'
@@ -33,6 +34,9 @@ const cacheBytesMin = 16 * 2 ** 20
 export const cacheFilesMin = 200
 const cachedRootsMax = 1_024
 const largeFileKey = 'large file '
+/** The agent sends the same small directory with each job of a sweep. */
+export const rememberedFilesMax = 4_096
+const remembered = new BoundedMap<string, readonly Hash[]>(rememberedFilesMax)
 
 /** Returns whether the error means that the file does not exist or was removed. */
 export function isMissingFile(error: unknown): boolean {
@@ -130,13 +134,15 @@ export function openHashes(root: string, terminal: Pick<Terminal, 'env' | 'nowEp
   return {
     get(path, stats) {
       const key = keyOf(path, stats)
-      const hashes = cached.get(key) ?? largeFileHashes(terminal, path, stats)
+      const hashes =
+        cached.get(key) ?? remembered.get(key) ?? largeFileHashes(terminal, path, stats)
       if (hashes) fresh.set(key, hashes)
       return hashes
     },
     set(path, stats, hashes) {
       if (!isQuiet(changedEpochMsOf(stats), nowEpochMs)) return
       fresh.set(keyOf(path, stats), hashes)
+      remembered.set(keyOf(path, stats), hashes)
       bytes += Number(stats.size)
       changed = true
       noteLargeFile(terminal, path, stats, hashes)

@@ -43,14 +43,20 @@ export function keyOf(node: Services, caller: Caller): string {
   return reader === 'unrestricted' ? '' : reader.key
 }
 
+/** A handler may ask for its reader several times, and the signature is verified once. */
+const signers = new WeakMap<object, ReturnType<typeof readCaller>>()
+
 function socketReader(
   { logins, requests }: Services,
   { isAdmin, signed }: SocketCaller,
   others = logins.others,
 ): Reader {
   if (isAdmin || others === 'all') return 'unrestricted'
-  const { user = '', key = '' } =
-    (signed && readCaller(signed.header, { target: signed.target, nowMs: clock.systemNow() })) ?? {}
+  if (signed && !signers.has(signed)) {
+    const request = { target: signed.target, nowMs: clock.systemNow() }
+    signers.set(signed, readCaller(signed.header, request))
+  }
+  const { user = '', key = '' } = (signed && signers.get(signed)) ?? {}
   return { user, key, isAdmin: requests.isOperator(key), others }
 }
 

@@ -112,6 +112,20 @@ t('runs a duty only when its jobs change or it is due, and misses no change', as
   assert.equal(await ended, 'done')
 })
 
+t('bounds its requests and rounds while a job keeps changing', async (ctx) => {
+  const { a, state, change, roundsIn } = scene(ctx)
+  await roundsIn(1_000)
+  const [{ requests }, { rounds }] = [state, a]
+  for (let ms = 0; ms < 2_000; ms += 10) {
+    change('mine')
+    await roundsIn(10)
+  }
+  assert.equal([state.requests - requests, a.rounds - rounds], [12, 13])
+  assert.equal(await roundsIn(1_000), [1, 0])
+  change('mine')
+  assert.equal(await roundsIn(1), [1, 0])
+})
+
 t('follows more jobs than a request can name', async (ctx) => {
   const { a, change, roundsIn } = scene(ctx)
   a.ids = Array.from({ length: 3_000 }, (_, at) => `job${at}`)
