@@ -8,17 +8,8 @@
 // receipt is retained until the job's record lists its task as copied back, or as long as that
 // record if the task's results may be applied again.
 
-import { readFileSync, mkdirSync, type Stats } from 'node:fs'
-import {
-  access,
-  constants,
-  open,
-  readdir,
-  realpath,
-  rm,
-  stat,
-  type FileHandle,
-} from 'node:fs/promises'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, type Stats } from 'node:fs'
+import { access, constants, open, realpath, rm, stat, type FileHandle } from 'node:fs/promises'
 import { basename, dirname, join, resolve } from 'node:path'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { failure } from '../base/failure.ts'
@@ -127,13 +118,13 @@ export function removeReceipt(records: Records, key: ReceiptKey): Promise<void> 
 }
 
 /** Removes the receipts of the tasks that have been copied back. */
-export async function removeReceipts(records: Records, { job, brought }: JobRecord): Promise<void> {
+export function removeReceipts(records: Records, { job, brought }: JobRecord): void {
   const directory = join(records.appendDirectory, job)
-  const names = (await statOf(directory)) ? await readdir(directory) : []
+  const names = existsSync(directory) ? readdirSync(directory) : []
   const kept = keptTasks(names)
   const tasks = new Set(brought.filter((task) => !kept.has(task)))
   for (const name of names) {
-    if (tasks.has(Number.parseInt(name, 10))) await rm(join(directory, name), { force: true })
+    if (tasks.has(Number.parseInt(name, 10))) rmSync(join(directory, name), { force: true })
   }
 }
 

@@ -5,6 +5,7 @@
 // the home and the next batch command. A task's outcome is stored before it is reported, and the
 // home has the final report before the job's record is closed.
 
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import type { TaskRow } from '../../protocol/api/jobs.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
@@ -21,6 +22,7 @@ import { attempt } from '../submit/local-paths.ts'
 import { removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
+import { openCommits, openTrees } from './batched-requests.ts'
 import { forAnyJob } from './check/misses/job-outputs.ts'
 import { unlessRefused } from './check/validation/abort-run.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
@@ -100,12 +102,11 @@ export function withRejection<Row extends TaskRow>(row: Row, record: JobRecord |
 }
 
 function hasNewResults(record: JobRecord, row: BatchRow): boolean {
+  const brought = new Set(record.brought)
   return (
     row.endedEpochMs !== undefined ||
     row.uncommitted !== undefined ||
-    row.taskRows.some(
-      ({ task, state }) => finalStates.includes(state) && !record.brought.includes(task),
-    )
+    row.taskRows.some(({ task, state }) => finalStates.includes(state) && !brought.has(task))
   )
 }
 
@@ -127,29 +128,39 @@ async function copyJobBack(
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
   const crowded = new Set<string>()
   const overdue = records.overdue(row.job)
-  for (const taskRow of ended) {
-    const { task, state, reason } = taskRow
-    const isUncommitted = rangesHave(uncommitted, task)
-    if (!record.brought.includes(task)) {
-      const current: JobRecord = record
-      const one: Task = {
-        rules,
-        record,
-        sent,
-        row,
-        task,
-        crowded,
-        isUncommitted,
-        hasSucceeded:
-          isUncommitted || state === 'done' || commitReasons.some((code) => code === reason),
-        receivesOutput: (location) => isOutputPath(location, row, taskRow),
-        isLast: () => isLastTask(records, current, row),
+  const brought = new Set(record.brought)
+  const needed = ended.flatMap(({ task, inPlace }) => (inPlace || brought.has(task) ? [] : task))
+  const [treeOf, commits] = [openTrees(context, row.job, needed), openCommits(context, row.job)]
+  try {
+    for (const taskRow of ended) {
+      const { task, state, reason } = taskRow
+      const isUncommitted = rangesHave(uncommitted, task)
+      if (!brought.has(task)) {
+        const current: JobRecord = record
+        const one: Task = {
+          rules,
+          record,
+          sent,
+          row,
+          task,
+          crowded,
+          isUncommitted,
+          hasSucceeded:
+            isUncommitted || state === 'done' || commitReasons.some((code) => code === reason),
+          receivesOutput: (location) => isOutputPath(location, row, taskRow),
+          tree: () => treeOf(task),
+          isLast: () => isLastTask(records, current, row),
+        }
+        const copied = await copyOne(context, records, one, overdue)
+        // A small task needs no request, and the process must serve its timers and other duties.
+        await nextTurn()
+        if (!copied) continue
+        record = copied
       }
-      const copied = await copyOne(context, records, one, overdue)
-      if (!copied) continue
-      record = copied
+      if (isUncommitted) commits.add(task)
     }
-    if (isUncommitted) await updateNative(context, row.job, { checked: { task } })
+  } finally {
+    await commits.flush()
   }
   if (row.endedEpochMs !== undefined && row.mergeFailure !== undefined) {
     // Under the plain scheduler, these tasks would have run.
@@ -177,7 +188,7 @@ async function copyOne(
   const copy =
     inPlace || isDiscarded
       ? copyNothing
-      : overdue && (await isSuperseded(context, records, one, overdue))
+      : overdue && (await isSuperseded(records, one, overdue))
         ? copyOnlyStreams
         : copyTaskBack
   const early = await closeCopies(context, one, copy === copyTaskBack ? tranche : undefined)
@@ -248,7 +259,6 @@ async function copyNothing(): Promise<TaskOutcome> {
 
 /** The scheduler's own commands report no submission, so a later job is recognized by its files. */
 async function isSuperseded(
-  context: Context,
   records: Records,
   one: Task,
   { tasks, superseded, epochMs = Infinity }: Overdue,
@@ -258,20 +268,11 @@ async function isSuperseded(
   const key = { ...one, key: 'late merge' }
   if (lockedReceipt(records, key) !== undefined) return false
   if (superseded.includes(one.task)) return true
-  const tree = await treeOf(context, one)
+  const tree = await one.tree()
   const paths = (tree ? changedFiles(one, tree) : []).map((path) => localPath(one.record, path))
   if (paths.some((path) => (attempt(() => statusOf(path))?.ctimeMs ?? 0) > epochMs)) return true
   writeReceipt(records, key, '')
   return false
-}
-
-function treeOf(context: Context, { row, task }: Task): Promise<ResultTree | undefined> {
-  return context
-    .client()
-    .call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
-    .catch((error: unknown): undefined => {
-      if (!hasCode(error, 'not_found')) throw error
-    })
 }
 
 function changedFiles(one: Task, tree: ResultTree): string[] {
@@ -283,7 +284,7 @@ function changedFiles(one: Task, tree: ResultTree): string[] {
 
 /** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */
 async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome | undefined> {
-  const tree = await treeOf(context, one)
+  const tree = await one.tree()
   if (!tree) return copyTaskBack(context, one)
   await writeStreams(context, one, tree)
   const note =

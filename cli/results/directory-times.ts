@@ -1,7 +1,7 @@
 // [HOST-10] Gives directories the modification times and setgid bits that the task has left. Copy-back
 // would otherwise make them newer than the stamp files that depend on them, and undo `cp -a` and `tar -x`.
 
-import { lstatSync } from 'node:fs'
+import { lstatSync, statSync, type BigIntStats } from 'node:fs'
 import { dirname } from 'node:path'
 import { ignoring } from '../../node/system/failure.ts'
 import { setFileTimeSync } from '../../node/system/file-times.ts'
@@ -14,14 +14,14 @@ import {
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { setMode } from '../base/file-modes.ts'
 import { attempt, isOwn } from '../submit/local-paths.ts'
-import type { Downloads } from './download-results.ts'
+import type { ParentChanges } from './download-results.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 
-interface DirectoryTimes {
+interface DirectoryTimes extends ParentChanges {
   /** Call this just before the first step. A directory that others have changed keeps its time. */
-  omitChanged(downloads: Downloads): void
+  omitChanged(): void
   apply(steps: readonly Step[]): Promise<void>
 }
 
@@ -62,12 +62,28 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
     const status = location === undefined ? undefined : attempt(() => statusOf(location))
     return status?.isDirectory() ? { location: location!, status } : undefined
   }
+  const exactly = (location: string) => attempt(() => statSync(location, { bigint: true }))
+  /** The parents of the downloads, before and after those got their place. */
+  const used = new Map<string, readonly (BigIntStats | undefined)[]>()
+  const hasOnlyDownloads = (location: string): boolean =>
+    used.has(location) && exactly(location)?.ctimeNs === used.get(location)![1]?.ctimeNs
   return {
-    omitChanged(downloads) {
+    creating(parent, create) {
+      const status = exactly(parent)
+      create()
+      used.set(parent, [status, exactly(parent)])
+    },
+    // The task runs again, and may select a directory by its time.
+    undoing(parent, remove) {
+      const status = hasOnlyDownloads(parent) && used.get(parent)![0]
+      remove()
+      if (status) setTime(parent, fileTimeOf(status), Number(status.atimeMs))
+    },
+    omitChanged() {
       for (const path of [...times.keys(), ...earlier.keys()]) {
         const now = directoryAt(path)
         const isSame = !now || now.status.ctimeMs === merge.local(path)?.status.ctimeMs
-        if (isSame || downloads.isLastChangeIn(now.location)) continue
+        if (isSame || hasOnlyDownloads(now.location)) continue
         times.delete(path)
         earlier.delete(path)
       }
@@ -97,15 +113,17 @@ export function planDirectoryTimes(merge: Merge, sent: TreeListing): DirectoryTi
           (leftUs !== before.get(path)?.modifiedEpochUs || parents.has(path)) && directoryAt(path)
         if (!now || !isOwn(now.status) || Math.abs(epochUsOf(now.status.mtimeMs) - leftUs) <= 1)
           continue
-        await tryPath(merge.unapplied, path, () => {
-          try {
-            setFileTimeSync(now.location, time, now.status.atimeMs)
-          } catch (error) {
-            // The task's own call would have failed too on a file system that refuses this.
-            ignoring('EPERM', 'EACCES', 'ENOTSUP', 'ENOSYS', 'EINVAL', 'ENOENT')(error)
-          }
-        })
+        await tryPath(merge.unapplied, path, () => setTime(now.location, time, now.status.atimeMs))
       }
     },
+  }
+}
+
+function setTime(directory: string, time: FileTime, accessedEpochMs: number): void {
+  try {
+    setFileTimeSync(directory, time, accessedEpochMs)
+  } catch (error) {
+    // The task's own call would have failed too for another owner, or on a file system that refuses this.
+    ignoring('EPERM', 'EACCES', 'ENOTSUP', 'ENOSYS', 'EINVAL', 'ENOENT')(error)
   }
 }

@@ -3,19 +3,16 @@
 // Invariants: the temporary directories are private, are not sent with other jobs, and have the same
 // names in every attempt, so that a retry removes what an interrupted attempt has left.
 
-import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { setFileTimeSync } from '../../node/system/file-times.ts'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
-import { fileTimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
 import { inBundles, isSmall } from '../jobs/fetch-small.ts'
 import { reportProgress } from '../jobs/report-progress.ts'
 import { totalBytes } from '../submit/inputs.ts'
-import { attempt } from '../submit/local-paths.ts'
 import type { PathRules } from '../submit/share/path-rules.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import type { Destination } from '../submit/share/share.ts'
@@ -40,16 +37,29 @@ export interface Downloads extends Disposable {
   add(files: readonly ResultFile[]): Promise<void>
   /** Returns the temporary path of a file, which is downloaded first if necessary. */
   partOf(file: ResultFile): Promise<string>
-  /** Returns whether a directory has not changed since the downloads got their place in it. */
-  isLastChangeIn(directory: string): boolean
+}
+
+/** Surrounds the creation and removal of a temporary directory, which change its parent. */
+export interface ParentChanges {
+  creating(parent: string, create: () => void): void
+  /** Is called only if no download was put in place. */
+  undoing(parent: string, remove: () => void): void
 }
 
 const zeros = Buffer.alloc(64 * 1024)
+/** Not a field of the file, which is stored in the undo log. */
+const received = new WeakMap<ResultFile, Uint8Array>()
+
+/** [COMMIT-5] Spares the download of a file that has arrived with its tree. */
+export function noteContent(file: ResultFile, content: Uint8Array): void {
+  if (content.length === file.sizeBytes) received.set(file, content)
+}
 
 /** @param all every file that may be downloaded */
 export function openDownloads(
   source: Omit<TaskSource, 'rules'>,
   all: readonly ResultFile[],
+  parents: ParentChanges = { creating: (_, create) => create(), undoing: (_, remove) => remove() },
 ): Downloads {
   const { share, job, task } = source
   const name = `${partPrefix}${job}-${task}`
@@ -57,12 +67,14 @@ export function openDownloads(
   for (const parent of new Set(all.flatMap(({ path }) => existingParents(share, path)))) {
     remove(join(parent, name))
   }
-  const directories = new Map<string, ReturnType<typeof createTemporary>>()
+  const directories = new Set<string>()
   const parts = new Map<string, string>()
   // The nearest existing parent is on the file system of the target, and has its group.
   const newPart = ({ path }: ResultFile): string => {
     const directory = join(existingParents(share, path).at(-1)!, name)
-    if (!directories.has(directory)) directories.set(directory, createTemporary(directory))
+    const create = (): void => void mkdirSync(directory, { recursive: true, mode: 0o700 })
+    if (!directories.has(directory)) parents.creating(dirname(directory), create)
+    directories.add(directory)
     parts.set(path, join(directory, String(parts.size)))
     return parts.get(path)!
   }
@@ -72,8 +84,13 @@ export function openDownloads(
     const total = totalBytes(missing)
     let done = 0
     const onBytes = (bytes: number): void => progress.update('copying', (done += bytes), total)
-    for (const file of missing) if (file.sizeBytes === 0) writeFileSync(newPart(file), '')
-    for (const bundle of inBundles(missing.filter((one) => one.sizeBytes > 0 && isSmall(one)))) {
+    for (const file of missing) {
+      const content = file.sizeBytes === 0 ? '' : received.get(file)
+      if (content === undefined) continue
+      writeFileSync(newPart(file), content)
+      done += file.sizeBytes
+    }
+    for (const bundle of inBundles(missing.filter((one) => !parts.has(one.path) && isSmall(one)))) {
       const contents = await readBundle(source, bundle)
       for (const [at, file] of bundle.entries()) {
         if (contents[at]?.length !== file.sizeBytes) continue
@@ -92,32 +109,11 @@ export function openDownloads(
       await add([file])
       return parts.get(file.path)!
     },
-    isLastChangeIn: (parent) => directories.get(join(parent, name))?.isLastChange() ?? false,
     [Symbol.dispose]() {
       const isUnused = [...parts.values()].every((part) => existsSync(part))
-      for (const one of directories.values()) one.remove(isUnused)
-    },
-  }
-}
-
-function createTemporary(directory: string) {
-  const parent = dirname(directory)
-  const status = () => attempt(() => statSync(parent, { bigint: true }))
-  const before = status()
-  mkdirSync(directory, { recursive: true, mode: 0o700 })
-  const created = status()
-  const isLastChange = (): boolean => status()?.ctimeNs === created?.ctimeNs
-  return {
-    isLastChange,
-    /**
-     * [HOST-10] If no result was put in place, the parent gets its earlier time back, because the task
-     * runs again and may select a directory by its time. Only its owner can do that.
-     */
-    remove(isUnused: boolean): void {
-      const isRestored = isUnused && isLastChange()
-      rmSync(directory, { recursive: true, force: true })
-      if (isRestored && before)
-        attempt(() => setFileTimeSync(parent, fileTimeOf(before), Number(before.atimeMs)))
+      for (const one of directories)
+        if (isUnused) parents.undoing(dirname(one), () => remove(one))
+        else remove(one)
     },
   }
 }
@@ -146,9 +142,15 @@ export async function writeSparse(
 /** @throws `cut_short` after the last piece, if the file is incomplete */
 export async function* resultBytes(
   { context, job, task, isKept }: Pick<TaskSource, 'context' | 'job' | 'task' | 'isKept'>,
-  { path, sizeBytes }: ResultFile,
+  file: ResultFile,
   onBytes?: (bytes: number) => void,
 ): AsyncIterable<Uint8Array> {
+  const { path, sizeBytes } = file
+  if (received.has(file)) {
+    onBytes?.(sizeBytes)
+    yield received.get(file)!
+    return
+  }
   let size = 0
   const query = { task, path, ...(isKept && { run: 'kept' as const }) }
   for await (const piece of context

@@ -45,6 +45,11 @@ const polledPerRound = 8
 /** The pause of a task grows while it writes nothing. */
 const pauseMsMin = 1_000
 const pauseMsMax = 3_000
+/**
+ * The later tasks of an array are followed only after this time. The output of a short one would
+ * otherwise be requested from its host just before it arrives with the results.
+ */
+const laterTaskDelayMs = 5_000
 const pieceBytesMax = 8 * 1024 * 1024
 const requestMsMax = 10_000
 
@@ -82,7 +87,7 @@ export function openFollower(context: Context, records: Records): Follower {
           const known = followed.get(key) ?? {
             one,
             isStarted: false,
-            dueEpochMs: 0,
+            dueEpochMs: record.brought.length > 0 ? terminal.nowEpochMs() + laterTaskDelayMs : 0,
             pauseMs: pauseMsMin,
           }
           known.one = one
@@ -94,11 +99,11 @@ export function openFollower(context: Context, records: Records): Follower {
     dueEpochMs: () => Math.max(nextEpochMs, earliest(followed.values())),
     async poll(signal) {
       const all = [...followed.values()]
-      for (const task of all.filter(({ isStarted }) => !isStarted).slice(0, createdPerRound)) {
-        await visit(task, signal)
-      }
+      const isDue = ({ dueEpochMs }: Followed): boolean => dueEpochMs <= terminal.nowEpochMs()
+      const unstarted = all.filter((task) => !task.isStarted && isDue(task))
+      for (const task of unstarted.slice(0, createdPerRound)) await visit(task, signal)
       const due = all
-        .filter(({ isStarted, dueEpochMs }) => isStarted && dueEpochMs <= terminal.nowEpochMs())
+        .filter((task) => task.isStarted && isDue(task))
         .toSorted((a, b) => a.dueEpochMs - b.dueEpochMs)
       await Promise.all(due.slice(0, polledPerRound).map((task) => visit(task, signal)))
       nextEpochMs = terminal.nowEpochMs() + roundMs

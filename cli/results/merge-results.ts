@@ -88,7 +88,7 @@ export async function planResults(
   const changes = await selectChanges(merge)
   const files = changes.flatMap(({ after }) => fileOf(after) ?? [])
   using resources = new DisposableStack()
-  const downloads = resources.use(openDownloads(merge, files))
+  const downloads = resources.use(openDownloads(merge, files, directoryTimes))
   await downloads.add(files)
 
   const { joined = [], others = [] } = Object.groupBy(changes, ({ path }) =>
@@ -108,7 +108,7 @@ export async function planResults(
     shortfall: shortfallOf(merge) ?? keptDeletionLines(merge, deletions)[0],
     async apply() {
       const all = [...now, ...(await planMerge(merge, joined, downloads))]
-      directoryTimes.omitChanged(downloads)
+      directoryTimes.omitChanged()
       await applyAttributes()
       const moved = await movedFiles(merge, all, deletions)
       await applySteps(merge, all, downloads, moved)

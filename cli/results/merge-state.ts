@@ -37,6 +37,8 @@ export interface Task extends Pick<MergeTask, 'receivesOutput' | 'rules' | 'reco
   readonly hasSucceeded: boolean
   /** [COMMIT-1] The home has not decided its outcome yet, so it can run again. */
   readonly isUncommitted: boolean
+  /** Returns undefined if the task never ran, or the home has no results of it. */
+  tree(): Promise<ResultTree | undefined>
   /** Returns whether all other tasks of its sweep have been copied back. */
   isLast(): boolean
 }

@@ -83,8 +83,8 @@ async function closeExpired(records: Records, { job, root }: JobRecord): Promise
   }
 }
 
-export function inBatches(jobs: readonly string[], size = idsMax): string[][] {
-  const pieces: string[][] = []
-  for (let at = 0; at < jobs.length; at += size) pieces.push(jobs.slice(at, at + size))
+export function inBatches<Item>(all: readonly Item[], size = idsMax): Item[][] {
+  const pieces: Item[][] = []
+  for (let at = 0; at < all.length; at += size) pieces.push(all.slice(at, at + size))
   return pieces
 }

@@ -14,8 +14,8 @@ import {
   unreturnedLines,
 } from '../../protocol/rules/jobs/unreturned-text.ts'
 import type { Context } from '../base/command.ts'
-import { failure, hasCode } from '../base/failure.ts'
-import { resolveLinks } from '../submit/local-paths.ts'
+import { failure } from '../base/failure.ts'
+import { resolveLinks, withKnownLinks } from '../submit/local-paths.ts'
 import { missText } from './check/misses/find-misses.ts'
 import { noteCost } from './check/misses/recorder-cost.ts'
 import { failureFor, runsAgain, storedVerdict } from './check/validation/abort-run.ts'
@@ -45,14 +45,9 @@ function unappliedVerdict(shortfall: string): Verdict {
 /** Returns undefined if the run is discarded, and the task runs again. */
 export async function copyTaskBack(context: Context, one: Task): Promise<TaskOutcome | undefined> {
   const { record, row, task } = one
-  const client = context.client()
   const failed = row.taskRows.find((other) => other.task === task && other.state === 'failed')
-  let tree: ResultTree
-  try {
-    tree = await client.call('GET /v1/jobs/:id/tree', { id: row.job, query: { task } })
-  } catch (error) {
-    // The task never ran, or its results could not be fetched. There is nothing to copy.
-    if (!hasCode(error, 'not_found')) throw error
+  const tree = await one.tree()
+  if (!tree) {
     if (row.isPurged)
       return withShortfall(unchanged(['its results were purged before they were copied back']))
     return unchanged(
@@ -72,7 +67,9 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const sent = tree.given ?? one.sent
   const { uploads } = tree
   // The commands that wait for a job of `gridnode submit`, or fetch it, give its verdict.
-  const review = record.returnsOnlyRoots ? undefined : openReview(context, one, tree)
+  const review = record.returnsOnlyRoots
+    ? undefined
+    : withKnownLinks(() => openReview(context, one, tree))
   const shortfalls = [
     ...unreturnedNotes(tree, { job: row.job, task }),
     ...unwritten,

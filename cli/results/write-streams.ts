@@ -6,8 +6,19 @@
 // continued. A file that is not appended to finally has exactly the output of the last run, unless
 // the tasks of a Slurm array share it.
 
-import { accessSync, constants, createReadStream, statSync } from 'node:fs'
-import { appendFile, mkdir, open, rename, rm, truncate, type FileHandle } from 'node:fs/promises'
+import {
+  accessSync,
+  closeSync,
+  constants,
+  createReadStream,
+  fchmodSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs'
+import { appendFile, open, truncate, type FileHandle } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
 import { crc32 } from 'node:zlib'
 import { codeOf } from '../../node/system/failure.ts'
@@ -17,6 +28,7 @@ import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { revalidate } from '../base/shared-files.ts'
+import { attempt } from '../submit/local-paths.ts'
 import {
   appendPiece,
   lockedReceipt,
@@ -149,7 +161,7 @@ export async function writePieces(
     revalidate([file.target, record.root])
     // The user has moved or removed the directory.
     if (!statusOf(record.root)) return
-    await create(file)
+    create(file)
     await truncateShared(records, file)
     if (file.appends) {
       return appendPiece(records, file, (receipt) => (isCurrent(receipt) ? write : undefined))
@@ -256,7 +268,7 @@ export async function writeStreams(
   const records = openRecords(context.terminal)
   const read = streamReader(context, one, tree)
   await whileLocked(records, one.record, async () => {
-    await removeReceipts(records, one.record)
+    removeReceipts(records, one.record)
     for (const file of outputFilesOf(one)) {
       revalidate([file.target])
       if (whyUnwritable(file) !== undefined) continue
@@ -291,7 +303,7 @@ export async function writeAgain(
   { tree, lostBytes }: { readonly tree: ResultTree; readonly lostBytes: number },
 ): Promise<void> {
   const read = streamReader(context, file, tree)
-  await create(file)
+  create(file)
   await using handle = await open(file.target, 'a+')
   let [at, isOwn] = [-lostBytes, true]
   for (const stream of lostBytes < 0 ? [] : file.streams) {
@@ -313,7 +325,7 @@ export async function writeAgain(
 const finalReceipt = JSON.stringify({ isFinal: true } satisfies Progress)
 
 async function finishAppended(records: Records, file: OutputFile, read: ReadStream): Promise<void> {
-  await create(file)
+  create(file)
   await truncateShared(records, file)
   return appendPiece(records, file, (receipt = '{}') => {
     const progress = JSON.parse(receipt) as Progress
@@ -365,18 +377,18 @@ async function writeWhole(file: OutputFile, read: ReadStream): Promise<void> {
   const part = partBeside({ job: record.job, task }, target, 'out')
   const into = statusOf(target) ? target : part
   // An earlier task may have returned a link with this name.
-  if (into === part) await rm(part, { force: true })
-  await create({ ...file, target: into })
+  if (into === part) rmSync(part, { force: true })
+  create({ ...file, target: into })
   try {
     confirmLocks()
     await using handle = await open(into, 'w')
     for (const stream of file.streams) await writeRest(handle, read(stream), undefined)
     await handle.close()
     confirmLocks()
-    if (into === part) await rename(part, target)
+    if (into === part) renameSync(part, target)
   } finally {
     // The target may be a device in a directory that the user cannot write to.
-    await rm(part, { force: true }).catch(() => undefined)
+    attempt(() => rmSync(part, { force: true }))
   }
 }
 
@@ -405,13 +417,14 @@ async function writeRest(
 }
 
 /** The process that copies results back may have another umask than the submitter had. */
-async function create({ target, record: { umask } }: OutputFile): Promise<void> {
+function create({ target, record: { umask } }: OutputFile): void {
   if (statSync(target, { throwIfNoEntry: false })) return
-  await mkdir(dirname(target), { recursive: true })
+  mkdirSync(dirname(target), { recursive: true })
   const mode = 0o666 & ~(umask ?? 0)
-  await using handle = await open(target, 'a', mode)
+  const descriptor = openSync(target, 'a', mode)
   // Some file systems have no modes.
-  if (umask !== undefined) await handle.chmod(mode).catch(() => undefined)
+  if (umask !== undefined) attempt(() => fchmodSync(descriptor, mode))
+  closeSync(descriptor)
 }
 
 async function whileLocked(

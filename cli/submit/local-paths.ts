@@ -51,8 +51,26 @@ export function resolveLinks(path: string): { real: string; links: readonly Pass
   return { real: resolve(follow(path)), links }
 }
 
+let knownLinks: Map<string, boolean> | undefined
+
+/** Runs synchronous work that changes no link, and examines each path only once for it. */
+export function withKnownLinks<T>(work: () => T): T {
+  const outer = knownLinks
+  knownLinks ??= new Map()
+  try {
+    return work()
+  } finally {
+    knownLinks = outer
+  }
+}
+
 export function isLink(path: string): boolean {
-  return attempt(() => lstatSync(path, { throwIfNoEntry: false }))?.isSymbolicLink() ?? false
+  const result =
+    knownLinks?.get(path) ??
+    attempt(() => lstatSync(path, { throwIfNoEntry: false }))?.isSymbolicLink() ??
+    false
+  knownLinks?.set(path, result)
+  return result
 }
 
 export function isOwn(status: { readonly uid: number | bigint } | undefined): boolean {

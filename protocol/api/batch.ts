@@ -79,6 +79,17 @@ export interface BatchRow extends JobSummary {
 }
 
 /** The results of a task: its outputs, and the files `stdout` and `stderr`. */
+/** The limit on the tasks in one request for trees, or in one report of commits. */
+export const tasksPerRequestMax = 64
+
+/** [COMMIT-5] */
+export interface ResultTrees {
+  /** The first of the requested tasks. Without `tree`, a request for that task alone says why. */
+  readonly tasks: readonly { readonly task: number; readonly tree?: ResultTree }[]
+  /** Some of the small files that the tasks have written: base64 by digest. */
+  readonly contents: Readonly<Record<string, string>>
+}
+
 export interface ResultTree {
   /** [MISS-9] Set for a kept run, which always has `given`. `root` is the path of its tree. */
   readonly kept?: { readonly root: string; readonly tranche: string }

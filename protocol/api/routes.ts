@@ -16,7 +16,7 @@ import type {
 } from '../rules/jobs/native/native-job.ts'
 import type { StayCause } from '../rules/jobs/stay-reasons.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
-import type { BatchRow, ResultTree, TaskLookups } from './batch.ts'
+import type { BatchRow, ResultTree, ResultTrees, TaskLookups } from './batch.ts'
 import type { BidsResponse } from './bids.ts'
 import type { MissingChunks } from './chunk-bundle.ts'
 import type {
@@ -357,6 +357,8 @@ export interface Routes {
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
   'GET /v1/jobs/:id/lookups': { query: { task?: number }; response: TaskLookups }
   'GET /v1/jobs/:id/tree': { query: { task?: number; run?: 'last' | 'kept' }; response: ResultTree }
+  'GET /v1/jobs/:id/trees': { query: { tasks: readonly number[] }; response: ResultTrees }
+  'PUT /v1/jobs/:id/commits': { body: { tasks: readonly number[] }; response: undefined }
   'GET /v1/jobs/:id/tree/file': {
     query: { task?: number; path: string; version?: 'result' | 'input'; run?: 'last' | 'kept' }
     response: Uint8Array

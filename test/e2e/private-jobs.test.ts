@@ -249,6 +249,7 @@ function callsOf(method: string, path: string, user: string): Call[] {
     '/v1/view/jobs/values': '?whose=all',
     '/v1/jobs/:id/results/file': '?path=stdout',
     '/v1/jobs/:id/tree/file': '?path=stdout',
+    '/v1/jobs/:id/trees': '?tasks=0',
     '/v1/report': `?from=${month}&until=${month}&by=job`,
   }
   const bodies: Record<string, string[]> = {
@@ -257,6 +258,7 @@ function callsOf(method: string, path: string, user: string): Call[] {
     '/v1/view/jobs/:id/order': notes,
     '/v1/view/jobs/:id/peek': notes.map((note) => JSON.stringify({ note, task: 0, path: '' })),
     '/v1/jobs/:id/copy-back': [report],
+    '/v1/jobs/:id/commits': ['{"tasks":[0]}'],
     '/v1/jobs/:id/progress': ['{"phase":"copying","bytes_done":0,"bytes_total":0,"ms":0}'],
     '/v1/jobs/:id/results/files': ['{"paths":["stdout"]}'],
     // It would log out the browser whose other requests are under test.
@@ -351,6 +353,7 @@ t("[NAME-7] the owner and operators can read a job's contents", async () => {
     '/results/file',
     '/results/all',
     '/tree',
+    '/trees',
     '/tree/file',
     '/events',
   ])

@@ -71,7 +71,8 @@ const listed = {
     GET /v1/jobs/:id/tasks, GET /v1/jobs/:id/why, GET /v1/jobs/:id/events, GET /v1/jobs/:id/log,
     GET /v1/jobs/:id/log/lines, GET /v1/jobs/:id/results, GET /v1/jobs/:id/results/file,
     POST /v1/jobs/:id/results/files, GET /v1/jobs/:id/results/all, GET /v1/jobs/:id/tree,
-    GET /v1/jobs/:id/tree/file, GET /v1/view/jobs/:id/tasks, GET /v1/view/jobs/:id/map,
+    GET /v1/jobs/:id/trees, GET /v1/jobs/:id/tree/file,
+    GET /v1/view/jobs/:id/tasks, GET /v1/view/jobs/:id/map,
     GET /v1/view/jobs/:id/results, GET /v1/view/jobs/:id/log`,
   submit: `
     POST /v1/chunks/missing, PUT /v1/chunks, PUT /v1/chunks/:hash, POST /v1/trees,
@@ -79,7 +80,7 @@ const listed = {
     GET /v1/quotes/:hash, POST /v1/jobs, POST /v1/jobs/:id/cancel, POST /v1/jobs/:id/hold,
     POST /v1/jobs/:id/release, GET /v1/jobs/:id/session, POST /v1/quotes/rental,
     POST /v1/preflight/share, PUT /v1/jobs/:id/copy-back, PUT /v1/jobs/:id/native,
-    PUT /v1/jobs/:id/progress`,
+    PUT /v1/jobs/:id/commits, PUT /v1/jobs/:id/progress`,
   allocations: 'GET /v1/allocations, PUT /v1/allocations, POST /v1/allocations/remove',
   local: `
     POST /v1/backup, POST /v1/repair, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
@@ -244,6 +245,8 @@ function callsOf(
         return [{ paths: ['stdout'] }]
       case '/v1/jobs/:id/copy-back':
         return [sampleReport]
+      case '/v1/jobs/:id/commits':
+        return [{ tasks: [0] }]
       case '/v1/jobs/:id/native':
         return [{ checked: { task: 0 } }]
       case '/v1/jobs/:id/progress':
@@ -277,6 +280,7 @@ function callsOf(
     '/v1/view/jobs/values': '?whose=all',
     '/v1/jobs/:id/results/file': '?path=stdout',
     '/v1/jobs/:id/tree/file': '?path=stdout',
+    '/v1/jobs/:id/trees': '?tasks=0',
     '/v1/report': `?from=${month}&until=${month}&by=job`,
   }
   return (path.includes(':id') ? all : ['']).flatMap((job): Call[] => {
@@ -389,7 +393,7 @@ t(
     GET /v1/batch, GET /v1/jobs/:id, GET /v1/jobs/:id/events, GET /v1/jobs/:id/log,
     GET /v1/jobs/:id/log/lines, GET /v1/jobs/:id/results, GET /v1/jobs/:id/results/all,
     GET /v1/jobs/:id/results/file, POST /v1/jobs/:id/results/files, GET /v1/jobs/:id/tree,
-    GET /v1/jobs/:id/tree/file, GET /v1/view/jobs/:id/log, POST /v1/ask`
+    GET /v1/jobs/:id/trees, GET /v1/jobs/:id/tree/file, GET /v1/view/jobs/:id/log, POST /v1/ask`
     for (const name of ['ada', "ada's all token", "ada's read token", 'an administrator']) {
       const [role, from] = named[name]!
       // The read token also tries to control the jobs.

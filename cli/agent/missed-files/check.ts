@@ -24,6 +24,7 @@ import {
 import { earliest } from '../../results/follow-streams.ts'
 import { openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
+import { withKnownLinks } from '../../submit/local-paths.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
 import type { Round, TaskWork } from '../duty.ts'
 
@@ -187,7 +188,9 @@ async function check(
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
   const start = { startedEpochMs, outdated: lookups && openOutdated(context).get(row.job)?.[task] }
   const misses = lookups
-    ? findMisses(lookups, { ...job, ...start, isOtherOutput: notedOutputTest(context) })
+    ? withKnownLinks(() =>
+        findMisses(lookups, { ...job, ...start, isOtherOutput: notedOutputTest(context) }),
+      )
     : []
   // A running task may be about to create what it has not found, so its miss must last.
   const isDecided = isFinished || (isSuspect && misses.length > 0)

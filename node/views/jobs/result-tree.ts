@@ -2,8 +2,8 @@
 //
 // Invariant: only the declared outputs in a host's tree are exposed, as in job-results.ts.
 
-import type { ResultTree, TreeListing } from '../../../protocol/api/batch.ts'
-import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import type { ResultTree, ResultTrees, TreeListing } from '../../../protocol/api/batch.ts'
+import { sha256Hex, toBase64 } from '../../../protocol/base/crypto.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
@@ -21,12 +21,13 @@ import {
   redirectionsOf,
   withRecordedAppends,
 } from '../../../protocol/rules/jobs/redirections.ts'
-import { hasSameContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import { hasSameContent, ownersResults, streamNames } from '../../../protocol/rules/jobs/results.ts'
 import { hasReturned, storedLookups } from '../../home/stored-results.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
+import { ignoreStagingError } from '../../staging/staging-error.ts'
 import { emptyManifest, loadTree } from '../../staging/stored-tree.ts'
 import { byHomeClock } from './job-results.ts'
 import { requireStored, fileBytes } from './job-streams.ts'
@@ -47,13 +48,60 @@ interface TreeParts {
   readonly chunks: ChunkStore
 }
 
-/** @throws CHUNK_MISSING, TREE_REFUSED */
-export async function resultTree(parts: TreeParts, job: JobId, query: RunQuery): Reply<ResultTree> {
+/** A response has no further tree once it has this many files and lookups. */
+const entriesMax = 20_000
+const [contentsMax, contentBytesMax] = [256, 4_096]
+/** The file system's clock lags behind that of the report. */
+const clockTickMs = 10
+
+/** [COMMIT-5] */
+export async function resultTrees(
+  parts: TreeParts,
+  job: JobId,
+  numbers: readonly number[],
+): Promise<ResultTrees> {
+  const tasks: ResultTrees['tasks'][number][] = []
+  const small = new Map<string, Hash>()
+  const onWritten = (file: ManifestFile): void => {
+    if (file.sizeBytes > 0 && file.sizeBytes <= contentBytesMax && small.size < contentsMax)
+      small.set(digestOf(file), file.chunks[0]!)
+  }
+  let entries = 0
+  for (const task of numbers) {
+    const found = await resultTree(parts, job, { task }, onWritten).catch(ignoreStagingError)
+    const tree = found?.ok ? found.value : undefined
+    tasks.push({ task, ...(tree && { tree }) })
+    for (const list of [tree?.files, tree?.directoryModes, tree?.links, tree?.given?.files])
+      entries += list?.length ?? 0
+    entries += (tree?.lookups?.entries.length ?? 0) + (tree?.changes?.deleted.length ?? 0)
+    if (entries >= entriesMax) break
+  }
+  const all = await parts.chunks.readSmall([...small.values()])
+  const contents = [...small.keys()].flatMap((digest, at) =>
+    all[at] ? [[digest, toBase64(all[at])] as const] : [],
+  )
+  return { tasks, contents: Object.fromEntries(contents) }
+}
+
+/**
+ * @param onWritten receives the files that the task has probably written
+ * @throws CHUNK_MISSING, TREE_REFUSED
+ */
+export async function resultTree(
+  parts: TreeParts,
+  job: JobId,
+  query: RunQuery,
+  onWritten?: (file: ManifestFile) => void,
+): Reply<ResultTree> {
   const run = await selectRun(parts.tables, job, query)
   if (!run.ok) return run
   const { task, tree, kept } = run.value
   const outputs = await declaredOutputs(parts, job, tree)
   const { files, directories, links = [], changes } = outputs
+  const startEpochUs = (task.report!.started_ms - clockTickMs) * 1_000
+  for (const file of files)
+    if (streamNames.includes(file.path) || (file.changedEpochUs ?? 0) >= startEpochUs)
+      onWritten?.(file)
   // One correction for all entries keeps their order.
   const entries = [...files, ...(outputs.directoryModes ?? [])]
   const corrected = byHomeClock(entries, get(parts.tables, 'jobs', job)!, task)

@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import type { ResultTrees } from '../../../protocol/api/batch.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, place, run, siteFor } from '../batch-place.ts'
@@ -36,8 +37,8 @@ function openDirectory(name: string) {
     read: (file: string) => readFileSync(path(file), 'utf8'),
     gridnode: (...args: string[]) => attempt(here, [program, ...args]),
     status: (...args: string[]) => run(here, [program, 'status', ...args]).replaceAll(/\s+/g, ' '),
-    submit(script: string): string {
-      return run(here, ['sbatch', '--parsable', '-o', 'out', '--wrap', script]).trim()
+    submit(script: string, ...options: string[]): string {
+      return run(here, ['sbatch', '--parsable', '-o', 'out', ...options, '--wrap', script]).trim()
     },
     until: (job: string, isReached: (detail: JobDetail) => boolean) =>
       eventually(async () => isReached(await client.get<JobDetail>(`/v1/jobs/${job}`))),
@@ -70,6 +71,32 @@ t('status shows a pending, a blocked and a finished copy-back, and restarts it',
   )
   assert.equal(gridnode('job', 'purge', job).code, 0)
 })
+
+t(
+  '[COMMIT-5] one response has the trees of several tasks, and the small files that they wrote',
+  async () => {
+    const { path, read, gridnode, submit, until } = openDirectory('together')
+    writeFileSync(path('input'), 'unchanged\n')
+    const job = submit(
+      'echo printed; echo $SLURM_ARRAY_TASK_ID | tee r$SLURM_ARRAY_TASK_ID >&2',
+      '-a1-2',
+    )
+    await until(job, hasEnded)
+    const url = `/v1/jobs/${job}/trees?tasks=2,7,1`
+    const { tasks, contents } = await federation.sites[0]!.client.get<ResultTrees>(url)
+    const texts = tasks.map(({ task, tree }) => {
+      const content = contents[tree?.files.find((one) => one.path === `r${task}`)?.digest ?? '']
+      return [task, content && atob(content)]
+    })
+    assert.equal(texts, [
+      [2, '2\n'],
+      [7, undefined],
+      [1, '1\n'],
+    ])
+    assert.equal(gridnode('wait', job).code, 0)
+    assert.equal([read('r1'), read('r2')], ['1\n', '2\n'])
+  },
+)
 
 t('conflicts and skipped files are shown, and a purge warns of the latter', async () => {
   const { path, read, gridnode, status, submit } = openDirectory('conflict')

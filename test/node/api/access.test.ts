@@ -78,6 +78,7 @@ sweoA ---- -  GET /v1/guests
 ----A ---a -  GET /v1/view/users
 ----A ---a -  GET /v1/view/user
 -w--A ---- -  PUT /v1/jobs/:id/copy-back
+-w--A ---- -  PUT /v1/jobs/:id/commits
 -w--A ---- -  PUT /v1/jobs/:id/progress
 -w--A ---- -  PUT /v1/jobs/:id/native
 -w--A ---- -  PUT /v1/jobs/:id/stay
@@ -112,6 +113,7 @@ sweoA ---- -  GET /v1/batch
 sweoA ---- -  GET /v1/batch/changes
 -w-oA ---- -  GET /v1/jobs/:id/lookups
 -w-oA ---- -  GET /v1/jobs/:id/tree
+-w-oA ---- -  GET /v1/jobs/:id/trees
 -w-oA ---- -  GET /v1/jobs/:id/tree/file
 sweoA ---- -  POST /v1/preflight
 sweoA ---- -  POST /v1/preflight/mail
@@ -396,6 +398,7 @@ t(
     assert.equal(
       rows.filter((row) => !matrix.includes(row)),
       [
+        'sweoA ---- -  GET /v1/jobs/:id/trees',
         'sweoA ---- -  GET /v1/jobs/:id/lookups',
         'sweoA -u-a -  GET /v1/jobs/:id/log',
         'sweoA ---- -  GET /v1/jobs/:id/results',

@@ -1,0 +1,79 @@
+// [COMMIT-5] Sends the requests for the tasks of one job together.
+
+import { tasksPerRequestMax, type ResultTree } from '../../protocol/api/batch.ts'
+import type { Context } from '../base/command.ts'
+import { hasCode } from '../base/failure.ts'
+import { updateNative } from '../jobs/native/owner-scheduler.ts'
+import { noteContent } from './download-results.ts'
+import { inBatches } from './open-jobs.ts'
+
+/** A report does not wait for the results of the next task, which may be large. */
+const reportDelayMs = 250
+
+/**
+ * Returns a function that fetches a task's tree, together with those of the next tasks.
+ *
+ * @param order the tasks whose trees may be needed
+ */
+export function openTrees(context: Context, job: string, order: readonly number[]) {
+  const client = context.client()
+  let fetched = new Map<number, ResultTree | undefined>()
+  let hasRoute = true
+  const fetchFrom = async (first: number): Promise<void> => {
+    const at = order.indexOf(first)
+    const query = { tasks: [first, ...order.slice(at + 1, at + tasksPerRequestMax)] }
+    try {
+      const { tasks, contents } = await client.call('GET /v1/jobs/:id/trees', { id: job, query })
+      fetched = new Map(tasks.map(({ task, tree }) => [task, tree]))
+      for (const file of tasks.flatMap(({ tree }) => tree?.files ?? [])) {
+        const content = contents[file.digest]
+        if (content !== undefined) noteContent(file, Buffer.from(content, 'base64'))
+      }
+    } catch (error) {
+      // COMPAT(0.6) Version 0.6.0 lacks the route.
+      if (!hasCode(error, 'not_found')) throw error
+      hasRoute = false
+    }
+  }
+  return async (task: number): Promise<ResultTree | undefined> => {
+    if (hasRoute && !fetched.has(task)) await fetchFrom(task)
+    return (
+      fetched.get(task) ??
+      client
+        .call('GET /v1/jobs/:id/tree', { id: job, query: { task } })
+        .catch((error: unknown): undefined => {
+          if (!hasCode(error, 'not_found')) throw error
+        })
+    )
+  }
+}
+
+/** Reports commits in the background. `flush` must follow, and throws if any report has failed. */
+export function openCommits(context: Context, job: string) {
+  const waiting: number[] = []
+  let sent = Promise.resolve()
+  let timer: NodeJS.Timeout | undefined
+  const report = async (tasks: readonly number[]): Promise<void> => {
+    try {
+      await context.client().call('PUT /v1/jobs/:id/commits', { id: job, body: { tasks } })
+    } catch (error) {
+      // COMPAT(0.6) Version 0.6.0 lacks the route.
+      if (!hasCode(error, 'not_found')) throw error
+      for (const task of tasks) await updateNative(context, job, { checked: { task } })
+    }
+  }
+  const flush = (): Promise<void> => {
+    clearTimeout(timer)
+    timer = undefined
+    for (const tasks of inBatches(waiting.splice(0), tasksPerRequestMax))
+      sent = sent.then(() => report(tasks))
+    return sent
+  }
+  return {
+    flush,
+    add(task: number): void {
+      waiting.push(task)
+      timer ??= setTimeout(() => void flush().catch(() => undefined), reportDelayMs)
+    },
+  }
+}
