@@ -40,6 +40,10 @@ export async function runGridnode(args: readonly string[], terminal: Terminal): 
       await printJobIds(terminal)
       return exitCodes.done
     }
+    if (first === 'compat' && rest[0] === '--serve') {
+      const { serveCommands } = await (await import('./commands/compat.ts')).loadServer()
+      return await serveCommands(rest.slice(1), terminal, runGridnode)
+    }
     if (first === 'demo') {
       return await (await import('./demo.ts')).runDemo(rest, terminal, runGridnode)
     }

@@ -41,7 +41,7 @@ export const orders: Readonly<Record<string, string>> = {
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
     'agent | compat | demo → batch → results → accounting | ' +
     'submit → jobs | verify → base',
-  'cli/compat': 'command-set | coexist → slurm | pbs | lsf | grid-engine | drmaa → batch',
+  'cli/compat': 'command-set | coexist | server → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
 
 /**

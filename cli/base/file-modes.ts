@@ -18,6 +18,10 @@ export function ownUmask(): number {
   return umask
 }
 
+export function setUmask(mask: number): void {
+  process.umask((umask = mask))
+}
+
 /** Returns the mode for a result. A host cannot make it world-writable against the user's umask. */
 export function resultMode({
   mode,

@@ -9,15 +9,10 @@ import { join, resolve } from 'node:path'
 import { isRealProgram, startOf } from '../../node/system/real-program.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { failure } from './failure.ts'
+import { commandClient, type Listening, type RealOutput } from './served-command.ts'
 import type { Terminal } from './terminal.ts'
 
 type Place = Pick<Terminal, 'env' | 'cwd'>
-
-export interface RealOutput {
-  readonly code: number
-  readonly out: Buffer
-  readonly err: Buffer
-}
 
 const forwardedSignals = ['SIGTERM', 'SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const
 /** A terminal sends these to the entire process group, and srun counts them. */
@@ -77,11 +72,6 @@ export async function runWithOutput(
   return (await run(place, path, args, listening, input)).code
 }
 
-interface Listening {
-  onOutput(chunk: Buffer): void
-  readonly signal: AbortSignal
-}
-
 function run(
   { env, cwd }: Place,
   path: string,
@@ -89,6 +79,8 @@ function run(
   output: 'inherit' | 'pipe' | Listening,
   input?: Uint8Array | string,
 ): Promise<RealOutput> {
+  const client = commandClient()
+  if (client) return client.run({ env, cwd }, path, args, output, input)
   const stdin = input === undefined ? 'inherit' : 'pipe'
   const streams = typeof output === 'string' ? [output, output] : (['pipe', 'inherit'] as const)
   const child = spawn(path, args, { env, cwd, stdio: [stdin, ...streams] })

@@ -55,6 +55,15 @@ export interface Terminal {
   onHangup(listener: () => void): () => void
 }
 
+/** @param columns undefined unless the stream is a terminal */
+export function widthOf(columns: number | undefined): number {
+  return columns === undefined ? Infinity : Math.max(40, columns)
+}
+
+export function hasColors(env: Terminal['env']): boolean {
+  return !env['NO_COLOR'] && env['TERM'] !== 'dumb'
+}
+
 function sinkOf(stream: NodeJS.WriteStream): Sink {
   const tty = stream.isTTY === true
   return {
@@ -63,8 +72,8 @@ function sinkOf(stream: NodeJS.WriteStream): Sink {
       return new Promise((resolve) => stream.once('drain', resolve))
     },
     tty,
-    columns: () => (tty ? Math.max(40, stream.columns) : Infinity),
-    colors: tty && !process.env['NO_COLOR'] && process.env['TERM'] !== 'dumb',
+    columns: () => widthOf(tty ? stream.columns : undefined),
+    colors: tty && hasColors(process.env),
   }
 }
 

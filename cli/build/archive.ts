@@ -8,6 +8,7 @@ import { basename, dirname, join, relative } from 'node:path'
 import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
 import { loadAddon } from '../../node/system/addon.ts'
 import { copyProgramFiles, readManifest } from '../base/program-files.ts'
+import { clientBinary } from '../compat/server/client-binary.ts'
 import { bundleProgram } from './bundle.ts'
 import { runTool } from './run-tool.ts'
 
@@ -39,6 +40,8 @@ export async function stageProgram(root: string, parent: string): Promise<string
   if (!recorder.ok) throw new Error(recorder.refusal.detail)
   const addon = loadAddon()
   if (!addon.ok) throw new Error(addon.refusal.detail)
+  const client = clientBinary()
+  if (!client.ok) throw new Error(client.refusal.detail)
   await bundleProgram(root, top)
   copyProgramFiles({ root, top, platform })
   const node = `node_modules/node-${platform}`

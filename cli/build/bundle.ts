@@ -3,7 +3,7 @@
 // step; a checkout runs the sources. The output has the layout of an installed package:
 //
 //   cli/gridnode, cli/demo/job/   copied unchanged
-//   lib/                          the program, the recorder, the addon, and the libraries' licenses
+//   lib/                          the program, its parts in C, and the libraries' licenses
 //   node/console/page/            static files of the web console
 //   cli/compat/drmaa/             source of a library that is compiled on the target
 //
@@ -17,6 +17,7 @@ import { build, type Plugin } from 'esbuild'
 import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
 import { addonName, loadAddon } from '../../node/system/addon.ts'
 import { readProgram } from '../../node/system/program-file.ts'
+import { clientBinary, clientName } from '../compat/server/client-binary.ts'
 import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
 
@@ -106,6 +107,10 @@ export async function bundleProgram(
   const addon = loadAddon()
   if (addon.ok) cpSync(addon.value.path, join(directory, 'lib', addonName))
   else if (process.platform === 'linux') process.stderr.write(`warning: ${addon.refusal.detail}\n`)
+  // The command server needs the addon.
+  const client = addon.ok ? clientBinary() : undefined
+  if (client?.ok) cpSync(client.value.path, join(directory, 'lib', clientName))
+  else if (client) process.stderr.write(`warning: ${client.refusal.detail}\n`)
   if (directory === root) return
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
 }

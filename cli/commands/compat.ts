@@ -28,6 +28,8 @@ const internalSet: typeof ownSet = {
   forward: async () => (await import('../agent/run-agent.ts')).runForwardingAgent,
 }
 
+export const loadServer = () => import('../compat/server/server.ts')
+
 export const compat: Command = {
   usage: ['[--flavor NAME] DIR'],
   about:
@@ -88,7 +90,7 @@ async function runCompat(context: Context): Promise<number> {
     throw usageFailure(`--flavor: expected ${flavorNames.join(', ')} or all, got '${flavorName}'`)
   }
   const directory = resolve(context.terminal.cwd, named)
-  const names = writeWrappers(context, directory, flavors)
+  const names = await writeWrappers(context, directory, flavors)
   if (args.flag('drmaa')) {
     const { buildLibrary, helperName, libraryName } = await import('../compat/drmaa/library.ts')
     buildLibrary(directory)
@@ -106,19 +108,34 @@ async function runCompat(context: Context): Promise<number> {
 }
 
 /** Returns the names of the commands. */
-export function writeWrappers(
+export async function writeWrappers(
   context: Context,
   directory: string,
   flavors: readonly Flavor[],
-): string[] {
+): Promise<string[]> {
   mkdirSync(directory, { recursive: true })
   const wrappers = flavors.flatMap((flavor) =>
     Object.keys(commandSets[flavor]).map((name) => ({ flavor, name })),
   )
   for (const { name } of wrappers) requireOurs(join(directory, name))
-  for (const one of wrappers)
-    write(join(directory, one.name), wrapperText({ program, site: context.directory, ...one }))
+  const prefix = await clientPrefix(context)
+  const { servedNames } = await import('../compat/server/served-commands.ts')
+  for (const one of wrappers) {
+    const client = servedNames.includes(one.name) ? prefix : undefined
+    write(
+      join(directory, one.name),
+      wrapperText({ program, site: context.directory, client, ...one }),
+    )
+  }
   return wrappers.map(({ name }) => name)
+}
+
+async function clientPrefix({ terminal }: Context): Promise<string | undefined> {
+  if (process.platform !== 'linux' || terminal.env['GRIDNODE_CONTRACT']) return undefined
+  const binary = (await import('../compat/server/client-binary.ts')).clientBinary()
+  if (binary.ok) return binary.value.prefix
+  await terminal.err.write(`gridnode: warning: ${binary.refusal.detail}\n`)
+  return undefined
 }
 
 /**

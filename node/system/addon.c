@@ -1,4 +1,4 @@
-// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and three system calls.
+// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and four system calls.
 // It declares what it uses of Node's stable ABI, so that it compiles without Node's headers.
 
 #include <fcntl.h>
@@ -7,6 +7,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
@@ -17,6 +18,7 @@ int napi_get_value_int32(Env, Value, int32_t *);
 int napi_get_value_bigint_int64(Env, Value, int64_t *, bool *is_lossless);
 int napi_get_boolean(Env, bool, Value *);
 int napi_create_int32(Env, int32_t, Value *);
+int napi_create_int64(Env, int64_t, Value *);
 int napi_create_string_utf8(Env, const char *, size_t, Value *);
 int napi_create_buffer_copy(Env, size_t, const void *, void **, Value *);
 int napi_create_function(Env, const char *, size_t, Value (*)(Env, Handle), void *, Value *);
@@ -199,6 +201,17 @@ static Value duplicate(Env env, Handle info) {
   return value;
 }
 
+static Value peer_user(Env env, Handle info) {
+  Value value;
+  int32_t fd;
+  struct { int32_t pid; uint32_t user, group; } peer;
+  MUST(napi_get_cb_info(env, info, &(size_t){1}, &value, NULL, NULL));
+  bool is_known = !napi_get_value_int32(env, value, &fd) &&
+                  !getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){sizeof peer});
+  MUST(napi_create_int64(env, is_known ? (int64_t)peer.user : -1, &value));
+  return value;
+}
+
 typedef struct {
   struct timespec times[2];
   int32_t fd, flags;
@@ -271,6 +284,8 @@ Value napi_register_module_v1(Env env, Value exports) {
   MUST(napi_set_named_property(env, exports, "sha256", value));
   MUST(napi_create_function(env, NULL, 0, duplicate, NULL, &value));
   MUST(napi_set_named_property(env, exports, "dup", value));
+  MUST(napi_create_function(env, NULL, 0, peer_user, NULL, &value));
+  MUST(napi_set_named_property(env, exports, "peerUser", value));
   MUST(napi_create_function(env, NULL, 0, set_times, NULL, &value));
   MUST(napi_set_named_property(env, exports, "setTimes", value));
   MUST(napi_create_function(env, NULL, 0, list_attributes, NULL, &value));

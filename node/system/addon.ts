@@ -16,6 +16,8 @@ export interface Addon {
   sha256(...buffers: Uint8Array[]): Promise<Buffer>
   /** Returns -1 on failure. */
   dup(fd: number): number
+  /** Returns the user ID at the other end of a Unix socket, or -1. */
+  peerUser(fd: number): number
   /** Calls listxattr(2) on a path that ends with NUL. The list is empty on failure. */
   listAttributes(path: Buffer): Buffer
   /** Calls utimensat(2): with flag 1 in the thread pool, with 2 on a link itself. Returns whether it has succeeded. */

@@ -17,8 +17,11 @@ export function readAtMost(source: string | number, bytesMax: number): BoundedRe
   try {
     const status = fstatSync(fd)
     if (status.isFile() && status.size > bytesMax) return { tooLarge: formatBytes(status.size) }
-    const buffer = Buffer.allocUnsafe(bytesMax + 1)
+    // A buffer of the limit's size would make a process that reads many small files collect garbage.
+    let buffer = Buffer.allocUnsafe(Math.min(status.size || 65_536, bytesMax) + 1)
     for (let length = 0; length <= bytesMax;) {
+      if (length === buffer.length)
+        buffer = Buffer.concat([buffer], Math.min(2 * length, bytesMax + 1))
       const read = readSync(fd, buffer, length, buffer.length - length, null)
       if (read === 0) return { bytes: buffer.subarray(0, length) }
       length += read

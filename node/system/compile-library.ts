@@ -1,4 +1,5 @@
-// Builds a shared library with the local C compiler, so that it matches the local C library.
+// Builds a shared library with the local C compiler, so that it matches the local C library, or
+// a static program that needs none.
 
 import { spawnSync } from 'node:child_process'
 import { renameSync, rmSync } from 'node:fs'
@@ -18,10 +19,23 @@ interface Library {
 }
 
 const compileMsMax = 300_000
+/** For a static program. */
+export const compilerFlags = [
+  ...'-std=gnu11 -Os -s -static -nostdlib -ffreestanding -fno-pie -no-pie'.split(' '),
+  ...'-fno-stack-protector -fno-strict-aliasing -fno-asynchronous-unwind-tables'.split(' '),
+]
 
-export function compileLibrary({ source, target, flags, neededBy, env }: Library): void {
+export function compileLibrary(library: Library): void {
+  compile(['-shared', '-fPIC', '-O2'], library)
+}
+
+export function compileProgram(program: Omit<Library, 'flags'>): void {
+  compile(compilerFlags, { ...program, flags: ['-lgcc'] })
+}
+
+function compile(kind: readonly string[], { source, target, flags, neededBy, env }: Library): void {
   const part = `${target}.${toHex(entropy.randomBytes(8))}`
-  const args = ['-shared', '-fPIC', '-O2', '-o', part, source, ...flags]
+  const args = [...kind, '-o', part, source, ...flags]
   const { pid, stderr, status } = spawnSync('cc', args, {
     encoding: 'utf8',
     env,

@@ -2,6 +2,7 @@
 
 import { apiTargets } from './api-targets.ts'
 import { baseTargets } from './base-targets.ts'
+import { commandFramesTarget } from './cli/command-frames-target.ts'
 import { elfTarget } from './cli/elf-target.ts'
 import { errorLineTarget } from './cli/error-line-target.ts'
 import { keptListingTarget } from './cli/kept-listing-target.ts'
@@ -55,6 +56,7 @@ export function allTargets(): Target[] {
     billingTarget,
     tableBlockTarget,
     elfTarget,
+    commandFramesTarget,
     proxyNodesTarget,
     secretTarget,
     systemTarget,

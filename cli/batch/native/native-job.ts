@@ -17,6 +17,7 @@ import { gridDirective } from '../../../protocol/scripts/options/script-lines.ts
 import { requestedDirectory } from '../../../protocol/scripts/work-directory.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, usageFailure } from '../../base/failure.ts'
+import { commandClient, requireOwnProcess } from '../../base/served-command.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { scriptText, type ScriptText } from '../../submit/script-text.ts'
@@ -61,6 +62,9 @@ export async function readNative(
   // After an unknown option it is not known where the script comes from.
   const isPiped = line.ok && operand === undefined && !isCommand
   const path = operand === undefined || isCommand ? undefined : resolve(terminal.cwd, operand)
+  // Only a regular file has the same content for the command server as for its caller.
+  if (commandClient() && (isPiped || (path && !attempt(() => statSync(path).isFile()))))
+    requireOwnProcess()
   const bytes = isPiped ? (piped ?? readScript(0)) : path && attempt(() => readScript(path))
   const script = bytes ? scriptText(bytes) : undefined
   const optionCount = given.length - (parsed?.operands.length ?? given.length)
@@ -80,6 +84,7 @@ export async function readNative(
   const isRefused = portable instanceof CommandFailure
   const text = script?.text ?? (isRefused ? '' : portable.job.script)
   const directives = isRefused ? understood(dialect, given, text) : portable.directives
+  if (directives.switches.wait) requireOwnProcess()
   return {
     args: copy ? given.with(optionCount, copy) : given,
     input: isPiped ? (bytes as Uint8Array) : undefined,

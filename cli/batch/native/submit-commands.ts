@@ -7,6 +7,7 @@ import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
 import type { NativeKind } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import type { ArrayOption } from '../../../protocol/scripts/options/job-options.ts'
 import { runWithOutput } from '../../base/real-command.ts'
+import { commandClient } from '../../base/served-command.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { propagatedLimits } from '../../submit/resource-limits.ts'
 import type { BatchScript } from '../script.ts'
@@ -280,6 +281,7 @@ export function asCaller(
 
 /** Node raises its limit on open files, which the scheduler would pass on to the job. */
 function callersLimits(): string[] {
+  if (commandClient()) return []
   const [limit] = propagatedLimits('NOFILE')
   return limit && existsSync(prlimit) ? [prlimit, `--nofile=${limit.value}:`, '--'] : []
 }

@@ -13,6 +13,8 @@ interface Wrapped {
   readonly site: string
   readonly flavor: Flavor | 'own'
   readonly name: string
+  /** The path of the command server's client, without the machine type. */
+  readonly client?: string | undefined
 }
 
 /** The variable that each scheduler sets in its jobs. */
@@ -24,10 +26,17 @@ export const jobVariables: Readonly<Record<Flavor, string>> = {
   lsf: 'LSB_JOBID',
 }
 
-export function wrapperText({ program, site, flavor, name }: Wrapped): string {
+export function wrapperText({ program, site, flavor, name, client }: Wrapped): string {
   // dash would remove exported functions from the environment. With -p, bash reads no BASH_ENV.
-  const shell = existsSync('/bin/bash') ? '/bin/bash -p' : '/bin/sh'
+  const hasBash = existsSync('/bin/bash')
+  const shell = hasBash ? '/bin/bash -p' : '/bin/sh'
   const as = `--as ${flavor}/${name} -- "$@"`
+  const command = `"$gn_program" compat --dir "$gn_site" ${as}`
+  const throughClient =
+    client !== undefined && hasBash
+      ? `gn_client=${singleQuoted(client)}\${BASH_VERSINFO[5]%%-*}
+[ ! -x "$gn_client" ] || exec "$gn_client" ${command}\n`
+      : ''
   return `#!${shell}
 ${wrapperMark}
 gn_site=${singleQuoted(site)}
@@ -35,7 +44,7 @@ gn_program=${singleQuoted(program)}
 # --dir would override a token.
 [ -z "$GRIDNODE_TOKEN$GRIDNODE_TOKEN_FILE" ] || exec "$gn_program" compat ${as}
 gn_site=\${GRIDNODE_DIR:-$gn_site}
-${flavor === 'own' ? '' : realCommandText(flavor, name)}exec "$gn_program" compat --dir "$gn_site" ${as}
+${flavor === 'own' ? '' : realCommandText(flavor, name)}${throughClient}exec ${command}
 `
 }
 

@@ -2,6 +2,7 @@
 
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
+import { requireOwnProcess } from '../../base/served-command.ts'
 import { submitNative } from '../../batch/native/submit-native.ts'
 import { submitBatch } from '../../batch/submission.ts'
 import { waitForJob } from '../../batch/wait.ts'
@@ -10,6 +11,7 @@ import { federationCluster, sitesOfClusters } from './clusters.ts'
 export async function sbatch(context: Context, args: readonly string[]): Promise<number> {
   const read = await submitNative(context, 'slurm', args)
   if (typeof read === 'number') return read
+  requireOwnProcess()
   const { job, directives } = read
   const { switches } = directives
   const { out } = context.terminal

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { run } from '../../scheduler/processes/exec.ts'
+import { compilerFlags } from '../../system/compile-library.ts'
 import { ignoring, messageOf } from '../../system/failure.ts'
 
 interface Binary {
@@ -19,10 +20,6 @@ interface Binary {
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const sources = fileURLToPath(new URL('./recorder/', import.meta.url))
 const compileMsMax = 300_000
-export const compilerFlags = [
-  ...'-std=gnu11 -Os -s -static -nostdlib -ffreestanding -fno-pie -no-pie'.split(' '),
-  ...'-fno-stack-protector -fno-strict-aliasing -fno-asynchronous-unwind-tables'.split(' '),
-]
 
 let loaded: Promise<Outcome<Binary, { readonly detail: string }>> | undefined
 

@@ -1,5 +1,6 @@
 // The files that every form of the installed program must contain.
 
+import { clientName } from '../../../cli/compat/server/client-binary.ts'
 import { recorderBinary } from '../../../node/host/lookups/recorder-binary.ts'
 import { addonName } from '../../../node/system/addon.ts'
 import { assert } from '../../harness.ts'
@@ -17,6 +18,7 @@ export async function requiredFiles(): Promise<string[]> {
     'lib/LICENCES.txt',
     'lib/console-page.json',
     `lib/${addonName}`,
+    `lib/${clientName}`,
     `lib/${assert.accepted(await recorderBinary()).name}`,
     'node/host/lookups/recorder/main.c',
     'node/overflow/setup/hook.c',

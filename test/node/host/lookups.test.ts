@@ -3,11 +3,11 @@
 import { execFileSync } from 'node:child_process'
 import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
-import { compilerFlags } from '../../../node/host/lookups/recorder-binary.ts'
 import { recorderError, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
 import { earlierLines, peekRecord } from '../../../node/host/lookups/task-record.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { emptyManifest } from '../../../node/staging/stored-tree.ts'
+import { compilerFlags } from '../../../node/system/compile-library.ts'
 import {
   appendedPaths,
   isComplete,

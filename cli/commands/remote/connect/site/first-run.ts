@@ -69,7 +69,7 @@ export async function completeSetup(run: FirstRun): Promise<void> {
     const [flavor, submit] = batchCommands[scheduler] ?? ['slurm', 'sbatch']
     const bin = join(context.directory, 'bin')
     await attempt(`write the commands in ${bin}`, async () => {
-      writeWrappers(context, bin, [...new Set([flavor, 'slurm' as const])])
+      await writeWrappers(context, bin, [...new Set([flavor, 'slurm' as const])])
       rmSync(join(bin, 'gridnode'), { force: true })
       symlinkSync(program, join(bin, 'gridnode'))
     })

@@ -1,0 +1,228 @@
+// Compares commands that the command server runs with those in their own process, and tests the
+// bounds on the server and the fallback.
+
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import {
+  chmodSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import type { Context as Command } from '../../../../cli/base/command.ts'
+import { openNativeRecords } from '../../../../cli/batch/native/native-records.ts'
+import { compilerFlags } from '../../../../node/system/compile-library.ts'
+import { isRealProgram } from '../../../../node/system/real-program.ts'
+import { assert, eventually, suite } from '../../../harness.ts'
+import { openServerRig, withoutServer } from './server-rig.ts'
+
+const t = suite('the command server')
+
+t('the client compiles without warnings', (ctx) => {
+  const source = `${import.meta.dirname}/../../../../cli/compat/server/client/main.c`
+  const flags = [...compilerFlags, '-Wall', '-Wextra', '-Werror', '-Wno-unused-function']
+  const args = [...flags, '-o', `${ctx.tmp()}/client`, source, '-lgcc']
+  assert.equal(execFileSync('cc', args, { encoding: 'utf8' }), '')
+})
+
+t('a command behaves as in its own process', async (ctx) => {
+  const { run, take, stopServers } = await openServerRig(ctx)
+  const describe = 'env | grep -v COMMAND_SERVER | sort; pwd; umask; ulimit -Sn; ulimit -Hn'
+  const cases: readonly (readonly [line: string, before: string, out: RegExp])[] = [
+    [
+      'mkdir -p é; cd é; umask 27; f() { :; }; export -f f; sbatch ../job.sh "a b" ""',
+      describe,
+      /^0027$/m,
+    ],
+    ['ulimit -Sn 200; sbatch --wrap true', describe, /^200$/m],
+    ['sbatch -Q job.sh', '', /^$/],
+    ['sbatch job.sh', 'echo rejected >&2; exit 9', /^$/],
+    ['echo typed | squeue --me', 'cat', /^typed\nsqueue --me\n$/],
+    ['sinfo', 'trap "echo term; exit 4" TERM; kill $PPID; while :; do sleep 0.01; done', /^term/],
+    ['sinfo', 'kill -USR2 $$', /^$/],
+    ['sinfo | head -n 1; echo ${PIPESTATUS[0]}', 'exec yes', /^y\n141\n$/],
+    ['script -qec sinfo /dev/null', 'test -t 1 && echo terminal', /^terminal/],
+    [
+      'sbatch -Q job.sh | wc -c; sbatch job.sh | wc -c',
+      'head -c 3000000 /dev/zero; exit',
+      /^0\n3000000/,
+    ],
+  ]
+  for (const [line, BEFORE, out] of cases) {
+    const served = await run(line, { BEFORE })
+    assert.equal([...new Set(take('parents'))], ['client'], line)
+    assert.match(served.out, out)
+    assert.equal(served, await run(line, { BEFORE, ...withoutServer }), line)
+    assert.equal([...new Set(take('parents'))], ['process'], line)
+  }
+  await stopServers()
+  const closed = 'exec 3> >(:); wait $!; sbatch job.sh >&3'
+  assert.equal([await run(closed), take('parents')], [{ code: 0, out: '', err: '' }, ['client']])
+})
+
+t("gridnode's own output has the width and the colors of the caller's terminal", async (ctx) => {
+  const { run, servers, node } = await openServerRig(ctx)
+  // This message passes through the general report of errors.
+  const line = `script -qec 'stty cols 44; sinfo' /dev/null`
+  writeFileSync(join(node.directory, 'remote.toml'), 'addresses = [')
+  const served = await run(line)
+  assert.match(served.out, '\u001b[')
+  assert.equal(served, await run(line, withoutServer))
+  assert.equal(servers().length, 1)
+})
+
+t('concurrent callers share one server, and none gets the values of another', async (ctx) => {
+  const { run, take, servers, home, node } = await openServerRig(ctx)
+  await run('sinfo')
+  const masks = ['002', '022', '027', '077']
+  await Promise.all(
+    masks.map((mask) =>
+      run(`mkdir ${mask}; cd ${mask}; umask ${mask}; ONLY_${mask}=1 sbatch ../job.sh`),
+    ),
+  )
+  assert.equal([servers().length, take('queue').length], [1, masks.length])
+  const { jobs } = openNativeRecords({
+    terminal: { env: { HOME: home } },
+    directory: node.directory,
+  } as unknown as Command)
+  const plans = jobs.keys().map((job) => {
+    const { cwd, umask, env } = jobs.get(job)!.plan!
+    return [cwd, umask, Object.keys(env).filter((name) => name.startsWith('ONLY_'))].join()
+  })
+  assert.equal(
+    plans.toSorted(),
+    masks.map((mask) => `${home}/${mask},${Number.parseInt(mask, 8)},ONLY_${mask}`),
+  )
+})
+
+t('what a process cannot change selects another server, of which a user has three', async (ctx) => {
+  const { run, take, servers } = await openServerRig(ctx)
+  await run(
+    'sinfo; TZ=Asia/Tokyo sinfo; (ulimit -Sn 99; sinfo); LC_ALL=C sinfo; nice sinfo; OTHER=1 sinfo',
+  )
+  assert.equal(take('parents'), ['client', 'client', 'client', 'process', 'process', 'client'])
+  assert.equal(servers().length, 3)
+  if (process.getuid!() !== 0) return
+  await run('unshare --mount sinfo; setpriv --groups 4 sinfo')
+  assert.equal(take('parents'), ['process', 'process'])
+})
+
+t('a command that reads input, waits or changes a job has its own process', async (ctx) => {
+  const { run, take } = await openServerRig(ctx)
+  const lines = [
+    'sbatch <job.sh',
+    'sbatch <(cat job.sh)',
+    'mkfifo pipe; cat job.sh >pipe & sbatch pipe',
+    'sbatch -W job.sh',
+    'scontrol hold 7',
+  ]
+  for (const line of lines) {
+    const { code, err } = await run(line)
+    assert.equal([code, err, take('parents')], [0, '', ['process']], line)
+  }
+  assert.equal(take('queue').length, 4)
+  await run('scontrol -o show job 7')
+  assert.equal(take('parents'), ['client'])
+})
+
+t('a slow command or a stopped server does not block the next command', async (ctx) => {
+  const { run, start, take, servers, home } = await openServerRig(ctx)
+  const slow = start('mkfifo gate; sinfo', { BEFORE: 'touch began; read -r _ <gate' })
+  await eventually(() => existsSync(join(home, 'began')))
+  assert.equal((await run('squeue; echo >gate')).out, 'squeue \n')
+  assert.equal([(await slow.ran).out, take('parents')], ['sinfo \n', ['client', 'process']])
+  await run('sinfo')
+  const [server] = servers()
+  const { out } = await run(`kill -STOP ${server}; sbatch job.sh; kill -CONT ${server}; sinfo`)
+  assert.equal([out, take('queue')], ['Submitted batch job 7\nsinfo \n', ['job.sh']])
+})
+
+t('a query fails if the server dies after its output has begun', async (ctx) => {
+  const { run, servers, take } = await openServerRig(ctx)
+  await run('sinfo')
+  const { code, err } = await run('squeue', { BEFORE: `kill -KILL ${servers()[0]}` })
+  assert.equal([code, take('parents')], [1, ['client', 'client']])
+  assert.match(err, /^squeue: error: .* repeat the command/)
+  assert.equal([(await run('squeue')).code, take('parents'), servers()], [0, ['process'], []])
+})
+
+t('the server holds nothing of its caller, and ends with its site', async (ctx) => {
+  const { run, servers, sockets, home, node } = await openServerRig(ctx)
+  for (const variable of ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID'])
+    await run('sinfo', { [variable]: '5' })
+  assert.equal(servers(), [])
+  await run('sinfo 7>held 200>held')
+  const [server] = servers()
+  const links = (): string[] =>
+    ['cwd', ...readdirSync(`/proc/${server}/fd`).map((fd) => `fd/${fd}`)].map((name) =>
+      readlinkSync(`/proc/${server}/${name}`),
+    )
+  await eventually(() => links()[0] === '/')
+  assert.equal(
+    (await eventually(links)).filter((path) => path.startsWith(home)),
+    [],
+  )
+  rmSync(node.directory, { recursive: true })
+  await eventually(() => servers().length === 0)
+  assert.equal(sockets(), [])
+})
+
+t('neither side talks to another user', async (ctx) => {
+  if (process.getuid!() !== 0) ctx.skip('needs root')
+  const { run, take, sockets, directory, stopServers } = await openServerRig(ctx)
+  await run('sinfo')
+  const [path] = sockets()
+  chmodSync(path!, 0o777)
+  chmodSync(directory, 0o711)
+  const other = (code: string): string =>
+    `cd ${directory}; ${process.execPath} -e 'const net = require("net"), path = "${path!.slice(directory.length + 1)}"; ${code}'`
+  const connect =
+    'net.connect(path).on("data", () => process.exit(1)).on("close", () => console.log("closed"))'
+  assert.equal((await run(other(`process.seteuid(65534); ${connect}`))).out, 'closed\n')
+  await run('sinfo')
+  assert.equal(take('parents'), ['client', 'process'], 'the directory is not private')
+
+  await stopServers()
+  chmodSync(directory, 0o777)
+  // This listener would end the command with code 9.
+  const listen =
+    'net.createServer((s) => s.on("error", () => {}).end("a\\0\\0\\0\\0x\\x01\\0\\0\\0" + 9)).listen(path, () => {' +
+    'process.seteuid(0); fs.chmodSync(".", 0o700); child_process.exec("sinfo", (e, out) => { console.log(out); process.exit() }) })'
+  const refused = await run(other(`process.seteuid(65534); ${listen}`))
+  assert.equal(refused, { code: 0, out: 'sinfo \n\n', err: '' })
+  assert.equal(take('parents'), ['process'])
+  rmSync(path!)
+  const own = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .resume()
+      .end('a\0\0\0\0x\x01\0\0\x009'),
+  ).listen(path)
+  ctx.after(() => own.close())
+  await once(own, 'listening')
+  assert.equal((await run('sinfo')).code, 9)
+})
+
+t('the wrappers work with a version that lacks the client or the server', async (ctx) => {
+  const { run, take, own, home, servers } = await openServerRig(ctx)
+  const path = join(own, 'sinfo')
+  const text = readFileSync(path, 'utf8')
+  assert.ok(!isRealProgram(path))
+  writeFileSync(path, text.replace(/^gn_client='/m, '$&/missing'))
+  assert.equal([(await run('sinfo')).out, take('parents')], ['sinfo \n', ['process']])
+  const [line, program] = /^gn_program=(.*)$/m.exec(text)!
+  const earlier = `#!/bin/sh\n[ "$2" != --serve ] || { echo >>~/starts; exit 2; }\nexec ${program} "$@"\n`
+  writeFileSync(join(home, 'earlier'), earlier, { mode: 0o755 })
+  writeFileSync(path, text.replace(line, `gn_program=${home}/earlier`))
+  assert.equal(await run('sinfo; sinfo; wc -l <starts'), {
+    code: 0,
+    out: 'sinfo \nsinfo \n1\n',
+    err: '',
+  })
+  assert.equal([take('parents'), servers()], [['process', 'process'], []])
+})
