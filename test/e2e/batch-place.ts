@@ -3,6 +3,7 @@
 
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { directoryFor } from './remote/switch.ts'
 import { program } from './site.ts'
@@ -54,6 +55,8 @@ function environment(folder: string, bin: string): Record<string, string> {
     GRIDNODE_USER: 'tester',
     GRIDNODE_BATCH_OPTIONS: '--memory=256MiB --walltime=5m --budget=1000',
     LC_ALL: 'C.UTF-8',
+    // Other test processes would use up this account's command servers.
+    XDG_RUNTIME_DIR: tmpdir(),
   }
 }
 

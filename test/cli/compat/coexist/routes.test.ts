@@ -7,6 +7,8 @@ import { join } from 'node:path'
 import type { Flavor } from '../../../../cli/compat/batch/version-help.ts'
 import { wrapperText } from '../../../../cli/compat/coexist/wrapper.ts'
 import { commandSets } from '../../../../cli/compat/command-set.ts'
+import { clientBinary } from '../../../../cli/compat/server/client-binary.ts'
+import { servedNames } from '../../../../cli/compat/server/served-commands.ts'
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
 import { singleQuoted } from '../../../../protocol/base/shell-word.ts'
@@ -67,8 +69,10 @@ async function cluster(
   })
   const [own, real, log] = [join(home, 'own'), join(home, 'real'), join(home, 'log')]
   for (const directory of [own, real]) mkdirSync(directory)
+  const { prefix } = assert.accepted(clientBinary())
   for (const name of Object.keys(commandSets[flavor])) {
-    const wrapper = wrapperText({ program, site: site || node.directory, flavor, name })
+    const client = servedNames.includes(name) ? prefix : undefined
+    const wrapper = wrapperText({ program, site: site || node.directory, flavor, name, client })
     writeFileSync(join(own, name), wrapper, { mode: 0o755 })
     const text = `#!/bin/sh\necho ${name} "$@" >>${log}\nprintf %s ${singleQuoted(outputs[name] ?? '')}\n`
     writeFileSync(join(real, name), text, { mode: 0o755 })
@@ -76,7 +80,10 @@ async function cluster(
   return async (line: string, env = {}): Promise<Ran & Record<'real' | 'own', string[]>> => {
     writeFileSync(log, '')
     const PATH = `${own}:${real}:/usr/bin:/bin`
-    const options = { cwd: home, env: { HOME: home, GRIDNODE_USER: 'alice', PATH, ...env } }
+    const options = {
+      cwd: home,
+      env: { HOME: home, GRIDNODE_USER: 'alice', PATH, XDG_RUNTIME_DIR: home, ...env },
+    }
     const ran = await new Promise<Ran>((done) => {
       const child = execFile('/bin/sh', ['-c', line], options, (_, out, err) =>
         done({ code: child.exitCode ?? -1, out, err }),
