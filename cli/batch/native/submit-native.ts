@@ -39,6 +39,7 @@ import { CommandFailure, isUnreachable, messageOf } from '../../base/failure.ts'
 import { ownUmask } from '../../base/file-modes.ts'
 import { printable } from '../../base/output.ts'
 import { findRealCommand } from '../../base/real-command.ts'
+import { requireOwnProcess } from '../../base/served-command.ts'
 import { freshNonce, openUser, userName } from '../../base/user-key.ts'
 import { asDetail } from '../../jobs/native/owner-scheduler.ts'
 import { storeSchedulerLocation } from '../../jobs/native/scheduler-location.ts'
@@ -100,6 +101,7 @@ export async function submitNative(
 ): Promise<number | (BatchScript & { readonly id?: string | undefined })> {
   const home = await homeFor(context, dialect)
   if (!home) {
+    requireOwnProcess()
     const batch = await readBatchScript(context, dialect, args)
     return { ...batch, id: await submitForeign(context, batch) }
   }

@@ -43,7 +43,7 @@ export async function serveCommand(socket: Socket, server: Server): Promise<numb
   connection.send(encodeFrame('a'))
   const first = await connection.next()
   const request = first?.kind === 'q' ? parseRequest(first.payload) : undefined
-  // A command that ends leaves its idle connections to the daemon open.
+  // A command that ends leaves its idle connections to a remote site open. Local ones are reused.
   const opened: Socket[] = []
   const onSocket = (message: unknown): void =>
     void opened.push((message as { socket: Socket }).socket)
@@ -55,7 +55,7 @@ export async function serveCommand(socket: Socket, server: Server): Promise<numb
   } finally {
     process.chdir('/')
     unsubscribe('net.client.socket', onSocket)
-    for (const one of opened) one.destroy()
+    for (const one of opened) if (one.remotePort !== undefined) one.destroy()
     // The rest of the output waits here for a slow reader, which thus delays no other command.
     socket.destroySoon()
   }
@@ -163,7 +163,8 @@ async function runRequest(request: CommandRequest, connection: Connection, serve
   }
   const line = ['compat', '--dir', server.site, '--as', command, '--', ...args]
   const code = await forClient(client, () => server.run(line, terminal))
-  release()
+  // Only Slurm rejects a job here. Any other failure could be that of the server.
+  if (held) return connection.close()
   connection.send(encodeFrame('x', encodeFields([String(code)])))
 }
 

@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { loadAddon } from '../../../node/system/addon.ts'
 import { minuteMs } from '../../../protocol/base/units.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
+import { reuseConnections } from '../../base/socket-transport.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { protocolVersion } from './frames.ts'
 import { serveCommand, type Server } from './serve-command.ts'
@@ -43,6 +44,7 @@ export async function serveCommands(
   if (!addon.ok)
     throw failure('unsupported', `the native addon is missing: ${addon.refusal.detail}`)
   const { peerUser } = addon.value.exports
+  reuseConnections()
   const launcherEnv = Object.fromEntries(
     Object.entries(env).filter(([name]) => /^NODE_(DISABLE_)?COMPILE_CACHE$/.test(name)),
   )

@@ -113,7 +113,7 @@ t('what a process cannot change selects another server, of which a user has thre
 })
 
 t('a command that reads input, waits or changes a job has its own process', async (ctx) => {
-  const { run, take } = await openServerRig(ctx)
+  const { run, take, node } = await openServerRig(ctx)
   const lines = [
     'sbatch <job.sh',
     'sbatch <(cat job.sh)',
@@ -126,6 +126,14 @@ t('a command that reads input, waits or changes a job has its own process', asyn
     assert.equal([code, err, take('parents')], [0, '', ['process']], line)
   }
   assert.equal(take('queue').length, 4)
+  // Slurm does not get the jobs of this user.
+  for (const line of ['sbatch <job.sh', 'cat job.sh >pipe & sbatch pipe']) {
+    node.asked.length = 0
+    await run(`mkdir -p other; cp -a job.sh pipe other; cd other; ${line}`, {
+      GRIDNODE_USER: 'other',
+    })
+    assert.equal(node.asked.filter(({ path }) => path === '/v1/jobs').length, 1, line)
+  }
   await run('scontrol -o show job 7')
   assert.equal(take('parents'), ['client'])
 })
@@ -167,6 +175,8 @@ t('the server holds nothing of its caller, and ends with its site', async (ctx) 
     (await eventually(links)).filter((path) => path.startsWith(home)),
     [],
   )
+  await run('squeue; squeue')
+  await eventually(() => links().filter((path) => path.startsWith('socket:')).length === 1)
   rmSync(node.directory, { recursive: true })
   await eventually(() => servers().length === 0)
   assert.equal(sockets(), [])
