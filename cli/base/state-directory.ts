@@ -1,6 +1,6 @@
 // Locates and bounds the directories in which commands keep a user's records of jobs.
 
-import { readdirSync, rmSync, statSync } from 'node:fs'
+import { opendirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { Terminal } from './terminal.ts'
@@ -57,7 +57,14 @@ export function hasUnreadNotes(terminal: Terminal): boolean {
 function hasOwnFiles(directory: string): boolean {
   try {
     const isForeign = process.getuid?.() === 0 && statSync(directory).uid !== 0
-    return !isForeign && readdirSync(directory).length > 0
+    if (isForeign) return false
+    // Every command asks this, and there may be thousands of files.
+    const entries = opendirSync(directory, { bufferSize: 1 })
+    try {
+      return entries.readSync() !== null
+    } finally {
+      entries.closeSync()
+    }
   } catch {
     return false
   }

@@ -79,6 +79,15 @@ export interface Line extends TaskMetrics {
 /** A context in which queries return only a part of each line, or none of it. */
 export interface NarrowedContext extends Context {
   narrow(line: Line): Line | undefined
+  /** `narrow` drops the jobs that the site's scheduler lists by itself, so they are not requested. */
+  readonly isBeside?: boolean
+  /**
+   * With `isBeside`: receives the user's finished jobs whose placeholders the scheduler may still
+   * list. It is not called if the daemon cannot select them.
+   */
+  onRecent?(rows: readonly BatchRow[]): void
+  /** An earlier result, which answers a query for some of its ids. */
+  readonly found?: Found & { readonly ids: ReadonlySet<string> }
 }
 
 interface LineQuery {
@@ -99,24 +108,29 @@ export interface Found {
 }
 
 const rowsMax = 10_000
+/** The header of a request is limited to 16 KiB. */
+const addedIdsMax = 500
 
 /** Queries the daemon, copies back the results of finished tasks, and returns the lines to show. */
 export async function findLines(context: Context, query: LineQuery): Promise<Found> {
-  const records = openRecords(context.terminal)
-  if (!query.ids) {
+  const { ids, user } = query
+  if (!ids) {
     const lines: (readonly Line[])[] = []
     for await (const page of linePages(context, query)) lines.push(page)
     return { lines: lines.flat(), unknown: [], named: new Map() }
   }
-  const { rows, named } = await rowsOfIds(context, query.ids, query.user)
-  // The messages of a job remain after the daemon has purged it.
-  const jobs = query.ids.flatMap(
-    (text) => named.get(text)?.job ?? jobOfDecimal(readId(text)?.id ?? '') ?? [],
+  const { found } = context as Partial<NarrowedContext>
+  const isKnown = found && user === undefined && ids.every((text) => found.ids.has(text))
+  const all = isKnown ? found : await linesOfIds(context, ids, user)
+  const asked = new Set(ids)
+  const named = new Map([...all.named].filter(([text]) => asked.has(text)))
+  const jobs = new Set(Array.from(named.values(), ({ job }) => job))
+  const lines = narrowedLines(
+    context,
+    all.lines.filter(({ row }) => jobs.has(row.job)),
   )
-  const alone = !rows.some(({ job }) => followsOpen(records, job))
-  const lines = await linesAfterCopyBack(context, records, rows, { jobs, alone })
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
-  const unknown = query.ids.filter((text) => {
+  const unknown = ids.filter((text) => {
     const one = named.get(text)
     return !one || selectLines(byJob.get(one.job) ?? [], [one]).length === 0
   })
@@ -131,6 +145,26 @@ export async function findLines(context: Context, query: LineQuery): Promise<Fou
   }
 }
 
+async function linesOfIds(
+  context: Context,
+  ids: readonly string[],
+  user: string | undefined,
+): Promise<Omit<Found, 'unknown'>> {
+  const records = openRecords(context.terminal)
+  const { rows, named } = await rowsOfIds(context, ids, user)
+  // The messages of a job remain after the daemon has purged it.
+  const jobs = ids.flatMap(
+    (text) => named.get(text)?.job ?? jobOfDecimal(readId(text)?.id ?? '') ?? [],
+  )
+  const alone = !rows.some(({ job }) => followsOpen(records, job))
+  return { lines: await linesAfterCopyBack(context, records, rows, { jobs, alone }), named }
+}
+
+function narrowedLines(context: Context, lines: readonly Line[]): readonly Line[] {
+  const { narrow } = context as Partial<NarrowedContext>
+  return narrow ? lines.flatMap((line) => narrow(line) ?? []) : lines
+}
+
 /** Yields the lines of all jobs that match, newest first, some thousand jobs at a time. */
 export async function* linePages(
   context: Context,
@@ -140,14 +174,36 @@ export async function* linePages(
   const page = (more: QueryOf<'GET /v1/batch'>): Promise<readonly BatchRow[]> =>
     context.client().call('GET /v1/batch', { query: { state, user, limit: rowsMax, ...more } })
   const bounds = state === 'all' && since ? { since: Math.max(0, Math.floor(since)) } : undefined
-  let rows = await (bounds ? orWithEarlierVersion(page(bounds), () => page({})) : page({}))
+  const { isBeside, onRecent } = context as Partial<NarrowedContext>
+  // The jobs that await their copy-back would otherwise need a second request.
+  const also = isBeside ? records.openIds().slice(0, addedIdsMax) : []
+  let beside: QueryOf<'GET /v1/batch'> | undefined = isBeside
+    ? {
+        beside: 1,
+        recent: onRecent && userName(context.terminal),
+        also: also.length > 0 ? also : undefined,
+      }
+    : undefined
+  const plainPage = (): Promise<readonly BatchRow[]> => {
+    beside = undefined
+    return bounds ? orWithEarlierVersion(page(bounds), () => page({})) : page({})
+  }
+  const isSelected = ({ user: owner, endedEpochMs }: BatchRow): boolean =>
+    (user ?? owner) === owner &&
+    (endedEpochMs === undefined || (state === 'all' && endedEpochMs >= (bounds?.since ?? 0)))
+  let rows = await (beside
+    ? orWithEarlierVersion(page({ ...bounds, ...beside }), plainPage)
+    : plainPage())
   for (let alone = false; ; alone = true) {
-    yield await linesAfterCopyBack(context, records, rows, { jobs: undefined, alone })
+    const lines = await linesAfterCopyBack(context, records, rows, { jobs: undefined, alone })
+    if (beside) onRecent?.(rows.filter((row) => row.endedEpochMs && row.user === beside!.recent))
+    yield narrowedLines(context, beside ? lines.filter(({ row }) => isSelected(row)) : lines)
     // A page lacks the jobs that were purged while it was sent, so a short one may not be the last.
     if (rows.length < rowsMax / 2) return
     const isFull = rows.length === rowsMax
 
-    rows = await orWithEarlierVersion(page({ ...bounds, before: cursorAt(rows.at(-1)!) }), () => {
+    const before = cursorAt(rows.at(-1)!)
+    rows = await orWithEarlierVersion(page({ ...bounds, ...beside, before }), () => {
       if (!isFull) return Promise.resolve([])
       throw failure(
         'conflict',
@@ -173,9 +229,6 @@ async function linesAfterCopyBack(
       line.state === 'parked' && records.awaitsRescan(line.row.job)
         ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
         : line,
-    )
-    .flatMap((line) =>
-      'narrow' in context ? ((context as NarrowedContext).narrow(line) ?? []) : line,
     )
   // Print after computing the lines, so that a job never shows as finished before its messages.
   const notes = records.takeNotes(jobs && [...jobs, expiredJobs])

@@ -9,6 +9,24 @@ import type { Unreturned } from '../rules/jobs/unreturned.ts'
 import type { Wait } from '../rules/jobs/wait-reason.ts'
 import type { JobSummary, Scheduling, TaskRow } from './jobs.ts'
 
+export type BatchFilter = {
+  state?: 'open' | 'all'
+  user?: string
+  limit?: number
+  before?: string
+  since?: number
+  /**
+   * COMPAT(0.6) Omits the jobs that the site's scheduler lists completely by itself. A daemon up to
+   * version 0.6.0 rejects this, `recent` and `also`.
+   */
+  beside?: 0 | 1
+  /** Adds this user's jobs that have left the scheduler and ended within `placeholderMsMax`. */
+  recent?: string
+}
+
+/** A job's placeholders are cancelled after it has finished, and stay listed for some minutes. */
+export const placeholderMsMax = 10 * 60_000
+
 /** A job as the batch commands show it. */
 export interface BatchRow extends JobSummary {
   readonly array: boolean

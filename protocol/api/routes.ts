@@ -16,7 +16,7 @@ import type {
 } from '../rules/jobs/native/native-job.ts'
 import type { StayCause } from '../rules/jobs/stay-reasons.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
-import type { BatchRow, ResultTree, ResultTrees, TaskLookups } from './batch.ts'
+import type { BatchFilter, BatchRow, ResultTree, ResultTrees, TaskLookups } from './batch.ts'
 import type { BidsResponse } from './bids.ts'
 import type { MissingChunks } from './chunk-bundle.ts'
 import type {
@@ -301,15 +301,7 @@ export interface Routes {
     response: { readonly at: string; readonly jobs?: readonly string[] }
   }
   'GET /v1/batch': {
-    query: {
-      jobs?: List
-      numbers?: List
-      state?: 'open' | 'all'
-      user?: string
-      limit?: number
-      before?: string
-      since?: number
-    }
+    query: BatchFilter & { jobs?: List; numbers?: List; also?: List }
     response: readonly BatchRow[]
   }
   'POST /v1/ask': { body: AskBody; response: AskResponse }

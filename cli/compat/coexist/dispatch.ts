@@ -12,6 +12,7 @@ import { findRealCommand, runRealCommand } from '../../base/real-command.ts'
 import { awaitsCopyBack, hasNativeJobs } from '../../base/state-directory.ts'
 import type { Flavor } from '../batch/version-help.ts'
 import { runReal, type Call, type Request, type Routes } from './call.ts'
+import { forgetInfo, lastingInfo, withInfo } from './lasting-info.ts'
 import { withoutParsing } from './ownership.ts'
 import { jobVariables } from './wrapper.ts'
 
@@ -33,6 +34,8 @@ const routes: Readonly<Record<Flavor, () => Promise<Routes>>> = {
 
 const submissions = ['sbatch', 'qsub', 'bsub']
 const jobListings = ['squeue', 'sacct', 'qstat', 'qselect', 'qacct', 'bjobs', 'bhist', 'bacct']
+/** Programs poll these. They change nothing, and print only after their last request. */
+const polled = ['squeue', 'sinfo', 'qstat', 'bjobs']
 const jobControls = /^(scancel|qdel|qhold|qrls|bkill|bstop|bresume)$/
 
 /** @param isAbout whether the arguments request only the version or the help */
@@ -51,10 +54,8 @@ export async function dispatch(request: Request, isAbout: boolean): Promise<numb
     submissions.includes(name) && !isAbout && !(await isInteractive(flavor, args))
   if (isSubmission && !isInJob) return own(context, args)
   const startsJob = name === 'srun' || submissions.includes(name)
-  let info: DaemonInfo
-  try {
-    info = await context.client().call('GET /v1/info')
-  } catch (error) {
+  const isPolled = polled.includes(name)
+  const withoutResponse = (error: unknown): Promise<number> => {
     if (!isUnreachable(error) && !hasCode(error, 'timeout')) throw error
     if (!isInJob && (configuredScheduler(context) ?? scheduler) !== scheduler) {
       return own(context, args)
@@ -63,11 +64,35 @@ export async function dispatch(request: Request, isAbout: boolean): Promise<numb
     if (isInJob || isAbout) return runRealCommand(terminal, path, args)
     return withoutDaemon(request, path, error)
   }
+  let info: DaemonInfo
+  try {
+    info = await (isPolled ? lastingInfo(context) : context.client().call('GET /v1/info'))
+  } catch (error) {
+    return withoutResponse(error)
+  }
   if (info.scheduler !== scheduler || isSubmission) return own(context, args)
   if (startsJob) return runJobCommand(request, path)
-  const call: Call = { ...request, path, scheduler, site: info.site }
+  const call: Call = {
+    ...request,
+    ...(isPolled && { context: withInfo(context, info) }),
+    path,
+    scheduler,
+    site: info.site,
+  }
   const route = isAbout ? undefined : (await routes[flavor]())[name]
   if (!route) return runReal(call)
+  try {
+    return await runRoute(route, call)
+  } catch (error) {
+    if (!isPolled) throw error
+    forgetInfo()
+    if (!isUnreachable(error)) throw error
+    // The information may be that of a daemon that has crashed since.
+    return lastingInfo(context).then(() => Promise.reject(error), withoutResponse)
+  }
+}
+
+async function runRoute(route: Routes[string], call: Call): Promise<number> {
   try {
     return await route(call)
   } catch (error) {

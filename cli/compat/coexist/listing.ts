@@ -1,8 +1,10 @@
 // Lists the jobs of gridnode and of the site's own scheduler together, each once.
 //
-// Invariant: if gridnode has nothing to add or to hide, the scheduler's command runs unchanged.
+// Invariants: if gridnode has nothing to add or to hide, the scheduler's command runs unchanged. A
+// listing takes one request, which omits the jobs that only the scheduler answers for.
 
-import type { BatchRow } from '../../../protocol/api/batch.ts'
+import { placeholderMsMax, type BatchRow } from '../../../protocol/api/batch.ts'
+import { shownId } from '../../../protocol/base/decimal-id.ts'
 import {
   formatRanges,
   rangesSize,
@@ -12,10 +14,10 @@ import {
 import { hasCode } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { readTasks } from '../../batch/job-ids.ts'
-import { findLines, type Line } from '../../batch/rows.ts'
+import { findLines, type NarrowedContext } from '../../batch/rows.ts'
 import { askReal, capturing, print, runReal, type Call, type Output } from './call.ts'
 import type { Entry, Layout } from './layouts.ts'
-import { awayOf, narrowed, ownPart, sortIds } from './ownership.ts'
+import { awayOf, ownContext, sortFound } from './ownership.ts'
 
 export interface Listing {
   /** The ids that the arguments name. */
@@ -40,26 +42,32 @@ interface Hidden {
   readonly numbers: Set<string>
 }
 
-/** A job's placeholders are cancelled after it has finished, and stay listed for some minutes. */
-const placeholderMsMax = 10 * 60_000
-
 export async function list(call: Call, listing: Listing): Promise<number> {
   const { ids, argsFor, ownArgsFor = argsFor, layout, keyed = listing, noJobs } = listing
-  const sorted = await sortIds(call, ids)
+  const found = ids.length > 0 && (await findLines(call.context, { ids, state: 'all' }))
+  const sorted = found ? sortFound(call, ids, found) : []
+  const known = found ? { found: { ...found, ids: new Set(ids) } } : {}
   const ownIds = sorted.filter(({ kind }) => kind !== 'real').map(({ text }) => text)
   const realIds = sorted
     .filter((one) => one.kind === 'real' || (one.kind === 'both' && one.isArray))
     .map(({ text }) => text)
   if (ids.length > 0 && ownIds.length === 0) return runReal(call)
-  if (ids.length > 0 && realIds.length === 0) return call.own(call.context, ownArgsFor(ids))
+  if (ids.length > 0 && realIds.length === 0)
+    return call.own({ ...call.context, ...known }, ownArgsFor(ids))
 
   const hidden: Hidden = { away: new Map(), names: new Set(), numbers: new Set() }
-  const own = await runOwn(call, ownArgsFor(ownIds), hidden)
+  let hasRecent = false
+  const onRecent = (rows: readonly BatchRow[]): void => {
+    hasRecent = true
+    for (const row of rows) addPlaceholders(call, hidden, row)
+  }
+  const context = { ...ownContext(call), ...known, onRecent }
+  const own = await runOwn(call, context, ownArgsFor(ownIds), hidden)
   const ownTable = layout(own.out)
   const withoutNoJobs = (text: string): string =>
     noJobs ? text.replace(new RegExp(`^.*(?:${noJobs.source}).*\\n?`, 'gm'), '') : text
   await print(call, { err: withoutNoJobs(own.err) })
-  if (ids.length === 0) await addRecentPlaceholders(call, hidden)
+  if (ids.length === 0 && !hasRecent) await addRecentPlaceholders(call, hidden)
   if (ownTable.entries.length + hidden.away.size + hidden.names.size === 0) {
     return (await runReal(call, ids.length === 0 ? call.args : argsFor(realIds))) || own.code
   }
@@ -84,16 +92,24 @@ export async function list(call: Call, listing: Listing): Promise<number> {
   return (err === '' && real.err !== '' ? 0 : real.code) || own.code
 }
 
-async function runOwn(call: Call, args: readonly string[], hidden: Hidden): Promise<Output> {
+async function runOwn(
+  call: Call,
+  own: NarrowedContext,
+  args: readonly string[],
+  hidden: Hidden,
+): Promise<Output> {
   const streams = { out: '', err: '' }
-  const context = narrowed(capturing(call.context, streams), (line) => {
-    addPlaceholders(call, hidden, line)
-    for (const { name, id } of line.row.schedulerJobs ?? []) {
-      hidden.names.add(name)
-      if (id !== undefined) hidden.numbers.add(/^\d*/.exec(id)![0])
-    }
-    return ownPart(call, line)
-  })
+  const context: NarrowedContext = {
+    ...capturing(own, streams),
+    narrow(line) {
+      addPlaceholders(call, hidden, line.row)
+      for (const { name, id } of line.row.schedulerJobs ?? []) {
+        hidden.names.add(name)
+        if (id !== undefined) hidden.numbers.add(/^\d*/.exec(id)![0])
+      }
+      return own.narrow(line)
+    },
+  }
   try {
     return { code: await call.own(context, args), ...streams }
   } catch (error) {
@@ -104,19 +120,22 @@ async function runOwn(call: Call, args: readonly string[], hidden: Hidden): Prom
   }
 }
 
-function addPlaceholders(call: Call, hidden: Hidden, { id, row }: Line): void {
+function addPlaceholders(call: Call, hidden: Hidden, row: BatchRow): void {
+  const id = shownId(row)
   if (hidden.away.has(id)) return
   if (row.native?.isByPosition && !call.context.terminal.credentials) hidden.numbers.add(id)
   const tasks = awayOf(call, row)
   if (tasks && tasks.length > 0) hidden.away.set(id, { tasks, row })
 }
 
+/** COMPAT(0.6) A daemon up to version 0.6.0 needs a second request for them. */
 async function addRecentPlaceholders(call: Call, hidden: Hidden): Promise<void> {
   const { terminal } = call.context
+  if (terminal.credentials) return
   const since = terminal.nowEpochMs() - placeholderMsMax
   const { lines } = await findLines(call.context, { state: 'all', user: userName(terminal), since })
   // An unfinished job may have changed since gridnode's lines were listed.
-  for (const line of lines) if (line.row.endedEpochMs) addPlaceholders(call, hidden, line)
+  for (const { row } of lines) if (row.endedEpochMs) addPlaceholders(call, hidden, row)
 }
 
 /** A table truncates a name at its end, or in LSF at its start, and may mark that with `*`. */

@@ -19,7 +19,13 @@ import type { Context } from '../../base/command.ts'
 import type { CommandFailure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
 import { readId } from '../../batch/job-ids.ts'
-import { findLines, hasEnded, type Line, type NarrowedContext } from '../../batch/rows.ts'
+import {
+  findLines,
+  hasEnded,
+  type Found,
+  type Line,
+  type NarrowedContext,
+} from '../../batch/rows.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { runReal, type Call } from './call.ts'
 
@@ -56,7 +62,7 @@ export function awayOf(
 }
 
 /** Returns the part of a line that gridnode answers for. */
-export function ownPart(call: Call, line: Line): Line | undefined {
+function ownPart(call: Call, line: Line): Line | undefined {
   const away = awayOf(call, line.row)
   if (!away) return line
   if (!line.row.array) return away.length > 0 ? line : undefined
@@ -69,9 +75,20 @@ export function narrowed(context: Context, narrow: NarrowedContext['narrow']): N
   return { ...context, narrow }
 }
 
+/** Returns a context in which queries return only what gridnode answers for. */
+export function ownContext(call: Call): NarrowedContext {
+  // With a login, gridnode answers for all jobs of the site.
+  const isBeside = !call.context.terminal.credentials
+  return { ...narrowed(call.context, (line) => ownPart(call, line)), isBeside }
+}
+
 export async function sortIds(call: Call, ids: readonly string[]): Promise<readonly Sorted[]> {
   if (ids.length === 0) return []
-  const { lines, named } = await findLines(call.context, { ids, state: 'all' })
+  return sortFound(call, ids, await findLines(call.context, { ids, state: 'all' }))
+}
+
+export function sortFound(call: Call, ids: readonly string[], found: Found): readonly Sorted[] {
+  const { lines, named } = found
   const byJob = Map.groupBy(lines, ({ row }) => row.job)
   return ids.map((text): Sorted => {
     const { job = '', tasks } = named.get(text) ?? {}
@@ -95,8 +112,8 @@ export async function sortIds(call: Call, ids: readonly string[]): Promise<reado
 
 /** Returns the unfinished lines that gridnode answers for. Without `user`, those of all users. */
 export async function openLines(call: Call, user: string | undefined): Promise<readonly Line[]> {
-  const context = narrowed(call.context, (line) => ownPart(call, line))
-  return (await findLines(context, { state: 'open', user })).lines.filter((one) => !hasEnded(one))
+  const { lines } = await findLines(ownContext(call), { state: 'open', user })
+  return lines.filter((one) => !hasEnded(one))
 }
 
 /**

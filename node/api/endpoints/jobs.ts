@@ -380,6 +380,9 @@ export const jobEndpoints = [
       before: jobCursor,
       /** Omits the jobs that ended before this time, in epoch milliseconds. */
       since: count({ min: 0, max: 99_999_999_999_999, otherwise: undefined }),
+      beside: booleanParam,
+      recent: stringParam,
+      also: jobIds,
     }),
     async (node, params, caller) =>
       ok({

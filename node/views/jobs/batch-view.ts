@@ -47,6 +47,11 @@ export interface BatchQuery {
   readonly limit: number
   readonly before?: JobsQuery['before']
   readonly since?: JobsQuery['since']
+  /** Without `jobs`: see `BatchFilter`. */
+  readonly beside?: boolean
+  readonly recent?: string | undefined
+  /** Without `jobs`: adds these jobs, whether or not they match. */
+  readonly also?: readonly string[] | undefined
 }
 
 export const batchJobsMax = 10_000
@@ -95,17 +100,40 @@ async function sharedRows(
   // Without a key, the reader's own jobs cannot be identified.
   if (reader.key === '') return undefined
   if (query.state !== 'open' || query.jobs || query.user !== undefined) return undefined
-  const open = overviewFor(tables).order.countOpen()
+  const listedBy = query.beside ? source.self.scheduler : undefined
+  const open = overviewFor(tables).order.countOpen(listedBy)
   if (Math.min(open, query.limit) < sharedJobsMin || open > sharedJobsMax) return undefined
   const stranger = { user: '', key: '', isAdmin: false, others: reader.others }
-  const listing = await sharedListing(tables, { name: reader.others, jobs: open }, () =>
-    serializedRows(source, { ...query, before: undefined, limit: Infinity }, stranger),
+  const name = `${reader.others} ${listedBy}`
+  const all = { ...query, before: undefined, limit: Infinity, recent: undefined, also: undefined }
+  const listing = await sharedListing(tables, { name, jobs: open }, () =>
+    serializedRows(source, all, stranger),
   )
   if (!listing) return undefined
   // Both must use the same keys, which can change while the jobs are read.
   const signers = keysSpokenFor(tables, reader.key)
-  const own = await firstJobs(tables, { ...query, ownedBy: reader.key })
+  const own = await selectJobs(source, { ...query, ownedBy: reader.key }, (id) =>
+    signers.has(get(tables, 'jobNotes', id)!.document.key),
+  )
   return withOwnRows(listing, query, signers, serializedRows(source, own, reader))
+}
+
+/** @param mayAdd whether a job of `also` or `recent` may be listed */
+async function selectJobs(
+  { tables, self }: ForecastSource,
+  query: BatchQuery & Pick<JobsQuery, 'ownedBy'>,
+  mayAdd: (id: string) => boolean,
+): Promise<Job[]> {
+  const { beside, recent, also = [], before, limit } = query
+  const jobs = await firstJobs(tables, { ...query, listedBy: beside ? self.scheduler : undefined })
+  const ended =
+    recent === undefined ? [] : overviewFor(tables).order.recentlyAway(recent, clock.now())
+  const listed = new Set<string>(jobs.map(({ id }) => id))
+  const added = [...new Set([...also, ...ended])]
+    .filter((id) => !listed.has(id))
+    .flatMap((id) => get(tables, 'jobs', id) ?? [])
+    .filter((job) => mayAdd(job.id) && (!before || newestFirst(job, before) > 0))
+  return [...jobs, ...added].sort(newestFirst).slice(0, limit)
 }
 
 async function* serializedRows(
@@ -118,7 +146,9 @@ async function* serializedRows(
     ? selected
     : selected.jobs
       ? await namedJobs(tables, selected, reader)
-      : await firstJobs(tables, { ...selected, ...visibleTo(reader) })
+      : await selectJobs(source, { ...selected, ...visibleTo(reader) }, (id) =>
+          maySee(tables, id, reader, 'summary'),
+        )
   const estimator = newEstimator(source, clock.now())
   let [batch, rows]: [SerializedRow[], number] = [[], 0]
   for (const { id, submittedEpochMs } of jobs) {

@@ -20,7 +20,7 @@ import { archivedRange } from '../../store/archive-range.ts'
 import { archivedOwnersOf, keysSpokenFor } from './archived-jobs.ts'
 import { valuesOf } from './job-filter.ts'
 import { jobSummary, sitesOf, stateName } from './job-view.ts'
-import { newestFirst, type Ordered } from './lists/job-order.ts'
+import { listerOf, newestFirst, type Ordered } from './lists/job-order.ts'
 import { takeTurn } from './lists/take-turn.ts'
 import { overviewFor } from './overview.ts'
 
@@ -46,6 +46,8 @@ export interface JobsQuery {
   /** An empty string selects jobs without a queue. */
   readonly queue?: string | undefined
   readonly project?: string | undefined
+  /** Omits the jobs that this scheduler lists by itself. */
+  readonly listedBy?: string | undefined
 }
 
 interface Page {
@@ -103,7 +105,7 @@ export async function* matchingJobs(
     size = Math.min(pageSizeMax, size * 4)
   ) {
     // Both are read before anything else runs, so no job can move between them.
-    const resident = overview.order.page({ user, state }, after, size)
+    const resident = overview.order.page({ user, state, listedBy: query.listedBy }, after, size)
     // Archived jobs that follow a full page are not needed yet. Usually that is all of them.
     const [oldest, pageEnd] = [oldestPosition(tables, query.since), resident[size - 1]]
     const end = pageEnd && positionOf(pageEnd) < oldest ? positionOf(pageEnd) : oldest
@@ -183,11 +185,12 @@ function matchesRow(
 function matchesRecords(
   tables: Tables,
   id: string,
-  { is, shown, site, queue, project }: JobsQuery,
+  { is, shown, site, queue, project, listedBy }: JobsQuery,
 ): boolean {
-  if ([is, shown, site, queue, project].every((value) => value === undefined)) return true
+  if ([is, shown, site, queue, project, listedBy].every((value) => value === undefined)) return true
   const job = get(tables, 'jobs', id)
-  if (!job || (is !== undefined && stateName(tables, job) !== is)) return false
+  if (!job || listerOf(job) === listedBy) return false
+  if (is !== undefined && stateName(tables, job) !== is) return false
   if (shown !== undefined && !valuesOf(tables, job, 'state').includes(shown)) return false
   if (site !== undefined && !sitesOf(tables, job).some((one) => matchesSitePattern(site, one))) {
     return false

@@ -78,7 +78,7 @@ export interface Overview {
   failedOrActiveOf(job: JobId): ReadonlySet<number>
   usedOf(job: JobId): TaskUsage
   profileOf(job: JobId): UsageProfile
-  readonly order: Pick<JobOrder, 'page' | 'countOpen'>
+  readonly order: Omit<JobOrder, 'note'>
   /** Returns the user names under which a key has signed resident jobs. */
   usersOf(key: string): Iterable<string>
   /** Returns the size of the results of the resident jobs of a user, or of all users. */

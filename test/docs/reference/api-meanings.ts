@@ -69,7 +69,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
   'GET /v1/batch/changes': 'Waits until one of `jobs`, or else a job of the user `agent`, has changed after the position `since`. Returns the new position and the changed jobs.',
-  'GET /v1/batch': 'Lists jobs with the fields that the batch commands show.',
+  'GET /v1/batch': 'Lists jobs with the fields that the batch commands show. `beside=1` omits those that only the site\'s scheduler shows. `also` adds jobs by ID, and `recent` those of a user that have ended elsewhere in the last ten minutes.',
   'GET /v1/jobs/:id/lookups': 'Lists the failed lookups and the listings that the host of a task has recorded (MISS-1).',
   'GET /v1/jobs/:id/tree': 'Lists the files of a finished task.',
   'GET /v1/jobs/:id/trees': 'Lists the files of several finished tasks, with the contents of small ones (COMMIT-5).',

@@ -70,6 +70,9 @@ t('parse query parameters, and apply defaults for missing ones', () => {
     user: undefined,
     limit: 1_000,
     numbers: undefined,
+    beside: false,
+    recent: undefined,
+    also: undefined,
   })
   const chosen = read('GET /v1/view/jobs?state=done,failed&-name=a*,b&shown=abcdef012345') as object
   assert.equal(

@@ -2,6 +2,7 @@
 // records.
 
 import { inOrder } from '../../../node/views/jobs/cached-lists.ts'
+import { listerOf } from '../../../node/views/jobs/lists/job-order.ts'
 import {
   activeStates,
   countTasks,
@@ -62,6 +63,10 @@ function whatDiffers(
   const open = newest.filter((id) => jobs.find((job) => job.id === id)!.state.kind !== 'ended')
   const indexed = overview.order.page({ user: undefined, state: 'open' }, undefined, Infinity)
   if (String(indexed.map(({ id }) => id)) !== String(open)) return 'open jobs'
+  const scope = { user: undefined, state: 'all', listedBy: 'slurm' } as const
+  const added = new Set(jobs.flatMap((job) => (listerOf(job) === 'slurm' ? [] : job.id)))
+  const beside = overview.order.page(scope, undefined, Infinity).map(({ id }) => id)
+  if (String(beside) !== String(newest.filter((id) => added.has(id)))) return 'jobs beside Slurm'
   const byJob = Map.groupBy(tasks, ({ job }) => job)
   for (const { id } of jobs) {
     const own = (byJob.get(id) ?? []).toSorted((a, b) => a.task - b.task)

@@ -10,9 +10,10 @@ import { sharedListingMs } from '../../../../node/views/jobs/lists/shared-listin
 import { takeTurn } from '../../../../node/views/jobs/lists/take-turn.ts'
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
 import type { Reader } from '../../../../node/views/jobs/visibility.ts'
-import type { BatchRow } from '../../../../protocol/api/batch.ts'
+import { placeholderMsMax, type BatchRow } from '../../../../protocol/api/batch.ts'
 import type { Write } from '../../../../protocol/base/tables.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
+import type { NativeJob } from '../../../../protocol/machine/model/native-records.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { commit, federation, submitJob, view } from '../../../protocol/machine/pair.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
@@ -29,7 +30,7 @@ const readerOf = (user: number) =>
 function busySite(ctx: Context, jobs: number) {
   const [world, home] = federation(1)
   submitJob(world, home!, jobWith({ seen_at: '/home/private' }))
-  const { tables, self } = home!
+  const [tables, self] = [home!.tables, { ...home!.self, scheduler: 'slurm' }]
   const [[, model] = []] = [...view(home!).entries('jobs')]
   const note = view(home!).get('jobNotes', model!.id)!
   const overview = openOverview(tables, self.site)
@@ -61,7 +62,8 @@ function busySite(ctx: Context, jobs: number) {
   const current = (reader: Reader, more: Partial<BatchQuery> = {}) =>
     list(reader, { ...more, state: 'all' })
   const remove = (at: number): void => write([{ table: 'jobs', key: idOf(at), value: undefined }])
-  return { write, put, remove, sent, list, current, pass: (ms: number) => (passedMs += ms) }
+  const pass = (ms: number) => (passedMs += ms)
+  return { world, tables, write, put, remove, sent, list, current, pass }
 }
 
 const names = (rows: readonly BatchRow[], ...jobs: number[]) =>
@@ -151,6 +153,89 @@ t(
     assert.equal([rows.length, new Set(rows.map(({ job }) => job)).size], [1_201, 1_201])
   },
 )
+
+function native(more: Partial<NativeJob> = {}): Partial<Job> {
+  const tasks = { here: [], ready: [], away: [], commands: [], lastCommand: 0 }
+  return { native: { id: 1, scheduler: 'slurm', site: 'a', ...tasks, ...more } as NativeJob }
+}
+
+const away = native({ away: [[0, 0]] })
+const endedAt = (epochMs: number) => ({ state: { kind: 'ended', how: 'done', epochMs } }) as const
+const numbers = (rows: readonly BatchRow[]): number[] =>
+  rows.flatMap(({ job }) => (job.startsWith('00000000') ? Number.parseInt(job, 16) : []))
+
+t('a listing beside the scheduler reads no job that is only in the scheduler', async (ctx) => {
+  const { world, tables, put, list } = busySite(ctx, 0)
+  put(0, away)
+  const jobs = tables.get('jobs')!
+  const get = jobs.get.bind(jobs)
+  let reads = 0
+  jobs.get = (key) => (reads++, get(key))
+  const cost = async (user?: string): Promise<number> => {
+    reads = 0
+    assert.equal(numbers(await list(readerOf(0), { beside: true, recent: 'user0', user })), [0])
+    return reads
+  }
+  // The first listing fills the caches.
+  await cost()
+  const before = [await cost(), await cost('user0')]
+  for (let at = 1; at <= 3_000; at++)
+    put(at, { ...native(), ...(at > 2_000 && endedAt(world.nowMs)) })
+  assert.equal([await cost(), await cost('user0')], before)
+})
+
+t('it has the jobs that gridnode adds or hides, and follows those that move', async (ctx) => {
+  const { world, put, list } = busySite(ctx, 0)
+  const proxy = { id: 1, partition: 'grid', defaulted: [] }
+  const jobs: Partial<Job>[] = [
+    { ...away, ...endedAt(world.nowMs - placeholderMsMax - 1) },
+    { ...away, ...endedAt(world.nowMs) },
+    {},
+    { ...away, ...endedAt(world.nowMs) },
+    native({ taskIndices: '5' }),
+    native({ scheduler: 'pbs' }),
+    { ...native(), ...endedAt(world.nowMs) },
+    { ...away, proxy },
+    native(),
+  ]
+  for (const [at, job] of jobs.entries()) put(at, job)
+  const listed = async (more: Partial<BatchQuery> = {}, reader: Reader = readerOf(0)) =>
+    numbers(await list(reader, { beside: true, ...more })).sort((a, b) => a - b)
+  assert.equal(await listed(), [2, 4, 5])
+  assert.equal(await listed({ state: 'all' }), [0, 1, 2, 3, 4, 5])
+  assert.equal(await listed({ recent: 'user0' }), [2, 3, 4, 5])
+  assert.equal(await listed({ also: [2, 6, 99].map(idOf) }), [2, 4, 5, 6])
+  const others = { also: [6, 8].map(idOf), recent: 'user1' }
+  assert.equal(await listed(others, { ...readerOf(0), others: 'none' }), [6])
+  put(8, away)
+  assert.equal(await listed(), [2, 4, 5, 8])
+  put(8, native())
+  assert.equal(
+    [await listed(), await listed({ beside: false })],
+    [
+      [2, 4, 5],
+      [2, 4, 5, 7, 8],
+    ],
+  )
+})
+
+t('its added jobs are in one page only, and never in the cache', async (ctx) => {
+  const { world, put, list } = busySite(ctx, 1_200)
+  put(3, { ...away, ...endedAt(world.nowMs) })
+  put(900, native())
+  put(901, native())
+  const query = { beside: true, recent: 'user0', also: [idOf(900), idOf(902)], limit: 1_000 }
+  const rows = await list(readerOf(0), query)
+  const { job: id, submittedEpochMs } = rows.at(-1)!
+  rows.push(...(await list(readerOf(0), { ...query, before: { id, submittedEpochMs } })))
+  const all = Array.from({ length: 1_200 }, (_, at) => at)
+  assert.equal(
+    numbers(rows).sort((a, b) => a - b),
+    all.toSpliced(901, 1),
+  )
+  assert.equal(numbers(await list(readerOf(1), { beside: true })).length, 1_197)
+  assert.equal(numbers(await list(readerOf(1))).length, 1_199)
+})
 
 t('the rows of other users are sent compressed', async (ctx) => {
   const body = await busySite(ctx, 1_200).sent(readerOf(3))
