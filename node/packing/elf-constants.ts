@@ -1,42 +1,36 @@
-// Reads the constants and the symbol names of a 64-bit little-endian ELF file. It accepts any content.
+// Reads the constants and the symbol names of an ELF file from its sections. It accepts any content.
 
-import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs'
+import { bytesAt, openElf, readBinary, recordAt, type ReadBytes } from './elf.ts'
 
 const wanted = new Set(['.rodata', '.dynstr', '.strtab'])
-const identity = '\u007FELF\u0002\u0001'
-const headerBytes = 64
-const sectionBytesMax = 4 * 2 ** 20
+export const sectionBytesMax = 4 * 2 ** 20
 
 /** Returns the start of each such section by its name, or undefined for another or unreadable file. */
 export function readConstants(path: string): ReadonlyMap<string, string> | undefined {
-  let descriptor: number | undefined
-  try {
-    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
-    return fstatSync(descriptor).isFile() ? sectionsOf(descriptor) : undefined
-  } catch {
-    return undefined
-  } finally {
-    if (descriptor !== undefined) closeSync(descriptor)
-  }
+  return readBinary(path, parseConstants)
 }
 
-function sectionsOf(descriptor: number): Map<string, string> | undefined {
-  const read = (offset: bigint, length: number): Buffer => {
-    const bytes = Buffer.allocUnsafe(Math.min(length, sectionBytesMax))
-    return bytes.subarray(0, readSync(descriptor, bytes, 0, bytes.length, offset))
+export function parseConstants(read: ReadBytes): ReadonlyMap<string, string> | undefined {
+  const file = openElf(read)
+  if (!file) return undefined
+  const word = file.wordBytes
+  const header = recordAt(file, 0, 64)
+  const [count, size] = [header(36 + 3 * word, 2), 16 + 6 * word]
+  const table = recordAt(file, header(24 + 2 * word), count * size)
+  const textOf = (index: number): string => {
+    const [offset, length] = [
+      table(index * size + 8 + 2 * word),
+      table(index * size + 8 + 3 * word),
+    ]
+    return bytesAt(file, offset, Math.min(length, sectionBytesMax)).toString('latin1')
   }
-  const header = read(0n, headerBytes)
-  if (!header.toString('latin1').startsWith(identity)) return undefined
-  const count = header.readUInt16LE(60)
-  const table = read(header.readBigUInt64LE(40), count * headerBytes)
-  const textAt = (at: number): string =>
-    read(table.readBigUInt64LE(at + 24), Number(table.readBigUInt64LE(at + 32))).toString('latin1')
-  const names = textAt(header.readUInt16LE(62) * headerBytes)
+  const names = textOf(header(38 + 3 * word, 2))
+  if (names === '') return undefined
   const sections = new Map<string, string>()
-  for (let at = 0; at < table.length; at += headerBytes) {
-    const start = table.readUInt32LE(at)
+  for (let index = 0; index < count; index++) {
+    const start = table(index * size, 4)
     const name = names.slice(start, start + 16).split('\0', 1)[0]!
-    if (wanted.has(name) && !sections.has(name)) sections.set(name, textAt(at))
+    if (wanted.has(name) && !sections.has(name)) sections.set(name, textOf(index))
   }
   return sections
 }

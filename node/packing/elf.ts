@@ -2,7 +2,7 @@
 // dynamic linker, it uses only the program headers, which stripping preserves. It reads a few small
 // blocks of a file, and accepts any content.
 
-import { closeSync, constants, openSync, readSync, realpathSync } from 'node:fs'
+import { closeSync, constants, fstatSync, openSync, readSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { compareVersions } from '../../protocol/rules/jobs/platform/version-order.ts'
 
@@ -19,7 +19,7 @@ export interface Elf {
 }
 
 /** Returns up to `length` bytes; fewer at the end of the file. */
-type ReadBytes = (range: { readonly offset: number; readonly length: number }) => Buffer
+export type ReadBytes = (range: { readonly offset: number; readonly length: number }) => Buffer
 
 /** By `e_machine`, word size and byte order. Code for GPUs and other devices is not listed. */
 const architectures: Readonly<Record<string, string>> = {
@@ -48,11 +48,16 @@ const stringTableBytesMax = 1024 * 1024
 
 /** Returns undefined unless the file is a readable program or shared library for a known CPU. */
 export function readElf(path: string): Elf | undefined {
+  return readBinary(path, (read) => parseElf(read, () => dirname(realpathSync.native(path))))
+}
+
+/** Returns undefined unless the path is a readable regular file. */
+export function readBinary<T>(path: string, parse: (read: ReadBytes) => T): T | undefined {
   let descriptor: number | undefined
   try {
     // Opening a FIFO must not block.
     descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
-    return parseElf(blockReader(descriptor), () => dirname(realpathSync.native(path)))
+    return fstatSync(descriptor).isFile() ? parse(blockReader(descriptor)) : undefined
   } catch {
     return undefined
   } finally {
@@ -60,11 +65,17 @@ export function readElf(path: string): Elf | undefined {
   }
 }
 
-/** @param origin returns the value of `$ORIGIN` */
-export function parseElf(read: ReadBytes, origin: () => string): Elf | undefined {
+/** Returns undefined unless the bytes start with an ELF header. */
+export function openElf(read: ReadBytes): ElfFile | undefined {
   const start = read({ offset: 0, length: 64 })
   if (start.length < 52 || start.readUInt32BE(0) !== magic) return undefined
-  const file: ElfFile = { read, wordBytes: start[4] === 2 ? 8 : 4, isLittle: start[5] === 1 }
+  return { read, wordBytes: start[4] === 2 ? 8 : 4, isLittle: start[5] === 1 }
+}
+
+/** @param origin returns the value of `$ORIGIN` */
+export function parseElf(read: ReadBytes, origin: () => string): Elf | undefined {
+  const file = openElf(read)
+  if (!file) return undefined
   const header = recordAt(file, 0, 64)
   const order = file.isLittle ? 'little' : 'big'
   const arch = architectures[`${header(18, 2)} ${file.wordBytes * 8} ${order}`]
@@ -113,8 +124,13 @@ interface Segment {
   readonly size: number
 }
 
-function recordAt({ read, wordBytes, isLittle }: ElfFile, offset: number, length: number): Fields {
-  const bytes = Number.isSafeInteger(offset + length) ? read({ offset, length }) : Buffer.alloc(0)
+export function bytesAt({ read }: ElfFile, offset: number, length: number): Buffer {
+  return Number.isSafeInteger(offset + length) ? read({ offset, length }) : Buffer.alloc(0)
+}
+
+export function recordAt(file: ElfFile, offset: number, length: number): Fields {
+  const { wordBytes, isLittle } = file
+  const bytes = bytesAt(file, offset, length)
   return (at, size = wordBytes) => {
     if (at + size > bytes.length) return 0
     if (size === 8) return Number(isLittle ? bytes.readBigUInt64LE(at) : bytes.readBigUInt64BE(at))

@@ -1,4 +1,5 @@
-// Builds small ELF files that have only the headers that the dynamic linker reads.
+// Builds small ELF files that have only the headers that the dynamic linker reads, and optionally a
+// section of constants.
 
 export interface ElfSample {
   readonly machine?: number
@@ -7,6 +8,7 @@ export interface ElfSample {
   readonly needed?: readonly string[]
   readonly runpath?: string
   readonly versions?: readonly string[]
+  readonly constants?: string
 }
 
 export function elfSample(sample: ElfSample = {}): Buffer {
@@ -50,6 +52,21 @@ export function elfSample(sample: ElfSample = {}): Buffer {
   for (const [index, name] of versions.entries()) {
     put(needs + 16 * index + 24, stringOf(name), 4)
     put(needs + 16 * index + 28, 16, 4)
+  }
+  if (sample.constants === undefined) return bytes.subarray(0, end)
+
+  const [name, text] = [stringOf('.rodata'), stringOf(sample.constants)]
+  const sections = [
+    [0, strings, end - strings],
+    [name, strings + text, sample.constants.length],
+  ] as const
+  put(24 + 2 * word, end)
+  put(36 + 3 * word, sections.length, 2)
+  for (const [nameIndex, offset, size] of sections) {
+    put(end, nameIndex, 4)
+    put(end + 8 + 2 * word, offset)
+    put(end + 8 + 3 * word, size)
+    end += 16 + 6 * word
   }
   return bytes.subarray(0, end)
 }

@@ -5,6 +5,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { programAcceptsDirectories } from '../../../../cli/results/check/validation/common-directories.ts'
 import { readConstants } from '../../../../node/packing/elf-constants.ts'
+import { elfSample } from '../../../cli/submit/software/elf-sample.ts'
 import { assert, suite } from '../../../harness.ts'
 import { scanIn, summary } from './scan-fixture.ts'
 
@@ -48,6 +49,16 @@ t('[VALID-3] a program that uses the file system library of C++ accepts a direct
     symbols.map((symbol) => programAcceptsDirectories(compile(ctx.tmp(), [symbol]))),
     [true, false],
   )
+})
+
+t('reads the constants of any word size and byte order, and none from a FIFO', (ctx) => {
+  const path = join(ctx.tmp(), 'program')
+  for (const sample of [{}, { wordBytes: 4, isBigEndian: true }] as const) {
+    writeFileSync(path, elfSample({ ...sample, constants: '../data' }))
+    assert.equal([...readConstants(path)!], [['.rodata', '../data']])
+  }
+  execFileSync('mkfifo', [`${path}.fifo`])
+  assert.equal(readConstants(`${path}.fifo`), undefined)
 })
 
 t('reads nothing from a truncated program or a script', (ctx) => {
