@@ -69,12 +69,18 @@ export function limitsToTry(request: TimeRequest, sites: readonly SiblingLimit[]
   return [...new Set([...fitting, ...halves])].sort((a, b) => b - a)
 }
 
-/** Explains why no site allows the job's limit. */
+/**
+ * Explains why no site allows the job's limit.
+ *
+ * @param request undefined if the job's limit at its home is not known
+ */
 export function timeLimitText(
-  request: TimeRequest,
+  request: TimeRequest | undefined,
   { site, seconds }: SiblingLimit,
   dialect: string | undefined,
 ): string {
+  const remedy = `request at most that${dialect === 'slurm' ? ' with -t' : ''}`
+  if (!request) return `${site} allows a time limit of only ${formatDuration(seconds)}; ${remedy}`
   const own =
     request.seconds < Infinity
       ? `its time limit is ${formatDuration(request.seconds)}`
@@ -86,6 +92,5 @@ export function timeLimitText(
     : wouldLeave({ mayReturn: true, isWarned: false })
       ? ', which could make it stop early'
       : ''
-  const remedy = `request at most that${dialect === 'slurm' ? ' with -t' : ''}`
   return `${own}, but ${site} allows only ${formatDuration(seconds)}${why}; ${remedy}`
 }

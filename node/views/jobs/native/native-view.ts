@@ -9,6 +9,9 @@ import type {
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { formatRanges, rangesValues, subtractRanges } from '../../../../protocol/base/ranges.ts'
 import {
+  acceptsCopies,
+  acceptsCopyOf,
+  allowsCopies,
   copyLimits,
   leastWalltime,
   timeRequestOf,
@@ -34,6 +37,7 @@ import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { arrayTaskVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { excessOf } from '../../../../protocol/rules/market/announce.ts'
 import { siblingSecondsMax, timeLimitText } from '../../../../protocol/rules/market/sibling-time.ts'
+import { jobDefaults } from '../../../../protocol/scripts/job-document.ts'
 
 const readyJobsMax = 256
 /** [NATIVE-12] This also bounds the snapshots for which no site takes a copy. */
@@ -110,13 +114,28 @@ function whyNoCopies(view: View, job: Job): string | undefined {
     if (offer.copies !== 1)
       reason ??= 'no other site accepts siblings of waiting jobs; submit it with --sites remote'
     else if (least.walltime_seconds > seconds) {
-      if (seconds > longest)
-        reason = timeLimitText(timeRequestOf(view, job), { site, seconds }, document.dialect)
+      const request = mayBeOtherLimit(view, job) ? undefined : timeRequestOf(view, job)
+      if (seconds > longest) reason = timeLimitText(request, { site, seconds }, document.dialect)
       longest = Math.max(longest, seconds)
     } else if (excess) reason = `it fits no other site (${site}: ${excess.detail}); request less`
     else return undefined
   }
   return reason
+}
+
+/** [NATIVE-17] A job that states no limit is registered with the default, and not with its scheduler's. */
+function mayBeOtherLimit(view: View, { id, native, proxy }: Job): boolean {
+  const isDefault = documentNow(view, id)!.walltime_seconds === jobDefaults.walltimeSeconds
+  return !proxy && (native!.defaulted?.includes('walltime') ?? isDefault)
+}
+
+/** [NATIVE-17] Returns whether no site allows that default. Only the agent can read the actual limit. */
+function needsActualLimit(turn: Turn, job: Job): boolean {
+  if (!mayBeOtherLimit(turn.view, job) || !allowsCopies(turn, job)) return false
+  const sites = Array.from(turn.view.entries('offers'), ([, { offer }]) => offer.site).filter(
+    (site) => site !== turn.self.site && acceptsCopies(turn, site),
+  )
+  return sites.length > 0 && !sites.some((site) => acceptsCopyOf(turn, job, site))
 }
 
 /** Returns what a job waits for that only its owner's agent can provide, or ''. */
@@ -168,7 +187,11 @@ export function nativeJobsOf(
     if (mayQueue) left.queue--
     else if (hasSlot) left.slot--
     // [FORWARD-4] If no offer fits a forwarded job, only a quote can tell its owner why.
-    const needsQuote = areForwarded && mayQuote && called.length === 0 && !job.native!.snapshots
+    const needsQuote =
+      mayQuote &&
+      called.length === 0 &&
+      !job.native!.snapshots &&
+      (areForwarded || needsActualLimit(turn, job))
     if (needsQuote && job.native!.waitsBecause === undefined) left.queue--
     return { isDue: hasSlot || needsQuote || (mayQueue && called.length > 0), hasSlot }
   }

@@ -219,6 +219,25 @@ t('[NATIVE-4] a job that is too large for all other sites shows that as its reas
   assert.match(scene({ cores: 512 }).stays()!, /^it fits no other site \(.*512 cores/)
 })
 
+t('[NATIVE-17] only the agent tells the limit of a job that may have stated none', () => {
+  const short = { ...full, walltimeSecondsMax: 1_800 }
+  const stated = scene({ walltime_seconds: 7_200, dialect: 'slurm' }, short)
+  assert.match(stated.stays()!, /^its time limit is 2h, but \S+ allows only 29m; request .* -t$/)
+  assert.equal(stated.work().copies.isDue, false)
+
+  const s = scene({ walltime_seconds: 3_600, dialect: 'slurm' }, short)
+  assert.match(s.stays()!, /^\S+ allows a time limit of only 29m; request at most that with -t$/)
+  assert.equal(s.work().copies.isDue, true)
+  s.update({ waits: 'its time limit is 2d' })
+  assert.equal(s.stays(), 'its time limit is 2d')
+  // The partition's default fits.
+  s.update(
+    { copy: {} },
+    { signed: jobWith({ policy: 'soonest', place: 'remote', walltime_seconds: 600 }) },
+  )
+  assert.ok(s.live().length > 0)
+})
+
 t('[NATIVE-12] the window of an array holds its last tasks, and grows as they start', () => {
   const s = scene({ tasks: '1-100', array: 1 }, { gates: 'all' })
   const waiting = () => s.live().filter(({ copy }) => copy && !copy.isGranted)
