@@ -1,5 +1,5 @@
 // Spares the commands that programs poll their requests for the site's name and scheduler, which do
-// not change while a daemon runs. The user's agent runs many such commands in one process.
+// not change while a daemon runs. The command server runs many such commands in one process.
 
 import { statSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,5 +1,5 @@
 // Counts the requests and programs of the listings that workflow managers poll. The commands run in
-// one process, as they do in the user's agent.
+// one process, as they do in the command server.
 
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
