@@ -66,10 +66,14 @@ export function hasColors(env: Terminal['env']): boolean {
 
 function sinkOf(stream: NodeJS.WriteStream): Sink {
   const tty = stream.isTTY === true
+  // Node would warn of a listener for each write.
+  let drained: Promise<void> | undefined
   return {
     write(data) {
       if (stream.write(data)) return Promise.resolve()
-      return new Promise((resolve) => stream.once('drain', resolve))
+      return (drained ??= new Promise((resolve) =>
+        stream.once('drain', () => resolve((drained = undefined))),
+      ))
     },
     tty,
     columns: () => widthOf(tty ? stream.columns : undefined),

@@ -46,6 +46,11 @@ t('a command behaves as in its own process', async (ctx) => {
     ['sinfo', 'trap "echo term; exit 4" TERM; kill $PPID; while :; do sleep 0.01; done', /^term/],
     ['sinfo', 'kill -USR2 $$', /^$/],
     ['sinfo | head -n 1; echo ${PIPESTATUS[0]}', 'exec yes', /^y\n141\n$/],
+    [
+      `mkfifo key; { cat key; read -r _ <key; } | { script -qec 'exec sinfo' /dev/null; echo $?; echo >key; }; rm key`,
+      'trap "echo interrupted; exit 5" INT; printf "\\3" >key; while :; do sleep 0.01; done',
+      /interrupted\r\n5\n$/,
+    ],
     ['script -qec sinfo /dev/null', 'test -t 1 && echo terminal', /^terminal/],
     [
       'sbatch -Q job.sh | wc -c; sbatch job.sh | wc -c',
@@ -180,6 +185,14 @@ t('the server holds nothing of its caller, and ends with its site', async (ctx) 
   rmSync(node.directory, { recursive: true })
   await eventually(() => servers().length === 0)
   assert.equal(sockets(), [])
+})
+
+t('the server does not outlast the session of its last caller for long', async (ctx) => {
+  const { run, take, servers } = await openServerRig(ctx)
+  await run('setsid --wait sinfo')
+  assert.equal(take('parents'), ['client'])
+  // The limit for an idle server is longer than this.
+  await eventually(() => servers().length === 0, { timeoutSeconds: 240 })
 })
 
 t('neither side talks to another user', async (ctx) => {
