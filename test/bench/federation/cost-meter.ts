@@ -11,7 +11,10 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { ignoring } from '../../../node/system/failure.ts'
 import { eventually, exitOf, type Context } from '../../harness.ts'
 
-/** A part includes the programs that it starts. `tasks` is all that Slurm starts, proxies too. */
+/**
+ * A part includes the programs that it starts. `agent` includes the command server, and `tasks` is
+ * all that Slurm starts, proxies too.
+ */
 export const parts = ['command', 'agent', 'home', 'overflow', 'host', 'Slurm', 'tasks'] as const
 export type Part = (typeof parts)[number]
 
@@ -105,10 +108,11 @@ function roleAfterExec(role: Role, pid: number, name: string, homeHostname: stri
   // The events lack the arguments. Daemons and agents still run when their event arrives.
   try {
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8')
-    if (words.includes('\0--as\0own/bring\0') || words.includes('\0own/forward\0')) return 'agent'
+    const isAgent = (word: string): boolean => words.includes(`\0${word}\0`)
+    if (['own/bring', 'own/forward', '--serve'].some(isAgent)) return 'agent'
     if (words.includes('\0overflow\0serve\0')) return 'overflow'
     if (!words.includes('\0start\0--dir\0')) return role
-    const hostname = readFileSync(`/proc/${pid}/root/etc/hostname`, 'utf8').trim()
+    const hostname = readFileSync(join(`/proc/${pid}`, 'root', 'etc/hostname'), 'utf8').trim()
     return hostname === homeHostname ? 'home' : 'host'
   } catch (error) {
     ignoring('ENOENT', 'ESRCH')(error)

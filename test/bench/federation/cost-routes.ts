@@ -138,6 +138,12 @@ export async function openCostCampus(
     ada.write(`${cwd}/../${measuredScript}`, `#!/bin/sh -e\n${path}\n${script}\n`)
     return { cwd, run: () => ada.run(`../${measuredScript} >/dev/null`, { cwd }) }
   }
+  /** The command server ends soon after a session, and the first command of the next one starts it. */
+  const warmUp = async (commands: Commands): Promise<void> => {
+    if (commands === 'Slurm') return
+    await prepare(commands, commandLines.sinfo).run()
+    await meter.untilQuiet()
+  }
   const send: CostCampus['send'] = async (name, count) => {
     const route: Route = routes[name]
     const { cwd, run } = prepare(route.commands, route.script(count))
@@ -151,6 +157,7 @@ export async function openCostCampus(
       return finished.size
     }
     await (name === 'plain' ? free(home) : fill(home))
+    await warmUp(route.commands)
     const cost = await measure(count, async () => {
       await run()
       // Watching the files costs the measured processes nothing.
@@ -172,16 +179,18 @@ export async function openCostCampus(
     return cost
   }
   let isHostWarm = false
+  let overflow: Promise<unknown> | undefined
   return {
     async repeat(commands, line, count) {
       const { run } = prepare(commands, repeated(count, line))
+      await warmUp(commands)
       return await measure(count, async () => void (await run()))
     },
     async send(name, count) {
       // A site's first job reads the environment, and a user's first command creates a key.
       if (name !== 'plain' && !isHostWarm) await send('remote', 1)
       isHostWarm ||= name !== 'plain'
-      if (name === 'overflow') await setUpOverflow(home, { skipsSelfTest: true })
+      if (name === 'overflow') await (overflow ??= setUpOverflow(home, { skipsSelfTest: true }))
       return send(name, count)
     },
     idle: (duration) => measure(1, () => pause(duration * 1_000)),

@@ -4,12 +4,13 @@
 //   GRIDNODE_BENCH_ROWS=array,overflow   default: all of `rows` below
 //   GRIDNODE_BENCH_TASKS=1000            the size of an array; GRIDNODE_BENCH_OVERFLOW for that route
 //   GRIDNODE_BENCH_SEPARATE=100          the number of separate jobs
-//   GRIDNODE_BENCH_COMMANDS=100          the repetitions of a command
+//   GRIDNODE_BENCH_COMMANDS=200          the repetitions of a command
 //   GRIDNODE_BENCH_HELD=2000             the jobs at home for `listing`
 //   GRIDNODE_BENCH_CORES=32              at each site
 
 import { loadavg } from 'node:os'
 import type { Context } from '../../harness.ts'
+import { benchContext } from '../context.ts'
 import { printRows, type Figure } from '../results.ts'
 import { parts, programsOf, sumOf, type Part, type Tally } from './cost-meter.ts'
 import {
@@ -25,7 +26,10 @@ import {
 const setting = (name: string, otherwise: number): number =>
   Number(process.env[`GRIDNODE_BENCH_${name}`] ?? otherwise)
 const [tasks, separate] = [setting('TASKS', 1_000), setting('SEPARATE', 100)]
-const [commands, held] = [setting('COMMANDS', 100), setting('HELD', 2_000)]
+const [commands, held] = [setting('COMMANDS', 200), setting('HELD', 2_000)]
+const cores = setting('CORES', 32)
+/** Fewer would give too few samples, and more would only take time. */
+const plainJobs = Math.min(200, Math.max(tasks, separate))
 
 interface Run {
   readonly campus: CostCampus
@@ -34,8 +38,7 @@ interface Run {
   plain(): Promise<Cost>
 }
 
-/** In the order in which they run. */
-const rows: Readonly<Record<string, (run: Run) => Promise<Figure[]>>> = {
+const rows = {
   commands: commandFigures,
   submit: submitFigures,
   core: routeFigures('core', tasks, `a task of submit --array of ${tasks}`),
@@ -50,6 +53,14 @@ const rows: Readonly<Record<string, (run: Run) => Promise<Figure[]>>> = {
   ),
 }
 
+/** Each group gets a new campus, because Slurm lists ended jobs for five minutes. */
+const groups = [
+  ['submit', 'core', 'remote', 'separate', 'array'],
+  ['overflow'],
+  ['commands'],
+  ['listing'],
+] as const
+
 export async function figures(ctx: Context, program: string): Promise<Figure[]> {
   const selected = process.env['GRIDNODE_BENCH_ROWS']?.split(',') ?? Object.keys(rows)
   if (!selected.every((name) => name in rows)) {
@@ -58,7 +69,6 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   const current = process.env['GRIDNODE_TEST_PROGRAM']
   process.env['GRIDNODE_TEST_PROGRAM'] = program
   ctx.after(() => (process.env['GRIDNODE_TEST_PROGRAM'] = current))
-  const campus = await openCostCampus(ctx, { cores: setting('CORES', 32), scheduling: 'default' })
   const costs = new Map<string, Cost>()
   const record: Run['record'] = async (name, measuring) => {
     const cost = await measuring
@@ -68,15 +78,23 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
     return cost
   }
   let plain: Promise<Cost> | undefined
-  const run: Run = {
-    campus,
-    record,
-    plain: () => (plain ??= record('plain', campus.send('plain', separate))),
-  }
   const measured: Figure[] = []
   try {
-    for (const [name, row] of Object.entries(rows)) {
-      if (selected.includes(name)) measured.push(...(await row(run)))
+    for (const group of groups) {
+      const names = group.filter((name) => selected.includes(name))
+      if (names.length === 0) continue
+      const own = benchContext()
+      try {
+        const campus = await openCostCampus(own, { cores, scheduling: 'default' })
+        const run: Run = {
+          campus,
+          record,
+          plain: () => (plain ??= record('plain', campus.send('plain', plainJobs))),
+        }
+        for (const name of names) measured.push(...(await rows[name](run)))
+      } finally {
+        await own.end()
+      }
     }
   } finally {
     printParts(costs)
@@ -114,14 +132,13 @@ async function commandFigures({ campus, record }: Run): Promise<Figure[]> {
         : ([`${name}, the command alone (goal: 2)`, ['command'], ['command']] as const)
     measured.push(figure(title, cpuMsOf(ours, among), "Slurm's", cpuMsOf(peer, plainAmong)))
   }
-  await campus.clear()
   return measured
 }
 
 async function submitFigures({ campus, record }: Run): Promise<Figure[]> {
   const count = Math.min(commands, 10)
-  // This fills the compile cache.
-  await campus.send('submit', 1)
+  // The first eight runs fill the code cache.
+  await campus.send('submit', 8)
   const ours = await record('submit', campus.send('submit', count))
   const node = '/opt/gridnode/node_modules/node-linux-*/bin/node -e 0'
   const peer = await record('node -e 0', campus.repeat('Slurm', node, count))
@@ -140,10 +157,12 @@ async function listingFigures({ campus, record }: Run): Promise<Figure[]> {
     const idleMs = (cpuMsOf(idle, ['home']) * busy.seconds) / idle.seconds
     return cpuMsOf(busy, ['home']) - idleMs / commands
   }
+  // The first submission creates the user's key and state.
+  await campus.repeat('gridnode', commandLines.sbatch, 1)
+  await campus.clear()
   const none = await daemonMs(0)
   await campus.repeat('gridnode', commandLines.sbatch, held)
   const many = await daemonMs(held)
-  await campus.clear()
   return [figure(`the daemon for squeue with ${held} jobs (goal: 1.5)`, many, 'no jobs', none)]
 }
 
