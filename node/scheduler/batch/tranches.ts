@@ -203,8 +203,8 @@ export async function trancheRows(
   signal: AbortSignal,
   tag: string,
 ): Promise<readonly BatchRow[]> {
-  const start = (onlyTag?: string): Promise<readonly BatchRow[]> => {
-    const rows = queryRows(scheduler, session, signal, onlyTag)
+  const start = (until: AbortSignal, onlyTag?: string): Promise<readonly BatchRow[]> => {
+    const rows = queryRows(scheduler, session, until, onlyTag)
     const release = (): void => {
       if (session.queries === own && !session.queries.next) session.queries = undefined
     }
@@ -213,8 +213,10 @@ export async function trancheRows(
     return rows
   }
   const { queries } = session
-  if (!queries) return start(tag)
-  const all = await orAborted((queries.next ??= queries.last.then(() => start())), signal)
+  if (!queries) return start(signal, tag)
+  // The shared query must outlast a caller that gives up.
+  queries.next ??= queries.last.then(() => start(session.stopping.signal))
+  const all = await orAborted(queries.next, signal)
   const rows = all.filter((row) => row.tag === tag)
   const tranche = session.tranches.get(tag)
   // The query for all jobs may omit a tranche whose tasks have ended.

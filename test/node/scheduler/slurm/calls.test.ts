@@ -14,7 +14,7 @@ import type { RunResult } from '../../../../node/scheduler/processes/exec.ts'
 import { slurmDialect } from '../../../../node/scheduler/slurm/driver.ts'
 import { testOnly } from '../../../../node/scheduler/slurm/test-only.ts'
 import { clock } from '../../../../node/system/clock.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 
 const t = suite("calls of Slurm's commands")
 
@@ -84,7 +84,7 @@ t('[BID-16] a test submission obtains the predicted start', async (ctx) => {
   assert.equal(testOnly.read(result), { kind: 'accepted', waitSeconds: 600 })
 })
 
-t('cancellations that arrive during a query share the next one', async (ctx) => {
+function queriedTranches(ctx: Context) {
   const tags = Array.from({ length: 20 }, (_, at) => `${at}`.padStart(16, '0'))
   const tranches = tags.map((tag, at) => {
     const tasks = [{ taskIndex: 0, directory: ctx.tmp() }]
@@ -96,14 +96,33 @@ t('cancellations that arrive during a query share the next one', async (ctx) => 
   const scheduler = {
     user: 'gridnode',
     dialect: { query: (params: unknown) => params, readRows: () => tags.map((tag) => ({ tag })) },
-    shell: { run: async ({ onlyTag }: { onlyTag?: string }) => queries.push(onlyTag) },
+    shell: {
+      async run({ onlyTag }: { onlyTag?: string }, signal: AbortSignal) {
+        signal.throwIfAborted()
+        queries.push(onlyTag)
+      },
+    },
   } as unknown as Scheduler
-  const session = { tranches: new Map(tranches) } as unknown as Session
-  const rowsOf = (tag: string) => trancheRows(scheduler, session, ctx.signal, tag)
+  const session = { tranches: new Map(tranches), stopping: new AbortController() } as never
+  const rowsOf = (tag: string, signal = ctx.signal) => trancheRows(scheduler, session, signal, tag)
+  return { tags, queries, rowsOf }
+}
+
+t('cancellations that arrive during a query share the next one', async (ctx) => {
+  const { tags, queries, rowsOf } = queriedTranches(ctx)
   assert.equal(
-    await Promise.all(tags.map(rowsOf)),
+    await Promise.all(tags.map((tag) => rowsOf(tag))),
     tags.map((tag) => [{ tag }]),
   )
   await rowsOf(tags[5]!)
   assert.equal(queries, [tags[0], undefined, tags[5]])
+})
+
+t('a caller that gives up does not fail the others that share its query', async (ctx) => {
+  const { tags, rowsOf } = queriedTranches(ctx)
+  const caller = new AbortController()
+  const calls = [rowsOf(tags[0]!), rowsOf(tags[1]!, caller.signal), rowsOf(tags[2]!)] as const
+  caller.abort(new Error('gave up'))
+  await assert.rejects(calls[1], /gave up/)
+  assert.equal([await calls[0], await calls[2]], [[{ tag: tags[0] }], [{ tag: tags[2] }]])
 })
