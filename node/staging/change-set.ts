@@ -5,7 +5,7 @@
 // parent is no longer a directory. Whatever cannot be examined makes the change set incomplete.
 
 import type { Dirent } from 'node:fs'
-import { lstat, opendir, readlink, type FileHandle } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import { changeSetOf, isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
@@ -16,9 +16,17 @@ import { ancestorsOf, isDiscarded } from '../../protocol/rules/jobs/roots.ts'
 import { codeOf } from '../system/failure.ts'
 import type { Baseline, CollectOptions, Comparison } from './collect.ts'
 import { below, openDirectory, pathOf, restoreAccess, type OriginalModes } from './confined.ts'
+import { callsOf } from './file-calls.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { ancestorsOf as allAncestorsOf, pathsOf } from './tree-builder.ts'
 import { walkEntriesMax, type Problem } from './walk.ts'
+
+interface CompareOptions extends Pick<
+  CollectOptions,
+  'seenAt' | 'roots' | 'signal' | 'external' | 'isStagedLink' | 'large'
+> {
+  readonly baseline: Baseline
+}
 
 /** The search for unmatched writes ends after this many. */
 const unmatchedMax = 4
@@ -26,7 +34,7 @@ const unmatchedMax = 4
 export async function compareWithBaseline(
   root: FileHandle,
   patterns: readonly OutputPattern[],
-  options: CollectOptions & { readonly baseline: Baseline },
+  options: CompareOptions,
 ): Promise<Comparison> {
   const { baseline, seenAt, roots, signal } = options
   const { staged, earlier } = baseline
@@ -42,7 +50,9 @@ export async function compareWithBaseline(
   const visit = async (directory: FileHandle, prefix: string): Promise<void> => {
     await restoreAccess(directory, originalModes)
     const inner: string[] = []
-    for await (const entry of await opendir(pathOf(directory), { bufferSize: 256 })) {
+    for await (const entry of await callsOf(directory).opendir(pathOf(directory), {
+      bufferSize: 256,
+    })) {
       signal?.throwIfAborted()
       const path = prefix + entry.name
       if (++entries > walkEntriesMax) return skip('', 'too many entries')
@@ -91,7 +101,7 @@ export async function compareWithBaseline(
 /** Returns a test for a new or changed entry that is not collected, unless there can be none. */
 function unmatchedTest(
   patterns: readonly OutputPattern[],
-  { baseline, isStagedLink, large }: CollectOptions & { readonly baseline: Baseline },
+  { baseline, isStagedLink, large }: CompareOptions,
 ): ((directory: FileHandle, entry: Dirent, path: string) => Promise<boolean>) | undefined {
   const takesAll = patterns.some(({ text }) => text === '**' || text === changedFilesPattern)
   if (takesAll || baseline.isCheckpoint || !baseline.earlier.complete) return undefined
@@ -101,12 +111,12 @@ function unmatchedTest(
   return async (directory, entry, path) => {
     if (filter.takes(path, 'file')) return false
     if (entry.isSymbolicLink()) {
-      const target = await readlink(below(directory, entry.name))
+      const target = await callsOf(directory).readlink(below(directory, entry.name))
       return links.get(path) !== target && !isStagedLink?.(path, target)
     }
     const input = files.get(path)
     if (!input) return true
-    const stats = await lstat(below(directory, entry.name), { bigint: true })
+    const stats = await callsOf(directory).lstat(below(directory, entry.name))
     const linked = large?.linkedInput(stats)
     if (linked) return linked.path !== path
     const modifiedEpochUs = Number(stats.mtimeNs / 1_000n)

@@ -117,7 +117,7 @@ export interface Collected extends BuiltTree {
 
 /** A collection in progress: the store for its files, and the inputs to compare them with. */
 export interface Collection extends Omit<CollectOptions, 'inputs'> {
-  readonly store: ChunkStore
+  readonly store: Pick<ChunkStore, 'addFile' | 'put' | 'retain'>
   readonly inputs?: Manifest | undefined
   readonly comparison?: Comparison | undefined
 }

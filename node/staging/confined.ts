@@ -5,11 +5,12 @@
 // Invariant: only `openRoot` and `openFollowing` follow links. A caller of `openFollowing`
 // must use the result only through `reopenWithin`.
 
-import { chmod, constants, mkdir, open, readlink, unlink, type FileHandle } from 'node:fs/promises'
+import { constants, mkdir, open, unlink, type FileHandle } from 'node:fs/promises'
 import { relative } from 'node:path'
 import { assert } from '../../protocol/base/assert.ts'
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { ignoreAbsent, ignoring } from '../system/failure.ts'
+import { callsOf } from './file-calls.ts'
 
 /**
  * Yields a handle that refers to a file without opening it. Valid on all supported architectures.
@@ -45,7 +46,7 @@ export function openRoot(path: string): Promise<FileHandle> {
 
 /** Returns an O_PATH handle for `name`, even if it is a link. A fifo or device is not opened. */
 export function openAny(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
-  return open(below(directory, name), O_PATH | O_NOFOLLOW)
+  return callsOf(directory).open(below(directory, name), O_PATH | O_NOFOLLOW)
 }
 
 /** Like `openAny`, for a path of at least one name. Its parents must not be links. */
@@ -56,7 +57,7 @@ export async function openNested(root: FileHandle, names: readonly string[]): Pr
 
 /** Returns an O_PATH handle for the target of the link `name`, which may be anywhere. */
 export function openFollowing(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
-  return open(below(directory, name), O_PATH)
+  return callsOf(directory).open(below(directory, name), O_PATH)
 }
 
 /**
@@ -71,21 +72,25 @@ export async function reopenWithin(
   const [top, path] = [await realPathOf(root), await realPathOf(target)]
   if (!isInside(path, top)) return undefined
   const names = path === top ? [] : relative(top, path).split('/')
-  const found = await (names.length > 0 ? openNested(root, names) : openRoot(pathOf(root)))
+  const found = await (names.length > 0 ? openNested(root, names) : reopenDirectory(root))
   const [one, other] = [await found.stat(), await target.stat()]
   if (one.dev === other.dev && one.ino === other.ino) return found
   await found.close()
   return undefined
 }
 
-/** Opens the file behind a handle for reading. The caller must have checked that it is regular. */
+function reopenDirectory(directory: FileHandle): Promise<FileHandle> {
+  return callsOf(directory).open(pathOf(directory), O_PATH | O_DIRECTORY)
+}
+
+/** Opens the file behind a handle for reading. The caller must know that it is no fifo or device. */
 export function reopenForReading(handle: FileHandle): Promise<FileHandle> {
-  return open(pathOf(handle), O_RDONLY | O_NONBLOCK | O_NOCTTY)
+  return callsOf(handle).open(pathOf(handle), O_RDONLY | O_NONBLOCK | O_NOCTTY)
 }
 
 /** Fails with ENOTDIR if `name` is a link or a file, and with ENOENT if it does not exist. */
 export function openDirectory(directory: FileHandle, name: string | Buffer): Promise<FileHandle> {
-  return open(below(directory, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
+  return callsOf(directory).open(below(directory, name), O_PATH | O_DIRECTORY | O_NOFOLLOW)
 }
 
 /** The modes that directories had before `restoreAccess`, by inode number. */
@@ -98,7 +103,7 @@ export async function restoreAccess(handle: FileHandle, originals?: OriginalMode
   const needed = stats.isDirectory() ? 0o500 : stats.isFile() ? 0o400 : 0
   if (uid !== process.getuid?.() || (mode & needed) === needed) return
   originals?.set((await handle.stat({ bigint: true })).ino, mode)
-  await chmod(pathOf(handle), (mode & 0o7777) | needed)
+  await callsOf(handle).chmod(pathOf(handle), (mode & 0o7777) | needed)
 }
 
 /** Like `openDirectory`, but creates a missing directory and then calls `onCreated`. */
@@ -122,7 +127,7 @@ export async function openDirectories(
   step: (directory: FileHandle, name: string) => Promise<FileHandle>,
 ): Promise<FileHandle> {
   const [first, ...others] = names
-  if (first === undefined) return open(pathOf(root), O_PATH | O_DIRECTORY)
+  if (first === undefined) return reopenDirectory(root)
   let at = await step(root, first)
   for (const name of others) {
     try {
@@ -153,7 +158,7 @@ export async function createFile(
 
 /** Returns the absolute path of the file behind a handle, with links resolved. */
 export function realPathOf(handle: FileHandle): Promise<string> {
-  return readlink(pathOf(handle))
+  return callsOf(handle).readlink(pathOf(handle))
 }
 
 /** Writes all of `bytes` at `position`. */

@@ -1,9 +1,10 @@
 // [STAGE-12] Detects a scratch cleaner with a file that is as old as the oldest input of a tranche.
 // It is beside the task directories, so nothing that a task does to its own files affects it.
 
-import { constants, open, type FileHandle } from 'node:fs/promises'
+import { constants, type FileHandle } from 'node:fs/promises'
 import { ignoreAbsent } from '../system/failure.ts'
 import { below, createFile, makeDirectory, openDirectories, openDirectory } from './confined.ts'
+import { callsOf } from './file-calls.ts'
 
 export interface FileTimes {
   readonly accessedEpochMs: number
@@ -44,9 +45,8 @@ export async function sentinelState(spool: FileHandle, tranche: string): Promise
   ).catch(ignoreAbsent)
   if (!directory) return 'unknown'
   // Unlike stat(2), open(2) makes an NFS client ask the server.
-  await using file = await open(
-    below(directory, 'oldest'),
-    O_RDONLY | O_NOFOLLOW | O_NONBLOCK,
-  ).catch(ignoreAbsent)
+  await using file = await callsOf(directory)
+    .open(below(directory, 'oldest'), O_RDONLY | O_NOFOLLOW | O_NONBLOCK)
+    .catch(ignoreAbsent)
   return file ? 'intact' : 'removed'
 }

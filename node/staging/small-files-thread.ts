@@ -13,6 +13,7 @@ import type { CollectPart, ResultPart } from './result-parts.ts'
 import type { SmallRequest, SmallResponse } from './small-files-worker.ts'
 import type { CollectSmall, PlaceSmall, SmallTree } from './small-files.ts'
 import type { SmallChunkWorker } from './spool/chunk-files.ts'
+import type { ReaderName, ReadTask, ResultOf } from './task-readers.ts'
 
 export interface SmallFiles extends SmallChunkWorker {
   /** Returns the tasks that are left to the general path. */
@@ -25,6 +26,10 @@ export interface SmallFiles extends SmallChunkWorker {
   part(request: CollectPart): Promise<ResultPart | undefined>
   /** Returns the tasks that are left to the general path. */
   remove(tranche: string, tasks: readonly number[]): Promise<readonly number[]>
+  /** Returns undefined if the work is left to the main thread. */
+  readTask<Name extends ReaderName>(
+    request: ReadTask<Name>,
+  ): Promise<{ readonly result: ResultOf<Name> } | undefined>
   close(): Promise<void>
 }
 
@@ -43,6 +48,8 @@ function filesOf(request: SmallRequest): number {
       return 1
     case 'placeChunks':
       return request.files.length
+    case 'readTask':
+      return request.name === 'isShared' ? filesToStart : 1
     default:
       return filesToStart
   }
@@ -141,6 +148,7 @@ export function openSmallFiles(root: Opened, onLost: (cause: unknown) => void): 
       const bytes = await send({ kind: 'read', ...request })
       return bytes instanceof Uint8Array ? bytes : undefined
     },
+    readTask: (request) => send({ kind: 'readTask', ...request }) as Promise<never>,
     async close() {
       end()
       await worker?.terminate()

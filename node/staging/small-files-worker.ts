@@ -12,6 +12,7 @@ import {
   type PlaceSmall,
   type SmallTree,
 } from './small-files.ts'
+import { readBlocking, type ReadTask } from './task-readers.ts'
 
 export type SmallRequest =
   | ({ readonly kind: 'place' } & PlaceSmall)
@@ -21,11 +22,13 @@ export type SmallRequest =
   | ({ readonly kind: 'placeChunks' } & PlaceChunks)
   | ({ readonly kind: 'keep' } & WriteChunk)
   | ({ readonly kind: 'read' } & ReadChunk)
+  | ({ readonly kind: 'readTask' } & ReadTask)
 
 export type SmallResponse =
   | readonly number[]
   | SmallTree
   | ResultPart
+  | { readonly result: unknown }
   | true
   | Uint8Array
   | undefined
@@ -34,7 +37,7 @@ export type SmallResponse =
 const root = { fd: Number(workerData) }
 const parts = openResultParts(root)
 
-function handle(request: SmallRequest): SmallResponse {
+function handle(request: SmallRequest): SmallResponse | Promise<SmallResponse> {
   switch (request.kind) {
     case 'place':
       return placeSmall(root, request)
@@ -50,9 +53,19 @@ function handle(request: SmallRequest): SmallResponse {
       return writeChunk(request) || undefined
     case 'read':
       return readChunk(request)
+    case 'readTask':
+      return readBlocking(root, request)
   }
 }
 
+async function respond(requests: readonly SmallRequest[]): Promise<void> {
+  const responses: SmallResponse[] = []
+  for (const request of requests) responses.push(await handle(request))
+  parentPort?.postMessage(responses)
+}
+
+/** Responses must keep the order of their requests. A rejection ends the thread. */
+let responded = Promise.resolve()
 parentPort?.on('message', (requests: readonly SmallRequest[]) => {
-  parentPort?.postMessage(requests.map(handle))
+  responded = responded.then(() => respond(requests))
 })

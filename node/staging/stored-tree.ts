@@ -15,13 +15,15 @@ import { BoundedMap } from '../system/bounded-map.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import { ignoreStagingError, StagingError } from './staging-error.ts'
 
+type ChunkTarget = Pick<ChunkStore, 'put' | 'retain'>
+
 export const emptyManifest: Manifest = { files: [], directories: [] }
 
 /**
  * Caches the chunk lists of recently stored trees, but only small ones, such as typical task
  * results.
  */
-const recent = new WeakMap<ChunkStore, BoundedMap<Hash, readonly Hash[]>>()
+const recent = new WeakMap<ChunkTarget, BoundedMap<Hash, readonly Hash[]>>()
 const recentTreesMax = 1_000
 const recentChunksMax = 64
 
@@ -30,7 +32,7 @@ const recentChunksMax = 64
  * @throws TREE_TOO_LARGE, SPOOL_FULL
  */
 export async function storeTree(
-  store: ChunkStore,
+  store: ChunkTarget,
   manifest: Manifest,
   owner: string,
 ): Promise<Hash> {
@@ -44,7 +46,7 @@ export async function storeTree(
 
 /** Like `storeTree`, for a tree that is already packed. It may include new file chunks. */
 export async function storePacked(
-  store: ChunkStore,
+  store: ChunkTarget,
   tree: {
     readonly treeHash: Hash
     readonly manifest: Manifest
@@ -59,7 +61,7 @@ export async function storePacked(
   noteStored(store, treeHash, all)
 }
 
-function noteStored(store: ChunkStore, treeHash: Hash, all: readonly Hash[]): void {
+function noteStored(store: ChunkTarget, treeHash: Hash, all: readonly Hash[]): void {
   if (all.length > recentChunksMax) return
   let trees = recent.get(store)
   if (!trees) recent.set(store, (trees = new BoundedMap<Hash, readonly Hash[]>(recentTreesMax)))

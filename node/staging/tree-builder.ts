@@ -45,7 +45,7 @@ export interface LargeResults {
 
 interface BuildOptions {
   readonly large?: LargeResults | undefined
-  readonly store: ChunkStore
+  readonly store: Pick<ChunkStore, 'addFile'>
   /**
    * Size limit for new and changed files. The standard streams have a separate limit of this size.
    */

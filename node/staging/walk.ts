@@ -5,8 +5,8 @@
 // The number of entries and the depth (through the path length) are bounded. A link loop ends at
 // the directory that is its own ancestor.
 
-import type { BigIntStats, Dir, Stats } from 'node:fs'
-import { lstat, opendir, readlink, type FileHandle } from 'node:fs/promises'
+import type { BigIntStats, Dirent, Stats } from 'node:fs'
+import type { FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
 import { isLinked } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf, pathErrorTexts } from '../../protocol/rules/jobs/manifest.ts'
@@ -14,6 +14,7 @@ import type { UnreturnedReason } from '../../protocol/rules/jobs/unreturned.ts'
 import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import { below, openAny, openFollowing, pathOf, realPathOf, reopenWithin } from './confined.ts'
+import { callsOf } from './file-calls.ts'
 import { quoted, StagingError } from './staging-error.ts'
 
 export interface Problem {
@@ -84,11 +85,14 @@ async function walkDirectory(
     })
     return
   }
-  let listing: Dir
+  let listing: AsyncIterable<Dirent>
   try {
     await walk.prepare?.(directory)
     // Latin-1 preserves the bytes of names that are not UTF-8.
-    listing = await opendir(pathOf(directory), { encoding: 'latin1', bufferSize: 256 })
+    listing = await callsOf(directory).opendir(pathOf(directory), {
+      encoding: 'latin1',
+      bufferSize: 256,
+    })
   } catch (error) {
     walk.problem({ path, reason: 'unreadable', problem: `cannot be listed (${codeOf(error)})` })
     return
@@ -178,9 +182,9 @@ async function resolve(
     await found.close()
     found = undefined
     isLink = true
-    const content = await readlink(below(directory, name))
-    isPreserved =
-      walk.link?.(path, content, await lstat(below(directory, name), { bigint: true })) ?? false
+    const [calls, link] = [callsOf(directory), below(directory, name)]
+    const content = await calls.readlink(link)
+    isPreserved = walk.link?.(path, content, await calls.lstat(link)) ?? false
     if (isPreserved) state.preserved.add(path)
     isPreserved ||= isLinked(path, state.preserved)
     await using target = await openFollowing(directory, name)

@@ -6,7 +6,6 @@ import {
   chmod,
   chown,
   lchown,
-  lstat,
   mkdir,
   readdir,
   rename,
@@ -28,45 +27,27 @@ import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { codeOf, ignoreAbsent, ignoring, messageOf } from '../system/failure.ts'
 import { temporaryName } from '../system/generation.ts'
 import type { Logger } from '../system/logger.ts'
-import { compareWithBaseline } from './change-set.ts'
 import type { ChunkStore } from './chunk-store.ts'
-import { hasOutsideWrites } from './collect-outside.ts'
-import { collectParts } from './collect-parts.ts'
-import { collectTree, type Collected, type CollectOptions } from './collect.ts'
+import { collectDirectory, readTask } from './collect-directory.ts'
+import type { Collected, CollectOptions } from './collect.ts'
 import {
   below,
   createFile,
   makeDirectory,
   openDirectories,
   openDirectory,
-  openNested,
   openRoot,
   pathOf,
-  readPart,
-  restoreAccess,
 } from './confined.ts'
 import { openDiskReserve } from './disk-reserve.ts'
 import { inspectPath, type InspectedPath } from './inspect.ts'
 import { placeTree, type CachedInputs } from './place.ts'
 import { removeTree } from './removal.ts'
-import {
-  placeSentinel,
-  sentinelName,
-  sentinelState,
-  type FileTimes,
-  type SentinelState,
-} from './sentinel.ts'
+import { placeSentinel, sentinelName, type FileTimes, type SentinelState } from './sentinel.ts'
 import { openSmallFiles } from './small-files-thread.ts'
-import { smallBytes, type PlaceSmall } from './small-files.ts'
-import { StagingError, writeError } from './staging-error.ts'
-import { storePacked } from './stored-tree.ts'
-
-interface Peeked {
-  readonly bytes: Uint8Array
-  /** The offset for the next peek. */
-  readonly offset: number
-  readonly sizeBytes: number
-}
+import type { PlaceSmall } from './small-files.ts'
+import { writeError } from './staging-error.ts'
+import { openTask, type Peeked } from './task-readers.ts'
 
 export interface Workspace {
   directory(trancheId: TrancheId, taskIndex: number): string
@@ -91,6 +72,11 @@ export interface Workspace {
     patterns: readonly OutputPattern[],
     options: CollectOptions,
   ): Promise<Collected>
+  /**
+   * Returns whether the owner and the group of the tranche's directory can read everything in a job's
+   * directory or, with `isShallow`, list it and its `.gridnode/`. Returns false if in doubt.
+   */
+  isShared(directory: string, options?: { readonly isShallow?: boolean }): Promise<boolean>
   /** [STAGE-12] The sentinel lasts until `removeTasks`. */
   placeSentinel(trancheId: TrancheId, oldest: FileTimes): Promise<void>
   sentinelState(trancheId: TrancheId): Promise<SentinelState>
@@ -168,16 +154,9 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
     directory: string,
     work: (handle: FileHandle) => Promise<T>,
   ): Promise<T> => {
-    await using handle = await openDirectories(root, namesOf(directory), openDirectory)
+    await using handle = await openTask(root, namesOf(directory))
     return await work(handle)
   }
-  /** A failed collection is not charged, so `chmod 0 . .gridnode` must not cause one. */
-  const unlock = (directory: string): Promise<void> =>
-    opened(directory, async (handle) => {
-      await restoreAccess(handle)
-      await using own = await openDirectory(handle, reservedName)
-      await restoreAccess(own)
-    }).catch(ignoring('ENOENT', 'ENOTDIR'))
   const remove = async (directory: string): Promise<void> => {
     const [tranche, task] = namesOf(directory)
     const parent = await openDirectory(root, tranche).catch(ignoreAbsent)
@@ -206,6 +185,7 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
   }
   const [small, remover] = [openSmallFiles(root, onLost), openSmallFiles(root, onLost)]
   store.useSmallChunkWorker(small)
+  const reading = { root, small }
   /** Places the small files of a large tree and returns the remaining files. */
   const placeSmallOf = async (
     { files }: Manifest,
@@ -261,66 +241,17 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       if (request.account) await chmod(pathOf(root), 0o711)
       return small.place({ ...request, freeBytesMin: reserve.reserveBytes })
     },
-    async collect(directory, patterns, collectOptions) {
-      const { owner, bytesMax, streams, attributes, external, baseline } = collectOptions
-      const [tranche, task] = namesOf(directory)
-      const globs = patterns.map(({ text }) => text)
-      const request = { tranche, task: Number(task), patterns: globs }
-      const { outsideOf } = collectOptions
-      // Unlocking costs more than the whole fast path, which declines a locked directory.
-      const startsFast = !baseline && outsideOf === undefined
-      if (!startsFast) await unlock(directory)
-      const hasOutside =
-        outsideOf !== undefined &&
-        (await opened(directory, (handle) => hasOutsideWrites(handle, outsideOf)))
-      const mayBeSmall =
-        (collectOptions.large?.bytesMin ?? Infinity) > smallBytes &&
-        streams &&
-        !hasOutside &&
-        !external &&
-        !collectOptions.roots &&
-        /^\d+$/.test(task)
-      const comparison =
-        baseline &&
-        (await opened(directory, (handle) =>
-          compareWithBaseline(handle, patterns, { ...collectOptions, baseline }),
-        ))
-      const changes = comparison?.changes
-      const hasProblems =
-        changes?.complete === false && (baseline?.keepsInputs || changes.deleted.length > 0)
-      const tree =
-        mayBeSmall && !hasProblems && !comparison?.originalModes.size && !collectOptions.restore
-          ? await small.collect({ ...request, bytesMax, attributes, changes })
-          : undefined
-      if (tree) {
-        await storePacked(store, tree, owner)
-        return { ...tree, problems: [], problemCount: 0 }
-      }
-      if (startsFast) await unlock(directory)
-      const collection = {
-        ...collectOptions,
-        store,
-        comparison,
-        outsideOf: hasOutside ? outsideOf : undefined,
-        inputs: await collectOptions.inputs?.(),
-      }
-      return opened(directory, async (handle) => {
-        const params = { ...collection, ...request, directory: handle }
-        const collected = mayBeSmall && (await collectParts(small, params))
-        return collected || collectTree(handle, patterns, collection)
-      })
+    collect: (directory, patterns, collectOptions) =>
+      collectDirectory({ ...reading, store }, namesOf(directory), patterns, collectOptions),
+    async isShared(directory, { isShallow = false } = {}) {
+      const params = { task: namesOf(directory), isShallow }
+      return (await small.readTask({ name: 'isShared', params }))?.result === true
     },
     placeSentinel: (trancheId, oldest) => placeSentinel(root, trancheId, oldest),
-    sentinelState: (trancheId) => sentinelState(root, trancheId),
+    sentinelState: (tranche) => readTask(reading, 'sentinel', { tranche }),
     async marker(directory, names) {
-      await unlock(directory)
-      return opened(directory, async (handle) => {
-        await using own = await openDirectory(handle, reservedName)
-        for (const name of names) {
-          if (await lstat(below(own, name)).catch(() => undefined)) return name
-        }
-        return undefined
-      }).catch(ignoring('ENOENT', 'ENOTDIR'))
+      const found = await readTask(reading, 'marker', { task: namesOf(directory), names })
+      return names.find((name) => name === found)
     },
     replaceOwnFile: (directory, name, text) =>
       opened(directory, async (handle) => {
@@ -333,10 +264,10 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
         }
         await rename(below(own, temporaryName(name)), below(own, name))
       }),
-    peek: (directory, stream, { offset, bytesMax }) =>
-      opened(directory, (handle) =>
-        peekFile(handle, stream, { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }),
-      ),
+    async peek(directory, name, { offset, bytesMax }) {
+      const range = { offset, bytesMax: Math.min(bytesMax, peekBytesMax) }
+      return await readTask(reading, 'peek', { task: namesOf(directory), name, ...range })
+    },
     inspect: (directory, path, range) =>
       opened(directory, (handle) => inspectPath(handle, path, range)),
     async changeOwner(directory, account, except) {
@@ -408,30 +339,6 @@ async function makeDirectories(
       if (codeOf(error) !== 'ENOENT' || tries === 3) throw writeError(error, where, 4096)
     }
   }
-}
-
-async function peekFile(
-  directory: FileHandle,
-  stream: string,
-  range: { readonly offset: number; readonly bytesMax: number },
-): Promise<Peeked> {
-  const { offset } = range
-  try {
-    await using found = await openNested(directory, [reservedName, stream])
-    const stats = await found.stat()
-    if (!stats.isFile()) throw outputReplaced(stream)
-    const bytes = await readPart(found, stats.size, range)
-    return { bytes, offset: offset + bytes.length, sizeBytes: stats.size }
-  } catch (error) {
-    if (codeOf(error) === 'ENOTDIR') throw outputReplaced(stream)
-    if (codeOf(error) !== 'ENOENT') throw error
-    return { bytes: new Uint8Array(0), offset, sizeBytes: 0 }
-  }
-}
-
-function outputReplaced(stream: string): StagingError {
-  const what = `${reservedName}/${stream} is no longer the job's output file`
-  return new StagingError('PATH_REFUSED', `${what}: the job has replaced it`)
 }
 
 async function removeIfEmpty(root: FileHandle, name: string): Promise<void> {

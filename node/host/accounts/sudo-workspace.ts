@@ -44,15 +44,15 @@ const appendOriginals = `{
  * groups. Only such files are changed, because a change also sets the time that orders the results.
  */
 const shareTree = `chmod u+rx,g+rx -- "$1" && cd -- "$1" || exit 0
-group=$(id -g)
+user=$(id -u) group=$(id -g)
 closed='( ! -perm -440 -o -type d ! -perm -110 )'
 chmod u+rwx,g+rx ${reservedName}
 find ${reservedName} -mindepth 1 -maxdepth 1 ! -type l ! -path ${outsideDirectory} \\
   -exec chmod -R u+rwX,g+rX {} +
-find . -path './${reservedName}/*' ! -path './${outsideDirectory}*' -prune -o ! -type l -uid "$(id -u)" \\( $closed -o ! -gid "$group" \\) \\
+find . -path './${reservedName}/*' ! -path './${outsideDirectory}*' -prune -o ! -type l -uid "$user" \\( $closed -o ! -gid "$group" \\) \\
   -printf '%m %C@ %P\\0' -type d ! -perm -500 -exec chmod u+rx {} \\; | ${appendOriginals}
 find . ! -type l $closed -exec chmod u+rX,g+rX {} +
-find . -uid "$(id -u)" ! -gid "$group" -exec chgrp -h "$group" {} +; :`
+find . -uid "$user" ! -gid "$group" -exec chgrp -h "$group" {} +; :`
 const sharePaths = `top=$1
 for path; do
   [ ! -h "$path" ] && [ -e "$path" ] || break
@@ -89,12 +89,15 @@ export function withJobAccounts(workspace: Workspace): Workspace {
   return {
     ...workspace,
     async collect(directory, patterns, options) {
-      await asOwner(directory, shareTree, [directory], { signal: options.signal })
+      // Most tasks leave nothing to share, and sudo would cost more than the rest of the collection.
+      if (!(await workspace.isShared(directory)))
+        await asOwner(directory, shareTree, [directory], { signal: options.signal })
       const restore = options.attributes ? await readOriginals(workspace, directory) : undefined
       return workspace.collect(directory, patterns, { ...options, restore })
     },
     async marker(directory, names) {
-      await asOwner(directory, sharePaths, [directory, join(directory, reservedName)])
+      if (!(await workspace.isShared(directory, { isShallow: true })))
+        await asOwner(directory, sharePaths, [directory, join(directory, reservedName)])
       return workspace.marker(directory, names)
     },
     async replaceOwnFile(directory, name, text) {
