@@ -7,15 +7,21 @@
 
 import { userInfo } from 'node:os'
 import type { HostContract, HostTranche } from '../../../protocol/machine/model/host-records.ts'
+import type { ChosenAccount } from '../../../protocol/rules/market/contract.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { usesSudo } from '../../scheduler/processes/switch-account.ts'
+import { BoundedMap } from '../../system/bounded-map.ts'
+import { clock } from '../../system/clock.ts'
 import { Problem } from '../../system/failure.ts'
 import { requireOwner } from '../in-place/owner-work.ts'
 
 const timeoutMs = 60_000
 /** Lowest uid of regular user accounts on all common distributions. */
 export const userUidMin = 1_000
+/** Submission follows staging at once, and a lookup starts at least two programs. */
+const reuseMs = 5_000
+const recent = new BoundedMap<string, { account: LocalAccount; atMs: number }>(256)
 
 /**
  * Returns the job account of a tranche, or undefined if it runs under the daemon's account.
@@ -27,8 +33,21 @@ export async function accountOf(
   signal: AbortSignal,
 ): Promise<LocalAccount | undefined> {
   const chosen = contract.account
-  const account = chosen && (await localAccount(chosen.name, chosen.owner.user, signal))
+  const account = chosen && (await contractAccount(contract.id, chosen, signal))
   if (tranche.asOwner) requireOwner(tranche.asOwner, account)
+  return account
+}
+
+async function contractAccount(
+  contract: string,
+  { name, owner }: ChosenAccount,
+  signal: AbortSignal,
+): Promise<LocalAccount> {
+  const [key, atMs] = [`${contract} ${name} ${owner.user}`, clock.monotonicMs()]
+  const known = recent.get(key)
+  if (known && atMs - known.atMs < reuseMs) return known.account
+  const account = await localAccount(name, owner.user, signal)
+  recent.set(key, { account, atMs })
   return account
 }
 
