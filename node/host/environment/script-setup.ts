@@ -11,7 +11,7 @@ import { isPlainName } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { unloadedDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { submitFiles, submitSetup } from '../children/task-commands.ts'
-import { allowSubmissions, refuseSubmissions } from '../foreign-scripts/own-job.ts'
+import { allowSubmissions, makeExecutable, refuseSubmissions } from '../foreign-scripts/own-job.ts'
 import { hasPreface } from '../foreign-scripts/variables.ts'
 import type { TaskEnvironment } from './task-environment.ts'
 
@@ -105,7 +105,7 @@ function inPlaceLines({ directory, submitCommands }: TaskEnvironment): string[] 
 }
 
 /** A task on several nodes keeps the name of its account, but not for paths such as `/scratch/$(whoami)`. */
-const whoamiSetup = `printf '#!/bin/sh\\necho "$USER"\\n' >.gridnode/bin/whoami && chmod 700 .gridnode/bin/whoami`
+const whoamiSetup = `printf '#!/bin/sh\\necho "$USER"\\n' >.gridnode/bin/whoami && ${makeExecutable} .gridnode/bin/whoami`
 
 /** An image may lack env(1), so it is used there only for names that a shell cannot set. */
 function execLines({ special, hasImage }: TaskEnvironment): string[] {
@@ -121,7 +121,9 @@ function variableLines(environment: TaskEnvironment): string[] {
   return [
     ...(removed.length > 0 ? [`unset ${removed.join(' ')}`] : []),
     ...(mayLackHome && !environment.hasImage
-      ? ['[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; mkdir -p "$HOME"; }']
+      ? [
+          '[ -d "$HOME" ] || { export HOME="$PWD/.gridnode/tmp"; [ -d "$HOME" ] || mkdir -p "$HOME"; }',
+        ]
       : []),
     ...[...defaults].map(
       ([name, value]) => `if [ -z "\${${name}+set}" ]; then
@@ -135,7 +137,9 @@ fi`,
   [ ! -e "$gn_entry" ] || export ${name}="\${${name}:+$${name}:}$gn_entry"
 done`,
     ),
-    ...scratch.map((name) => `export ${name}="$PWD/.gridnode/tmp"; mkdir -p "$${name}"`),
+    ...scratch.map(
+      (name) => `export ${name}="$PWD/.gridnode/tmp"; [ -d "$${name}" ] || mkdir -p "$${name}"`,
+    ),
     ...(scratch.length > 0 ? [`export ${scratchCopy}="$PWD/.gridnode/tmp"`] : []),
   ]
 }

@@ -2,12 +2,13 @@
 
 import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { readNodeName } from '../../scheduler/processes/node-name.ts'
 
 /**
  * [VAR-3] Saves the node list of the host's scheduler in gn_nodes, one name per line, before the
  * scheduler's variables are removed.
  */
-export const nodesSetup = `gn_here=$(hostname 2>/dev/null || uname -n)
+export const nodesSetup = `${readNodeName('gn_here')}
 gn_nodes= gn_tasks= gn_gpus=\${SLURM_JOB_GPUS:-\${CUDA_VISIBLE_DEVICES:-$ROCR_VISIBLE_DEVICES}}
 if [ -n "$SLURM_JOB_NODELIST" ]; then
   gn_tasks=$SLURM_TASKS_PER_NODE

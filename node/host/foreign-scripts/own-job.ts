@@ -6,7 +6,7 @@
 
 import { posix } from 'node:path'
 import { shownId, shownTaskId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
-import { quotedWord } from '../../../protocol/base/shell-word.ts'
+import { quotedWord, singleQuoted } from '../../../protocol/base/shell-word.ts'
 import { slurmPathsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { slurmPathsIn, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
@@ -61,13 +61,16 @@ export const noSubmission =
 
 const common = readProgram('./programs/own-job.sh', import.meta.url)
 
+/** Keeps the group's read access, without which the daemon needs sudo to collect a task. */
+export const makeExecutable = 'LC_ALL=C chmod -R u=rwx,g-w,o='
+
 /** Shell code that rejects submissions, for a task without a preface on a host with a scheduler. */
 export const refuseSubmissions = `mkdir -p .gridnode/bin
 for gn_name in ${submitCommands.join(' ')}; do
   ! command -v $gn_name >/dev/null || printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' \\
     $gn_name ${quotedWord(quotedWord(noSubmission))} >.gridnode/bin/$gn_name
 done
-chmod -R 700 .gridnode/bin
+${makeExecutable} .gridnode/bin
 PATH=$PWD/.gridnode/bin:$PATH`
 
 /** Shell code that removes the commands with which the preface rejects submissions. */
@@ -75,8 +78,8 @@ export const allowSubmissions = `rm -f ${submitCommands.map((name) => `.gridnode
 
 /**
  * Returns shell code for the preface that writes the commands to `.gridnode/bin`. It must run
- * before that directory is added to PATH and before the variables of the host's scheduler are
- * removed.
+ * after `nodesSetup`, before that directory is added to PATH, and before the variables of the host's
+ * scheduler are removed. `stepSetup` makes them executable.
  */
 export function ownJobCommands(own: OwnJob, named: JobVariables['named']): string {
   const { document, task, restarts } = own
@@ -101,23 +104,21 @@ export function ownJobCommands(own: OwnJob, named: JobVariables['named']): strin
     ...submitCommands.map((name) => `${name}:submit`),
     ...names.map((name) => `${name}:${name}`),
   ]
-  return `mkdir -p .gridnode/bin
-gn_started=$(date +%s) gn_scontrol=
-[ -z "$SLURM_JOB_ID" ] || gn_scontrol=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}; command -v scontrol)
-printf '%s\\n' "$gn_started" $$ "$(uname -n)" "$GRIDNODE_WALLTIME_SECONDS" "$gn_scontrol" \\
-  "$PWD" >.gridnode/job
-cat >.gridnode/commands <<'GN_PROGRAM_END'
-{ read -r gn_started; read -r gn_pid; read -r gn_node; read -r gn_walltime; read -r gn_scontrol
+  const commands = `{ read -r gn_started; read -r gn_pid; read -r gn_node; read -r gn_walltime; read -r gn_scontrol
   read -r gn_directory; } <"$gn_own/job"
 ${lines.join('\n')}
 ${common}
-${functions}
-GN_PROGRAM_END
+${functions}`
+  return `[ -d .gridnode/bin ] || mkdir -p .gridnode/bin
+gn_started=$(LC_ALL=C date +%s) gn_scontrol=
+[ -z "$SLURM_JOB_ID" ] || gn_scontrol=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}; command -v scontrol)
+printf '%s\\n' "$gn_started" $$ "$gn_here" "$GRIDNODE_WALLTIME_SECONDS" "$gn_scontrol" \\
+  "$PWD" >.gridnode/job
+printf '%s\\n' ${singleQuoted(commands)} >.gridnode/commands
 for gn_name in ${handlers.join(' ')}; do
   printf '%s\\n' '#!/bin/sh' "gn_command=\${gn_name%:*}"' gn_own=\${0%/*}/..' \\
     '. "$gn_own/commands"' "command_\${gn_name#*:}"' "$@"' >".gridnode/bin/\${gn_name%:*}"
 done
-chmod 700 .gridnode/bin/*
 export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
 }
 

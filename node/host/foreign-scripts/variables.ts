@@ -47,7 +47,7 @@ export function hasPreface({ dialect, seen_at: seenAt }: JobDocument): boolean {
 const runScript = 'exec "$PWD/.gridnode/script" "$@"\n'
 
 /** [FORWARD-6] Lets a session signal only the script, as `scancel --batch` does. */
-const pidSetup = 'echo "$$ $(readlink /proc/self/ns/pid 2>/dev/null)" >.gridnode/pid'
+const pidSetup = 'echo "$$ $(LC_ALL=C readlink /proc/self/ns/pid 2>/dev/null)" >.gridnode/pid'
 
 /** Returns the preface of a task, or undefined if the job needs none. */
 export function dialectPreface(facts: TaskFacts): string | undefined {
@@ -246,9 +246,7 @@ function launcherSetup(document: JobDocument, exported: readonly string[]): stri
       ? []
       : [
           `case $gn_wrapped in *' ${name} '*) ;; *)
-  { echo "#!$gn_shell"; cat; } >.gridnode/bin/${name} <<'GN_PROGRAM_END'
-${divided}${program}GN_PROGRAM_END
-  chmod 700 .gridnode/bin/${name} ;;
+  printf '#!%s\\n%s' "$gn_shell" ${singleQuoted(`${divided}${program}`)} >.gridnode/bin/${name} ;;
 esac`,
         ]),
     'PATH=$PWD/.gridnode/bin:$PATH',
@@ -287,10 +285,9 @@ const scratchPatterns = ['*_*TMP*', '*SCRATCH*', '*JOBFS*']
 function unsetHostVariables({ home, site }: TaskFacts, given: ReadonlySet<string>): string {
   const preserved = [...given].filter((name) => /^[A-Za-z_][A-Za-z0-9_]*$/.test(name))
   const keep = [...settings, ...preserved, ...(home === site ? scratchPatterns : [])].join('|')
-  return `for gn_name in $(env | sed -n -e 's/^\\(SLURMD*_[A-Za-z0-9_]*\\)=.*/\\1/p' \\
-  -e 's/^\\(SBATCH_[A-Za-z0-9_]*\\)=.*/\\1/p' -e 's/^\\(PBS_[A-Za-z0-9_]*\\)=.*/\\1/p' \\
-  -e 's/^\\(LSB_[A-Za-z0-9_]*\\)=.*/\\1/p' -e 's/^\\(SGE_[A-Za-z0-9_]*\\)=.*/\\1/p') \\
-  ${plainNames}; do
+  const prefixed = 'SLURM_* | SLURMD_* | SBATCH_* | PBS_* | LSB_* | SGE_*'
+  return `for gn_name in $gn_exported; do
+  case $gn_name in ${prefixed} | ${plainNames.replaceAll(' ', ' | ')}) ;; *) continue ;; esac
   case $gn_name in ${keep}) ;; *) unset "$gn_name" ;; esac
 done`
 }

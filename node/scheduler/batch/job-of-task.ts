@@ -193,7 +193,10 @@ export async function createRecords(
   // Run as the account, because a symbolic link in its directories could point anywhere. With
   // `set -C` alone, the shell would still open a FIFO and wait for a reader.
   const lines = `set -C; text=$1; shift
-for path; do mkdir -p "\${path%/*}"; [ -e "$path" ] || printf %s "$text" >"$path"; done 2>/dev/null; :`
+for path; do
+  [ -d "\${path%/*}" ] || mkdir -p "\${path%/*}"
+  [ -e "$path" ] || printf %s "$text" >"$path"
+done 2>/dev/null; :`
   const argv = ['/bin/sh', '-c', lines, 'sh', text, ...paths]
   requireSuccess('sh', await shell.run({ argv, account }, signal))
 }

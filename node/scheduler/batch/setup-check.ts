@@ -9,6 +9,7 @@ import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { nodePattern, quickMsMax } from '../../../protocol/rules/jobs/failures.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { EndedTask, Submission, TaskStatus } from '../driver.ts'
+import { readNodeName } from '../processes/node-name.ts'
 import { setupFailure, whyNotStarted } from '../processes/setup-failure.ts'
 import { readRecord } from '../processes/task-records.ts'
 import { systemLayerIn } from '../system-entry.ts'
@@ -46,7 +47,7 @@ export function checkedStart(
     ...(moduleHome && !isBrought(moduleHome) ? [moduleCheck(moduleHome)] : []),
     ...(mpiPlugin === undefined ? [] : [mpiCheck(mpiPlugin, environment['GRIDNODE_HOST_PATH'])]),
   ]
-  const lines = ['uname -n >"$base.setup"', ...checks]
+  const lines = [readNodeName('gn_node'), 'echo "$gn_node" >"$base.setup"', ...checks]
   if (prefix.length === 0) {
     const all = checks.length === 0 ? [] : [...lines, 'true >"$base.setup" || exit 125']
     return { lines: all.join('\n  '), argv: command }

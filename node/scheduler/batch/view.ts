@@ -157,12 +157,14 @@ export const realProgramsName = '.gridnode/real'
 /**
  * Mounts the wrapper over srun, so that it also runs when a script uses the absolute path or resets
  * PATH. The real program is mounted elsewhere, unless it depends on its location. The task's
- * directory has only a link to it, which `chmod -R` ignores.
+ * directory has only a link to it, which `chmod -R` ignores. bubblewrap would create its parents
+ * without access for the group, so that the daemon would need sudo to collect the task.
  */
 const mountSrunWrapper = `if [ -n "$SLURM_JOB_ID" ] && [ -d ${realProgramsName} ] &&
-  gn_tool=$(command -v srun) && gn_tool=$(readlink -f "$gn_tool") &&
+  gn_tool=$(command -v srun) && gn_resolve "$gn_tool" && gn_tool=$gn_resolved &&
   [ "\${gn_tool##*/}" = srun ] && ! LC_ALL=C grep -qa -e '[$]ORIGIN' -e '^#!' "$gn_tool"; then
-  mkdir -p .gridnode/bin && true >>.gridnode/bin/srun && gn_note /${realProgramsName}/srun &&
+  gn_ensure .gridnode/bin && true >>.gridnode/bin/srun && gn_note /${realProgramsName}/srun &&
+    gn_create_later /${realProgramsName} &&
     gn_link /${realProgramsName}/srun ${realProgramsName}/srun &&
     set -- --ro-bind "$gn_tool" /${realProgramsName}/srun \\
       --ro-bind "$gn_here/.gridnode/bin/srun" "$gn_tool" "$@"
@@ -235,23 +237,41 @@ const listEntries = `gn_list() {
 
 /**
  * Shell functions. gn_note lists a path that is not a result. gn_link creates a link, which
- * bubblewrap 0.4 would refuse to do if another process of the task has done it.
+ * bubblewrap 0.4 would refuse to do if another process of the task has done it. gn_resolve sets
+ * gn_resolved to the real path. gn_create_later leaves a directory to one mkdir at the end, because
+ * each program costs a short task about 1 ms.
  */
-const storage = `gn_files=$gn_here/${outsideFiles}
+const storage = `gn_files=$gn_here/${outsideFiles} gn_is_first=
+gn_ensure() { [ -d "$1" ] || LC_ALL=C mkdir -p "$@"; }
+gn_resolve() {
+  gn_resolved=$1 gn_part=$1
+  case $1/ in *//* | */./* | */../* | [!/]*) ;; *)
+    while [ -n "$gn_part" ] && [ ! -h "$gn_part" ]; do gn_part=\${gn_part%/*}; done
+    [ -n "$gn_part" ] || return 0 ;;
+  esac
+  gn_resolved=$(readlink -f "$1")
+}
 gn_note() {
   [ -h "$gn_files$1" ] || [ -e "$gn_files$1" ] || printf '%s\\0' "$1" >>${outsideList}
 }
 gn_link() {
-  { [ ! -h "$2" ] && ln -sT -- "$1" "$2" 2>/dev/null; } || [ "$(readlink "$2")" = "$1" ]
+  { [ ! -h "$2" ] && LC_ALL=C ln -sT -- "$1" "$2" 2>/dev/null; } || [ "$(readlink "$2")" = "$1" ]
 }
 gn_create() {
-  [ -d "$gn_files$1" ] || { gn_note "$1" && mkdir -p "$gn_files$1"; }
+  [ -d "$gn_files$1" ] || { gn_note "$1" && gn_ensure "$gn_files$1"; }
+}
+gn_missing= gn_missed=0
+gn_create_later() {
+  [ ! -d "$gn_files$1" ] || return 0
+  gn_missed=$((gn_missed + 1))
+  eval "gn_new$gn_missed=\\$gn_files\\$1"
+  gn_note "$1" && gn_missing="$gn_missing \\"\\$gn_new$gn_missed\\""
 }
 [ -z "$gn_home" ] || [ -O "$HOME" ] || [ -w "$HOME" ] ||
   { export HOME=${substituteHome}; gn_created="$gn_created $HOME"; }
 [ -f ${outsideList} ] ||
-  { mkdir -p "$gn_files" && printf '~%s\\0' "$HOME" >>${outsideList}; } || exit 125
-eval "for gn_known in $gn_created; do"' gn_create "$gn_known" || exit 125; done'
+  { gn_is_first=1; gn_ensure "$gn_files" .gridnode/bin && printf '~%s\\0' "$HOME" >>${outsideList}; } || exit 125
+eval "for gn_known in $gn_created; do"' gn_create_later "$gn_known" || exit 125; done'
 eval "for gn_known in $gn_points $gn_read_only; do"' gn_note "$gn_known" || exit 125; done'`
 
 /**
@@ -272,7 +292,7 @@ gn_guards() {
 }
 gn_count=0 gn_at=-1
 for gn_known in "$HOME" "$SCRATCH" "/scratch/\${USER:-.}"; do
-  gn_strands "$gn_known" && gn_known=$(readlink -f "$gn_known") && gn_protect || continue
+  gn_strands "$gn_known" && gn_resolve "$gn_known" && gn_known=$gn_resolved && gn_protect || continue
   eval "for gn_point in $gn_points; do"' case $gn_known in "$gn_point"/*) continue 2 ;; esac; done'
   eval "for gn_point in $gn_parents; do"' [ "$gn_known" != "$gn_point" ] || continue 2; done'
   gn_count=$((gn_count + 1)) gn_at=$((gn_at - 1))
@@ -282,7 +302,8 @@ done`
 
 /**
  * Shell functions. gn_store prepares the stored copy of gn_top. It fails if that has too many
- * entries, or if another node of the task has given it different ones.
+ * entries, or if another node of the task has given it different ones. The task's first view is
+ * alone, so one command copies its links.
  */
 const storeCopy = `gn_skips() {
   case $gn_newline$gn_skipped in *"$gn_newline$1$gn_newline"*) ;; *) return 1 ;; esac
@@ -292,25 +313,27 @@ gn_store() {
   [ -z "$gn_top" ] || [ -w "$gn_top" ] || [ $# -le ${storedEntriesMax} ] || return 1
   [ ! -h "$gn_files$gn_top" ] && gn_create "$gn_top" || return 1
   for gn_entry; do
+    shift
     if gn_skips "$gn_entry"; then :
+    elif [ -h "$gn_entry" ] && [ -n "$gn_is_first" ] &&
+      [ ! -h "$gn_files$gn_entry" ] && [ ! -e "$gn_files$gn_entry" ]; then
+      gn_note "$gn_entry" && set -- "$@" "$gn_entry"
     elif [ -h "$gn_entry" ]; then
       gn_note "$gn_entry" && gn_link "$(readlink "$gn_entry")" "$gn_files$gn_entry"
     elif [ -e "$gn_entry" ]; then [ ! -h "$gn_files$gn_entry" ] && gn_note "$gn_entry"
     fi || return 1
   done
+  [ $# -eq 0 ] || LC_ALL=C cp -P -- "$@" "$gn_files$gn_top/" 2>/dev/null
 }`
 
 /**
  * Prepends the copies, deepest first. The root directory, '', is always a copy. The copy of a missing
  * directory also stores those below it, unless they have links.
  */
-const copyParents = `gn_missing=
-eval "for gn_top in $gn_parents; do"'
+const copyParents = `eval "for gn_top in $gn_parents; do"'
   gn_at=$((gn_at + 1))
   [ -e "\${gn_top%/*}/" ] || case $gn_links in *"$gn_top"/* | *\\\\*) ;; *)
-    [ ! -d "$gn_files$gn_top" ] || continue
-    eval "gn_new$gn_at=\\$gn_files\\$gn_top"
-    gn_note "$gn_top" && gn_missing="$gn_missing \\"\\$gn_new$gn_at\\"" && continue ;;
+    gn_create_later "$gn_top" && continue ;;
   esac
   gn_lacks || [ -z "$gn_top" ] || ! gn_usable "$gn_top" || gn_strands "$gn_top" || continue
   gn_list
@@ -337,7 +360,7 @@ eval "for gn_top in $gn_parents; do"'
   elif [ -n "$gn_top" ]; then set -- --tmpfs "$gn_top" "$@"; fi
   [ $gn_copy != sealed ] || set -- "$@" --remount-ro "\${gn_top:-/}"
 done'
-[ -z "$gn_missing" ] || eval "mkdir -p $gn_missing" || exit 125`
+[ -z "$gn_missing" ] || eval "LC_ALL=C mkdir -p $gn_missing" || exit 125`
 
 /** Moves the command to gn_command, so that options can be added at both ends of the parameters. */
 const saveCommand = `gn_count=0 gn_command=

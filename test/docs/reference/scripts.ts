@@ -118,8 +118,8 @@ function variables(dialect: Dialect): string[] {
     walltime_seconds: 1,
   } as unknown as JobDocument
   const preface = dialectPreface({ document, job, tasks: [[1, 9]], task: 7, home: '', site: '' })
-  // Skip the helper programs that the preface embeds as here-documents.
-  const own = preface!.replaceAll(/<<'GN_PROGRAM_END'\n[^]*?^GN_PROGRAM_END$/gm, '')
+  // Skip the helper programs that the preface prints.
+  const own = preface!.replaceAll(/^ *printf '[^'\n]*' ("\$\w+" )?'('\\''|[^'])*'/gm, '')
   const exported = own.matchAll(/^(?:\[ -n "\$PBS_JOBCOOKIE" \] \|\| )?export ([A-Z_]+)=/gm)
   const names = new Set([...exported].map(([, name = '']) => name))
   if (names.size === 0) throw new Error(`no variables found in the preface for ${dialect}`)

@@ -4,7 +4,16 @@
 
 gn_quote() {
   case $1 in
-    *\'*) printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")" ;;
+    *\'*) (
+      set -f
+      # shellcheck disable=SC2089 # The quote is a separator.
+      gn_text=$1\' IFS=\'
+      # shellcheck disable=SC2086,SC2090 # The quotes separate the parts.
+      set -- $gn_text
+      printf "'%s'" "$1"
+      shift
+      printf "\\\\''%s'" "$@"
+    ) ;;
     *) printf "'%s'" "$1" ;;
   esac
 }
