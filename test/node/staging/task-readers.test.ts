@@ -22,7 +22,14 @@ const options = {
   attributes: true,
   seenAt: '/home/ada/work',
   outsideOf: '/home/ada/work',
-  roots: { home: '/home/ada', directories: ['/home/ada'], layers: [], in_place: [], links: [] },
+  roots: {
+    home: '/home/ada',
+    directories: ['/home/ada'],
+    hidden: [],
+    layers: [],
+    in_place: [],
+    links: [],
+  },
 }
 const files = {
   'a/b': 'text',
