@@ -38,6 +38,8 @@ const pauseMsMin = 25
 /** The pause between two long polls doubles up to this while changes follow each other without a gap. */
 const pollPauseMsMax = 200
 const [pacedMsMin, pacedMsMax] = [250, 1_000]
+/** A round lists all jobs of its duty, so with hundreds of them it serves several changes. */
+const msPerJob = 0.5
 const [retryMsMin, retryMsMax] = [1_000, 10_000]
 /** Also keeps a due time within the range of a timer. */
 const idleMsMax = 3_600_000
@@ -163,7 +165,8 @@ async function runRounds(
       retryMs = Math.min(retryMsMax, 2 * retryMs)
     }
     const pacedMs = Math.max(pacedMsMin, 4 * (terminal.nowEpochMs() - startedEpochMs))
-    const pauseMs = isPaced ? Math.min(pacedMsMax, pacedMs) : pauseMsMin
+    const listMs = Math.min(pacedMsMin, Math.max(pauseMsMin, runner.jobs.size * msPerJob))
+    const pauseMs = isPaced ? Math.min(pacedMsMax, pacedMs) : listMs
     await pause(pauseMs)
     if (dueMs > pauseMs) await pause(Math.min(idleMsMax, dueMs - pauseMs), runner.alarm.signal)
   }

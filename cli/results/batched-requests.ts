@@ -52,10 +52,12 @@ export function openTrees(context: Context, job: string, order: readonly number[
 export function openCommits(context: Context, job: string) {
   const waiting: number[] = []
   let sent = Promise.resolve()
+  let hasEnded = false
   let timer: NodeJS.Timeout | undefined
   const report = async (tasks: readonly number[]): Promise<void> => {
     try {
-      await context.client().call('PUT /v1/jobs/:id/commits', { id: job, body: { tasks } })
+      const request = { id: job, body: { tasks } }
+      ;({ hasEnded } = await context.client().call('PUT /v1/jobs/:id/commits', request))
     } catch (error) {
       // COMPAT(0.6) Version 0.6.0 lacks the route.
       if (!hasCode(error, 'not_found')) throw error
@@ -71,6 +73,8 @@ export function openCommits(context: Context, job: string) {
   }
   return {
     flush,
+    /** Returns whether the job is known to have ended with the last report. */
+    hasEnded: () => hasEnded,
     add(task: number): void {
       waiting.push(task)
       timer ??= setTimeout(() => void flush().catch(() => undefined), reportDelayMs)

@@ -169,7 +169,9 @@ async function copyJobBack(
     await copyAndNote(records, { record, row, task }, async () => outcome)
     record = { ...record, totals: totalsWith({ record, row, task }, outcome) }
   }
-  const latest = { ...record, whole: row.endedEpochMs !== undefined }
+  // Other tasks may have ended since the row was read.
+  const isComplete = commits.hasEnded() && record.brought.length === row.tasks.total
+  const latest = { ...record, whole: row.endedEpochMs !== undefined || isComplete }
   if ((await reportToHome(context, latest)) && latest.whole) records.put(latest)
 }
 

@@ -350,7 +350,10 @@ export interface Routes {
   'GET /v1/jobs/:id/lookups': { query: { task?: number }; response: TaskLookups }
   'GET /v1/jobs/:id/tree': { query: { task?: number; run?: 'last' | 'kept' }; response: ResultTree }
   'GET /v1/jobs/:id/trees': { query: { tasks: readonly number[] }; response: ResultTrees }
-  'PUT /v1/jobs/:id/commits': { body: { tasks: readonly number[] }; response: undefined }
+  'PUT /v1/jobs/:id/commits': {
+    body: { tasks: readonly number[] }
+    response: { hasEnded: boolean }
+  }
   'GET /v1/jobs/:id/tree/file': {
     query: { task?: number; path: string; version?: 'result' | 'input'; run?: 'last' | 'kept' }
     response: Uint8Array

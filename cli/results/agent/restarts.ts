@@ -104,6 +104,9 @@ export function takeLaunches(terminal: Terminal, entries: string): Launch[] {
   })
 }
 
+/** A process that submits many jobs does not start a program for each. */
+let logind: { readonly epochMs: number; readonly output: string } | undefined
+
 /** Returns whether logind kills this session's processes at logout, and nothing restarts the agent. */
 export async function diesAtLogout(terminal: Terminal): Promise<boolean> {
   const groups = existsSync('/proc/self/cgroup') ? readFileSync('/proc/self/cgroup', 'utf8') : ''
@@ -112,8 +115,9 @@ export async function diesAtLogout(terminal: Terminal): Promise<boolean> {
   const names = ['KillUserProcesses', 'KillOnlyUsers', 'KillExcludeUsers']
   const query = ['busctl', 'get-property', ...manager, 'org.freedesktop.login1.Manager', ...names]
   // If logind cannot be queried, `health` reports an agent that it kills.
-  const output = await runSystemTool(query).catch(() => '')
-  return isKilledByLogind(output, userInfo().username)
+  if (!logind || Math.abs(terminal.nowEpochMs() - logind.epochMs) > minuteMs)
+    logind = { epochMs: terminal.nowEpochMs(), output: await runSystemTool(query).catch(() => '') }
+  return isKilledByLogind(logind.output, userInfo().username)
 }
 
 /** Applies the precedence of logind.conf(5) to the three properties, as busctl prints them. */

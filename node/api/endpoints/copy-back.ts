@@ -50,10 +50,11 @@ export const copyBackEndpoints = [
           }),
         ),
       )
+      const hasEnded = get(node.tables, 'jobs', job.id)?.state.kind === 'ended'
       // The jobs that depend on it are about to become eligible.
-      if (get(node.tables, 'jobs', job.id)?.state.kind === 'ended') node.nativeWatch.pollSoon()
+      if (hasEnded) node.nativeWatch.pollSoon()
       const refusal = responses.find(({ kind }) => kind !== 'done')
-      return refusal ? refusalOf(refusal) : ok(undefined)
+      return refusal ? refusalOf(refusal) : ok({ hasEnded })
     }),
   ),
 

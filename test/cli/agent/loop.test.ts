@@ -133,6 +133,9 @@ t('follows more jobs than a request can name', async (ctx) => {
   assert.equal(await roundsIn(60_000), [0, 0])
   change('job2999')
   assert.equal(await roundsIn(100), [1, 0])
+  change('job0')
+  assert.equal(await roundsIn(100), [0, 0])
+  assert.equal(await roundsIn(100), [1, 0])
 })
 
 t('works with the daemons of earlier versions', async (ctx) => {

@@ -22,7 +22,7 @@ function daemon(version: 'current' | '0.6.0' | 'down') {
     if (version === 'down') throw failure('busy', 'down')
     const isNew = name === 'trees' || name === 'commits'
     if (version === '0.6.0' ? isNew : name === 'tree') throw failure('not_found', '')
-    if (body) return void committed.push(...(body.tasks ?? [body.checked!.task]))
+    if (body) return { hasEnded: committed.push(...(body.tasks ?? [body.checked!.task])) === 100 }
     if (name === 'tree') return treeOf(0)
     const first = query.tasks.slice(0, 60)
     return {
@@ -44,6 +44,7 @@ t('the tasks that are ready share their requests, also for small files', async (
   for (const task of tasks) commits.add(task)
   await commits.flush()
   assert.equal([routes, committed], [['trees', 'tree', 'trees', 'commits', 'commits'], tasks])
+  assert.ok(commits.hasEnded())
 })
 
 t('a daemon of version 0.6.0 gets the requests for each task', async () => {

@@ -73,7 +73,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'GET /v1/jobs/:id/lookups': 'Lists the failed lookups and the listings that the host of a task has recorded (MISS-1).',
   'GET /v1/jobs/:id/tree': 'Lists the files of a finished task.',
   'GET /v1/jobs/:id/trees': 'Lists the files of several finished tasks, with the contents of small ones (COMMIT-5).',
-  'PUT /v1/jobs/:id/commits': 'Reports the tasks whose results are in place (COMMIT-5).',
+  'PUT /v1/jobs/:id/commits': 'Reports the tasks whose results are in place, and returns whether the job has ended (COMMIT-5).',
   'GET /v1/jobs/:id/tree/file': 'Downloads one file of a finished task. With `version=input`, downloads the input that the task deleted or replaced.',
   'POST /v1/preflight': 'Returns the default budget and warnings for an unsigned job.',
   'POST /v1/preflight/mail': 'Returns warnings about addresses that would receive no email.',
