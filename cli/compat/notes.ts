@@ -73,6 +73,7 @@ export const compatNotes = [
     'OpenPBS qstat exits with 35, and qstat -x shows the job.',
   'Output files. Output files are created when a task starts and grow within seconds, so tail -f ' +
     'works. At most 16 tasks are polled per second, so the delay is longer if hundreds are running. ' +
+    'Once a task of an array has returned, the files of later ones appear after 5 seconds. ' +
     'With GRIDNODE_BATCH_HELPER=off they grow only while a command waits for the job. A named pipe ' +
     'is written when the task finishes. If both streams go to one file, they are interleaved, and ' +
     "'gridnode logs' shows them as standard output. sbatch --open-mode=append, " +
