@@ -53,6 +53,7 @@ import type { LiveLog } from './ledger/live-log.ts'
 import { openOwnLog } from './ledger/own-log.ts'
 import { openPeerLog } from './ledger/peer-log.ts'
 import { openPayerReplays, payerBounds } from './ledger/replay-payer.ts'
+import { holdEvents } from './loop/hold-events.ts'
 import { openLanes, type Lanes } from './loop/lanes.ts'
 import { createLoop, type Loop, type LoopPorts } from './loop/loop.ts'
 import { get, viewOf } from './loop/tables.ts'
@@ -203,7 +204,8 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   }
   const attachmentCounters = openCounters()
   const inbox = openInbox(chunks, attachmentCounters)
-  const network = await openNetwork(parts, { loop, serving, watchers, inbox })
+  const networkLoop = holdEvents(loop)
+  const network = await openNetwork(parts, { loop: networkLoop, serving, watchers, inbox })
   opened.add(network, (one) => one.stop())
   const slices = opened.add(
     openProjectSlices({ self: () => current.self, loop, watchers, network, logger }),
@@ -303,6 +305,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
     addresses: [...network.addresses()].slice(0, addressesMax),
     ...(parts.leadership?.wasAbandoned && { isForcedTakeover: true }),
   })
+  networkLoop.release()
   parts.time.changed.add(() => loop.push({ kind: 'woken' }))
   const probed = { ...parts, ...performers.host, keyPath: keyPath(directory, 'network') }
   const offered: ProbedSite['offered'] = (capacity) => watch.offered(capacity)

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
 import { verifyLogs } from '../../../cli/verify/verify.ts'
+import { PoolKeeper } from '../../../node/host/accounts/pool-keeper.ts'
 import { get } from '../../../node/loop/tables.ts'
 import { init, join as joinFederation } from '../../../node/site/enroll.ts'
 import { start } from '../../../node/start.ts'
@@ -48,7 +49,7 @@ async function openDaemon(ctx: Context, site: string, token?: string) {
   node.loop.configure({ ...node.self, ledgerResident: 1 })
   const archived = (table: string): number =>
     get(node.tables, 'archivedTables', table)?.records ?? 0
-  return { client: openRawClient(directory), archived }
+  return { client: openRawClient(directory), archived, tables: node.tables }
 }
 
 t('snapshots, exports and the report by job include archived records', async (ctx) => {
@@ -70,7 +71,7 @@ t('snapshots, exports and the report by job include archived records', async (ct
 
   for (const { client, archived } of [home, host]) {
     await eventually(() => archived('ledgerContracts') >= 2)
-    // A site issues no snapshot just after its first contact with another.
+    // A snapshot is refused if the other site's statements arrive during each attempt.
     const { size, state } = await eventually(() =>
       client.post<SnapshotResponse>('/v1/ledger/snapshot', {}),
     )
@@ -87,4 +88,23 @@ t('snapshots, exports and the report by job include archived records', async (ct
   const query = { from, until: monthOf(Date.now()), by: 'job' }
   const { rows } = await home.client.get<ReportResponse>('/v1/report', query)
   assert.equal(rows.map(({ of }) => of[0]!).toSorted(), jobs.toSorted())
+})
+
+t('[DELIVER-8] a site that is contacted while it starts can issue a snapshot', async (ctx) => {
+  const home = await openDaemon(ctx, 'a.example')
+  const { token } = await home.client.post<InviteResponse>('/v1/invites', { valid_seconds: 600 })
+  // The pool starts after the network has opened.
+  const real = Object.getOwnPropertyDescriptors(PoolKeeper.prototype)
+  ctx.after(() => void Object.defineProperties(PoolKeeper.prototype, real))
+  PoolKeeper.prototype.start = async function (this: PoolKeeper) {
+    await eventually(() => get(home.tables, 'links', 'b.example'))
+    // These writes take longer than the messages that the home has just sent.
+    for (let count = 0; count < 3; count++)
+      await home.client.post('/v1/invites', { valid_seconds: 600 })
+    await real.start.value!.call(this)
+  }
+  const host = await openDaemon(ctx, 'b.example', token)
+  await eventually(() => get(host.tables, 'heardPeers', 'a.example'))
+  const { size } = await host.client.post<SnapshotResponse>('/v1/ledger/snapshot', {})
+  assert.ok(size > 0)
 })
