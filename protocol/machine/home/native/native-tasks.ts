@@ -69,7 +69,11 @@ export function beginNative(
 /** Gives unplaced tasks, or ones whose run has ended, to the home's scheduler. */
 export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): void {
   for (const task of rangesValues(tasks)) {
-    const { attempts = 0, discarded } = turn.view.get('homeTasks', taskKey(id, task)) ?? {}
+    const {
+      attempts = 0,
+      discarded,
+      lapsedRuns,
+    } = turn.view.get('homeTasks', taskKey(id, task)) ?? {}
     const record: HomeTask = {
       job: id,
       task,
@@ -82,6 +86,7 @@ export function takeHome(turn: Turn, id: JobId, tasks: Ranges, detail = ''): voi
       detail,
       tries: 0,
       ...(discarded && { discarded }),
+      ...(lapsedRuns && { lapsedRuns }),
     }
     turn.view.put('homeTasks', taskKey(id, task), record)
   }

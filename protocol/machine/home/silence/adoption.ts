@@ -128,6 +128,8 @@ function loseReplaced(turn: Turn, id: TrancheId): void {
   const isCancelled = ({ task }: HomeTask): boolean => tranche.stop || rangesHave(dropped, task)
   const reasonOf = (known: HomeTask): LossReason | undefined => {
     if (isCancelled(known)) return 'cancelled'
+    // [NATIVE-5] The owner's agent may already have released it in the home's scheduler.
+    if (known.isNative) return 'replaced'
     if (known.tranche !== id && (known.report?.started_ms ?? 0) > 0) return 'replaced'
     if (known.state === 'running' || known.state === 'returning') return 'replaced'
     return isOver(known) ? 'ended' : undefined
