@@ -1,7 +1,7 @@
 // Decides the next action by which a user's agent hands a job from the home's scheduler to another
 // site, or back. It is pure, so the agent and the simulator run the same function.
 //
-// Invariants: a task is held only for a copy that waits at its gate with the job's current files. It
+// Invariants: a task is held only for a copy at its gate, or a block, with the job's current files. It
 // is in the stored claim before it is held, and until it is released or its placeholder is removed.
 // It is released only after the daemon has raised the fence, and does not list it as away.
 

@@ -14,6 +14,7 @@ export const counterGroups: readonly CounterGroup[] = [
       copies_queued: 'siblings of waiting tasks that were queued at further sites',
       copies_started: 'siblings that received the right to run',
       copies_cancelled: 'siblings that ended without the right to run',
+      native_blocks: "blocks of short tasks that left the home's scheduler",
       native_recalls:
         "tasks that returned to the home's scheduler after a host did not finish them",
       'recalls_…': 'recalls of queued tasks from their hosts',

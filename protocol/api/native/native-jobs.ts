@@ -61,7 +61,7 @@ export interface NativeCopies {
   /** One of the sites that it would call has a free slot. */
   readonly hasSlot?: boolean
   readonly isQueued: boolean
-  /** The tasks with a copy that has cores, and will keep them long enough for a hold. */
+  /** The tasks with a copy that has cores, and will keep them long enough for a hold, and the next block [NATIVE-19]. */
   readonly atGate: string
   /** The hosts of the copies record lookups, and a task can run again after a miss. */
   readonly isChecked: boolean

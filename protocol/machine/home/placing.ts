@@ -11,6 +11,7 @@ import { reviewRaces } from './copies/right-to-run.ts'
 import { enforceDeadlines } from './deadlines.ts'
 import { requestOwnResults } from './inherited-inputs.ts'
 import { whyNoPlan } from './job-plan.ts'
+import { reviewBlocks } from './native/blocks.ts'
 import { forgetIdleRaces, reviewNativeCopies } from './native/copies.ts'
 import { endUnforwarded } from './native/proxy-end.ts'
 import { returnUnplaced } from './native/return-home.ts'
@@ -32,6 +33,7 @@ export function placeMarked(turn: Turn): void {
     endUnforwarded(turn, id)
     reviewNativeCopies(turn, id)
     reviewRaces(turn, id)
+    reviewBlocks(turn, id)
     watchRental(turn, id)
     updateWaiting(turn, id)
     returnUnplaced(turn, id)
@@ -50,7 +52,9 @@ function afterCommit(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job || job.state.kind === 'ended') return
   if (rangesSize(job.waiting) === 0) {
-    for (const contract of openContracts(turn, job)) closeContract(turn, contract)
+    for (const contract of openContracts(turn, job)) {
+      if (!contract.blocks) closeContract(turn, contract)
+    }
   } else if (job.state.kind === 'open' && !runningAuction(turn, job)) {
     const why = whyNoPlan(turn, job)
     if (why !== undefined) return expire(turn, job, why)

@@ -275,6 +275,8 @@ export interface HomeContract {
   readonly planned?: number
   /** Set until one of its copies gets the right to run. */
   readonly hasOnlyCopies?: true
+  /** [NATIVE-19] Set if blocks may follow its copies: since when it is open, and has had no task. */
+  readonly blocks?: { readonly sinceEpochMs: number; readonly idleEpochMs?: number }
   /** Number of unfinished tasks at the host. */
   readonly outstanding: number
   readonly open: boolean

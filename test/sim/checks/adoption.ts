@@ -76,7 +76,9 @@ function checkClaim(host: Machine, hold: HoldRecord): void {
     const isReplaced = later?.tranche !== tranche.id && (later?.report?.started_ms ?? 0) > 0
     // A run that its host stopped is charged although the task runs again [RUN-6].
     const { how } = stored(host, 'hostTasks', taskKey(tranche.id, task)) ?? {}
-    return !isReplaced || how === 'stopped' || how === 'requeued'
+    // So is one that its owner has discarded [MISS-2].
+    const isDiscarded = later?.discarded?.tranche === tranche.id
+    return !isReplaced || isDiscarded || how === 'stopped' || how === 'requeued'
   })
   requireThat(
     hold.used.tasks <= Math.max(before.used.tasks, payable.length),
@@ -106,7 +108,9 @@ function isCovered(home: Machine, tranche: HomeTranche): boolean {
 }
 
 function isOnlyRun(home: Machine, tranche: HomeTranche, task: number): boolean {
-  const state = stored(home, 'homeTasks', taskKey(tranche.job, task))?.state
+  const { state } = stored(home, 'homeTasks', taskKey(tranche.job, task)) ?? {}
+  // [NATIVE-5] Such a task returns to its scheduler, where the daemon cannot hold it.
+  if (stored(home, 'jobs', tranche.job)?.native) return false
   if (state !== 'waiting' && state !== 'queued') return false
   if (!seenStarted.get(home)?.has(`${tranche.id}/${task}`)) return false
   if (!isHealthy(home.world.machine(tranche.host)!, tranche.id, task)) return false

@@ -14,6 +14,15 @@ for (const seed of [1, 3, 8]) {
   })
 }
 
+t(
+  '[NATIVE-19] the same holds for blocks, with lost messages and the actions of their owners',
+  async () => {
+    const { outcomes } = await runHandOvers(14)
+    assert.ok(outcomes['left in blocks'] > outcomes['returned from blocks'])
+    assert.ok(outcomes['returned from blocks'] > 0)
+  },
+)
+
 const faulty: Record<string, [typeof handOver, RegExp]> = {
   'releases the tasks that have left': [
     (record, seen, now) =>

@@ -1,6 +1,7 @@
 // `--kind hand-over`: native and forwarded jobs at busy sites, with crashes and stalls of the agents,
 // controllers and daemons, with refusing and broken hosts, and with slow transfers. Most faults aim at
-// the moment at which a copy is at its gate. Proxies are killed, requeued and held.
+// the moment at which a copy is at its gate. Proxies are killed, requeued and held. Every fourth seed has
+// arrays of short tasks, lost messages, and faults that aim at their blocks.
 
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
@@ -20,8 +21,9 @@ import {
   zeroEpochMs,
   type Federation,
 } from '../swf/federation.ts'
-import type { TraceJob } from '../swf/workload.ts'
+import { runMsOf, type TraceJob } from '../swf/workload.ts'
 import type { AgentWorld } from './agent.ts'
+import { disturbBlocks, submitArrays, watchBlocks } from './blocks.ts'
 import { openNativeUsers, type NativeUsers, type Way } from './native-users.ts'
 import { disturbProxies, type Repeated } from './proxy-faults.ts'
 
@@ -47,6 +49,8 @@ const rejections: readonly ReturnType<NonNullable<AgentWorld['judge']>>[] = [
 export async function runHandOvers(seed: number, { trace, decide }: HandOverOptions = {}) {
   const random = seededRandom(seed, 'hand-over')
   const kinds = Array.from({ length: random.between(2, 4) }, () => random.pick(hostKinds))
+  const hasBlocks = seed % 4 === 2
+  if (hasBlocks) kinds[1] = 'good'
   const sites = kinds.map((kind) => ({
     processors: cores,
     reservesForAll: true,
@@ -60,6 +64,7 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
     queueAheadPermille: 1_000,
     hasGates: true,
     sent,
+    loss: hasBlocks && seed % 5 !== 0 ? 10 : 0,
   })
   const { time, machines } = federation
   const world = { time, machines, profile: { seed }, healed: false }
@@ -70,23 +75,23 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
   const verdicts = seededRandom(seed, 'verdicts')
   const natives = openNativeUsers(federation, {
     seed,
-    pausesArrays: seed % 3 === 0,
+    pausesArrays: seed % 3 === 0 && !hasBlocks,
     loginNodes: random.between(1, 2),
-    requestMs: () => (isFaulty() && random.bernoulli(100) ? random.int(90_000) : 5),
-    uploadMs: () => random.int(random.bernoulli(100) ? 3 * minuteMs : 2_000),
-    judge: () => (isFaulty() && verdicts.bernoulli(250) ? verdicts.pick(rejections) : [{}]),
+    requestMs: () =>
+      isFaulty() && random.bernoulli(hasBlocks ? 10 : 100) ? random.int(90_000) : 5,
+    uploadMs: () => random.int(random.bernoulli(100) && !hasBlocks ? 3 * minuteMs : 2_000),
+    judge: () =>
+      isFaulty() && verdicts.bernoulli(hasBlocks ? 4 : 250) ? verdicts.pick(rejections) : [{}],
     log,
     ...(decide && { decide }),
   })
   const prepareDaemon = (at: number): void =>
     delayEvents(machines[at]!, kinds[at]!, stalls[at]!, random)
   for (const at of machines.keys()) prepareDaemon(at)
-  const jobs = submitWorkload(
-    federation,
-    natives,
-    random,
-    seed % 2 === 0 ? ['native'] : ['native', 'overflow', 'overflow'],
-  )
+  const ways: Way[] = seed % 2 === 0 ? ['native'] : ['native', 'overflow', 'overflow']
+  const jobs = hasBlocks
+    ? submitArrays(federation, natives, random)
+    : submitWorkload(federation, natives, random, ways)
 
   const outcomes = { crashes: 0, stalls: 0, edits: 0 }
   const inject = (at: number): void => {
@@ -124,16 +129,19 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
   }
   const repeated =
     seed % 2 === 0 ? [] : disturbProxies(federation, natives, { seed, isFaulty, log })
+  const { disturb, cancelled, lapsed } = disturbBlocks(federation, natives, { random, log })
+  const blocks = watchBlocks(federation, (block) => {
+    if (!hasBlocks || !isFaulty()) return
+    if (random.bernoulli(500)) time.after(random.int(3_000), () => disturb(block))
+    if (random.bernoulli(300))
+      time.after(random.int(3_000), () => inject(random.int(machines.length)))
+  })
   const holding = new Set<string>()
   const discarded: HomeTask[] = []
   let commits = 0
   federation.watchWrites((machine, writes) => {
     commits++
     for (const { table, key, value } of writes) {
-      if (table === 'homeTranches' && value && !machine.disk.get(table, key)) {
-        const isCopy = (value as CoreTables['homeTranches']).copy !== undefined
-        requireThat(isCopy, 'NATIVE-4', () => `tranche ${key} of a native job has no gate`)
-      }
       if (table === 'homeTasks' && value) {
         const [task, before] = [
           value as HomeTask,
@@ -156,7 +164,7 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
         const at = random.bernoulli(750)
           ? machines.findIndex((one) => one === machine)
           : random.int(machines.length)
-        if (random.bernoulli(250)) time.after(random.int(1_500), () => inject(at))
+        if (random.bernoulli(hasBlocks ? 10 : 250)) time.after(random.int(1_500), () => inject(at))
       }
     }
   })
@@ -169,12 +177,18 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
   try {
     time.runUntil(zeroEpochMs + workloadMs)
     world.healed = true
+    federation.network.calm()
     while (!isOver() && time.now() < zeroEpochMs + restMsMax) time.runUntil(time.now() + minuteMs)
     // A command that was sent to a silent controller may still take effect.
     time.runUntil(time.now() + 3 * minuteMs)
     const isBroken = (at: number): boolean => kinds[at] === 'broken'
     const elsewhere = natives.startedElsewhere().filter(({ at }) => !isBroken(at))
-    check(federation, natives, { elsewhere, discarded, repeated })
+    check(federation, natives, {
+      elsewhere,
+      discarded,
+      repeated: [...repeated, ...lapsed],
+      cancelled,
+    })
     requireThat(isOver(), 'law 5', () => 'an agent or a daemon still has work')
     requireConserved(machines)
     const forwarded = natives.submitted.flatMap(({ own, owner }) =>
@@ -199,6 +213,9 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
         'discarded by their owners': discarded.length,
         'held or undone in Slurm': repeated.length,
         'reached a gate': holding.size,
+        'left in blocks': blocks.tasks,
+        'returned from blocks': blocks.returned,
+        'lapsed at a silent host': lapsed.length,
         ...faults,
       },
     }
@@ -285,10 +302,12 @@ function check(
     elsewhere,
     discarded,
     repeated,
+    cancelled,
   }: {
     elsewhere: Federation['started']
     discarded: readonly HomeTask[]
     repeated: readonly Repeated[]
+    cancelled: readonly Repeated[]
   },
 ): void {
   const runs = [...natives.startedAtHome, ...elsewhere]
@@ -318,7 +337,12 @@ function check(
         () =>
           `task ${task} of ${name} is still held: ${stateText(machine, id!, owner.overflow ? 0 : task)}`,
       )
-      requireThat(sites.length === 1, 'law 1', () => `task ${task} of ${name} has not run`)
+      const withdrawn = cancelled.filter((one) => one.own === own).map((one) => one.task)
+      requireThat(
+        sites.length === 1 || withdrawn.includes(task),
+        'law 1',
+        () => `task ${task} of ${name} has not run`,
+      )
       const record = rows(machine, 'jobs').find((one) => one.id === id)
       const rejected = rows(machine, 'homeTasks').filter(
         ({ job, reason }) => job === id && commitReasons.some((one) => one === reason),
@@ -331,14 +355,19 @@ function check(
       // The daemon's job of a forwarded task ends when the task starts at home.
       const how =
         owner.overflow && sites[0] === owner.site ? 'cancelled' : rejected > 0 ? 'failed' : 'done'
-      const isRight = !record || (record.state.kind === 'ended' && record.state.how === how)
+      const isWithdrawn =
+        how === 'done' && !!record?.cancelled && record.cancelled <= withdrawn.length
+      const isRight =
+        !record ||
+        (record.state.kind === 'ended' && record.state.how === (isWithdrawn ? 'cancelled' : how))
       requireThat(isRight, 'NATIVE-6', () => `${name} is not ${how}: ${record!.note}`)
     }
     if (repeated.some((one) => one.own === own)) continue
-    const starts = runs.filter(({ job }) => job === own.trace).map(({ startMs }) => startMs)
+    const starts = runs.filter(({ job }) => job === own.trace)
     const atOnce = (ms: number): number =>
-      starts.filter((one) => one <= ms && ms < one + own.trace.runMs).length
-    const most = Math.max(...starts.map(atOnce))
+      starts.filter(({ startMs, task }) => startMs <= ms && ms < startMs + runMsOf(own.trace, task))
+        .length
+    const most = Math.max(...starts.map(({ startMs }) => atOnce(startMs)))
     requireThat(
       most <= (throttle ?? most),
       'NATIVE-4',

@@ -34,6 +34,8 @@ interface Options extends Partial<
   /** Each has an agent. */
   readonly loginNodes?: number
   readonly pausesArrays?: boolean
+  /** The kind that is reported to the daemons. Default: PBS if it pauses arrays, and otherwise Slurm. */
+  readonly scheduler?: string
 }
 
 export type NativeUsers = ReturnType<typeof openNativeUsers>
@@ -43,7 +45,13 @@ const withoutInputs = { place: 'home', inputs: '', inputs_bytes: 0 } as const
 
 export function openNativeUsers(federation: Federation, options: Options) {
   const { time, machines } = federation
-  const { seed, loginNodes = 1, pausesArrays, ...more } = options
+  const {
+    seed,
+    loginNodes = 1,
+    pausesArrays,
+    scheduler = pausesArrays ? 'pbs' : 'slurm',
+    ...more
+  } = options
   const random = seededRandom(seed, 'native users')
   const startedAtHome: Started[] = []
   const users = new Map<string, NativeUser>()
@@ -152,7 +160,7 @@ export function openNativeUsers(federation: Federation, options: Options) {
         kind: 'jobSubmitted',
         job,
         number,
-        native: { id: number, scheduler: 'slurm' },
+        native: { id: number, scheduler },
       } as const
       federation.ask(machine, (request) => ({ ...event, request }))((answer) => {
         if (answer.kind !== 'submitted') throw new Error(`not taken: ${JSON.stringify(answer)}`)

@@ -6,7 +6,7 @@ import { formatRanges, rangesOf, rangesValues, type Ranges } from '../../../prot
 import type { NativeRow } from '../../../protocol/rules/jobs/native/native-job.ts'
 import type { Random } from '../random.ts'
 import type { EasyMachine } from '../swf/federation.ts'
-import type { TraceJob } from '../swf/workload.ts'
+import { runMsOf, type TraceJob } from '../swf/workload.ts'
 
 /** What each of the agent's commands does once the controller executes it. */
 export interface Placeholder {
@@ -108,11 +108,11 @@ export function openOwnJobs(
       Object.assign(task, { state: 'running', dequeue: undefined, startedMs: time.now() })
       started(job, number)
       report(job)
-      time.after(job.trace.runMs, () => {
+      time.after(runMsOf(job.trace, number), () => {
         task.state = 'exited'
         review(job)
       })
-      return job.trace.runMs
+      return runMsOf(job.trace, number)
     })
     if (task.state === 'ready') task.dequeue = dequeue
   }

@@ -18,7 +18,7 @@ export interface EasyOptions {
   readonly time: VirtualTime
   readonly size: Size
   /** The task's run time if it is not terminated. */
-  readonly runMs: (submission: Submission) => number
+  readonly runMs: (submission: Submission, task: number) => number
   readonly started: (submission: Submission, nowMs: number, task: number) => void
   readonly ended: (submission: Submission, nowMs: number, task: number, how: How) => void
   /** Whether a maintenance reservation keeps these tasks pending, although cores are free. */
@@ -183,7 +183,8 @@ export function easyScheduler(options: EasyOptions): EasyScheduler {
     noteChange(task)
     task.status = { kind: 'running', startedEpochMs: time.now() }
     if (!task.runNative) options.started(submission, time.now(), task.task)
-    const runMs = task.runNative?.() ?? (isBroken(task) ? 500 : options.runMs(submission))
+    const runMs =
+      task.runNative?.() ?? (isBroken(task) ? 500 : options.runMs(submission, task.task))
     const walltimeMs = walltimeSeconds * 1_000
     task.callOff = time.after(Math.min(runMs, walltimeMs), () => {
       end(task, runMs > walltimeMs ? 'walltime' : 'exited')

@@ -26,7 +26,7 @@ import { virtualTime, type VirtualTime } from '../virtual-time.ts'
 import type { Ran } from './central.ts'
 import { anyPrice, budgetOf } from './constraints.ts'
 import { easyScheduler, type EasyOptions, type EasyScheduler } from './easy-scheduler.ts'
-import type { TraceJob, Workload } from './workload.ts'
+import { runMsOf, type TraceJob, type Workload } from './workload.ts'
 
 export interface FederationOptions {
   readonly seed: number
@@ -37,6 +37,8 @@ export interface FederationOptions {
   readonly strategies?: readonly Strategy[]
   /** The settings of every site, instead of the simulator's defaults. */
   readonly settings?: Settings
+  /** The messages that are lost until `network.calm`, per thousand. As many are duplicated. */
+  readonly loss?: number
   /** Whether the sites accept copies. */
   readonly hasGates?: boolean
   /** The policy of every job. Default: `soonest`. */
@@ -152,7 +154,7 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
   const others = workloads.length - 1
   const network = counted(
     { time, isLong, sent },
-    networkFor(time, seed),
+    networkFor(time, seed, options.loss),
     others,
     (from) => traffic[machines.findIndex(({ identity }) => identity.site === from)],
   )
@@ -276,14 +278,14 @@ function profileFor(workloads: readonly Site[], options: FederationOptions): Pro
   }
 }
 
-function networkFor(time: VirtualTime, seed: number): Network {
-  const { delayMsMax, loss, doubled, overtaking } = noFaults
+function networkFor(time: VirtualTime, seed: number, loss = 0): Network {
+  const { delayMsMax, overtaking } = noFaults
   return createNetwork({
     time,
     random: seededRandom(seed, 'network'),
     delayMsMax,
     loss,
-    doubled,
+    doubled: loss,
     overtaking,
   })
 }
@@ -359,7 +361,8 @@ function machineWith(
       ...site,
       time: surroundings.time,
       size: surroundings.profile.sites[at]!.size,
-      runMs: (submission) => Math.ceil((jobOf(submission).runMs * 1_000) / speedPermille),
+      runMs: (submission, task) =>
+        Math.ceil((runMsOf(jobOf(submission), task) * 1_000) / speedPermille),
       started(submission, nowMs, task) {
         const startMs = nowMs - zeroEpochMs
         startsMs.set(`${submission.tag}/${task}`, startMs)

@@ -15,6 +15,8 @@ export interface TraceJob {
   /** Restricts the job to its home. By default, it runs anywhere. */
   readonly place?: 'home'
   readonly runMs: number
+  /** The run times of an array's tasks, if they differ. */
+  readonly taskRunsMs?: readonly number[]
   /** The requested time, which is never less than the run time. */
   readonly walltimeSeconds: number
   /** The number of identical tasks of an array. Default: 1. */
@@ -23,6 +25,10 @@ export interface TraceJob {
   readonly payPermille?: number
   /** The deadline, relative to the start of the window. Default: none. */
   readonly deadlineMs?: number
+}
+
+export function runMsOf({ runMs, taskRunsMs }: TraceJob, task: number): number {
+  return taskRunsMs?.[task] ?? runMs
 }
 
 export interface Workload {

@@ -7,7 +7,12 @@ import type {
   NativeWork,
 } from '../../../../protocol/api/native/native-jobs.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
-import { formatRanges, rangesValues, subtractRanges } from '../../../../protocol/base/ranges.ts'
+import {
+  addRanges,
+  formatRanges,
+  rangesValues,
+  subtractRanges,
+} from '../../../../protocol/base/ranges.ts'
 import {
   acceptsCopies,
   acceptsCopyOf,
@@ -16,6 +21,7 @@ import {
   leastWalltime,
   timeRequestOf,
 } from '../../../../protocol/machine/home/copies/eligibility.ts'
+import { blockTakers, nextBlock } from '../../../../protocol/machine/home/native/blocks.ts'
 import {
   hasFixedInputs,
   nativeRaces,
@@ -215,15 +221,17 @@ function copiesOf(turn: Turn, job: Job, call: Call): NativeCopies {
     .filter(({ host }) => (view.get('offers', host)?.offer.cores_idle ?? 0) >= cores)
     .flatMap(({ expectedEpochMs }) => expectedEpochMs ?? [])
     .sort((a, b) => a - b)
+  const holdable = addRanges(tasksAtGate(turn, job, holdMs), nextBlock(turn, job))
+  const hosts = [...copies, ...blockTakers(turn, job)]
   return {
     ...(snapshot && { snapshot }),
     ...(gapEndsEpochMs !== undefined && { gapEndsEpochMs }),
     isQueued: copies.length > 0,
-    atGate: job.native!.commands.length > 0 ? '' : formatRanges(tasksAtGate(turn, job, holdMs)),
+    atGate: job.native!.commands.length > 0 ? '' : formatRanges(holdable),
     ...call,
     isChecked:
       call.atGate === undefined &&
-      copies.every(({ host }) => view.get('offers', host)?.offer.data?.full_lookups) &&
+      hosts.every(({ host }) => view.get('offers', host)?.offer.data?.full_lookups) &&
       races.every(({ task }) => mayRunAgain(turn, view.get('homeTasks', taskKey(job.id, task))!)),
   }
 }

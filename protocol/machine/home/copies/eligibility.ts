@@ -115,7 +115,9 @@ export function openRaceOf(turn: Turn, job: Job, task: number): Race | undefined
   const tranche = view.get('homeTranches', known.tranche)
   // A site that has gates can also hold the original.
   const isHoldable = isActive(tranche) && !tranche!.copy && acceptsCopies(turn, known.host)
-  if (!known.isNative && !isHoldable) return undefined
+  // [NATIVE-19] A task of a block soon starts or returns.
+  const isInBlock = view.get('homeContracts', known.contract)?.blocks !== undefined
+  if (!known.isNative && (!isHoldable || isInBlock)) return undefined
   const price = known.isNative ? job.native?.price : view.get('homeContracts', known.contract)
   const taskCap = price?.taskCap ?? zeroMicrocredits
   if (taskCap === 0n && refusesHigherPrice(turn, job)) return undefined
@@ -136,7 +138,7 @@ export function lastRaces(turn: Turn, job: Job): Race[] {
   })
 }
 
-const jobOfQueued = ({ job }: QueuedTranche): string => job
+export const jobOfQueued = ({ job }: QueuedTranche): string => job
 
 /** Returns whether a round could give the task a copy without replacing another. */
 export function wantsCopies(turn: Turn, job: Job, task: number): boolean {

@@ -12,6 +12,7 @@ import { count, type Turn } from '../../model/turn.ts'
 import { openContractWith, rankedBid, setEntry } from '../award.ts'
 import { withinConstraints } from '../constraints.ts'
 import { hasReturnedTasks } from '../failures/refusers.ts'
+import { keepForBlocks } from '../native/blocks.ts'
 import { overdueMs } from '../queue/backlog.ts'
 import { withinOrder } from '../queue/rounds.ts'
 import { budgetLeft, closeContract, documentOf } from '../records.ts'
@@ -112,7 +113,7 @@ function placeAt(
     count(turn, 'copies_queued')
     placed++
   }
-  if (contract) closeContract(turn, contract)
+  if (contract && !keepForBlocks(turn, contract)) closeContract(turn, contract)
   return placed
 }
 

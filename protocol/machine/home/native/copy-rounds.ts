@@ -25,6 +25,7 @@ import { sizeOf } from '../queue/classes.ts'
 import { dispatcherOf } from '../queue/parking.ts'
 import { documentOf, runningAuction } from '../records.ts'
 import { siteJudge } from '../shortlist.ts'
+import { blockTakers } from './blocks.ts'
 import {
   copiedTasks,
   hasFixedInputs,
@@ -49,10 +50,15 @@ function progressOf(job: Job): number {
   return 2 * rangesSize(job.native!.away) - unfinishedAway(job)
 }
 
-/** A task that starts or finishes elsewhere frees capacity for the next, so it ends the pause. */
-function roundsOf(job: Job): CopyRounds {
+/**
+ * A task that starts or finishes elsewhere frees capacity for the next, so it ends the pause, unless
+ * a block takes that capacity [NATIVE-19].
+ */
+function roundsOf(turn: Turn, job: Job): CopyRounds {
   const { copyRounds } = job.native!
-  const hasProgress = progressOf(job) > (copyRounds?.progress ?? Infinity)
+  const hasProgress =
+    progressOf(job) > (copyRounds?.progress ?? Infinity) &&
+    blockTakers(turn, job).every(({ isFilled }) => !isFilled)
   return copyRounds && !hasProgress ? copyRounds : { count: 0, epochMs: 0 }
 }
 
@@ -63,7 +69,7 @@ function openRaces(turn: Turn, job: Job, tasks: Ranges): Race[] {
 /** Returns the sites that a round would call now. Only the round applies the budget. */
 export function sitesForCopies(turn: Turn, job: Job): CalledSite[] {
   const { view, now } = turn
-  const { count, epochMs } = roundsOf(job)
+  const { count, epochMs } = roundsOf(turn, job)
   const pauseMs = Math.min(pauseMsMax, pauseMsMin * 2 ** Math.min(count, 16))
   const idleMs = now - epochMs
   if (idleMs < pauseMsMin || idleMs * slotPauseDivisor < pauseMs) return []
@@ -71,10 +77,14 @@ export function sitesForCopies(turn: Turn, job: Job): CalledSite[] {
     return []
   if (!snapshotOf(job) && hasFixedInputs(turn, job)) return []
   const races = openRaces(turn, job, lastReadyTasks(job))
+  const takers = blockTakers(turn, job)
   const wanted = [...view.entries('offers')].flatMap(([, stored]) => {
     const { site, cores_free: coresFree } = stored.offer
     const open = stored.expiresEpochMs > now ? races.filter((one) => mayTry(turn, one, site)) : []
-    const mayQueue = idleMs >= pauseMs && open.some((race) => wantsQueueSlot(job, race))
+    // [NATIVE-19] A sibling would only displace a task of a block.
+    const taker = takers.find(({ host, isFilled }) => host === site && isFilled)
+    if (taker && !taker.needsSlots) return []
+    const mayQueue = !taker && idleMs >= pauseMs && open.some((race) => wantsQueueSlot(job, race))
     return mayQueue || (open.length > 0 && coresFree > 0) ? { stored, mayQueue } : []
   })
   if (wanted.length === 0 || !isWithinBounds(turn, job.user, { hasSlot: true })) return []
@@ -116,7 +126,7 @@ export function callForCopies(turn: Turn, id: JobId, tasksMax: number | undefine
   const called = snapshotOf(before) ? sitesForCopies(turn, before) : []
   if (called.length === 0) return
   const copyRounds = {
-    count: roundsOf(before).count + 1,
+    count: roundsOf(turn, before).count + 1,
     epochMs: now,
     progress: progressOf(before),
     ...(tasksMax !== undefined && { tasksMax }),

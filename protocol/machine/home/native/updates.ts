@@ -1,13 +1,16 @@
 // Handles the reports of a user's agent about native jobs: tasks get copies, leave the home's
 // scheduler for them, or have been controlled.
 
+import type { JobId } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
 import {
   addRanges,
   commonRanges,
   parseRanges,
+  rangesSize,
   rangesValues,
   subtractRanges,
+  takeRanges,
   type Ranges,
 } from '../../../base/ranges.ts'
 import type { Checked } from '../../../rules/jobs/data/lookups.ts'
@@ -24,6 +27,7 @@ import { setJobPieces } from '../locality/site-pieces.ts'
 import { changeJob, documentOf, tasksOf } from '../records.ts'
 import { onChecked } from '../results.ts'
 import { countQueues } from '../users/queues.ts'
+import { commitBlock, endBlocks, nextBlock, sharesOfBlock } from './blocks.ts'
 import { noteExecuted } from './commands.ts'
 import { discardSnapshot, hasFixedInputs, tasksAtGate, withdrawCopies } from './copies.ts'
 import { callForCopies, hasUngatedSlot } from './copy-rounds.ts'
@@ -143,7 +147,10 @@ function applyNotes(
 }
 
 /** [NATIVE-13] The agent may release the tasks afterward: no earlier `leave` can still count. */
-function raiseFence(turn: Turn, { id, native }: Job, unheld: string | undefined): void {
+function raiseFence(turn: Turn, job: Job, unheld: string | undefined): void {
+  const { id, native } = job
+  // [NATIVE-19] The agent would be offered the same block again.
+  if (commonRanges(nextBlock(turn, job), tasksIn(unheld ?? '')).length > 0) endBlocks(turn, job)
   if (unheld === undefined) withdrawCopies(turn, id)
   else dropCopies(turn, id, tasksIn(unheld))
   changeNative(turn, id, { fence: (native!.fence ?? 0) + 1 })
@@ -151,14 +158,26 @@ function raiseFence(turn: Turn, { id, native }: Job, unheld: string | undefined)
 
 /** [NATIVE-13] The agent releases the tasks that do not leave. */
 function depart(turn: Turn, { id }: Job, leave: NonNullable<Update['update']['leave']>): void {
-  const { view } = turn
-  const job = view.get('jobs', id)!
-  const { native, waiting } = job
+  const job = turn.view.get('jobs', id)!
+  const { native } = job
   if (!leave.at_gate || (leave.fence !== undefined && leave.fence !== (native!.fence ?? 0))) return
-  const placeable = hasUngatedSlot(turn, job) ? native!.here : tasksAtGate(turn, job)
-  const named = commonRanges(tasksIn(leave.tasks), placeable)
   // A command that is on its way to the scheduler would miss the tasks.
-  const tasks = native!.commands.length > 0 ? [] : commonRanges(native!.here, named)
+  if (native!.commands.length > 0) return
+  const held = commonRanges(tasksIn(leave.tasks), native!.here)
+  const placed = hasUngatedSlot(turn, job) ? held : commonRanges(held, tasksAtGate(turn, job))
+  const others = subtractRanges(held, placed)
+  if (others.length > 0) {
+    const shares = sharesOfBlock(turn, job, rangesSize(others))
+    const size = shares.reduce((sum, [, tasks]) => sum + tasks, 0)
+    takeAway(turn, id, takeRanges(others, size).taken)
+    commitBlock(turn, shares)
+  }
+  takeAway(turn, id, placed)
+}
+
+function takeAway(turn: Turn, id: JobId, tasks: Ranges): void {
+  const { view } = turn
+  const { native, waiting } = view.get('jobs', id)!
   if (tasks.length === 0) return
   for (const task of rangesValues(tasks)) {
     const { isNative: _, report: __, ...known } = view.get('homeTasks', taskKey(id, task))!

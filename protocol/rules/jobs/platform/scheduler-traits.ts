@@ -57,6 +57,8 @@ interface SchedulerTraits {
   readonly hasOneWordOptions?: true
   /** [NATIVE-16] An agent may defer its jobs in a way that an agent of 0.5.0 cannot undo. */
   readonly defersJobs?: true
+  /** [NATIVE-19] One command holds or releases hundreds of an array's tasks. */
+  readonly holdsBlocks?: true
   /** Proxy nodes can forward jobs from its own queue. */
   readonly hasOverflow?: boolean
   /** The scheduler also runs jobs that the daemon has not submitted. */
@@ -98,6 +100,7 @@ const traitsByKind: Readonly<Record<SchedulerKind, SchedulerTraits>> = {
   slurm: {
     ...batch,
     title: 'Slurm',
+    holdsBlocks: true,
     hasOverflow: true,
     hasOneWordOptions: true,
     hasQueues: true,
