@@ -1,6 +1,7 @@
 // Runs Slurm's commands as the owner of the forwarded jobs. Concurrent queries share one command, so
 // that the load on the controller does not grow with the number of proxies.
 
+import { sharedRuns } from '../../../node/overflow/shared-runs.ts'
 import { jobFormat, parseJobs, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
@@ -31,9 +32,9 @@ export async function openSlurm(context: Context): Promise<Slurm> {
     if (isUnanswered(message)) throw failure('scheduler_down', `${argv[0]}: ${message}`)
     return message
   }
-  const list = async (ids: ReadonlySet<number>): Promise<SlurmJob[]> => {
+  const list = async (ids: readonly number[]): Promise<SlurmJob[]> => {
     // With several IDs and no user, the controller would send the entire queue.
-    const selection = [`--user=${process.getuid!()}`, `--jobs=${[...ids].join(',')}`]
+    const selection = [`--user=${process.getuid!()}`, `--jobs=${[...new Set(ids)].join(',')}`]
     const argv = [
       'squeue',
       '--all',
@@ -56,22 +57,9 @@ export async function openSlurm(context: Context): Promise<Slurm> {
       throw failure('scheduler_down', messageOf(error))
     })
   let known: { readonly epochMs: number; readonly partitions: Partition[] } | undefined
-  let next: { readonly ids: Set<number>; readonly jobs: Promise<SlurmJob[]> } | undefined
-  let previous: Promise<unknown> = Promise.resolve()
+  const query = sharedRuns(list, () => context.terminal.sleep(queryGapMs))
   return {
-    async job(id) {
-      if (!next) {
-        const ids = new Set<number>()
-        const jobs = previous.then(() => {
-          next = undefined
-          return list(ids)
-        })
-        const pause = () => context.terminal.sleep(queryGapMs)
-        ;[next, previous] = [{ ids, jobs }, jobs.then(pause, pause)]
-      }
-      next.ids.add(id)
-      return (await next.jobs).find((one) => one.id === id)
-    },
+    job: async (id) => (await query(id)).find((one) => one.id === id),
     async bootEpochMs() {
       const config = await output('scontrol', 'show', 'config')
       return Number(/^BOOT_TIME *= *(\d+)$/m.exec(config)?.[1] ?? 0) * 1_000
