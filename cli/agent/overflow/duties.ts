@@ -7,13 +7,13 @@ import { siteClient } from '../../base/client.ts'
 import type { Context } from '../../base/command.ts'
 import { failure, messageOf } from '../../base/failure.ts'
 import { openTable } from '../../base/state-table.ts'
-import { openNativeRecords } from '../../batch/native/native-records.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import type { Duty, Round } from '../duty.ts'
 import { handOverDuty } from '../native/hand-overs.ts'
 import { openChanges } from './changes.ts'
-import { showPhase, type Agent, type Tracked } from './forwarded.ts'
+import { openOwnRecords, showPhase, type Agent, type Tracked } from './forwarded.ts'
 import { proxyCustody } from './proxy-placeholder.ts'
+import { withSharedRequests } from './shared-requests.ts'
 import { openSlurm } from './slurm.ts'
 import { announceAgent, bellOf, proxyIds, writePulse } from './spool.ts'
 import { tendProxy } from './tend-proxy.ts'
@@ -38,9 +38,8 @@ const launchesMax = 500
 export async function forwardingDuties(given: Context): Promise<Duty[]> {
   // The loop's client waits for a daemon that is down, but the proxies need attention meanwhile.
   const { remote } = given.client()
-  const client = siteClient(
-    { ...given, isLocal: true, ...(remote && { remote }) },
-    { retries: false },
+  const client = withSharedRequests(
+    siteClient({ ...given, isLocal: true, ...(remote && { remote }) }, { retries: false }),
   )
   const context = { ...given, client: () => client }
   const [spool, settings] = [context.terminal.cwd, readSettings()]
@@ -53,7 +52,7 @@ export async function forwardingDuties(given: Context): Promise<Duty[]> {
     partition: settings.partition,
     slurm: await openSlurm(context),
     change: openChanges(context, spool),
-    records: openNativeRecords(context, 'forwarding'),
+    records: openOwnRecords(context),
     table: openTable(context, 'forwarded'),
     launches: openTable(context, 'forwarded-launches', launchesMax),
     listed: new Map(),
@@ -150,9 +149,10 @@ async function showFailure(agent: Agent, one: Scheduled, error: unknown): Promis
   await showPhase(agent, one, `retrying: ${messageOf(error)}`)
 }
 
-/** Keeps the daemon's row of each job that has left current, with one request for all. */
+/** Keeps the daemon's row of each job that has left current until its proxy has exited, with one request for all. */
 function rowsDuty({ context, tracked }: Agent, wake: (id: number) => void): Duty {
-  const jobs = (): string[] => [...tracked.values()].flatMap(({ stored }) => stored?.job ?? [])
+  const jobs = (): string[] =>
+    [...tracked.values()].flatMap(({ stored }) => (stored?.isDone ? [] : (stored?.job ?? [])))
   return {
     name: 'following forwarded jobs',
     isPaced: true,
@@ -164,7 +164,12 @@ function rowsDuty({ context, tracked }: Agent, wake: (id: number) => void): Duty
       for (const one of tracked.values()) {
         const { job = '' } = one.stored ?? {}
         const row = rows.get(job) ?? null
-        if (!asked.has(job) || JSON.stringify(row) === JSON.stringify(one.row)) continue
+        if (
+          !asked.has(job) ||
+          one.stored?.isDone ||
+          JSON.stringify(row) === JSON.stringify(one.row)
+        )
+          continue
         one.row = row
         wake(one.id)
       }

@@ -7,8 +7,10 @@ import { overflowPaths } from '../../../node/overflow/settings.ts'
 import { minutesOf, type SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import type { ListedJob, Submission } from '../../../node/overflow/spool.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { attempt } from '../../submit/local-paths.ts'
+import { cached } from '../../submit/software/home-setup/recent.ts'
 import { defaultMemory, identityVariables, submittersVariables } from './job-request.ts'
 import { variablesOf, type Launch } from './spool.ts'
 
@@ -23,7 +25,11 @@ const allMemory = /^#SBATCH[^#\n]* --mem[= ]0+[KMGT]?B?\s/im
 /** slurmd sets these. */
 const nodeNames = /^(SLURM|SRUN_|(HOSTNAME|ENVIRONMENT|TMPDIR|DISPLAY|XAUTHORITY|PWD)$)/
 
-export async function forecast(listed: ListedJob, submission: Submission): Promise<Start> {
+export async function forecast(
+  context: Context,
+  listed: ListedJob,
+  submission: Submission,
+): Promise<Start> {
   const { saved, isMemoryPerCpu } = submission
   // A job shows 0 if it requests all memory, and if neither it nor its partition requests any.
   const isAll = allMemory.test(Buffer.from(saved?.script ?? '', 'base64').toString('latin1'))
@@ -37,8 +43,11 @@ export async function forecast(listed: ListedJob, submission: Submission): Promi
   const job = { fields, minutes: minutesOf(fields.TimeLimit) }
   if (!saved) return { job, launch: undefined }
   const own = variablesOf(saved.variables)
+  // The tasks of an array share one login.
+  const login = () =>
+    listed.task === '' ? loginVariables() : cached(context, `login ${listed.key}`, loginVariables)
   const env: Launch['env'] = {
-    ...('SLURM_GET_USER_ENV' in own && (await loginVariables())),
+    ...('SLURM_GET_USER_ENV' in own && (await login())),
     ...own,
     SLURM_JOB_ID: fields.JobID,
     SLURM_JOBID: fields.JobID,

@@ -6,11 +6,12 @@ import { proxyStateOf, type Forwarded } from '../../../protocol/agent/proxy-reco
 import type { Tending } from '../../../protocol/agent/proxy-types.ts'
 import type { BatchRow } from '../../../protocol/api/batch.ts'
 import { assert } from '../../../protocol/base/assert.ts'
+import type { Handling } from '../../../protocol/handling/handling.ts'
 import type { JobAction } from '../../../protocol/rules/jobs/request.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, hasCode, isUnreachable } from '../../base/failure.ts'
 import type { Table } from '../../base/state-table.ts'
-import type { NativeRecords } from '../../batch/native/native-records.ts'
+import { openNativeRecords, type NativeRecords } from '../../batch/native/native-records.ts'
 import { requestValue, type RequestParams } from '../../jobs/job-home.ts'
 import type { ChangeJob } from './changes.ts'
 import type { Start } from './forecast.ts'
@@ -36,6 +37,15 @@ export interface Agent {
   readonly steps: Map<string, string>
   /** [FORWARD-10] How long the agent has worked. Stalls and steps of the clock do not count. */
   activeMs: number
+  /** [FORWARD-13] What the plan of a task has shown for the others of its submission. */
+  examined?: Examined
+}
+
+export interface Examined {
+  readonly key: string
+  readonly untilMs: number
+  readonly root: string
+  readonly handling: Handling
 }
 
 /** One job, as the agent last saw it. */
@@ -53,6 +63,28 @@ export interface Tracked {
   phase?: string | undefined
 }
 
+/** No other process changes these tables, and each round of the hand-overs reads all their entries. */
+export function openOwnRecords(context: Context): NativeRecords {
+  const records = openNativeRecords(context, 'forwarding')
+  return { ...records, jobs: inMemory(records.jobs), held: inMemory(records.held) }
+}
+
+function inMemory<Value>(table: Table<Value>): Table<Value> {
+  const entries = new Map(table.keys().map((key) => [key, table.get(key)]))
+  return {
+    keys: () => [...entries.keys()],
+    get: (key) => entries.get(key),
+    put(key, value) {
+      table.put(key, value)
+      entries.set(key, value)
+    },
+    remove(key) {
+      table.remove(key)
+      entries.delete(key)
+    },
+  }
+}
+
 export function store({ table }: Agent, one: Tracked, stored: Forwarded | undefined): void {
   const before = one.stored
   try {
@@ -63,7 +95,7 @@ export function store({ table }: Agent, one: Tracked, stored: Forwarded | undefi
     if (!stored || (stored.job !== undefined && stored.job !== before?.job)) throw error
   }
   one.stored = stored
-  if (stored?.job !== before?.job) one.row = undefined
+  if (stored?.job !== before?.job || stored?.isDone) one.row = undefined
   if (stored && (stored.pid !== before?.pid || stored.restarts !== before.restarts))
     Object.assign(one, { launch: undefined, phase: undefined })
 }

@@ -33,7 +33,7 @@ import { siteDefaults } from '../../submit/site-defaults.ts'
 import { withSiteNames } from '../../submit/site-names.ts'
 import { defaultedLimits, planQueued } from '../native/snapshot.ts'
 import type { Start } from './forecast.ts'
-import type { Agent } from './forwarded.ts'
+import type { Agent, Examined } from './forwarded.ts'
 import {
   arrayTaskVariables,
   identityVariables,
@@ -44,7 +44,7 @@ import {
   withHomeId,
 } from './job-request.ts'
 import { polledPartitions } from './nextflow.ts'
-import { outputPattern } from './output-files.ts'
+import { arrayOutputs, outputPattern } from './output-files.ts'
 import type { Partition } from './partitions.ts'
 import type { Launch } from './spool.ts'
 
@@ -57,6 +57,8 @@ export interface Candidate {
   readonly homeQueue?: string | undefined
   /** Its time limit is what Slurm gives to a job that requests none. */
   readonly hasUsualLimit?: boolean | undefined
+  /** It is a task of an array whose tasks may run in any order. */
+  readonly isUnordered?: boolean
   readonly submittedEpochMs: number
 }
 
@@ -78,6 +80,8 @@ const unknownLaunch: Launch = {
   empty: [],
 }
 
+const examinedMsMax = 30_000
+
 export function planOfJob({ records }: Agent, job: string): Plan | undefined {
   return records.jobs.get(job)?.plan as Plan | undefined
 }
@@ -88,7 +92,7 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   const site = await siteDefaults(context)
   const plan = await planOf(agent, candidate, site)
   const { batch } = plan
-  const { planned, handling } = await planQueued({ context, plan })
+  const { root, handling } = examinedFor(agent, candidate) ?? (await examine(agent, plan))
   const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
   const { queue: _, ...merged } = (await withSiteNames(context, layers)).merged
   const document = lightDocument(context, 'slurm', { ...batch, name: batch.fallbackName }, merged)!
@@ -103,8 +107,29 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
     .call('POST /v1/native-jobs', { body: { job: note, id: candidate.id, proxy } })
   records.jobs.put(jobIdOf(sid), { plan })
   await storeHandling(context, jobIdOf(sid), handling)
-  openRecords(context.terminal).supersedeOverdue(planned.share.root)
+  openRecords(context.terminal).supersedeOverdue(root)
   return jobIdOf(sid)
+}
+
+/** [FORWARD-13] The quote for each task plans it anyway, and finds an obstacle that only this task has. */
+export function examinedFor(
+  { examined, activeMs }: Agent,
+  { key }: Candidate,
+): Examined | undefined {
+  return examined?.key === key && activeMs < examined.untilMs ? examined : undefined
+}
+
+async function examine(agent: Agent, plan: Plan): Promise<Examined> {
+  const { planned, handling } = await planQueued({ context: agent.context, plan })
+  const { key, isTask } = plan.forwarded
+  const examined = {
+    key,
+    untilMs: agent.activeMs + examinedMsMax,
+    root: planned.share.root,
+    handling,
+  }
+  if (isTask && key !== '') agent.examined = examined
+  return examined
 }
 
 type Planner = Pick<Agent, 'context' | 'partition'> & {
@@ -120,7 +145,11 @@ export async function planOf(
   const { terminal } = agent.context
   const { job, launch = unknownLaunch } = candidate.start
   const { directory, umask, args } = launch
-  const env = { ...submittersVariables(launch.env), HOME: terminal.env['HOME'] }
+  const env = {
+    ...submittersVariables(launch.env),
+    HOME: terminal.env['HOME'],
+    ...(candidate.isUnordered && arrayOutputs(job)),
+  }
   const err = { ...terminal.err, write: async () => undefined }
   const context = { ...agent.context, terminal: { ...terminal, env, cwd: directory, err } }
   const text = scriptText(launch.script)

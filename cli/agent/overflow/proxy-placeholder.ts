@@ -1,5 +1,7 @@
 // [FORWARD-4] The placeholder of a forwarded job: its proxy, which starts when a copy is at its gate.
 
+import { sharedRuns } from '../../../node/overflow/shared-runs.ts'
+import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
 import { emptyRanges } from '../../../protocol/base/ranges.ts'
 import { nativeJobs } from '../../jobs/native/owner-scheduler.ts'
 import { nameOf, type Acting, type Custody } from '../native/actions.ts'
@@ -13,9 +15,23 @@ import { claim, grantOf } from './spool.ts'
 const pollMs = 50
 /** Covers a cycle of the backfill scheduler. */
 const startMsMax = 40_000
+/** [FORWARD-13] The pause between two listings, whose cost grows with the number of jobs. */
+const [listGapMsPerJob, listGapMsMax] = [10, 200]
 
 export function proxyCustody(agent: Agent): Custody {
   const { context, records } = agent
+  const gapMs = (): number => Math.min(listGapMsMax, listGapMsPerJob * records.jobs.keys().length)
+  const list = sharedRuns<void, NativeJobs>(
+    async () => {
+      const listed = await nativeJobs(context, 1)
+      const work = listed.work.map((one) => ({
+        ...one,
+        expectedEpochMs: agent.listed.get(one.id)?.expectedEpochMs ?? 0,
+      }))
+      return { ...listed, work }
+    },
+    () => context.terminal.sleep(gapMs()),
+  )
   return {
     // A late move only starts a proxy, which runs nothing, so no claim is in doubt.
     records: {
@@ -25,14 +41,7 @@ export function proxyCustody(agent: Agent): Custody {
         put: (job, { doubtEpochMs: _, ...held }) => records.held.put(job, held),
       },
     },
-    async list() {
-      const listed = await nativeJobs(context, 1)
-      const work = listed.work.map((one) => ({
-        ...one,
-        expectedEpochMs: agent.listed.get(one.id)?.expectedEpochMs ?? 0,
-      }))
-      return { ...listed, work }
-    },
+    list,
     // No other agent sees these jobs.
     lock: async () => () => undefined,
     placeholder: async (acting) => proxyOf(agent, acting),

@@ -111,7 +111,7 @@ export function variablesOf(entries: readonly string[]): Launch['env'] {
 }
 
 export function errorPath({ pid }: Pick<Proxy, 'pid'>): string {
-  // Jobs can share a file that one of them has removed [FORWARD-12].
+  // The file may have been removed [FORWARD-12].
   return readlinkSync(`/proc/${pid}/fd/7`).replace(/ \(deleted\)$/, '')
 }
 

@@ -21,7 +21,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import type { Duty, Round } from '../duty.ts'
 import { differenceOf, filesOf, forecast } from './forecast.ts'
 import { amend, awaitingProxy, type Agent } from './forwarded.ts'
-import { planOfJob, registerJob, type Candidate } from './plan.ts'
+import { examinedFor, planOfJob, registerJob, type Candidate } from './plan.ts'
 import { progressDuty } from './progress-comments.ts'
 import { grantedQueue, grantOf, indexVersion, readIndex, readSubmission } from './spool.ts'
 import { reportStranded, sendCause } from './stay-reports.ts'
@@ -124,7 +124,7 @@ async function withdraw({ context, records }: Agent, job: string, why: string): 
 }
 
 async function update(waiting: Waiting): Promise<void> {
-  const { agent, round, registered, postponedMs, setbacks } = waiting
+  const { agent, round, registered, setbacks } = waiting
   for (const [id, one] of registered) {
     const why = hasLeft(agent, id) ? undefined : whyOutdated(agent, id, one)
     if (why === undefined) continue
@@ -136,29 +136,54 @@ async function update(waiting: Waiting): Promise<void> {
   }
   const ids = new Set([...agent.tracked.keys(), ...agent.listed.keys()])
   for (const id of setbacks.keys()) if (!ids.has(id)) setbacks.delete(id)
-  let left = registrationsPerRoundMax
+  await registerDue(waiting, ids)
+}
+
+/** [FORWARD-13] The tasks that need no plan are registered together, so that the daemon commits them together. */
+async function registerDue(waiting: Waiting, ids: ReadonlySet<number>): Promise<void> {
+  const { agent, registered, postponedMs } = waiting
+  const [started, errors]: [Promise<void>[], unknown[]] = [[], []]
+  const failed =
+    (id: number) =>
+    (error: unknown): undefined => {
+      try {
+        noteError(waiting, id, error)
+      } catch (cause) {
+        // No registration may outlast its round.
+        errors.push(cause)
+      }
+    }
   // The jobs that have been tried take turns after the others.
   const untried = [...ids].filter((id) => !postponedMs.has(id))
   for (const id of [...untried, ...postponedMs.keys()]) {
-    if (registered.has(id) || (postponedMs.get(id) ?? 0) > agent.activeMs || left === 0) continue
+    if (registered.has(id) || (postponedMs.get(id) ?? 0) > agent.activeMs) continue
+    if (started.length === registrationsPerRoundMax || errors.length > 0) break
     postponedMs.delete(id)
-    try {
-      const candidate = await candidateOf(agent, id)
-      if (!candidate) continue
-      left--
-      registered.set(id, { job: await registerJob(agent, candidate), key: candidate.key })
-    } catch (error) {
-      if (hasCode(error, 'unreachable')) throw error
-      const why = messageOf(error)
-        .split('\n', 1)[0]!
-        .replace(/^sbatch: error: /, '')
-      if (hasCode(error, 'software_pending')) {
-        setbacks.set(id, { failures: 0, counted: 0, ...setbacks.get(id), phase: { text: why } })
-        postponedMs.set(id, agent.activeMs + pendingMs)
-      } else
-        noteFailure(waiting, id, why, { kind: failureKindOf(error), cause: stayCauseOf(error) })
-    }
+    const candidate = await candidateOf(agent, id).catch(failed(id))
+    if (!candidate) continue
+    const needsPlan = !examinedFor(agent, candidate)
+    const registration = registerJob(agent, candidate).then(
+      (job) => void registered.set(id, { job, key: candidate.key }),
+      failed(id),
+    )
+    started.push(registration)
+    if (needsPlan) await registration
   }
+  await Promise.all(started)
+  if (errors.length > 0) throw errors[0]
+}
+
+/** @throws the error if the daemon is unreachable, because that says nothing about the job */
+function noteError(waiting: Waiting, id: number, error: unknown): void {
+  if (hasCode(error, 'unreachable')) throw error
+  const { agent, postponedMs, setbacks } = waiting
+  const why = messageOf(error)
+    .split('\n', 1)[0]!
+    .replace(/^sbatch: error: /, '')
+  if (!hasCode(error, 'software_pending'))
+    return noteFailure(waiting, id, why, { kind: failureKindOf(error), cause: stayCauseOf(error) })
+  setbacks.set(id, { failures: 0, counted: 0, ...setbacks.get(id), phase: { text: why } })
+  postponedMs.set(id, agent.activeMs + pendingMs)
 }
 
 /** [NATIVE-18] Registers the job again after a pause, or keeps it at home. */
@@ -212,7 +237,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
   if (!submission) return undefined
   const { hasHome: hasComputePartition, submittedEpochMs, obstacle, fields } = submission
   if (obstacle !== undefined) throw staying(submission.cause, obstacle)
-  const { job, launch } = await forecast(listed, submission)
+  const { job, launch } = await forecast(context, listed, submission)
   const earlier = fields.RestartCnt === '0' ? undefined : launches.get(String(id))
   return {
     id,
@@ -221,6 +246,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     hasComputePartition,
     homeQueue: submission.homeQueue,
     hasUsualLimit: submission.hasUsualLimit,
+    isUnordered: listed.task !== '' && submission.throttle !== 1,
     submittedEpochMs,
   }
 }

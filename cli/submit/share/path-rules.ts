@@ -5,6 +5,7 @@ import { dirname, join, resolve } from 'node:path'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
+import { withArrayOutputs } from './array-outputs.ts'
 import { earlyDirectories } from './early-copies.ts'
 import { ignoreName, readIgnored, type Ignores } from './ignore-file.ts'
 import { openPrivatePaths, type PrivatePaths } from './private-paths.ts'
@@ -35,7 +36,10 @@ export function openPathRules(
     home,
     isEarlyDirectory: (path) => (early ??= earlyDirectories(terminal)).has(path),
     isIgnored: matcherOf(ignoreName, top),
-    isResult: matcherOf(resultsName, markedAbove(top, resultsName) ?? top),
+    isResult: withArrayOutputs(
+      matcherOf(resultsName, markedAbove(top, resultsName) ?? top),
+      terminal,
+    ),
     ...openPrivatePaths(home, terminal, inputs),
   }
 }

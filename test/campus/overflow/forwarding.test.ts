@@ -21,8 +21,8 @@ t.together(
     const id = await one.submit('-p grid -t 5 -o out-%N.log -e %j.%N.%n')
     await one.until(id, /^COMPLETED.*gridnode: ran at embedded/)
     assert.equal(
-      await one.run('grep "" *.log [0-9]*; ls | wc -l'),
-      `out-embedded.example.log:said\n${id}.embedded.example.0:failed\n3`,
+      await one.run('grep "" *.log [0-9]*; find * -empty; ls | wc -l'),
+      `out-embedded.example.log:said\n${id}.embedded.example.0:failed\nout-slurm-head.log\n4`,
     )
   },
 )
@@ -88,6 +88,24 @@ t.together(
     await one.until(after, /^COMPLETED main/)
     assert.equal(one.read('all'), `${`${id} embedded.example\n`.repeat(3)}1\n2\n3\n`)
     assert.equal(await one.run(`cat slurm-${id}_?.out`), '1\n2\n3')
+  },
+)
+
+t.together(
+  '[FORWARD-13] a task gets the outputs of its array that it names, or all under %1',
+  async () => {
+    const seenWith = async (cwd: string, tasks: string) => {
+      const one = directory(cwd, 'cat slurm-*_91.out; ls | grep -E "_9[0-9]"')
+      const id = await one.submit(`-H -p grid -t 5 -a ${tasks}`)
+      await one.run(`for name in 0_92 ${id}_90 ${id}_91; do echo text >slurm-$name.out; done`)
+      await group.home().user('root').run(`scontrol release ${id}`)
+      await one.until(id, /^(COMPLETED grid.*ran at.*\n?){2}$/)
+      return (await one.run(`cat slurm-${id}_2.out`)).replaceAll(`-${id}_`, '-ID_')
+    }
+    assert.equal(await Promise.all([seenWith('unordered', '1-2'), seenWith('ordered', '1-2%1')]), [
+      'text\nslurm-0_92.out\nslurm-ID_91.out',
+      'text\nslurm-0_92.out\nslurm-ID_90.out\nslurm-ID_91.out',
+    ])
   },
 )
 

@@ -106,7 +106,7 @@ export function openForwarding(world: ForwardingWorld) {
     const before = stored
     stored = record
     if (record?.pid !== before?.pid) memory.hasLaunch = false
-    if (record?.job !== before?.job) memory.run = undefined
+    if (record?.job !== before?.job || record?.isDone) memory.run = undefined
     log(`stored: ${proxyStateOf(record).kind}`)
     world.changed()
     wake()
@@ -266,7 +266,7 @@ export function openForwarding(world: ForwardingWorld) {
     isIdle: (): boolean => !stored && !slurm.proxy,
     /** Reads the daemon's row. */
     refresh(): void {
-      const run = stored?.job === undefined ? undefined : daemon.run(stored.job)
+      const run = stored?.job === undefined || stored.isDone ? undefined : daemon.run(stored.job)
       if (run === undefined || JSON.stringify(run) === JSON.stringify(memory.run)) return
       memory.run = run
       wake()
