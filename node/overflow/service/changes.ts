@@ -10,6 +10,7 @@ import { commentWith, isOverflowPartition, leavingPhase } from '../slurm-job.ts'
 import { strandedPrefix } from '../spool.ts'
 import { hasAutomaticOptions, isWaiting, mayHavePreempted, mayPassLimit } from './candidates.ts'
 import type { openConsent } from './consent.ts'
+import { openJointSteps, type JointSteps } from './joint-steps.ts'
 import { setLimit } from './limits.ts'
 import {
   beginReturn,
@@ -18,13 +19,11 @@ import {
   isOnRoute,
   keepAtHome,
   moveBack,
-  moveToProxies,
   recordOf,
   refused,
   requeue,
   returnHeld,
   showWait,
-  storeRecord,
 } from './moves.ts'
 import { inTurns, readChanges, replyTo, type ChangeRequest } from './requests.ts'
 import { sharingOf } from './sharing.ts'
@@ -32,27 +31,31 @@ import { readJob, readJobs, updateJob, type QueuedJob } from './slurm.ts'
 import { nowSeconds, whyBytesMax, type Service } from './state.ts'
 import { recordCause } from './stays.ts'
 
-type Consent = ReturnType<typeof openConsent>
+interface Pass {
+  readonly service: Service
+  readonly consent: ReturnType<typeof openConsent>
+  readonly joint: JointSteps
+}
 
 const changesPerPassMax = 16
 const progressMsMin = 500
 
 /** Makes one pass. */
-export async function changeJobs(service: Service, consent: Consent): Promise<void> {
+export async function changeJobs(service: Service, consent: Pass['consent']): Promise<void> {
   const { settings, paths } = service
   const requests = inTurns(readChanges(paths.spool, settings.proxiesMax + 320)).filter(
     ({ id }) => service.isListing || service.records.proxies.has(id),
   )
-  const outcomes = await service.exclusively(() =>
-    Promise.allSettled(
-      requests.slice(0, changesPerPassMax).map((request) => answer(service, consent, request)),
-    ),
-  )
+  const outcomes = await service.exclusively(() => {
+    const pass = { service, consent, joint: openJointSteps(service) }
+    return Promise.allSettled(requests.slice(0, changesPerPassMax).map((one) => answer(pass, one)))
+  })
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason
 }
 
-async function answer(service: Service, consent: Consent, request: ChangeRequest): Promise<void> {
-  const refusal = await apply(service, consent, request).then(
+async function answer(pass: Pass, request: ChangeRequest): Promise<void> {
+  const { service } = pass
+  const refusal = await apply(pass, request).then(
     () => '',
     async (error: unknown) => {
       if (codeOf(error) === 'stranded') return strandedPrefix + messageOf(error)
@@ -64,11 +67,8 @@ async function answer(service: Service, consent: Consent, request: ChangeRequest
   replyTo(service.paths.spool, request, refusal)
 }
 
-async function apply(
-  service: Service,
-  consent: Consent,
-  { id, uid, change }: ChangeRequest,
-): Promise<void> {
+async function apply(pass: Pass, { id, uid, change }: ChangeRequest): Promise<void> {
+  const { service, consent, joint } = pass
   const { settings, records, listed, touched } = service
   const [, verb = '', text = ''] = /^(\w+)(?: (.*))?$/s.exec(change) ?? []
   if (verb === 'progress') return showProgress(service, { id, uid }, text)
@@ -78,7 +78,7 @@ async function apply(
   const candidate = listed.get(id)
   // This can take seconds, so it precedes the query.
   const hasConsent = verb === 'move' && candidate && (await consent.isCurrent(candidate))
-  const job = await readJob(settings, id)
+  const job = await joint.read({ uid, id })
   if (job?.uid !== uid) throw refused('the job has ended')
   const [known, why] = [records.proxies.get(id), clip(text, whyBytesMax)]
   const isPending = job.state === 'PENDING'
@@ -89,7 +89,7 @@ async function apply(
       if (isReturn && known?.returning) return
       if (!isPending || !candidate) throw refused('the job no longer waits')
       if (verb === 'move' && !hasConsent) throw refused('overflow is no longer on for the job')
-      if (verb === 'move') return await move(service, job, candidate)
+      if (verb === 'move') return await move(pass, job, candidate)
       if (verb === 'wait') return await showWait(service, job, why)
       if (verb === 'stay') return await stay(service, job, why)
     } else if (isPending || isProxy || job.state === 'COMPLETING') {
@@ -102,8 +102,7 @@ async function apply(
         touched.set(id, clock.monotonicMs())
         return await returnHeld(service, job, known)
       }
-      if (verb === 'comment')
-        return await updateJob(settings, job, `Comment=${commentWith(job.comment, text)}`)
+      if (verb === 'comment') return await joint.comment(job, commentWith(job.comment, text))
       if (verb === 'requeue' && isProxy) return await requeue(service, job)
       const isLower = /^[1-9]\d{0,8}$/.test(text) && Number(text) <= (job.limitMinutes || Infinity)
       if (verb === 'limit' && isProxy && isLower) {
@@ -141,7 +140,7 @@ async function showProgress(
 }
 
 /** [ADMIT-3] */
-async function move(service: Service, job: QueuedJob, listed: QueuedJob): Promise<void> {
+async function move({ service, joint }: Pass, job: QueuedJob, listed: QueuedJob): Promise<void> {
   const { settings, records, queue, cluster } = service
   if ([...records.proxies.values()].filter(isAway).length >= settings.proxiesMax) {
     throw refused(`the site has ${settings.proxiesMax} forwarded jobs`)
@@ -167,9 +166,9 @@ async function move(service: Service, job: QueuedJob, listed: QueuedJob): Promis
     sharing: sharingOf(service, job),
     nodes: listed.nodes,
   }
-  storeRecord(service, record)
+  await joint.store(record)
   try {
-    await moveToProxies(service, job, `Comment=${commentWith(job.comment, leavingPhase)}`)
+    await joint.move(job, commentWith(job.comment, leavingPhase))
   } catch (error) {
     // An update that reports an error may still have moved the job.
     const after = await readJob(settings, job.id)

@@ -93,14 +93,17 @@ export function isOnRoute({ cluster: { route } }: Service, job: QueuedJob): bool
 }
 
 export async function moveToProxies(
-  { settings, cluster: { route } }: Service,
+  service: Service,
   job: QueuedJob,
   ...changes: readonly string[]
 ): Promise<void> {
-  const reservation = route.reservation
-    ? [`ReservationName=${route.reservation}`]
-    : withoutReservation(job)
-  await setPartitions(settings, job, [route.partition], ...reservation, ...changes)
+  const all = [...routeChanges(service, job), ...changes]
+  await setPartitions(service.settings, job, [service.cluster.route.partition], ...all)
+}
+
+/** Returns what a move changes besides the partition. */
+export function routeChanges({ cluster: { route } }: Service, job: QueuedJob): string[] {
+  return route.reservation ? [`ReservationName=${route.reservation}`] : withoutReservation(job)
 }
 
 function withoutReservation({ reservation }: QueuedJob): string[] {

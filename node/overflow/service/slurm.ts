@@ -220,9 +220,26 @@ export async function readJob(
 }
 
 /** With any filter but a single ID, slurmctld would still send all jobs. */
-export async function readJobs(
+export function readJobs(
   settings: OverflowSettings,
   id?: number | string,
+  states?: string,
+): Promise<QueuedJob[]> {
+  return readQueue(settings, id === undefined ? [] : [`--jobs=${id}`], states)
+}
+
+/** Omits the jobs that have ended. slurmctld sends all jobs of the user. */
+export function readUserJobs(
+  settings: OverflowSettings,
+  uid: number,
+  ids: readonly number[],
+): Promise<QueuedJob[]> {
+  return readQueue(settings, [`--user=${uid}`, `--jobs=${ids.join()}`])
+}
+
+async function readQueue(
+  settings: OverflowSettings,
+  selection: readonly string[],
   states = 'PD,R,S,CG,CF,ST,SE',
 ): Promise<QueuedJob[]> {
   const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
@@ -235,10 +252,7 @@ export async function readJobs(
   }
   const argv = ['squeue', '--all', '--local', '--noheader', `--states=${states}`, '--sort=i']
   try {
-    return parseQueue(
-      await command(settings, id === undefined ? argv : [...argv, `--jobs=${id}`], env),
-      separator,
-    )
+    return parseQueue(await command(settings, [...argv, ...selection], env), separator)
   } catch (error) {
     if (codeOf(error) === 'unknown_job') return []
     throw error
@@ -257,11 +271,12 @@ export function parseQueue(text: string, separator: string): QueuedJob[] {
       row[field] = value === '(null)' || value === 'N/A' ? '' : value
       at = end + separator.length
     }
-    const [job, last] = [jobOf(row), jobs.at(-1)]
+    requireIds(row)
+    const last = jobs.at(-1)
     // The tasks that have no record of their own yet share an ID.
-    if (job.id === last?.id)
-      jobs[jobs.length - 1] = { ...last, tasks: `${last.tasks},${job.tasks}` }
-    else jobs.push(job)
+    if (Number(row.JobID) === last?.id)
+      jobs[jobs.length - 1] = { ...last, tasks: `${last.tasks},${row.ArrayTaskID}` }
+    else jobs.push(jobOf(row))
   }
   return jobs
 }
@@ -273,14 +288,13 @@ const requestFields = [
   ...(['NumTasks', 'cpus-per-task', 'tres-per-job', 'tres-per-node', 'tres-per-task'] as const),
 ]
 
-function jobOf(row: JobRow): QueuedJob {
-  const tasks = row.ArrayTaskID
-  if (
-    ![row.JobID, row.ArrayJobID, row.UserID].every((id) => /^\d{1,10}$/.test(id)) ||
-    !/^\d{0,10}$/.test(tasks)
-  ) {
+function requireIds({ JobID, ArrayJobID, UserID, ArrayTaskID }: JobRow): void {
+  const areNumbers = [JobID, ArrayJobID, UserID].every((id) => /^\d{1,10}$/.test(id))
+  if (!areNumbers || !/^\d{0,10}$/.test(ArrayTaskID))
     throw new Failure('malformed', 'squeue printed an invalid ID')
-  }
+}
+
+function jobOf(row: JobRow): QueuedJob {
   const resources = row['tres-alloc']
   const [, memory = '0', unit = 'M'] = /\bmem=(\d{1,9}(?:\.\d+)?)([MGT])/.exec(resources) ?? []
   const isBatch = row.BatchFlag !== '0'
@@ -288,7 +302,7 @@ function jobOf(row: JobRow): QueuedJob {
   return {
     id: Number(row.JobID),
     arrayId: Number(row.ArrayJobID),
-    tasks,
+    tasks: row.ArrayTaskID,
     uid: Number(row.UserID),
     gid: numberOf(row.GroupID),
     name: row.Name,

@@ -381,6 +381,51 @@ t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ct
   }
 })
 
+t('[ADMIT-20] tasks share their commands, and one that has started at home stays', async (ctx) => {
+  const { submit, listed, job, runs, spoolOf, paths } = await openRig(ctx)
+  const array = await submit('-t 5 -p main,grid -a 1-4')
+  const names = [1, 2, 3, 4].map((task) => `${array}_${task}`)
+  const ids = await Promise.all(names.map(async (name) => (await listed(name)).id))
+  // The first task starts between the service's query and its update.
+  const logged = `#!/bin/sh
+PATH=${slurmPath}
+echo "\${0##*/} $*" >>${paths.run}/commands
+case "$*" in *_?1-2?*Partition=grid-proxy*)
+  until scontrol update JobId=${array}_1 Partition=wide; do sleep 0.1; done
+  until squeue -h -t R -j ${array}_1 | grep -q .; do sleep 0.2; done
+esac
+exec "\${0##*/}" "$@"`
+  for (const name of ['scontrol', 'squeue'])
+    writeFileSync(join(paths.run, name), logged, { mode: 0o755 })
+  const request = async (change: string, own: readonly number[]) => {
+    for (const id of own) writeChange(spoolOf(), id, change)
+    await eventually(() => own.every((id) => readReply(spoolOf(), id) !== undefined))
+    return own.map((id) => readReply(spoolOf(), id) === '')
+  }
+  assert.equal(await request('move', ids.slice(2)), [true, true])
+  await Promise.all(names.slice(2).map(runs))
+  assert.equal(await request('comment running', ids.slice(2)), [true, true])
+  const commands = readFileSync(join(paths.run, 'commands'), 'utf8')
+  // Without slurmdbd, Slurm refuses a move at random, and each task then has its own.
+  assert.equal(
+    [
+      /JobId=(\S+) Partition=/.exec(commands)?.[1],
+      commands.match(/JobId=\S+(?= Comment=gridnode: running)/g),
+    ],
+    [`${array}_[3-4]`, [`JobId=${array}_[3-4]`]],
+  )
+  assert.equal(commands.match(/^squeue .*--user=/gm)?.length, 2)
+
+  assert.equal(await request('move', ids.slice(0, 2)), [false, true])
+  await runs(names[1]!)
+  const all = await Promise.all(names.map(job))
+  assert.equal(
+    all.map(({ partitions, restarts }) => `${partitions[0]} ${restarts}`),
+    ['wide 0', 'grid-proxy 0', 'grid-proxy 0', 'grid-proxy 0'],
+  )
+  await eventually(() => ids.filter((id) => grantOf(spoolOf(), id)).join() === ids.slice(1).join())
+})
+
 t(
   '[ADMIT-15] a job loses its grant if it is held, or taken from the proxy partition',
   async (ctx) => {
