@@ -48,6 +48,7 @@ import { recorderFiles } from '../lookups/recorder.ts'
 import { systemFiles } from '../system/entry-program.ts'
 import { isDataTarget } from './data-directory.ts'
 import { initialFiles } from './initial-files.ts'
+import { withReadableRoots } from './mount-points.ts'
 
 export interface DirectoryPlan {
   readonly tranche: HostTranche
@@ -202,6 +203,8 @@ async function createForAccount(
     linkedFilesOf(planOf(task)).map(
       (one) => [join(storage.workspace.directory(tranche.id, task), one.file.path), one] as const,
     )
+  // A shared tree sets the modes of its directories itself.
+  const manifest = plan.shared ? plan.manifest : withReadableRoots(plan.manifest, plan.document)
   // Both copies exist briefly, so large trees are copied one at a time.
   const batchSize = (plan.inputsOf ? all : all.slice(0, 1)).some(isLarge) ? 1 : smallBatchSize
   for (let at = 0; at < all.length; at += batchSize) {
@@ -212,7 +215,7 @@ async function createForAccount(
       tasks: tasks.map((task) => [task, task] as const),
     }
     const scratch = dirname(storage.workspace.directory(prepared.id, 0))
-    const asDaemon = { ...plan, tranche: prepared, account: undefined, omitsLinks: true }
+    const asDaemon = { ...plan, manifest, tranche: prepared, account: undefined, omitsLinks: true }
     await copyAsAccount(
       storage.workspace,
       { tranche: tranche.id, tasks, account, signal },

@@ -9,6 +9,7 @@ import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   ancestorsOf,
   isInside,
+  rootPaths,
   rootsDirectory,
   treePathOf,
 } from '../../../protocol/rules/jobs/roots.ts'
@@ -55,4 +56,23 @@ export function withMountPoints(
     ],
     links: manifest.links?.filter(isKept) ?? [],
   }
+}
+
+/**
+ * Lets the account's group read the roots and their parents, unless the owner has sent their modes.
+ * They would get the daemon's umask, and the daemon would then need sudo to collect each task.
+ */
+export function withReadableRoots(
+  manifest: Manifest,
+  { seen_at: seenAt, roots }: Pick<JobDocument, 'seen_at' | 'roots'>,
+): Manifest {
+  if (seenAt === undefined || !roots) return manifest
+  const points = [seenAt, roots.home, ...rootPaths(roots)]
+  const paths = new Set(
+    points.flatMap((one) => [...ancestorsOf(one), one]).map((one) => rootsDirectory + one),
+  )
+  const { directoryModes = [] } = manifest
+  for (const { path } of directoryModes) paths.delete(path)
+  const added = [...paths].map((path) => ({ path, mode: 0o750 }))
+  return { ...manifest, directoryModes: [...added, ...directoryModes] }
 }
