@@ -69,8 +69,16 @@ async function awaitOffer(coresFree: number): Promise<void> {
   })
 }
 
+/** Root also sends Slurm's own messages, at times of their own. */
+function serviceQueries({ rpcsByUser, rpcsByType }: ControllerStatistics): number {
+  const own = [...rpcsByType].filter(([type]) => slurmsOwn.test(type))
+  return own.reduce((left, [, count]) => left - count, rpcsByUser.get('root')!)
+}
+
 /** Changes the host's free cores throughout. `updates` counts the test's own modifying RPCs. */
-async function observe(): Promise<ControllerStatistics & { readonly updates: number }> {
+async function observe({ awaitsService = false } = {}): Promise<
+  ControllerStatistics & { readonly updates: number }
+> {
   let updates = 0
   // Backfill skips its cycle unless a job has changed.
   const touch = () =>
@@ -90,20 +98,24 @@ async function observe(): Promise<ControllerStatistics & { readonly updates: num
     await host.user('bob').run('scancel --me')
     await awaitOffer(8)
     const seen = await controllerStatistics(home)
+    // After a slow list of the queue, the service pauses for up to 30 s [ADMIT-8].
+    if (awaitsService && serviceQueries(seen) <= 0) continue
     if (updates >= changesMin && seen.backfill.cycles >= cyclesMin) return { ...seen, updates }
   }
-  throw new Error(`backfill has not completed ${cyclesMin} cycles`)
+  throw new Error(
+    `backfill has not completed ${cyclesMin} cycles, or the service has sent no query`,
+  )
 }
 
 t('while nobody uses it, the service only reads, and backfill reaches the same depth', async () => {
-  const served = await observe()
+  const served = await observe({ awaitsService: true })
   await overflow.stop()
   const plain = await observe()
   await overflow.start()
   for (const { backfill: seen } of [served, plain]) {
     assert.equal([seen.meanDepth, seen.aborted], [pendingJobs, 0])
   }
-  assert.ok(served.rpcsByUser.get('root')! > plain.rpcsByUser.get('root')!, 'the service scans')
+  assert.ok(serviceQueries(plain) <= 0, 'only the service has queried as root')
   assert.equal(
     [...served.rpcsByType].filter(([type]) => !query.test(type) && !slurmsOwn.test(type)),
     [['REQUEST_UPDATE_JOB', served.updates]],
