@@ -79,10 +79,9 @@ const scenarios: Record<string, Scenario> = {
   'long tasks behind brief ones': { lengths: 'misleading', stalls: true, riseMax: 1.1 },
   'a home that becomes free': { lengths: 'brief', cores: [64, 4], homeFreeMs: 40_000 },
   'a small home that becomes free': { lengths: 'short', cores: [2, 8], homeFreeMs: 60_000 },
-  // Tasks of one block lose their turn to a long job. The effect depends on the moment of the stall.
+  // Tasks of one block lose their turn to a long job.
   'a host that becomes full': {
     stalls: true,
-    riseMax: 1.15,
     lengths: 'brief',
     homeFreeMs: 60_000,
     others: [
