@@ -38,28 +38,34 @@ function markedPath({ fields }: Start['job'], stream: StreamName): string {
 
 /** Returns whether no other job has a file of this name. */
 function namesJob(job: Start['job'], stream: StreamName): boolean {
-  const has = (mark: string): boolean => markedPath(job, stream).includes(mark)
-  return has(marks.JobID) || (has(marks.ArrayJobID) && has(marks.ArrayTaskID))
+  return markedPath(job, stream).includes(marks.JobID) || namesTask(job, stream)
 }
 
-/** [FORWARD-13] Returns the variable that describes the output files of all tasks of the job's array. */
+function namesTask(job: Start['job'], stream: StreamName): boolean {
+  return [marks.ArrayJobID, marks.ArrayTaskID].every((one) => markedPath(job, stream).includes(one))
+}
+
+/**
+ * [FORWARD-13] Returns the variable that describes the output files of all tasks of the job's array.
+ * A job ID does not show the array, because Slurm assigns it when the task is about to start.
+ */
 export function arrayOutputs(job: Start['job']): Record<string, string> {
   const { ArrayJobID } = job.fields
   const sources = streams
-    .filter((stream) => namesJob(job, stream))
+    .filter((stream) => namesTask(job, stream))
     .map((stream) =>
       resolveLinks(markedPath(job, stream))
         .real.replaceAll(
           /[^\w/-]/g,
           (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
         )
-        .replaceAll(marks.JobID, '(\\d+)')
+        .replaceAll(marks.JobID, '\\d+')
         .replaceAll(marks.ArrayJobID, `0*${ArrayJobID}`)
         .replaceAll(marks.ArrayTaskID, '\\d+')
         .replaceAll(nodeMark, '[^/]+'),
     )
   if (sources.length === 0) return {}
-  return { [arrayOutputsVariable]: `${ArrayJobID} ^(?:${[...new Set(sources)].join('|')})$` }
+  return { [arrayOutputsVariable]: `^(?:${[...new Set(sources)].join('|')})$` }
 }
 
 /**

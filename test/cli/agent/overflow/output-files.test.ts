@@ -70,7 +70,7 @@ t(
 )
 
 t(
-  "[FORWARD-13] the outputs of an array's tasks are known by its ID, or by a later job ID",
+  "[FORWARD-13] the outputs of an array's tasks are known by its ID, and not by a job ID",
   (ctx) => {
     const WorkDir = ctx.tmp()
     mkdirSync(join(WorkDir, 'real'))
@@ -96,8 +96,9 @@ t(
           'real/a+b.76 real/a+b.77 real/a+b.100 real/aab.80 000077-001.n1',
         ),
         outputs('out.%a', 'all.%A', 'out.1 all.77'),
+        outputs('logs/%x.%A_%a', '', 'real/a+b.77_3 real/aab.77_3 real/a+b.78_3'),
       ],
-      ['slurm-77_1.out', 'real/a+b.77 real/a+b.100 000077-001.n1', ''],
+      ['slurm-77_1.out', '000077-001.n1', '', 'real/a+b.77_3'],
     )
   },
 )
