@@ -9,6 +9,8 @@ import { inBatches } from './open-jobs.ts'
 
 /** A report does not wait for the results of the next task, which may be large. */
 const reportDelayMs = 250
+/** The run of an older tree may have been discarded meanwhile. */
+const treeAgeMsMax = 1_000
 
 /**
  * Returns a function that fetches a task's tree, together with those of the next tasks.
@@ -19,11 +21,13 @@ export function openTrees(context: Context, job: string, order: readonly number[
   const client = context.client()
   let fetched = new Map<number, ResultTree | undefined>()
   let hasRoute = true
+  let fetchedEpochMs = 0
   const fetchFrom = async (first: number): Promise<void> => {
     const at = order.indexOf(first)
     const query = { tasks: [first, ...order.slice(at + 1, at + tasksPerRequestMax)] }
     try {
       const { tasks, contents } = await client.call('GET /v1/jobs/:id/trees', { id: job, query })
+      fetchedEpochMs = context.terminal.nowEpochMs()
       fetched = new Map(tasks.map(({ task, tree }) => [task, tree]))
       for (const file of tasks.flatMap(({ tree }) => tree?.files ?? [])) {
         const content = contents[file.digest]
@@ -36,6 +40,7 @@ export function openTrees(context: Context, job: string, order: readonly number[
     }
   }
   return async (task: number): Promise<ResultTree | undefined> => {
+    if (Math.abs(context.terminal.nowEpochMs() - fetchedEpochMs) > treeAgeMsMax) fetched.clear()
     if (hasRoute && !fetched.has(task)) await fetchFrom(task)
     return (
       fetched.get(task) ??

@@ -30,7 +30,9 @@ function daemon(version: 'current' | '0.6.0' | 'down') {
       contents: Object.fromEntries(first.map((task) => [`d${task}`, btoa(String(task % 10))])),
     }
   }
-  return { routes, committed, context: { client: () => ({ call }) } as unknown as Context }
+  const clock = { ms: 0 }
+  const context = { client: () => ({ call }), terminal: { nowEpochMs: () => clock.ms } }
+  return { routes, committed, clock, context: context as unknown as Context }
 }
 
 t('the tasks that are ready share their requests, also for small files', async () => {
@@ -45,6 +47,15 @@ t('the tasks that are ready share their requests, also for small files', async (
   await commits.flush()
   assert.equal([routes, committed], [['trees', 'tree', 'trees', 'commits', 'commits'], tasks])
   assert.ok(commits.hasEnded())
+})
+
+t('a tree that has waited for a slow task is fetched again', async () => {
+  const { context, routes, clock } = daemon('current')
+  const treeOf = openTrees(context, 'job', [0, 1, 2])
+  await treeOf(0)
+  clock.ms += 60_000
+  for (const task of [1, 2]) await treeOf(task)
+  assert.equal(routes, ['trees', 'trees'])
 })
 
 t('a daemon of version 0.6.0 gets the requests for each task', async () => {
