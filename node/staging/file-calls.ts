@@ -40,7 +40,7 @@ export function callsOf(handle: FileHandle): FileCalls {
   return handle instanceof BlockingHandle ? handle.calls : asynchronous
 }
 
-/** These limits keep other requests from waiting for more than a few tens of milliseconds. */
+/** Other requests wait behind this work: tens of milliseconds on a local disk, and up to seconds on NFS. */
 const stepsMax = 4_096
 const readBytesMax = 2 * 2 ** 20
 

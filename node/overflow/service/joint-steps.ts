@@ -4,7 +4,7 @@
 
 import { codeOf } from '../../system/failure.ts'
 import { sharedRuns } from '../shared-runs.ts'
-import { moveToProxies, routeChanges, writeGrants } from './moves.ts'
+import { isOnRoute, moveToProxies, routeChanges, writeGrants } from './moves.ts'
 import { readJob, readUserJobs, updateJob, type QueuedJob } from './slurm.ts'
 import type { ProxyRecord, Service } from './state.ts'
 
@@ -46,34 +46,39 @@ export function openJointSteps(service: Service): JointSteps {
     async move(job, comment) {
       const partition = `Partition=${service.cluster.route.partition}`
       const changes = [partition, ...routeChanges(service, job), `Comment=${comment}`]
-      if (!(await update(job, changes))) await moveToProxies(service, job, `Comment=${comment}`)
+      const outcome = await update(job, changes)
+      if (outcome === 'done') return
+      // Slurm would refuse another move of a task whose proxy has started.
+      const current = outcome === 'failed' && (await readJob(settings, job.id))
+      if (current && isOnRoute(service, current)) return
+      await moveToProxies(service, job, `Comment=${comment}`)
     },
     async comment(job, comment) {
       const change = `Comment=${comment}`
-      if (!(await update(job, [change]))) await updateJob(settings, job, change)
+      if ((await update(job, [change])) !== 'done') await updateJob(settings, job, change)
     },
   }
 }
 
 /**
- * The function returns false if the job needs its own command: no other task of its array has the same
- * changes, or the update has failed. Slurm changes the other tasks even if it refuses one.
+ * The function returns `alone`, and runs no command, if no other task of the job's array has the same
+ * changes. Slurm changes the other tasks even if it refuses one.
  */
 function openJointUpdates({ settings }: Service) {
   const update = byKey(async (items: readonly { job: QueuedJob; changes: readonly string[] }[]) => {
-    if (items.length === 1) return false
+    if (items.length === 1) return 'alone' as const
     const [{ job, changes }, tasks] = [items[0]!, items.map((one) => one.job.tasks).join()]
     return updateJob(settings, { ...job, tasks }, ...changes).then(
-      () => true,
+      () => 'done' as const,
       (error: unknown) => {
         // After a timeout, the query is too old for another update.
         if (codeOf(error) === 'timeout') throw error
-        return false
+        return 'failed' as const
       },
     )
   })
   // Slurm passes one request to the site's filter for all tasks, so what that sets must suit each.
-  return (job: QueuedJob, changes: readonly string[]): Promise<boolean> =>
+  return (job: QueuedJob, changes: readonly string[]) =>
     update(JSON.stringify([job.arrayId, job.request, job.limitMinutes, job.memoryMib, changes]), {
       job,
       changes,
