@@ -16,14 +16,14 @@ type Counts = Record<(typeof kinds)[number], number>
 
 /** For each of `count` commands, jobs or tasks. A budget is about a quarter above the usual count. */
 const budgets = {
-  sbatch: { count: 20, programs: 10, requests: 7, fsyncs: 3 },
-  squeue: { count: 20, programs: 9, requests: 4, fsyncs: 0.5 },
-  sinfo: { count: 20, programs: 9, requests: 1.5, fsyncs: 0.5 },
-  core: { count: 24, programs: 35, requests: 0.5, fsyncs: 8 },
-  remote: { count: 16, programs: 116, requests: 9, fsyncs: 14 },
-  array: { count: 24, programs: 185, requests: 33, fsyncs: 54 },
-  separate: { count: 4, programs: 200, requests: 68, fsyncs: 68 },
-  overflow: { count: 16, programs: 200, requests: 70, fsyncs: 68 },
+  sbatch: { count: 20, programs: 3.8, requests: 5, fsyncs: 1.8 },
+  squeue: { count: 20, programs: 3.8, requests: 1.5, fsyncs: 0.5 },
+  sinfo: { count: 20, programs: 3.8, requests: 0.5, fsyncs: 0.5 },
+  core: { count: 24, programs: 14, requests: 0.5, fsyncs: 6 },
+  remote: { count: 12, programs: 43, requests: 6, fsyncs: 12 },
+  array: { count: 32, programs: 78, requests: 14, fsyncs: 24 },
+  separate: { count: 4, programs: 128, requests: 57, fsyncs: 62 },
+  overflow: { count: 8, programs: 128, requests: 44, fsyncs: 57 },
 }
 type Name = keyof typeof budgets
 
