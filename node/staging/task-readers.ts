@@ -6,7 +6,7 @@ import type { FileHandle } from 'node:fs/promises'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
+import { originalModesName, reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { codeOf, ignoring } from '../system/failure.ts'
@@ -124,6 +124,9 @@ export const taskReaders = {
   },
 }
 
+/** The attributes of these files are cached if they were read while the job wrote them. */
+const growingNames = [...streamNames, originalModesName]
+
 /** Only the thread runs these. */
 const threadReaders = {
   ...taskReaders,
@@ -183,8 +186,7 @@ const threadReaders = {
         if (!allows(stats, 0o440)) return false
         if (stats.isDirectory() && !(await visit(directory, inner, `${path}/${entry.name}`)))
           return false
-        // The attributes of the streams are cached if they were read while the task ran.
-        if (path !== `/${reservedName}` || !streamNames.includes(entry.name)) continue
+        if (path !== `/${reservedName}` || !growingNames.includes(entry.name)) continue
         await using stream = await openAny(directory, inner)
         if ((await stream.stat()).isFile()) await (await reopenForReading(stream)).close()
       }

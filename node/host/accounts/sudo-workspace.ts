@@ -15,8 +15,13 @@ import {
   knownTimeOf,
   resultModeOf,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
-import { reservedName, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
+import {
+  originalModesName,
+  reservedName,
+  type Manifest,
+} from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
+import { sharingFind } from '../../scheduler/batch/share-results.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
 import { run, type RunResult } from '../../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
@@ -31,27 +36,28 @@ const timeoutMs = 6 * 3_600_000
 const inspectMsMax = 60_000
 const batchSize = 256
 
-/** Lists entries as they were before the daemon got access: mode, change time and path. */
-const originalsName = 'modes'
 const originalsBytesMax = 64 * 1024 * 1024
 /** A redirection would wait for a reader if the task has put a FIFO there. */
 const appendOriginals = `{
-  dd of="$1/${reservedName}/${originalsName}" bs=64k oflag=append,nofollow,nonblock conv=notrunc \\
+  dd of="$1/${reservedName}/${originalModesName}" bs=64k oflag=append,nofollow,nonblock conv=notrunc \\
     status=none || cat >/dev/null
 }`
 /**
  * A task may have removed the group permissions of files, or assigned them to another of its
  * groups. Only such files are changed, because a change also sets the time that orders the results.
+ * The first entry invalidates one that the job script has left incomplete.
  */
 const shareTree = `chmod u+rx,g+rx -- "$1" && cd -- "$1" || exit 0
 user=$(id -u) group=$(id -g)
-closed='( ! -perm -440 -o -type d ! -perm -110 )'
 chmod u+rwx,g+rx ${reservedName}
 find ${reservedName} -mindepth 1 -maxdepth 1 ! -type l ! -path ${outsideDirectory} \\
   -exec chmod -R u+rwX,g+rX {} +
-find . -path './${reservedName}/*' ! -path './${outsideDirectory}*' -prune -o ! -type l -uid "$user" \\( $closed -o ! -gid "$group" \\) \\
-  -printf '%m %C@ %P\\0' -type d ! -perm -500 -exec chmod u+rx {} \\; | ${appendOriginals}
-find . ! -type l $closed -exec chmod u+rX,g+rX {} +
+{
+  printf '/\\0'
+  find . ${sharingFind.skipOwn} -o ! -type l -uid "$user" \\( ${sharingFind.isClosed} -o ! -gid "$group" \\) \\
+    ${sharingFind.record} -type d ! -perm -500 -exec chmod u+rx {} \\;
+} | ${appendOriginals}
+find . ! -type l ${sharingFind.isClosed} -exec chmod u+rX,g+rX {} +
 find . -uid "$user" ! -gid "$group" -exec chgrp -h "$group" {} +; :`
 const sharePaths = `top=$1
 for path; do
@@ -209,7 +215,7 @@ async function readOriginals(
   directory: string,
 ): Promise<((manifest: Manifest) => Manifest) | undefined> {
   const list = await readOwnFile(workspace, directory, {
-    name: originalsName,
+    name: originalModesName,
     bytesMax: originalsBytesMax,
   })
   const originals = new Map<string, { readonly mode: number; readonly changedEpochMs: number }>()

@@ -19,6 +19,7 @@ import { sampleFunction } from './metrics/sampler.ts'
 import { nextTaskLoop, selectLatestTask } from './next-task.ts'
 import { startWait } from './rentals/start-wait.ts'
 import { checkedStart } from './setup-check.ts'
+import { shareResults } from './share-results.ts'
 import { taskStart } from './view.ts'
 
 // Task records are named <directory>/.gridnode/<tag>, with these extensions:
@@ -27,6 +28,7 @@ import { taskStart } from './view.ts'
 //   .setup   not empty until the command starts (setup-check.ts)
 //   .node    the node, unless the scheduler's rows name it
 //   .usage   the latest sample of a running task (metrics/sampler.ts)
+//   .closed  the paths that the script has opened for the account's group (share-results.ts)
 //   .next    per job: the positions that it tried to claim after its own
 //   .now     per job: the position, process ID and start time of its current task
 //   .bell    a FIFO that wakes the script from the same machine
@@ -114,6 +116,8 @@ export interface ScriptOptions {
   readonly worklifeSeconds?: number
   /** The daemon's TZ variable. */
   readonly timeZone?: string | undefined
+  /** The daemon reads the results through the group of the job's account. */
+  readonly isReadByGroup?: boolean
   /** If other tasks run in the job concurrently: code for each poll, and for the task's exit. */
   readonly sharing?: { readonly watch: string; readonly classify: string }
 }
@@ -121,7 +125,7 @@ export interface ScriptOptions {
 export function batchScript(
   submission: Submission,
   dialect: ScriptDialect,
-  { graceSeconds, hintPath, worklifeSeconds = 0, timeZone, sharing }: ScriptOptions,
+  { graceSeconds, hintPath, worklifeSeconds = 0, timeZone, isReadByGroup, sharing }: ScriptOptions,
 ): string {
   const { tag, tasks, resources, account, assignedEpochMs, gateSeconds = 0 } = submission
   const cleanup = account && assignedEpochMs ? nodeCleanup(account, assignedEpochMs) : ''
@@ -135,6 +139,8 @@ export function batchScript(
   const isPolled = dialect.signals === 'looked'
   const hasKeeper = isExtended || !isPolled
   const timed = isExtended ? '0' : '$walltime'
+  // Only a task with a view starts with the modes of its owner's directories.
+  const sharesResults = account && isReadByGroup && submission.seenAt !== undefined
   const start = checkedStart(submission, taskStart(submission, 0).prefix)
   return `${scriptHeader(tag, account)}
 ${cleanup}${dialect.identity.join('\n')}
@@ -225,6 +231,7 @@ run() {
   [ -z "$ended" ] && [ "$code" -ne 143 ] || linger
   [ "$ended" != walltime ] || elapsed=$((elapsed < walltime * 100 ? walltime * 100 : elapsed))
   ${dialect.requeueCode === undefined ? '' : `[ "$how" != again ] || finish ${dialect.requeueCode}`}
+  ${sharesResults ? shareResults(account) : ''}
   [ ! -e "$base.end" ] && [ ! -h "$base.end" ] || rm -rf "$base.end"
   peak= files= gn_cpu=
   ${dialect.cgroup === undefined ? '' : 'measure'}

@@ -8,6 +8,7 @@ import type { Capacity } from '../capacity.ts'
 import type { ApptainerMode, Submission, SubmitRefusal } from '../driver.ts'
 import { checkImage } from '../processes/image-command.ts'
 import { checkSeenAt } from '../processes/sandbox.ts'
+import { usesSudo } from '../processes/switch-account.ts'
 import { checkSubmission } from '../tranche-store.ts'
 import { writeControlFiles } from './control.ts'
 import type { BatchCommand, JobRequest, JobScript } from './dialect.ts'
@@ -314,7 +315,13 @@ async function scriptOf(
     const params = { submission: inSchedulerTerms(submission, capacity), graceSeconds, capacity }
     return { text: await dialect.containers!.prepare(shell, params, signal), path: '' }
   }
-  const options = { graceSeconds, hintPath, worklifeSeconds, timeZone: process.env['TZ'] }
+  const options = {
+    graceSeconds,
+    hintPath,
+    worklifeSeconds,
+    timeZone: process.env['TZ'],
+    isReadByGroup: usesSudo(),
+  }
   const { memoryEnforced } = dialect.abilities
   const text = packing
     ? packedScript(submission, dialect.script, {

@@ -90,6 +90,8 @@ export const manifestBytesMax = 32 * 1024 * 1024
 export const chunksPerTreeMax = 500_000
 /** First path component reserved for gridnode; no manifest may use it. */
 export const reservedName = '.gridnode'
+/** In that directory: the mode, change time and path of entries before the daemon got access. */
+export const originalModesName = 'modes'
 
 export const nameBytesMax = 255
 const rootKind = 'gridnode/v1/tree'

@@ -87,6 +87,20 @@ for (const host of ['slurm', 'embedded'] as const) {
   )
 }
 
+for (const [how, name, last] of [
+  ['the job script', 'script', ':'],
+  ['sudo', 'daemon', 'touch .gridnode/modes; chmod 640 .gridnode/modes'],
+] as const) {
+  together(`private directories keep their modes if ${how} opens them for the host`, async () => {
+    const work = project(`private-${name}`, 'slurm')
+    await work.run('mkdir -m 700 kept; echo 1 >kept/in')
+    const { out } = await work.submit(`stat -c %a kept; umask 077; mkdir ~/new-${name}
+    cat kept/in | tee kept/out >~/new-${name}/out; ${last}`)
+    const modes = await work.run(`stat -c %a kept kept/out ~/new-${name} ~/new-${name}/out`)
+    assert.equal([out, modes], ['700\n', '700\n600\n700\n600\n'])
+  })
+}
+
 together(
   "[ROOT-4] a host caches one copy of a venv per user, shared by all of the user's jobs",
   async () => {

@@ -78,7 +78,10 @@ function jobScripts(): Record<string, string> {
     command: ['true'],
   }
   return {
-    'job-slurm.sh': batchScript(rental, slurmScript, options),
+    'job-slurm.sh': batchScript({ ...rental, seenAt: '/y' }, slurmScript, {
+      ...options,
+      isReadByGroup: true,
+    }),
     'job-polling.sh': batchScript({ ...submission, gateSeconds: 60 }, polling, options),
     'job-packed.sh': packedScript(submission, slurmScript, packing),
     'job-pod.sh': podScript(submission, 5),
