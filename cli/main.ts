@@ -15,7 +15,14 @@ import {
   type Context,
   type ResolvedCommand,
 } from './base/command.ts'
-import { CommandFailure, exitCodes, hasCode, messageOf, messageWithRemedy } from './base/failure.ts'
+import {
+  CommandFailure,
+  exitCodes,
+  hasCode,
+  messageOf,
+  messageWithRemedy,
+  requireDirectory,
+} from './base/failure.ts'
 import { inLocalTime, printable, styleFor } from './base/output.ts'
 import {
   localSite,
@@ -102,6 +109,7 @@ async function runLoaded(
     await terminal.out.write(helpText(commandTable, resolved, command, { isFull }))
     return exitCodes.done
   }
+  if (resolved.name !== 'compat') requireDirectory(terminal)
   const chosen = parsed.value('dir')
   const site = await siteFor(resolved, chosen, terminal)
   // These commands report whether the daemon responds.

@@ -54,6 +54,12 @@ export function unreachable(message: string): CommandFailure {
   return new CommandFailure(exitCodes.unreachable, 'unreachable', message)
 }
 
+/** Only the batch commands that list or control jobs work in a deleted directory. */
+export function requireDirectory({ cwd }: { readonly cwd: string }): void {
+  if (cwd === '')
+    throw failure('not_run', 'the current directory has been deleted; change to another')
+}
+
 export function isUnreachable(error: unknown): error is CommandFailure {
   return error instanceof CommandFailure && error.exitCode === exitCodes.unreachable
 }

@@ -5,7 +5,7 @@
 
 import { spawn } from 'node:child_process'
 import { constants } from 'node:os'
-import { join, resolve } from 'node:path'
+import { isAbsolute, join, resolve } from 'node:path'
 import { isRealProgram, startOf } from '../../node/system/real-program.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { failure } from './failure.ts'
@@ -17,6 +17,7 @@ type Place = Pick<Terminal, 'env' | 'cwd'>
 const forwardedSignals = ['SIGTERM', 'SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const
 /** A terminal sends these to the entire process group, and srun counts them. */
 const keyboardSignals = ['SIGINT', 'SIGQUIT'] as const
+const endingSignals: readonly NodeJS.Signals[] = [...keyboardSignals, 'SIGTERM', 'SIGHUP']
 
 /**
  * Returns the path of the first `name` in PATH that is not a wrapper.
@@ -32,6 +33,7 @@ export function findRealCommand(
   const isAmbiguous = scheduler !== undefined && name.startsWith('q')
   const hasQconf = isAmbiguous && traitsOf(scheduler).hasQconf === true
   for (const entry of env['PATH']?.split(':') ?? []) {
+    if (cwd === '' && !isAbsolute(entry)) continue
     const directory = resolve(cwd, entry)
     if (!isRealProgram(join(directory, name))) continue
     if (isAmbiguous && isRealProgram(join(directory, 'qconf')) !== hasQconf) continue
@@ -50,6 +52,18 @@ export async function runRealCommand(
   args: readonly string[],
 ): Promise<number> {
   return (await run(place, path, args, 'inherit')).code
+}
+
+/**
+ * Like `runRealCommand`, for a command's last step, whose result must become the exit code. The
+ * command server does not wait for this step, and gets 0.
+ */
+export async function endWithRealCommand(
+  place: Place,
+  path: string,
+  args: readonly string[],
+): Promise<number> {
+  return commandClient()?.endWith(place, path, args) ? 0 : runRealCommand(place, path, args)
 }
 
 /** Like `runRealCommand`, but returns the output. `input` replaces the standard input. */
@@ -94,7 +108,18 @@ function run(
   child.stderr?.on('data', (chunk: Buffer) => err.push(chunk))
   // A command that rejects its options does not read its input.
   child.stdin?.on('error', () => undefined).end(input)
+  const unhandled = endingSignals.filter((signal) => process.listenerCount(signal) === 0)
+  let received: { readonly signal: NodeJS.Signals; readonly isLate: boolean } | undefined
+  child.once('close', (code, cause) => {
+    if (!received) return
+    const { signal, isLate } = received
+    // A shell continues its loop if this process only exits. A command that fails may have trapped it.
+    if (cause === signal || (isLate && code === 0))
+      process.once('exit', () => process.kill(process.pid, signal))
+  })
   const forward = (signal: NodeJS.Signals): void => {
+    if (unhandled.includes(signal))
+      received = { signal, isLate: child.exitCode !== null || statusOf(child.pid)?.[0] === 'Z' }
     const hasReceived = keyboardSignals.some((one) => one === signal) && isInForeground()
     if (!hasReceived) child.kill(signal)
   }
@@ -116,6 +141,11 @@ function run(
 
 /** Returns whether this process's group is the foreground group of its terminal. */
 function isInForeground(): boolean {
-  const fields = startOf('/proc/self/stat')?.split(') ').at(-1)?.split(' ')
+  const fields = statusOf('self')
   return fields === undefined || fields[2] === fields[5]
+}
+
+/** Returns the fields of proc_pid_stat(5), from the state on. */
+function statusOf(pid: number | 'self' | undefined): string[] | undefined {
+  return startOf(`/proc/${pid}/stat`)?.split(') ').at(-1)?.split(' ')
 }

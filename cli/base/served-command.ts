@@ -24,6 +24,8 @@ export interface CommandClient {
     output: 'inherit' | 'pipe' | Listening,
     input: Uint8Array | string | undefined,
   ): Promise<RealOutput>
+  /** Makes the client execute a program once the command has succeeded. Returns false if it cannot. */
+  endWith(place: Pick<Terminal, 'env' | 'cwd'>, path: string, args: readonly string[]): boolean
   /** Makes the client run the command in a process of its own, and throws. */
   decline(): never
 }

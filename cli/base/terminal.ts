@@ -36,6 +36,7 @@ export interface Terminal {
   readonly out: Sink
   readonly err: Sink
   readonly env: Readonly<Record<string, string | undefined>>
+  /** '' if the directory has been deleted. See `requireDirectory`. */
   readonly cwd: string
   /** Receives the progress of the work on a job that the daemon already has. */
   readonly onTransfer?: (phase: ClientPhase, bytesDone: number, bytesTotal: number) => void
@@ -71,9 +72,13 @@ function sinkOf(stream: NodeJS.WriteStream): Sink {
   return {
     write(data) {
       if (stream.write(data)) return Promise.resolve()
-      return (drained ??= new Promise((resolve) =>
-        stream.once('drain', () => resolve((drained = undefined))),
-      ))
+      return (drained ??= new Promise((resolve) => {
+        const done = (): void => {
+          stream.off('drain', done).off('error', done)
+          resolve((drained = undefined))
+        }
+        stream.on('drain', done).on('error', done)
+      }))
     },
     tty,
     columns: () => widthOf(tty ? stream.columns : undefined),
@@ -121,13 +126,33 @@ function keyboardOf(standardInput: () => NodeJS.ReadStream): Keyboard {
   }
 }
 
+let submission: { readonly name: string; hasWarned: boolean } | undefined
+
+/** From now on, a failed write only warns, because a caller that sees a failure submits the job again. */
+export function keepExitCodeOf(name: string): void {
+  submission = { name, hasWarned: false }
+}
+
+function currentDirectory(): string {
+  try {
+    return process.cwd()
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return ''
+    throw error
+  }
+}
+
 export function processTerminal(): Terminal {
   for (const stream of [process.stdout, process.stderr]) {
     stream.on('error', (error: NodeJS.ErrnoException) => {
+      // The terminal was closed. The daemon keeps running without it.
+      if (error.code === 'EIO') return
       // The reader has closed the pipe (`| head`), which is not an error.
-      if (error.code === 'EPIPE') process.exit(0)
-      // EIO means that the terminal was closed. The daemon keeps running without it.
-      if (error.code !== 'EIO') throw error
+      if (!submission && error.code === 'EPIPE') process.exit(0)
+      if (!submission) throw error
+      if (stream !== process.stdout || submission.hasWarned) return
+      submission.hasWarned = true
+      process.stderr.write(`${submission.name}: warning: cannot write the output\n`)
     })
   }
   return {
@@ -135,7 +160,7 @@ export function processTerminal(): Terminal {
     out: sinkOf(process.stdout),
     err: sinkOf(process.stderr),
     env: process.env,
-    cwd: process.cwd(),
+    cwd: currentDirectory(),
     nowEpochMs: () => Date.now(),
     sleep,
     onInterrupt(listener) {

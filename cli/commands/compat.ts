@@ -7,7 +7,13 @@ import { fileURLToPath } from 'node:url'
 import { wrapperMark } from '../../node/system/real-program.ts'
 import { shellWord } from '../../protocol/base/shell-word.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, failure, usageFailure } from '../base/failure.ts'
+import {
+  CommandFailure,
+  exitCodes,
+  failure,
+  requireDirectory,
+  usageFailure,
+} from '../base/failure.ts'
 import { inLocalTime } from '../base/output.ts'
 import { uniqueSuffix } from '../base/shared-files.ts'
 import { aboutText, type Flavor } from '../compat/batch/version-help.ts'
@@ -79,6 +85,7 @@ export const compat: Command = {
 async function runCompat(context: Context): Promise<number> {
   const { args } = context
   const as = args.value('as')
+  if (as === undefined || as.startsWith('own/')) requireDirectory(context.terminal)
   if (as !== undefined) return runAs(context, as, args.rest ?? [])
   const [named, ...others] = args.words
   if (named === undefined || others.length > 0) {

@@ -96,7 +96,6 @@ export interface BatchRow extends JobSummary {
   readonly taskRows: readonly (TaskRow & { readonly tranche?: string })[]
 }
 
-/** The results of a task: its outputs, and the files `stdout` and `stderr`. */
 /** The limit on the tasks in one request for trees, or in one report of commits. */
 export const tasksPerRequestMax = 64
 
@@ -108,6 +107,7 @@ export interface ResultTrees {
   readonly contents: Readonly<Record<string, string>>
 }
 
+/** The results of a task: its outputs, and the files `stdout` and `stderr`. */
 export interface ResultTree {
   /** [MISS-9] Set for a kept run, which always has `given`. `root` is the path of its tree. */
   readonly kept?: { readonly root: string; readonly tranche: string }

@@ -8,7 +8,7 @@ import type { NativeKind } from '../../../protocol/rules/jobs/platform/scheduler
 import type { ArrayOption } from '../../../protocol/scripts/options/job-options.ts'
 import { runWithOutput } from '../../base/real-command.ts'
 import { commandClient } from '../../base/served-command.ts'
-import type { Terminal } from '../../base/terminal.ts'
+import { keepExitCodeOf, type Terminal } from '../../base/terminal.ts'
 import { propagatedLimits } from '../../submit/resource-limits.ts'
 import type { BatchScript } from '../script.ts'
 
@@ -261,6 +261,7 @@ export function runSubmitCommand(
     const match = command.submitted.exec(start)
     if (match) id.resolve(Number(match.slice(1).find(Boolean)))
   }
+  if (!isQuiet) keepExitCodeOf(command.name)
   const options = { input, onOutput, signal: stop.signal }
   const exitCode = runWithOutput(...asCaller({ cwd: terminal.cwd, env }, path, args), options)
   const ended = (): void => id.resolve(undefined)

@@ -3,7 +3,12 @@
 
 import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
-import { captureRealCommand, findRealCommand, runRealCommand } from '../../base/real-command.ts'
+import {
+  captureRealCommand,
+  endWithRealCommand,
+  findRealCommand,
+  runRealCommand,
+} from '../../base/real-command.ts'
 import type { Sink } from '../../base/terminal.ts'
 import type { Parsed } from '../batch/getopt.ts'
 import type { Flavor } from '../batch/version-help.ts'
@@ -37,8 +42,14 @@ export interface Output {
 /** gridnode's name as a queue and as a cluster. */
 export const federationName = 'gridnode'
 
-export function runReal({ context, path, args }: Call, changed = args): Promise<number> {
-  return runRealCommand(context.terminal, path, changed)
+/** Must be the command's last step. Returns `ownCode` if the scheduler's command succeeds. */
+export async function runReal(
+  { context, path, args }: Call,
+  changed = args,
+  ownCode = 0,
+): Promise<number> {
+  const run = ownCode === 0 ? endWithRealCommand : runRealCommand
+  return (await run(context.terminal, path, changed)) || ownCode
 }
 
 /** Runs one of the scheduler's commands, and returns its output. */

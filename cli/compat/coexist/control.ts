@@ -60,7 +60,7 @@ export async function control(call: Call, rules: Control): Promise<number> {
   else if (code === 0 && placeholders.length > 0) {
     await askReal(call, call.name, rules.argsFor(placeholders))
   }
-  return (real.length > 0 && (await runReal(call, rules.argsFor(real)))) || code
+  return real.length > 0 ? runReal(call, rules.argsFor(real), code) : code
 }
 
 /** Another site would run the job as it was submitted. */
@@ -89,11 +89,11 @@ export async function controlSelected(
     await print(call, streams)
   }
   const hasAway = lines.some(({ row }) => awayOf(call, row))
-  if (!hasAway && streams.out === '') return (await runReal(call)) || code
+  if (!hasAway && streams.out === '') return runReal(call, call.args, code)
   const ids = await select()
   // The scheduler would report an empty selection as an error.
-  if (ids.length === 0) return streams.out === '' ? (await runReal(call)) || code : code
-  if (!hasAway) return (await runReal(call)) || code
+  if (ids.length === 0) return streams.out === '' ? runReal(call, call.args, code) : code
+  if (!hasAway) return runReal(call, call.args, code)
   return (await control({ ...call, args: rules.argsFor(ids) }, { ...rules, ids })) || code
 }
 

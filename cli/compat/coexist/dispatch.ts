@@ -7,7 +7,13 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { DaemonInfo } from '../../../protocol/api/jobs.ts'
 import type { Context } from '../../base/command.ts'
-import { exitCodes, hasCode, isUnreachable, type CommandFailure } from '../../base/failure.ts'
+import {
+  exitCodes,
+  hasCode,
+  isUnreachable,
+  requireDirectory,
+  type CommandFailure,
+} from '../../base/failure.ts'
 import { findRealCommand, runRealCommand } from '../../base/real-command.ts'
 import { awaitsCopyBack, hasNativeJobs } from '../../base/state-directory.ts'
 import type { Flavor } from '../batch/version-help.ts'
@@ -42,6 +48,8 @@ const jobControls = /^(scancel|qdel|qhold|qrls|bkill|bstop|bresume)$/
 export async function dispatch(request: Request, isAbout: boolean): Promise<number> {
   const { context, flavor, name, args, own } = request
   const { terminal } = context
+  if (![...jobListings, 'sinfo', 'scontrol'].includes(name) && !jobControls.test(name))
+    requireDirectory(terminal)
   const scheduler = schedulers[flavor]
   const path = findRealCommand(terminal, name, scheduler)
   // A token or a task says nothing about the cluster on which it is used.
@@ -86,7 +94,7 @@ export async function dispatch(request: Request, isAbout: boolean): Promise<numb
   } catch (error) {
     if (!isPolled) throw error
     forgetInfo()
-    if (!isUnreachable(error)) throw error
+    if (!isUnreachable(error)) return withoutResponse(error)
     // The information may be that of a daemon that has crashed since.
     return lastingInfo(context).then(() => Promise.reject(error), withoutResponse)
   }

@@ -69,7 +69,7 @@ export async function list(call: Call, listing: Listing): Promise<number> {
   await print(call, { err: withoutNoJobs(own.err) })
   if (ids.length === 0 && !hasRecent) await addRecentPlaceholders(call, hidden)
   if (ownTable.entries.length + hidden.away.size + hidden.names.size === 0) {
-    return (await runReal(call, ids.length === 0 ? call.args : argsFor(realIds))) || own.code
+    return runReal(call, ids.length === 0 ? call.args : argsFor(realIds), own.code)
   }
 
   const real = await askReal(call, call.name, keyed.argsFor(realIds))

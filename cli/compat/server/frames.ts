@@ -3,6 +3,8 @@
 //
 //   server   a: the command's turn has come   1, 2: output   r: run a command   x: exit code
 //   client   q: the request   1, 2, x: output and exit code of that command   f: its errno
+//
+// The mode of `r` is c (capture the output), i (inherit it), s (submit) or e (replace the client).
 
 export const protocolVersion = '1'
 

@@ -28,6 +28,8 @@ export interface Server {
   /** What the launcher would have added to the caller's variables. */
   readonly launcherEnv: Terminal['env']
   run(args: readonly string[], terminal: Terminal): Promise<number>
+  /** Waits for a command that the client runs. */
+  awaitClient(output: Promise<RealOutput>): Promise<RealOutput>
 }
 
 interface Connection {
@@ -137,7 +139,22 @@ async function runRequest(request: CommandRequest, connection: Connection, serve
   }
 
   let previous: Promise<unknown> = Promise.resolve()
+  let last: Buffer | undefined
+  const frameOf = (mode: string, ...[place, path, words]: Parameters<CommandClient['endWith']>) => {
+    const variables = Object.entries(place.env).flatMap(([name, value]) =>
+      value === undefined ? [] : `${name}=${value}`,
+    )
+    const start = [mode, place.cwd === cwd ? '' : place.cwd, String(words.length + 1)]
+    const fields = [...start, path, ...words, '', ...variables]
+    if (fields.some((field) => field.includes('\0'))) client.decline()
+    return encodeFrame('r', encodeFields(fields))
+  }
   const client: CommandClient = {
+    endWith(place, path, words) {
+      if (isSubmission || place.cwd !== cwd) return false
+      last = frameOf('e', place, path, words)
+      return true
+    },
     decline() {
       connection.close()
       throw failure('not_run', 'the command needs its own process')
@@ -147,15 +164,11 @@ async function runRequest(request: CommandRequest, connection: Connection, serve
       // A translated job is submitted through a captured command, which the client would repeat.
       if (mode === 'c' ? isSubmission || input?.length !== 0 : input !== undefined) client.decline()
       release()
-      const variables = Object.entries(place.env).flatMap(([name, value]) =>
-        value === undefined ? [] : `${name}=${value}`,
-      )
-      const start = [mode, place.cwd === cwd ? '' : place.cwd, String(words.length + 1)]
-      const fields = [...start, path, ...words, '', ...variables]
-      if (fields.some((field) => field.includes('\0'))) client.decline()
+      const frame = frameOf(mode, place, path, words)
       const result = previous.then(() => {
-        connection.send(encodeFrame('r', encodeFields(fields)))
-        return outputOf(connection, path, typeof output === 'string' ? undefined : output.onOutput)
+        connection.send(frame)
+        const onOutput = typeof output === 'string' ? undefined : output.onOutput
+        return server.awaitClient(outputOf(connection, path, onOutput))
       })
       previous = result.catch(() => undefined)
       return result
@@ -165,7 +178,7 @@ async function runRequest(request: CommandRequest, connection: Connection, serve
   const code = await forClient(client, () => server.run(line, terminal))
   // Only Slurm rejects a job here. Any other failure could be that of the server.
   if (held) return connection.close()
-  connection.send(encodeFrame('x', encodeFields([String(code)])))
+  connection.send(last && code === 0 ? last : encodeFrame('x', encodeFields([String(code)])))
 }
 
 async function outputOf(

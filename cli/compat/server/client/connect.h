@@ -40,6 +40,19 @@ static long open_directory(void) {
   return directory;
 }
 
+// A server sets the time of its log at each command. The time 0 asks it to exit once it is idle.
+static void request_slot(int directory) {
+  char log[] = "0/log", oldest = 0;
+  unsigned long earliest = -1;
+  for (; *log < '0' + SERVERS_MAX; ++*log) {
+    struct stat status;
+    if (SYS(newfstatat, directory, log, &status, 0)) continue;
+    unsigned long used = status.st_mtime * 1000000000UL + status.st_mtime_nsec;
+    if (used < earliest) earliest = used, oldest = *log;
+  }
+  if ((*log = oldest)) SYS(utimensat, directory, log, ((struct timespec[2]){{0, UTIME_OMIT}, {0, 0}}), 0);
+}
+
 // Each server holds the lock of one subdirectory, which contains its log.
 static long take_slot(int directory) {
   for (char name[] = "0"; *name < '0' + SERVERS_MAX; ++*name) {
@@ -48,6 +61,7 @@ static long take_slot(int directory) {
     if (slot >= 0 && !SYS(flock, slot, LOCK_EX | LOCK_NB)) return slot;
     SYS(close, slot);
   }
+  request_slot(directory);
   return -1;
 }
 

@@ -9,6 +9,8 @@ enum { AF_LOCAL = 1, SOCK_STREAM = 1, SOCKET_LEVEL = 1, PEER_CREDENTIALS = 17, M
 enum { SILENCE_SECONDS = 900 };
 
 static long server = -1;
+// Becomes readable when a blocked signal is to end the client, which then waits for the server no longer.
+static int interrupts = -1;
 // Something has been printed, or may have been submitted.
 static bool is_visible;
 static char outgoing[HEADER + REQUEST_MAX], incoming[FRAME_MAX + 1];
@@ -25,7 +27,8 @@ static long poll_all(struct pollfd *all, int count, long seconds) {
 }
 
 static bool becomes_ready(int fd, short events, long seconds) {
-  return poll_all(&(struct pollfd){fd, events, 0}, 1, seconds) > 0;
+  struct pollfd all[] = {{fd, events, 0}, {interrupts, POLLIN, 0}};
+  return poll_all(all, 2, seconds) > 0 && all[0].revents;
 }
 
 // Returns 0 or an error. Another process may have made the descriptor nonblocking.
@@ -33,7 +36,7 @@ static long print(int fd, const char *bytes, size_t length) {
   while (length > 0) {
     long written = SYS(write, fd, bytes, length);
     if (written > 0) bytes += written, length -= written;
-    else if (written == -EAGAIN) becomes_ready(fd, POLLOUT, -1);
+    else if (written == -EAGAIN && becomes_ready(fd, POLLOUT, -1)) continue;
     else if (written != -EINTR) return written ? written : -EIO;
   }
   return 0;

@@ -21,16 +21,18 @@ static char **words, **environment;
 #include "connect.h"
 #include "run.h"
 
-static unsigned long callers_mask;
-
-static __attribute__((noreturn)) void fail(int code, const char *text) {
+static void report(const char *text) {
   const char *parts[] = {base_name(words[COMMAND]), ": ", text, "\n"};
   for (size_t at = 0; at < COUNT(parts); at++) print(2, parts[at], length_of(parts[at]));
-  quit(code);
+}
+
+static __attribute__((noreturn)) void fail(int code, const char *text) {
+  report(text);
+  finish(code);
 }
 
 static __attribute__((noreturn)) void fall_back(void) {
-  SYS(rt_sigprocmask, SIG_SETMASK, &callers_mask, 0, sizeof callers_mask);
+  restore_mask();
   SYS(execve, words[LAUNCHER], words + LAUNCHER, environment);
   fail(127, "error: cannot run gridnode");
 }
@@ -39,8 +41,14 @@ static __attribute__((noreturn)) void fall_back(void) {
 static void show(int fd, const char *bytes, size_t length) {
   is_visible = true;
   long error = print(fd, bytes, length);
-  if (error == -EPIPE) quit(0);
-  if (error && error != -EIO) fail(1, "error: cannot write the output");
+  if (!error || error == -EIO) return;
+  if (!equals(base_name(words[COMMAND]), "sbatch")) {
+    if (error == -EPIPE) quit(0);
+    fail(1, "error: cannot write the output");
+  }
+  // Only Slurm's exit code tells the caller whether to submit the job again.
+  static bool has_warned;
+  if (fd == 1 && !has_warned) has_warned = true, report("warning: cannot write the output");
 }
 
 static __attribute__((noreturn)) void end_without_server(void) {
@@ -49,7 +57,7 @@ static __attribute__((noreturn)) void end_without_server(void) {
   if (!submission.has_run) fail(1, "error: gridnode's command server has ended; repeat the command");
   if (submission.shown < submission.length)
     show(1, submission.output + submission.shown, submission.length - submission.shown);
-  if (submission.code || !submission.length) quit(submission.code);
+  if (submission.code || !submission.length) finish(submission.code);
   fail(0, "warning: the job is queued, but may not be known to gridnode");
 }
 
@@ -88,7 +96,7 @@ __attribute__((used)) void start(long *stack) {
   send_fields('q');
   for (;;) {
     int kind = receive_frame(&length, SILENCE_SECONDS);
-    if (kind == 'x') quit(number_of(incoming));
+    if (kind == 'x') finish(number_of(incoming));
     else if (kind == 'r') run_command(length);
     else if (kind == '1' || kind == '2') show(kind - '0', incoming, length);
     else end_without_server();

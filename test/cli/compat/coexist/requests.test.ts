@@ -38,10 +38,10 @@ function routesOf(scheduler: string, isReleased: boolean): Routes {
   }
 }
 
-async function site(ctx: Context, scheduler: string, isReleased = false) {
+async function site(ctx: Context, scheduler: string, isReleased = false, changed: Routes = {}) {
   if (isRemoteRun) ctx.skip('a remote site has no socket that shows a restart')
   const home = ctx.tmp()
-  const node = await fixtureNode(ctx, routesOf(scheduler, isReleased))
+  const node = await fixtureNode(ctx, { ...routesOf(scheduler, isReleased), ...changed })
   const log = join(home, 'log')
   // Only a listing that is merged has the separator in its format.
   const listing = [5, 6, 7].map((id) => `${id}\x1fjob\x1f${id} PD\n`).join('')
@@ -118,4 +118,19 @@ t('the scheduler answers for a daemon that has crashed since the last command', 
   await node.stop()
   const { code, err } = await squeue()
   assert.match(`${code} ${err}`, "0 squeue: warning: gridnode's jobs are omitted")
+})
+
+t('the scheduler answers if the request for the jobs times out', async (ctx) => {
+  for (const [scheduler, name] of [
+    ['slurm', 'squeue'],
+    ['pbs', 'qstat'],
+    ['lsf', 'bjobs'],
+  ] as const) {
+    const { command } = await site(ctx, scheduler, false, {
+      'GET /v1/batch': refused(504, 'timeout', 'no response'),
+    })
+    const { cost, err } = await command(name)
+    assert.equal(cost, [0, 'info,batch', 1])
+    assert.match(err, `${name}: warning: gridnode's jobs are omitted`)
+  }
 })

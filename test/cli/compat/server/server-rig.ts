@@ -1,5 +1,5 @@
 // Provides the installed batch commands in front of a fixture daemon and a scripted Slurm, whose
-// commands log their parent: the client, or a command's own process.
+// commands log what has started them: the client, which they may replace, or a command's own process.
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -19,8 +19,9 @@ export const withoutServer = { GRIDNODE_COMMAND_SERVER: 'off' }
 
 /** Each command first evaluates $BEFORE. sbatch reaches three steps, at which it evaluates $STEP. */
 const slurm = `#!/bin/bash
-name=\${0##*/} parent=$(readlink /proc/$PPID/exe)
-case \${parent##*/} in *client-*) echo client ;; *) echo process ;; esac >>"$HOME/parents"
+name=\${0##*/}
+mapfile -d '' parent </proc/$PPID/cmdline
+case "\${parent[0]##*/} \${parent[*]}" in node\\ *\\ --as\\ *) echo process ;; *) echo client ;; esac >>"$HOME/parents"
 eval "$BEFORE"
 [ $name = sbatch ] || { echo "$name $*"; exit; }
 step=started; eval "$STEP"

@@ -10,6 +10,7 @@ import {
   readFileSync,
   readlinkSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:net'
@@ -22,6 +23,10 @@ import { assert, eventually, suite } from '../../../harness.ts'
 import { openServerRig, withoutServer } from './server-rig.ts'
 
 const t = suite('the command server')
+const routes = [
+  [{}, 'client'],
+  [withoutServer, 'process'],
+] as const
 
 t('the client compiles without warnings', (ctx) => {
   const source = `${import.meta.dirname}/../../../../cli/compat/server/client/main.c`
@@ -31,7 +36,7 @@ t('the client compiles without warnings', (ctx) => {
 })
 
 t('a command behaves as in its own process', async (ctx) => {
-  const { run, take, stopServers } = await openServerRig(ctx)
+  const { run, take } = await openServerRig(ctx)
   const describe = 'env | grep -v COMMAND_SERVER | sort; pwd; umask; ulimit -Sn; ulimit -Hn'
   const cases: readonly (readonly [line: string, before: string, out: RegExp])[] = [
     [
@@ -43,11 +48,15 @@ t('a command behaves as in its own process', async (ctx) => {
     ['sbatch -Q job.sh', '', /^$/],
     ['sbatch job.sh', 'echo rejected >&2; exit 9', /^$/],
     ['echo typed | squeue --me', 'cat', /^typed\nsqueue --me\n$/],
-    ['sinfo', 'trap "echo term; exit 4" TERM; kill $PPID; while :; do sleep 0.01; done', /^term/],
-    ['sinfo', 'kill -USR2 $$', /^$/],
+    [
+      'sbatch job.sh',
+      'trap "echo term; exit 4" TERM; kill $PPID; while :; do sleep 0.01; done',
+      /^term/,
+    ],
+    ['sbatch job.sh', 'kill -USR2 $$', /^$/],
     ['sinfo | head -n 1; echo ${PIPESTATUS[0]}', 'exec yes', /^y\n141\n$/],
     [
-      `mkfifo key; { cat key; read -r _ <key; } | { script -qec 'exec sinfo' /dev/null; echo $?; echo >key; }; rm key`,
+      `mkfifo key; { cat key; read -r _ <key; } | { script -qec 'exec sbatch job.sh' /dev/null; echo $?; echo >key; }; rm key`,
       'trap "echo interrupted; exit 5" INT; printf "\\3" >key; while :; do sleep 0.01; done',
       /interrupted\r\n5\n$/,
     ],
@@ -65,9 +74,79 @@ t('a command behaves as in its own process', async (ctx) => {
     assert.equal(served, await run(line, { BEFORE, ...withoutServer }), line)
     assert.equal([...new Set(take('parents'))], ['process'], line)
   }
-  await stopServers()
-  const closed = 'exec 3> >(:); wait $!; sbatch job.sh >&3'
-  assert.equal([await run(closed), take('parents')], [{ code: 0, out: '', err: '' }, ['client']])
+})
+
+t("sbatch returns Slurm's exit code if it cannot print the ID", async (ctx) => {
+  const { run, take } = await openServerRig(ctx)
+  const err = 'sbatch: warning: cannot write the output\n'
+  for (const [env, parent] of routes) {
+    for (const [line, code] of [
+      ['sbatch job.sh >/dev/full', 0],
+      ['exec 3> >(:); wait $!; sbatch job.sh >&3', 3],
+    ] as const) {
+      const ran = await run(line, { ...env, STEP: `[ $step != printed ] || exit ${code}` })
+      assert.equal([ran, take('parents')], [{ code, out: '', err }, [parent]], line)
+    }
+  }
+})
+
+t('a command dies of the signal that has ended the real one, or has come too late', async (ctx) => {
+  const { start, run, take, hooks, node } = await openServerRig(ctx)
+  const ended = async ({ child, ran }: ReturnType<typeof start>) => [
+    (await ran).out,
+    child.signalCode,
+    take('parents'),
+  ]
+  const submitted = 'Submitted batch job 7\n'
+  // The subshell keeps the output open until it has sent the signal.
+  const late = '(while [ -e /proc/$$ ]; do sleep 0.01; done; kill -TERM $PPID; sleep 1) & exit'
+  for (const [env, parent] of routes) {
+    for (const [action, signal] of [
+      ['kill -INT $PPID; while :; do :; done', 'SIGINT'],
+      ['kill -HUP $PPID; while :; do :; done', 'SIGHUP'],
+      [late, 'SIGTERM'],
+    ] as const) {
+      const STEP = `[ $step != printed ] || { ${action}; }`
+      const result = await ended(start('exec setsid sbatch job.sh', { ...env, STEP }))
+      assert.equal(result, [submitted, signal, [parent]], action)
+    }
+  }
+  const STEP = '[ $step != printed ] || kill -HUP $PPID'
+  assert.equal((await run("trap '' HUP; sbatch job.sh", { STEP })).code, 0)
+  take('parents')
+  const registering = start('exec sbatch job.sh')
+  hooks.onRequest = () => {
+    if (node.asked.at(-1)?.path === '/v1/native-jobs') registering.child.kill('SIGINT')
+  }
+  assert.equal(await ended(registering), [submitted, 'SIGINT', ['client']])
+})
+
+t('a query that ends with the real command becomes it, and delays no other', async (ctx) => {
+  const { run, start, take, home } = await openServerRig(ctx)
+  const slow = start('mkfifo gate; exec sinfo', { BEFORE: 'echo $$; touch began; read -r _ <gate' })
+  await eventually(() => existsSync(join(home, 'began')))
+  assert.equal((await run('squeue; echo >gate')).out, 'squeue \n')
+  assert.equal((await slow.ran).out, `${slow.child.pid}\nsinfo \n`)
+  assert.equal(take('parents'), ['client', 'client'])
+})
+
+t('callers do not queue behind a slow scheduler', async (ctx) => {
+  const { run, take } = await openServerRig(ctx)
+  await run('sbatch job.sh')
+  await run('for _ in 1 2 3 4 5; do sbatch job.sh & done; wait', { BEFORE: 'sleep 0.35' })
+  assert.equal(take('queue').length, 6)
+  assert.ok(take('parents').includes('process'))
+})
+
+t('queries work in a deleted directory, and submissions fail with a message', async (ctx) => {
+  const { run, take } = await openServerRig(ctx)
+  const inDeleted = (line: string) =>
+    run(`mkdir gone; cd gone; rmdir ../gone; PATH=.:$PATH; ${line}`)
+  const queries = await inDeleted('sinfo && squeue')
+  assert.equal([queries.code, queries.out], [0, 'sinfo \nsqueue \n'], queries.err)
+  const { code, err } = await inDeleted('sbatch ~/job.sh')
+  assert.match(err, 'sbatch: error: the current directory has been deleted')
+  assert.equal([code, take('queue')], [1, []])
 })
 
 t("gridnode's own output has the width and the colors of the caller's terminal", async (ctx) => {
@@ -106,15 +185,23 @@ t('concurrent callers share one server, and none gets the values of another', as
 })
 
 t('what a process cannot change selects another server, of which a user has three', async (ctx) => {
-  const { run, take, servers } = await openServerRig(ctx)
-  await run(
-    'sinfo; TZ=Asia/Tokyo sinfo; (ulimit -Sn 99; sinfo); LC_ALL=C sinfo; nice sinfo; OTHER=1 sinfo',
+  const { run, take, servers, stopServers, directory } = await openServerRig(ctx)
+  await run('sinfo; TZ=Asia/Tokyo sinfo; (ulimit -Sn 99; sinfo); OTHER=1 sinfo')
+  assert.equal([take('parents'), servers().length], [['client', 'client', 'client', 'client'], 3])
+  await run('LC_ALL=C sinfo')
+  assert.equal(take('parents'), ['process'])
+  const asked = ['0', '1', '2'].filter(
+    (slot) => statSync(join(directory, slot, 'log')).mtimeMs === 0,
   )
-  assert.equal(take('parents'), ['client', 'client', 'client', 'process', 'process', 'client'])
-  assert.equal(servers().length, 3)
+  assert.equal(asked, ['1'], 'the server that was used longest ago')
+  // The limit for an idle server is longer than this.
+  await eventually(() => servers().length < 3, { timeoutSeconds: 240 })
+  await run('nice sinfo')
+  assert.equal(take('parents'), ['client'])
   if (process.getuid!() !== 0) return
-  await run('unshare --mount sinfo; setpriv --groups 4 sinfo')
-  assert.equal(take('parents'), ['process', 'process'])
+  await stopServers()
+  await run('sinfo; unshare --mount sinfo; setpriv --groups 4 sinfo')
+  assert.equal(servers().length, 3)
 })
 
 t('a command that reads input, waits or changes a job has its own process', async (ctx) => {
@@ -145,10 +232,13 @@ t('a command that reads input, waits or changes a job has its own process', asyn
 
 t('a slow command or a stopped server does not block the next command', async (ctx) => {
   const { run, start, take, servers, home } = await openServerRig(ctx)
-  const slow = start('mkfifo gate; sinfo', { BEFORE: 'touch began; read -r _ <gate' })
+  const slow = start('mkfifo gate; sbatch job.sh', { BEFORE: 'touch began; read -r _ <gate' })
   await eventually(() => existsSync(join(home, 'began')))
   assert.equal((await run('squeue; echo >gate')).out, 'squeue \n')
-  assert.equal([(await slow.ran).out, take('parents')], ['sinfo \n', ['client', 'process']])
+  assert.equal(
+    [(await slow.ran).code, take('parents'), take('queue')],
+    [0, ['client', 'process'], ['job.sh']],
+  )
   await run('sinfo')
   const [server] = servers()
   const { out } = await run(`kill -STOP ${server}; sbatch job.sh; kill -CONT ${server}; sinfo`)
@@ -156,11 +246,13 @@ t('a slow command or a stopped server does not block the next command', async (c
 })
 
 t('a query fails if the server dies after its output has begun', async (ctx) => {
-  const { run, servers, take } = await openServerRig(ctx)
+  const { run, servers, take, node } = await openServerRig(ctx)
   await run('sinfo')
+  // Without the daemon, the server decides the exit code after the real command.
+  await node.stop()
   const { code, err } = await run('squeue', { BEFORE: `kill -KILL ${servers()[0]}` })
   assert.equal([code, take('parents')], [1, ['client', 'client']])
-  assert.match(err, /^squeue: error: .* repeat the command/)
+  assert.match(err, /^squeue: error: .* repeat the command/m)
   assert.equal([(await run('squeue')).code, take('parents'), servers()], [0, ['process'], []])
 })
 
