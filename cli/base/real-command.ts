@@ -86,7 +86,7 @@ export async function runWithOutput(
   return (await run(place, path, args, listening, input)).code
 }
 
-function run(
+async function run(
   { env, cwd }: Place,
   path: string,
   args: readonly string[],
@@ -97,6 +97,18 @@ function run(
   if (client) return client.run({ env, cwd }, path, args, output, input)
   const stdin = input === undefined ? 'inherit' : 'pipe'
   const streams = typeof output === 'string' ? [output, output] : (['pipe', 'inherit'] as const)
+  const unhandled = endingSignals.filter((signal) => process.listenerCount(signal) === 0)
+  let received: { readonly signal: NodeJS.Signals; readonly isLate: boolean } | undefined
+  const forward = (signal: NodeJS.Signals): void => {
+    if (unhandled.includes(signal))
+      received = { signal, isLate: child.exitCode !== null || statusOf(child.pid)?.[0] === 'Z' }
+    const hasReceived = keyboardSignals.some((one) => one === signal) && isInForeground()
+    if (!hasReceived) child.kill(signal)
+  }
+  const signals = [...forwardedSignals, ...keyboardSignals]
+  // The command may be signaled as soon as it exists.
+  for (const signal of signals) process.on(signal, forward)
+  using _ = { [Symbol.dispose]: () => signals.forEach((signal) => process.off(signal, forward)) }
   const child = spawn(path, args, { env, cwd, stdio: [stdin, ...streams] })
   const [out, err]: [Buffer[], Buffer[]] = [[], []]
   if (typeof output === 'string') child.stdout?.on('data', (chunk: Buffer) => out.push(chunk))
@@ -108,8 +120,6 @@ function run(
   child.stderr?.on('data', (chunk: Buffer) => err.push(chunk))
   // A command that rejects its options does not read its input.
   child.stdin?.on('error', () => undefined).end(input)
-  const unhandled = endingSignals.filter((signal) => process.listenerCount(signal) === 0)
-  let received: { readonly signal: NodeJS.Signals; readonly isLate: boolean } | undefined
   child.once('close', (code, cause) => {
     if (!received) return
     const { signal, isLate } = received
@@ -117,15 +127,7 @@ function run(
     if (cause === signal || (isLate && code === 0))
       process.once('exit', () => process.kill(process.pid, signal))
   })
-  const forward = (signal: NodeJS.Signals): void => {
-    if (unhandled.includes(signal))
-      received = { signal, isLate: child.exitCode !== null || statusOf(child.pid)?.[0] === 'Z' }
-    const hasReceived = keyboardSignals.some((one) => one === signal) && isInForeground()
-    if (!hasReceived) child.kill(signal)
-  }
-  const signals = [...forwardedSignals, ...keyboardSignals]
-  for (const signal of signals) process.on(signal, forward)
-  return new Promise<RealOutput>((done, fail) => {
+  return await new Promise<RealOutput>((done, fail) => {
     child.once('error', (error) => fail(failure('not_run', `cannot run ${path}: ${error.message}`)))
     child.once('close', (code, signal) =>
       done({
@@ -134,8 +136,6 @@ function run(
         err: Buffer.concat(err),
       }),
     )
-  }).finally(() => {
-    for (const signal of signals) process.off(signal, forward)
   })
 }
 
