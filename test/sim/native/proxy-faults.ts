@@ -5,7 +5,7 @@ import type { Federation } from '../swf/federation.ts'
 import type { NativeUsers } from './native-users.ts'
 import type { OwnJob } from './own-jobs.ts'
 
-/** A task may run once more for each hold, and for each move that a crash has undone. */
+/** A task may run once more for each hold, each move that a crash has undone, and each requeue that crosses its end. */
 export interface Repeated {
   readonly own: OwnJob
   readonly task: number
@@ -45,7 +45,11 @@ export function disturbProxies(
       for (const one of all.filter((other) => other.site === site))
         if (one.slurm.restore()?.isOnProxyNodes && !one.slurm.read().isOnProxyNodes)
           repeated.push(one)
-    } else if (slurm.requeue(fault === 'hold') && fault === 'hold') {
+    } else if (fault === 'requeue') {
+      const proxy = slurm.proxy!
+      // [FORWARD-8] A job that has its outcome runs again, as it does at home.
+      if (slurm.requeue()) time.after(gapMsMax, () => proxy.isDone && repeated.push(victim))
+    } else if (slurm.requeue(true)) {
       repeated.push(victim)
       // A crash can undo the first release.
       const release = (): void => {
