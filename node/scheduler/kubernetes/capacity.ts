@@ -59,7 +59,7 @@ const suffixes = new Map<string, number>([
 export function parseQuantity(text: string): number {
   if (text === '') return 0
   const [, number, suffix = ''] =
-    /^(\+?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?)([a-zA-Z]*)$/.exec(text) ?? []
+    /^(\+?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?)([a-zA-Z]*)$/.exec(text) ?? []
   return Number(number) * (suffixes.get(suffix) ?? Number.NaN)
 }
 

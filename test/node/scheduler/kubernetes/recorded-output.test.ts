@@ -96,6 +96,8 @@ t('parses quantities', () => {
   }
   for (const [text, value] of Object.entries(valid)) assert.equal(parseQuantity(text), value, text)
   for (const text of ['1K', '1GB', 'Gi', '1 Gi']) assert.ok(Number.isNaN(parseQuantity(text)), text)
+  // Backtracking would take minutes.
+  assert.ok(Number.isNaN(parseQuantity(`${'9'.repeat(1_000_000)}?`)))
 })
 
 t('reads the capacity from the quota, or else from the nodes', () => {
