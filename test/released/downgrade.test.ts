@@ -42,7 +42,8 @@ const options = [
 const newFields = {
   unstored: 'pauseMs scope',
   ignored: `holdRefusal isRefusal barredMs progress tasksMax waitsBecause expectedEpochMs fence
-    isSignalled seconds holders usedMin consents isUnrecorded isUnrecorded blocks idleEpochMs`,
+    isSignalled seconds holders usedMin consents isUnrecorded isUnrecorded
+    blocks sinceEpochMs idleEpochMs`,
   handled: 'discardedTasks discarded root why kept hasHome isTemporary',
 }
 
