@@ -6,6 +6,7 @@ import { formatDirectiveError, readArguments } from '../../../protocol/scripts/d
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { printable } from '../../base/output.ts'
+import { keepExitCodeOf } from '../../base/terminal.ts'
 import { userName } from '../../base/user-key.ts'
 import { splitIds, withTasks } from '../../batch/job-ids.ts'
 import { submitNative } from '../../batch/native/submit-native.ts'
@@ -40,6 +41,7 @@ export async function qsub(context: Context, args: readonly string[]): Promise<n
     return exitCodes.done
   }
   const id = read.id ?? (await submitBatch(context, job)).id
+  keepExitCodeOf('qsub')
   const { array } = directives.options
   const tasks = array === undefined ? '' : `.${stepped(array.tasks)}`
   const kind = array === undefined ? 'job' : 'job-array'

@@ -6,6 +6,7 @@ import { resolve } from 'node:path'
 import { limits } from '../../../protocol/base/limits.ts'
 import type { Context } from '../../base/command.ts'
 import { CommandFailure, exitCodes } from '../../base/failure.ts'
+import { keepExitCodeOf } from '../../base/terminal.ts'
 import { withTasks } from '../../batch/job-ids.ts'
 import { submitNative } from '../../batch/native/submit-native.ts'
 import { findLines } from '../../batch/rows.ts'
@@ -23,6 +24,7 @@ export async function bsub(context: Context, args: readonly string[]): Promise<n
   const { out, err, env } = context.terminal
   await warnIfScript(context, directives.operands[0])
   const id = read.id ?? (await submitBatch(context, job)).id
+  keepExitCodeOf('bsub')
   const { queue } = directives.options
   const stream = env['BSUB_STDERR'] === undefined ? out : err
   const print = async (text: string): Promise<void> => {

@@ -3,6 +3,7 @@
 import { isSameProject } from '../../../protocol/rules/jobs/users/project-name.ts'
 import type { Context } from '../../base/command.ts'
 import { exitCodes } from '../../base/failure.ts'
+import { keepExitCodeOf } from '../../base/terminal.ts'
 import { readId } from '../../batch/job-ids.ts'
 import { openNativeRecords } from '../../batch/native/native-records.ts'
 import { submitNative } from '../../batch/native/submit-native.ts'
@@ -36,6 +37,7 @@ export function qsubOf(flavor: PbsFlavor) {
     const { job, directives } = read
     const { site } = await context.client().call('GET /v1/info')
     const id = read.id ?? (await submitBatch(context, job)).id
+    keepExitCodeOf('qsub')
     const array = (directives.options.array ?? directives.options.each) === undefined ? '' : '[]'
     if (!directives.switches.quiet) await context.terminal.out.write(`${id}${array}.${site}\n`)
     return directives.switches.wait ? waitForJob(context, id) : exitCodes.done

@@ -3,6 +3,7 @@
 import type { Context } from '../../base/command.ts'
 import { exitCodes, failure } from '../../base/failure.ts'
 import { requireOwnProcess } from '../../base/served-command.ts'
+import { keepExitCodeOf } from '../../base/terminal.ts'
 import { submitNative } from '../../batch/native/submit-native.ts'
 import { submitBatch } from '../../batch/submission.ts'
 import { waitForJob } from '../../batch/wait.ts'
@@ -21,6 +22,7 @@ export async function sbatch(context: Context, args: readonly string[]): Promise
     return (await import('./test-only.ts')).testJob(context, { ...job, options })
   }
   const id = read.id ?? (await submitBatch(context, { ...job, options })).id
+  keepExitCodeOf('sbatch')
   // With several sites, the auction decides later, so report the federation as the cluster.
   const cluster =
     switches.clusters === undefined ? undefined : sites?.length === 1 ? sites[0] : federationCluster

@@ -92,3 +92,13 @@ for (const [flavour, command, variable] of [
     assert.match(text(here, 'out'), `id=${id}.`)
   })
 }
+
+t('a submission succeeds although its number cannot be printed', () => {
+  const commands = { slurm: 'sbatch', pbs: 'qsub', grid_engine: 'qsub', lsf: 'bsub' }
+  for (const [flavour, name] of Object.entries(commands)) {
+    const here = open(`unprinted-${flavour}`, flavour)
+    const { code, err } = attempt(here, ['sh', '-c', `${name} >/dev/full`], '#!/bin/sh\ntrue\n')
+    assert.equal(code, 0, err)
+    assert.match(err, `${name}: warning: cannot write the output\n`)
+  }
+})
