@@ -22,9 +22,13 @@ export function openTrees(context: Context, job: string, order: readonly number[
   let fetched = new Map<number, ResultTree | undefined>()
   let hasRoute = true
   let fetchedEpochMs = 0
+  /** Since the last request. Slow tasks would leave most of a larger response unused. */
+  let used = tasksPerRequestMax
   const fetchFrom = async (first: number): Promise<void> => {
     const at = order.indexOf(first)
-    const query = { tasks: [first, ...order.slice(at + 1, at + tasksPerRequestMax)] }
+    const count = Math.min(2 * used, tasksPerRequestMax)
+    const query = { tasks: [first, ...order.slice(at + 1, at + count)] }
+    used = 0
     try {
       const { tasks, contents } = await client.call('GET /v1/jobs/:id/trees', { id: job, query })
       fetchedEpochMs = context.terminal.nowEpochMs()
@@ -42,6 +46,7 @@ export function openTrees(context: Context, job: string, order: readonly number[
   return async (task: number): Promise<ResultTree | undefined> => {
     if (Math.abs(context.terminal.nowEpochMs() - fetchedEpochMs) > treeAgeMsMax) fetched.clear()
     if (hasRoute && !fetched.has(task)) await fetchFrom(task)
+    used++
     return (
       fetched.get(task) ??
       client

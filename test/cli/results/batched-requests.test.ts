@@ -49,13 +49,15 @@ t('the tasks that are ready share their requests, also for small files', async (
   assert.ok(commits.hasEnded())
 })
 
-t('a tree that has waited for a slow task is fetched again', async () => {
+t('a tree that has waited for a slow task is fetched again, with few others', async () => {
   const { context, routes, clock } = daemon('current')
-  const treeOf = openTrees(context, 'job', [0, 1, 2])
+  const treeOf = openTrees(context, 'job', [0, 1, 2, 4])
   await treeOf(0)
   clock.ms += 60_000
   for (const task of [1, 2]) await treeOf(task)
   assert.equal(routes, ['trees', 'trees'])
+  await treeOf(4)
+  assert.equal(routes.length, 3)
 })
 
 t('a daemon of version 0.6.0 gets the requests for each task', async () => {
