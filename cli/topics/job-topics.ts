@@ -1,5 +1,5 @@
 // The help topics on jobs. Each is a Markdown file in this directory, which `gridnode help` prints
-// as plain text and `npm run docs` includes in docs/reference/jobs.md.
+// as plain text and `npm run docs` copies to docs/reference/jobs/.
 
 import { readFileSync } from 'node:fs'
 import { topicText } from './topic-text.ts'

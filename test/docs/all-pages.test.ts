@@ -76,7 +76,7 @@ t.after(() => {
 })
 
 t("the users' pages leave notes on older versions to the changelog", () => {
-  for (const path of [...userPages, 'docs/reference/jobs.md']) {
+  for (const path of [...userPages, ...filesBelow('docs/reference/jobs', '.md')]) {
     assert.equal(read(path).match(/version\s+\d+\.\d+\.\d+/g), null, path)
   }
 })

@@ -19,7 +19,8 @@ function commandsIn(text: string): string[] {
 }
 
 const manual = [
-  ...filesBelow('docs/user', '.md'), ...filesBelow('docs/admin', '.md'), 'docs/reference/jobs.md',
+  ...filesBelow('docs/user', '.md'), ...filesBelow('docs/admin', '.md'),
+  ...filesBelow('docs/reference/jobs', '.md'),
 ]
 t('the manual contains commands', () => {
   assert.ok(manual.flatMap((path) => commandsIn(read(path))).length > 100)

@@ -36,7 +36,7 @@ t('a program of the conda environment finds its data files in the image', async 
   )
   writeFileSync(join(cwd, 'job.sh'), '#!/bin/sh\ncommand -v file\nfile -b /bin/busybox\n')
   const [recipe = ''] = blocksOf(
-    section(read('docs/reference/jobs.md'), (title) => title.includes('conda')),
+    section(read('docs/reference/jobs/images.md'), (title) => title.includes('conda')),
   )
   const script = recipe
     .replace(/docker:\/\/\S+/, `--no-https ${image}`)

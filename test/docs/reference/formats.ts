@@ -171,7 +171,7 @@ export function formatsPage(): string {
   return page([
     '# Formats',
     'This page is normative. It lists the fields and limits of all data exchanged between ' +
-      'sites. `npm run docs` generates it from the parsers. [PROTOCOL](../internals/protocol.md) defines ' +
+      'sites. `npm run docs` generates this page from the parsers. [PROTOCOL](../internals/protocol.md) defines ' +
       'the rules, and [LEDGER](../internals/ledger.md#fields) defines the ledger statements.',
     'All data is [canonical JSON](../internals/ledger.md#canonical-json). A field marked `?` is ' +
       'optional. `a[].b` is field b of each record in list a, and `a[c].b` is field b of the ' +

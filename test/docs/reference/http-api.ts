@@ -27,7 +27,7 @@ export function httpApiPage(): string {
     ].join('\n'),
     read('test/docs/reference/http-api-examples.md').trimEnd(),
     '## Job options',
-    '`options` accepts these options of [`gridnode submit`](commands.md), and their aliases: ' +
+    '`options` accepts these options of [`gridnode submit`](commands/submit.md), and their aliases: ' +
       `${names(supportedOptions)}.`,
     `It rejects ${names(unsupportedOptions.keys())}. Images and remote data are also rejected ` +
       'in directives, because the client resolves them with its own credentials; use ' +

@@ -1,5 +1,11 @@
 // Markdown helpers for the generated pages: plain text, tables and code blocks.
 
+/** Maps the path of a page below docs/reference/ to the function that generates it. */
+export type Pages = Readonly<Record<string, () => string | Promise<string>>>
+
+/** Every generated page contains this, and `npm run docs` removes no file without it. */
+export const generatedNote = '`npm run docs` generates this page'
+
 /** Escapes plain text, and formats quoted commands as code. */
 export function plain(text: string): string {
   return text.split(/('gridnode [^']+')/)

@@ -2,23 +2,24 @@
 // Register a new page here; `npm run docs` writes all pages.
 
 import { apiPage } from './api.ts'
-import { commandsPage } from './commands.ts'
+import { commandPages } from './commands.ts'
 import { configPage } from './config.ts'
 import { countersPage } from './counters.ts'
 import { formatsPage } from './formats.ts'
 import { httpApiPage } from './http-api.ts'
-import { jobsPage } from './jobs.ts'
+import { jobPages } from './jobs.ts'
+import type { Pages } from './markdown.ts'
 import { scriptsPage } from './scripts.ts'
 import { staysPage } from './stays.ts'
 
-export const referencePages: Readonly<Record<string, () => string | Promise<string>>> = {
+export const referencePages: Pages = {
   'api.md': apiPage,
-  'commands.md': commandsPage,
+  ...commandPages,
   'config.md': configPage,
   'counters.md': countersPage,
   'formats.md': formatsPage,
   'http-api.md': httpApiPage,
-  'jobs.md': jobsPage,
+  ...jobPages,
   'scripts.md': scriptsPage,
   'stays.md': staysPage,
 }

@@ -17,12 +17,12 @@ This page shows how gridnode handles the directives of each scheduler. \`gridnod
 shows the same information for your own script. The examples assume a site whose nodes have 32 cores
 and 128 GiB. \`npm run docs\` generates this page from the source code.
 
-A job that your own scheduler [runs in place](jobs.md#batch-jobs-at-their-home) has all its native
+A job that your own scheduler [runs in place](jobs/home.md) has all its native
 options. Otherwise, the following applies to all schedulers:
 
 - Short and abbreviated option names work as they do in the scheduler.
 - A \`node selection\` keeps the job at its home, and a cluster-specific directive is rejected, unless
-  you [state the job's requirements](jobs.md#scheduler-scripts). Schedulers treat a \`#GRID\` line as a comment.
+  you [state the job's requirements](jobs/scripts.md). Schedulers treat a \`#GRID\` line as a comment.
 - For a range of node counts, the minimum is used. Without a node count, all tasks or slots are placed
   on one node.
 - \`processes\` is the number of processes that \`srun\` starts by default.

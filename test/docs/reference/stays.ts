@@ -14,8 +14,8 @@ export function staysPage(): string {
       '`npm run docs` generates this page from the rules of the program.',
     '## Reasons in the request',
     'A job stays at its home for the first of these reasons that applies. ' +
-      'Its [files](jobs.md#what-cannot-be-sent), its [modules](jobs.md#modules) and ' +
-      '[the other sites](jobs.md#jobs-that-stay) can also keep it there.',
+      'Its [files](jobs/software.md#what-cannot-be-sent), its [modules](jobs/software.md#modules) and ' +
+      '[the other sites](jobs/home.md#jobs-that-stay) can also keep it there.',
     table(['it stays because', 'to let it leave', 'jobs', 'cause'], stayRows.map((row) =>
       [plain(row.reason), plain(row.remedy), scopes[row.scope], code(row.code)])),
     '## Causes',
@@ -26,7 +26,7 @@ export function staysPage(): string {
     "A job of the batch commands does not enter your cluster's queue if:",
     list(bypassRows),
     '## Jobs that are not checked',
-    'A job is not checked for [missed files](jobs.md#missed-files) if:',
+    'A job is not checked for [missed files](jobs/software.md#missed-files) if:',
     table(['reason', '`handling.unchecked` in `status --json`'], Object.entries(uncheckedRows).map(([name, { reason }]) =>
       [plain(reason), code(name)])),
   ])

@@ -1,13 +1,10 @@
-// `npm run docs`: regenerates the pages of docs/reference/.
+// `npm run docs`: regenerates the pages of docs/reference/, and removes obsolete ones.
 
-import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { root } from '../pages.ts'
+import { writePages } from './directory.ts'
 import { referencePages } from './pages.ts'
 
-const folder = join(root, 'docs/reference')
-mkdirSync(folder, { recursive: true })
-for (const [name, make] of Object.entries(referencePages)) {
-  writeFileSync(join(folder, name), await make())
-  console.log(`docs/reference/${name}`)
-}
+const removed = await writePages(join(root, 'docs/reference'), referencePages)
+for (const path of removed) console.log(`Removed docs/reference/${path}.`)
+console.log(`Wrote ${Object.keys(referencePages).length} pages to docs/reference/.`)
