@@ -210,9 +210,10 @@ export const usersEndpoints = [
       if (home !== node.self.site) return eraseGuest(node, name)
       const done = await node.users.erase(login)
       if (!done.ok && done.refusal.reason !== 'not_found') return done
-      // The report on the gain also has the users of the cluster who never used gridnode.
+      // These reports also have the users of the cluster who never used gridnode.
       const hadGain = await node.gain.erase(login)
-      return !done.ok && hadGain ? ok({ detail: `erased ${login}` }) : done
+      const hadStays = node.stays.erase(login)
+      return !done.ok && (hadGain || hadStays) ? ok({ detail: `erased ${login}` }) : done
     },
   ),
 ]

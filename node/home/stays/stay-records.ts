@@ -25,7 +25,13 @@ import { messageOf } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
 import type { Logger } from '../../system/logger.ts'
 import { waitingOf } from './job-causes.ts'
-import { staysResponse, withInterval, type Total, type Waiting } from './stay-totals.ts'
+import {
+  staysResponse,
+  withInterval,
+  withoutUser,
+  type Total,
+  type Waiting,
+} from './stay-totals.ts'
 
 export interface StayRecords {
   /** The causes that owners have reported, for jobs that are open or have just ended. */
@@ -35,6 +41,8 @@ export interface StayRecords {
   read(days: number): Promise<StaysResponse>
   /** The tasks that waited at the last sample, by the code of their cause. */
   waitingByCode(): Record<string, number>
+  /** Removes a user's name from the totals. Returns whether they had it. */
+  erase(user: string): boolean
   stop(): Promise<void>
 }
 
@@ -146,6 +154,12 @@ export function openStayRecords(parts: Parts): StayRecords {
       const counts: Record<string, number> = {}
       for (const { cause, tasks } of waiting) counts[cause.code] = (counts[cause.code] ?? 0) + tasks
       return counts
+    },
+    erase(user) {
+      const isFound = totals.some((one) => one.user === user)
+      totals = withoutUser(totals, user)
+      save()
+      return isFound
     },
     async stop() {
       timer.stop()

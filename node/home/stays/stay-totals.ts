@@ -72,6 +72,11 @@ export function withInterval(
   ]
 }
 
+/** Removes a user's name, and keeps the time. */
+export function withoutUser(totals: readonly Total[], user: string): Total[] {
+  return totals.map((one) => (one.user === user ? { ...one, user: otherUsers } : one))
+}
+
 export function staysResponse(
   totals: readonly Total[],
   waiting: readonly Waiting[],

@@ -1,5 +1,7 @@
 // Tests the sums of waiting core time, and their limits.
 
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { openStayRecords } from '../../../node/home/stays/stay-records.ts'
 import {
   staysResponse,
@@ -75,4 +77,31 @@ t('[STAY-3] a report of overflow expires, and does not revive an ended native jo
   assert.equal(await waiting(), 1)
   clock.now = () => dayMs + 60_000
   assert.equal(await waiting(), 0)
+})
+
+t("[STAY-4] erasure removes a user's name from the file, and keeps the time", async (ctx) => {
+  const { now } = clock
+  ctx.after(() => void (clock.now = now))
+  clock.now = () => dayMs
+  const directory = ctx.tmp()
+  const records = openStayRecords({
+    directory,
+    loop: { tables: new Map() },
+    logger: console,
+    self: () => ({ site: 'a.example' }),
+    settings: () => 0,
+  } as never)
+  ctx.after(() => records.stop())
+  await records.read(1)
+  records.setOverflow({ jobs: ['ada', 'bob'].map((user, id) => ({ id, ...job(user, 'sve') })) })
+  clock.now = () => dayMs + 30_000
+  await records.read(1)
+  records.setOverflow({ jobs: [] })
+  assert.equal([records.erase('bob'), records.erase('bob')], [true, false])
+  const stored = readFileSync(join(directory, 'stay-reasons.json'), 'utf8')
+  assert.equal([stored.includes('ada'), stored.includes('bob')], [true, false])
+  assert.equal((await records.read(1)).rows[0]!.users, [
+    { user: 'ada', coreSeconds: 30 },
+    { user: '(others)', coreSeconds: 30 },
+  ])
 })
