@@ -45,7 +45,7 @@ export async function openNetwork(
 ): Promise<Network> {
   const { config, keys, self, logger, options, time } = parts
   const addon = loadAddon()
-  if (!addon.ok) logger.info('the native addon is not available', addon.refusal)
+  if (!addon.ok) logger.info('large transfers are slower without the native addon', addon.refusal)
   const network = await startNetwork({
     site: self.site,
     networkSecret: keys.network.secretKey,

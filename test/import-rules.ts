@@ -204,7 +204,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/system/transfer-meter.ts',
     'node/system/bounded-read.ts',
     'node/system/compile-library.ts',
-    'node/host/lookups/recorder-binary.ts',
+    'node/system/c-programs.ts',
     'node/scheduler/processes/exec.ts',
     'node/system/entropy.ts',
     'node/system/failure.ts',

@@ -32,6 +32,18 @@ export function findPackage(from: string, name: string): string | undefined {
   return dirname(from) === from ? undefined : findPackage(dirname(from), name)
 }
 
+/** Returns the arguments with which npm downloads the pinned Node of any platform into `prefix`. */
+export function nodeDownload(
+  root: string,
+  { platform, prefix }: { platform: string; prefix: string },
+): string[] {
+  const name = `node-${platform}`
+  // npm installs only the Node of this machine's platform, unless it is forced.
+  const options = ['--force', '--ignore-scripts', '--no-audit', '--loglevel=error']
+  const version = readManifest(root).optionalDependencies?.[name]
+  return ['install', `--prefix=${prefix}`, ...options, `${name}@${version}`]
+}
+
 /**
  * Copies everything but `lib` and Node.
  *

@@ -1,53 +1,67 @@
-// Builds the archive for machines without npm (`npm run archive`). It contains the compiled
-// program, its native packages and Node for the build platform.
+// Builds the archive for machines without npm: `npm run archive [x64|arm64]`. It contains the
+// compiled program, its native packages and Node, by default for this machine's architecture.
 //
 //   dist/gridnode-VERSION-linux-x64.tar.gz     unpack anywhere and run cli/gridnode
 
-import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdirSync, mkdtempDisposableSync, mkdtempSync, rmSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
-import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
-import { loadAddon } from '../../node/system/addon.ts'
-import { copyProgramFiles, readManifest } from '../base/program-files.ts'
-import { clientBinary } from '../compat/server/client-binary.ts'
+import { architectures, machineOf, type Machine } from '../../node/system/c-programs.ts'
+import { requirePrograms } from '../base/carried-programs.ts'
+import { usageFailure } from '../base/failure.ts'
+import { copyProgramFiles, findPackage, nodeDownload, readManifest } from '../base/program-files.ts'
 import { bundleProgram } from './bundle.ts'
-import { runTool } from './run-tool.ts'
+import { runBuild, runTool } from './run-tool.ts'
 
 /** Makes the permissions independent of the builder's umask. */
 export const installedMode = 'u+rw,go+r,go-w,a+X,a-s'
 
-const platform = `${process.platform}-${process.arch}`
+/** @param words at most one architecture; the default is that of this machine */
+export function targetOf(words: readonly string[] = []): Machine {
+  const name = words.join(' ') || process.arch
+  const machine = machineOf(name)
+  if (machine === undefined) throw usageFailure(`expected x64 or arm64, but got '${name}'`)
+  return machine
+}
 
 /** Builds the archive and returns its path. */
 export async function writeArchive(
   root: string,
   directory: string,
   gzipLevel = 6,
+  machine = targetOf(),
 ): Promise<string> {
   mkdirSync(directory, { recursive: true })
   const scratch = mkdtempSync(join(directory, '.making-'))
   try {
-    return packArchive(await stageProgram(root, scratch), directory, gzipLevel)
+    return packArchive(await stageProgram(root, scratch, machine), directory, gzipLevel)
   } finally {
     rmSync(scratch, { recursive: true })
   }
 }
 
-/** Writes the contents of the archive to a new directory in `parent`, and returns its path. */
-export async function stageProgram(root: string, parent: string): Promise<string> {
-  const { version } = readManifest(root)
-  const top = join(parent, `gridnode-${version}-${platform}`)
-  const recorder = await recorderBinary()
-  if (!recorder.ok) throw new Error(recorder.refusal.detail)
-  const addon = loadAddon()
-  if (!addon.ok) throw new Error(addon.refusal.detail)
-  const client = clientBinary()
-  if (!client.ok) throw new Error(client.refusal.detail)
-  await bundleProgram(root, top)
+/**
+ * Writes the contents of the archive to a new directory in `parent`, and returns its path.
+ *
+ * @throws `no_compiler` if a program in C cannot be compiled for `machine`
+ */
+export async function stageProgram(
+  root: string,
+  parent: string,
+  machine = targetOf(),
+): Promise<string> {
+  const platform = `linux-${architectures[machine].node}`
+  const top = join(parent, `gridnode-${readManifest(root).version}-${platform}`)
+  await bundleProgram(root, top, undefined, requirePrograms([machine]))
   copyProgramFiles({ root, top, platform })
-  const node = `node_modules/node-${platform}`
-  cpSync(join(root, node), join(top, node), {
+  using download = mkdtempDisposableSync(join(parent, 'node-'))
+  const name = `node-${platform}`
+  const installed = findPackage(root, name)
+  if (installed === undefined)
+    runTool('npm', nodeDownload(root, { platform, prefix: download.path }))
+  const node = installed ?? join(download.path, 'node_modules', name)
+  cpSync(node, join(top, 'node_modules', name), {
     recursive: true,
-    filter: (path) => !['include', 'share'].includes(relative(join(root, node), path)),
+    filter: (path) => !['include', 'share'].includes(relative(node, path)),
   })
   return top
 }
@@ -70,8 +84,10 @@ export function packArchive(top: string, directory: string, gzipLevel: number): 
   return archive
 }
 
-if (import.meta.main) {
+async function main(words: readonly string[]): Promise<void> {
   const root = join(import.meta.dirname, '../..')
-  const archive = await writeArchive(root, join(root, 'dist'))
+  const archive = await writeArchive(root, join(root, 'dist'), undefined, targetOf(words))
   process.stdout.write(`${archive}\n`)
 }
+
+if (import.meta.main) await runBuild(main)

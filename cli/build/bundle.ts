@@ -11,15 +11,16 @@
 // Native packages are not bundled. They are loaded from the nearest `node_modules`.
 
 import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { machine } from 'node:os'
 import { basename, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
-import { recorderBinary } from '../../node/host/lookups/recorder-binary.ts'
-import { addonName, loadAddon } from '../../node/system/addon.ts'
+import { machines } from '../../node/system/c-programs.ts'
 import { readProgram } from '../../node/system/program-file.ts'
-import { clientBinary, clientName } from '../compat/server/client-binary.ts'
+import { collectPrograms, requirePrograms, writePrograms } from '../base/carried-programs.ts'
 import { optimizeImports } from './bundle-imports.ts'
 import { licensesOf } from './bundle-licenses.ts'
+import { runBuild } from './run-tool.ts'
 
 const mainEntry = 'cli/main.ts'
 /** The commands that the launcher runs as cached scripts. */
@@ -72,11 +73,15 @@ const lazyCrypto: Plugin = {
   },
 }
 
-/** @param entry the main entry point; tests supply their own */
+/**
+ * @param entry the main entry point; tests supply their own
+ * @param programs by default, those that can be compiled for this machine
+ */
 export async function bundleProgram(
   root: string,
   directory: string,
   entry = mainEntry,
+  programs = collectPrograms(process.platform === 'linux' ? [machine()] : []),
 ): Promise<void> {
   rmSync(join(directory, 'lib'), { recursive: true, force: true })
   const { metafile } = await build({
@@ -100,17 +105,7 @@ export async function bundleProgram(
   writeFileSync(join(directory, 'lib/console-page.json'), JSON.stringify(page.scripts))
   const inputs = [...Object.keys(metafile.inputs), ...page.inputs]
   writeFileSync(join(directory, 'lib/LICENCES.txt'), licensesOf(root, inputs))
-  // A client needs no recorder, and may have no compiler.
-  const recorder = await recorderBinary()
-  if (recorder.ok) writeFileSync(join(directory, 'lib', recorder.value.name), recorder.value.bytes)
-  else process.stderr.write(`warning: ${recorder.refusal.detail}\n`)
-  const addon = loadAddon()
-  if (addon.ok) cpSync(addon.value.path, join(directory, 'lib', addonName))
-  else if (process.platform === 'linux') process.stderr.write(`warning: ${addon.refusal.detail}\n`)
-  // The command server needs the addon.
-  const client = addon.ok ? clientBinary() : undefined
-  if (client?.ok) cpSync(client.value.path, join(directory, 'lib', clientName))
-  else if (client) process.stderr.write(`warning: ${client.refusal.detail}\n`)
+  writePrograms(programs, directory)
   if (directory === root) return
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
 }
@@ -197,7 +192,19 @@ function withPrograms(path: string): string {
   )
 }
 
-if (import.meta.main) {
+/**
+ * `bundle.ts [DIRECTORY]`. A package file is installed on machines without a compiler, so it must be
+ * complete. An installation from git works as a client without the programs, and names them when needed.
+ */
+async function main([directory]: readonly string[]): Promise<void> {
   const root = join(import.meta.dirname, '../..')
-  await bundleProgram(root, process.argv[2] ?? root)
+  if (directory !== undefined) return await bundleProgram(root, directory)
+  const isPackage = ['pack', 'publish'].includes(process.env['npm_command'] ?? '')
+  const own = process.platform === 'linux' ? [machine()] : []
+  const programs = isPackage
+    ? requirePrograms(machines)
+    : collectPrograms([...new Set([...own, ...machines])])
+  await bundleProgram(root, root, mainEntry, programs)
 }
+
+if (import.meta.main) await runBuild(main)

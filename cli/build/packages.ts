@@ -1,20 +1,23 @@
-// Builds the files of a release for the build platform: `npm run packages [deb] [rpm] [archive]`.
-// All formats contain the same staged program. The build does not require root.
+// Builds the files of a release: `npm run packages [deb] [rpm] [archive] [x64|arm64]`. The default is
+// this machine's architecture. All formats contain the same staged program. The build does not
+// require root.
 //
 //   dist/gridnode_VERSION-1_amd64.deb
 //   dist/gridnode-VERSION-1.x86_64.rpm
 //   dist/gridnode-VERSION-linux-x64.tar.gz
 //   dist/SHA256SUMS
 
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
+import { machineOf, type Machine } from '../../node/system/c-programs.ts'
+import { failure, usageFailure } from '../base/failure.ts'
 import { readManifest } from '../base/program-files.ts'
-import { packArchive, stageProgram } from './archive.ts'
+import { packArchive, stageProgram, targetOf } from './archive.ts'
 import { stageTree } from './packages/contents.ts'
 import { writeDeb } from './packages/deb.ts'
 import { writeRpm } from './packages/rpm.ts'
-import { hasTool, runTool } from './run-tool.ts'
+import { hasTool, runBuild, runTool } from './run-tool.ts'
 
 const tools = { deb: 'dpkg-deb', rpm: 'rpmbuild', archive: 'tar' }
 
@@ -27,6 +30,8 @@ export interface PackageOptions<F extends Format> {
   readonly release?: number
   /** True by default. Compression takes most of the build time. */
   readonly isCompressed?: boolean
+  /** The architecture that the program was staged for. */
+  readonly machine?: Machine
 }
 
 /** Returns the programs that these formats require and that are not installed. */
@@ -41,11 +46,11 @@ export function missingTools(formats: readonly Format[]): string[] {
  */
 export function writePackages<F extends Format>(
   program: string,
-  { directory, formats, release = 1, isCompressed = true }: PackageOptions<F>,
+  { directory, formats, release = 1, isCompressed = true, machine = targetOf() }: PackageOptions<F>,
 ): Record<F, string> {
   const { version, description, license } = readManifest(program)
   const lines = description.match(/\S.{0,76}(?= |$)/g) ?? []
-  const plan = { directory, version, release, description: lines, license, isCompressed }
+  const plan = { directory, version, release, description: lines, license, isCompressed, machine }
   const scratch = mkdtempSync(`${program}-`)
   const staged = join(scratch, 'staged')
   stageTree({ program, tree: staged })
@@ -57,24 +62,29 @@ export function writePackages<F extends Format>(
     return (format === 'deb' ? writeDeb : writeRpm)({ ...plan, tree })
   }
   const written = formats.map((format) => [format, write(format)] as const)
-  const names = written.map(([, path]) => basename(path))
+  // The packages of the other architecture come from another run.
+  const paths = written.map(([, path]) => basename(path))
+  const others = readdirSync(directory).filter(
+    (name) => /^gridnode[-_]([\d.]+)-/.exec(name)?.[1] === version && !paths.includes(name),
+  )
+  const names = [...paths, ...others.toSorted()]
   writeFileSync(join(directory, 'SHA256SUMS'), runTool('sha256sum', names, directory))
   rmSync(scratch, { recursive: true })
   return Object.fromEntries(written) as Record<F, string>
 }
 
-function fail(message: string): never {
-  process.stderr.write(`${message}\n`)
-  process.exit(1)
-}
-
 async function main(words: readonly string[]): Promise<void> {
-  const unknown = words.find((word) => !Object.hasOwn(tools, word))
-  if (unknown !== undefined) fail(`expected deb, rpm or archive, but got '${unknown}'`)
-  const formats = [...new Set(words.length > 0 ? words : Object.keys(tools))] as Format[]
+  const named = words.filter((word) => Object.hasOwn(tools, word))
+  const rest = words.filter((word) => !named.includes(word))
+  const unknown = rest.find((word) => machineOf(word) === undefined)
+  if (unknown !== undefined)
+    throw usageFailure(`expected deb, rpm, archive, x64 or arm64, but got '${unknown}'`)
+  const machine = targetOf(rest)
+  const formats = [...new Set(named.length > 0 ? named : Object.keys(tools))] as Format[]
   const missing = missingTools(formats)
   if (missing.length > 0) {
-    fail(
+    throw failure(
+      'missing_program',
       `Cannot find ${missing.join(' or ')}. Install the packages dpkg and rpm (RHEL: rpm-build),\n` +
         "or build one format with 'npm run packages deb' or 'npm run packages rpm'.",
     )
@@ -85,11 +95,12 @@ async function main(words: readonly string[]): Promise<void> {
   const scratch = mkdtempSync(join(tmpdir(), 'gridnode-packages-'))
   try {
     process.stderr.write(`Building ${formats.join(', ')}. Compression takes a few minutes.\n`)
-    const paths = writePackages(await stageProgram(root, scratch), { directory, formats })
+    const program = await stageProgram(root, scratch, machine)
+    const paths = writePackages(program, { directory, formats, machine })
     process.stdout.write(`${[...Object.values(paths), join(directory, 'SHA256SUMS')].join('\n')}\n`)
   } finally {
     rmSync(scratch, { recursive: true })
   }
 }
 
-if (import.meta.main) await main(process.argv.slice(2))
+if (import.meta.main) await runBuild(main)

@@ -1,6 +1,18 @@
-// Runs an external program of the build.
+// Runs a build script, and the external programs that it needs.
 
 import { spawnSync } from 'node:child_process'
+import { CommandFailure } from '../base/failure.ts'
+
+/** Prints an expected failure without a stack trace. */
+export async function runBuild(main: (words: readonly string[]) => Promise<void>): Promise<void> {
+  try {
+    await main(process.argv.slice(2))
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error
+    process.stderr.write(`${error.message}\n`)
+    process.exitCode = 1
+  }
+}
 
 /** Returns its standard output, and throws unless it succeeds. */
 export function runTool(program: string, args: readonly string[], cwd?: string): string {

@@ -2,6 +2,7 @@
 // submit to the daemon. With --as, it runs one of these commands.
 
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { machine } from 'node:os'
 import { join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { wrapperMark } from '../../node/system/real-program.ts'
@@ -97,9 +98,11 @@ async function runCompat(context: Context): Promise<number> {
     throw usageFailure(`--flavor: expected ${flavorNames.join(', ')} or all, got '${flavorName}'`)
   }
   const directory = resolve(context.terminal.cwd, named)
+  const drmaa = args.flag('drmaa') ? await import('../compat/drmaa/library.ts') : undefined
+  drmaa?.checkLibrary(directory)
   const names = await writeWrappers(context, directory, flavors)
-  if (args.flag('drmaa')) {
-    const { buildLibrary, helperName, libraryName } = await import('../compat/drmaa/library.ts')
+  if (drmaa) {
+    const { buildLibrary, helperName, libraryName } = drmaa
     buildLibrary(directory)
     write(
       join(directory, helperName),
@@ -137,12 +140,18 @@ export async function writeWrappers(
   return wrappers.map(({ name }) => name)
 }
 
+/** Returns the client's path without the machine type, because several types may share the wrappers. */
 async function clientPrefix({ terminal }: Context): Promise<string | undefined> {
   if (process.platform !== 'linux' || terminal.env['GRIDNODE_CONTRACT']) return undefined
-  const binary = (await import('../compat/server/client-binary.ts')).clientBinary()
-  if (binary.ok) return binary.value.prefix
-  await terminal.err.write(`gridnode: warning: ${binary.refusal.detail}\n`)
-  return undefined
+  const { installationRoot, installedPath, isCheckout, programFile } =
+    await import('../../node/system/c-programs.ts')
+  const file = programFile('client')
+  if (file.ok) return file.value.slice(0, -machine().length)
+  await terminal.err.write(
+    `gridnode: warning: the batch commands are slower: ${file.refusal.detail}\n`,
+  )
+  // An upgrade may add the file.
+  return isCheckout() ? undefined : join(installationRoot, installedPath('client', ''))
 }
 
 /**

@@ -1,12 +1,9 @@
-// Loads the optional native addon (addon.c), which makes large transfers cheaper and file times exact. A package has it in
-// `lib/`, and a checkout compiles it. Every caller also works without it.
+// Loads the optional native addon (addon.c), which makes large transfers cheaper and file times
+// exact. Only the command server cannot work without it.
 
-import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import type { Duplex } from 'node:stream'
-import { fileURLToPath } from 'node:url'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
-import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
-import { compileLibrary } from './compile-library.ts'
+import { ok, refuse } from '../../protocol/base/outcome.ts'
+import { programFile, type Provided } from './c-programs.ts'
 import { messageOf } from './failure.ts'
 
 export interface Addon {
@@ -29,24 +26,12 @@ export interface Addon {
   ): boolean | Promise<boolean>
 }
 
-type Loaded = Outcome<
-  { readonly path: string; readonly exports: Addon },
-  { readonly detail: string }
->
+type Loaded = Provided<{ readonly exports: Addon }>
 
-export const addonName = `addon-${process.platform}-${process.arch}.node`
-const flags = ['-s', '-Wl,-z,now']
 let loaded: Loaded | undefined
 
 export function loadAddon(): Loaded {
-  if (loaded) return loaded
-  try {
-    const module = { path: addonPath(), exports: {} as Addon }
-    process.dlopen(module, module.path)
-    return (loaded = ok(module))
-  } catch (error) {
-    return (loaded = refuse({ detail: `large transfers are slower: ${messageOf(error)}` }))
-  }
+  return (loaded ??= load())
 }
 
 export function addon(): Addon | undefined {
@@ -65,14 +50,14 @@ export function duplicateSocket(stream: Duplex): number | undefined {
   return fd < 0 ? undefined : fd
 }
 
-function addonPath(): string {
-  const root = fileURLToPath(new URL('../../', import.meta.url))
-  const source = `${root}node/system/addon.c`
-  if (process.platform !== 'linux' || !existsSync(source)) return `${root}lib/${addonName}`
-  const version = sha256Hex(flags.join() + readFileSync(source, 'utf8')).slice(0, 12)
-  const target = `${root}.cache/${version}-${addonName}`
-  if (existsSync(target)) return target
-  mkdirSync(`${root}.cache`, { recursive: true })
-  compileLibrary({ source, target, flags, neededBy: 'the native addon' })
-  return target
+function load(): Loaded {
+  const file = programFile('addon')
+  if (!file.ok) return file
+  try {
+    const module = { exports: {} as Addon }
+    process.dlopen(module, file.value)
+    return ok(module)
+  } catch (error) {
+    return refuse({ detail: messageOf(error) })
+  }
 }

@@ -11,7 +11,7 @@ import { installWithNpm, repositoryOf, run, runsTheDemo, version } from '../manu
 const t = suite('npm package')
 const nobody = 65_534
 
-t('installs from the package file without scripts, and runs as another user', async (ctx) => {
+t('installs from the package file without scripts, and runs as another user', (ctx) => {
   const top = ctx.tmp()
   chmodSync(top, 0o755)
   const repository = repositoryOf(ctx)
@@ -25,7 +25,7 @@ t('installs from the package file without scripts, and runs as another user', as
     .filter((path) => !bundled.some((directory) => path.startsWith(`package/${directory}/`)))
     .filter((path) => /\.tsx?$|\/test\/|node_modules/.test(path))
   assert.equal(others, [], 'the package contains only run-time files')
-  for (const path of await requiredFiles()) {
+  for (const path of requiredFiles(['x86_64', 'aarch64'])) {
     assert.ok(files.includes(`package/${path}`), path)
   }
   assert.equal(run(program, ['version'], { cwd: '/' }), `gridnode ${version}\n`)

@@ -55,7 +55,7 @@ t('the RPM requires only what RHEL 8 has, and provides only itself', (ctx) => {
   )
   // An update of Node or LevelDB must not need newer libraries than the package declares.
   const platform = `linux-${process.arch}`
-  const binaries = `node-${platform}/bin/node classic-level/prebuilds/${platform}/*.node ../lib/*.node`
+  const binaries = `node-${platform}/bin/node classic-level/prebuilds/${platform}/*.node ../lib/addon-*`
   for (const library of ['GLIBC', 'GLIBCXX']) {
     const script = `objdump -p ${binaries} | grep -o '${library}_[0-9.]*' | sort -V | tail -n 1`
     const newest = runTool('sh', ['-c', script], join(program, 'node_modules')).trim()

@@ -3,9 +3,15 @@
 
 import { withImports } from './files.ts'
 
+const crossCompiler =
+  process.arch === 'x64'
+    ? 'gcc-aarch64-linux-gnu libc6-dev-arm64-cross'
+    : 'gcc-x86-64-linux-gnu libc6-dev-amd64-cross'
+
 /** Debian 12 packages, except for the last four, for which .ci/run runs scripts. */
 const mentions: Readonly<Record<string, RegExp>> = {
   'slurmdbd mariadb-server': /accounting: true/,
+  [`${crossCompiler} qemu-user`]: /compilerFor\(/,
   'user-mode-linux': /linux\.uml/,
   snakemake: /['"`]snakemake\b/,
   toil: /\btoil\b/,

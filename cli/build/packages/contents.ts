@@ -2,6 +2,7 @@
 
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type { Machine } from '../../../node/system/c-programs.ts'
 import { runTool } from '../run-tool.ts'
 
 export interface PackagePlan {
@@ -14,6 +15,7 @@ export interface PackagePlan {
   readonly description: readonly string[]
   readonly license: string
   readonly isCompressed: boolean
+  readonly machine: Machine
 }
 
 export const summary = 'Federation of batch clusters without a central server'

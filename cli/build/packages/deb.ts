@@ -2,6 +2,7 @@
 
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
+import { architectures } from '../../../node/system/c-programs.ts'
 import { installedMode } from '../archive.ts'
 import { runTool } from '../run-tool.ts'
 import { maintainerScript, summary, writeFiles, type PackagePlan } from './contents.ts'
@@ -21,7 +22,7 @@ const scripts = {
 export function writeDeb(plan: PackagePlan): string {
   const { tree } = plan
   const version = `${plan.version}-${plan.release}`
-  const architecture = process.arch === 'x64' ? 'amd64' : process.arch
+  const architecture = architectures[plan.machine].debian
   // Debian's zsh does not search site-functions in /usr/share.
   const zsh = join(tree, 'usr/share/zsh')
   renameSync(join(zsh, 'site-functions'), join(zsh, 'vendor-completions'))

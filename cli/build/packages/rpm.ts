@@ -20,7 +20,7 @@ const scriptlets = {
 /** Returns the path of the package. */
 export function writeRpm(plan: PackagePlan): string {
   const top = `${plan.tree}-build`
-  const architecture = process.arch === 'x64' ? 'x86_64' : 'aarch64'
+  const architecture = plan.machine
   const name = `gridnode-${plan.version}-${plan.release}.${architecture}.rpm`
   const macros = {
     _topdir: top,

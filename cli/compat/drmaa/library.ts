@@ -3,7 +3,7 @@
 import { lstatSync, readlinkSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { compileLibrary } from '../../../node/system/compile-library.ts'
+import { compileLibrary, requireCompiler } from '../../../node/system/compile-library.ts'
 import { failure } from '../../base/failure.ts'
 
 export const libraryName = 'libdrmaa.so'
@@ -12,6 +12,12 @@ export const helperName = 'gridnode-drmaa'
 
 /** Library names required by programs linked against Grid Engine's library or slurm-drmaa. */
 const linkNames = ['libdrmaa.so.1.0', 'libdrmaa.so.1']
+
+/** Throws what `buildLibrary` would, without changing anything. */
+export function checkLibrary(directory: string): void {
+  for (const name of linkNames) isLinked(join(directory, name))
+  requireCompiler({ neededBy: '--drmaa' })
+}
 
 export function buildLibrary(directory: string): void {
   const missing = linkNames.map((name) => join(directory, name)).filter((link) => !isLinked(link))

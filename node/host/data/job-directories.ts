@@ -159,11 +159,7 @@ async function ownFilesFor({
   const hasSystem = document.roots?.layers.some(({ path }) => path === systemLayerPath)
   return new Map<string, string | Buffer>([
     ...ownFiles,
-    ...(hasSystem
-      ? await systemFiles(recordsLookups)
-      : recordsLookups
-        ? await recorderFiles()
-        : []),
+    ...(hasSystem ? systemFiles(recordsLookups) : recordsLookups ? recorderFiles() : []),
     ...(owner ? ownerFiles(owner, account) : []),
   ])
 }

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { copyLinkedFunction } from '../../scheduler/processes/input-check.ts'
+import { programBytes, type Provided } from '../../system/c-programs.ts'
 import { readProgram } from '../../system/program-file.ts'
-import { recorderBinary } from './recorder-binary.ts'
 
 /** The last word is for the script of 0.5.0, which a task has if it was staged before an upgrade. */
 export const recorderPrefix = ['/bin/sh', `${reservedName}/record`, '--task', '/bin/sh']
@@ -16,18 +16,27 @@ export const recorderScript = `#!/bin/sh\n${copyLinkedFunction}\n${readProgram('
 export const recorderTest = `${reservedName}/recorder --task /bin/sh -c '[ -s ${reservedName}/lookups-intact ]'`
 
 const testMsMax = 60_000
+let loaded: Provided<Buffer> | undefined
+
+const recorderBinary = (): Provided<Buffer> => (loaded ??= programBytes('recorder'))
+
+/** Returns why this installation has no recorder, and where to get it. */
+export function missingRecorder(): string | undefined {
+  const binary = recorderBinary()
+  return binary.ok ? undefined : `${binary.refusal.detail}. Then restart the daemon`
+}
 
 /** Returns the files for `.gridnode`, by name. The steps of a task use `record` if it exists. */
-export async function recorderFiles(): Promise<Map<string, string | Buffer>> {
-  const binary = await recorderBinary()
+export function recorderFiles(): Map<string, string | Buffer> {
+  const binary = recorderBinary()
   const files = new Map<string, string | Buffer>([['record', recorderScript]])
-  return binary.ok ? files.set('recorder', binary.value.bytes) : files
+  return binary.ok ? files.set('recorder', binary.value) : files
 }
 
 /** Writes these files to a directory of the daemon's account. */
 export async function installRecorder(directory: string): Promise<void> {
   await mkdir(join(directory, reservedName), { recursive: true })
-  for (const [name, content] of await recorderFiles())
+  for (const [name, content] of recorderFiles())
     await writeFile(join(directory, reservedName, name), content, { mode: 0o700 })
 }
 
@@ -37,8 +46,8 @@ export async function installRecorder(directory: string): Promise<void> {
  * @param isLocal whether tasks run on this machine, as descendants of the daemon
  */
 export async function recorderError(isLocal: boolean): Promise<string | undefined> {
-  const binary = await recorderBinary()
-  if (!binary.ok) return binary.refusal.detail
+  const missing = missingRecorder()
+  if (missing !== undefined) return missing
   // The nodes of a cluster usually have the policy of this machine.
   const scope = await readFile('/proc/sys/kernel/yama/ptrace_scope', 'utf8').catch(() => '0')
   if (Number(scope) > 1) return `kernel.yama.ptrace_scope is ${Number(scope)}`

@@ -22,6 +22,8 @@ export interface Promises {
   readonly hasSandbox: boolean
   readonly bubblewrap: boolean
   readonly apptainer?: ApptainerMode | undefined
+  /** Why the installation has no recorder, and where to get it. */
+  readonly missingRecorder?: string | undefined
   readonly memoryEnforced: boolean
   readonly imageRuntime: 'bubblewrap' | 'apptainer' | undefined
   /** The container programs in the offer. */
@@ -148,7 +150,8 @@ const judges: Partial<Record<ProbeCheck['check'], Judge>> = {
     ) {
       return problem(
         'tasks cannot be recorded, so guest jobs that have a home run again there',
-        "permit ptrace (kernel.yama.ptrace_scope 0 or 1) and seccomp, on nodes of the daemon's architecture",
+        site.missingRecorder ??
+          "permit ptrace (kernel.yama.ptrace_scope 0 or 1) and seccomp, on nodes of the daemon's architecture",
       )
     }
     const cleanup = account && site.isBatch && lacking(cleanupPrograms)

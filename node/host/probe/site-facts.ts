@@ -20,6 +20,7 @@ import type { Capacity } from '../../scheduler/capacity.ts'
 import type { Driver } from '../../scheduler/driver.ts'
 import { Problem } from '../../system/failure.ts'
 import { orTimeout } from '../../system/waiting.ts'
+import { missingRecorder } from '../lookups/recorder.ts'
 import type { Promises } from './judge.ts'
 
 export interface ProbedSite {
@@ -58,6 +59,7 @@ export async function promisesOf(site: ProbedSite, capacity: Capacity): Promise<
   return {
     jobsDirectory: resolve(directory, config.staging.jobsDirectory),
     isBatch: tasksRun === 'cluster' && sandbox === 'none',
+    missingRecorder: missingRecorder(),
     hasSandbox: sandbox === 'pod' || driver.isolation?.sandbox === 'bubblewrap',
     bubblewrap: driver.abilities.seenAt && !driver.abilities.apptainer,
     apptainer: driver.abilities.apptainer,

@@ -11,7 +11,7 @@ import type { Driver } from '../../scheduler/driver.ts'
 import { heldPrefix, heldVariables, mergedNames } from '../../scheduler/system-entry.ts'
 import { readProgram } from '../../system/program-file.ts'
 import { launcherNames } from '../foreign-scripts/host-launchers.ts'
-import { recorderFiles } from '../lookups/recorder.ts'
+import { missingRecorder, recorderFiles } from '../lookups/recorder.ts'
 
 /** The files that must match the kernel's NVIDIA driver. awk reads the expression too. */
 export const driverLibraries =
@@ -40,8 +40,8 @@ ${readProgram('./enter.sh', import.meta.url)}
 `
 
 /** Returns the files for `.gridnode`, by name. The recorder's binary also performs the mounts. */
-export async function systemFiles(isRecorded = false): Promise<Map<string, string | Buffer>> {
-  const files = await recorderFiles()
+export function systemFiles(isRecorded = false): Map<string, string | Buffer> {
+  const files = recorderFiles()
   if (!isRecorded) files.delete('record')
   return files.set('system', entryProgram)
 }
@@ -61,6 +61,7 @@ export async function canMountSystem(
   const runsAsRoot = process.getuid?.() === 0 && config.accounts.map.length === 0
   return !(
     config.data.images === 'none' ||
+    missingRecorder() !== undefined ||
     abilities.apptainer === 'setuid' ||
     (runsAsRoot && traitsOf(kind).sandbox === 'driver') ||
     needed.some((path) => systemDirectories.test(path)) ||

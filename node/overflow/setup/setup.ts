@@ -4,11 +4,13 @@
 import { accessSync, constants, existsSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { dirname, isAbsolute, join, resolve } from 'node:path'
+import { requireCompiler } from '../../system/compile-library.ts'
 import { codeOf, Failure } from '../../system/failure.ts'
 import {
   overflowPaths,
   parseSettings,
   proxyPartitionOf,
+  slurmEnvironment,
   type OverflowSettings,
 } from '../settings.ts'
 import { conflictsOf, unsupportedOf, warningsOf } from './conflicts.ts'
@@ -98,6 +100,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   const slurm = findSlurm(request)
   const conf = readSlurmConf(slurm.slurmConf)
   await requireTrustedFiles({ ...slurm, launcher }, conf)
+  requireCompiler({ neededBy: 'overflow', env: slurmEnvironment(slurm) })
   const nodes = await liveNodes(slurm)
   const release = await slurmRelease(slurm)
   const own = [partition, proxyPartitionOf(request)]

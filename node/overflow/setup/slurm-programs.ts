@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import { run } from '../../scheduler/processes/exec.ts'
+import { localCompiler } from '../../system/compile-library.ts'
 import { Failure } from '../../system/failure.ts'
 import { isRealProgram } from '../../system/real-program.ts'
 import { slurmEnvironment, type OverflowSettings } from '../settings.ts'
@@ -20,9 +21,11 @@ export function programPath(
     .map((directory) => resolve('/', directory, name))
     .find(isRealProgram)
   if (path !== undefined) return path
+  const what =
+    name === localCompiler.command ? `a C compiler, ${name} (${localCompiler.packages}),` : name
   throw new Failure(
     'missing_program',
-    `overflow requires ${name} on this machine; it is not in ${searchPath}`,
+    `overflow requires ${what} on this machine; it is not in ${searchPath}`,
   )
 }
 

@@ -26,9 +26,9 @@ t.before(async (ctx) => {
   program = join(folder, readdirSync(folder)[0]!)
 })
 
-t('the files that package.json selects include all required ones', async () => {
+t('the files that package.json selects include all required ones', () => {
   assert.equal(
-    (await requiredFiles()).filter((path) => !existsSync(join(program, path))),
+    requiredFiles().filter((path) => !existsSync(join(program, path))),
     [],
   )
 })

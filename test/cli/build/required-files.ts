@@ -1,11 +1,9 @@
 // The files that every form of the installed program must contain.
 
-import { clientName } from '../../../cli/compat/server/client-binary.ts'
-import { recorderBinary } from '../../../node/host/lookups/recorder-binary.ts'
-import { addonName } from '../../../node/system/addon.ts'
-import { assert } from '../../harness.ts'
+import { machine } from 'node:os'
 
-export async function requiredFiles(): Promise<string[]> {
+/** @param machines as `uname -m` prints them */
+export function requiredFiles(machines = [machine()]): string[] {
   const page = ['console-page.html', 'icon.svg'].map((name) => `node/console/page/${name}`)
   return [
     'LICENSE',
@@ -17,9 +15,7 @@ export async function requiredFiles(): Promise<string[]> {
     'lib/submit-script.js',
     'lib/LICENCES.txt',
     'lib/console-page.json',
-    `lib/${addonName}`,
-    `lib/${clientName}`,
-    `lib/${assert.accepted(await recorderBinary()).name}`,
+    ...machines.flatMap((one) => [`lib/recorder-${one}`, `lib/addon-${one}`, `lib/client-${one}`]),
     'node/host/lookups/recorder/main.c',
     'node/overflow/setup/hook.c',
     ...page,

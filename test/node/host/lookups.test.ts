@@ -7,7 +7,6 @@ import { recorderError, recorderPrefix } from '../../../node/host/lookups/record
 import { earlierLines, peekRecord } from '../../../node/host/lookups/task-record.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { emptyManifest } from '../../../node/staging/stored-tree.ts'
-import { compilerFlags } from '../../../node/system/compile-library.ts'
 import {
   appendedPaths,
   isComplete,
@@ -28,10 +27,7 @@ t('[MISS-1] a shell does not look up the previous directory of the wrappers', as
   )
 })
 
-t('[MISS-1] the recorder compiles without warnings, and works here', async (ctx) => {
-  const source = `${import.meta.dirname}/../../../node/host/lookups/recorder/main.c`
-  const flags = [...compilerFlags, '-Wall', '-Wextra', '-Werror', '-o', `${ctx.tmp()}/recorder`]
-  execFileSync('cc', [...flags, source, '-lgcc'])
+t('[MISS-1] the recorder works here', async () => {
   assert.equal(await recorderError(true), undefined)
 })
 

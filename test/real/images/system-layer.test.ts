@@ -39,7 +39,7 @@ async function runOnLayer(ctx: Context, kind: (typeof kinds)[number], script: st
   const top = ctx.tmp()
   const [directory, source] = [join(top, 'task'), join(top, 'layer')]
   mkdirSync(join(directory, '.gridnode/tmp'), { recursive: true })
-  for (const [name, content] of await systemFiles(true))
+  for (const [name, content] of systemFiles(true))
     writeFileSync(join(directory, '.gridnode', name), content, { mode: 0o700 })
   const create = `chmod 755 .; chown -R 65534 task; mkdir -p layer/usr layer/etc; cd layer
     for name in os-release alternatives ld.so.cache; do cp -a ${debian13}/etc/$name etc; done

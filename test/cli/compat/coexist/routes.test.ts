@@ -7,8 +7,8 @@ import { join } from 'node:path'
 import type { Flavor } from '../../../../cli/compat/batch/version-help.ts'
 import { wrapperText } from '../../../../cli/compat/coexist/wrapper.ts'
 import { commandSets } from '../../../../cli/compat/command-set.ts'
-import { clientBinary } from '../../../../cli/compat/server/client-binary.ts'
 import { servedNames } from '../../../../cli/compat/server/served-commands.ts'
+import { programFile } from '../../../../node/system/c-programs.ts'
 import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
 import { singleQuoted } from '../../../../protocol/base/shell-word.ts'
@@ -69,7 +69,7 @@ async function cluster(
   })
   const [own, real, log] = [join(home, 'own'), join(home, 'real'), join(home, 'log')]
   for (const directory of [own, real]) mkdirSync(directory)
-  const { prefix } = assert.accepted(clientBinary())
+  const prefix = assert.accepted(programFile('client')).replace(/\w+$/, '')
   for (const name of Object.keys(commandSets[flavor])) {
     const client = servedNames.includes(name) ? prefix : undefined
     const wrapper = wrapperText({ program, site: site || node.directory, flavor, name, client })

@@ -1,7 +1,6 @@
 // Compares commands that the command server runs with those in their own process, and tests the
 // bounds on the server and the fallback.
 
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
   chmodSync,
@@ -17,7 +16,6 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { Context as Command } from '../../../../cli/base/command.ts'
 import { openNativeRecords } from '../../../../cli/batch/native/native-records.ts'
-import { compilerFlags } from '../../../../node/system/compile-library.ts'
 import { isRealProgram } from '../../../../node/system/real-program.ts'
 import { assert, eventually, suite } from '../../../harness.ts'
 import { openServerRig, withoutServer } from './server-rig.ts'
@@ -27,13 +25,6 @@ const routes = [
   [{}, 'client'],
   [withoutServer, 'process'],
 ] as const
-
-t('the client compiles without warnings', (ctx) => {
-  const source = `${import.meta.dirname}/../../../../cli/compat/server/client/main.c`
-  const flags = [...compilerFlags, '-Wall', '-Wextra', '-Werror', '-Wno-unused-function']
-  const args = [...flags, '-o', `${ctx.tmp()}/client`, source, '-lgcc']
-  assert.equal(execFileSync('cc', args, { encoding: 'utf8' }), '')
-})
 
 t('a command behaves as in its own process', async (ctx) => {
   const { run, take } = await openServerRig(ctx)

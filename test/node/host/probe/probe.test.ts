@@ -111,6 +111,12 @@ const cases: readonly (readonly [string, string, RegExp, Partial<Promises>?, Tar
   ['account', 'user grid1\nuid 3001', /^problem .*uid 3001.* → .*same IDs/],
   ['account', 'user grid1\nuid 2001\nreads_keys yes', /^problem .*keys/],
   ['programs', 'recorder 1 ', /^problem tasks cannot be recorded/, { bubblewrap: true }],
+  [
+    'programs',
+    'recorder 127 ',
+    / → install cc$/,
+    { bubblewrap: true, missingRecorder: 'install cc' },
+  ],
   ['programs', 'missing ps', /^note without ps.*account pool/, { isBatch: true }],
   ['bubblewrap', 'userns 1 No space left', /^note .*not installed; user namespaces are disabled/],
   ['bubblewrap', 'bwrap 0 \nview 125 no env', /^problem .*no env.* = false/, { bubblewrap: true }],
