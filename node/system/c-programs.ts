@@ -76,7 +76,7 @@ export function isCheckout(): boolean {
 
 /** Returns the machine type of a name such as `arm64`, or undefined. */
 export function machineOf(name: string): Machine | undefined {
-  return machines.find((one) => [one, architectures[one].node].includes(name))
+  return machines.find((one) => name === one || name === architectures[one].node)
 }
 
 export function compilerFor(machine: string): Compiler {
