@@ -110,7 +110,7 @@ async function possibleLimits({ context, work, plan }: PlannedJob, { options, po
   const seconds =
     request.isStated || !request.mayReturn
       ? request.seconds
-      : (options.walltimeSeconds ?? unstatedSecondsMin)
+      : Math.min(request.seconds, unstatedSecondsMin)
   const isDecisive = seconds === Infinity || (needsGate && text !== undefined)
   const reason = text ?? 'it has no time limit, and cannot be requeued; request one'
   if (isDecisive && forwarded?.hasHome === false) throw staying('time_limit', reason)

@@ -91,11 +91,17 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   const { context, records, partition } = agent
   const site = await siteDefaults(context)
   const plan = await planOf(agent, candidate, site)
-  const { batch } = plan
+  const { batch, unstatedLimit } = plan
   const { root, handling } = examinedFor(agent, candidate) ?? (await examine(agent, plan))
   const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
   const { queue: _, ...merged } = (await withSiteNames(context, layers)).merged
-  const document = lightDocument(context, 'slurm', { ...batch, name: batch.fallbackName }, merged)!
+  // The daemon must find the sites that could take the job with its shortest limit. COMPAT(0.6) The
+  // plan keeps the whole limit, because an agent of that version would not return the job.
+  const shortest = unstatedLimit && {
+    walltimeSeconds: Math.min(unstatedSecondsMin, unstatedLimit.seconds ?? Infinity),
+  }
+  const named = { ...batch, name: batch.fallbackName }
+  const document = lightDocument(context, 'slurm', named, { ...merged, ...shortest })!
   const environment = arrayTaskVariables(candidate.start.job.fields)
   const { note, sid } = signJob(
     { ...document, environment, place: 'remote' },
@@ -184,12 +190,7 @@ export async function planOf(
   const partitions = defaulted.length > 0 ? await agent.slurm.partitions() : []
   const usual = partitions.find(({ isDefault }) => isDefault)?.defaults ?? {}
   const unstatedLimit = unstatedLimitOf(candidate, script, partitions)
-  // The daemon must find the sites that could take the job with its shortest limit.
-  const shortest = unstatedLimit && {
-    walltimeSeconds: Math.min(unstatedSecondsMin, unstatedLimit.seconds ?? Infinity),
-  }
-  const options = { ...overrideJobOptions(usual, read.options), ...shortest }
-  const batch = { ...read, options, isUtf8, args }
+  const batch = { ...read, options: overrideJobOptions(usual, read.options), isUtf8, args }
   const variables = overrideJobOptions(
     variableOptions(batch, { directory, env, process: { umask, limits: limitsFromSlurm(env) } }),
     {
