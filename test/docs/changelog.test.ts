@@ -1,4 +1,5 @@
-// Checks that the changelog tells administrators whether they can go back from each release.
+// Checks that the changelog tells administrators whether they can go back from each release, and that
+// the newest release fits on one screen.
 
 import { assert, suite } from '../harness.ts'
 import { read } from './pages.ts'
@@ -14,4 +15,13 @@ t('every release states whether the previous one opens its data', () => {
     const statement = new RegExp(`\\*\\*Downgrade:\\*\\* ${previous} (opens|does not open) `)
     assert.ok(statement.test(releases[at]!), `${versions[at]} has a statement about ${previous}`)
   }
+})
+
+t('the newest release fits on one screen, apart from its upgrade steps', () => {
+  const lines = /^## [^]*?(?=\n^##)/m.exec(read('docs/CHANGELOG.md'))![0].trim().split('\n')
+  assert.ok(lines.length <= 40, `it has ${lines.length} lines`)
+  assert.equal(
+    lines.filter((line) => line.length > 120),
+    [],
+  )
 })
