@@ -57,13 +57,15 @@ type CommentedKeys = ReadonlyMap<string, Map<string, string>>
 
 /** COMPAT(0.3) The keys and sections that version 0.3.0 lacks. */
 const laterKeys: ReadonlySet<string> = new Set([
-  ...newKeys.keys(),
+  ...newKeys,
   ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
     data.export_software data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
     site.fair_share users.end users.start project.NAME.end project.NAME.start
     queue.NAME.urgent_after user.NAME.end user.NAME.start accounts.in_place accounts.own_sites
     billing.number_suffix_from credit.require_approval guests.copies guests.yield_for
-    price.NAME.gpu_model scheduler.apptainer scheduler.routes staging.share_max`.split(/\s+/),
+    price.NAME.gpu_model scheduler.apptainer scheduler.routes staging.share_max
+    data.licensed_modules dataset.NAME.mirrored platform.node_names platform.stack
+    scheduler.environment staging.directory`.split(/\s+/),
 ])
 
 /** COMPAT(0.3) Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */

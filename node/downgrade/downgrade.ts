@@ -4,11 +4,9 @@
 // Invariants: nothing changes while a finding blocks. From the first changed record to the last,
 // the database has a layout that no daemon opens, and repeating the command completes the work.
 
-import { rm } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { releasedConfig } from '../config/downgrade/released-config.ts'
 import { replaceConfig } from '../config/downgrade/saved-config.ts'
-import { movedPlaces, placesFileName } from '../host/stage/job-data-place.ts'
 import { requireOwner } from '../site/directory-access.ts'
 import { holdStoppedSite } from '../site/open-site.ts'
 import { layouts, setLayout } from '../store/layout.ts'
@@ -20,7 +18,7 @@ import {
   type Finding,
   type Found,
 } from './findings.ts'
-import { inspectRecords } from './inspect.ts'
+import { inspectOverflow, inspectRecords } from './inspect.ts'
 
 interface DowngradeOptions {
   readonly directory: string
@@ -40,7 +38,7 @@ interface DowngradePlan {
   readonly replacedFiles: readonly string[]
 }
 
-export const previousRelease = { version: '0.5.0', acceptableCodes, formerCodes }
+export const previousRelease = { version: '0.6.0', acceptableCodes, formerCodes }
 
 /** @throws Problem or StoreError */
 export async function downgrade(
@@ -48,20 +46,17 @@ export async function downgrade(
 ): Promise<DowngradePlan & { converted: boolean }> {
   const directory = resolve(options.directory)
   const { config, replacements, differences } = releasedConfig(directory)
-  const { site, staging, accounts } = config
-  const jobsDirectory = resolve(directory, staging.jobsDirectory)
+  const { site, accounts } = config
   requireOwner(directory)
   await using opened = new AsyncDisposableStack()
   const held = opened.adopt(await holdStoppedSite(directory, site.name), (one) => one.release())
   const store = opened.adopt(await held.openStore({ isDowngrade: true }), (one) => one.close())
   async function* inspect(): AsyncIterable<Found> {
     yield* differences
-    for (const path of await movedPlaces(directory)) yield ['job_data', path]
     // A personal site on the proxy machine does not serve the partition.
     const mayForward = !accounts.ownSites?.length
-    if (mayForward && options.overflowSettings) yield ['overflow', options.overflowSettings]
-    const losesSpoolLimit = differences.some(([, key]) => key === 'staging.spool_max')
-    yield* inspectRecords({ store, jobsDirectory, losesSpoolLimit })
+    if (mayForward && options.overflowSettings) yield* inspectOverflow(options.overflowSettings)
+    yield* inspectRecords(store)
   }
   const { blockers = [], losses = [] } = Object.groupBy(
     await collectFindings(inspect()),
@@ -75,8 +70,6 @@ export async function downgrade(
 
   await store.commit([setLayout(layouts.downgrading)])
   await convertRecords(store)
-  // 0.5.0 does not update it when staging.jobs changes.
-  await rm(resolve(directory, placesFileName), { force: true })
   replaceConfig(directory, replacements)
   await store.commit([setLayout(layouts.previous)])
   return { ...plan, converted: true }

@@ -1,8 +1,9 @@
 // Tracks the layout version of the database, which keeps a version of gridnode from opening records
-// that it would misread. Versions up to 0.3.0 accept only layout 1, 0.4.0 also layout 2, and 0.5.0
-// also layout 3.
+// that it would misread. Versions up to 0.3.0 accept only layout 1, 0.4.0 also layout 2, 0.5.0 also
+// layout 3, and 0.6.0 also layout 4.
 
 import type { Write } from '../../protocol/base/tables.ts'
+import type { HomeTask } from '../../protocol/machine/model/home-records.ts'
 import { spoolTables } from '../../protocol/machine/model/spool-records.ts'
 import { ownNamespace, storedKey } from './keyspace.ts'
 import { openRecord, sealRecord } from './sealed-record.ts'
@@ -12,9 +13,10 @@ import { StoreError } from './store-error.ts'
 export const layouts = {
   first: 1,
   archive: 2,
-  previous: 3,
-  current: 4,
-  downgrading: 'an unfinished downgrade to 0.5.0',
+  native: 3,
+  previous: 4,
+  current: 5,
+  downgrading: 'an unfinished downgrade to 0.6.0',
 } as const
 export type Layout = (typeof layouts)[keyof typeof layouts]
 
@@ -36,6 +38,7 @@ const currentJobFields = ['native', 'proxy', 'races', 'copyBack']
 const releasedDowngrades: ReadonlyMap<unknown, string> = new Map([
   ['an unfinished downgrade', '0.4.0'],
   ['an unfinished downgrade to 0.4.0', '0.5.0'],
+  ['an unfinished downgrade to 0.5.0', '0.6.0'],
 ])
 
 /** Returns a write that sets the layout atomically with the rest of its commit. */
@@ -53,6 +56,7 @@ export function layoutAfter(layout: Layout, table: string, value: unknown): Layo
 function needsCurrentLayout(table: string, value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
   if (table === 'jobs') return currentJobFields.some((field) => field in value)
+  if (table === 'homeTasks') return (value as HomeTask).report?.spoiled !== undefined
   return table === 'hostTranches'
 }
 

@@ -4,7 +4,6 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loadConfig } from '../../node/config/config.ts'
-import { downgrade } from '../../node/downgrade/downgrade.ts'
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { randomBytes } from '../seed.ts'
@@ -154,15 +153,8 @@ t(
     await site.start()
     await site.stop()
     writeFileSync(config, original)
-    const blockers = async () =>
-      (await downgrade({ directory, isDryRun: true, accepted: [] })).blockers.map(
-        ({ code }) => code,
-      )
-    assert.equal(await blockers(), ['job_data'])
     await site.start()
     assert.equal([await result(), readdirSync(join(aside, 'grid'))], [expected, []])
-    await site.stop()
-    assert.equal(await blockers(), [])
   },
 )
 

@@ -1,11 +1,11 @@
-// Follows "Upgrade" and "Downgrade" of docs/admin/upgrade.md with this package and that of 0.5.0,
+// Follows "Upgrade" and "Downgrade" of docs/admin/upgrade.md with this package and that of the previous release,
 // while own and guest jobs are running, queued and held. a.example has the embedded executor, and
-// b.example has Slurm and job accounts.
+// b.example has Slurm and job accounts. test/campus/overflow/downgrade.test.ts covers forwarded jobs.
 
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, realpathSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { overflowPaths } from '../../node/overflow/settings.ts'
+import { previousRelease } from '../../node/downgrade/downgrade.ts'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { LedgerEntryRow } from '../../protocol/api/ledger.ts'
 import { bootMachine } from '../campus/machine.ts'
@@ -26,7 +26,7 @@ const gate = '/etc/gate'
 
 /** Builds the DEB with the release's own sources and script. */
 function releasedPackage(ctx: Context): string {
-  const version = named('5')
+  const version = named(previousRelease.version.split('.')[1]!)
   const root = join(ctx.tmp(), 'release')
   const modules = realpathSync(join(dirname(dirname(programOf(ctx, version))), 'node_modules'))
   mkdirSync(root)
@@ -48,7 +48,7 @@ function releasedPackage(ctx: Context): string {
   ).trim()
 }
 
-/** Sets both sites up with 0.5.0. */
+/** Sets both sites up with the release. */
 async function openSites(ctx: Context): Promise<[Site, Site]> {
   if (process.getuid?.() !== 0) ctx.skip('needs root, to create namespaces and accounts')
   requireNamespaces(ctx)
@@ -65,7 +65,7 @@ async function openSites(ctx: Context): Promise<[Site, Site]> {
     const root = (await bootMachine(ctx, plan)).account('root')
     await preparePackageHost(root, files)
     await root.run(`set -e
-      mkdir earlier current && mv gridnode_0.5.0-*.deb earlier && mv gridnode_*.deb current
+      mkdir earlier current && mv gridnode_${previousRelease.version}-*.deb earlier && mv gridnode_*.deb current
       apt-get install -y ./earlier/*.deb
       useradd --create-home --groups gridnode ada
       install -d -o gridnode -g gridnode -m 700 /backup/gridnode`)
@@ -146,7 +146,10 @@ t(
           `rm -f *.deb && ln ${isReleased ? 'earlier' : 'current'}/*.deb .`,
         )
         await site.follow(heading)
-        assert.equal((await site.run('ada', 'gridnode version')).includes('0.5.0'), isReleased)
+        assert.equal(
+          (await site.run('ada', 'gridnode version')).includes(previousRelease.version),
+          isReleased,
+        )
       }
     }
     const checkJobs = async (): Promise<void> => {
@@ -190,12 +193,6 @@ t(
     for (const site of [a, b]) await site.quietly('root', `rm ${gate}`)
     await b.run('ada', 'gridnode compat --flavor slurm bin')
     await sbatch('native', `until [ -e ${gate} ]; do sleep 1; done; `)
-    await b.run('root', 'systemctl stop gridnode')
-    await b.quietly('root', `install -D /dev/null ${overflowPaths.settings}`)
-    const blocked = await b.attempt('gridnode', 'gridnode admin downgrade')
-    assert.equal(blocked.code, 1)
-    assert.match(blocked.out, /^Blocked: Overflow is set up/m)
-    await b.run('root', `rm ${overflowPaths.settings}; systemctl start gridnode`)
     await submit(a, b, 'running')
     await submit(b, b, 'done')
     await submit(b, b, 'running')

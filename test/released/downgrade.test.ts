@@ -40,11 +40,8 @@ const options = [
 
 /** The fields of records that the release lacks. Each new one needs a decision in node/downgrade/. */
 const newFields = {
-  unstored: 'pauseMs scope',
-  ignored: `holdRefusal isRefusal barredMs progress tasksMax waitsBecause expectedEpochMs fence
-    isSignalled seconds holders usedMin consents isUnrecorded isUnrecorded
-    blocks sinceEpochMs idleEpochMs`,
-  handled: 'discardedTasks discarded root why kept hasHome isTemporary',
+  ignored: 'blocks sinceEpochMs idleEpochMs isUnrecorded',
+  handled: 'isUnrecorded',
 }
 
 /** Returns `FILE FIELD` for each field in the modules that define records. */
@@ -86,7 +83,7 @@ t('the conversion covers every new table, field and config key', async (ctx) => 
     .configKeys()
     .map(pathOf)
     .filter((key) => !released.has(key))
-  assert.equal([...new Set(unknown)].toSorted(), [...newKeys.keys()].toSorted())
+  assert.equal([...new Set(unknown)].toSorted(), [...newKeys].toSorted())
 })
 
 t('the release accepts the converted config of a new site, and its codes remain', async (ctx) => {
@@ -105,8 +102,8 @@ t('the release accepts the converted config of a new site, and its codes remain'
   }
 })
 
-t('a task that the release has staged starts with the command of this version', async (ctx) => {
-  const [cwd, old] = [ctx.tmp(), programOf(ctx, version)]
+t('a task that 0.5.0 has staged starts with the command of this version', async (ctx) => {
+  const [cwd, old] = [ctx.tmp(), programOf(ctx, named('5'))]
   const { recorderProgram } = (await import(join(old, '../../node/host/lookups/recorder.ts'))) as {
     recorderProgram: string
   }
@@ -171,7 +168,7 @@ cat input
     renameSync(link, deployed)
     symlinkSync(deployed, link)
     const fragment =
-      'user.ada.allocation = "777 cr a month"\nguests.copies = true\ndata.licensed_modules = ["vasp"]\n'
+      'user.ada.allocation = "777 cr a month"\nguests.copies = true\ndata.module_maintainers = ["root"]\n'
     writeFileSync(join(folder, 'etc/gridnode.d/limits.toml'), fragment, { mode: 0o600 })
   })
 
@@ -194,14 +191,10 @@ cat input
   assert.match((await gridnode(...command)).err, /a daemon is already running/)
 
   await swap(current, old, async () => {
-    const blocked = await gridnode(...command)
-    assert.equal(blocked.code, 1, blocked.err)
     assert.match(
-      blocked.out,
-      /^Blocked: [^]*^ {4}data\.licensed_modules$[^]*--accept=config_limits/m,
+      (await gridnode(...command, '--dry-run')).out,
+      /^Loss: [^]*^ {4}data\.module_maintainers$[^]*can be downgraded to 0\.6\.0/m,
     )
-    command.push('--accept=config_limits')
-    assert.match((await gridnode(...command, '--dry-run')).out, /can be downgraded to 0\.5\.0/)
     const child = spawn(program, command, { stdio: 'ignore' })
     const commits = watch(join(directory, 'db.commits'), () => child.kill('SIGKILL'))
     await once(child, 'exit').finally(() => commits.close())
@@ -229,9 +222,9 @@ cat input
   await bothVerify(pair)
 
   // The previous release can go back further.
-  const older = siteAt(ctx, old.name, directory, [], programOf(ctx, lastBefore('5')))
+  const older = siteAt(ctx, old.name, directory, [], programOf(ctx, lastBefore(version.name)))
   await swap(old, older, async () => {
-    const ran = await run(old.program, [...command.slice(0, 4), '--accept=allocations,governance'])
+    const ran = await run(old.program, command)
     assert.equal(ran.code, 0, ran.out + ran.err)
   })
   await swap(older, current)
@@ -267,9 +260,8 @@ t("each version copies back the other's batch jobs, and collects its guests", as
     })
   }
   const ids = new Map<string, string>()
-  const start = async (home: Site, host: Site, name: string, data?: Buffer) => {
+  const start = async (home: Site, host: Site, name: string) => {
     mkdirSync(join(folder, name))
-    if (data) writeFileSync(join(folder, name, 'data'), data)
     for (const file of ['input', 'log']) writeFileSync(join(folder, name, file), 'sent\n')
     const script =
       "trap 'echo ran >>log; echo ended; exit 0' USR1; echo ready; while :; do sleep 1 & wait; done 2>/dev/null"
@@ -330,20 +322,15 @@ t("each version copies back the other's batch jobs, and collects its guests", as
     await old.stop()
     writeFileSync(join(old.directory, 'init-defaults.toml'), 'accounts.in_place = true')
   })
-  await start(peer, current, 'large', Buffer.alloc(17 * 2 ** 20, 'large'))
-  assert.equal(await blockers(), ['guest_jobs'])
-  assert.match((await run(old.program, ['start', '--dir', old.directory])).err, /version is 4/)
-  await current.start()
-  await waitForLinks({ sites: [current, peer] })
-  await finish(peer, 'large')
   await start(current, current, 'in-place')
   await cross(current, old, 'down', async () => {
-    assert.equal(await blockers(), ['copy_back'])
-    assert.equal(await blockers('--accept=copy_back'), [])
+    assert.equal(await blockers(), ['file_checks'])
+    assert.match((await run(old.program, ['start', '--dir', old.directory])).err, /version is 5/)
+    assert.equal(await blockers('--accept=file_checks'), [])
   })
   await finish(old, 'in-place')
   await copyBack(old, 'in-place')
   await settled({ sites: [old, peer] })
   await bothVerify(pair)
-  assert.equal((await entriesOf(old)).filter(({ kind }) => kind === 'accept').length, 7)
+  assert.equal((await entriesOf(old)).filter(({ kind }) => kind === 'accept').length, 6)
 })

@@ -109,7 +109,10 @@ t(
     const refused = await run(old, ['start', '--dir', directory])
     assert.match(refused.err, /layout version is 2/)
 
-    for (const own of [today.program, programOf(ctx, named('5')), programOf(ctx, named('4'))]) {
+    for (const own of [
+      today.program,
+      ...['6', '5', '4'].map((one) => programOf(ctx, named(one))),
+    ]) {
       const converted = await run(own, ['admin', 'downgrade', '--dir', directory])
       assert.equal(converted.code, 0, converted.out + converted.err)
     }

@@ -107,7 +107,8 @@ t('version 3 refuses a token of scope allocations after a downgrade', async (ctx
   await today.stop()
   assert.equal((await as('own', today, 'downgrade')).code, 0)
   const words = ['downgrade', '--dir', today.directory]
-  assert.equal((await run(programOf(ctx, named('5')), words)).code, 0)
+  for (const name of ['6', '5'])
+    assert.equal((await run(programOf(ctx, named(name)), words)).code, 0)
   const { out } = await run(programOf(ctx, named('4')), words)
   assert.match(out, 'token portal of ada')
   await earlier.start()

@@ -20,9 +20,9 @@ const namesShownMax = 20
 export const downgrade: Command = {
   usage: ['[options]'],
   about:
-    'Converts the data directory so that gridnode 0.5.0 opens it with the same ledger and jobs. ' +
+    'Converts the data directory so that gridnode 0.6.0 opens it with the same ledger and jobs. ' +
     "Run it as the daemon's account while the daemon and its standby are stopped. It lists what " +
-    'is lost. If 0.5.0 would misread a job or ignore a limit, it names them, changes nothing ' +
+    'is lost. If 0.6.0 would misread a job or ignore a limit, it names them, changes nothing ' +
     'and exits with 1.',
   options: {
     'dry-run': { kind: 'flag', help: 'only list what blocks the downgrade or is lost' },

@@ -13,9 +13,9 @@ import { configFileName } from '../config.ts'
 import { configFiles, initDefaultsName, type ConfigSource } from '../files/sources.ts'
 
 /** A release puts back the files with its own suffix. In `gridnode.d`, it ignores `.orig`. */
-const ownSuffix = '.0.6.orig'
-/** Those of 0.4.0 and 0.5.0. An older release has set aside the files that a newer one generated. */
-const releasedSuffixes = ['.before-downgrade', '.0.5.orig']
+const ownSuffix = '.0.7.orig'
+/** Those of 0.4.0 to 0.6.0. An older release has set aside the files that a newer one generated. */
+const releasedSuffixes = ['.before-downgrade', '.0.5.orig', '.0.6.orig']
 
 /** Returns the file that the administrator wrote. @throws Problem if both files have edits */
 export function originalPath(path: string, suffix = ownSuffix): string {

@@ -42,7 +42,7 @@ const recordSchema = v.object({ chunks: v.array(placeSchema), jobs: placeSchema 
 type Place = v.InferOutput<typeof placeSchema>
 type Places = v.InferOutput<typeof recordSchema>
 
-export const placesFileName = 'job-data.json'
+const placesFileName = 'job-data.json'
 const spoolEntry = /^(chunks|partial|owners|closed|kept-since|site|lost\+found|\..*)$/
 const [progressMs, watchEveryMs] = [5_000, 15_000]
 
@@ -111,13 +111,6 @@ async function place(site: Site): Promise<string> {
     chunks === full('chunks') ? { path: staging.jobs } : await placeOf(directory, jobs),
   )
   return staging.jobsDirectory
-}
-
-/** Returns the directories of job data that a version without `staging.directory` would not find. */
-export async function movedPlaces(directory: string): Promise<string[]> {
-  const { chunks = [], jobs } = (await readPlaces(directory)) ?? {}
-  const places = [...chunks, ...(jobs?.mount ? [jobs] : [])]
-  return places.map(({ path }) => path).filter((path) => path !== 'chunks')
 }
 
 /** Requests a restart when the job directory can move, or a cleaner has removed it. */

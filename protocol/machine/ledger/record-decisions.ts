@@ -8,9 +8,11 @@ import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
 import { signingTime } from '../model/time-doubt.ts'
 import { count, type Turn } from '../model/turn.ts'
 
+export const decisionCountPrefix = 'decisions/'
+
 /** An audit ignores the records of earlier epochs, because a restore can lose decisions. */
 function countKey({ view }: Turn): string {
-  return `decisions/${openHead(view).epoch}`
+  return `${decisionCountPrefix}${openHead(view).epoch}`
 }
 
 /** Runs after each vote and each exchange, so a site that may not issue statements catches up. */

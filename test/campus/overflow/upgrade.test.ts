@@ -1,27 +1,21 @@
 // [PROXY-10] Takes a site from version 0.5.0 to this one, and then to the current lines of slurm.conf,
-// while forwarded jobs run. It then goes back to 0.5.0 with jobs of the batch commands at both sites.
+// while forwarded jobs run. downgrade.test.ts covers the previous release.
 
-import { realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
-import type { Finding } from '../../../node/downgrade/findings.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { readableTree } from '../../readable-tree.ts'
-import { named, programOf } from '../../released/versions.ts'
+import { named } from '../../released/versions.ts'
 import { openCampus, type Campus, type CampusSite } from '../campus.ts'
 import type { User } from '../site.ts'
-import { setUpOverflow, slurmDirectory, type OverflowSite } from './overflow-site.ts'
+import { install, releaseMounts, startWithRelease } from './installed-release.ts'
+import { setUpOverflow, type OverflowSite } from './overflow-site.ts'
 import { jobShows } from './queue-view.ts'
 
-const t = suite('campus: upgrade and downgrade of overflow')
-const installed = '/opt/installed/gridnode'
+const t = suite('campus: upgrade of overflow from 0.5.0')
 const script =
   "#!/bin/bash\ntrap 'echo ended; exit 0' USR1\necho started\nwhile :; do sleep 1; done\n"
 let campus: Campus
 let overflow: OverflowSite
 let root: User
 let ada: User
-/** The process ID of the agent that outlives `overflow remove`. */
-let formerAgent: string
 
 const submit = async (options: string) =>
   (await ada.run(`sbatch --parsable -t 60 --mem 100 ${options}`, { cwd: 'work' })).trim()
@@ -76,27 +70,14 @@ async function startBatchJobs(label: string): Promise<() => Promise<void>> {
   }
 }
 
-async function blockers(options = ''): Promise<string[]> {
-  const command = `gridnode admin downgrade --json ${options}`
-  const { out, err } = await campus.site('slurm').user('gridnode').attempt(command)
-  assert.ok(out, err)
-  return (JSON.parse(out) as { blockers: Finding[] }).blockers.map(({ code }) => code)
-}
-
 t.before(async (ctx) => {
-  const release = dirname(dirname(programOf(ctx, named('5'))))
-  const tree = readableTree(ctx, release)
-  const mounts = {
-    [installed]: tree,
-    '/opt/installed/release': tree,
-    // The release's relative link to the checkout's packages leads here.
-    '/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
-  }
-  const prepare = (site: CampusSite) =>
-    site.user('root').run(`set -e
-      ln -sf ${installed}/cli/gridnode /usr/local/bin/
+  const mounts = releaseMounts(ctx, named('5'))
+  const prepare = async (site: CampusSite) => {
+    await startWithRelease(site)
+    await site.user('root').run(`set -e
       sacctmgr -i add account chem
       sacctmgr -i add user ada,bob,gridjob1,gridjob2,gridjob3,gridjob4 account=chem`)
+  }
   const slurm = {
     accounting: true,
     qosNames: ['away'],
@@ -119,8 +100,7 @@ t.before(async (ctx) => {
 t('a forwarded job survives the upgrade, and the old lines keep forwarding', async () => {
   const finish = await startForwarded()
   const finishBatch = await startBatchJobs('up')
-  // A package replaces the files in place, and restarts both services.
-  await root.run(`mount --rbind /opt/gridnode ${installed}`)
+  await install(campus.site('slurm'), 'current')
   await campus.site('slurm').restart()
   await overflow.stop()
   await overflow.start()
@@ -160,59 +140,16 @@ t('the service takes the partition of consent down again', async () => {
   await shows('sinfo -h -p grid -o %a', /^down$/m)
 })
 
-t('[PROXY-9] a forwarded job blocks a downgrade, and remove works with the old lines', async () => {
+t('[PROXY-9] remove works with the old lines', async () => {
   await ada.run('scancel -u ada')
   await shows('squeue -h', /^$/)
   await overflow.applyLines(overflow.printed)
   await shows(reservations, /^ReservationName=/)
   const finish = await startForwarded()
-  await campus.site('slurm').stop()
-  assert.equal(await blockers(), ['overflow', 'jobs'])
-  await campus.site('slurm').start()
   const held = await submit('-H -p grid wait.sh')
   assert.match((await root.attempt('gridnode overflow remove')).err, /still has 1:[^]*State=UP/)
   await finish()
-  formerAgent = await ada.run('cat /run/gridnode-overflow/users/$(id -u)/agent')
-  await root.run(`gridnode overflow remove && kill -s STOP ${formerAgent}`)
+  await root.run('gridnode overflow remove')
   await until(held, /^PENDING main /)
   assert.equal(await root.run(`sinfo -h -o %R; ${reservations}`), 'main\nNo reservations\n')
-})
-
-t('jobs of the batch commands survive the downgrade, and 0.5.0 forwards jobs again', async () => {
-  const [site, other] = [campus.site('slurm'), campus.site('embedded').user('ada')]
-  const finishBatch = await startBatchJobs('down')
-  // The next job's sibling waits at the other site.
-  const filler = await other.run(
-    'gridnode submit -q --no-share --sites home --cores 7 --memory 1GiB -t 10m -- sleep 600',
-  )
-  ada.write('pending/job.sh', '#!/bin/sh\necho ran >>result\n')
-  const sbatch = 'sbatch --parsable -t 60 --mem 100 job.sh'
-  const pending = (await ada.run(sbatch, { compat: 'slurm', cwd: 'pending' })).trim()
-  await shows(`gridnode status ${pending}`, /queued at[^]*embedded/)
-
-  await site.stop()
-  assert.equal(await blockers(), ['copy_back'])
-  assert.equal(await blockers('--accept=copy_back'), [])
-  await root.run(`mount --rbind /opt/installed/release ${installed}`)
-  // As after a reboot of the login node, an agent of 0.5.0 takes over.
-  await ada.run(
-    `kill -s KILL $(grep -rhoP 'started as process \\K\\d+' .local/state/gridnode | tail -n 1)`,
-  )
-  await site.start()
-  assert.match(await ada.run('gridnode version'), '0.5.0')
-  assert.match(await ada.run(`gridnode status ${pending}`), 'the site was downgraded')
-  await ada.run('sacct', { compat: 'slurm' })
-  await other.run(`gridnode cancel ${filler}`)
-  await shows(`gridnode status ${pending}`, /^(?![^]*embedded)[^]*downgraded/)
-  await finishBatch()
-  await until(pending, /^COMPLETED main/)
-  assert.equal(ada.read('pending/result'), 'ran\n')
-
-  await root.run(`sed -i -E '/^(Node|Partition)Name=grid/d' ${slurmDirectory}/slurm.conf`)
-  await overflow.stopController()
-  await overflow.startController()
-  await setUpOverflow(site)
-  await ada.run(`kill -s CONT ${formerAgent}`)
-  const finish = await startForwarded()
-  await finish()
 })

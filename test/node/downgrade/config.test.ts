@@ -17,6 +17,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('config for a downgrade')
 const site = 'site.name = "a.example"\nnetwork.listen = []\n'
+const newKey = 'data.module_maintainers = ["easybuild"]'
 
 function directoryWith(ctx: Context, files: Record<string, string>): string {
   const directory = ctx.tmp()
@@ -35,18 +36,14 @@ function convert(directory: string) {
 
 t('new keys are omitted from every file and listed, and an upgrade puts them back', (ctx) => {
   const files = {
-    'gridnode.toml': `${site}platform.stack = "campus"\nplatform.node_names = {}`,
-    'gridnode.d/a.toml': 'data.licensed_modules = ["vasp"]\nstaging.share_max = "1GiB"',
-    'init-defaults.toml': 'staging = { spool_max = "auto", share_max = "auto" }',
+    'gridnode.toml': `${site}platform.stack = "campus"`,
+    'gridnode.d/a.toml': `${newKey}\nstaging.share_max = "auto"`,
+    'init-defaults.toml': 'data.module_maintainers = []',
   }
   const directory = directoryWith(ctx, files)
   const expected = {
-    differences: [
-      ['settings', 'platform.stack'],
-      ['config_limits', 'data.licensed_modules'],
-      ['sizes', 'staging.spool_max'],
-    ],
-    tree: parseTree(`${site}platform = {}\ndata = {}\nstaging.share_max = "1GiB"`),
+    differences: [['settings', 'data.module_maintainers']],
+    tree: parseTree(`${site}platform.stack = "campus"\ndata = {}\nstaging.share_max = "auto"`),
   } as const
   assert.equal([convert(directory), convert(directory)], [expected, expected])
   restoreConfig(directory)
@@ -56,45 +53,20 @@ t('new keys are omitted from every file and listed, and an upgrade puts them bac
 })
 
 t('a deployed config stays in use unless it has a new key, and is never written', (ctx) => {
-  const fragment = 'staging.share_max = "auto"\naccounts.shared = false'
+  const fragment = `${newKey}\naccounts.shared = false`
   const etc = directoryWith(ctx, { 'gridnode.toml': site, 'gridnode.d/a.toml': fragment })
-  const directory = directoryWith(ctx, { 'init-defaults.toml': 'staging.spool_max = "auto"' })
+  const directory = directoryWith(ctx, { 'init-defaults.toml': 'data.module_maintainers = []' })
   symlinkSync(join(etc, 'gridnode.toml'), join(directory, 'gridnode.toml'))
-  assert.equal(convert(directory).tree, parseTree(`${site}staging = {}\naccounts.shared = false`))
+  assert.equal(convert(directory).tree, parseTree(`${site}data = {}\naccounts.shared = false`))
   assert.equal(readFileSync(join(etc, 'gridnode.d/a.toml'), 'utf8'), fragment)
   writeFileSync(join(etc, 'gridnode.d/a.toml'), '')
-  assert.equal(convert(directory).tree, parseTree(`${site}staging = {}`))
+  assert.equal(convert(directory).tree, parseTree(`${site}data = {}`))
   assert.equal(readFileSync(join(directory, 'gridnode.toml'), 'utf8'), site)
 })
 
-t('the default licensed modules block only a site that exports software', (ctx) => {
-  const differencesWith = (exported: string) =>
-    releasedConfig(
-      directoryWith(ctx, {
-        'gridnode.toml': `${site}data.export_software = ${exported}`,
-        'init-defaults.toml': 'data.licensed_modules = ["vasp"]',
-      }),
-    ).differences
-  assert.equal(differencesWith('[]'), [['settings', 'data.licensed_modules']])
-  assert.equal(differencesWith('["/apps"]'), [['config_limits', 'data.licensed_modules']])
-})
-
 t('an upgrade does not discard an edit', (ctx) => {
-  const directory = directoryWith(ctx, { 'gridnode.toml': `${site}platform.stack = "a"` })
+  const directory = directoryWith(ctx, { 'gridnode.toml': site + newKey })
   convert(directory)
   appendFileSync(join(directory, 'gridnode.toml'), 'edit')
   assert.throws(() => restoreConfig(directory), /was edited after the downgrade/)
-})
-
-t("a batch scheduler's detected settings move to the file in which 0.5.0 reads them", (ctx) => {
-  const directory = directoryWith(ctx, {
-    'gridnode.toml': site,
-    'gridnode.d/a.toml': 'scheduler = { kind = "pbs", server = "a", environment = { A = "1" } }',
-    'init-defaults.toml': 'scheduler = { kind = "pbs", server = "b", arguments = ["-A", "x"] }',
-  })
-  assert.equal(convert(directory).differences, [['environment', 'scheduler.environment']])
-  assert.equal(
-    parseTree(readFileSync(join(directory, 'gridnode.toml'), 'utf8')),
-    parseTree(`${site}scheduler.arguments = ["-A", "x"]`),
-  )
 })
