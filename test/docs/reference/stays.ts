@@ -4,6 +4,7 @@ import { bypassRows, uncheckedRows } from '../../../protocol/handling/handling.t
 import { stayTexts } from '../../../protocol/handling/stay-causes.ts'
 import { scopes, stayRows } from '../../../protocol/handling/stay-rows.ts'
 import { stayCodes } from '../../../protocol/rules/jobs/stay-reasons.ts'
+import { directiveNames, nativeKeys, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import { code, page, plain, table } from './markdown.ts'
 import { fileCases, siteCases, waitingCases, type StayCase } from './stay-cases.ts'
 
@@ -11,6 +12,11 @@ const head = ['it stays because', 'to let it leave', 'jobs', 'cause']
 
 function caseTable(cases: readonly StayCase[]): string {
   return table(head, cases.map(([name, reason, remedy, jobs = scopes.all]) => [reason, remedy, jobs, code(name)]))
+}
+
+function travelOptions(): string {
+  return directiveNames.filter((name) => nativeKeys('travel').includes(optionTable[name].key))
+    .map((name) => code(`--${optionTable[name].shownAs ?? name}`)).join(', ')
 }
 
 function requireAllCodes(): void {
@@ -48,6 +54,9 @@ export function staysPage(): string {
     '## Jobs that bypass the queue',
     "A job of the batch commands does not enter your cluster's queue if:",
     list(bypassRows),
+    'Nor does one that excludes your site, or that [runs in a copy](jobs/home.md) for another reason. A job for your own ' +
+      `scheduler enters its queue, or can leave through overflow, only if its \`#GRID\` lines have no options but these: ${travelOptions()}. ` +
+      '`--in` must name a local path, without renaming it.',
     '## Jobs that are not checked',
     'A job is not checked for [missed files](jobs/software.md#missed-files) if:',
     table(['reason', '`handling.unchecked` in `status --json`'], Object.entries(uncheckedRows).map(([name, { reason }]) =>
