@@ -24,6 +24,13 @@ export interface Difference {
 }
 
 export const differences: readonly Difference[] = [
+  ...["['job_data']", '[]'].map((codes): Difference => ({
+    file: 'e2e/disk-space.test.ts',
+    was: `assert.equal(await blockers(), ${codes})`,
+    now: '',
+    kind: 'internal',
+    reason: "It calls the release's own conversion for 0.5.0, which cannot open newer data.",
+  })),
   {
     file: 'e2e/failures/departed-partner.test.ts',
     was: "'I3'",
