@@ -60,7 +60,12 @@ async function runOffers(context: Context): Promise<number> {
   const unknown = args.words.find((word) => !all.some((row) => row.site === word))
   if (unknown !== undefined) {
     const known = all.map((row) => row.site).join(', ') || 'none'
-    throw failure('not_found', `no offer from '${unknown}'; sites with offers: ${known}`)
+    const what = where === undefined ? 'offer' : 'matching offer'
+    const hint = "'gridnode sites peers' also lists the members that are down"
+    throw failure(
+      'not_found',
+      `no ${what} from '${unknown}'; sites with ${what}s: ${known}; ${hint}`,
+    )
   }
   return printResult(context, rows, () =>
     args.words.length > 0
@@ -76,7 +81,7 @@ function offersText(context: Context, rows: readonly OfferRow[], where?: string)
   const { terminal } = context
   if (rows.length === 0) {
     return where === undefined
-      ? "no offers received yet. Run 'gridnode sites peers' to see which sites are connected.\n"
+      ? "no site has a current offer. Run 'gridnode sites peers' to see which sites are connected.\n"
       : 'no offer matches the expression.\n'
   }
   const marked = rows.toSorted(

@@ -76,6 +76,8 @@ function peersText(context: Context, rows: readonly PeerRow[], addresses: boolea
     if (row.frozen) text += `${row.site}: ${frozenText(row.site)}\n`
     if (row.trouble !== undefined) text += `${row.site}: ${printable(row.trouble)}\n`
     if (addresses) {
+      if (row.disconnectedSeconds !== undefined)
+        text += `${row.site}: last connected ${formatDuration(row.disconnectedSeconds)} ago\n`
       text += `${row.site}: admitted by ${row.admittedBy}${row.relay ? '; it is a relay' : ''}\n`
       for (const address of [...row.addresses, ...(row.url ? [row.url] : [])])
         text += `  ${printable(address)}\n`

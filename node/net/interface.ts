@@ -146,6 +146,8 @@ export interface Network {
   versionOf(site: SiteName): string | undefined
   /** Returns the time without a link to the site, at most since startup; 0 while it is linked. */
   unlinkedMs(site: SiteName): number
+  /** Returns whether the site has been linked since startup. */
+  wasLinked(site: SiteName): boolean
   /** Opens a link to a member that has none. `onPeer` reports the result. */
   reach(site: SiteName): void
   peersUp(): SiteName[]

@@ -61,6 +61,7 @@ export interface Links {
   versionOf(id: string): string | undefined
   /** Returns the time since the last link closed or the peer became known; 0 while it is linked. */
   unlinkedMs(id: string): number
+  wasLinked(id: string): boolean
   /** Opens an on-demand link. */
   reach(known: Known): void
   /** Like `reach`, but waits for the result. */
@@ -397,6 +398,7 @@ export function openLinks(options: LinksOptions): Links {
     },
     clockAheadMs: (id) => peers.get(id)?.clockAheadMs ?? 0,
     versionOf: (id) => peers.get(id)?.version,
+    wasLinked: (id) => !!peers.get(id)?.linkedMs,
     unlinkedMs(id) {
       const peer = peers.get(id)
       return !peer || peer.link ? 0 : clock.monotonicMs() - peer.unlinkedSinceMs

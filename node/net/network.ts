@@ -204,6 +204,7 @@ function networkOf(
     },
     isUp: (site) => linkTo(members, links, site) !== undefined,
     versionOf: (site) => links.versionOf(members.bySite(site)?.id ?? ''),
+    wasLinked: (site) => links.wasLinked(members.bySite(site)?.id ?? ''),
     unlinkedMs: (site) => links.unlinkedMs(members.bySite(site)?.id ?? ''),
     timeOf: (site) => links.timeOf(members.bySite(site)?.id ?? ''),
     clockAheadMs: (site) => links.clockAheadMs(members.bySite(site)?.id ?? ''),

@@ -136,6 +136,9 @@ export interface PeerRow {
   /** The last transfer of 8 MiB or more from the peer, and to it, since startup. */
   readonly received?: PeerTransfer
   readonly sent?: PeerTransfer
+  /** The time since its last link ended. Absent if it is linked, or has not been since startup. */
+  readonly disconnectedSeconds?: number
+  /** Absent once its offer has expired, which says nothing about when it was last seen. */
   readonly offerAgeSeconds?: number
   /** Credit limits in microcredits: how much the peer may owe this site, and the reverse. */
   readonly creditGiven: string

@@ -17,8 +17,8 @@ interface RouteFacts {
 export function routeFields(
   facts: RouteFacts,
   row: PeerRow,
-  network: Pick<Network, 'routeTo' | 'unlinkedMs'>,
-): Pick<PeerRow, 'route' | 'via' | 'url' | 'relay' | 'unreachable'> {
+  network: Pick<Network, 'routeTo' | 'unlinkedMs' | 'wasLinked'>,
+): Pick<PeerRow, 'route' | 'via' | 'url' | 'relay' | 'unreachable' | 'disconnectedSeconds'> {
   const site = row.site as SiteName
   const { url, relay } = get(facts.tables, 'members', site) ?? {}
   const route = network.routeTo(site)
@@ -31,6 +31,10 @@ export function routeFields(
     ...(url && { url }),
     ...(relay && { relay }),
     ...(unreachable && { unreachable }),
+    ...(row.state !== 'up' &&
+      network.wasLinked(site) && {
+        disconnectedSeconds: Math.floor(network.unlinkedMs(site) / 1_000),
+      }),
   }
 }
 

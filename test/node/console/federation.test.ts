@@ -40,7 +40,7 @@ const pair: LedgerSummary['pairs'][number] = {
 t("each site's row shows its connection state, free cores, price, debt and traded amount", () => {
   const rows = federationRows({
     peers: [
-      peer('c', { state: 'down', offerAgeSeconds: 7_275 }),
+      peer('c', { state: 'down', disconnectedSeconds: 7_275 }),
       peer('gone', { closed: true }),
       peer('b', { balance: '-88600000' }),
     ],
@@ -62,8 +62,13 @@ t("each site's row shows its connection state, free cores, price, debt and trade
   assert.equal(rows.map(debtText), ['we owe 88.60 cr', ''])
   assert.equal(rows.map(problemText), [
     '',
-    'Last seen 2h1m ago. Check that its daemon is running and its port 7700 is open.',
+    'Last connected 2h1m ago. Check that its daemon is running and its port 7700 is open.',
   ])
+  // Other members pass on offers, so an offer's age says nothing about a connection.
+  assert.match(
+    problemText({ peer: peer('d', { state: 'down', offerAgeSeconds: 5 }) }),
+    "Not connected since this site's daemon started.",
+  )
   assert.equal(rows[0]!.limit, { who: 'we', percent: 90, used: 90_600_000n, limit: 100_000_000n })
 })
 

@@ -144,8 +144,9 @@ t('the members page lists the sites that run another gridnode version', () => {
   ]
   assert.equal(
     describeMembers('0.3.0', [same, away]),
-    'This site and 2 others are members. All of them run gridnode 0.3.0.',
+    'This site and 2 others are members. All whose version is known run gridnode 0.3.0.',
   )
+  assert.match(describeMembers('0.3.0', [same]), 'All of them run gridnode 0.3.0.')
   assert.equal(
     describeMembers('0.3.0', [old]),
     'This site and one other are members. This site runs gridnode 0.3.0, d 0.2.0.',

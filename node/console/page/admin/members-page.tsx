@@ -39,7 +39,7 @@ export function Members({ who }: { who: SessionResponse }): Rendered {
     .map((peer): MemberRow => ({
       ...peer,
       sinceEpochMs: since.get(peer.site),
-      version: versions.get(peer.site) ?? '?',
+      version: versions.get(peer.site) ?? peer.version ?? '?',
     }))
   return (
     <>

@@ -100,9 +100,9 @@ export function problemText({ peer }: Pick<FederationRow, 'peer'>): string {
   if (peer.state !== 'down') return ''
   if (peer.unreachable) return message(peer.unreachable.text)
   const lastSeen =
-    peer.offerAgeSeconds === undefined
-      ? 'Not seen since the daemon started.'
-      : `Last seen ${age(0, peer.offerAgeSeconds * 1_000)} ago.`
+    peer.disconnectedSeconds === undefined
+      ? "Not connected since this site's daemon started."
+      : `Last connected ${age(0, peer.disconnectedSeconds * 1_000)} ago.`
   const port = peer.addresses.map((address) => /\/tcp\/(\d+)/.exec(address)?.[1]).find(Boolean)
   return (
     `${lastSeen} ` +

@@ -131,7 +131,8 @@ export function describeMembers(
   if (own === undefined) return members
   const different = others.filter(({ version }) => version !== own && version !== '?')
   const [first] = different
-  if (!first) return `${members} All of them run gridnode ${plain(own)}.`
+  const all = others.some(({ version }) => version === '?') ? 'whose version is known' : 'of them'
+  if (!first) return `${members} All ${all} run gridnode ${plain(own)}.`
   return `${members} This site runs gridnode ${plain(own)}, ${
     different.length === 1
       ? `${first.site} ${plain(first.version)}`

@@ -85,7 +85,7 @@ export function Sites({ query }: Pick<PageRoute, 'query'>): Rendered {
           ))}
         {rows?.length === 0 &&
           (where === '' ? (
-            <Empty title="No offers are known yet" icon="server">
+            <Empty title="No site has a current offer" icon="server">
               Sites appear here as soon as they publish their resources.
             </Empty>
           ) : (
