@@ -7,15 +7,23 @@ import type { ChunkStore } from '../staging/chunk-store.ts'
 import { describePublicly } from '../store/damage/damage.ts'
 import type { HealthFacts } from './health-facts.ts'
 
+/** Leaves the administrator of a shared site time to act. */
+const sharedFreeBytesMin = 2 ** 30
+
 export function checkDisks({
-  diskBytesFree,
+  self,
+  diskBytesFree = Infinity,
+  diskReserve: { reserveBytes, unusedBytes } = { reserveBytes: 0, unusedBytes: 0 },
   jobsFault,
 }: HealthFacts): Pick<Finding, 'text' | 'todo'> | undefined {
-  if (diskBytesFree !== undefined && diskBytesFree < 2 ** 30) {
+  // A personal site lives in a small home directory, and works as long as its reserve is free.
+  const bytesMin = self.accounts?.ownSites?.length ? reserveBytes : sharedFreeBytesMin
+  // Cached data may fill the disk up to the reserve, but makes way only for other job data.
+  if (diskBytesFree + unusedBytes < bytesMin || 2 * diskBytesFree < reserveBytes) {
     return {
       text:
-        `the data directory has only ${formatBytes(diskBytesFree)} of free disk space; the ` +
-        'daemon stops when the disk is full',
+        `the data directory has only ${formatBytes(diskBytesFree)} of free disk space, and ` +
+        `needs ${formatBytes(bytesMin)}; the daemon stops when the disk is full`,
       todo: 'free some disk space, or lower staging.spool_max',
     }
   }

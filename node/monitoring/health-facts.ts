@@ -48,6 +48,8 @@ export interface HealthFacts {
   readonly sandboxFault?: string | undefined
   /** Free space in the data directory; undefined if the system does not report it. */
   readonly diskBytesFree: number | undefined
+  /** What job data leaves free on that file system, and the cached data there that can make way. */
+  readonly diskReserve?: { readonly reserveBytes: number; readonly unusedBytes: number } | undefined
   readonly damage?: readonly Damage[]
   /** [SPACE-8] */
   readonly nextJobsDirectory?: string | undefined

@@ -22,6 +22,7 @@ import { accessFixes } from '../site/directory-access.ts'
 import { keyPath } from '../site/identity.ts'
 import { readLastBackup } from '../site/last-backup.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
+import { openDiskReserve } from '../staging/disk-reserve.ts'
 import type { JobsSpace } from '../staging/jobs-space.ts'
 import type { Damage } from '../store/damage/damage.ts'
 import { clock } from '../system/clock.ts'
@@ -111,8 +112,10 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
   const lastBackupEpochMs = (): number | undefined => readLastBackup(directory)?.atEpochMs
 
   const runChecks = async (): Promise<HealthResponse> => {
-    const [disk, rootKeyEpochMs, siteCreatedEpochMs] = await Promise.all([
+    const [disk, reserve, rootKeyEpochMs, siteCreatedEpochMs] = await Promise.all([
       diskBytesFree(),
+      // Like the free space, it is unknown if the system does not report it.
+      openDiskReserve(directory).catch(() => undefined),
       stat(keyPath(directory, 'root')).then(
         ({ ctimeMs }) => ctimeMs,
         () => undefined,
@@ -152,6 +155,10 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       sandboxFault: parts.driver.isolation?.sandboxFault,
       preemptionFault: await preemptionFault(parts.config()),
       diskBytesFree: disk,
+      diskReserve: reserve && {
+        reserveBytes: reserve.reserveBytes,
+        unusedBytes: reserve.unusedBytes(),
+      },
       damage: parts.damage(),
       jobsFault: (await parts.jobsSpace.check()).fault,
       nextJobsDirectory: staging.nextJobsDirectory,
