@@ -158,9 +158,11 @@ function healthText(context: Context, response: Report): string {
   const [worst] = findings
   const problemCount = findings.filter(({ severity }) => severity !== 'info').length
   const condition = findings.some(({ check }) => check === 'drained') ? 'drained' : 'well'
+  const outdated = findings.find(({ check }) => check === 'outdated_hosts')
+  const upgrades = outdated ? `, ${outdated.count} must upgrade` : ''
   const summary =
     worst === undefined || state === 'ok'
-      ? `${site} is ${condition}, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached`
+      ? `${site} is ${condition}, ${peersUp} of ${plural(peersKnown, 'other site')} can be reached${upgrades}`
       : `${worst.text}${problemCount > 1 ? `; and ${problemCount - 1} more` : ''}`
   const lines = findings.map((finding) => findingText(context, finding))
   return `${state.toUpperCase()}: ${firstLine(summary)}\n${failoverText(response)}${lines.join('')}`

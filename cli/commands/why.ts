@@ -14,6 +14,7 @@ import {
   schedulingFacts,
 } from '../../protocol/api/text/scheduling-text.ts'
 import { copiesText, queuedSiteTexts, startText } from '../../protocol/api/text/start-text.ts'
+import { unusableSiteTexts } from '../../protocol/api/text/unusable-sites.ts'
 import { amountText, roundedCredits } from '../../protocol/base/amount-text.ts'
 import { compareBytes } from '../../protocol/base/ids.ts'
 import { reasonName, reasonPhrase } from '../../protocol/base/standard-names.ts'
@@ -100,6 +101,7 @@ function whyText(context: Context, response: WhyResponse, detail: JobDetail): st
   const clock = (at: number): string => clockText(at, now)
   const start = response.start ? [['start', startText(response.start, now, clock)]] : []
   const queued = queuedSiteTexts(detail, now, clock).map((text) => ['queued at', text])
+  const unusable = unusableSiteTexts(detail).map((text) => ['excluded', text])
   const head = [
     ...wrap(`job ${jobLabel(detail)}: ${note}`, width),
     ...nativeLines(detail)
@@ -107,7 +109,7 @@ function whyText(context: Context, response: WhyResponse, detail: JobDetail): st
       .map((line) => `  ${line}`),
     ...adviceLines(context, { ...response, number: detail.number, home: detail.home }, width),
     ...shortageLines(context, detail, width),
-    ...[...start, ...queued, ...schedulingFacts(response.scheduling, clock)].flatMap(
+    ...[...start, ...queued, ...unusable, ...schedulingFacts(response.scheduling, clock)].flatMap(
       ([label, text]) => wrap(printable(`${label}: ${text}`), width - 2).map((line) => `  ${line}`),
     ),
   ]

@@ -115,7 +115,7 @@ function checkMembers(tables: Tables, isDecided: boolean): Found | undefined {
   }
 }
 
-function listText(names: readonly string[]): string {
+export function listText(names: readonly string[]): string {
   const more = names.length > namesMax ? ` and ${names.length - namesMax} more` : ''
   return names.slice(0, namesMax).join(', ') + more
 }

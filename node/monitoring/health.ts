@@ -33,6 +33,7 @@ import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import { expulsionFinding, governanceChecks } from './governance-findings.ts'
 import { checkGuestPolicy } from './guest-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
+import { hostChecks } from './host-findings.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
 import { overdueDebts } from './overdue-debts.ts'
 import { checkRoutes } from './route-findings.ts'
@@ -316,6 +317,7 @@ const checks: Readonly<Checks> = {
   },
 
   ...governanceChecks,
+  ...hostChecks,
 
   evidence: (input) => checkEvidence(input, false),
 

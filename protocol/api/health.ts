@@ -58,6 +58,8 @@ export const healthChecks = {
   root_key: 'warning',
   system_layer: 'warning',
   drained: 'info',
+  outdated_hosts: 'info',
+  unrecorded_hosts: 'info',
   future_dates: 'info',
   new_members: 'info',
   snapshot: 'info',

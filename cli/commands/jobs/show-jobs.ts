@@ -22,6 +22,7 @@ import {
 } from '../../../protocol/api/shown-state.ts'
 import { recallText, schedulingFacts } from '../../../protocol/api/text/scheduling-text.ts'
 import { queuedSiteTexts, startText } from '../../../protocol/api/text/start-text.ts'
+import { unusableSiteTexts } from '../../../protocol/api/text/unusable-sites.ts'
 import { amountText } from '../../../protocol/base/amount-text.ts'
 import { shownId } from '../../../protocol/base/decimal-id.ts'
 import { formatRanges, rangesOf, shortRanges, takeRanges } from '../../../protocol/base/ranges.ts'
@@ -175,6 +176,8 @@ function detailText(
     )
   for (const [index, text] of queuedSiteTexts(detail, now, (at) => clockText(at, now)).entries())
     fact(index === 0 ? 'queued at' : '', text)
+  for (const [at, text] of unusableSiteTexts(detail).entries())
+    fact(at === 0 ? 'excluded' : '', text)
   if (state === 'held' && !detail.isOthers)
     fact('start', `after '${context.suggest('release', label)}'`)
   for (const row of detail.progress ?? []) fact('transfer', progressText(row))

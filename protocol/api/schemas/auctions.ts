@@ -171,6 +171,22 @@ export const startEstimate = named(
   ),
 )
 
+export const unusableSites = list(
+  named(
+    'UnusableSite',
+    object({
+      site: string(),
+      reason: code(
+        ['outdated', 'no_record'],
+        '`outdated`: it must upgrade. `no_record`: its version could record which files a task uses, but its nodes cannot.',
+      ),
+      neededVersion: optional(string('With `outdated`: the first version that has the feature.')),
+      detail: string(),
+    }),
+  ),
+  'While tasks wait: up to 16 sites that cannot take them until their administrators act.',
+)
+
 export const queuedAt = list(
   named(
     'QueuedSite',
@@ -309,6 +325,7 @@ export const whyResponse = named(
     scheduling: optional(scheduling),
     start: optional(startEstimate),
     queuedAt: optional(queuedAt),
+    unusableSites: optional(unusableSites),
     // Only while the job is open.
     rental: optional(rental),
     givenBack: optional(list(givenBackRow)),

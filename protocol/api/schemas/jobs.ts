@@ -18,6 +18,7 @@ import {
   scheduling,
   startEstimate,
   wait,
+  unusableSites,
 } from './auctions.ts'
 import { copyBack, keptRuns } from './copy-back.ts'
 import { nativeJob, proxyJob } from './native.ts'
@@ -381,6 +382,7 @@ export const jobDetail = named(
     ),
     contracts: list(contractRow),
     queuedAt: optional(queuedAt),
+    unusableSites: optional(unusableSites),
     used: optional(
       object(
         {

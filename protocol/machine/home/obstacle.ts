@@ -20,6 +20,7 @@ import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
+import { gapAdvice, hostGapOf, type HostGap } from '../../rules/market/host-versions.ts'
 import { isBuyerOnly, offerResources, pricesOf } from '../../rules/market/offer.ts'
 import { isCutOff, remainingPeers } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
@@ -129,7 +130,9 @@ function nearestMiss(
     else if (!isFrozen(view, cached.offer.site)) {
       const candidate = candidateOf(turn, document, cached)
       const miss =
+        gapMiss('outdated', document, candidate) ??
         unsuitable(document, requirement, candidate) ??
+        gapMiss('no_record', document, candidate) ??
         tooSmall(document, candidate) ??
         unaffordable(turn, document, job, candidate)
       if (!miss) return undefined
@@ -213,7 +216,7 @@ function leastCapAbove(turn: Turn, document: ConstrainedJob, limit: bigint): big
   return least
 }
 
-function isAllowed({ self }: Turn, { sites, place }: ConstrainedJob, site: string): boolean {
+export function isAllowed({ self }: Turn, { sites, place }: ConstrainedJob, site: string): boolean {
   return (
     (sites.length === 0 || sites.some((one) => one === site)) &&
     place !== (site === self.site ? 'remote' : 'home')
@@ -248,6 +251,26 @@ function compiled(text: string): Requirement | undefined {
 function isMet(requirement: Requirement | undefined, { attributes }: Candidate): boolean {
   const met = requirement?.(attributes)
   return met === undefined || (met.ok && met.value)
+}
+
+/** [ANNOUNCE-21] Only the site's administrator can fix this. */
+function gapMiss(
+  kind: HostGap['reason'],
+  job: ConstrainedJob,
+  candidate: Candidate,
+): Miss | undefined {
+  const gap = candidate.mayGo && !candidate.own && hostGapOf({ ...candidate, job })
+  if (!gap || gap.reason !== kind) return undefined
+  const { site, abilities = [] } = candidate.offer
+  const isAble = needsOf(job)?.abilities.every((one) => abilities.includes(one)) ?? true
+  const reason = isAble ? 'requirements' : 'ability'
+  const explain: Miss['explain'] = (sites) => ({
+    reason,
+    detail: `needs a feature that no ${sites} has (${site} ${gap.predicate})`,
+    advice: gapAdvice(gap, site),
+  })
+  const subject = gap.neededVersion ? `gridnode-${gap.neededVersion}` : 'recorder'
+  return { reason, merit: 0n, candidate, explain, cause: { code: 'host_ability', subject } }
 }
 
 /** Checks for mismatches that a smaller request would not fix. */
@@ -299,7 +322,7 @@ function unsuitable(
         missing === 'seen_at'
           ? 'use gridnode submit, or ask the site to enable bubblewrap or Apptainer'
           : missing === 'roots'
-            ? "ask a site to upgrade and to enable bubblewrap or Apptainer, or send only the job's directory with --no-share"
+            ? "ask a site to enable bubblewrap or Apptainer, or send only the job's directory with --no-share"
             : missing === 'image'
               ? 'ask a site to enable data.images, or run the job without --image'
               : data && (missing === undefined || missing === 'data')

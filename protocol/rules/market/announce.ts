@@ -25,7 +25,6 @@ import {
 } from '../../base/shape.ts'
 import { formatCredits, formatDuration, type Microcredits } from '../../base/units.ts'
 import { missingContainerProgram } from '../jobs/container-program.ts'
-import { checkOf } from '../jobs/data/lookups.ts'
 import { weekTime } from '../jobs/hours.ts'
 import type { JobDocument } from '../jobs/job.ts'
 import {
@@ -38,6 +37,7 @@ import {
 import { withoutPlatform } from '../jobs/platform/platform-term.ts'
 import type { PlatformMismatch } from '../jobs/platform/site-platform.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
+import { hostGapOf, lacksRecord, outdatedFor } from './host-versions.ts'
 import { isBuyerOnly, offerResources, type ClusterOffer } from './offer.ts'
 import { bytesPerTaskOf, zoneOf, type PricedTask } from './prices.ts'
 
@@ -203,6 +203,8 @@ export function ineligibilityOf(
     return { reason: 'draining', detail: closedText(offer) }
   }
   const excess = excessOf(job, offer, own)
+  const outdated = excess?.reason === 'ability' && !own && outdatedFor({ ...candidate, job })
+  if (outdated) return { reason: 'ability', detail: `the site ${outdated.predicate}` }
   if (excess) return excess
   return unmetRequirement(job, requirement, candidate) ?? unaffordable(budgetLeft, candidate)
 }
@@ -247,15 +249,11 @@ export function unmetRequirement(
     const here = values === '' ? '' : `; ${values}`
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
   }
-  const { offer, own } = candidate
-  const check = checkOf(job)
-  const records = check?.full ? offer.data?.full_lookups : offer.data?.lookups
-  if (!own && !records && check?.required && !job.sites.includes(offer.site)) {
-    const detail =
-      'the site does not record which files a task uses, so its run could not be checked'
-    return { reason: 'requirements', detail }
-  }
-  return candidate.mismatch && { reason: 'requirements', detail: candidate.mismatch.detail }
+  const { offer, own, mismatch } = candidate
+  const placement = { job, offer, mismatch }
+  const gap = !own && (mismatch || lacksRecord(placement)) && hostGapOf(placement)
+  if (gap) return { reason: 'requirements', detail: `the site ${gap.predicate}` }
+  return mismatch && { reason: 'requirements', detail: mismatch.detail }
 }
 
 /** [GUEST-4] Explains why a site is closed, which may be because of its guest hours. */

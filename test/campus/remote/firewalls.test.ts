@@ -152,7 +152,8 @@ t('all ledgers verify, the sites are healthy, and the proxy password is not logg
   for (const id of ['firewalled', 'proxied'] as const) {
     const { findings } = await campus.site(id).client.get<HealthResponse>('/v1/health')
     assert.equal(
-      findings.filter(({ check }) => check !== 'new_members'),
+      // One member runs an earlier version.
+      findings.filter(({ check }) => check !== 'new_members' && check !== 'outdated_hosts'),
       [],
     )
   }

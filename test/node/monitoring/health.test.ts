@@ -10,6 +10,7 @@ import { parseAllNodeRows } from '../../../node/scheduler/slurm/capacity.ts'
 import { proxyFindings } from '../../../node/scheduler/slurm/proxy-findings.ts'
 import { healthChecks, type HealthCheck } from '../../../protocol/api/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
+import type { ClusterOffer } from '../../../protocol/rules/market/offer.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import { assert, suite } from '../../harness.ts'
 import {
@@ -64,6 +65,15 @@ function lateOffers({ home }: Scene, byMs: number, sites = 2): void {
   for (const [site, kept] of others.slice(0, sites)) {
     home.tables.get('offers')!.set(site, { ...kept, receivedEpochMs: kept.offer.at + byMs })
   }
+}
+
+function changeOffer({ home, host }: Scene, change: Partial<ClusterOffer>): void {
+  const stored = view(home).get('offers', host.name)!
+  home.tables.get('offers')!.set(host.name, { ...stored, offer: { ...stored.offer, ...change } })
+}
+
+function accountsWith(change: object): HealthFacts['self']['accounts'] {
+  return { map: [], ...change } as unknown as HealthFacts['self']['accounts']
 }
 
 const unknownUser = { key: 'user', name: 'rooot', text: 'user rooot is not known at this site' }
@@ -233,6 +243,13 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     const asked = { verb: 'propose', change: { governors: [home.name] }, recover: true } as const
     dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
     home.tables.set('outdated', new Map([[host.name, 1]]))
+  },
+  outdated_hosts(at) {
+    changeOffer(at, { attributes: [{ kind: 'text', name: 'gridnode_version', value: '0.5.0' }] })
+  },
+  unrecorded_hosts(at) {
+    changeOffer(at, { attributes: [{ kind: 'text', name: 'gridnode_version', value: '0.10.0' }] })
+    return { self: { ...at.home.self, accounts: accountsWith({ inPlace: true }) } }
   },
   new_members({ home, host }) {
     home.tables.set('arrivals', new Map([[host.name, { state: 'new', sinceEpochMs: 1 }]]))
@@ -453,6 +470,27 @@ t(
     assert.equal(healthOf(factsOf(at, { unlinkedMs: () => hourMs })).findings, [])
   },
 )
+
+t('a personal site needs only its reserve of disk space, and cached data counts as free', () => {
+  const at = scene()
+  const personal = { ...at.home.self, accounts: accountsWith({ ownSites: [at.host.name] }) }
+  const stateAt = (self: HealthFacts['self'], freeMib: number, unusedMib = 0): string => {
+    const diskReserve = { reserveBytes: 256 * 2 ** 20, unusedBytes: unusedMib * 2 ** 20 }
+    return healthOf(factsOf(at, { self, diskBytesFree: freeMib * 2 ** 20, diskReserve })).state
+  }
+  assert.equal(
+    [880, 256, 255].map((freeMib) => stateAt(personal, freeMib)),
+    ['ok', 'ok', 'critical'],
+  )
+  assert.equal(
+    [
+      stateAt(at.home.self, 880),
+      stateAt(at.home.self, 255, 900),
+      stateAt(at.home.self, 100, 5_000),
+    ],
+    ['critical', 'ok', 'critical'],
+  )
+})
 
 t('a tunnel or proxy error is reported as an unreachable peer, with the error message', () => {
   const at = scene()

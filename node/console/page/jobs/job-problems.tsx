@@ -7,6 +7,7 @@ import {
   nativeLines,
 } from '../../../../protocol/api/copy-back/copy-back-text.ts'
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
+import { unusableSiteTexts } from '../../../../protocol/api/text/unusable-sites.ts'
 import { uploadWarnings } from '../../../../protocol/rules/jobs/data/upload-text.ts'
 import {
   checkpointWarnings,
@@ -34,6 +35,7 @@ export function JobProblems({ job }: { job: JobDetail }): Rendered {
             ' Resubmitting creates a new job, so cancel this one afterward.'}
         </Banner>
       )}
+      <Warnings title="Some sites cannot take this job" lines={unusableSiteTexts(job)} />
       <JobFailures job={job} />
       <Warnings title="Files were left behind" lines={leftBehind} />
       <Warnings title="Copy-back of results" lines={copyBackWarnings(job, suggest, clockText)} />

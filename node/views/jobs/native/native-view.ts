@@ -42,6 +42,8 @@ import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { arrayTaskVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { excessOf } from '../../../../protocol/rules/market/announce.ts'
+import { gapAdvice, hostGapOf } from '../../../../protocol/rules/market/host-versions.ts'
+import { isBuyerOnly } from '../../../../protocol/rules/market/offer.ts'
 import { siblingSecondsMax, timeLimitText } from '../../../../protocol/rules/market/sibling-time.ts'
 import { jobDefaults } from '../../../../protocol/scripts/job-document.ts'
 
@@ -117,7 +119,10 @@ function whyNoCopies(view: View, job: Job): string | undefined {
     // A forwarded job gets this reason from a quote, and a draining site offers no cores.
     const excess = !job.proxy && offer.cores_per_task_max > 0 && excessOf(least, offer, false)
     const seconds = siblingSecondsMax(offer)
-    if (offer.copies !== 1)
+    // [ANNOUNCE-21] The owner of a forwarded job may read only its comment in Slurm.
+    const gap = job.proxy && !isBuyerOnly(offer) && hostGapOf({ job: document, offer })
+    if (gap) reason ??= `${site} ${gap.predicate}; ${gapAdvice(gap, 'that site')}`
+    else if (offer.copies !== 1)
       reason ??= 'no other site accepts siblings of waiting jobs; submit it with --sites remote'
     else if (least.walltime_seconds > seconds) {
       const request = mayBeOtherLimit(view, job) ? undefined : timeRequestOf(view, job)

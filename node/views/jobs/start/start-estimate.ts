@@ -10,6 +10,7 @@ import { queuedTranchesOf } from '../pending-reason.ts'
 import { forecastOf, waitsForCapacity, type Forecast, type ForecastSource } from './forecast.ts'
 import { atHost, earliestStart, queuedSites, type Estimator } from './queued-sites.ts'
 import { withShortage } from './shortage.ts'
+import { unusableSites } from './unusable-sites.ts'
 
 export function newEstimator(source: ForecastSource, now: number): Estimator {
   let known: Forecast | undefined
@@ -21,9 +22,19 @@ export function estimateStart(
   source: ForecastSource,
   job: Job,
   now: number,
-): Pick<JobDetail, 'start' | 'queuedAt'> {
+): Pick<JobDetail, 'start' | 'queuedAt' | 'unusableSites'> {
   if (job.state.kind !== 'open' || job.rental) return {}
   const summary = jobSummary(source.tables, job)
+  const waits = summary.tasks.queued > 0 || job.waiting.length > 0
+  return { ...startOf(source, job, summary, now), ...(waits && unusableSites(source, job, now)) }
+}
+
+function startOf(
+  source: ForecastSource,
+  job: Job,
+  summary: JobSummary,
+  now: number,
+): Pick<JobDetail, 'start' | 'queuedAt'> {
   const state = shownState(summary)
   const estimator = newEstimator(source, now)
   if (state === 'pending' || state === 'placing') {

@@ -81,7 +81,8 @@ function whyDeclining({ turn, auctionRequest, site }: Subject): Ineligibility | 
 }
 
 function whyNotRentable({ turn, auctionRequest, cached }: Subject): Ineligibility | undefined {
-  return auctionRequest.document.rental && cached && whyNoRentals(turn, cached.offer)
+  const { document: job } = auctionRequest
+  return job.rental && cached && whyNoRentals(turn, { job, offer: cached.offer })
 }
 
 /** [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer. */

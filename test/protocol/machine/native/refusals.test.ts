@@ -4,9 +4,12 @@
 import { nativeJobsOf, nativeSummary } from '../../../../node/views/jobs/native/native-view.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import { minuteMs } from '../../../../protocol/base/units.ts'
+import { whyNoOtherSite } from '../../../../protocol/machine/home/obstacle.ts'
+import { documentOf } from '../../../../protocol/machine/home/records.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey, type CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../../protocol/machine/model/turn.ts'
+import { lookupsVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
@@ -209,6 +212,23 @@ t('[TRANCHE-10] a forwarded job with a home is not left to Slurm for one mishap'
     s.pass(2 * minuteMs, () => undefined)
     assert.equal([s.job().proxy!.returnedBecause, s.job().done], [undefined, 1], how)
   }
+})
+
+t('[ANNOUNCE-21] a forwarded job that needs a record names the site that cannot write one', () => {
+  const s = scene(1, { gates: 'all' })
+  const environment = [{ name: lookupsVariable, value: '1,moved,full,required' }]
+  const proxy = { id: 7, partition: 'grid', defaulted: [], hasHome: true }
+  s.submit(
+    { place: 'remote', inputs: '', inputs_bytes: 0, environment },
+    { native: { id: 7, scheduler: 'slurm' }, proxy },
+  )
+  const { waitsBecause } = nativeSummary(pair.view(s.home), s.job()).proxy!
+  assert.match(waitsBecause!, `${s.hosts[0]!.name} needs no upgrade, but cannot record`)
+  const turn = beginTurn(s.home.self, pair.view(s.home), pair.startMs)
+  assert.equal(whyNoOtherSite(turn, documentOf(turn, s.job().id)), {
+    code: 'host_ability',
+    subject: 'recorder',
+  })
 })
 
 t('[TRANCHE-10] a host gets the job again if the home can no longer run it', () => {
