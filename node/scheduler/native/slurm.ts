@@ -209,7 +209,11 @@ async function updateDependents(
     if (never === 'all') await runOrThrow(shell, ['scancel', name], signal)
     else {
       if (never.length > 0) {
-        await runOrThrow(shell, ['scancel', nameOf({ id, tasks: never })], signal)
+        const dead = nameOf({ id, tasks: never })
+        // Slurm lists a cancelled task only if it had a record of its own, which a hold creates.
+        // Otherwise the daemon waits for the accounting, and the array's placeholders stay held.
+        await errorOf(shell, ['scontrol', 'uhold', dead], signal)
+        await runOrThrow(shell, ['scancel', dead], signal)
       }
       await setDependency(shell, name, change.remaining, signal)
     }
