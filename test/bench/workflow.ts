@@ -49,7 +49,7 @@ export async function workflowFigures(): Promise<Figure[]> {
       () => runWorkflow(campus.site('embedded').user('ada'), { compat: 'slurm', host }),
       () => runWorkflow(host.user('ada')),
     )
-    const name = `${stages * width} Snakemake steps in ${stages} stages at another site (goal: 0.83)`
+    const name = `${stages * width} Snakemake steps in ${stages} stages at another site (goal: 0.85)`
     return [timeFigure(name, 'plain Slurm', pairs)]
   } finally {
     await ctx.end()
