@@ -39,22 +39,28 @@ for (const { commit, area, path, name } of fixes) {
     const fixed = await runTest(ctx, path, name)
     assert.ok(fixed.hasPassed, `the test fails even with the fix:\n${fixed.output}`)
 
-    const input = git('diff-tree', '-p', commit, '--', 'cli', 'node', 'protocol', ':!*.md')
-    const { status, stderr } = spawnSync('git', ['apply', '--reverse', '--3way'], {
-      cwd: clone,
-      input,
-      encoding: 'utf8',
-    })
-    assert.ok(
-      status === 0,
-      `${commit} no longer reverts cleanly; replace it with a later fix of its area:\n${stderr}`,
-    )
-
+    revertProduct(commit)
     const { hasPassed, output } = await runTest(ctx, path, name)
     assert.ok(!hasPassed, `without the fix, the test passes or is skipped:\n${output}`)
     // A failed build, import or hook shows nothing about the test.
     const failure = /^ +FAIL .* › (?!after$).*\n +AssertionFailure: (.*)/m.exec(output)
-    assert.ok(failure, `without the fix, the test fails, but not in an assertion:\n${output}`)
+    assert.ok(
+      failure && !/ReferenceError|SyntaxError|is not (defined|a function)/.test(output),
+      `the reverted code no longer runs; replace ${commit} with a later fix of its area:\n${output}`,
+    )
     console.log(`${commit}: ${failure[1]}`)
   })
+}
+
+/** Follows moved files. Where later commits have changed the same lines, the old lines return. */
+function revertProduct(commit: string): void {
+  const args = ['revert', '--no-commit', '--strategy-option=theirs', commit]
+  const { stderr } = spawnSync('git', args, { cwd: clone, encoding: 'utf8' })
+  git('restore', '--source=HEAD', '--staged', '--worktree', '.', ':!cli', ':!node', ':!protocol')
+  const changed = (...options: string[]): string =>
+    git('diff', '--name-only', ...options, '--', ':!*.md').toString()
+  assert.ok(
+    changed('HEAD') !== '' && changed('--diff-filter=U') === '',
+    `${commit} no longer reverts; replace it with a later fix of its area:\n${stderr}`,
+  )
 }
