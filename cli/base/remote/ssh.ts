@@ -25,6 +25,23 @@ export const connectMs = 180_000
 const controlPathBytesMax = 86
 export const sshErrorStatus = 255
 const notFoundStatus = 127
+/** A user's configuration may be meant for interactive logins. These options override it. */
+const sessionOptions = [
+  // OpenSSH before 8.7 lacks the next three. A list would replace the user's own IgnoreUnknown.
+  'IgnoreUnknown=*',
+  'SessionType=default',
+  'StdinNull=no',
+  'ForkAfterAuthentication=no',
+  'RemoteCommand=none',
+  // A local command would share the session's input and output.
+  'PermitLocalCommand=no',
+  // A port can be forwarded only once, so either this session or the user's next one would fail.
+  'ClearAllForwardings=yes',
+  'ForwardX11=no',
+  'ConnectTimeout=20',
+  'ServerAliveInterval=15',
+  'ServerAliveCountMax=3',
+]
 
 /** @throws `ssh` if ssh itself fails; the error that the pipe reports */
 export async function connectBySsh(
@@ -154,7 +171,7 @@ function sshArguments(
   const control = controlPathOf({ destination, port }, terminal)
   const isShared = Buffer.byteLength(control) <= controlPathBytesMax
   if (isShared) mkdirSync(dirname(control), { recursive: true, mode: 0o700 })
-  const options = ['ConnectTimeout=20', 'ServerAliveInterval=15', 'ServerAliveCountMax=3', ...more]
+  const options = [...sessionOptions, ...more]
   if (isShared) options.push('ControlMaster=auto', 'ControlPersist=4h')
   return [
     '-T',

@@ -23,6 +23,21 @@ export interface OwnAccounts {
 export const password = 'analytical'
 export const sshdLog = '/var/log/sshd.log'
 
+/** Each of these would break a session that runs a command. The centers forbid forwarding. */
+const interactive = `IgnoreUnknown UseKeychain
+UseKeychain yes
+RequestTTY force
+RemoteCommand tmux new -A -s main
+SessionType none
+StdinNull yes
+ForkAfterAuthentication yes
+PermitLocalCommand yes
+LocalCommand cat >/dev/null
+RemoteForward 8888 127.0.0.1:8888
+ExitOnForwardFailure yes
+ControlMaster ask
+`
+
 const prepareSystem = (site: CampusSite): Promise<string> =>
   site.user('root').run('mount -t tmpfs -o size=1g,mode=700 home /home/ada; chown ada: /home/ada')
 
@@ -37,7 +52,7 @@ export async function openOwnAccounts(ctx: Context): Promise<OwnAccounts> {
   const hosts = Object.entries({ alpha, beta }).map(
     ([name, { id }]) => `Host ${name}\nHostName ${campus.network.listen(id).split('/')[2]}\n`,
   )
-  laptop.write('.ssh/config', `StrictHostKeyChecking accept-new\n${hosts.join('')}`)
+  laptop.write('.ssh/config', `StrictHostKeyChecking accept-new\n${interactive}${hosts.join('')}`)
   laptop.write('.profile', 'PATH=$HOME/program/cli:$PATH\n')
   const key = await laptop.run(`set -e; mkdir program
     cp -r /opt/gridnode/{cli,lib,node,package.json} program; ln -s /opt/gridnode/node_modules program
