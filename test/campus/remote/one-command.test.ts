@@ -95,9 +95,10 @@ t(
     await eventually(async () => (await beta.attempt('pgrep -xf "sleep 1000"')).code === 0)
     seen += screen().length
     // The centers have closed the connections by the time the laptop wakes.
-    await laptop.run('for one in .config/gridnode/ssh/*; do ssh -S $one -O exit host; done')
+    await laptop.run('for one in .config/gridnode/ssh/*; do ssh -F none -S $one -O exit host; done')
     await shows(/password: /)
     await shows(/alpha is up/)
+    assert.notMatch(screen(), '\x1b[K', 'no output erases the prompt')
     const closed = logged(centers.beta, 'preauth')
     await laptop.run('kill $(pgrep -P $(cat pid) -f " beta ")')
     await shows(/beta: .*press Enter/)
