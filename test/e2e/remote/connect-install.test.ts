@@ -9,6 +9,7 @@ import {
   describeHost,
   provideProgram,
   runStep,
+  type Installer,
 } from '../../../cli/commands/remote/connect/install.ts'
 import { openPayload, type Payload } from '../../../cli/commands/remote/connect/payload.ts'
 import {
@@ -16,6 +17,7 @@ import {
   loaderMarker,
   openShell,
 } from '../../../cli/commands/remote/connect/remote-shell.ts'
+import { openPreflight } from '../../../cli/commands/remote/connect/roster.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('installation by sites connect')
@@ -46,7 +48,13 @@ async function logIn(ctx: Context, home: string, name = 'bash') {
 }
 
 /** Returns the notes, followed by the selected program or the error. */
-async function provide(ctx: Context, home: string, payload: Payload, more = {}): Promise<string> {
+async function provide(
+  ctx: Context,
+  home: string,
+  payload: Payload,
+  more = {},
+  options: Partial<Installer> = {},
+): Promise<string> {
   const { shell, facts: found } = await logIn(ctx, home)
   const facts = new Map([...found, ...Object.entries<string>(more)])
   const notes: string[] = []
@@ -55,6 +63,7 @@ async function provide(ctx: Context, home: string, payload: Payload, more = {}):
     facts,
     payload,
     note: (one) => notes.push(one),
+    ...options,
   }).catch(String)
   return [...notes, result].join('\n')
 }
@@ -137,6 +146,64 @@ t("[CONNECT-3] a site's own installation is replaced only through its link", asy
   assert.match(await provide(ctx, home, labeled('1.1.0')), /\nmanaged$/)
   assert.equal(readlinkSync(link), join(home, base, 'current/cli/gridnode'))
 })
+
+/** As on a laptop that has the programs in C for no other platform than `platform`. */
+function onlyFor(platform: string, version: string): Payload {
+  const missing = [{ name: 'recorder', detail: 'none was built' }] as const
+  return { ...labeled(version), missing: (one) => (one === platform ? [] : missing) }
+}
+
+function homeWithBrokenCompiler(ctx: Context): string {
+  const home = ctx.tmp()
+  write(join(home, '.profile'), 'PATH=$HOME/tools:$PATH\n')
+  write(join(home, 'tools/cc'), '#!/bin/sh\nexec /usr/bin/cc -nostdinc "$@"\n')
+  return home
+}
+
+t('[CONNECT-6] if one cluster cannot get the recorder, no cluster is changed', async (ctx) => {
+  const homes = { a: ctx.tmp(), b: homeWithBrokenCompiler(ctx) }
+  const systems = { a: {}, b: { system: `Linux ${process.arch === 'x64' ? 'aarch64' : 'x86_64'}` } }
+  const [payload, preflight] = [
+    onlyFor(`linux-${process.arch}`, '1.0.0'),
+    openPreflight(['a', 'b', 'c']),
+  ]
+  const visit = (host: 'a' | 'b') =>
+    provide(ctx, homes[host], payload, systems[host], {
+      agree: (isReady) => preflight.agree(host, isReady),
+    })
+  const first = visit('a')
+  assert.match(
+    await visit('b'),
+    /none was built.*cannot compile it either \(.*asm\/ptrace.h.*--force$/,
+  )
+  preflight.end('c')
+  assert.match(await first, /nothing is changed, because the recorder is missing for b$/)
+  assert.equal([readdirSync(homes.a), readdirSync(homes.b)], [[], ['.profile', 'tools']])
+
+  preflight.begin('b')
+  const second = visit('a')
+  preflight.end('b')
+  assert.match(await second, /installed; .*\nmanaged$/)
+})
+
+t(
+  "[CONNECT-6] a cluster's compiler or --force suffices, and a site keeps its program",
+  async (ctx) => {
+    const home = homeWithBrokenCompiler(ctx)
+    const forced = await provide(ctx, home, onlyFor('', '1.0.0'), {}, { isForced: true })
+    assert.match(forced, /warning: .*without the recorder.*\ninstalling[^]*\nmanaged$/)
+    const agreed: boolean[] = []
+    const agree = async (isReady: boolean) => (agreed.push(isReady), [])
+    const kept = await provide(ctx, home, onlyFor('', '1.1.0'), {}, { agree })
+    assert.match(kept, /without the recorder.*Version 1.0.0 stays in use\nmanaged$/)
+    assert.equal(agreed, [true])
+    rmSync(join(home, 'tools/cc'))
+    assert.match(
+      await provide(ctx, home, onlyFor('', '1.1.0')),
+      /^checking.*\ninstalling.*\ninstalled.*\nmanaged$/,
+    )
+  },
+)
 
 t('a system on which Node does not run gets a remedy and no files', async (ctx) => {
   const home = ctx.tmp()

@@ -19,7 +19,7 @@ import {
 import { openPayload, type Payload } from './payload.ts'
 import { openPrompts } from './prompts.ts'
 import type { Shell } from './remote-shell.ts'
-import { openRemoval, openRoster } from './roster.ts'
+import { openPreflight, openRemoval, openRoster, type Preflight } from './roster.ts'
 import { runSite, type SiteSession, type Target } from './site-session.ts'
 import { forgetHost, openLogin } from './ssh-login.ts'
 import { openSwitchboard } from './switchboard.ts'
@@ -34,7 +34,10 @@ export const connect: Command = {
   options: {
     set: { kind: 'list', value: '[HOST:]KEY=VALUE', help: 'set a config key at one or all sites' },
     remove: { kind: 'flag', help: 'delete the sites, their data and the installed program' },
-    force: { kind: 'flag', help: 'with --remove: also if jobs are unfinished' },
+    force: {
+      kind: 'flag',
+      help: 'install even without the recorder; with --remove: also if jobs are unfinished',
+    },
   },
   examples: [
     ['gridnode sites connect alpha beta=ada@login1.beta.example', 'connect two clusters'],
@@ -45,7 +48,8 @@ export const connect: Command = {
       'login, a host waits until you press Enter, because centers lock accounts. Without a ' +
       'terminal, a host is tried again at growing intervals if it has worked without a prompt, or ' +
       'accepts no passwords.',
-    '~/.ssh/config applies, except for the Control options. With --json, each change is one line ' +
+    '~/.ssh/config applies, except for the Control options, forwarded ports, and the options that ' +
+      'select a command or a type of session. With --json, each change is one line ' +
       'with the keys host, state (up, waiting or down), message and sitesUp.',
     'Exit codes: 0 stopped by Ctrl-C or SIGTERM, 1 a host is not set up or was not removed. The ' +
       'command continues while any host can work.',
@@ -56,6 +60,9 @@ export const connect: Command = {
 interface Session
   extends Omit<SiteSession, keyof Target | 'report'>, Pick<Context, 'terminal' | 'json'> {
   readonly payload: Payload
+  readonly preflight: Preflight
+  /** Whether to install even without the recorder. */
+  readonly isForced: boolean
   /** Records why a host is not set up, or that it is tried again. */
   readonly setFault: (host: string, why: string | undefined) => void
 }
@@ -70,7 +77,6 @@ async function runConnect({ args, terminal, json }: Context): Promise<number> {
   const targets = targetsOf(args)
   const hosts = targets.map(({ host }) => host)
   const removal = args.flag('remove') ? openRemoval(hosts, args.flag('force')) : undefined
-  if (args.flag('force') && !removal) throw usageFailure('--force needs --remove')
   const stopping = new AbortController()
   const undoStop = terminal.onStop(() => stopping.abort())
   const { signal } = stopping
@@ -85,6 +91,8 @@ async function runConnect({ args, terminal, json }: Context): Promise<number> {
     roster: openRoster(hosts),
     prompts: openPrompts(terminal, signal),
     payload: openPayload(signal),
+    preflight: openPreflight(hosts),
+    isForced: args.flag('force') || removal !== undefined,
     setFault(host, why) {
       if (why === undefined) faults.delete(host)
       else faults.set(host, `${host}: ${printable(why)}`)
@@ -175,7 +183,7 @@ async function visit(
   target: Target,
   { logIn, onUp }: { readonly logIn: () => Promise<Shell>; readonly onUp?: () => void },
 ): Promise<string | undefined> {
-  const { payload, removal, roster, signal } = session
+  const { payload, preflight, isForced, removal, roster, signal } = session
   const onReport: SiteSession['report'] = (state, message) => {
     if (state === 'up') onUp?.()
     report(session, target.host, state, message)
@@ -185,6 +193,7 @@ async function visit(
   let isEmpty = false
   const onAbort = (): void => void shell?.close(0)
   signal.addEventListener('abort', onAbort)
+  preflight.begin(target.host)
   try {
     shell = await logIn()
     const facts = await describeHost(shell)
@@ -195,8 +204,11 @@ async function visit(
       return undefined
     }
     environmentWarnings(facts).forEach(note)
+    const agree = (isReady: boolean) => preflight.agree(target.host, isReady)
     const program =
-      (removal && existingProgram(facts)) ?? (await provideProgram({ shell, facts, payload, note }))
+      (removal && existingProgram(facts)) ??
+      (await provideProgram({ shell, facts, payload, note, isForced, agree }))
+    preflight.end(target.host)
     await startProgram(shell, removal ? 'remove' : 'start', program)
     signal.throwIfAborted()
     signal.removeEventListener('abort', onAbort)
@@ -212,6 +224,7 @@ async function visit(
     return site
   } finally {
     signal.removeEventListener('abort', onAbort)
+    preflight.end(target.host)
     roster.leave(target.host, isEmpty)
     await shell?.close(stopMs)
   }

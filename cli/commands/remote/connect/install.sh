@@ -97,6 +97,22 @@ receive() {
   }
 }
 
+# compiles BYTES FLAGS: tests whether the daemon could compile the recorder, and consumes all bytes.
+compiles() {
+  head -c "$1" | {
+    trap 'cat >/dev/null; rm -rf "$directory"' EXIT
+    directory=
+    directory=$(mktemp -d 2>/dev/null || mktemp -d /dev/shm/gridnode.XXXXXX) && cd "$directory" &&
+      tar -xzmf - || exit
+    if ! (PATH=$login_path:$PATH && command -v cc >/dev/null); then
+      echo 'a login finds no cc'
+      exit 1
+    fi
+    # shellcheck disable=SC2086
+    (launch timeout 300 cc -o recorder main.c $2 </dev/null)
+  }
+}
+
 reuse() {
   cp -al "$base/current/$1" "$part/$1" 2>/dev/null || cp -aT "$base/current/$1" "$part/$1"
 }
@@ -152,7 +168,7 @@ say ok
 while read -r verb first second; do
   if [ "$first" = own ]; then program=$own; else program=$managed; fi
   case $verb in
-    begin | receive | reuse | activate | retire | publish | uninstall) step "$verb" "$first" "$second" ;;
+    compiles | begin | receive | reuse | activate | retire | publish | uninstall) step "$verb" "$first" "$second" ;;
     start)
       user=$base/site.$(echo "$site" | cksum | tr ' ' .)
       [ "$first" = own ] || [ -h "$user" ] || ln -s "$site" "$user"

@@ -1,6 +1,8 @@
 // Selects the program that runs at a cluster, and installs or upgrades it there through install.sh
 // [CONNECT-3].
 
+import { architectures, cPrograms, machines } from '../../../../node/system/c-programs.ts'
+import { localCompiler } from '../../../../node/system/compile-library.ts'
 import { readProgram } from '../../../../node/system/program-file.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
@@ -19,6 +21,10 @@ export interface Installer {
   readonly facts: Facts
   readonly payload: Payload
   readonly note: (message: string) => void
+  /** Whether to install even without the recorder. */
+  readonly isForced?: boolean
+  /** Reports whether this host can be set up. Resolves with the hosts that cannot, once all have reported. */
+  readonly agree?: (isReady: boolean) => Promise<readonly string[]>
 }
 
 /** `own` is an installation that the user or the center maintains. */
@@ -28,10 +34,9 @@ const script = readProgram('./install.sh', import.meta.url)
 const base = '~/.local/share/gridnode'
 export const npmAdvice =
   'warning: the copy in ~/.local/lib/node_modules/gridnode is no longer needed; delete that directory'
-const platforms = new Map([
-  ['Linux x86_64', 'linux-x64'],
-  ['Linux aarch64', 'linux-arm64'],
-])
+const platforms = new Map(
+  machines.map((one) => [`Linux ${one}`, `linux-${architectures[one].node}`]),
+)
 const glibcMin = '2.28'
 const factsMax = 64
 const sliceBytes = 256 * 1024
@@ -142,6 +147,7 @@ async function install(installer: Installer): Promise<void> {
   note('checking the program')
   const id = `${payload.version}+${await payload.hash(platform)}`
   if (facts.get('current') === id && facts.has('node')) return
+  await checkPrograms(installer, platform)
   note(`installing gridnode ${payload.version} in ${base}`)
   const archive = await payload.program(platform)
   const hasNode = facts.get('node') === `v${payload.nodeVersion(platform)}`
@@ -156,6 +162,49 @@ async function install(installer: Installer): Promise<void> {
   const isLinked = !facts.has('own') || facts.has('isOwnLink')
   const linked = facts.has('isInPath') ? '' : '~/.local/bin/'
   note(`installed; the command there is ${isLinked ? linked : `${base}/current/cli/`}gridnode`)
+}
+
+/** [CONNECT-6] @throws `no_recorder` before anything has changed at any host */
+async function checkPrograms(installer: Installer, platform: string): Promise<void> {
+  const { facts, payload, note, isForced, agree } = installer
+  const lacksRecorder = (one: string) =>
+    payload.missing(one).find(({ name }) => name === 'recorder')
+  const here = lacksRecorder(platform)
+  const there = here && (await compilerError(installer))
+  const fault =
+    here &&
+    there !== undefined &&
+    `jobs from your other clusters would not move there without the recorder. On this machine, ${here.detail}. ` +
+      `The cluster cannot compile it either (${there}); a C compiler there (${localCompiler.packages}) would also do`
+  if (!isForced) {
+    // A host that keeps its present program holds back no other.
+    const verdict = agree?.(!fault || existingProgram(facts) !== undefined)
+    if (fault) throw failure('no_recorder', `${fault}. To install without it, pass --force`)
+    const others = [...platforms.values()].some(lacksRecorder) ? await verdict : undefined
+    if (others?.length)
+      throw failure(
+        'no_recorder',
+        `nothing is changed, because the recorder is missing for ${others.join(', ')}`,
+      )
+  }
+  if (fault) note(`warning: ${fault}`)
+  const optional = payload.missing(platform).filter(({ name }) => name !== 'recorder')
+  for (const { detail } of optional)
+    note(`warning: commands and transfers there are slower: on this machine, ${detail}`)
+}
+
+/** Returns why the daemon could not compile the recorder at the host, or undefined. */
+async function compilerError({ shell, payload }: Installer): Promise<string | undefined> {
+  const sources = await payload.recorderSources()
+  await shell.write(`compiles ${sources.length} ${cPrograms.recorder.flags.join(' ')}\n`)
+  await shell.write(sources)
+  try {
+    await readResponse(shell)
+    return undefined
+  } catch (error) {
+    if (hasCode(error, 'install')) return messageOf(error)
+    throw error
+  }
 }
 
 function platformOf(facts: Facts): string {
@@ -189,6 +238,7 @@ async function upload(
 }
 
 function explain(error: unknown): string {
+  if (hasCode(error, 'no_recorder')) return messageOf(error)
   if (hasCode(error, 'platform')) {
     return `${messageOf(error)}. Name another login node, or install gridnode there with npm and Node 24 (or from the archive for that system), so that a login finds it`
   }

@@ -14,28 +14,44 @@ import {
 } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
+import {
+  cPrograms,
+  installationRoot as root,
+  machineOf,
+} from '../../../../node/system/c-programs.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
+import {
+  collectPrograms,
+  writePrograms,
+  type CarriedPrograms,
+} from '../../../base/carried-programs.ts'
 import { failure, messageOf } from '../../../base/failure.ts'
-import { copyProgramFiles, findPackage, readManifest } from '../../../base/program-files.ts'
+import {
+  copyProgramFiles,
+  findPackage,
+  nodeDownload,
+  readManifest,
+} from '../../../base/program-files.ts'
 
 /** The archives are gzipped tar files. A platform is named like `linux-x64`. */
 export interface Payload {
   readonly version: string
   /** Returns undefined for a platform that the program does not support. */
   nodeVersion(platform: string): string | undefined
+  /** The programs in C that this machine neither has nor can compile for the platform. */
+  missing(platform: string): CarriedPrograms['missing']
+  recorderSources(): Promise<Buffer>
   /** Distinguishes the builds of one version. */
   hash(platform: string): Promise<string>
   program(platform: string): Promise<Buffer>
   node(platform: string): Promise<Buffer>
 }
 
-const ownRoot = dirname(fileURLToPath(new URL('../../../../package.json', import.meta.url)))
 const limits = { timeout: 15 * 60_000, maxBuffer: 2 ** 28 }
 
-export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
+export function openPayload(signal: AbortSignal): Payload {
   const { version, optionalDependencies = {} } = readManifest(root)
   const nodeVersion = (platform: string) => optionalDependencies[`node-${platform}`]
   // The variable keeps the tar of macOS from adding files.
@@ -66,14 +82,28 @@ export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
   const findLib = async (): Promise<string> =>
     join(existsSync(bundler) ? await (compiled ??= compile()) : root, 'lib')
 
+  const collected = new Map<string, CarriedPrograms>()
+  function programsFor(platform: string): CarriedPrograms {
+    const programs =
+      collected.get(platform) ?? collectPrograms([machineOf(platform.replace('linux-', ''))!])
+    // The user may install a compiler, and try again.
+    if (!programs.missing.some(({ name }) => name === 'recorder')) collected.set(platform, programs)
+    return programs
+  }
+
   const hash = oncePerPlatform(async (platform) => {
     const lib = await findLib()
     const files = ['../package.json', '../cli/gridnode', ...readdirSync(lib).toSorted()]
-    const hashes = files.map((one) => sha256Hex(readFileSync(join(lib, one))))
+    const contents = [
+      ...files.map((one) => readFileSync(join(lib, one))),
+      ...programsFor(platform).files.values(),
+    ]
+    const hashes = contents.map((bytes) => sha256Hex(bytes))
     return sha256Hex(platform + hashes.join()).slice(0, 12)
   })
   const program = oncePerPlatform(async (platform, top) => {
     cpSync(await findLib(), join(top, 'lib'), { recursive: true })
+    writePrograms(programsFor(platform), top)
     copyProgramFiles({ root, top, platform })
     return await pack(top, '.')
   })
@@ -81,24 +111,26 @@ export function openPayload(signal: AbortSignal, root = ownRoot): Payload {
     const name = `node-${platform}`
     const installed = findPackage(root, name)
     if (installed === undefined) {
-      // npm installs only the Node of this machine's platform, unless it is forced.
-      const options = ['--force', '--ignore-scripts', '--no-audit', '--loglevel=error']
-      await run(
-        'npm',
-        'install',
-        `--prefix=${scratch}`,
-        ...options,
-        `${name}@${nodeVersion(platform)}`,
-      ).catch((error: unknown) => {
-        throw failure(
-          'platform',
-          `npm cannot download ${name} here: ${messageOf(error).slice(0, 400)}`,
-        )
-      })
+      await run('npm', ...nodeDownload(root, { platform, prefix: scratch })).catch(
+        (error: unknown) => {
+          throw failure(
+            'platform',
+            `npm cannot download ${name} here: ${messageOf(error).slice(0, 400)}`,
+          )
+        },
+      )
     }
     return await pack(installed ?? join(scratch, 'node_modules', name), 'bin/node', 'LICENSE')
   })
-  return { version, nodeVersion, hash, program, node }
+  return {
+    version,
+    nodeVersion,
+    hash,
+    program,
+    node,
+    missing: (platform) => programsFor(platform).missing,
+    recorderSources: () => pack(join(root, dirname(cPrograms.recorder.source)), '.'),
+  }
 }
 
 /** A failure is not remembered. */

@@ -26,6 +26,37 @@ export interface Removal {
   agree(host: string, isReady: boolean): Promise<boolean>
 }
 
+/** [CONNECT-6] Lets a host wait until it is known whether the others can be set up. */
+export interface Preflight {
+  /** A host that could not be set up is examined again. */
+  begin(host: string): void
+  /** Resolves with the hosts that are not ready, once none is being examined. */
+  agree(host: string, isReady: boolean): Promise<readonly string[]>
+  /** A host that needs no installation, or that was not reached, holds back no other. */
+  end(host: string): void
+}
+
+export function openPreflight(hosts: readonly string[]): Preflight {
+  const [pending, refused] = [new Set(hosts), new Set<string>()]
+  let verdict = Promise.withResolvers<readonly string[]>()
+  function end(host: string): void {
+    pending.delete(host)
+    if (pending.size > 0) return
+    verdict.resolve([...refused])
+    verdict = Promise.withResolvers()
+  }
+  return {
+    end,
+    begin: (host) => void (refused.delete(host) && pending.add(host)),
+    agree(host, isReady) {
+      const { promise } = verdict
+      if (!isReady) refused.add(host)
+      end(host)
+      return promise
+    },
+  }
+}
+
 export function openRemoval(hosts: readonly string[], isForced: boolean): Removal {
   const pending = new Set(hosts)
   const { promise, resolve } = Promise.withResolvers<boolean>()
