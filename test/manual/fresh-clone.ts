@@ -11,7 +11,8 @@ export const { version } = JSON.parse(read('package.json')) as { version: string
 interface Place {
   readonly cwd: string
   readonly env?: Readonly<Record<string, string>>
-  readonly uid?: number
+  /** A command prefix. */
+  readonly within?: readonly string[]
 }
 
 /**
@@ -30,12 +31,12 @@ export function run(program: string, args: readonly string[], place: Place): str
   const path = PATH?.split(':')
     .filter((folder) => !folder.includes('/node_modules/'))
     .join(':')
-  const ran = spawnSync(program, args, {
+  const [first, ...rest] = [...(place.within ?? []), program, ...args]
+  const ran = spawnSync(first!, rest, {
     encoding: 'utf8',
     timeout: 600_000,
     maxBuffer: 1 << 26,
-    ...place,
-    ...(place.uid === undefined ? {} : { gid: place.uid }),
+    cwd: place.cwd,
     env: { ...network, PATH: path, HOME, npm_config_prefer_offline: 'true', ...place.env },
   })
   const said = `${ran.error?.message ?? ''}${ran.stdout}${ran.stderr}`
@@ -71,13 +72,17 @@ export function runsTheDemo(text: string, demo: string): void {
 /** Follows "Installation with npm", with `prefix` as the global prefix. Returns the program. */
 export function installWithNpm(
   source: 'git' | 'file',
-  { repository, prefix }: { readonly repository: string; readonly prefix: string },
+  {
+    repository,
+    prefix,
+    within = [],
+  }: Pick<Place, 'within'> & { readonly repository: string; readonly prefix: string },
 ): string {
   const page = section(read('docs/deploy/README.md'), (line) => line.endsWith('with npm'))
   const [git = '', file = '', ...untested] = blocksOf(page)
   assert.equal(untested, [])
   const script = { git, file }[source].replace('URL', `file://${encodeURI(repository)}`)
   const cwd = source === 'git' ? dirname(prefix) : repository
-  run('sh', ['-ec', script], { cwd, env: { npm_config_prefix: prefix } })
+  run('sh', ['-ec', script], { cwd, within, env: { npm_config_prefix: prefix } })
   return join(prefix, 'bin/gridnode')
 }

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { blocksOf, read } from '../docs/pages.ts'
 import { assert, suite } from '../harness.ts'
 import { installWithNpm, repositoryOf, run, runsTheDemo, version } from '../manual/fresh-clone.ts'
+import { compilers, crossCompilers, withoutPrograms } from '../manual/without-programs.ts'
 
 const t = suite('installation from a fresh clone')
 
@@ -16,9 +17,10 @@ function commandOf(page: string, pattern: RegExp): string {
   return command
 }
 
-t('the first command of the README runs the demo', (ctx) => {
+t('the first command of the README runs the demo without a compiler', (ctx) => {
   const command = commandOf('README.md', /^ {4}npm .*/m)
-  runsTheDemo(run('sh', ['-ec', command], { cwd: repositoryOf(ctx) }), 'npm start --')
+  const place = { cwd: repositoryOf(ctx), within: withoutPrograms(ctx, compilers) }
+  runsTheDemo(run('sh', ['-ec', command], place), 'npm start --')
 })
 
 t('the setup commands of the tutorial put the program in the PATH', (ctx) => {
@@ -29,7 +31,8 @@ t('the setup commands of the tutorial put the program in the PATH', (ctx) => {
 
 t('the build command of docs/admin/ writes the packages and the archive', (ctx) => {
   const script = `${commandOf('docs/admin/install.md', /npm run \w+/)}; cd dist; sha256sum -c SHA256SUMS`
-  const output = run('sh', ['-ec', script], { cwd: repositoryOf(ctx) })
+  const place = { cwd: repositoryOf(ctx), within: withoutPrograms(ctx, crossCompilers) }
+  const output = run('sh', ['-ec', script], place)
   for (const ending of ['.deb', '.rpm', '.tar.gz']) assert.match(output, `${ending}: OK`)
 })
 
