@@ -24,13 +24,13 @@ export interface Difference {
 }
 
 export const differences: readonly Difference[] = [
-  ...["['job_data']", '[]'].map((codes): Difference => ({
-    file: 'e2e/disk-space.test.ts',
-    was: `assert.equal(await blockers(), ${codes})`,
-    now: '',
+  {
+    file: '../node/store/layout.ts',
+    was: 'current: 4,',
+    now: 'current: 4, next: 5,',
     kind: 'internal',
-    reason: "It calls the release's own conversion for 0.5.0, which cannot open newer data.",
-  })),
+    reason: "Some tests read the database with the release's own code.",
+  },
   {
     file: 'e2e/failures/departed-partner.test.ts',
     was: "'I3'",
@@ -45,6 +45,14 @@ export const differences: readonly Difference[] = [
     kind: 'wrong_result',
     reason:
       'A task that reads a file which was not sent fails with 79. Beside --in, it still only warns.',
+  },
+  {
+    file: 'e2e/remote/access.test.ts',
+    was: 'jobs.ended = submit(0)',
+    now: ";(await import('node:fs')).utimesSync(join(cwd, `${secret}.in`), 1e9, 1e9); jobs.ended = submit(0)",
+    kind: 'internal',
+    reason:
+      'The test computes the hash of a tree, which now includes the nanoseconds of file times.',
   },
   {
     file: 'e2e/slurm.test.ts',

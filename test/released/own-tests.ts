@@ -3,6 +3,7 @@
 
 import { execFileSync, spawn } from 'node:child_process'
 import {
+  copyFileSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
@@ -28,7 +29,7 @@ interface Tree {
 
 /** These test the daemon under faults or load, or through the release's internal interfaces. */
 const withoutCommands =
-  /^e2e\/(accounts|allocation|centers\/centers|failures|failures\/broken-node|few-links|hostile|namespaces|public-sites|recovery|slurm-limits)\.test/
+  /^e2e\/(accounts|allocation|centers\/centers|failures|failures\/broken-node|few-links|hostile|namespaces|public-sites|recovery|remote\/connect-install|slurm-limits)\.test/
 const outputCharactersMax = 20_000
 
 /** Returns the release's test files that need no campus, relative to its `test/`. */
@@ -57,6 +58,8 @@ const tree = sharedFixture(async (ctx): Promise<Tree> => {
   writeFileSync(join(root, '.git'), `gitdir: ${git('rev-parse', '--absolute-git-dir')}`)
   // No test may pass by running the released program.
   rmSync(join(root, 'cli', 'gridnode'))
+  // The tests take the expected version from there.
+  copyFileSync(join(checkout, 'package.json'), join(root, 'package.json'))
   packageCurrentVersion(join(root, 'test/manual/packages.ts'))
   for (const { file, was, now } of differences) {
     const path = join(root, 'test', file)

@@ -1,5 +1,5 @@
 // Takes a Slurm home from the previous release to this version and back, as in docs/admin/upgrade.md,
-// while jobs of overflow and of the batch commands wait and run at another site. That site changes
+// while jobs of overflow and of the batch commands wait and run at another Slurm site. That site changes
 // its version in between, so each version is the home of the other.
 
 import { directoryFiles } from '../../../cli/verify/log-files.ts'
@@ -14,6 +14,7 @@ import type { User } from '../site.ts'
 import { install, releaseMounts, startWithRelease } from './installed-release.ts'
 import { setUpOverflow, type OverflowSite } from './overflow-site.ts'
 import { jobShows } from './queue-view.ts'
+import { homeFrom } from './slurm-host.ts'
 
 const t = suite('campus: upgrade and downgrade with forwarded jobs')
 const priceMicrocredits = 1_000_000
@@ -92,7 +93,7 @@ async function startJobs(label: string): Promise<() => Promise<void>> {
   ])
   for (const job of waiting)
     await eventually(async () => {
-      assert.match(await job.run(`gridnode status ${job.id}`), /queued at[^]*embedded/)
+      assert.match(await job.run(`gridnode status ${job.id}`), /queued at[^]*slurm\.example/)
       return true
     })
   const check = async (job: Job, code: number, input: string, seconds: number) => {
@@ -100,7 +101,7 @@ async function startJobs(label: string): Promise<() => Promise<void>> {
       await job.run(`gridnode wait ${job.id} || true`)
       assert.equal((await statusOf(job)).taskRows[0]?.exitCode, code, job.name)
     } else {
-      await jobShows(home, job.id, /^(COMPLETED|FAILED) grid-proxy gridnode: ran at embedded/)
+      await jobShows(home, job.id, /^(COMPLETED|FAILED) grid-proxy gridnode: ran at slurm/)
       assert.match(await job.run(`scontrol show job ${job.id}`), `ExitCode=${code}:0`)
     }
     assert.equal(await eventually(() => job.read('result')), `${host.name} ${input}\n`)
@@ -145,7 +146,10 @@ const versionAt = async (site: CampusSite) =>
 
 t.before(async (ctx) => {
   const campus = await openCampus(ctx, {
-    sites: { slurm: { prepare: startWithRelease }, embedded: { prepare: startWithRelease } },
+    sites: {
+      south: { ...homeFrom(8_001), prepare: startWithRelease },
+      slurm: { prepare: startWithRelease },
+    },
     mounts: releaseMounts(ctx, named(previousRelease.version.split('.')[1]!)),
     inPlace: true,
     set: {
@@ -154,7 +158,7 @@ t.before(async (ctx) => {
       'tariff.load_factor_max': '1',
     },
   })
-  ;[home, host] = [campus.site('slurm'), campus.site('embedded')]
+  ;[home, host] = [campus.site('south'), campus.site('slurm')]
   overflow = await setUpOverflow(home, { skipsSelfTest: true })
   await home.user('root').run(`scontrol update PartitionName=main DefaultTime=120
     cd /; sbatch -o /dev/null -p main --exclusive -N 2 --wrap 'sleep infinity'`)
