@@ -56,8 +56,10 @@ const tree = sharedFixture(async (ctx): Promise<Tree> => {
   linkPackages(installed, root)
   // The release's tests install older versions from the history.
   writeFileSync(join(root, '.git'), `gitdir: ${git('rev-parse', '--absolute-git-dir')}`)
-  // No test may pass by running the released program.
+  const current = join(folder, 'current')
+  // No test may pass by running the released program, which its scripts for systemd start.
   rmSync(join(root, 'cli', 'gridnode'))
+  symlinkSync(join(current, 'cli', 'gridnode'), join(root, 'cli', 'gridnode'))
   // The tests take the expected version from there.
   copyFileSync(join(checkout, 'package.json'), join(root, 'package.json'))
   packageCurrentVersion(join(root, 'test/manual/packages.ts'))
@@ -67,7 +69,6 @@ const tree = sharedFixture(async (ctx): Promise<Tree> => {
     assert.equal(parts.length, 2, `${file} has this text exactly once: ${was}`)
     writeFileSync(path, parts.join(now))
   }
-  const current = join(folder, 'current')
   mkdirSync(current)
   await bundleProgram(checkout, current)
   // The campus expects a link, and tests that change user can read only the release's tree.
