@@ -32,6 +32,7 @@ import { openOutputNames, type IsOutputPath } from './output-names.ts'
 import type { JobRecord, Overdue, Records } from './records.ts'
 import {
   appendToErrorFile,
+  memoryNote,
   outcomeText,
   replacedNotes,
   reportToHome,
@@ -249,7 +250,7 @@ async function copyAndNote(
   if (!outcome) return undefined
   const text = outcomeText(one, outcome)
   if (text !== '' && !stored) writeReceipt(records, key, JSON.stringify(outcome))
-  const all = replacedNotes(records, one) + text
+  const all = replacedNotes(records, one) + memoryNote(one) + text
   if (all !== '') await appendToErrorFile(records, one, { key: 'notes', text: all })
   if (text !== '') records.addNotes(one.row.job, text)
   return outcome

@@ -83,7 +83,6 @@ export function totalsWith({ record, row, task }: NotedTask, outcome: TaskOutcom
 
 /** Returns '' for a task that has only deleted or replaced files, as it would at a scheduler. */
 export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): string {
-  const name = `job ${shownId(row)}${row.array ? `, task ${task}` : ''}`
   const first = (all: readonly string[]): readonly string[] =>
     all.length > linesMax
       ? [...all.slice(0, linesMax), `and ${all.length - linesMax} more such files`]
@@ -95,8 +94,22 @@ export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): str
     ...(outcome.unapplied ? [expiry] : []),
     ...(outcome.isFailed ? [`it therefore fails with exit code ${uncommittedExitCode}`] : []),
   ]
-    .map((note) => `gridnode: ${name}: ${printable(note)}\n`)
+    .map((note) => noteLine(row, task, note))
     .join('')
+}
+
+/**
+ * Returns the line that a scheduler adds to the error file of a job that has exceeded its memory. The
+ * host's scheduler has added it to a file of its own, and the script may have printed nothing.
+ */
+export function memoryNote({ row, task }: BatchTask): string {
+  const { reason, site, inPlace } = row.taskRows.find((one) => one.task === task) ?? {}
+  const isKilled = reason === 'memory' && !inPlace && row.proxy?.returnedBecause === undefined
+  return isKilled ? noteLine(row, task, `killed at ${site}: memory limit exceeded`) : ''
+}
+
+function noteLine(row: NamedRow, task: number, note: string): string {
+  return `gridnode: job ${shownId(row)}${row.array ? `, task ${task}` : ''}: ${printable(note)}\n`
 }
 
 /** Returns the notes of earlier tasks if this task's output has replaced them in a common error file. */

@@ -26,6 +26,16 @@ t('a conflict in the results stays in an error file that later tasks replace', a
   assert.match(read(rig, 'o'), /^last\ngridnode: job \d+, \S*both .*\n$/)
 })
 
+t('the error file states once that a task has exceeded its memory', async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '-o', 'o', '-e', 'e', '--wrap', 'true')
+  rig.left = { stdout: 'continued\n' }
+  rig.taskRow = { state: 'failed', reason: 'memory', exitCode: 137 }
+  for (const _ of [1, 2]) assert.equal((await rig.call('slurm/squeue')).err, '')
+  assert.equal(read(rig, 'o'), 'continued\n')
+  assert.match(read(rig, 'e'), /^gridnode: job \d+: killed at b\.example: memory limit exceeded\n$/)
+})
+
 t('the tasks of a Slurm array keep their lines in an output file that they share', async (ctx) => {
   const rig = await openRig(ctx)
   writeFileSync(join(rig.cwd, 'o'), 'earlier job\n')

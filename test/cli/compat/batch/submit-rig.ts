@@ -8,7 +8,7 @@ import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { withDirectoriesAbove } from '../../../../cli/submit/local-paths.ts'
 import { listShare, selectAgain } from '../../../../cli/submit/share/list-share.ts'
 import type { ResultTree } from '../../../../protocol/api/batch.ts'
-import type { JobSummary } from '../../../../protocol/api/jobs.ts'
+import type { JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
@@ -49,6 +49,8 @@ export interface Rig {
   directories: string[]
   /** Overrides fields of the task's result tree. */
   tree?: Partial<ResultTree>
+  /** Overrides fields of each task's row. */
+  taskRow?: Partial<TaskRow>
   /** The jobs that the daemon returns for queries by name or id. */
   readonly jobs: JobSummary[]
   /** The signed bodies of the job control requests. */
@@ -131,6 +133,7 @@ export async function openRig(
           site: 'b.example',
           contract: 'c',
           ...(over && { exitCode: 0, endedEpochMs: fixtureEpochMs + 5_000 }),
+          ...rig.taskRow,
         })),
       },
     ]
