@@ -66,7 +66,7 @@ export async function applyRun(context: Context, row: BatchRow, task: number): P
   const outcome = await mergeResults(
     { ...merge, isKept: true },
     tree.given,
-    withoutStreams(tree),
+    withoutStreams(tree, tree.given, record.root),
     delivered,
   )
   const lost = unreturnedNotes(tree, { job, task })
@@ -84,7 +84,7 @@ export async function saveRun(context: Context, id: TaskId, into: string): Promi
   const notes = unreturnedNotes(tree, id)
   const streams = tree.files.filter(({ path }) => streamNames.includes(path))
   const entries = [
-    ...entriesOf(withoutStreams(tree)),
+    ...entriesOf(withoutStreams(tree, tree.given, tree.kept.root)),
     ...entriesOf({ files: streams, directories: [] }),
   ]
   for (const [path, entry] of entries) {

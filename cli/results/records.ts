@@ -112,6 +112,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly readOnly?: readonly string[]
     /** Its tasks may not run again. */
     readonly runsOnce?: true
+    /** [HOST-18] The script itself has code that reads access times. */
+    readonly readsAccessTimes?: true
     /** [VALID-3] The script itself has code that accepts an existing directory. */
     readonly acceptsDirectories?: true
     /** Its runs count only with a complete record. */

@@ -2,7 +2,7 @@
 // outside the job's writable paths is written, and no link may lead to a file that was not sent.
 
 import { accessSync, constants, existsSync, readdirSync, readlinkSync } from 'node:fs'
-import { dirname, join, normalize } from 'node:path'
+import { dirname, join } from 'node:path'
 import {
   absoluteDestination,
   isNewer,
@@ -13,6 +13,7 @@ import { isInside, isRootPath, treePathOf } from '../../protocol/rules/jobs/root
 import { resolveLinks } from '../submit/local-paths.ts'
 import { partPrefix } from '../submit/share/select-files.ts'
 import { layoutOf } from '../submit/share/share.ts'
+import { plainTarget } from './link-targets.ts'
 import { isHarmlessAt, protectionAt, tryPath, type Merge } from './merge-state.ts'
 import { isReplaceable } from './plan-merge.ts'
 import { existingParents, localPath, statusOf, treeParentsOf } from './result-paths.ts'
@@ -119,11 +120,13 @@ async function isSafeLink(
   passed: readonly string[] = [],
 ): Promise<boolean> {
   const { share, rules, sent, returned } = merge
-  const named = absoluteDestination({ ...link, path: localPath(share, link.path) })
-  if (named === undefined || normalize(named) !== named) return false
+  const place = localPath(share, link.path)
+  const destination = absoluteDestination({ ...link, path: place })
+  const named = destination && plainTarget({ path: place, target: destination }, share.root)
+  if (!named) return false
   const target = throughOuterLinks(merge, named)
   if (isCovered(merge, named) || isCovered(merge, target)) return true
-  const to = treePathOf(layoutOf(share), target.replace(/\/$/, ''))
+  const to = treePathOf(layoutOf(share), target)
   if (to === undefined || to === '') return to === ''
   const location = localPath(share, to)
   if (rules.isIgnored(location) || rules.privacyOf(location)) return false

@@ -1,10 +1,9 @@
 // [COMMIT-1] Copies back one finished task: its output streams, and its changes to files if its run is valid.
 
-import { basename, normalize } from 'node:path'
-import type { ResultTree } from '../../protocol/api/batch.ts'
+import { basename } from 'node:path'
+import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { uploadedText, uploadWarnings } from '../../protocol/rules/jobs/data/upload-text.ts'
-import { knownTimeOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { pathErrorOf } from '../../protocol/rules/jobs/manifest.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../protocol/rules/jobs/roots.ts'
@@ -16,12 +15,14 @@ import {
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { resolveLinks, withKnownLinks } from '../submit/local-paths.ts'
+import { markAsRead } from './check/misses/access-times.ts'
 import { missText } from './check/misses/find-misses.ts'
 import { noteCost } from './check/misses/recorder-cost.ts'
 import { failureFor, runsAgain, storedVerdict } from './check/validation/abort-run.ts'
 import { acceptsPartialRecord, openReview, type Review } from './check/validation/review-run.ts'
 import type { Verdict } from './check/validation/verdict.ts'
 import { deliveredFiles, runOf } from './delivered-files.ts'
+import { withActualTargets } from './link-targets.ts'
 import { planResults } from './merge-results.ts'
 import { changedPaths, type MergeTask, type Task, type TaskOutcome } from './merge-state.ts'
 import { endRecordName, type JobRecord } from './records.ts'
@@ -54,7 +55,8 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
       failed ? [`the task failed without results: ${failed.detail ?? 'unknown cause'}`] : [],
     )
   }
-  const changes = withoutStreams(tree)
+  const sent = tree.given ?? one.sent
+  const changes = withoutStreams(tree, sent, record.root)
   if (!record.returnsOnlyRoots && !statusOf(record.root)) {
     const note =
       `nothing was copied back, because ${record.root} no longer exists; download the results ` +
@@ -64,7 +66,6 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const unwritten = unwrittenNotes(one)
   if (!one.isUncommitted) await writeStreams(context, one, tree)
   const results = returnedResults(record, changes)
-  const sent = tree.given ?? one.sent
   const { uploads } = tree
   // The commands that wait for a job of `gridnode submit`, or fetch it, give its verdict.
   const review = record.returnsOnlyRoots
@@ -107,7 +108,8 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
 
   const invalid =
     storedVerdict(context, one) ?? (await review?.verdictOn(planned.merge, planned.steps))
-  const lacking = record.snapshot?.hasHome && (shortfalls[0] ?? planned.shortfall)
+  const lacking =
+    record.snapshot?.hasHome && (shortfalls[0] ?? planned.shortfall ?? rewrittenNote(results))
   const verdict = invalid ?? (lacking ? unappliedVerdict(lacking) : undefined)
   if (one.isUncommitted) {
     if (review && !review.isBegun) {
@@ -129,11 +131,20 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     }
   }
   review?.begin()
+  markAsRead(tree.lookups?.entries ?? [], record, context.terminal.nowEpochMs())
   const merged = await planned.apply()
   review?.end(planned.merge, true)
   const outcome = { ...merged, notes: [...notes, ...merged.notes] }
   const shortfall = shortfalls[0] ?? merged.shortfall
   return shortfall === undefined ? outcome : withShortfall(outcome, shortfall)
+}
+
+/** The relative form leads to the same file, so a job without a home keeps it. */
+function rewrittenNote({ links }: ResultTree): string | undefined {
+  const link = links?.find(({ actualTarget }) => actualTarget !== undefined)
+  return (
+    link && `the target of the symbolic link ${link.path} -> ${link.actualTarget} cannot be checked`
+  )
 }
 
 /** A retry would fail too, and would keep the job's placeholder and its dependents waiting. */
@@ -146,17 +157,13 @@ function unwrittenNotes(one: BatchTask): string[] {
 }
 
 /** Returns what a merge applies of a tree. @throws `bad_path` */
-export function withoutStreams(tree: ResultTree): ResultTree {
+export function withoutStreams(tree: ResultTree, sent: TreeListing, root: string): ResultTree {
   for (const { path } of [...tree.files, ...(tree.links ?? [])]) requirePath(path)
   for (const path of tree.directories) requirePath(path)
   const files = tree.files.filter(
     ({ path }) => !streamNames.includes(path) && !basename(path).startsWith(endRecordName),
   )
-  const links = tree.links?.map(({ path, target, actualTarget: actual, ...time }) => ({
-    ...knownTimeOf(time),
-    path,
-    target: actual && normalize(actual) === actual ? actual : target,
-  }))
+  const links = tree.links && withActualTargets(tree.links, { root, given: sent.links })
   return { ...tree, files, ...(links && { links }) }
 }
 

@@ -8,15 +8,15 @@
 import {
   closeSync,
   existsSync,
-  openSync,
   readdirSync,
   readlinkSync,
   readSync,
   statSync,
   type Stats,
 } from 'node:fs'
-import { open, realpath } from 'node:fs/promises'
+import { realpath } from 'node:fs/promises'
 import { basename, dirname, isAbsolute, join, normalize, resolve } from 'node:path'
+import { openUntimed, openUntimedSync } from '../../node/packing/untimed-reads.ts'
 import { bundledBytesMax } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
@@ -348,7 +348,7 @@ function hashSmall(
 ): ManifestFile {
   const { sizeBytes } = file
   const content = Buffer.alloc(sizeBytes)
-  const fd = openSync(source, 'r')
+  const fd = openUntimedSync(source)
   try {
     for (let done = 0; done < sizeBytes;) {
       const bytesRead = readSync(fd, content, done, sizeBytes - done, done)
@@ -377,7 +377,7 @@ async function hashFile(
   onBytes: (bytes: number) => void,
   cache: Hashes | undefined,
 ): Promise<ManifestFile> {
-  await using handle = await open(source, 'r')
+  await using handle = await openUntimed(source)
   const stats = await handle.stat({ bigint: true })
   // Of a growing file, only the listed part is sent.
   const isWhole = Number(stats.size) === file.sizeBytes

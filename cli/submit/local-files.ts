@@ -1,7 +1,8 @@
 // Gives the scan of a job script access to the files of the submitting machine.
 
-import { opendirSync, readFileSync } from 'node:fs'
+import { opendirSync } from 'node:fs'
 import { readConstants } from '../../node/packing/elf-constants.ts'
+import { readUntimed } from '../../node/packing/untimed-reads.ts'
 import type { FileAccess } from '../../protocol/scripts/shell/scan-result.ts'
 import { attempt, statusOf } from './local-paths.ts'
 import { realPathOf } from './software/file-lookup.ts'
@@ -14,7 +15,7 @@ export function localFiles(mayFollow: (path: string) => boolean): FileAccess {
     realPathOf,
     namesIn,
     constantsOf: (path) => readConstants(path)?.get('.rodata'),
-    textOf: (path) => attempt(() => readFileSync(path, 'utf8')),
+    textOf: (path) => attempt(() => readUntimed(path).toString()),
   }
 }
 

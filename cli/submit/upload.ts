@@ -1,8 +1,8 @@
 // Uploads the input chunks that the daemon does not have yet, and detects files that have changed
 // since they were hashed.
 
-import { open } from 'node:fs/promises'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { openUntimed } from '../../node/packing/untimed-reads.ts'
 import { findMissingChunks, uploadChunks, type ChunkTarget } from '../../node/web/chunk-upload.ts'
 import { bundledBytesMax, encodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
@@ -121,7 +121,7 @@ async function readAgain(hash: Hash, snapshot: Pick<Snapshot, 'chunks'>): Promis
 }
 
 async function readInto(content: Buffer, { path, start }: FileLocation): Promise<Buffer> {
-  await using handle = await open(path, 'r')
+  await using handle = await openUntimed(path)
   if (!(await readFully(handle, content, start))) throw inputChangedError(path)
   return content
 }

@@ -126,7 +126,7 @@ export async function mergeInputs(
         movers.get(one.job) ?? mover(get(loop.tables, 'jobNotes', one.job)?.document, document)
       movers.set(one.job, moved)
       const parent = get(loop.tables, 'jobNotes', one.job)?.document
-      const results = moved(
+      const returned = moved(
         await withStreams(
           store,
           loop.tables,
@@ -134,6 +134,7 @@ export async function mergeInputs(
           withCompleteness(loop.tables, one, await resultsOf(store, loop.tables, one)),
         ),
       )
+      const results = parent && sharesPaths(parent, document) ? withLinkTexts(returned) : returned
       // [INHERIT-10]
       const omits = created.size > 0 && parent && returnsUnrequestedFiles(parent)
       const task = get(loop.tables, 'homeTasks', taskKey(one.job, one.task))
@@ -201,6 +202,16 @@ function mover(parent: JobDocument | undefined, job: JobDocument): (tree: Manife
     if (!known.has(tree)) known.set(tree, rebased(tree, from, to))
     return known.get(tree)!
   }
+}
+
+/** [HOST-17] A job that sees the paths of its parent gets the links as that job wrote them. */
+function withLinkTexts(tree: Manifest): Manifest {
+  if (!tree.links?.some(({ actualTarget }) => actualTarget)) return tree
+  const links = tree.links.map(({ actualTarget, ...link }) => ({
+    ...link,
+    target: actualTarget ?? link.target,
+  }))
+  return { ...tree, links }
 }
 
 /** Only a tree that the home has merged can have inherited sources; a submitted one cannot. */

@@ -2,9 +2,10 @@
 // dynamic linker, it uses only the program headers, which stripping preserves. It reads a few small
 // blocks of a file, and accepts any content.
 
-import { closeSync, constants, fstatSync, openSync, readSync, realpathSync } from 'node:fs'
+import { closeSync, constants, fstatSync, readSync, realpathSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { compareVersions } from '../../protocol/rules/jobs/platform/version-order.ts'
+import { openUntimedSync } from './untimed-reads.ts'
 
 export interface Elf {
   /** As `uname -m` prints it. */
@@ -56,7 +57,7 @@ export function readBinary<T>(path: string, parse: (read: ReadBytes) => T): T | 
   let descriptor: number | undefined
   try {
     // Opening a FIFO must not block.
-    descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+    descriptor = openUntimedSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
     return fstatSync(descriptor).isFile() ? parse(blockReader(descriptor)) : undefined
   } catch {
     return undefined

@@ -4,7 +4,7 @@
 
 import type { Stats } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
-import { dirname, join, normalize, relative } from 'node:path'
+import { dirname, join, relative } from 'node:path'
 import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import type { Hash } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
@@ -136,6 +136,8 @@ export async function collectTree(
   const isDiscardedPath = (path: string): boolean =>
     shared !== undefined && isDiscarded(seenAt!, shared, path)
   const sent: ExternalFile[] = []
+  const given = options.baseline?.staged ?? options.inputs
+  const inputLinks = new Map(given?.links?.map(({ path, target }) => [path, target]))
   // Without patterns, the directory need not be searched.
   if (patterns.length > 0) {
     const walk: Walk = {
@@ -160,7 +162,9 @@ export async function collectTree(
       },
       link(path, content, stats) {
         if (options.isStagedLink?.(path, content)) return true
-        const link = { path, target: portableTarget(path, content, isRootPath(path) ? [] : roots) }
+        const input = inputLinks.get(path)
+        const isKept = input === content || isRootPath(path)
+        const link = { path, target: portableTarget(path, content, isKept ? [] : roots) }
         if (!filter.takes(path, 'file') || exceedsBytes(link.target, limits.pathBytes)) return false
         // A target that is not UTF-8 has been decoded with replacement characters.
         if (content.includes('\ufffd')) return false
@@ -168,12 +172,13 @@ export async function collectTree(
         if (external) return options.inputs?.links?.some((one) => one.path === path) ?? false
         const isRewritten =
           link.target !== content &&
-          normalize(content) === content &&
           !isInside(content, top.path) &&
           !exceedsBytes(content, limits.pathBytes)
-        const time = stats.ctimeMs - stats.mtimeMs > 1_000 && fileTimeOf(stats)
-        if (builder.link({ ...link, ...(isRewritten && { actualTarget: content }), ...time }))
-          return true
+        // [HOST-17] The time shows that the task, and not an older host, has made the link relative.
+        const isReplaced = input?.startsWith('/') === true && input !== content
+        const time = (isReplaced || stats.ctimeMs - stats.mtimeMs > 1_000) && fileTimeOf(stats)
+        const actual = isRewritten && { actualTarget: content }
+        if (builder.link({ ...link, ...actual, ...time }) || input === content) return true
         const to = shared && absoluteDestination({ ...link, path: absolutePathOf(seenAt!, path) })
         const leadsToRoot = !!to && [seenAt!, ...rootPaths(shared)].some((one) => isInside(to, one))
         return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)

@@ -207,7 +207,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       directories.add(path)
     },
     link(link) {
-      const isInput = inputLinks.get(link.path) === link.target
+      const isInput = inputLinks.get(link.path) === (link.actualTarget ?? link.target)
       if (links.size >= linksMax && !inputLinks.has(link.path)) exceeds(link.path)
       else if (!(isInput && isChangedOnly)) links.set(link.path, link)
       return isInput

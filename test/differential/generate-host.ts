@@ -7,6 +7,12 @@ import type { Entry } from './tree.ts'
 import { createZone, zoneCommand } from './zone.ts'
 
 interface Feature extends Draft, Pick<Case, 'freeBytes' | 'sharedTable'> {
+  /** Symbolic links among the inputs, with their texts. */
+  readonly links?: Readonly<Record<string, string>>
+  /** What a dependent job does, if the case has no other feature. */
+  readonly follower?: string
+  /** Only a run in the real directory has the same result. */
+  readonly needsHome?: true
   /** What a local job does before the job starts, and after its copy-back. */
   readonly local?: { readonly opening?: string; readonly command: string }
 }
@@ -18,6 +24,8 @@ const installation = {
   '../../model/lib/libmodel.so': 'input library\n',
   '../../model/runs/field': 'input field\n',
 }
+
+const withoutHome = "sed 's|.*/project/run|~|; s|.*/via/|~/via/|'"
 
 /** Paths in `sh` are decoded at run time, and so are not sent or made writable for their sake. */
 const features: Readonly<Record<string, (random: Random) => Feature>> = {
@@ -109,6 +117,47 @@ const features: Readonly<Record<string, (random: Random) => Feature>> = {
     needs: { 'state/ckpt': 'input ckpt\n', latest: 'input latest\n' },
     local: { command: 'echo late line >>state/ckpt' },
   }),
+  symlink(random) {
+    const text = random.pick([
+      '~/project/run/real/x',
+      '~/project/run/real/',
+      '~/project/run/./real//x',
+      '~/project/run/absent',
+      '~/project/run/hop',
+      '~/project/run/../beside/y',
+      '~/via/run/real/x',
+      './real/x',
+      'real/',
+      '../run/real/x',
+      '../beside/y',
+    ])
+    const use = random.pick([
+      `readlink alias hop | ${withoutHome} >texts`,
+      `ln -sfr real/x hop; ln -s "$(pwd -P)/${random.pick(['./real/x', '../run/real'])}" fresh`,
+      // A relative link that moves may lead out of the job's files.
+      ...(text.startsWith('~')
+        ? ['mkdir done; mv alias done/', 'mkdir done; cp -a alias done/; cat done/alias >through']
+        : []),
+    ])
+    return {
+      command: use,
+      follower: `readlink alias hop fresh done/alias | ${withoutHome} >inherited`,
+      needs: { 'real/x': 'input x\n', '../beside/y': 'input y\n' },
+      links: { alias: text, hop: '~/project/run/real/x', '../../via': 'project' },
+    }
+  },
+  access: (random) => ({
+    command: random.pick([
+      'find aged -type f -atime +30 -delete',
+      'stat -c %X aged/file >accessed',
+      "find aged -type f -printf '%AY\\n' >accessed",
+      "ls -lu aged | grep -c ' 2020 ' >accessed",
+      `perl -e 'unlink "aged/file" if -A "aged/file" > 30'`,
+    ]),
+    needs: { 'aged/file': 'input aged\n' },
+    obstacle: 'outside',
+    needsHome: true,
+  }),
 }
 
 export function generateHostCase(seed: number): Case {
@@ -132,6 +181,8 @@ export function generateHostCase(seed: number): Case {
   const files = new Map<string, Entry>(zone.entries)
   for (const { needs = {} } of all)
     for (const [path, content] of Object.entries(needs)) add(files, path, content)
+  for (const { links = {} } of all)
+    for (const [path, target] of Object.entries(links)) files.set(path, { kind: 'link', target })
   const drafts: Draft[] = [...all, { command: zoneCommand(zone) }, { command: 'echo finished' }]
   const operations = drafts.map(({ command, obstacle, pattern }) => ({
     command,
@@ -149,15 +200,29 @@ export function generateHostCase(seed: number): Case {
     operations: locals.map(({ command }) => ({ command, id: count++ })),
     ...(opening && { opening: { command: opening } }),
   }
+  const followers: Job[] = (all.length === 1 && first!.follower ? [first!.follower] : []).map(
+    (command) => ({
+      id: 3,
+      tasks: 1,
+      exitCode: 0,
+      after: { job: 1, kind: 'afterok' },
+      operations: [{ command, id: count++ }],
+    }),
+  )
   const step = (kind: Step['kind'], job: number): Step => ({ kind, job })
   return {
     files,
-    jobs: [{ id: 1, tasks: 1, exitCode: 0, operations }, ...(locals.length > 0 ? [local] : [])],
+    jobs: [
+      { id: 1, tasks: 1, exitCode: 0, operations },
+      ...(locals.length > 0 ? [local] : followers),
+    ],
     steps:
       locals.length > 0
         ? [step('start', 2), step('start', 1), step('finish', 1), step('finish', 2)]
-        : [step('start', 1)],
-    mode: random.pick(['no agent', 'agent', 'home'] as const),
+        : [step('start', 1), ...followers.map(({ id }) => step('start', id))],
+    mode: all.some(({ needsHome }) => needsHome)
+      ? 'home'
+      : random.pick(['no agent', 'agent', 'home'] as const),
     runsToEnd: true,
     isLiteral: false,
     isStepwise: false,

@@ -3,6 +3,7 @@
 
 import * as fs from 'node:fs'
 import { join, relative } from 'node:path'
+import { openUntimedSync, readUntimed } from '../../node/packing/untimed-reads.ts'
 
 export type Entry =
   | { readonly kind: 'file'; readonly content: string; readonly mode: number }
@@ -20,12 +21,13 @@ export function jobDirectory(home: string): string {
   return join(home, 'project', 'run')
 }
 
+/** In link targets, `~/` starts at the home directory. */
 export function writeTree(home: string, tree: Tree): void {
   fs.mkdirSync(jobDirectory(home), { recursive: true })
   let changedNs = 0n
   for (const [path, entry] of tree) {
     const at = bytes(join(jobDirectory(home), path))
-    if (entry.kind === 'link') fs.symlinkSync(bytes(entry.target), at)
+    if (entry.kind === 'link') fs.symlinkSync(bytes(entry.target.replace(/^~(?=\/)/, home)), at)
     else if (entry.kind === 'directory') fs.mkdirSync(at)
     else fs.writeFileSync(at, bytes(entry.content))
     if (entry.kind !== 'link') fs.chmodSync(at, entry.mode)
@@ -92,8 +94,8 @@ export function isAtOrBelow(path: string, directory: string): boolean {
 }
 
 function contentOf(at: Buffer, sizeBytes: number): string {
-  if (sizeBytes <= contentBytesMax) return fs.readFileSync(at, 'latin1')
-  const [start, descriptor] = [Buffer.alloc(contentBytesMax), fs.openSync(at, 'r')]
+  if (sizeBytes <= contentBytesMax) return readUntimed(at).toString('latin1')
+  const [start, descriptor] = [Buffer.alloc(contentBytesMax), openUntimedSync(at)]
   fs.readSync(descriptor, start)
   fs.closeSync(descriptor)
   return `${start.toString('latin1').split('\0', 1)[0]}(${sizeBytes} bytes)`

@@ -27,6 +27,7 @@ import {
 } from '../../submit/share/share.ts'
 import type { JobRecord } from '../records.ts'
 import { agentMayRun } from '../start-agent.ts'
+import { readsAccessTimes } from './misses/access-times.ts'
 import { addMissed } from './misses/add-missed.ts'
 import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
@@ -145,6 +146,7 @@ export function withCheck(
       ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
       ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
+      ...(readsAccessTimes(job.script) && { readsAccessTimes: true }),
       ...(needsRecord && { needsRecord }),
     },
   }

@@ -313,7 +313,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
   const { options, script, inheritsEnvironment } = request
   const { sent } = setup
   const hasImage = options.image !== undefined
-  const arranged = arrange(draft)
+  const arranged = arrange(draft, { keepsLinks: draft.sends === 'directory' && !request.isMoved })
   const place = draft.obstacles.length > 0 ? 'home' : options.place
   checkRoots(arranged, place)
   if (place !== 'home' && !isHomeChosen && secretIn([script, ...request.args].join(' '), 'other')) {

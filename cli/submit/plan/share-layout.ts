@@ -13,6 +13,7 @@ import {
   type Roots,
 } from '../../../protocol/rules/jobs/roots.ts'
 import { mayAccess, resolveLinks, type PassedLink } from '../local-paths.ts'
+import { linksOnTheWay } from '../share/link-texts.ts'
 import type { ListedLayer } from '../share/list-layer.ts'
 import { limitsOfRescan } from '../share/named-inputs.ts'
 import { isUnder, type Draft } from '../share/share-draft.ts'
@@ -32,7 +33,7 @@ const placeholdersMax = 5_000
 /** A job has few links, and one such as `/apps` may lead to a hundred layers. */
 const narrowedMax = 16
 
-export function arrange(draft: Draft): Arrangement {
+export function arrange(draft: Draft, { keepsLinks }: { keepsLinks: boolean }): Arrangement {
   const { top, rules, isConfined, software } = draft
   const { home } = rules
   const originals = outermost(draft.inPlace.map(({ path }) => path))
@@ -42,8 +43,9 @@ export function arrange(draft: Draft): Arrangement {
   const isFree = (path: string): boolean => isKept(path) && !isUnder(path, layerPaths)
   const writable = [...draft.writable].filter(isFree)
   const copied = [...writable, ...draft.foreign].filter(isFree)
-  const links = [...new Map(draft.passedLinks.map((link) => [link.path, link])).values()].filter(
-    ({ path }) => isFree(path),
+  const passed = [...draft.passedLinks, ...(keepsLinks ? linksOnTheWay(draft.selection) : [])]
+  const links = [...new Map(passed.map((link) => [link.path, link])).values()].filter(({ path }) =>
+    isFree(path),
   )
   const common =
     draft.sends === 'directory'
@@ -78,6 +80,7 @@ export function arrange(draft: Draft): Arrangement {
     parts: draft.parts.filter(({ path }) => isFree(path)),
     ...limitsOfRescan(draft),
     links: [...links, ...placeholders].filter(({ path }) => isUnder(path, mounted)),
+    ...(keepsLinks && { outerLinks: [] }),
     generated: hasRoots ? startupFiles(home, software.shellSetup) : [],
     excluded: draft.obstacles.length > 0 ? [] : draft.noExport,
   }
@@ -99,7 +102,7 @@ export function arrange(draft: Draft): Arrangement {
         all.findIndex((one) => one.path === path) === at,
     ),
   }
-  return { share, roots, layers }
+  return { share: keepsLinks ? { ...share, outerLinks: roots.links } : share, roots, layers }
 }
 
 /** All candidates are above the job's directory, so the shortest contains the others. */

@@ -1,10 +1,11 @@
 // Searches the small text files of a directory for secrets. The versions of the files without one
 // are cached, so that a repeated submission opens only those that have changed.
 
-import { closeSync, constants, openSync, readSync, statSync, type BigIntStats } from 'node:fs'
+import { closeSync, constants, readSync, statSync, type BigIntStats } from 'node:fs'
 import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
 import { inspectedBytesMax, inspectedText } from '../../../node/packing/private-files.ts'
 import { roleOf, rulesVersion, secretIn, type Secret } from '../../../node/packing/secret-text.ts'
+import { openUntimedSync } from '../../../node/packing/untimed-reads.ts'
 import { BoundedMap } from '../../../node/system/bounded-map.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt } from '../local-paths.ts'
@@ -62,7 +63,7 @@ export function openInspection(
 
 /** Returns '' for a binary file. */
 function readText(path: string): string {
-  const descriptor = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+  const descriptor = openUntimedSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
   try {
     const bytes = buffer.subarray(0, readSync(descriptor, buffer))
     return inspectedText(bytes)

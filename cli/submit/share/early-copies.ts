@@ -8,7 +8,6 @@ import {
   closeSync,
   lstatSync,
   mkdirSync,
-  openSync,
   readdirSync,
   readFileSync,
   readSync,
@@ -16,6 +15,7 @@ import {
   type Stats,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { openUntimedSync } from '../../../node/packing/untimed-reads.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { divUp } from '../../../protocol/base/units.ts'
@@ -88,7 +88,7 @@ export function versionOfBytes(bytes: Uint8Array): Version {
 /** Reads up to `sizeBytes` of a file, and no more than an early copy can have. */
 function readStart(path: string, sizeBytes: number): Buffer {
   const bytes = Buffer.allocUnsafe(Math.min(sizeBytes, earlyBytesMax))
-  const descriptor = openSync(path, 'r')
+  const descriptor = openUntimedSync(path)
   try {
     let length = 0
     for (let read = 1; read > 0 && length < bytes.length; length += read) {

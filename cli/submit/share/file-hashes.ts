@@ -13,10 +13,11 @@ import {
   writeFileSync,
   type BigIntStats,
 } from 'node:fs'
-import { mkdir, open, stat } from 'node:fs/promises'
+import { mkdir, stat } from 'node:fs/promises'
 import { homedir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
+import { openUntimed } from '../../../node/packing/untimed-reads.ts'
 import { BoundedMap } from '../../../node/system/bounded-map.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
@@ -93,7 +94,7 @@ export async function readHashes(
   bytesMax = Infinity,
   onBytes?: (bytes: number) => void,
 ): Promise<Hashed | undefined> {
-  await using handle = await open(path, 'r')
+  await using handle = await openUntimed(path)
   const stats = await handle.stat({ bigint: true })
   const hashes = await hashChunks(handle, Math.min(Number(stats.size), bytesMax), onBytes)
   return hashes && { hashes, stats }

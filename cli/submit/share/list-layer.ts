@@ -52,6 +52,8 @@ export interface ListedLayer extends Pick<LayerRequest, 'path' | 'label' | 'isSo
   readonly exposed: readonly string[]
   /** Whether it has files of other users that are not world-readable. */
   readonly isRestricted: boolean
+  /** Whether all entries belong to the user. */
+  readonly isOwned?: boolean
   /** Set if the daemon lists and packs it. The lists above are then empty. */
   readonly site?: SiteLayer
   /** [ROOT-8] The `datasetWord` if hosts have it. The lists are empty too. */
@@ -100,13 +102,14 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
   const exposed: string[] = []
   const states: EntryState[] = []
   using inspection = rules.inspect(top)
-  let [sizeBytes, changedEpochMs, isRestricted] = [0, 0, false]
+  let [sizeBytes, changedEpochMs, isRestricted, isOwned] = [0, 0, false, true]
   const mountPoints = new Set(nested.flatMap((one) => [...ancestorsOf(one), one]))
   // All environments of a conda base get mount points, so that its archive is the same for each.
   mountPoints.add(`${top}/envs`)
   const add = (path: string, status: BigIntStats): void => {
     const content = status.isSymbolicLink() ? readlinkSync(path) : ''
     names.push(path.slice(start))
+    isOwned &&= isOwn(status)
     const version = entryVersion(status, content)
     states.push({
       version,
@@ -176,5 +179,6 @@ export function listLayer(request: LayerRequest, rules: PathRules): ListedLayer 
     withheld,
     exposed,
     isRestricted,
+    isOwned,
   }
 }

@@ -2,7 +2,7 @@
 // up to its current length.
 
 import { lstatSync, type BigIntStats } from 'node:fs'
-import { dirname, relative } from 'node:path'
+import { dirname } from 'node:path'
 import { inParallel } from '../../../node/system/parallel.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash } from '../../../protocol/base/ids.ts'
@@ -14,20 +14,15 @@ import {
   fileTimeOf,
   isBelowLink,
   setgidBit,
-  type ManifestLink,
 } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest, ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
-import {
-  absolutePathOf,
-  ancestorsOf,
-  isInside,
-  treePathOf,
-} from '../../../protocol/rules/jobs/roots.ts'
+import { absolutePathOf, ancestorsOf, treePathOf } from '../../../protocol/rules/jobs/roots.ts'
 import { liveLine } from '../../base/progress.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import type { ChunkLocation } from '../inputs.ts'
 import { withDirectoriesAbove } from '../local-paths.ts'
 import { hashOf, openHashes, readingProgress } from './file-hashes.ts'
+import { linksOf } from './link-texts.ts'
 import { listingOrder } from './listing-order.ts'
 import { openPathRules } from './path-rules.ts'
 import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
@@ -148,21 +143,4 @@ export function treeFileOf(
   const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
   const mode = fileModeOf(Number(stats.mode))
   return { path: name, executable, sizeBytes, chunks: hashes, ...fileTimeOf(stats), mode }
-}
-
-/** If the target of a link inside a part is not itself sent, only the copy is sent. */
-function linksOf(share: Share, selection: Selection): readonly ManifestLink[] {
-  const { root } = share
-  const sent = withDirectoriesAbove([...selection.files.keys(), ...selection.directories])
-  // A link within the job's directory is relative, as a host returns it.
-  const portable = (path: string, target: string): ManifestLink => {
-    const isWithin = isInside(path, root) && isInside(target, root)
-    return { path, target: isWithin ? relative(dirname(path), target) || '.' : target }
-  }
-  const walked = [...selection.links].flatMap(([path, { place, kind, target, real }]) => {
-    const isCopy = place === 'inside' && sent.has(path) && kind !== 'missing' && !sent.has(real)
-    return isCopy ? [] : portable(path, target)
-  })
-  const passed = share.links.filter(({ path }) => !selection.links.has(path) && !sent.has(path))
-  return [...walked, ...passed.map(({ path, target }) => portable(path, target))]
 }

@@ -115,6 +115,8 @@ async function packWithChanges(
 
 async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promise<Uploaded> {
   const options = ['--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
+  // [HOST-18] With this option, tar cannot open the files of other users.
+  if (layer.isOwned && process.platform === 'linux') options.push('--atime-preserve=system')
   const format = layer.isRest ? restFormat : wholeFormat
   // Loaded here, because most submissions pack nothing.
   const { spawn } = process.getBuiltinModule('node:child_process')

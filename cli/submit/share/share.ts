@@ -30,6 +30,8 @@ export interface Share extends Destination {
   readonly awaited?: { readonly paths: readonly string[]; readonly bytesMax: number }
   /** Links in the roots that lead to the parts, and placeholders. */
   readonly links: readonly ManifestLink[]
+  /** [HOST-17] Set if links keep their text: the links that tasks have outside the roots. */
+  readonly outerLinks?: readonly ManifestLink[]
   /** The content of files that replace the user's own, by path. */
   readonly generated: readonly (readonly [path: string, text: string])[]
   /** [MISS-11] Set if tasks get the order of the sent directories: the layers that it includes. */

@@ -1,8 +1,9 @@
 // Reads the files that describe installed software. A file that is missing or unreadable counts as
 // empty, because most of the places that are searched do not exist.
 
-import { closeSync, openSync, readdirSync, readlinkSync, readSync, realpathSync } from 'node:fs'
+import { closeSync, readdirSync, readlinkSync, readSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
+import { openUntimedSync } from '../../../node/packing/untimed-reads.ts'
 import { attempt, isLink, linksFollowedMax, statusOf } from '../local-paths.ts'
 
 const textBytesMax = 1024 * 1024
@@ -23,7 +24,7 @@ export function textOf(path: string, bytesMax = textBytesMax): string {
   if (!status?.isFile()) return ''
   let descriptor: number | undefined
   try {
-    descriptor = openSync(path, 'r')
+    descriptor = openUntimedSync(path)
     const bytes = Buffer.allocUnsafe(Math.min(status.size, bytesMax))
     return bytes.toString('utf8', 0, readSync(descriptor, bytes))
   } catch {

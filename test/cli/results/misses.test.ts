@@ -37,6 +37,7 @@ function scene(
   writeFileSync(`${home}/data/.gridnodeignore`, '\0')
   mkdirSync(`${home}/empty`)
   writeFileSync(`${home}/only/.y z`, '')
+  mkdirSync(`${home}/odd/a\tb`, { recursive: true })
   symlinkSync('part', `${home}/link`)
   const root = `${home}/job`
   const scan = scanJob({ script, args: [], directory: root, env: { HOME: home } })
@@ -212,6 +213,21 @@ t('[HOST-12] the use of an attribute counts only for the files of a job with a h
   ])
 })
 
+t('[HOST-18] the use of access times counts for a job with a home', (ctx) => {
+  assert.equal(scene(ctx).misses('attribute /usr/bin/find')[0], '')
+  const { home, notes, misses } = scene(ctx, Infinity, { hasHome: true })
+  assert.equal(notes('attribute /usr/bin/find'), [
+    'used access times with find, and they do not travel',
+  ])
+  writeFileSync(`${home}/tools/run.py`, 'os.utime(b, (a.st_atime, a.st_mtime))\n# st_atime')
+  assert.equal(misses('opened ~/tools/run.py')[0], '')
+  writeFileSync(`${home}/tools/run.py`, 'if os.path.getatime(a) < limit: os.remove(a)')
+  assert.equal(misses('examined ~/tools/run.py')[0], '')
+  assert.equal(notes('opened ~/tools/run.py'), [
+    'may have used access times in ~/tools/run.py, and they do not travel',
+  ])
+})
+
 t('[MISS-3] a job without a home misses the system programs that its script runs', (ctx) => {
   const { misses } = scene(ctx, Infinity, { script: 'sort in; free; grep -q x in && tr a b' })
   assert.equal(misses('missing /usr/bin/sort')[0], '/usr/bin/sort')
@@ -237,6 +253,9 @@ t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx)
     ['missing ~/link/other', '~/link/other'],
     ['missing ~/job/../link/sent', '~/link/sent'],
     ['missing ~/only/.y z', String.raw`~/only/.y\ z`],
+    ['listed ~/odd', '~/odd,readonly'],
+    ['missing ~/odd/a\tb', '~/odd,readonly'],
+    ['unwritable ~/odd/a\tb/new', '~/odd'],
     ['unwritable ~/data/new', '~/data'],
     ['denied ~/data/new', '~/data'],
     ['listed ~', undefined],

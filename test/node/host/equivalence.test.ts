@@ -257,6 +257,33 @@ t('[HOST-12] the record has the extended attributes of users that a task uses', 
   assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
 })
 
+t('[HOST-12] the record has the files that get a setuid or sticky bit', async (ctx) => {
+  const { lines } = await run(ctx, 'chmod u+s a; chmod +t b; chmod 2755 c', {
+    files: named('a b/x c'),
+  })
+  assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
+})
+
+t('[HOST-18] the record has the programs that use access times', async (ctx) => {
+  const programs = async (script: string) => {
+    const { entries } = await run(ctx, `${script}; true`, { files: named('u') })
+    return (await entries())
+      .flatMap(({ kind, path }) => (kind === 'attribute' ? path.replace(/.*\//, '') : []))
+      .toSorted()
+  }
+  for (const script of [
+    'find . -atime +30; stat -c %x u; ls -ltu',
+    'find . -printf %10A@; stat --printf=%.9X u; ls --time=atime',
+    'find . -neweram u; stat -c "%n %X" u; ls --time use',
+  ])
+    assert.equal(await programs(script), ['find', 'ls', 'stat'], script)
+  const others = [
+    'find . -newer u -mtime 1 -newermt 2020-01-01 -printf "%%a %T@" -exec stat -c %a {} +',
+    'stat u; stat -c %Y%%x u; ls -l --human-readable --time=ctime --time-style=full-iso u; du -sh',
+  ]
+  assert.equal(await programs(others.join('; ')), [])
+})
+
 t('[HOST-12] the record has tar if it selects files by their change times', async (ctx) => {
   const counts = async (options: string) => {
     const { entries } = await run(ctx, `tar ${options} gN`, { files: named('gN') })

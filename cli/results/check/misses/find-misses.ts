@@ -14,6 +14,7 @@ import { resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { localeDirectory } from '../../../submit/share/sent-locale.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { accessTimeLookups, accessTimePrograms, accessTimeSuffix } from './access-times.ts'
 import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
 import { missingLocale } from './missing-locale.ts'
@@ -75,7 +76,7 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const misses = new Map<string, Miss>()
   const locale = view.mayRunInPlace && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
-  for (const lookup of [...view.entries, ...changedDirectories(view)]) {
+  for (const lookup of [...view.entries, ...changedDirectories(view), ...accessTimeLookups(view)]) {
     const lack = softwareMiss(lookup, view)
     if (lack && lack !== 'none')
       misses.set(lack.path, { ...lack, named: lookup.path, isCertain: true })
@@ -191,10 +192,16 @@ export function missText(
     const [source, target] = crossedPaths(path).map(shown)
     return `could not link or rename ${source} to ${target}, which is on another file system there`
   }
+  if (kind === 'attribute' && path.endsWith(accessTimeSuffix)) {
+    const source = dirname(path) === job.record.root ? 'its script' : shown(dirname(path))
+    return `may have used access times in ${source}, and they do not travel`
+  }
+  if (kind === 'attribute' && accessTimePrograms.test(path) && !isInside(path, job.record.root))
+    return `used access times with ${basename(path)}, and they do not travel`
   if (kind === 'attribute')
     return attributePrograms.test(path)
       ? `ran ${basename(path)}, which needs file attributes that do not travel`
-      : `used the group or an extended attribute of ${shown(path)}, which does not travel`
+      : `used the group, a special mode bit or an extended attribute of ${shown(path)}, which does not travel`
   if (kind === 'permitted') return `could write to ${shown(path)}, which you cannot write to here`
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'illegal')
@@ -209,11 +216,8 @@ export function missText(
   if (kind === 'unwritable') {
     if (!isCertain) return `failed, and could not write ${shown(path)}`
     const isAtTop = job.record.covered?.some((one) => one === path || one === dirname(path))
-    const word = shownPath(
-      isAtTop && statusOf(path) ? path : dirname(path),
-      job.rules.home,
-      shellWord,
-    )
+    const shared = nameable(isAtTop && statusOf(path) ? path : dirname(path))
+    const word = shownPath(shared, job.rules.home, shellWord)
     return `could not write ${shown(path)}; to allow that, add '#GRID --share ${word}'`
   }
   const more = others.length > 0 ? ', among others' : ''
@@ -235,15 +239,22 @@ function adviceFor(miss: Miss, { record, rules }: SentJob): string {
   if (isUnder(path, record.snapshot?.software?.trees ?? []))
     return '; if a module provides it, load that in the job script'
   if (rules.privacyOf(path)) return isCertain ? `; it is private${waiver}` : ''
-  const { real } = resolveLinks(named)
+  const entry = nameable(named)
+  const { real } = resolveLinks(entry)
   if (real === record.root || isInside(rules.home, real) || dirname(real) === '/') return ''
   // The links on the way are sent only if the entry leads through them.
-  const shared = resolveLinks(resolve(named)).real === real ? resolve(named) : real
+  const shared = resolveLinks(resolve(entry)).real === real ? resolve(entry) : real
+  if (nameable(shared) !== shared) return ''
   const word = shownPath(shared, rules.home, shellWord)
   // Of a writable directory, a job gets only the files that it names, unless it is above the job's.
   return statusOf(real)?.isDirectory() && !isInside(record.root, real) && !isWritten
     ? `; to send it read-only, add '#GRID --share ${word},readonly'`
     : `; to send it, add '#GRID --share ${word}'`
+}
+
+/** Neither a message nor a directive can contain a control character, so this names a directory above. */
+function nameable(path: string): string {
+  return printable(path) === path ? path : nameable(dirname(path))
 }
 
 function shownPath(path: string, home: string, quoted = (text: string) => text): string {

@@ -3,8 +3,8 @@
 
 import { isAscii, isUtf8 } from 'node:buffer'
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
+import { readUntimed } from '../../../../node/packing/untimed-reads.ts'
 import type { Scan } from '../../../../protocol/scripts/shell/scan-result.ts'
 import { attempt, statusOf } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
@@ -119,7 +119,7 @@ function matters(language: string, { pathsOf, seen, record }: TaskView): boolean
 function mayHaveOtherCharacters(path: string): boolean {
   const status = statusOf(path)
   if (!status?.isFile()) return false
-  const bytes = status.size <= textBytesMax && attempt(() => readFileSync(path))
+  const bytes = status.size <= textBytesMax && attempt(() => readUntimed(path))
   return !bytes || (!isAscii(bytes) && isUtf8(bytes))
 }
 

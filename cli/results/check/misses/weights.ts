@@ -7,6 +7,7 @@ import { isHomeCache } from '../../../../protocol/rules/jobs/data/outside-writes
 import { ancestorsOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import { isOwn, mayAccess, statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { accessTimePrograms } from './access-times.ts'
 import { isContainer, isHarmless, isUpkeep } from './harmless-paths.ts'
 import { isSiteSoftware } from './system-files.ts'
 import { ageOf, type TaskView } from './task-view.ts'
@@ -112,7 +113,8 @@ export function hasUserAttributes(path: string): boolean {
 
 /** [HOST-12] No other site has the attributes either, so only a run at the home would differ. */
 export function weightOfAttribute(path: string, view: TaskView): Weight {
-  const counts = isJobFile(path, view) || attributePrograms.test(path)
+  const counts =
+    isJobFile(path, view) || attributePrograms.test(path) || accessTimePrograms.test(path)
   return mayReturn(view) && counts ? 'always' : 'never'
 }
 

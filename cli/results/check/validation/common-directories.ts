@@ -1,8 +1,8 @@
 // [VALID-3] Recognizes source code that accepts an existing directory. Its mkdir(2) is the same call as
 // one that claims a work item. A spelling that is missing here costs only a second run.
 
-import { readFileSync } from 'node:fs'
 import { readConstants } from '../../../../node/packing/elf-constants.ts'
+import { readUntimed } from '../../../../node/packing/untimed-reads.ts'
 import type { FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
 import { attempt } from '../../../submit/local-paths.ts'
 import type { Merge } from '../../merge-state.ts'
@@ -51,5 +51,5 @@ export function acceptsDirectories({ record, share, sent }: Merge, uses: FileUse
     .map(([path]) => localPath(share, path))
     .filter((path) => uses.has(path, 'opened', 'examined'))
     .slice(0, sourcesMax)
-    .some((path) => acceptsInSource(attempt(() => readFileSync(path, 'latin1')) ?? ''))
+    .some((path) => acceptsInSource(attempt(() => readUntimed(path).toString('latin1')) ?? ''))
 }

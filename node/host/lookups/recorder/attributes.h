@@ -66,18 +66,51 @@ static bool is_attribute_option(const char *word, bool is_first) {
   return false;
 }
 
+// Whether a format of stat or find has a conversion with one of two letters.
+static bool has_conversion(const char *format, char lower) {
+  for (const char *at = format; *at;) {
+    if (*at++ != '%') continue;
+    while (*at && *at < 'A' && *at != '%') at++;
+    if ((*at | ' ') == lower) return true;
+    if (*at) at++;
+  }
+  return false;
+}
+
+// [HOST-18] Whether an argument of find, stat, ls or du selects or prints access times.
+// `to_format` counts the arguments up to the format of find.
+static bool is_access_time_option(const char *name, const char *word, int *to_format) {
+  if (equals(name, "stat")) return has_conversion(word, 'x');
+  if (equals(name, "find")) {
+    if (*to_format && !--*to_format) return has_conversion(word, 'a');
+    if (starts_with_any(word, "-printf -fprintf ")) *to_format = word[1] == 'p' ? 1 : 2;
+    const char *times = after(word, "-newer");
+    return times ? *times && (*times == 'a' || times[1] == 'a') : starts_with_any(word, "-atime -amin -anewer -used ");
+  }
+  const char *time = *to_format ? word : after(word, "--time=");
+  *to_format = equals(word, "--time");
+  if (time) return *time == 'a' || *time == 'u';
+  if (!equals(name, "ls") || *word != '-' || word[1] == '-') return false;
+  for (const char *at = word; *at && *at != 'I'; at++)
+    if (*at == 'u') return true;
+  return false;
+}
+
 // These programs use calls at which the filter does not stop, or fail before any. sg links to newgrp.
 static void note_attribute_program(const Target *program, long words_address) {
   static Path word;
   const char *name = base_name(program->real);
   if (program->error || is_contained) return;
-  bool uses = starts_with_any(name, "attr getfattr setfattr setfacl chgrp newgrp ");
+  bool uses = starts_with_any(name, "attr getfattr setfattr setfacl chgrp newgrp tmpwatch tmpreaper ");
+  bool is_tar = equals(name, "tar");
+  // The options of these programs precede a list of files, which may be long.
+  int count = is_tar || equals(name, "find") ? 1 << 30 : starts_with_any(name, "stat ls du ") ? 16 : 0;
   long address;
-  for (int at = 1; !uses && equals(name, "tar"); at++) {
+  for (int at = 1, to_format = 0; !uses && at <= count; at++) {
     if (read_memory(caller, words_address + at * sizeof address, &address, sizeof address) <= 0 ||
         !address || !read_name(address, word) || equals(word, "--"))
       break;
-    uses = is_attribute_option(word, at == 1);
+    uses = is_tar ? is_attribute_option(word, at == 1) : is_access_time_option(name, word, &to_format);
   }
   if (uses) note_anywhere(ATTRIBUTED, program->real);
 }

@@ -250,6 +250,9 @@ static void enter_path_call(Thread *thread, const Call *call) {
   }
   if (!resolve_argument(thread, call, position, target, follows, use)) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
+  // [HOST-12] Copy-back sets neither bit.
+  if (action == CHMOD && !target->error && next & ~target->status.st_mode & (S_ISUID | S_ISVTX))
+    note(ATTRIBUTED, target->real);
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");

@@ -1,0 +1,44 @@
+// [HOST-17] Restores the text that the symbolic links among a task's results had at the host.
+
+import { dirname } from 'node:path'
+import { knownTimeOf, type ManifestLink } from '../../protocol/rules/jobs/file-attributes.ts'
+import { absolutePathOf, isInside } from '../../protocol/rules/jobs/roots.ts'
+import { relativeTarget } from '../submit/share/link-texts.ts'
+
+/** A link whose text cannot be checked gets its relative form, and keeps `actualTarget`. */
+export function withActualTargets(
+  links: readonly ManifestLink[],
+  { root, given = [] }: { root: string; given?: readonly ManifestLink[] | undefined },
+): ManifestLink[] {
+  const inputs = new Map(given.map(({ path, target }) => [path, target]))
+  return links.map((link) => {
+    const { path, target, actualTarget: actual } = link
+    const [location, input] = [absolutePathOf(root, path), inputs.get(path)]
+    const withText = (text: string) => ({ ...knownTimeOf(link), path, target: text })
+    if (actual !== undefined) {
+      const isChecked = actual === input || plainTarget({ path: location, target: actual }, root)
+      return isChecked ? withText(actual) : link
+    }
+    // COMPAT(0.6) An older host may return an unchanged input only in its relative form.
+    const isUnchanged =
+      input !== undefined &&
+      link.modifiedEpochUs === undefined &&
+      target === relativeTarget({ path: location, target: input }, root)
+    return withText(isUnchanged ? input : target)
+  })
+}
+
+/**
+ * Normalizes the absolute target of a link at an absolute path. Returns undefined if `..` follows
+ * a name that a job could turn into a link, which is any but those above this link or `root`.
+ */
+export function plainTarget({ path, target }: ManifestLink, root: string): string | undefined {
+  let plain = ''
+  for (const name of target.split('/')) {
+    if (name === '' || name === '.') continue
+    if (name !== '..') plain += `/${name}`
+    else if (![dirname(path), root].some((one) => isInside(one, plain))) return undefined
+    else plain = plain.slice(0, Math.max(0, plain.lastIndexOf('/')))
+  }
+  return plain || '/'
+}
