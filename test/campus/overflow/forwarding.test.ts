@@ -454,6 +454,17 @@ t.together('[HOST-14] a job that is submitted through a link climbs along it', a
   assert.match(await compared('logical-link', exported, linking), /ran at/)
 })
 
+t.together('[HOST-17] [HOST-18] links keep their text, and old files are purged', async () => {
+  const setup = `echo x >x; ln -s $PWD/x link; ln -s ../$(basename $PWD)/x up
+    ln -s $PWD $PWD.via; ln -s $PWD.via/x via`
+  const script = `readlink link up via | sed s/-main//\\;s/-grid//; mkdir done copies
+    cp -a link copies; cat copies/link up via; mv link done`
+  assert.match(await compared('texts', setup, script), /ran at/)
+  assert.equal((await directory('texts-grid', script).run('cat done/link')).trim(), 'x')
+  const purge = 'stat -c %X old; find . -name old -atime +30 -delete'
+  assert.match(await compared('purge', 'echo x >old; touch -d 2020-01-01 old', purge), /returned/)
+})
+
 t.together('[HOST-10] a relative link to another directory of the job returns', async () => {
   const script =
     'mkdir -p $HOME/linked; echo kept >$HOME/linked/file; ln -sr $HOME/linked/file made'
