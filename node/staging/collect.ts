@@ -42,6 +42,7 @@ import {
 } from './confined.ts'
 import { withDirectoryModes } from './directory-modes.ts'
 import { externalFile, type ExternalFile } from './external-files.ts'
+import { inputLinkFollower } from './input-links.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
@@ -183,6 +184,9 @@ export async function collectTree(
         const leadsToRoot = !!to && [seenAt!, ...rootPaths(shared)].some((one) => isInside(to, one))
         return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)
       },
+      ...(seenAt !== undefined && {
+        follow: inputLinkFollower(root, { seenAt, roots: shared, links: given?.links ?? [] }),
+      }),
       problem: (problem) => builder.problem(problem),
       signal,
     }

@@ -43,6 +43,8 @@ export interface Walk {
    * Receives a symbolic link and its target. True suppresses the problem if it cannot be followed.
    */
   link?(path: string, target: string, stats: BigIntStats): boolean
+  /** Opens the target of such a link by other means. The result must be below the root. */
+  follow?(path: string): Promise<FileHandle | undefined>
   problem(problem: Problem): void
   readonly signal?: AbortSignal | undefined
 }
@@ -203,7 +205,8 @@ async function resolve(
       walk.problem({ path, reason: 'link', problem })
   }
   await found?.close()
-  return undefined
+  found = isPreserved ? await walk.follow?.(path) : undefined
+  return found && { found, stats: await found.stat() }
 }
 
 function countEntry(state: State): void {

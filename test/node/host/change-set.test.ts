@@ -127,6 +127,35 @@ t("an absolute link into the job's directory returns in both forms", async (ctx)
   ])
 })
 
+t('[HOST-17] an absolute input link returns with a copy of its target', async (ctx) => {
+  const links = [
+    'ln -s /home/ada/work/top file; ln -s /home/ada/work/raw/../raw dir; ln -s file chain',
+    'ln -s /alias/work/top aliased; ln -s /home/ada/work/loop loop; ln -s /etc/passwd system',
+    'ln -s /home/ada/work/../../../etc/passwd above',
+  ]
+  const { run } = await openHost(ctx, [inputs, ...links].join('; '))
+  const roots = {
+    home: '/home/ada/work',
+    directories: [],
+    hidden: [],
+    layers: [],
+    in_place: [],
+    links: [{ path: '/alias', target: '/home/ada' }],
+  }
+  for (const others of [':', 'mkdir z; touch $(seq -f z/%g 600)']) {
+    const { paths, manifest, changes } = await run(
+      `${others}; echo B >raw/b; cp -P file moved; ln -s /home/ada/work/raw/a own`,
+      { document: { roots } },
+    )
+    assert.equal(
+      paths.filter((path) => !path.startsWith('z/')),
+      ['aliased', 'chain', 'dir/a', 'dir/b', 'file', 'moved', 'raw/a', 'raw/b', 'top'],
+    )
+    assert.equal(manifest.links?.find(({ path }) => path === 'file')?.target, '/home/ada/work/top')
+    assert.equal(changes, { complete: true, deleted: [] })
+  }
+})
+
 t('files in directories without search permission are returned', async (ctx) => {
   const { run } = await openHost(ctx, inputs)
   const { changes, paths, manifest } = await run('mkdir new; touch new/b; chmod 644 raw new .')
