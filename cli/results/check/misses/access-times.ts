@@ -23,6 +23,8 @@ const sourcesMax = 200
 const sourceBytesMax = 2 ** 20
 /** With `relatime`, a read changes a more recent access time only if the file has changed since. */
 const recentMs = 86_400_000
+/** Some file systems keep this much data in the inode. */
+const inlineBytesMax = 4_096
 
 /** Code that only passes the time on to `utime` selects nothing by it. */
 export function readsAccessTimes(source: string): boolean {
@@ -67,6 +69,8 @@ export function markAsRead(
     if (kind !== 'opened' || !isUnder(path, own) || isUnder(path, software)) continue
     const status = statusOf(path)
     if (!status?.isFile()) continue
+    // A file without data blocks may be on tape, and a read would block the agent until its recall.
+    if (status.blocks <= 1 && status.size > inlineBytesMax) continue
     if (status.atimeMs > Math.max(status.ctimeMs, nowEpochMs - recentMs)) continue
     // The file may be gone or unreadable by now, which changes no result.
     attempt(() => {
