@@ -23,13 +23,13 @@ const specs: readonly [SiteSpec, ...SiteSpec[]] = [
     site: 'alder',
     cores: 2,
     memory: '1GiB',
-    // The bidding window is longer than the default, for busy machines. It closes early once
-    // every site has responded.
+    // On a busy machine, a daemon can stall for many seconds, and the demo needs every bid. The
+    // window closes early once every site has responded.
     set: {
       'tariff.task': '"0.01 cr"',
       'tariff.core_hour': '"1 cr"',
       'scheduler.speed': '1.0',
-      'market.window': '"5s"',
+      'market.window': '"2m"',
     },
   },
   {
@@ -103,6 +103,9 @@ function initArguments({ site, cores, memory, set }: SiteSpec): string[] {
     // All sites run as the same user, and the demo must work without bubblewrap.
     '--set',
     'accounts.shared=true',
+    // A bid must outlast the bidding window of the home.
+    '--set',
+    'market.bid_validity="5m"',
     ...Object.entries(set).flatMap(([key, value]) => ['--set', `${key}=${value}`]),
     site,
   ]

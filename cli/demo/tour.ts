@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { JobDetail } from '../../protocol/api/jobs.ts'
 import type { QuoteResponse } from '../../protocol/api/quotes.ts'
+import { plural } from '../../protocol/base/units.ts'
 import { credits } from '../base/output.ts'
 import { bar } from '../base/progress.ts'
 import { showAccounting } from './accounting.ts'
@@ -69,9 +70,17 @@ async function submitWordCount(demo: Demo): Promise<string> {
   }
   await screen.detail.line()
   await user.run(home, ['quote', 'job/wordcount.sh'])
-  const { plans } = await user.json<QuoteResponse>(home, ['quote', 'job/wordcount.sh'])
+  const { plans, sites: responses } = await user.json<QuoteResponse>(home, [
+    'quote',
+    'job/wordcount.sh',
+  ])
   const plan = plans.find(({ sites }) => sites.length === siteNames.length)
-  if (!plan) throw new Error('the quote has no plan that uses all three sites')
+  if (!plan) {
+    const verdicts = responses.map(({ site, verdict, slots = 0, detail }) =>
+      verdict === 'bid' ? `${site} bids ${plural(slots, 'slot')}` : `${site}: ${detail ?? verdict}`,
+    )
+    throw new Error(`the quote has no plan that uses all three sites (${verdicts.join('; ')})`)
+  }
   await screen.detail.line()
   const submit = ['submit', '--take', String(plan.number), 'job/wordcount.sh']
   await screen.brief.command(submit)

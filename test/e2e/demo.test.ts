@@ -3,6 +3,7 @@
 
 import { spawn } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { assert, eventually, suite } from '../harness.ts'
 import {
   assertCleanedUp,
@@ -18,8 +19,23 @@ import {
 
 const t = suite('gridnode demo')
 
-t('shows every command and its output with --verbose', async (ctx) => {
+/** Several times the default bidding window. */
+const stallMs = 8_000
+
+function daemonOf(temporary: string, site: string): number {
+  return processesOf(temporary).find((pid) =>
+    readFileSync(`/proc/${pid}/cmdline`, 'utf8').endsWith(`\0start\0--dir\0${site}\0`),
+  )!
+}
+
+t('shows every command and its output with --verbose, even if a daemon stalls', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'])
+  await waitForOutput(demo, /\$ gridnode sites/)
+  const cedar = daemonOf(demo.temporary, 'cedar')
+  process.kill(cedar, 'SIGSTOP')
+  await waitForOutput(demo, /\$ gridnode quote/)
+    .then(() => sleep(stallMs))
+    .finally(() => process.kill(cedar, 'SIGCONT'))
   assert.equal(await demo.ended, 0, demo.output())
   assertCleanedUp(demo.temporary)
   assertSummary(demo)
@@ -61,10 +77,7 @@ t('stops all processes on Ctrl-C, including running tasks', async (ctx) => {
 t('reports the failed step and the logs when a daemon dies', async (ctx) => {
   const demo = startDemo(ctx, createTemporary(ctx), ['--verbose'], blockingSleep(ctx))
   await waitForOutput(demo, /\$ gridnode sites/)
-  const birch = processesOf(demo.temporary).find((pid) =>
-    readFileSync(`/proc/${pid}/cmdline`, 'utf8').endsWith('\0start\0--dir\0birch\0'),
-  )
-  process.kill(birch!, 'SIGKILL')
+  process.kill(daemonOf(demo.temporary, 'birch'), 'SIGKILL')
   assert.equal(await demo.ended, 1, demo.output())
   assertCleanedUp(demo.temporary)
   assert.match(demo.output(), /the demo failed in '\d\. [A-Z].*':\n {2}the daemon of birch exited/)
