@@ -1,17 +1,18 @@
 // Tests the scan of the paths in a user's compiled program.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { programAcceptsDirectories } from '../../../../cli/results/check/validation/common-directories.ts'
 import { readConstants } from '../../../../node/packing/elf-constants.ts'
 import { elfSample } from '../../../cli/submit/software/elf-sample.ts'
-import { assert, suite } from '../../../harness.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
 import { scanIn, summary } from './scan-fixture.ts'
 
 const t = suite('scan of compiled programs')
 
-function compile(home: string, strings: readonly string[]): string {
+function compile(ctx: Context, strings: readonly string[], home = ctx.tmp()): string {
+  if (spawnSync('cc', ['--version']).error) ctx.skip('needs cc')
   const program = join(home, 'job/model')
   const calls = strings.map((one) => `puts(${JSON.stringify(one)});`).join('')
   mkdirSync(join(home, 'job'), { recursive: true })
@@ -23,15 +24,19 @@ function compile(home: string, strings: readonly string[]): string {
 
 t("finds the user's files outside the job's directory that a program names", (ctx) => {
   const home = ctx.tmp()
-  compile(home, [
-    '../data/lengths.txt',
-    '../series/run%03d.dat',
-    '../tables/input.datold',
-    `${home}/mesh/grid.bin`,
-    '../src/model.c',
-    '../absent/file',
-    'km/s and 1/2',
-  ])
+  compile(
+    ctx,
+    [
+      '../data/lengths.txt',
+      '../series/run%03d.dat',
+      '../tables/input.datold',
+      `${home}/mesh/grid.bin`,
+      '../src/model.c',
+      '../absent/file',
+      'km/s and 1/2',
+    ],
+    home,
+  )
   const names = ['data/lengths.txt', 'series/run001.dat', 'tables/input.dat', 'mesh/grid.bin']
   const files = Object.fromEntries([...names, 'src/model.c'].map((one) => [`../${one}`, '']))
   assert.equal(
@@ -46,7 +51,7 @@ t('[VALID-3] a program that uses the file system library of C++ accepts a direct
     '_ZNSt10filesystem16create_directoryERKNS_4pathE',
   ]
   assert.equal(
-    symbols.map((symbol) => programAcceptsDirectories(compile(ctx.tmp(), [symbol]))),
+    symbols.map((symbol) => programAcceptsDirectories(compile(ctx, [symbol]))),
     [true, false],
   )
 })
@@ -62,7 +67,7 @@ t('reads the constants of any word size and byte order, and none from a FIFO', (
 })
 
 t('reads nothing from a truncated program or a script', (ctx) => {
-  const program = compile(ctx.tmp(), ['../data'])
+  const program = compile(ctx, ['../data'])
   const bytes = readFileSync(program)
   assert.match(readConstants(program)!.get('.rodata')!, '../data\0')
   for (const content of [bytes.subarray(0, 10), bytes.subarray(0, -70), '#!/bin/sh\n']) {

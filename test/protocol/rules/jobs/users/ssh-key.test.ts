@@ -1,6 +1,6 @@
 // Public SSH keys as ssh-keygen writes them, and the forms that are rejected with their cause.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseSshKey } from '../../../../../protocol/rules/jobs/users/ssh-key.ts'
@@ -15,6 +15,7 @@ function refusalOf(text: string): string {
 
 for (const type of ['ed25519', 'ecdsa', 'rsa']) {
   t(`accepts a complete ${type} key, and rejects truncated or altered forms`, (ctx) => {
+    if (spawnSync('ssh-keygen', ['-?']).error) ctx.skip('needs ssh-keygen')
     const path = join(ctx.tmp(), 'key')
     const size = type === 'rsa' ? ['-b', '1024'] : []
     execFileSync('ssh-keygen', ['-q', '-t', type, ...size, '-N', '', '-C', 'my key', '-f', path])
