@@ -46,6 +46,8 @@ export async function installRecorder(directory: string): Promise<void> {
  * @param isLocal whether tasks run on this machine, as descendants of the daemon
  */
 export async function recorderError(isLocal: boolean): Promise<string | undefined> {
+  // A reload must find a compiler that has been installed since.
+  if (!loaded?.ok) loaded = undefined
   const missing = missingRecorder()
   if (missing !== undefined) return missing
   // The nodes of a cluster usually have the policy of this machine.

@@ -2,7 +2,7 @@
 // neither ptrace nor seccomp, so only this machine's recorder is tested with a record.
 
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync } from 'node:fs'
+import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { machine as ownMachine } from 'node:os'
 import { join } from 'node:path'
 import {
@@ -78,3 +78,21 @@ for (const machine of machines) {
     )
   })
 }
+
+t('an installation without the recorder compiles it once a compiler is installed', (ctx) => {
+  const root = ctx.tmp()
+  for (const path of ['package.json', 'node/system', 'node/host/lookups'])
+    cpSync(join(installationRoot, path), join(root, path), { recursive: true })
+  for (const path of ['protocol', 'node/scheduler'])
+    symlinkSync(join(installationRoot, path), join(root, path))
+  const script = `const { recorderError } = await import('./node/host/lookups/recorder.ts')
+    for (process.env.PATH of ['/missing', process.env.PATH]) console.log(await recorderError(false))`
+  const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], {
+    cwd: root,
+    encoding: 'utf8',
+  })
+  assert.match(
+    output,
+    /^this installation was built without .*cc is not in the PATH.*\nundefined\n$/,
+  )
+})
