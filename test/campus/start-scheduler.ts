@@ -24,12 +24,19 @@ const bootNode = `set -e
   mount -t tmpfs -o mode=1777 none /dev/shm
   exec "$@"`
 
+/** Slurm 24.11 refuses to start in a cgroup that has processes of other PID namespaces. */
+const enterCgroup = `set -e
+  group=/sys/fs/cgroup$(dirname "$(cut -d : -f 3 /proc/self/cgroup)")/slurmd-$0
+  mkdir "$group" && echo $$ >"$group/cgroup.procs"
+`
+
 async function startSlurm(options: SlurmClusterOptions): Promise<void> {
+  const script = (options.cgroups ? enterCgroup : '') + bootNode
   const nodes = (options.nodes ?? []).map((node, index) => ({
     ...node,
     host: {
       address: `127.0.1.${index + 1}`,
-      within: ['unshare', '--mount', '--uts', '--ipc', 'sh', '-c', bootNode, node.name],
+      within: ['unshare', '--mount', '--uts', '--ipc', 'sh', '-c', script, node.name],
     },
   }))
   for (const { name, host } of nodes) appendFileSync('/etc/hosts', `${host.address} ${name}\n`)

@@ -1,7 +1,6 @@
 // Boots a virtual machine with the compiled program and the Linux NFS server, which exports
 // /srv/export.
 
-import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { bundleProgram } from '../../cli/build/bundle.ts'
@@ -38,9 +37,7 @@ END`
 
 /** The program is in /admin/shared/program. The server has the upstream defaults, not Debian's. */
 export async function bootNfsServer(ctx: Context, clients: string): Promise<NfsServer> {
-  if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
   if (!existsSync('/usr/sbin/rpc.nfsd')) ctx.skip('needs nfs-kernel-server')
-  if (!existsSync('/sbin/modprobe')) ctx.skip('needs kmod')
   const machine = bootVirtualMachine(ctx)
   const run = async (script: string): Promise<string> => {
     const { code, out, err } = await machine.shell(`set -e\n${script}`)
@@ -55,9 +52,8 @@ export async function bootNfsServer(ctx: Context, clients: string): Promise<NfsS
 }
 
 const startServer = (clients: string): string => `
-mkdir -p /run/modules/lib /var/lib/nfs/{v4recovery,sm,sm.bak} /run/rpcbind /srv/{export,nfs}
-ln -s /usr/lib/uml/modules /run/modules/lib/modules
-modprobe -d /run/modules -a veth nfsd nfsv3 nfsv4
+mkdir -p /var/lib/nfs/{v4recovery,sm,sm.bak} /run/rpcbind /srv/{export,nfs}
+modprobe -a veth nfsd nfsv3 nfsv4
 touch /var/lib/nfs/{etab,rmtab}
 mount -t nfsd none /proc/fs/nfsd
 mount -t tmpfs none /srv/export

@@ -219,7 +219,7 @@ campus('a site that has lost its data is not created again', async () => {
 const systemd = suite('Ansible role under systemd')
 
 systemd.before(async (ctx) => {
-  for (const name of ['ansible-playbook', 'linux.uml']) requireProgram(ctx, name)
+  requireProgram(ctx, 'ansible-playbook')
   const { shell, shared } = bootVirtualMachine(ctx)
   await prepareHead(ctx, shell, shared)
 })

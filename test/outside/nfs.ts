@@ -1,5 +1,5 @@
 // Failover on the Linux NFS server and client: the leader's link to the server is cut and restored.
-// Everything runs in one virtual machine (User Mode Linux). Each head node has its own network,
+// Everything runs in one virtual machine. Each head node has its own network,
 // mount and host name namespaces, and therefore its own NFS client and caches.
 
 import { readFileSync, writeFileSync } from 'node:fs'

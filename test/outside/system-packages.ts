@@ -1,5 +1,5 @@
 // Installs, upgrades and removes the DEB with dpkg and the RPM with rpm, each on a machine with a
-// root file system of its own. test/outside/systemd.ts repeats this under a real systemd.
+// root file system of its own. systemd-manual.ts repeats this under a real systemd.
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'

@@ -40,6 +40,11 @@ export interface SlurmClusterOptions {
   readonly minJobAgeSeconds?: number
   /** Uses slurmdbd and MariaDB instead of the job completion log. */
   readonly accounting?: boolean
+  /**
+   * Confines jobs to their cores and memory with cgroup v2, whose tree belongs to the whole machine.
+   * Use it only in a virtual machine.
+   */
+  readonly cgroups?: boolean
   /** With `accounting`: the QOS that must exist at startup, because partitions name them. */
   readonly qosNames?: readonly string[]
   /** The text of job_submit.lua. */
@@ -127,9 +132,7 @@ export async function startSlurmCluster(
   const confPath = join(directory, 'slurm.conf')
   const placed = nodes.map((node, i) => ({ ...node, port: nodePorts[i] ?? 0 }))
   writeFileSync(join(directory, 'plugstack.conf'), '')
-  // slurmd exits if it cannot detect the version of control groups, although it uses none.
-  const cgroups = slurmMajorVersion() >= 24 ? 'disabled' : 'cgroup/v1'
-  writeFileSync(join(directory, 'cgroup.conf'), `CgroupPlugin=${cgroups}\n`)
+  writeFileSync(join(directory, 'cgroup.conf'), cgroupText(options))
   writeFileSync(
     join(directory, 'gres.conf'),
     nodes
@@ -255,6 +258,13 @@ async function startMunge(directory: string, daemon: StartDaemon): Promise<void>
   )
 }
 
+function cgroupText({ cgroups }: SlurmClusterOptions): string {
+  // slurmd exits if it cannot detect the version of control groups, although it uses none.
+  if (!cgroups) return `CgroupPlugin=${slurmMajorVersion() >= 24 ? 'disabled' : 'cgroup/v1'}\n`
+  const constraints = ['Cores', 'RAMSpace', 'SwapSpace'].map((name) => `Constrain${name}=yes\n`)
+  return `CgroupPlugin=cgroup/v2\nIgnoreSystemd=yes\n${constraints.join('')}`
+}
+
 function configurationText(
   directory: string,
   controllerPort: number,
@@ -289,9 +299,18 @@ function configurationText(
     `PlugStackConfig=${join(directory, 'plugstack.conf')}`,
     ...pluginDirectory(),
     'SlurmdParameters=config_overrides',
-    'ProctrackType=proctrack/linuxproc',
-    'TaskPlugin=task/none',
-    'JobAcctGatherType=jobacct_gather/none',
+    ...(options.cgroups
+      ? [
+          'ProctrackType=proctrack/cgroup',
+          'TaskPlugin=task/cgroup,task/affinity',
+          'JobAcctGatherType=jobacct_gather/cgroup',
+          'PrologFlags=Contain',
+        ]
+      : [
+          'ProctrackType=proctrack/linuxproc',
+          'TaskPlugin=task/none',
+          'JobAcctGatherType=jobacct_gather/none',
+        ]),
     ...(database?.configuration ?? [
       'AccountingStorageType=accounting_storage/none',
       'JobCompType=jobcomp/filetxt',
@@ -301,7 +320,7 @@ function configurationText(
     'MpiDefault=none',
     'SwitchType=switch/none',
     'SelectType=select/cons_tres',
-    'SelectTypeParameters=CR_CPU',
+    `SelectTypeParameters=${options.cgroups ? 'CR_Core_Memory' : 'CR_CPU'}`,
     'EnforcePartLimits=ALL',
     'ReturnToService=2',
     // A script that is being launched can miss SIGTERM, so this is below the deadline of a wait.

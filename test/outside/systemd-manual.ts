@@ -1,13 +1,8 @@
-// Tests the DEB, its unit and the steps of docs/admin/ under a real systemd, which is
-// the first process of a virtual machine (User Mode Linux, a kernel that runs as a process).
+// Tests the DEB, its units and the steps of docs/admin/ under a real systemd, in a virtual machine.
+// Each test continues with the site that the previous one has left.
 // time limit: 7200 s
 
-import { spawnSync } from 'node:child_process'
-import { chmodSync, mkdirSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { bundleProgram } from '../../cli/build/bundle.ts'
 import { verdictFile } from '../campus/overflow/overflow-site.ts'
-import { read, root } from '../docs/pages.ts'
 import { assert, eventually, suite } from '../harness.ts'
 import { addProxyNodes } from '../manual/overflow.ts'
 import { buildReleases, download } from '../manual/packages.ts'
@@ -22,138 +17,11 @@ import {
 } from '../manual/walk.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
 
-const t = suite('the daemon under systemd')
-
-/** Each line that begins with SEEN is an observation that the test asserts. */
-const trial = `#!/bin/sh
-exec >/dev/console 2>&1
-export HOME=/srv/gridnode GRIDNODE_DIR=/srv/gridnode NODE_COMPILE_CACHE=/srv/cache
-as() { setpriv --reuid nobody --regid nogroup --clear-groups /srv/top/cli/gridnode "$@"; }
-main() { systemctl show --value --property MainPID gridnode; }
-state() { as status --json "$job" | sed -n 's/^  "state": "\\(.*\\)",$/\\1/p'; }
-end() { as status "$job"; as logs "$job"; tail -n 30 /srv/log; echo o >/proc/sysrq-trigger; exit; }
-soon() { for _ in $(seq 40); do eval "$1" && return; sleep 3; done; end; }
-install -d -o nobody -g nogroup /srv/gridnode /srv/cache
-as init --found f --cores 1 --memory 512MiB --listen /ip4/127.0.0.1/tcp/7700 \\
-  --set accounts.in_place=false a.example >/dev/null
-sed -i '/^sandbox = /d; /^kind = /a sandbox = "bubblewrap"' /srv/gridnode/gridnode.toml
-systemctl start gridnode && as offers >/dev/null && echo 'SEEN it answers when start returns'
-systemctl reload gridnode && echo 'SEEN it reads its config again'
-job=$(as submit --quiet --memory 64MiB -- sh -c \\
-  'echo began; until [ -e go ]; do sleep 1; done')
-soon 'as logs "$job" | grep -q began' && pgrep -x bwrap >/dev/null &&
-  echo 'SEEN a task runs in bubblewrap'
-task=$(pgrep -o -x bwrap) before=$(main)
-systemctl restart gridnode && [ "$(main)" != "$before" ] && kill -0 "$task" &&
-  echo 'SEEN a restart keeps the task'
-/srv/top/cli/gridnode stop | grep 'systemctl start gridnode.service' &&
-  soon '[ "$(systemctl is-active gridnode)" = inactive ]' && kill -0 "$task" &&
-  echo 'SEEN gridnode stop deactivates the unit and keeps the task'
-printf '[Service]\\nRestart=always\\n' >/run/units/gridnode.service.d/more.conf
-systemctl daemon-reload && systemctl start gridnode
-/srv/top/cli/gridnode stop 2>&1 | grep 'would restart' && as sites >/dev/null &&
-  echo 'SEEN gridnode stop refuses if the unit would restart the daemon'
-rm /run/units/gridnode.service.d/more.conf && systemctl daemon-reload
-before=$(main)
-sleep 75
-[ "$(main)" = "$before" ] && echo 'SEEN the watchdog leaves a node alone that lives'
-kill -STOP "$before"
-soon '[ "$(main)" != "$before" ] && systemctl -q is-active gridnode' && kill -0 "$task" &&
-  echo 'SEEN the watchdog replaces one that hangs, and keeps the task'
-touch "/proc/$(pgrep -n -f 'until \\[ -e go')/cwd/go"
-soon '[ "$(state)" = done ]' && [ "$(as logs "$job" | grep -c began)" = 1 ] &&
-  echo 'SEEN the task has run once, to its end'
-for name in batch setuid; do
-  cp "/srv/top/$name.conf" /run/units/gridnode.service.d/more.conf
-  sed -i 's/^sandbox = .*/sandbox = "none"/' /srv/gridnode/gridnode.toml
-  systemctl daemon-reload && systemctl restart gridnode && as offers >/dev/null &&
-    echo "SEEN it starts with $name.conf"
-done
-systemctl stop gridnode && [ "$(systemctl show --value -p Result gridnode)" = success ] &&
-  echo 'SEEN it stops in good order'
-end
-`
-
-t(
-  'systemd starts and supervises the daemon, and tasks survive restarts of the service',
-  async (ctx) => {
-    if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
-    const folder = ctx.tmp()
-    chmodSync(folder, 0o755)
-    await bundleProgram(root, folder)
-    mkdirSync(join(folder, 'node_modules'))
-    mkdirSync(join(folder, 'units/gridnode.service.d'), { recursive: true })
-    const files = {
-      trial,
-      'batch.conf': read('docs/deploy/systemd/batch.conf').replaceAll(
-        '/shared/gridnode',
-        '/srv/cache',
-      ),
-      'setuid.conf': read('docs/deploy/systemd/setuid.conf'),
-      // No unit of this machine is started in the virtual machine.
-      'units/sysinit.target': '[Unit]\n',
-      'units/basic.target': '[Unit]\n',
-      'units/trial.service': '[Service]\nExecStart=/srv/top/trial\n',
-      'units/gridnode.service': read('docs/deploy/systemd/gridnode.service').replaceAll(
-        '/opt/gridnode/cli/gridnode',
-        '/srv/top/cli/gridnode',
-      ),
-      'units/gridnode.service.d/here.conf': [
-        '[Service]',
-        'User=nobody',
-        'WatchdogSec=60',
-        'RestartSec=1',
-        'LimitCORE=0',
-        'StandardOutput=append:/srv/log',
-        '[Unit]',
-        'StartLimitBurst=20',
-        '',
-      ].join('\n'),
-      init: `#!/bin/sh
-mount -t proc none /proc; mount -t tmpfs none /run; mount -t tmpfs none /srv
-mkdir /srv/top; mount --bind '${folder}' /srv/top
-mount --bind '${root}/node_modules' /srv/top/node_modules
-mount -t tmpfs none /tmp; mount -t tmpfs none /var/tmp
-cp -r /srv/top/units /run/units
-export SYSTEMD_UNIT_PATH=/run/units SYSTEMD_GENERATOR_PATH=/run/none
-exec /lib/systemd/systemd --unit=trial.service
-`,
-    }
-    for (const [name, text] of Object.entries(files)) {
-      writeFileSync(join(folder, name), text, { mode: name.includes('.') ? 0o644 : 0o755 })
-    }
-    const { stdout } = spawnSync(
-      'linux.uml',
-      [
-        'mem=2G',
-        'rootfstype=hostfs',
-        'hostfs=/',
-        'ro',
-        `init=${folder}/init`,
-        'con=null',
-        'con0=null,fd:1',
-        'quiet',
-        `uml_dir=${ctx.tmp()}/`,
-      ],
-      { encoding: 'utf8', timeout: 1_800_000, env: { PATH: process.env['PATH'], HOME: folder } },
-    )
-    const wanted = [...trial.matchAll(/SEEN ([^'"]+)/g)].flatMap(([, what]) => [
-      ...new Set(['batch', 'setuid'].map((name) => what!.replace('$name', name))),
-    ])
-    assert.equal(
-      [...stdout.matchAll(/^SEEN (.*?)\r?$/gm)].map(([, what]) => what),
-      wanted,
-      stdout.slice(-6_000),
-    )
-  },
-)
-
 const manual = suite('docs/admin/ procedures under systemd')
 let site: Terminal
 let member: Member
 
 manual.before(async (ctx) => {
-  if (spawnSync('linux.uml', ['--version']).status !== 0) ctx.skip('needs user-mode-linux')
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}`)
   const { shell, shared } = bootVirtualMachine(ctx)
   await buildReleases(ctx, shared, ['archive'])
