@@ -8,7 +8,7 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { markAsRead } from '../../../cli/results/check/misses/access-times.ts'
+import { markAsRead, readsAccessTimes } from '../../../cli/results/check/misses/access-times.ts'
 import { digestNow } from '../../../cli/submit/share/file-hashes.ts'
 import { readUntimed } from '../../../node/packing/untimed-reads.ts'
 import { assert, suite } from '../../harness.ts'
@@ -45,4 +45,10 @@ t('[HOST-18] an input without data blocks is not read, because it may be on tape
   utimesSync(path, 1e9, 1e9)
   markAsRead([{ kind: 'opened', path }], { root }, 2e12)
   assert.equal(statSync(path).atimeMs, 1e12)
+})
+
+t("[HOST-18] the shell's test -N uses access times, but a usage text does not", () => {
+  const uses = ['[ -N log ] && ls', 'if [[ -N $f ]]', 'true && [ -N "$f" ]', 'while [ ! -N log ]']
+  for (const line of uses) assert.ok(readsAccessTimes(`#!/bin/bash\n${line}\n`), line)
+  assert.ok(!readsAccessTimes('echo "usage: $0 [ -N nodes ] [ -N tasks ] FILE"'))
 })

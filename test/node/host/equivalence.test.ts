@@ -280,7 +280,9 @@ t('[HOST-18] the record has the programs that use access times', async (ctx) => 
   const others = [
     'find . -newer u -mtime 1 -newermt 2020-01-01 -printf "%%a %T@" -exec stat -c %a {} +',
     'stat u; stat -c %Y%%x u; ls -l --human-readable --time=ctime --time-style=full-iso u; du -sh',
+    'du --time u',
   ]
+  assert.equal(await programs('du --time=atime u'), ['du'])
   assert.equal(await programs(others.join('; ')), [])
 })
 

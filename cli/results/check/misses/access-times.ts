@@ -15,9 +15,9 @@ export const accessTimePrograms = /\/(find|stat|ls|du|tmpwatch|tmpreaper)$/
 /** Follows the path of a source file, or the job's directory for its script, in a lookup. */
 export const accessTimeSuffix = '/atime.'
 
-/** The spellings of Python, R, Perl and the shell. */
+/** The spellings of Python, R, Perl and the shell, in which `[ -N` may also be part of a usage text. */
 const accessTimeUse =
-  /\b(st_atime(_ns)?|getatime|ST_ATIME)\b|[\w)]\$atime\b|\b(if|unless)[ (]+-A [$_"']|\[ -N /
+  /\b(st_atime(_ns)?|getatime|ST_ATIME)\b|[\w)]\$atime\b|\b(if|unless)[ (]+-A [$_"']|(^|[;&|!({]|\b(if|elif|then|else|do|while|until))[ \t]*\[\[? (! )?-N /m
 const sourceNames = /\.(py|r|pl|sh)$/i
 const sourcesMax = 200
 const sourceBytesMax = 2 ** 20

@@ -88,7 +88,8 @@ static bool is_access_time_option(const char *name, const char *word, int *to_fo
     return times ? *times && (*times == 'a' || times[1] == 'a') : starts_with_any(word, "-atime -amin -anewer -used ");
   }
   const char *time = *to_format ? word : after(word, "--time=");
-  *to_format = equals(word, "--time");
+  // For du, the next word is a file.
+  *to_format = equals(name, "ls") && equals(word, "--time");
   if (time) return *time == 'a' || *time == 'u';
   if (!equals(name, "ls") || *word != '-' || word[1] == '-') return false;
   for (const char *at = word; *at && *at != 'I'; at++)
