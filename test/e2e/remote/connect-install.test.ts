@@ -133,6 +133,16 @@ t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', asy
   assert.equal(readdirSync(join(home, '.local'), { recursive: true }), ['bin', 'share'])
 })
 
+t('an older version is installed once the link to the newer one is deleted', async (ctx) => {
+  const home = ctx.tmp()
+  const current = join(home, base, 'current')
+  write(join(home, '.gridnode/gridnode.toml'), '')
+  await provide(ctx, home, labeled('1.1.0'))
+  rmSync(current)
+  assert.match(await provide(ctx, home, labeled('1.0.0')), /installed; .*\nmanaged$/)
+  assert.equal(readlinkSync(current), 'connect-versions/1.0.0+0')
+})
+
 t("[CONNECT-3] a site's own installation is replaced only through its link", async (ctx) => {
   const home = ctx.tmp()
   const [link, own] = [join(home, '.local/bin/gridnode'), join(home, 'own')]
