@@ -24,7 +24,7 @@ import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './sy
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
 import {
   attributePrograms,
-  hasUserAttributes,
+  mayHaveUserAttributes,
   userAttributePrefix,
   weightOf,
   weightOfAttribute,
@@ -127,7 +127,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
   if (kind === 'attribute') {
     const listed = basename(path) === userAttributePrefix ? dirname(path) : undefined
-    if (listed && !hasUserAttributes(listed)) return undefined
+    if (listed && !mayHaveUserAttributes(listed)) return undefined
     return [listed ?? path, weightOfAttribute(listed ?? path, check)]
   }
   if (kind === 'permitted') return [path, weightOfPermission(path, check)]

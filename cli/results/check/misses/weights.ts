@@ -101,14 +101,11 @@ export const attributePrograms = /\/(tar|attr|[gs]etfattr|setfacl|chgrp|newgrp)$
 /** The recorder appends it to the path of a file whose extended attributes a task has listed. */
 export const userAttributePrefix = 'user.'
 
-/** Node cannot list them, so this returns false without the addon. */
-export function hasUserAttributes(path: string): boolean {
-  const names =
-    addon()
-      ?.listAttributes(Buffer.from(`${path}\0`))
-      .toString()
-      .split('\0') ?? []
-  return names.some((name) => name.startsWith(userAttributePrefix))
+/** Node cannot list them, so any file may have some if the addon is missing. */
+export function mayHaveUserAttributes(path: string): boolean {
+  const names = addon()?.listAttributes(Buffer.from(`${path}\0`))
+  if (names === undefined) return true
+  return `\0${names.toString()}`.includes(`\0${userAttributePrefix}`)
 }
 
 /** [HOST-12] No other site has the attributes either, so only a run at the home would differ. */
