@@ -37,7 +37,13 @@ export async function openSsh(
     ...options('StrictModes=no', 'PasswordAuthentication=no', 'Subsystem=sftp internal-sftp'),
   ])
   const exited = once(sshd, 'exit')
+  const sessionsEnd = () =>
+    eventually(() => spawnSync('pgrep', ['-P', String(sshd.pid)]).status === 1, {
+      what: 'the sessions end',
+    })
   ctx.after(async () => {
+    // A session that loses its line keeps the pipes of this process open for a quarter of an hour.
+    await sessionsEnd()
     sshd.kill()
     await exited
   })
@@ -70,9 +76,7 @@ export async function openSsh(
     async cpuSecondsOfSync(source, target) {
       const before = cpuSeconds()
       await rsync('-a', source, target)
-      await eventually(() => spawnSync('pgrep', ['-P', String(sshd.pid)]).status === 1, {
-        what: 'the session ends',
-      })
+      await sessionsEnd()
       return cpuSeconds() - before
     },
   }
