@@ -1,7 +1,7 @@
 // Simulates a very large federation in a steady state, in virtual time and without faults. Each
 // site runs the production core and loop. Users submit remote-only jobs.
 //
-// Simplifications, which docs/BENCHMARKS.md also lists: sites start as connected members that have
+// Simplifications: sites start as connected members that have
 // been in contact and have each other's offers; homes get credit from only some sites; and a
 // gossiped offer is parsed and verified once instead of at each site that receives it.
 

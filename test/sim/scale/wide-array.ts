@@ -80,7 +80,7 @@ export function runWideArray(sites: number, options: WideArrayOptions): WideArra
 
 const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`
 
-/** Formats the runs as a table of docs/BENCHMARKS.md, with one column for each. */
+/** Formats the runs as a Markdown table, with one column for each. */
 export function wideArrayTable(runs: readonly WideArrayRun[]): string[] {
   const row = (name: string, cell: (run: WideArrayRun) => string | number): string =>
     `| ${name} | ${runs.map(cell).join(' | ')} |`
