@@ -113,7 +113,7 @@ const hungry = {
 }
 const killedAtHost = /^gridnode: job \d+: killed at south\.example: memory limit exceeded\n$/m
 
-t('a job that exceeds its memory runs once, and ends as under plain Slurm', async () => {
+t('a job that exceeds its memory runs once, and leaves the files of plain Slurm', async () => {
   const plain = await runJobs('plain', hungry)
   assert.equal(
     Object.values(plain).map(({ state }) => state),
