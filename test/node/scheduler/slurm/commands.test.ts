@@ -180,7 +180,7 @@ t("records the peak memory and CPU time from the job's own control group", async
       hintPath: '/no/such/directory/hint',
     })
       .replaceAll('/proc/self/cgroup', join(groups, 'self'))
-      .replace('/sys/fs/cgroup', groups)
+      .replaceAll('/sys/fs/cgroup', groups)
     const env = { PATH: process.env['PATH'] ?? '', SLURM_JOB_ID: '71', peak: '7' }
     const ran = await run(['sh', '-s'], { timeoutMs, input: script, env })
     assert.equal(ran, { code: 0, stdout: '', stderr: '' })
