@@ -2,11 +2,13 @@
 
 import { execFileSync } from 'node:child_process'
 import { chmodSync, readdirSync } from 'node:fs'
+import { machine } from 'node:os'
 import { join } from 'node:path'
 import type { Context } from '../harness.ts'
 
 export const compilers = /^(.*-)?(cc|gcc|clang|c89|c99|[cg]\+\+)(-\d+)?$/
-export const crossCompilers = /-linux-gnu-gcc/
+/** On Debian, `cc` is a link to a program with such a name for the machine's own architecture. */
+export const crossCompilers = new RegExp(`^(?!${machine()}-).*-linux-gnu-gcc`)
 
 /** Returns a command prefix under which /usr/bin lacks the programs that match. */
 export function withoutPrograms(ctx: Context, hidden: RegExp): string[] {
