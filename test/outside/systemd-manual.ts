@@ -85,7 +85,7 @@ manual(
         assert.match(await poll(`scontrol -o show job ${job}; cat work/log`), pattern)
         return true
       })
-    await reaches(/running at a\.example[^]*^other$/m)
+    await reaches(/running at a\.example[^]*^ada$/m)
     // [FORWARD-4] A slow auction may have requeued the job before its run.
     const restarts = Number(await poll(`squeue -h -j ${job} -O RestartCnt`))
     assert.notMatch(await health(), /overflow_(service|settings|self_test)/)
@@ -96,7 +96,7 @@ manual(
     assert.match((await site.attempt('root', 'dpkg -r gridnode')).err, 'gridnode overflow remove')
     await site.run('other', "kill $(pgrep -u other -fx 'sleep 1777')")
     await reaches(new RegExp(`JobState=COMPLETED .* Restarts=${restarts} `))
-    assert.equal(await site.run('ada', 'cat work/answer; grep -cx other work/log'), '42\n1\n')
+    assert.equal(await site.run('ada', 'cat work/answer; grep -cx ada work/log'), '42\n1\n')
 
     await site.run('root', `systemctl stop ${unit}`)
     assert.match(
