@@ -83,13 +83,16 @@ async function observe({ awaitsService = false } = {}): Promise<
   // Backfill skips its cycle unless a job has changed.
   const touch = () =>
     home.user('bob').run(`scontrol update job=${firstPending} comment=${++updates}`)
-  const cycles = async () => (await controllerStatistics(home)).backfill.cycles
-  // The present cycle may have begun before the queue was complete.
-  const before = await cycles()
-  await touch()
-  await eventually(async () => (await cycles()) > before)
-  await home.user('root').run('sdiag --reset')
-  updates = 0
+  const completed = async () => (await controllerStatistics(home)).backfill
+  // A reset also clears the depth of a cycle in progress, so it counts only if the first one is whole.
+  await eventually(async () => {
+    await home.user('root').run('sdiag --reset')
+    updates = 0
+    await touch()
+    await eventually(async () => (await completed()).cycles > 0)
+    assert.equal((await completed()).meanDepth, pendingJobs)
+    return true
+  })
   for (let round = 0; round < 100; round++) {
     await touch()
     await start(host, '-n 6 -t 60')
