@@ -264,6 +264,7 @@ export function startAgent(
           ? placeholder.awaitClaim(action.tasks, (tasks) => then({ kind: 'done', tasks }))
           : command(() => placeholder.claim(action.tasks))
       case 'release': {
+        if (placeholder.releaseLocally?.()) return then(done)
         const { resume } = placeholder
         const away = subtractRanges(state.claims.get(job)!.tasks, action.tasks)
         return command(() => (resume ? resume(away) : placeholder.release(action.tasks)))

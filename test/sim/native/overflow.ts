@@ -124,7 +124,8 @@ export function openOverflow(world: AgentWorld, state: UserState, wake: () => vo
         throw new Error('a claim waits for the proxy')
       },
       awaitClaim: (_, then) => forwardingOf(one).claim(id, (is) => then(is ? onlyTask : [])),
-      release: () => forwardingOf(one).release(id),
+      releaseLocally: () => forwardingOf(one).releaseLocally(id),
+      release: () => forwardingOf(one).service.moveBack(),
       throttle() {
         throw new Error('the scheduler counts a proxy toward the limit of its array')
       },

@@ -291,9 +291,10 @@ export function openForwarding(world: ForwardingWorld) {
       if (awaitingProxy()) poll()
       else command(service.move, process.bind(poll))
     },
-    release(job: string): void {
+    /** Returns false if the job has no proxy yet, so that the service must move it back. */
+    releaseLocally(job: string): boolean {
       if (stored?.job === job) store({ ...stored, job: undefined })
-      else if (!stored) service.moveBack()
+      return stored !== undefined
     },
   }
 }
