@@ -8,7 +8,7 @@ import { auditedWorlds } from './audit/audited-worlds.ts'
 import { checkBooks } from './checks/accounting.ts'
 import { watchCopies, type CopyOutcomes } from './checks/copies.ts'
 import { cutBetween } from './faults.ts'
-import { noFaults, profileOf } from './profile.ts'
+import { noFaults, profileOf, type Profile } from './profile.ts'
 import { enrolledMs, jobAt, rest, runAudited } from './run.ts'
 import { gateMs } from './site/gates.ts'
 import type { Machine } from './site/machine.ts'
@@ -17,7 +17,7 @@ const t = suite('simulated copies')
 const createWorld = auditedWorlds(t)
 
 /** Queues a job at three full sites. Both hosts become free in 1 s, and the home `laterMs` after. */
-function race(laterMs: number) {
+function race(laterMs: number, terms: Partial<Profile> = {}, rerun = 0) {
   const drawn = profileOf(1, { kind: 'copies', sites: 3 })
   const world = createWorld({
     ...drawn,
@@ -25,12 +25,13 @@ function race(laterMs: number) {
     faults: noFaults,
     leaseSeconds: 40,
     outcome: { durationMs: 5_000, exitCode: 0, missing: [], lostAfterMs: undefined },
+    ...terms,
   })
   const { time, machines, network } = world
   const home = machines[0]!
   const pass = (ms: number): void => time.runUntil(time.now() + ms)
   const checkCopies = watchCopies(world)
-  const job = jobWith({ policy: 'balanced', rerun: 0 })
+  const job = jobWith({ policy: 'balanced', rerun })
   for (const one of machines)
     one.scheduler.fill!(enrolledMs + 11_000 + (one === home ? laterMs : 0))
   world.downMs = () => 2_000
@@ -47,12 +48,12 @@ function race(laterMs: number) {
     home,
     pass,
     isolate: (one: Machine) => cutBetween(network, machines, new Set([one])),
-    finish(): CopyOutcomes {
+    finish({ done = 1, reruns = 0 } = {}): CopyOutcomes {
       rest(world)
       const outcomes = checkCopies()
       checkBooks(world)
-      assert.equal(jobAt(home, job.id)!.done, 1)
-      assert.equal(outcomes.reruns, 0)
+      assert.equal(jobAt(home, job.id)!.done, done)
+      assert.equal(outcomes.reruns, reruns)
       return outcomes
     },
   }
@@ -112,6 +113,32 @@ t('[RACE-4] one placement runs after a crash during the transfer', () => {
   }
   const points = upTo(withCrashAt(-1)).filter((point) => point % 3 === 0)
   for (const point of points) withCrashAt(point)
+})
+
+/** A copy wins, and its host then misses the acceptances of its claims without losing the link. */
+function stoppedWinner(rerun: number) {
+  const outcome = { durationMs: 58_000, exitCode: 0, missing: [], lostAfterMs: undefined }
+  const started = race(60_000, { outcome, interimSeconds: 2, exposurePermille: 1 }, rerun)
+  const { world, home, pass } = started
+  pass(45_000)
+  const host = world.machines.find(({ scheduler }) => scheduler.starts.size > 0)!
+  world.network.deafen(home.identity.site, host.identity.site)
+  pass(10_000)
+  world.network.hear(home.identity.site, host.identity.site)
+  return { ...started, stoppedRun: host.scheduler.history![0]! }
+}
+
+t('[RUN-6] [JOB-10] a winner that its host stops runs again only if it is rerunnable', () => {
+  assert.equal(stoppedWinner(1).finish({ reruns: 1 }).stopped, 1)
+  assert.equal(stoppedWinner(0).finish({ done: 0 }).stopped, 1)
+})
+
+t('the checks detect a rerun of a stopped task that had completed or was still running', () => {
+  for (const change of [{ how: 'exited' }, { endedEpochMs: Infinity }]) {
+    const { stoppedRun, finish } = stoppedWinner(1)
+    Object.assign(stoppedRun, change)
+    assert.throws(finish, /law 2: task 0 of \w+ ran in|queued in vain/)
+  }
 })
 
 t('the checks detect a copy that ignores its gate, and placements that are left behind', () => {

@@ -144,7 +144,8 @@ t('[RACE-4] an original that is held before its submission uses no attempt', asy
 })
 
 t('[EXPOSURE-2] running tasks survive the end of a partition', async () => {
-  await runAudited(profileOf(18_264_550, { kind: 'copies' }))
+  const { outcomes } = await runAudited(profileOf(18_264_550, { kind: 'copies' }))
+  assert.equal(outcomes?.stopped, 0)
 })
 
 t('[RECOVER-4] only the jobs of a restored home wait for its operator', async () => {

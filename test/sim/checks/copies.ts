@@ -4,6 +4,7 @@
 import { trancheIdOf, type TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesSize, rangesValues } from '../../../protocol/base/ranges.ts'
 import type { HomeTask, HomeTranche, Job } from '../../../protocol/machine/model/home-records.ts'
+import type { HostTranche } from '../../../protocol/machine/model/host-records.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
 import { gateSeconds } from '../../../protocol/rules/jobs/run.ts'
 import type { HoldRecord } from '../../../protocol/rules/ledger/tables.ts'
@@ -14,12 +15,17 @@ import { leavesOf } from './accounting.ts'
 import { requireThat } from './oracle.ts'
 import { holdSums } from './sums.ts'
 
-/** The copies by how their wait at the gate ended, and the tasks that ran again after a loss. */
-export type CopyOutcomes = Record<'copies' | 'passed' | 'cancelled' | 'expired' | 'reruns', number>
+/** The copies by how their wait at the gate ended, the stopped tranches, and the repeated runs. */
+export type CopyOutcomes = Record<
+  'copies' | 'passed' | 'cancelled' | 'expired' | 'stopped' | 'reruns',
+  number
+>
 
 interface Seen {
   readonly copies: Set<TrancheId>
   readonly lapsed: Set<TrancheId>
+  /** [EXPOSURE-2] Stopped by their hosts for unaccepted claims, while their directive was `go`. */
+  readonly stopped: Set<TrancheId>
   /** As `tranche/task`: the starts that a home received before any lapse. */
   readonly reported: Set<string>
 }
@@ -29,7 +35,12 @@ const settleSeconds = 45
 
 /** Starts the continuous checks, and returns the final ones. */
 export function watchCopies(world: World): () => CopyOutcomes {
-  const seen: Seen = { copies: new Set(), lapsed: new Set(), reported: new Set() }
+  const seen: Seen = {
+    copies: new Set(),
+    lapsed: new Set(),
+    stopped: new Set(),
+    reported: new Set(),
+  }
   for (const machine of world.machines) {
     const { scheduler } = machine
     const submit = scheduler.submit.bind(scheduler)
@@ -43,7 +54,14 @@ export function watchCopies(world: World): () => CopyOutcomes {
   return () => {
     const reruns = checkRuns(world, seen)
     checkPayments(world, seen)
-    const outcomes = { copies: seen.copies.size, passed: 0, cancelled: 0, expired: 0, reruns }
+    const outcomes = {
+      copies: seen.copies.size,
+      passed: 0,
+      cancelled: 0,
+      expired: 0,
+      stopped: seen.stopped.size,
+      reruns,
+    }
     for (const { tag, fromMs, end } of world.machines.flatMap((one) => one.scheduler.gates.waits)) {
       const ms = (end?.atMs ?? Infinity) - fromMs
       requireThat(ms <= gateSeconds * 1_000, 'COPY-2', () => `${tag} was at its gate for ${ms} ms`)
@@ -66,6 +84,15 @@ function isLost({ lapsed }: Seen, { how, submission }: Started): boolean {
   return how === 'lost' || lapsed.has(submission.tag)
 }
 
+/** [RUN-6] A task that its host stops is charged and rescheduled. */
+function isStopped({ stopped }: Seen, { how, submission }: Started): boolean {
+  return how === 'cancelled' && stopped.has(submission.tag)
+}
+
+function isAborted(seen: Seen, run: Started): boolean {
+  return isLost(seen, run) || isStopped(seen, run)
+}
+
 /** [JOB-10] A home knows of every grant, but not of an ordinary start at a silent host. */
 function isUnknown(
   { lapsed, reported }: Seen,
@@ -81,7 +108,11 @@ function checkRuns(world: World, seen: Seen): number {
     for (const [task, runs] of Map.groupBy(runsOf(world, id), (one) => one.task)) {
       const tags = runs.map(({ submission }) => submission.tag)
       const mayRerun = signed.document.rerun !== 0
-      const isOnce = runs.filter((run) => !(mayRerun ? isLost : isUnknown)(seen, run)).length <= 1
+      const known = runs.filter((run) => !(mayRerun ? isLost : isUnknown)(seen, run))
+      const isOnce = known.slice(1).every(({ startedEpochMs }, at) => {
+        const earlier = known[at]!
+        return mayRerun && isStopped(seen, earlier) && earlier.endedEpochMs! <= startedEpochMs
+      })
       requireThat(isOnce, 'law 2', () => `task ${task} of ${id} ran in ${tags.join(' and ')}`)
       reruns += runs.length - 1
     }
@@ -89,7 +120,7 @@ function checkRuns(world: World, seen: Seen): number {
   return reruns
 }
 
-/** A lost run may have been paid in part, by interim claims. */
+/** A lost run may have been paid in part, by interim claims, and a stopped one is paid. */
 function checkPayments(world: World, seen: Seen): void {
   const paidTasks = new Map<string, number>()
   for (const host of world.machines) {
@@ -104,8 +135,8 @@ function checkPayments(world: World, seen: Seen): void {
       )
       if (sum.accepted === 0n) continue
       const job = host.jobOfTranche.get(tag)!
-      const lost = runs.filter((run) => isLost(seen, run)).length
-      paidTasks.set(job, (paidTasks.get(job) ?? 0) + Math.max(0, sum.tasks - lost))
+      const aborted = runs.filter((run) => isAborted(seen, run)).length
+      paidTasks.set(job, (paidTasks.get(job) ?? 0) + Math.max(0, sum.tasks - aborted))
     }
   }
   for (const [job, paid] of paidTasks) {
@@ -114,7 +145,7 @@ function checkPayments(world: World, seen: Seen): void {
   }
 }
 
-function watchCommits({ disk }: Machine, { lapsed, reported }: Seen): void {
+function watchCommits({ disk }: Machine, { lapsed, stopped, reported }: Seen): void {
   const commit = disk.commit.bind(disk)
   const holds = new Map<string, bigint>()
   const placements = new Map<string, HomeTranche>()
@@ -125,6 +156,9 @@ function watchCommits({ disk }: Machine, { lapsed, reported }: Seen): void {
     for (const tranche of written<HomeTranche>('homeTranches')) {
       if (!disk.has('homeTranches', tranche.id)) placements.set(tranche.id, tranche)
       if (tranche.state.kind === 'lapsed') lapsed.add(tranche.id)
+    }
+    for (const { id, directive, notice } of written<HostTranche>('hostTranches')) {
+      if (directive === 'go' && notice.includes('claimed but not accepted')) stopped.add(id)
     }
     for (const { tranche, task, state } of written<HomeTask>('homeTasks')) {
       if (state === 'running' && !lapsed.has(tranche)) reported.add(`${tranche}/${task}`)
@@ -185,7 +219,7 @@ function leftoversAt(world: World, machine: Machine, seen: Seen): string[] {
     if (isHeld && home === machine && !hasReachedGate(world, job)) return `${name} is held`
     if (!isUndisturbed(world)) return []
     if (isHeld || status.isAtGate) return `${name} is ${isHeld ? 'held' : 'at its gate'}`
-    const hasRun = runsOf(world, job).some((run) => run.task === task && !isLost(seen, run))
+    const hasRun = runsOf(world, job).some((run) => run.task === task && !isAborted(seen, run))
     return hasRun || world.jobs.get(job)!.cancelled ? `${name} is queued in vain` : []
   })
 }
