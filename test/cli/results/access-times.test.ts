@@ -48,7 +48,24 @@ t('[HOST-18] an input without data blocks is not read, because it may be on tape
 })
 
 t("[HOST-18] the shell's test -N uses access times, but a usage text does not", () => {
-  const uses = ['[ -N log ] && ls', 'if [[ -N $f ]]', 'true && [ -N "$f" ]', 'while [ ! -N log ]']
+  const uses = [
+    '[ -N log ] && ls',
+    'if [[ -N $f ]]',
+    'true && [ -N "$f" ]',
+    'while [ ! -N log ]',
+    'case $x in a) [ -N f ] && ls;; esac',
+    'x=`[ -N f ] && echo y`',
+    'x=$(test -N f && echo y)',
+    'test ! -N f || ls',
+    '[ -s f -a -N f ]',
+    'if [[ -s ${files[0]} && ( -N ${files[0]} ) ]]',
+  ]
   for (const line of uses) assert.ok(readsAccessTimes(`#!/bin/bash\n${line}\n`), line)
-  assert.ok(!readsAccessTimes('echo "usage: $0 [ -N nodes ] [ -N tasks ] FILE"'))
+  const others = [
+    'echo "usage: $0 [ -N nodes ] [ -N tasks ] FILE"',
+    '[ -s f ] && srun -N 1 ls',
+    './test -N 100',
+    'pytest -N 2',
+  ]
+  assert.equal(others.filter(readsAccessTimes), [])
 })

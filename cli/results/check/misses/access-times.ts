@@ -15,9 +15,15 @@ export const accessTimePrograms = /\/(find|stat|ls|du|tmpwatch|tmpreaper)$/
 /** Follows the path of a source file, or the job's directory for its script, in a lookup. */
 export const accessTimeSuffix = '/atime.'
 
-/** The spellings of Python, R, Perl and the shell, in which `[ -N` may also be part of a usage text. */
-const accessTimeUse =
-  /\b(st_atime(_ns)?|getatime|ST_ATIME)\b|[\w)]\$atime\b|\b(if|unless)[ (]+-A [$_"']|(^|[;&|!({]|\b(if|elif|then|else|do|while|until))[ \t]*\[\[? (! )?-N /m
+/** The spellings of Python, R and Perl. */
+const fieldUse = /\b(st_atime(_ns)?|getatime|ST_ATIME)\b|[\w)]\$atime\b|\b(if|unless)[ (]+-A [$_"']/
+/** The shell's test must be a command, because `[ -N` may also be part of a usage text. */
+const commandStart = /^|[;&|!(){`]|\b(if|elif|then|else|do|while|until)/
+const newerTest = /(\[\[?|test)[ \t]+(.{0,200}(-[ao]|&&|\|\||[!(])[ \t]+)?-N[ \t]/
+const accessTimeUse = new RegExp(
+  `${fieldUse.source}|(${commandStart.source})[ \\t]*${newerTest.source}`,
+  'm',
+)
 const sourceNames = /\.(py|r|pl|sh)$/i
 const sourcesMax = 200
 const sourceBytesMax = 2 ** 20
