@@ -71,6 +71,10 @@ t(
   },
 )
 
+t('[RACE-5] a copy that replaces a lost original reserves as a further attempt', async () => {
+  await runAudited(profileOf(505_310_232, { kind: 'copies' }))
+})
+
 t(
   '[COPY-2] the original starts while all hosts are unreachable, and the copies release their cores',
   () => {

@@ -149,6 +149,8 @@ function watchCommits({ disk }: Machine, { lapsed, stopped, reported }: Seen): v
   const commit = disk.commit.bind(disk)
   const holds = new Map<string, bigint>()
   const placements = new Map<string, HomeTranche>()
+  const attempts = new Map<string, number>()
+  const attemptStarts = new Set<string>()
   disk.commit = (writes, done) => {
     const written = <T>(table: string): T[] =>
       writes.filter((one) => one.table === table && one.value).map(({ value }) => value as T)
@@ -160,12 +162,14 @@ function watchCommits({ disk }: Machine, { lapsed, stopped, reported }: Seen): v
     for (const { id, directive, notice } of written<HostTranche>('hostTranches')) {
       if (directive === 'go' && notice.includes('claimed but not accepted')) stopped.add(id)
     }
-    for (const { tranche, task, state } of written<HomeTask>('homeTasks')) {
+    for (const { job, tranche, task, state, attempts: used } of written<HomeTask>('homeTasks')) {
       if (state === 'running' && !lapsed.has(tranche)) reported.add(`${tranche}/${task}`)
+      if (used > (attempts.get(`${job}/${task}`) ?? 0)) attemptStarts.add(tranche)
+      attempts.set(`${job}/${task}`, used)
     }
     for (const job of written<Job>('jobs')) {
       const own = [...placements.values()].filter((one) => one.job === job.id)
-      if (!own.some(({ id }) => lapsed.has(id))) checkReserved(job, own, holds)
+      if (!own.some(({ id }) => lapsed.has(id))) checkReserved(job, own, holds, attemptStarts)
     }
     commit(writes, done)
   }
@@ -173,12 +177,14 @@ function watchCommits({ disk }: Machine, { lapsed, stopped, reported }: Seen): v
 
 /**
  * [RACE-5] Each attempt of a task reserves at most the largest of the task's credit holds, however
- * many copies it has. `placements` are the job's tranches as they were created.
+ * many copies it has. `placements` are the job's tranches as they were created. A copy is among
+ * `attemptStarts` if it has replaced an original that ended, which is reserved until it settles.
  */
 function checkReserved(
   { id, reserved }: Job,
   placements: readonly HomeTranche[],
   holds: ReadonlyMap<string, bigint>,
+  attemptStarts: ReadonlySet<string>,
 ): void {
   const highest = new Map<number, bigint>()
   for (const { tasks, hold, cap } of placements) {
@@ -188,7 +194,8 @@ function checkReserved(
     }
   }
   const most = placements
-    .flatMap(({ copy, tasks }) => (copy ? [] : [...rangesValues(tasks)]))
+    .filter((one) => !one.copy || attemptStarts.has(one.id))
+    .flatMap(({ tasks }) => [...rangesValues(tasks)])
     .reduce((sum, task) => sum + highest.get(task)!, 0n)
   requireThat(reserved <= most, 'RACE-5', () => `${id} reserves ${reserved} instead of ${most}`)
 }
