@@ -23,6 +23,11 @@ t(
   },
 )
 
+t('[NATIVE-13] a release while the controller is silent undoes no later claim', async () => {
+  const { commits } = await runHandOvers(673_807_873)
+  assert.ok(commits > 0)
+})
+
 const faulty: Record<string, [typeof handOver, RegExp]> = {
   'releases the tasks that have left': [
     (record, seen, now) =>
