@@ -2,6 +2,7 @@
 
 import { cpSync, existsSync, globSync, readFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
+import { packageAdvice } from '../../node/system/c-programs.ts'
 import { failure } from './failure.ts'
 
 interface PackageManifest {
@@ -45,11 +46,29 @@ export function nodeDownload(
 }
 
 /**
+ * An archive or a system package has the native packages of only one platform.
+ *
+ * @throws `platform` if one of them has no binary for `platform`
+ */
+export function requirePlatform(root: string, platform: string): void {
+  for (const name of Object.keys(readManifest(root).dependencies ?? {})) {
+    const source = findPackage(root, name)
+    const prebuilds = source && join(source, 'prebuilds')
+    if (prebuilds && existsSync(prebuilds) && !existsSync(join(prebuilds, platform)))
+      throw failure(
+        'platform',
+        `this installation has no ${name} for ${platform}; ${packageAdvice}`,
+      )
+  }
+}
+
+/**
  * Copies everything but `lib` and Node.
  *
- * @throws `platform` if a native package has no binary for it
+ * @throws `platform` as `requirePlatform` does
  */
 export function copyProgramFiles({ root, top, platform }: Copy): void {
+  requirePlatform(root, platform)
   const files = readManifest(root).files.filter((one) => one !== 'lib')
   for (const path of globSync([...files, 'package.json', 'LICENSE', 'README.md'], { cwd: root })) {
     cpSync(join(root, path), join(top, path), { recursive: true })
@@ -61,8 +80,6 @@ export function copyProgramFiles({ root, top, platform }: Copy): void {
       // Some dependencies are only for other runtimes, so npm does not install them.
       if (source === undefined || existsSync(target)) continue
       const prebuilds = join(source, 'prebuilds')
-      if (dependent === root && existsSync(prebuilds) && !existsSync(join(prebuilds, platform)))
-        throw failure('platform', `this installation has no ${name} for ${platform}`)
       const filter = (path: string): boolean =>
         dirname(path) === prebuilds
           ? basename(path) === platform

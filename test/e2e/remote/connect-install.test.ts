@@ -224,3 +224,10 @@ t('a system on which Node does not run gets a remedy and no files', async (ctx) 
     )
   assert.equal(readdirSync(home), [])
 })
+
+t('an installation without the native packages of a platform names the package file', async () => {
+  await assert.rejects(
+    real.hash('linux-s390x'),
+    /this installation has no \S+ for linux-s390x; install gridnode from a package file/,
+  )
+})

@@ -33,6 +33,7 @@ import {
   findPackage,
   nodeDownload,
   readManifest,
+  requirePlatform,
 } from '../../../base/program-files.ts'
 
 /** The archives are gzipped tar files. A platform is named like `linux-x64`. */
@@ -43,7 +44,7 @@ export interface Payload {
   /** The programs in C that this machine neither has nor can compile for the platform. */
   missing(platform: string): CarriedPrograms['missing']
   recorderSources(): Promise<Buffer>
-  /** Distinguishes the builds of one version. */
+  /** Distinguishes the builds of one version. @throws `platform` if none can be made for it */
   hash(platform: string): Promise<string>
   program(platform: string): Promise<Buffer>
   node(platform: string): Promise<Buffer>
@@ -92,6 +93,8 @@ export function openPayload(signal: AbortSignal): Payload {
   }
 
   const hash = oncePerPlatform(async (platform) => {
+    // This comes before any advice to install a compiler, which would not help.
+    requirePlatform(root, platform)
     const lib = await findLib()
     const files = ['../package.json', '../cli/gridnode', ...readdirSync(lib).toSorted()]
     const contents = [
