@@ -58,12 +58,20 @@ t("[HOST-18] the shell's test -N uses access times, but a usage text does not", 
     'x=$(test -N f && echo y)',
     'test ! -N f || ls',
     '[ -s f -a -N f ]',
+    '[[ -s f && (-N f) ]]',
+    '\t\tcommand test  -N f',
+    '/usr/bin/test -N f',
+    'bash -c "[ -N f ]"',
+    'echo "$([ -N f ] && ls)"',
     'if [[ -s ${files[0]} && ( -N ${files[0]} ) ]]',
   ]
   for (const line of uses) assert.ok(readsAccessTimes(`#!/bin/bash\n${line}\n`), line)
   const others = [
     'echo "usage: $0 [ -N nodes ] [ -N tasks ] FILE"',
-    '[ -s f ] && srun -N 1 ls',
+    'echo "Usage: $(basename $0) [ -N nodes ]"',
+    '  echo "    [ -N tasks ]"',
+    '[ -s f ] && rsync -a -N a b',
+    'srun -p test -N 2 ls',
     './test -N 100',
     'pytest -N 2',
   ]

@@ -15,7 +15,7 @@ export interface Placeholder {
   /** Replaces `claim` if that waits for more than a command. */
   awaitClaim?(tasks: Ranges, then: (held: Ranges) => void): void
   release(tasks: Ranges): void
-  /** Precedes `release`, and returns whether the agent's own record has sufficed, which is never late. */
+  /** Updates the agent's record at once. Returns false if `release` is still needed. */
   releaseLocally?(): boolean
   /** [NATIVE-16] Replaces `release` if a claim pauses the entire array. */
   resume?(away: Ranges): void

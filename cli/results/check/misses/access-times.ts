@@ -17,13 +17,13 @@ export const accessTimeSuffix = '/atime.'
 
 /** The spellings of Python, R and Perl. */
 const fieldUse = /\b(st_atime(_ns)?|getatime|ST_ATIME)\b|[\w)]\$atime\b|\b(if|unless)[ (]+-A [$_"']/
-/** The shell's test must be a command, because `[ -N` may also be part of a usage text. */
-const commandStart = /^|[;&|!(){`]|\b(if|elif|then|else|do|while|until)/
-const newerTest = /(\[\[?|test)[ \t]+(.{0,200}(-[ao]|&&|\|\||[!(])[ \t]+)?-N[ \t]/
-const accessTimeUse = new RegExp(
-  `${fieldUse.source}|(${commandStart.source})[ \\t]*${newerTest.source}`,
-  'm',
+/** Elsewhere than at the start of a command, `test` often names a partition or a job. */
+const testCommand = /(^|[;&|!(){`"']|\b(if|elif|then|else|do|while|until|command) |\/bin\/) ?test /
+const newerTest = new RegExp(
+  String.raw`(\[ |${testCommand.source})(((?! \]).){0,200}(-[ao] |&&|\|\||[!(]) ?)?-N `,
 )
+/** Such a text shows an option as `[ -N nodes ]`. */
+const usageText = /usage:|^ ?(echo|printf) [^;&|`(]*$/i
 const sourceNames = /\.(py|r|pl|sh)$/i
 const sourcesMax = 200
 const sourceBytesMax = 2 ** 20
@@ -35,9 +35,16 @@ const inlineBytesMax = 4_096
 /** Code that only passes the time on to `utime` selects nothing by it. */
 export function readsAccessTimes(source: string): boolean {
   return (
-    accessTimeUse.test(source) &&
-    source.split('\n').some((line) => accessTimeUse.test(line) && !/\butime\b|^\s*#/.test(line))
+    (fieldUse.test(source) || /-N\s/.test(source)) &&
+    source
+      .split('\n')
+      .some((line) => (fieldUse.test(line) || testsNewer(line)) && !/\butime\b|^\s*#/.test(line))
   )
+}
+
+function testsNewer(line: string): boolean {
+  const words = line.replaceAll(/[ \t]+/g, ' ')
+  return words.includes('-N ') && newerTest.test(words) && !usageText.test(words)
 }
 
 /** No system call shows which fields of a status a program uses. */
