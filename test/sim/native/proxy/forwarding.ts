@@ -48,6 +48,8 @@ interface Memory {
   isBusy?: boolean
   isWoken?: boolean
   callOff?: () => void
+  /** Called if the present pass delivers the outcome. */
+  onDelivery?: (() => void) | undefined
 }
 
 /** Without an outcome, the action has failed. */
@@ -150,7 +152,7 @@ export function openForwarding(world: ForwardingWorld) {
   }
 
   function endPass(next: NextPass): void {
-    memory.isBusy = false
+    Object.assign(memory, { isBusy: false, onDelivery: undefined })
     const isQuiet =
       next === 'later' && slurm.proxy?.isAlive && memory.tending.job?.state === 'running'
     if (memory.isWoken) wake()
@@ -243,6 +245,7 @@ export function openForwarding(world: ForwardingWorld) {
 
   function checkDelivery(code: number): void {
     delivered = stored!.job!
+    memory.onDelivery?.()
     const { task } = daemon.run(delivered) ?? memory.run!
     requireThat(daemon.isCopiedBack(delivered), 'FORWARD-6', () => 'the results are not in place')
     requireThat(slurm.hasOutput, 'FORWARD-8', () => 'the output has been emptied')
@@ -262,6 +265,10 @@ export function openForwarding(world: ForwardingWorld) {
     service,
     stored: (): Forwarded | undefined => stored,
     delivered: (): string | undefined => delivered,
+    /** A pass that has begun does not see a later signal to the proxy. */
+    ifPassDelivers(then: () => void): void {
+      if (memory.isBusy) memory.onDelivery = then
+    },
     /** The agent has nothing left to do. */
     isIdle: (): boolean => !stored && !slurm.proxy,
     /** Reads the daemon's row. */

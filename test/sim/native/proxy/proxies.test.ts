@@ -27,6 +27,10 @@ t('[FORWARD-8] each job ends with the outcome of one run, or stays held without 
   )
 })
 
+t('[FORWARD-8] a requeue during the pass that delivers the outcome may cause another run', () => {
+  assert.ok('requeue' in runProxies(70_177_379).outcomes)
+})
+
 /** A rare bug has a seed that detects it. After a change to the simulator, one of the next does. */
 const bugs: Record<string, readonly [find: string, replace: string, seed?: number]> = {
   'delivers before the copy-back': ['isEnded && seen.isCopiedBack)', 'isEnded)'],

@@ -191,8 +191,9 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
       const { ending } = slurm.read()
       if (!slurm.requeue(fault === 'hold')) return
       // A requeue that crosses the delivery of the outcome may cause another run, as it does at home.
-      if (ending !== undefined || world.sent.at(-1)?.isCopiedBack)
-        world.events.push('second submission')
+      const permitRerun = (): void => void world.events.push('second submission')
+      if (ending !== undefined || world.sent.at(-1)?.isCopiedBack) permitRerun()
+      else forwarding.ifPassDelivers(permitRerun)
       if (fault === 'hold' && random.bernoulli(700))
         slurm.whenUp(forMs, () => slurm.read().isHeld && slurm.change({ isHeld: false }))
     }
