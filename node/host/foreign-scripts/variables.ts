@@ -6,6 +6,7 @@ import { shownId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
+  idsVariable,
   impliedTasksVariable,
   pbsIdVariable,
   pbsServerVariable,
@@ -331,12 +332,21 @@ function slurm(facts: TaskFacts): Assigned[] {
         ]
   // [FORWARD-2] Under its own name, it would make the host appear to run PBS.
   const pbsId = variablesIn(document).named.get(pbsIdVariable)
+  // Like the user's name, these select paths at the home, so they are not those of the job account.
+  const ids = /^(\d{1,10}):(\d{1,10})$/.exec(variablesIn(document).named.get(idsVariable) ?? '')
+  const owner: Assigned[] = ids
+    ? [
+        ['SLURM_JOB_UID', ids[1]!],
+        ['SLURM_JOB_GID', ids[2]!],
+      ]
+    : []
   return [
     ...(pbsId === undefined ? [] : [['PBS_JOBID', singleQuoted(pbsId)] as const]),
     ['SLURM_JOB_ID', ownId(facts)],
     ['SLURM_JOBID', ownId(facts)],
     ['SLURM_JOB_NAME', singleQuoted(document.name)],
     ['SLURM_JOB_USER', singleQuoted(document.user)],
+    ...owner,
     ['ENVIRONMENT', 'BATCH'],
     ['SLURM_CLUSTER_NAME', singleQuoted(site)],
     ['SLURM_JOB_PARTITION', singleQuoted(document.queue ?? 'gridnode')],

@@ -123,6 +123,17 @@ t(
   },
 )
 
+t("[VAR-1] SLURM_JOB_UID and SLURM_JOB_GID are the owner's, and never the host's", (ctx) => {
+  const ids = (value: string): unknown[] => {
+    const environment = [{ name: 'GRIDNODE_IDS', value }]
+    const env = { ...hostVariables, SLURM_JOB_UID: '7', SLURM_JOB_GID: '8' }
+    const { variables } = run(ctx, 'slurm', { environment }, env)
+    return [variables['SLURM_JOB_UID'], variables['SLURM_JOB_GID']]
+  }
+  assert.equal(ids('9001:100'), ['9001', '100'])
+  assert.equal(ids('9001:$(id -g)'), [undefined, undefined])
+})
+
 t('[VAR-1] SLURM_JOB_GPUS lists the GPU indexes that the host allocated', (ctx) => {
   const gpus = (env: Variables): unknown =>
     run(ctx, 'slurm', { gpus: 2, chunks: [] }, env).variables['SLURM_JOB_GPUS']
