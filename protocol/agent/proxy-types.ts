@@ -72,6 +72,8 @@ export interface Tending {
   readonly hasStarted?: boolean
   /** The comment shows how the run has ended. */
   readonly hasOutcome?: boolean
+  /** The start of the proxy that was given the outcome. */
+  readonly deliveryStartEpochMs?: number
   /** The action whose outcome is awaited, and the outcomes of the pass so far. */
   readonly pending?: ProxyAction | undefined
   readonly done?: { readonly [Kind in ProxyAction['kind']]?: ProxyOutcome }

@@ -241,6 +241,7 @@ function deliver(turn: Turn, job: SeenJob, run: Run): Next {
     if (waitedMs(turn, 'timeout') < timeoutMsMax) return 'soon'
   }
   if (deliveredEpochMs === undefined) store(turn, { deliveredEpochMs: now })
+  record.deliveryStartEpochMs = job.startEpochMs
   // Dependent jobs must not start without the files.
   const isComplete = task.state === 'done' && run.isPurged !== true
   const code = isComplete ? 0 : Math.max(1, task.exitCode ?? 1)
@@ -368,10 +369,17 @@ function requeue(turn: Turn): Next {
   return comment(turn, `retrying: the proxy is lost, and the requeue failed: ${refusal}`) ?? 'later'
 }
 
-/** Slurm also starts a job again if a crash has undone its start, but counts no restart for that. */
+/**
+ * Slurm also starts a job again if a crash has undone its start. It counts no restart for that, unless
+ * the new proxy fails too, so the count proves nothing if the controller restarted just before the delivery.
+ */
 function isRerunWanted(turn: Turn, job: SeenJob): boolean {
   const { restarts, deliveredEpochMs = -Infinity } = storedOf(turn)
-  const isStartLost = job.restarts <= restarts && turn.now - deliveredEpochMs < hourMs
+  const [bootEpochMs, { deliveryStartEpochMs = 0 }] = [bootEpochMsOf(turn), turn.record]
+  const isInDoubt =
+    deliveryStartEpochMs <= bootEpochMs && Math.abs(deliveredEpochMs - bootEpochMs) < saveMsMax
+  const isStartLost =
+    (job.restarts <= restarts || isInDoubt) && turn.now - deliveredEpochMs < hourMs
   return !isStartLost && !isOutcomeLost(turn)
 }
 

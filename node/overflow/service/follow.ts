@@ -157,7 +157,9 @@ async function changeForPending(
     return retry('')
   if (known.moved && !entry) {
     if (isRequeued) return retry('its proxy has failed')
-    if (known.moved + startSecondsMax < nowSeconds() || job.priority === 0)
+    // [FORWARD-8] A crash may have undone the start of a proxy that has since delivered its outcome.
+    const since = nowSeconds() - startSecondsMax
+    if (job.priority === 0 || (known.moved < since && !(await hasRestartedSince(service, since))))
       return () => moveBack(service, job, known)
   }
   const { ended, ...away } = known

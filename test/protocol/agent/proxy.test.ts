@@ -148,3 +148,22 @@ t('[FORWARD-3] the final comment follows a phase that the same pass has shown', 
   }
   assert.match(phases.join('|'), /^copying results from b\|ran at b /)
 })
+
+t(
+  '[FORWARD-8] a requeue repeats a delivered job unless a restart may have undone its start',
+  () => {
+    const requeued: SeenJob = { ...running, state: 'pending', restarts: 1 }
+    const isRepeated = (bootAgeMs: number, startAgeMs: number): boolean => {
+      const stored = { ...delivered, isDone: true }
+      const record = { stored, job: requeued, deliveryStartEpochMs: now - startAgeMs }
+      const outcome = { job: requeued, bootEpochMs: now - bootAgeMs }
+      const seen = { proxy: { ...proxy, isAlive: false }, hasGrant: true, activeMs: 0, outcome }
+      const pending = { kind: 'readBoot' } as const
+      return !proxyStep(31, { ...record, pending }, seen as never, now).record.stored
+    }
+    assert.equal(
+      [isRepeated(5_000, 8_000), isRepeated(5_000, 3_000), isRepeated(60_000, 90_000)],
+      [false, true, true],
+    )
+  },
+)

@@ -31,6 +31,15 @@ t('[FORWARD-8] a requeue during the pass that delivers the outcome may cause ano
   assert.ok('requeue' in runProxies(70_177_379).outcomes)
 })
 
+t(
+  '[FORWARD-8] a delivered run is not repeated after a crash has undone the start of its proxy',
+  () => {
+    // The controller stays down for longer than a proxy may take to start, or the next proxy crashes.
+    for (const seed of [900_698, 905_024])
+      assert.ok('controller crash' in runProxies(seed).outcomes)
+  },
+)
+
 /** A rare bug has a seed that detects it. After a change to the simulator, one of the next does. */
 const bugs: Record<string, readonly [find: string, replace: string, seed?: number]> = {
   'delivers before the copy-back': ['isEnded && seen.isCopiedBack)', 'isEnded)'],

@@ -154,7 +154,7 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
     forwarding.claim(job, (isClaimed) => {
       isClaiming = false
       if (isClaimed && !isGone) daemon.start()
-      else if (!forwarding.releaseLocally(job)) forwarding.service.moveBack()
+      else if (!forwarding.releaseLocally(job) && silentMs() === 0) forwarding.service.moveBack()
       if (isGone && random.bernoulli(300)) hasCopies = false
     })
   }

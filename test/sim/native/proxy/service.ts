@@ -30,6 +30,9 @@ export function openService(
 
   const hasGrant = (): boolean => !!known && !known.returning && !known.returnedEpochMs
 
+  const isOverdue = (movedEpochMs: number): boolean =>
+    Math.max(movedEpochMs, controller.bootEpochMs()) + startMsMax < time.now()
+
   function scanSoon(): void {
     if (isScanDue || !(known ?? slurm.read().isOnProxyNodes)) return
     isScanDue = true
@@ -74,7 +77,7 @@ export function openService(
     else if (isHeld || (isRequeued && (endedEpochMs ?? 0) > controller.bootEpochMs()))
       beginReturn(moved, true)
     else if (movedEpochMs && !slurm.proxy && isRequeued) beginReturn(moved, true)
-    else if (movedEpochMs && !slurm.proxy && movedEpochMs + startMsMax < time.now()) sendHome(moved)
+    else if (movedEpochMs && !slurm.proxy && isOverdue(movedEpochMs)) sendHome(moved)
     else {
       moved.endedEpochMs = undefined
       if (!isOnProxyNodes) slurm.change({ isOnProxyNodes: true })
