@@ -21,7 +21,7 @@ export interface Forwarded {
   readonly job?: string | undefined
   /** The value of `--signal` that the host applies. */
   readonly signal?: string | undefined
-  /** The longest time limit that the agent has asked for. */
+  /** The longest time limit that the agent has asked for and not withdrawn. */
   readonly extendedMinutes?: number
   /** Present if the proxy was replaced: the streams whose files Slurm is known to have emptied. */
   readonly emptied?: readonly OutputStream[] | undefined

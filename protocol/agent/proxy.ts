@@ -82,8 +82,15 @@ export function proxyStep(
 function apply(turn: Turn, action: ProxyAction, { job }: ProxyOutcome): void {
   if (action.kind === 'observe') Object.assign(turn.record, { job, seenAt: action.at })
   else if (action.kind === 'extend') store(turn, { extendedMinutes: action.minutes })
+  else if (action.kind === 'stopExtending') forgetExtension(turn)
   else if (action.kind === 'restoreOutput') store(turn, { emptied: undefined })
   else if (action.kind === 'comment' && action.isOutcome) turn.record.hasOutcome = true
+}
+
+/** If the return then fails, the limit must be requested again. */
+function forgetExtension(turn: Turn): void {
+  const { minutes, extendedMinutes = 0 } = storedOf(turn)
+  if (minutes !== undefined && minutes < extendedMinutes) store(turn, { extendedMinutes: minutes })
 }
 
 function decide(turn: Turn): Next {

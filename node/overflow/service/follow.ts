@@ -156,11 +156,14 @@ async function changeForPending(
   if (known.ended && isRequeued && !(await hasRestartedSince(service, known.ended)))
     return retry('')
   if (known.moved && !entry) {
-    if (isRequeued) return retry('its proxy has failed')
-    // [FORWARD-8] A crash may have undone the start of a proxy that has since delivered its outcome.
     const since = nowSeconds() - startSecondsMax
-    if (job.priority === 0 || (known.moved < since && !(await hasRestartedSince(service, since))))
-      return () => moveBack(service, job, known)
+    // [FORWARD-8] A crash may have undone the start of a proxy that has since delivered its outcome.
+    const isOver =
+      job.priority === 0 ||
+      ((isRequeued || known.moved < since) &&
+        !(await hasRestartedSince(service, Math.max(known.moved + 1, since))))
+    if (isOver)
+      return isRequeued ? retry('its proxy has failed') : () => moveBack(service, job, known)
   }
   const { ended, ...away } = known
   if (ended || !known.homes) storeRecord(service, { ...away, homes: known.homes ?? job.partitions })

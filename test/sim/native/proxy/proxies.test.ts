@@ -34,11 +34,15 @@ t('[FORWARD-8] a requeue during the pass that delivers the outcome may cause ano
 t(
   '[FORWARD-8] a delivered run is not repeated after a crash has undone the start of its proxy',
   () => {
-    // The controller stays down for longer than a proxy may take to start, or the next proxy crashes.
-    for (const seed of [900_698, 905_024])
+    // The controller stays down for longer than a proxy may take to start, or another proxy crashes.
+    for (const seed of [900_698, 905_024, 1_006_220])
       assert.ok('controller crash' in runProxies(seed).outcomes)
   },
 )
+
+t('[FORWARD-6] a job whose return fails has its time limit extended again', () => {
+  assert.ok('daemon outage' in runProxies(1_006_262).outcomes)
+})
 
 /** A rare bug has a seed that detects it. After a change to the simulator, one of the next does. */
 const bugs: Record<string, readonly [find: string, replace: string, seed?: number]> = {

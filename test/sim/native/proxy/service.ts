@@ -30,9 +30,6 @@ export function openService(
 
   const hasGrant = (): boolean => !!known && !known.returning && !known.returnedEpochMs
 
-  const isOverdue = (movedEpochMs: number): boolean =>
-    Math.max(movedEpochMs, controller.bootEpochMs()) + startMsMax < time.now()
-
   function scanSoon(): void {
     if (isScanDue || !(known ?? slurm.read().isOnProxyNodes)) return
     isScanDue = true
@@ -69,6 +66,9 @@ export function openService(
     const { isOnProxyNodes, restarts, isHeld } = slurm.read()
     const { movedEpochMs, endedEpochMs, returnedEpochMs } = moved
     const isRequeued = restarts > moved.restarts
+    const since = time.now() - startMsMax
+    const lacksProxy =
+      movedEpochMs && !slurm.proxy && controller.bootEpochMs() < Math.max(movedEpochMs, since)
     if (returnedEpochMs && !isOnProxyNodes) {
       if (moved.isUnfinished) finishReturn(moved)
       else if (returnedEpochMs + saveMsMax < time.now()) known = undefined
@@ -76,8 +76,8 @@ export function openService(
     else if (isRequeued && !isOnProxyNodes) known = undefined
     else if (isHeld || (isRequeued && (endedEpochMs ?? 0) > controller.bootEpochMs()))
       beginReturn(moved, true)
-    else if (movedEpochMs && !slurm.proxy && isRequeued) beginReturn(moved, true)
-    else if (movedEpochMs && !slurm.proxy && isOverdue(movedEpochMs)) sendHome(moved)
+    else if (lacksProxy && isRequeued) beginReturn(moved, true)
+    else if (lacksProxy && movedEpochMs < since) sendHome(moved)
     else {
       moved.endedEpochMs = undefined
       if (!isOnProxyNodes) slurm.change({ isOnProxyNodes: true })

@@ -65,6 +65,7 @@ export function openSlurmJob(world: SlurmWorld, changed: () => void) {
     isHeld: false,
   }
   let saved = record
+  let unsavedEnding: JobRecord['ending']
   let eligibleEpochMs = 0
   let pids = 0
   let callOffSave: (() => void) | undefined
@@ -82,10 +83,12 @@ export function openSlurmJob(world: SlurmWorld, changed: () => void) {
 
   function change(fields: Partial<JobRecord>): void {
     record = { ...read(), ...fields }
+    unsavedEnding = fields.ending ?? unsavedEnding
     log(`slurm: ${JSON.stringify(fields)}`)
     callOffSave ??= time.after(random.between(...saveMs), () => {
       callOffSave = undefined
       saved = record
+      unsavedEnding = undefined
       changed()
     })
     schedule()
@@ -210,7 +213,8 @@ export function openSlurmJob(world: SlurmWorld, changed: () => void) {
       log(`slurm: restored ${JSON.stringify(record)}`)
       schedule()
       // Its owner cancels the job again, or Slurm notices its time limit again.
-      const { ending } = lost
+      const ending = lost.ending ?? unsavedEnding
+      unsavedEnding = undefined
       if (typeof ending === 'string' && record.isOnProxyNodes)
         time.after(controller.silentMs(), () => stop({ ending }))
       return lost
