@@ -23,7 +23,7 @@ const newerTest = new RegExp(
   String.raw`(\[ |${testCommand.source})(((?! \]).){0,200}(-[ao] |&&|\|\||[!(]) ?)?-N `,
 )
 /** Such a text shows an option as `[ -N nodes ]`. */
-const usageText = /usage:|^ ?(echo|printf) [^;&|`(]*$/i
+const usageText = /usage:.{0,200}-N |^ ?(echo|printf) [^;&|`(]*$/i
 const sourceNames = /\.(py|r|pl|sh)$/i
 const sourcesMax = 200
 const sourceBytesMax = 2 ** 20
