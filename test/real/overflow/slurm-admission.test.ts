@@ -469,7 +469,8 @@ t('[ADMIT-16] each run is billed by its partition', async (ctx) => {
     await retried(`scontrol requeue ${id}`)
     await retried(`scontrol update job ${id} Partition=${partitions}`)
     await eventually(async () => (await job(id)).state === 'PENDING')
-    await retried(`scontrol update job ${id} StartTime=now`)
+    // slurmd rejects a launch in the second in which it has revoked the job's credential.
+    await retried(`scontrol update job ${id} StartTime=now+2`)
   }
   await sh('scontrol update PartitionName=main TRESBillingWeights=CPU=5')
   await sh('scontrol create PartitionName=free Nodes=n2 TRESBillingWeights=CPU=0')
