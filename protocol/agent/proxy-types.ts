@@ -70,6 +70,8 @@ export interface Tending {
   readonly since?: { readonly [Kind in Wait]?: number | undefined }
   readonly phase?: string
   readonly hasStarted?: boolean
+  /** The latest proxy that Slurm has signalled. */
+  readonly signalledPid?: number
   /** The comment shows how the run has ended. */
   readonly hasOutcome?: boolean
   /** The start of the proxy that was given the outcome. */

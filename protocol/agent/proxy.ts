@@ -82,15 +82,8 @@ export function proxyStep(
 function apply(turn: Turn, action: ProxyAction, { job }: ProxyOutcome): void {
   if (action.kind === 'observe') Object.assign(turn.record, { job, seenAt: action.at })
   else if (action.kind === 'extend') store(turn, { extendedMinutes: action.minutes })
-  else if (action.kind === 'stopExtending') forgetExtension(turn)
   else if (action.kind === 'restoreOutput') store(turn, { emptied: undefined })
   else if (action.kind === 'comment' && action.isOutcome) turn.record.hasOutcome = true
-}
-
-/** If the return then fails, the limit must be requested again. */
-function forgetExtension(turn: Turn): void {
-  const { minutes, extendedMinutes = 0 } = storedOf(turn)
-  if (minutes !== undefined && minutes < extendedMinutes) store(turn, { extendedMinutes: minutes })
 }
 
 function decide(turn: Turn): Next {
@@ -109,6 +102,7 @@ function decide(turn: Turn): Next {
   if (!found && earlier.kind === 'done' && Math.abs(now - earlier.deliveredEpochMs) < saveMsMax)
     return 'later'
   const proxy = found?.isAlive ? found : undefined
+  if (proxy?.signals.length) record.signalledPid = proxy.pid
   const { job } = record
   const attached = proxy && job?.state === 'running' ? { proxy, job } : undefined
   const first = observe(turn, proxy) ?? (attached && attach(turn, attached))
@@ -223,8 +217,10 @@ function follow(turn: Turn, { proxy, job }: Attached): Next {
 /** [FORWARD-6] Gives the Slurm job the outcome of its run. */
 function deliver(turn: Turn, job: SeenJob, run: Run): Next {
   const { record, done, now } = turn
-  const { minutes, mayRequeue, emptied, deliveredEpochMs } = storedOf(turn)
+  const { pid, minutes, mayRequeue, emptied, deliveredEpochMs } = storedOf(turn)
   const { task } = run
+  // [FORWARD-8] A proxy that is being terminated gets no signal for a second requeue.
+  if (record.signalledPid === pid && !done.observe) return { kind: 'observe', at: '' }
   const isLost = task?.reason === 'attempts_exhausted' && mayRequeue
   // The owner may have cleared the flag since the job was sent.
   if (isLost && !done.query) return { kind: 'query' }
@@ -294,7 +290,10 @@ function conclude(turn: Turn): Next {
   return (hasOutcome ? undefined : comment(turn, phase)) ?? endProxy(turn) ?? forget(turn)
 }
 
-/** [FORWARD-5] Discards the run, and has the service requeue the job in its own partitions. */
+/**
+ * [FORWARD-5] Discards the run, and has the service requeue the job in its own partitions. A request
+ * for more time stays, because the job must not reach its limit if the return fails.
+ */
 function returnHome(turn: Turn, { job, returning }: InState<'returning'>): Next {
   const { id, record, done, seen } = turn
   const { why, isTemporary = false } = returning
@@ -303,7 +302,6 @@ function returnHome(turn: Turn, { job, returning }: InState<'returning'>): Next 
     const cause = returning.cause ?? (job === undefined ? undefined : { job })
     return (
       withdraw(turn, why, 'soon') ??
-      (hasProxy ? once(turn, { kind: 'stopExtending' }) : undefined) ??
       (cause && once(turn, { kind: 'cause', cause })) ?? { kind: 'return', why, isTemporary }
     )
   }

@@ -2,14 +2,14 @@
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { follow } from '../../../node/overflow/service/follow.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 import { queued } from './queue-rows.ts'
 
 const t = suite('overflow: jobs without a proxy')
 
-t('[ADMIT-3] the minute for a proxy begins again when the controller restarts', async (ctx) => {
+async function assertWaitsAfterRestart(ctx: Context, restarts: number): Promise<void> {
   const bin = ctx.tmp()
-  const job = queued({ Partition: 'grid-proxy' })
+  const job = { ...queued({ Partition: 'grid-proxy' }), restarts }
   const record = { id: job.id, restarts: 0, limitMinutes: 30, homes: ['main'], moved: 1_000 }
   const service = {
     settings: {
@@ -29,4 +29,12 @@ t('[ADMIT-3] the minute for a proxy begins again when the controller restarts', 
     return readFileSync(`${bin}/calls`, 'utf8') !== ''
   }
   assert.equal([await isChanged('$(date +%s)'), await isChanged('2000')], [false, true])
-})
+}
+
+t('[ADMIT-3] the minute for a proxy begins again when the controller restarts', (ctx) =>
+  assertWaitsAfterRestart(ctx, 0),
+)
+
+t('[FORWARD-8] after a restart, a requeued job waits that minute for its next proxy', (ctx) =>
+  assertWaitsAfterRestart(ctx, 1),
+)

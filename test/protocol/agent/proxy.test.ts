@@ -103,7 +103,7 @@ t('[FORWARD-8] a proxy is killed if its job is requeued, and exits if its job ha
   assert.equal(pass(away, completing).kinds, 'observe cancelRun copyBack comment end remove')
   assert.equal(
     pass({ ...away, returning: { why: 'x' } }, running).kinds,
-    'observe withdraw stopExtending cause return note kill remove',
+    'observe withdraw cause return note kill remove',
   )
 })
 

@@ -40,8 +40,13 @@ t(
   },
 )
 
-t('[FORWARD-6] a job whose return fails has its time limit extended again', () => {
+t('[FORWARD-8] a run continues if its job is requeued again after a crash has undone that', () => {
+  assert.ok('requeue' in runProxies(5_206_531).outcomes)
+})
+
+t('[FORWARD-6] a job whose return fails or is interrupted does not reach its time limit', () => {
   assert.ok('daemon outage' in runProxies(1_006_262).outcomes)
+  assert.ok('agent crash' in runProxies(422_598_393).outcomes)
 })
 
 /** A rare bug has a seed that detects it. After a change to the simulator, one of the next does. */
