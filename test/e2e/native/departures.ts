@@ -124,8 +124,8 @@ export function departureSuite(
   const t = suite(`jobs that leave a home with ${scheduler}`)
   const own = syntax[scheduler]
   const index = scheduler === 'pbs' ? '$PBS_ARRAY_INDEX' : '$LSB_JOBINDEX'
-  const hasReturned = ({ taskRows }: JobDetail) =>
-    taskRows.some(({ detail }) => detail?.includes('other.example'))
+  // The scheduler's reason soon replaces the detail of a task that has returned.
+  const hasReturned = ({ native }: JobDetail) => native?.staysBecause?.includes('other.example')
   let user: Awaited<ReturnType<typeof openUser>>
   t.before(async (ctx) => void (user = await openUser(ctx, scheduler, await open(ctx))))
   t.before.each(() => user.setFull(true))
