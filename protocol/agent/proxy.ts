@@ -292,7 +292,7 @@ function conclude(turn: Turn): Next {
 
 /**
  * [FORWARD-5] Discards the run, and has the service requeue the job in its own partitions. A request
- * for more time stays, because the job must not reach its limit if the return fails.
+ * for more time stays, because the service may never receive the request for the return.
  */
 function returnHome(turn: Turn, { job, returning }: InState<'returning'>): Next {
   const { id, record, done, seen } = turn

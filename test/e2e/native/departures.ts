@@ -124,8 +124,6 @@ export function departureSuite(
   const t = suite(`jobs that leave a home with ${scheduler}`)
   const own = syntax[scheduler]
   const index = scheduler === 'pbs' ? '$PBS_ARRAY_INDEX' : '$LSB_JOBINDEX'
-  // The scheduler's reason soon replaces the detail of a task that has returned.
-  const hasReturned = ({ native }: JobDetail) => native?.staysBecause?.includes('other.example')
   let user: Awaited<ReturnType<typeof openUser>>
   t.before(async (ctx) => void (user = await openUser(ctx, scheduler, await open(ctx))))
   t.before.each(() => user.setFull(true))
@@ -155,7 +153,8 @@ export function departureSuite(
   t('[NATIVE-6] [NATIVE-16] the home runs only the task that has returned', async () => {
     const script = `echo ${index}$GRIDNODE_SITE >>run.${index}; [ ${index}$GRIDNODE_SITE != 1other.example ]`
     const id = await user.submit(script, own.array('1-2'))
-    await user.until(id, (detail) => detail.tasks.done === 1 && hasReturned(detail))
+    // The scheduler's reason soon replaces the detail that names the other site.
+    await user.until(id, ({ tasks, native }) => tasks.done === 1 && native?.away === '2')
     await user.drain()
     assert.equal(
       [(await user.ended(id)).state, user.read('run.1'), user.read('run.2')],
