@@ -8,7 +8,6 @@ import { posix } from 'node:path'
 import {
   additionsVariable,
   groupVariable,
-  idsVariable,
   homeLoginVariable,
   moduleStepsVariable,
 } from '../../../protocol/rules/jobs/carried-fields.ts'
@@ -16,6 +15,7 @@ import {
   decodeVariables,
   isPlainName,
   isSlurmLauncherSetting,
+  ownerIdsIn,
   searchPathNames,
   unpackedVariables,
   supplementaryGroupsMax,
@@ -185,10 +185,9 @@ function ownerOf(
     .map((one) => (one.length > 256 ? undefined : field(one)))
   const shell = field(variables.get('SHELL')) ?? '/bin/sh'
   const otherGroups = others.flatMap((one) => one ?? [])
+  const numbers = ownerIdsIn(variables)
   // The name of root must not change.
-  const [, uid, gid] =
-    /^([1-9]\d{0,9}):([1-9]\d{0,9})$/.exec(variables.get(idsVariable) ?? '') ?? []
-  const ids = group !== undefined && uid && { ids: { uid: Number(uid), gid: Number(gid) } }
+  const ids = group !== undefined && numbers?.uid && numbers.gid && { ids: numbers }
   return { owner: { name, group, otherGroups, home, shell, ...ids } }
 }
 

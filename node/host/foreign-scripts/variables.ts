@@ -6,7 +6,6 @@ import { shownId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
-  idsVariable,
   impliedTasksVariable,
   pbsIdVariable,
   pbsServerVariable,
@@ -17,6 +16,7 @@ import {
   decodeVariables,
   type JobVariables,
   mpiTypeVariable,
+  ownerIdsIn,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
@@ -333,11 +333,11 @@ function slurm(facts: TaskFacts): Assigned[] {
   // [FORWARD-2] Under its own name, it would make the host appear to run PBS.
   const pbsId = variablesIn(document).named.get(pbsIdVariable)
   // Like the user's name, these select paths at the home, so they are not those of the job account.
-  const ids = /^(\d{1,10}):(\d{1,10})$/.exec(variablesIn(document).named.get(idsVariable) ?? '')
+  const ids = ownerIdsIn(variablesIn(document).named)
   const owner: Assigned[] = ids
     ? [
-        ['SLURM_JOB_UID', ids[1]!],
-        ['SLURM_JOB_GID', ids[2]!],
+        ['SLURM_JOB_UID', String(ids.uid)],
+        ['SLURM_JOB_GID', String(ids.gid)],
       ]
     : []
   return [

@@ -6,7 +6,7 @@
 //   GRIDNODE_MORE_<n> parts of a JSON list of [name, value]: functions, long values, the overflow
 
 import { exceedsBytes } from '../../base/encoding.ts'
-import { moreEntry, namedEntry } from './carried-fields.ts'
+import { idsVariable, moreEntry, namedEntry } from './carried-fields.ts'
 import type { JobDocument } from './job.ts'
 
 export interface JobVariables {
@@ -35,6 +35,14 @@ const valueBytesMax = 32_768
 /** Leaves space for the reserved entries in a list of 512. */
 const plainEntriesMax = 400
 const partLength = 32_000
+
+/** [HOST-15] Returns the numbers of the job's owner at its home. */
+export function ownerIdsIn(
+  variables: ReadonlyMap<string, string>,
+): { readonly uid: number; readonly gid: number } | undefined {
+  const match = /^(\d{1,10}):(\d{1,10})$/.exec(variables.get(idsVariable) ?? '')
+  return match ? { uid: Number(match[1]), gid: Number(match[2]) } : undefined
+}
 
 /** Checks whether a shell can set a variable with this name. */
 export function isPlainName(name: string): boolean {
