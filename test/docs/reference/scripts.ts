@@ -68,6 +68,8 @@ function section(dialect: Dialect): string {
     `**Output files**: ${codes(outputFiles(dialect, false))}; for an array, ` +
       `${codes(outputFiles(dialect, true))}. Placeholders: ${patterns}.`,
     `**Variables**: ${codes(variables(dialect))}`,
+    dialect === 'slurm' &&
+      '`SLURM_JOB_UID` and `SLURM_JOB_GID` are set only for a job that has your home directory, as an overflow job does.',
     launcher !== undefined && `**Launcher**: ${launcher}`,
   ]).trimEnd()
 }
