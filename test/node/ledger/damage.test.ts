@@ -89,17 +89,25 @@ async function assertComplete(store: Pick<Store, 'range'>): Promise<void> {
 
 /** Also rebuilds the database if that is needed, and returns whether it was. */
 async function recovered(ctx: Context, source: string): Promise<boolean> {
-  let store = await openStore(source)
+  const store = await openStore(source)
   await assert.rejects(store.copyTo(`${source}.backup`), /damaged/)
   const needsRebuild = (await repaired(store, peerCopy)).length > 0
   await assertComplete(checkedReads(store, () => {}))
   await store.close()
-  if (needsRebuild) await salvage({ source, scratch: `${source}.scratch` }, `${source}.new`)
-  store = await opened(ctx, needsRebuild ? `${source}.new` : source)
+  const path = needsRebuild ? await rebuilt(source) : source
+  await assertRepairable(await opened(ctx, path), `${source}.good`)
+  return needsRebuild
+}
+
+async function rebuilt(source: string): Promise<string> {
+  await salvage({ source, scratch: `${source}.scratch` }, `${source}.new`)
+  return `${source}.new`
+}
+
+async function assertRepairable(store: Store, backup: string): Promise<void> {
   assert.equal(await repaired(store, peerCopy), [])
   await assertComplete(store)
-  await store.copyTo(`${source}.good`)
-  return needsRebuild
+  await store.copyTo(backup)
 }
 
 for (const how of ['value', 'key', 'block', 'zeros'] as const) {
@@ -110,16 +118,33 @@ for (const how of ['value', 'key', 'block', 'zeros'] as const) {
   })
 }
 
-t('random bit flips in entries, nodes and numbers are found and repaired', async (ctx) => {
-  const random = seededRandom(seed, 'flips')
+async function recoverFromFlips(ctx: Context, from: number): Promise<void> {
+  const random = seededRandom(from, 'flips')
   for (let round = 0; round < 4; round++) {
     const [path, at] = [await created(ctx), random.between(100, 150)]
     await harm(path, random.pick([entry(at), node(0, at), number(at)]), (block) => {
       block[random.int(block.length)]! ^= 1 << random.int(8)
     })
-    await recovered(ctx, path)
+    const files = (await tableFiles(path)).map((name) => checkTable(readFileSync(join(path, name))))
+    if (files.every(({ blocks }) => blocks.every((one) => one.isWellFormed))) {
+      await recovered(ctx, path)
+      continue
+    }
+    // LevelDB may abort when it reads a malformed block, so the manual requires a rebuild.
+    const store = await openStore(path)
+    await assert.rejects(store.copyTo(`${path}.backup`), /the database file .* is damaged/)
+    await store.close()
+    await assertRepairable(await opened(ctx, await rebuilt(path)), `${path}.good`)
   }
-})
+}
+
+t('random bit flips in entries, nodes and numbers are found and repaired', (ctx) =>
+  recoverFromFlips(ctx, seed),
+)
+
+t('a rebuild recovers from a key that is too short for LevelDB to read', (ctx) =>
+  recoverFromFlips(ctx, 584_553_364),
+)
 
 t('a flipped bit in the filter or the index of a file is found', async (ctx) => {
   const path = await created(ctx)
