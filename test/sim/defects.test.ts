@@ -329,3 +329,7 @@ t('the check detects a healthy site that is blamed', () => {
 t('random runs with a defective host maintain the invariants', async () => {
   for (const seed of [1, 2]) await runAudited(profileOf(seed, { kind: 'defects' }))
 })
+
+t('[LEDGER-8] a site pays a debt against which it has granted a hold', async () => {
+  await runAudited(profileOf(584_503_391, { kind: 'defects' }))
+})

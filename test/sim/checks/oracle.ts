@@ -190,8 +190,9 @@ function checkLimit(site: string, view: View<CoreTables>, books: Account): void 
   if (books.creditor !== site) return
   const back = view.get('ledgerAccounts', `${books.debtor}>${books.creditor}`)
   const { exposed: all, limit } = exposureOf(view, books)
-  // A site that pays more than it owes has lent the excess voluntarily, regardless of the limit.
-  const exposed = all - (back && back.settled > back.posted ? back.settled - back.posted : 0n)
+  // [LEDGER-8] The limit applies to holds, which checkNewHolds checks exactly. A site may pay more
+  // than it owes, or pay a debt against which it has granted a hold.
+  const exposed = all - (back?.settled ?? 0n)
   requireThat(
     exposed <= limit || exposed <= 0n,
     'law 3',
