@@ -13,6 +13,7 @@ import { checkedReads } from '../../../node/store/damage/checked-reads.ts'
 import type { Damage } from '../../../node/store/damage/damage.ts'
 import { salvage } from '../../../node/store/damage/salvage.ts'
 import { checkTable, tableFiles } from '../../../node/store/damage/table-check.ts'
+import { blockEntries } from '../../../node/store/damage/table-format.ts'
 import { openStore, type Store } from '../../../node/store/level.ts'
 import { entryKey, nodeKey, numberKey } from '../../../protocol/rules/ledger/tables.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -118,33 +119,49 @@ for (const how of ['value', 'key', 'block', 'zeros'] as const) {
   })
 }
 
-async function recoverFromFlips(ctx: Context, from: number): Promise<void> {
+async function decodingErrors(path: string): Promise<unknown[]> {
+  return (await tableFiles(path)).flatMap((name) => {
+    const file = readFileSync(join(path, name))
+    try {
+      for (const block of checkTable(file).blocks) Array.from(blockEntries(file, block))
+      return []
+    } catch (error) {
+      return [error]
+    }
+  })
+}
+
+/** Returns the errors of the blocks that could not be decoded. */
+async function recoverFromFlips(ctx: Context, from: number): Promise<unknown[]> {
   const random = seededRandom(from, 'flips')
+  const all: unknown[] = []
   for (let round = 0; round < 4; round++) {
     const [path, at] = [await created(ctx), random.between(100, 150)]
     await harm(path, random.pick([entry(at), node(0, at), number(at)]), (block) => {
       block[random.int(block.length)]! ^= 1 << random.int(8)
     })
-    const files = (await tableFiles(path)).map((name) => checkTable(readFileSync(join(path, name))))
-    if (files.every(({ blocks }) => blocks.every((one) => one.isWellFormed))) {
+    const errors = await decodingErrors(path)
+    all.push(...errors)
+    if (errors.length === 0) {
       await recovered(ctx, path)
       continue
     }
-    // LevelDB may abort when it reads a malformed block, so the manual requires a rebuild.
+    // LevelDB may abort when it reads such a block, so the manual requires a rebuild.
     const store = await openStore(path)
     await assert.rejects(store.copyTo(`${path}.backup`), /the database file .* is damaged/)
     await store.close()
     await assertRepairable(await opened(ctx, await rebuilt(path)), `${path}.good`)
   }
+  return all
 }
 
-t('random bit flips in entries, nodes and numbers are found and repaired', (ctx) =>
-  recoverFromFlips(ctx, seed),
-)
+t('random bit flips in entries, nodes and numbers are found and repaired', async (ctx) => {
+  await recoverFromFlips(ctx, seed)
+})
 
-t('a rebuild recovers from a key that is too short for LevelDB to read', (ctx) =>
-  recoverFromFlips(ctx, 584_553_364),
-)
+t('a rebuild recovers from a block on which LevelDB aborts', async (ctx) => {
+  assert.ok((await recoverFromFlips(ctx, 584_553_364)).length > 0)
+})
 
 t('a flipped bit in the filter or the index of a file is found', async (ctx) => {
   const path = await created(ctx)
