@@ -67,6 +67,7 @@ export function checkSite(machine: Machine): void {
   const view = wholeView(machine)
   checkRecords(machine, view)
   checkNewHolds(machine, view)
+  checkExcess(machine, view)
   checkHonest(machine, view)
 }
 
@@ -190,8 +191,8 @@ function checkLimit(site: string, view: View<CoreTables>, books: Account): void 
   if (books.creditor !== site) return
   const back = view.get('ledgerAccounts', `${books.debtor}>${books.creditor}`)
   const { exposed: all, limit } = exposureOf(view, books)
-  // [LEDGER-8] The limit applies to holds, which checkNewHolds checks exactly. A site may pay more
-  // than it owes, or pay a debt against which it has granted a hold.
+  // [LEDGER-8] A site may pay more than it owes, or pay a debt against which it has granted a hold.
+  // checkExcess checks that nothing else raises the exposure.
   const exposed = all - (back?.settled ?? 0n)
   requireThat(
     exposed <= limit || exposed <= 0n,
@@ -222,6 +223,35 @@ function checkNewHolds({ identity: { site }, process }: Machine, view: View<Core
     )
   }
   heldBefore.set(process!, now)
+}
+
+/** The exposure without the site's own payments that each process has last seen, by account. */
+const unpaidBefore = new WeakMap<object, Map<string, bigint>>()
+
+/** Above the limit and any prepayment, only the site's own payments raise its exposure. */
+function checkExcess(
+  { identity: { site }, process, world }: Machine,
+  view: View<CoreTables>,
+): void {
+  const before = unpaidBefore.get(process!)
+  const now = new Map<string, bigint>()
+  for (const [key, books] of view.entries('ledgerAccounts')) {
+    if (books.creditor !== site) continue
+    const { exposed, limit } = exposureOf(view, books)
+    const { posted = 0n, settled = 0n } =
+      view.get('ledgerAccounts', `${books.debtor}>${site}`) ?? {}
+    now.set(key, exposed - settled)
+    const debtor = world.machine(books.debtor)
+    if (!before || debtor?.isGone || debtor?.isExpelled) continue
+    const prepaid = settled > posted ? settled - posted : 0n
+    const known = before.get(key)
+    requireThat(
+      exposed - prepaid <= limit || (known !== undefined && exposed - settled <= known),
+      'law 3',
+      () => `${site} raises its exposure to ${books.debtor} to ${exposed}, its limit is ${limit}`,
+    )
+  }
+  unpaidBefore.set(process!, now)
 }
 
 function exposureOf(view: View<CoreTables>, books: Account): { exposed: bigint; limit: bigint } {
