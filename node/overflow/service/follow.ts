@@ -141,9 +141,10 @@ async function changeForPending(
   if (returned && !isOnRoute(service, job)) {
     if (isUnfinished(stored))
       return () => (known.returning ? finishReturn : finishMoveBack)(service, job, stored)
-    const isSaved = returned + saveSecondsMax < nowSeconds()
-    if (isSaved && isMarked(job, known)) return () => release(service, job, known)
-    if (isSaved) records.proxies.delete(job.id)
+    // [ADMIT-12] Only a job with a record is released after a failed launch.
+    const isSettled = returned + saveSecondsMax < nowSeconds() && !job.hasLaunchFailed
+    if (isSettled && isMarked(job, known)) return () => release(service, job, known)
+    if (isSettled) records.proxies.delete(job.id)
     return hasMissedRestore(service, job, known)
       ? () => restoreSharing(service, job, known)
       : undefined

@@ -2,7 +2,7 @@
 // the proxy machine, has left out of service.
 
 import { nameOf, parseNodes, readJob, scontrol, type QueuedJob } from './slurm.ts'
-import type { Service } from './state.ts'
+import { nowSeconds, type Service } from './state.ts'
 
 const releasesPerJobMax = 3
 
@@ -27,6 +27,9 @@ export function openUnblocking(service: Service): () => Promise<void> {
       await service.attempt('unblock a job', async () => {
         // An administrator may have held it since.
         if (!(await readJob(settings, job.id))?.hasLaunchFailed) return
+        // The record must last until the controller has saved the release.
+        const known = records.proxies.get(job.id)
+        if (known?.returned) records.proxies.set(job.id, { ...known, returned: nowSeconds() })
         await scontrol(settings, 'release', nameOf(job))
         log(`job ${nameOf(job)}: released after a failed launch`)
       })

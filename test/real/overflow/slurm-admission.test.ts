@@ -589,6 +589,29 @@ t('[ADMIT-12] only a node that Slurm itself has taken out of service is resumed'
   assert.equal(await sh('sinfo -h -R -o %E'), 'repair')
 })
 
+t('[ADMIT-12] a job that returns after a failed launch is released', async (ctx) => {
+  const prolog = join(ctx.tmp(), 'prolog')
+  writeFileSync(prolog, '#!/bin/sh\n[ "$SLURM_JOB_PARTITION" != grid-proxy ]\n', { mode: 0o755 })
+  const { sh, submit, job, listed, request, runs, blocker, stop, start, log } = await openRig(ctx, [
+    `Prolog=${prolog}`,
+  ])
+  const id = await submit('-t 5 -p main,grid')
+  await listed(id)
+  assert.equal(await request(id, 'move'), '')
+  await eventually(async () => (await job(id)).comment.endsWith('its proxy has failed'))
+  // The next release is then due only after the controller has saved the return.
+  await stop()
+  start()
+  await eventually(async () => {
+    const { hasLaunchFailed, partitions, reason, comment } = await job(id)
+    assert.ok(!hasLaunchFailed && partitions.includes('main'), `${reason}; ${comment}`)
+    return true
+  })
+  await eventually(() => log.includes(`job ${id}: released after a failed launch`))
+  await sh(`scontrol update JobId=${id} StartTime=now; scancel ${blocker}`)
+  await runs(id)
+})
+
 t('[ADMIT-1] a job without another partition shows that overflow is paused', async (ctx) => {
   const { sh, submit, job, listed, spoolOf } = await openRig(ctx)
   await sh('scontrol update PartitionName=grid-proxy State=DOWN')
