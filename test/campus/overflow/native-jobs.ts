@@ -8,6 +8,7 @@ export interface NativeJob {
   readonly user: string
   readonly name: string
   readonly state: string
+  readonly reason: string
   readonly partition: string
   readonly comment: string
 }
@@ -17,13 +18,14 @@ export const plainPath = '/usr/bin:/bin'
 
 /** Includes finished jobs until `MinJobAge`. */
 export async function nativeJobs(site: CampusSite): Promise<NativeJob[]> {
-  const text = await site.user('root').run('squeue -h -r -t all -S i -o "%A|%u|%j|%T|%P|%k"')
+  const text = await site.user('root').run('squeue -h -r -t all -S i -o "%A|%u|%j|%T|%r|%P|%k"')
   return text
     .split('\n')
     .slice(0, -1)
     .map((line) => {
-      const [id = '', user = '', name = '', state = '', partition = '', ...rest] = line.split('|')
-      return { id, user, name, state, partition, comment: rest.join('|') }
+      const [id = '', user = '', name = '', state = '', reason = '', partition = '', ...rest] =
+        line.split('|')
+      return { id, user, name, state, reason, partition, comment: rest.join('|') }
     })
 }
 
