@@ -23,7 +23,7 @@ export const orders: Readonly<Record<string, string>> = {
     'option-layers | job-times | work-directory | data-names → options | shell',
   node:
     'start | service-manager | check-config | remove-site → downgrade → ' +
-    'open-frontends → open-core → open-storage | open-network → ' +
+    'open-frontends → open-core → open-storage | open-network → migrations → ' +
     'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
     'views | serving → home | host | site → attachments | config | ledger | time → ' +
     'loop → data | packing → http | net | scheduler | staging → web → store → system',
@@ -39,7 +39,7 @@ export const orders: Readonly<Record<string, string>> = {
     'build | main → command-table → ' +
     'completion | man → command-syntax → help → ' +
     'demo.ts | help-pages | help-layout → topics | commands → command-hints | tes → ' +
-    'agent | compat | demo → batch → results → accounting | ' +
+    'migrations → agent | compat | demo → batch → results → accounting | ' +
     'submit → jobs | verify → base',
   'cli/compat': 'command-set | coexist | server → slurm | pbs | lsf | grid-engine | drmaa → batch',
 }
@@ -107,8 +107,26 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['oidc-provider', ['test/']],
   ['aws4', ['node/data/s3.ts', 'test/']],
   ['ignore', ['cli/submit/share/ignore-file.ts', 'cli/submit/secrets/git-ignored.ts']],
-  ['smol-toml', ['node/config/']],
-  ['valibot', ['node/', 'test/fuzz/']],
+  ['smol-toml', ['node/config/', 'node/migrations/']],
+  ['toml-eslint-parser', ['node/config/', 'node/migrations/']],
+  ['valibot', ['protocol/', 'node/', 'cli/', 'test/']],
+  ['@valibot/', ['protocol/', 'node/', 'test/']],
+  ['undici', ['node/', 'test/']],
+  ['ipaddr.js', ['protocol/', 'node/']],
+  ['range-parser', ['node/http/']],
+  ['lru-cache', ['protocol/', 'node/', 'cli/']],
+  ['p-retry', ['node/', 'cli/']],
+  ['tar-stream', ['node/', 'cli/', 'test/']],
+  ['client-zip', ['node/']],
+  ['papaparse', ['protocol/', 'node/', 'cli/']],
+  ['fast-xml-parser', ['protocol/', 'node/', 'cli/', 'test/']],
+  ['nodemailer', ['node/notify/']],
+  ['nodemailer/', ['node/notify/']],
+  ['@prometheus-io/', ['node/monitoring/']],
+  ['@peculiar/', ['node/http/']],
+  ['reflect-metadata', ['node/http/']],
+  ['uplot', ['node/console/page/']],
+  ['ansi_up', ['node/console/page/']],
   ['preact', ['node/console/page/']],
   ['playwright-core', ['test/browser/']],
   ['axe-core', ['test/browser/']],
