@@ -159,7 +159,9 @@ async function copyStreams(
   const stopReading = keyboard?.onBytes(
     (bytes) =>
       stream.write(bytes) ? undefined : new Promise((resolve) => stream.once('drain', resolve)),
-    () => void (options.terminal === 1 ? stream.write(endOfInput) : stream.end()),
+    () => {
+      options.terminal === 1 ? stream.write(endOfInput) : stream.end()
+    },
   )
   const stopResizing = keyboard?.onResize?.(() =>
     session.resize({ rows: keyboard.rows(), columns: keyboard.columns() }),

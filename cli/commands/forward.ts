@@ -240,7 +240,9 @@ async function serve(
   { signal, note }: { readonly signal: AbortSignal; note(text: string): void },
 ): Promise<void> {
   const closing = new AbortController()
-  const reset = (): void => void (socket.destroyed || socket.resetAndDestroy())
+  const reset = (): void => {
+    socket.destroyed || socket.resetAndDestroy()
+  }
   const timeout = setTimeout(() => {
     note('closed a connection: the task was unavailable for a minute')
     reset()

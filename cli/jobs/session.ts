@@ -145,7 +145,9 @@ export function startSession(
     },
   })
   stream.on('error', started.reject).once('end', () => stream.destroy())
-  const fail = (error: Error): void => void (exit ?? stream.destroy(error))
+  const fail = (error: Error): void => {
+    exit ?? stream.destroy(error)
+  }
   const onAbort = (): void => fail(signal.reason as Error)
   const silence = setTimeout(() => fail(broken('the host stopped responding')), silenceMs)
 

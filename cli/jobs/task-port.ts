@@ -72,7 +72,9 @@ export function openTaskPort(context: Context, options: TaskPortOptions): TaskPo
         if (stream.destroyed) replace()
         else stream.once('close', replace)
       },
-      (error: unknown) => void (signal.aborted || options.onEnd(error)),
+      (error: unknown) => {
+        signal.aborted || options.onEnd(error)
+      },
     )
     return attempt
   }

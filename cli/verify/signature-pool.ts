@@ -34,7 +34,9 @@ export function openSignaturePool(threads: number): SignaturePool {
       const idlest = workers.reduce((one, other) => (other.load() < one.load() ? other : one))
       return idlest.check(batch)
     },
-    close: async () => void (await Promise.all(workers.map((worker) => worker.close()))),
+    close: async () => {
+      await Promise.all(workers.map((worker) => worker.close()))
+    },
   }
 }
 

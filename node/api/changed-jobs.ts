@@ -85,9 +85,13 @@ export async function nextChangeOf(
   if (changed.size === 0 && !signal.aborted) {
     const { promise, resolve } = Promise.withResolvers<void>()
     const finish = (): void => resolve()
-    const onChange = (job: JobId): void => void (isVisible(job) && changed.add(job) && finish())
+    const onChange = (job: JobId): void => {
+      isVisible(job) && changed.add(job) && finish()
+    }
     const stops = jobs?.map((job) =>
-      parts.watchers.watch(job, (progress) => void (progress || onChange(job))),
+      parts.watchers.watch(job, (progress) => {
+        progress || onChange(job)
+      }),
     ) ?? [parts.watchers.watchAll(onChange)]
     const timer = systemClock.after(waitSeconds * 1_000, finish)
     signal.addEventListener('abort', finish)

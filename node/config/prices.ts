@@ -297,8 +297,10 @@ export function* priceIssues(read: PricesRead): fields.Issues {
     }
   }
   const count = read.price.length
-  if (count > rows)
-    return void (yield [['price'], `${count} prices are defined, but the limit is ${rows}`])
+  if (count > rows) {
+    yield [['price'], `${count} prices are defined, but the limit is ${rows}`]
+    return
+  }
   const { offset_minutes, rows: built } = buildPrices(read)
   const size = Buffer.byteLength(encode(unshape({ offset_minutes, rows: built })))
   if (size <= bytes) return

@@ -126,7 +126,9 @@ export function openDialer(
     if (route.kind === 'address') {
       return transports.dial(route.address, {
         signal,
-        onProgress: ({ type }) => void (type === handshakeStarted && onContact()),
+        onProgress: ({ type }) => {
+          type === handshakeStarted && onContact()
+        },
       })
     }
     const stream = await connect(peer, route, signal).catch((error: unknown) => {

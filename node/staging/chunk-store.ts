@@ -142,7 +142,9 @@ class Spool implements ChunkStore {
     this.#registration = this.disk.register({
       bytes: () => parts.index.totals().bytes,
       unusedBytes: () => parts.index.totals().bytes - this.retainedBytes(),
-      evict: async (bytes, idleMs) => void (await this.#collect({ bytes }, idleMs)),
+      evict: async (bytes, idleMs) => {
+        await this.#collect({ bytes }, idleMs)
+      },
     })
   }
 

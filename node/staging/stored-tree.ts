@@ -74,7 +74,10 @@ function noteStored(store: ChunkTarget, treeHash: Hash, all: readonly Hash[]): v
  */
 export async function retainTree(store: ChunkStore, treeHash: Hash, owner: string): Promise<void> {
   const known = recent.get(store)?.get(treeHash)
-  if (known && (await store.has(treeHash))) return void (await store.retain(owner, known))
+  if (known && (await store.has(treeHash))) {
+    await store.retain(owner, known)
+    return
+  }
   const { manifest, packing } = await loadTree(store, treeHash)
   await store.retain(owner, [...chunksOf(manifest).keys(), ...packing])
 }

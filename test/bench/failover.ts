@@ -142,6 +142,8 @@ function startDaemon(
   const unless = (): string | undefined => exit() && `${exit()}: ${output}`
   return {
     child,
-    printed: async (text) => void (await eventually(() => output.includes(text), { unless })),
+    printed: async (text) => {
+      await eventually(() => output.includes(text), { unless })
+    },
   }
 }

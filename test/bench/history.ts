@@ -122,7 +122,9 @@ async function openSubject(ctx: Context, state: string, jobs: number) {
     timeStart,
     timeRoute: (route: string) => seconds(async () => assert.equal(await get(route), 200, route)),
     timeCommand: (...args: string[]) =>
-      seconds(async () => void (await command(site, folder, args, identity))),
+      seconds(async () => {
+        await command(site, folder, args, identity)
+      }),
     heap: () => liveHeap(site, folder),
     database: () => Number.parseInt(String(execFileSync('du', ['-sb', join(directory, 'db')])), 10),
   }

@@ -57,11 +57,12 @@ async function forwardBy(
   await answers(Number(/-L (\d+):/.exec(forward)?.[1]), child)
 }
 
-const shown = async (firefox: Firefox, text: string): Promise<void> =>
-  void (await eventually(
+const shown = async (firefox: Firefox, text: string): Promise<void> => {
+  await eventually(
     async () => (await firefox.evaluate<string>('document.body.innerText')).includes(text),
     { what: text },
-  ))
+  )
+}
 
 /** Presses Tab until the control with this name has the focus. Names are compared up to a comma. */
 async function tabTo(firefox: Firefox, name: string): Promise<void> {

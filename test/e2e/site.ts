@@ -142,7 +142,9 @@ export function siteAt(
     },
     launch,
     start,
-    kill: async () => void (await end('SIGKILL')),
+    kill: async () => {
+      await end('SIGKILL')
+    },
     stop: () => end('SIGTERM'),
   }
 }

@@ -172,7 +172,9 @@ for (const [what, file, edit, message] of [
   campus(`${what} is refused, and the site keeps running with its files`, async (ctx) => {
     const before = [await daemonPid(), await configFiles()]
     await asRoot(`sed -i.valid ${edit} templates/${file}`)
-    ctx.after(async () => void (await asRoot(`mv templates/${file}{.valid,}`)))
+    ctx.after(async () => {
+      await asRoot(`mv templates/${file}{.valid,}`)
+    })
     assert.match((await play(head, { fails: true })).output, message)
     assert.equal([await daemonPid(), await configFiles()], before)
   })

@@ -32,7 +32,12 @@ export interface Failure {
 async function failureOf(profile: Profile): Promise<Failure | undefined> {
   let lines = 0
   try {
-    await runAudited(profile, { auditRounds: campaignAuditRounds, trace: () => void lines++ })
+    await runAudited(profile, {
+      auditRounds: campaignAuditRounds,
+      trace: () => {
+        lines++
+      },
+    })
     return undefined
   } catch (error) {
     return { law: lawOf(error), lines }

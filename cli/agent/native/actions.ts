@@ -324,11 +324,14 @@ async function close({ context, records, job }: Acting): Promise<void> {
   const record = records.jobs.get(job)
   if (record?.registration) {
     const { id } = record.registration
-    return void (await register(context, job, record).catch((error: unknown) => {
-      if (isUnreachable(error)) throw error
-      const text = `gridnode: job ${id} is not known to gridnode: ${printable(messageOf(error))}\n`
-      openRecords(context.terminal).addNotes(expiredJobs, text)
-    }))
+    {
+      await register(context, job, record).catch((error: unknown) => {
+        if (isUnreachable(error)) throw error
+        const text = `gridnode: job ${id} is not known to gridnode: ${printable(messageOf(error))}\n`
+        openRecords(context.terminal).addNotes(expiredJobs, text)
+      })
+      return
+    }
   }
   const [row] = await rowsOf(context, [job])
   if (row && row.endedEpochMs === undefined) return

@@ -47,7 +47,9 @@ export function proxyCustody(agent: Agent): Custody {
     placeholder: async (acting) => proxyOf(agent, acting),
     // The service lists a job only while it may leave, and again if it is changed.
     requireMovable: async () => undefined,
-    showStep: (job, step) => void (step ? agent.steps.set(job, step) : agent.steps.delete(job)),
+    showStep: (job, step) => {
+      step ? agent.steps.set(job, step) : agent.steps.delete(job)
+    },
     withRequest: async ({ plan }) => plan,
   }
 }

@@ -101,7 +101,9 @@ export async function readNative(
       script: scriptRecord(script && { ...script, path: copy ? undefined : path }),
     },
     notes,
-    [Symbol.dispose]: () => void (copy && rmSync(join(copy, '..'), { recursive: true })),
+    [Symbol.dispose]: () => {
+      copy && rmSync(join(copy, '..'), { recursive: true })
+    },
   }
 }
 

@@ -80,7 +80,9 @@ function openConnection(socket: Socket): Connection {
         await new Promise<void>((done) => (wake = done))
       return frames.shift()
     },
-    send: (frame) => void (socket.writable && socket.write(frame)),
+    send: (frame) => {
+      socket.writable && socket.write(frame)
+    },
     close: () => void socket.destroy(),
   }
 }

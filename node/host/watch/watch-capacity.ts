@@ -49,6 +49,8 @@ export function watchCapacity(
       platform: await platform.readDetected(capacity),
       data: hasData ? await data.capacity() : undefined,
     }),
-    stop: async () => void (await Promise.all([platform.stop(), watch.stop()])),
+    stop: async () => {
+      await Promise.all([platform.stop(), watch.stop()])
+    },
   }
 }

@@ -30,7 +30,9 @@ export function openTickets(validMs: number): Tickets {
   const valid = new Map<string, (stream: Duplex) => void>()
   const allow: Tickets['allow'] = (ticket, onConnection) => {
     valid.set(ticket, onConnection)
-    return () => void (valid.get(ticket) === onConnection && valid.delete(ticket))
+    return () => {
+      valid.get(ticket) === onConnection && valid.delete(ticket)
+    }
   }
   return {
     allow,

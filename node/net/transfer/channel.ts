@@ -143,7 +143,9 @@ function connectTo(
     return connect(direct)
   }
   const socket = connect({ ...options, socket: target })
-  socket.on('data', (bytes: Buffer) => void (inbox.push(bytes) || socket.pause()))
+  socket.on('data', (bytes: Buffer) => {
+    inbox.push(bytes) || socket.pause()
+  })
   socket.once('close', () => target.destroy())
   return socket
 }

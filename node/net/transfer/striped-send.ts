@@ -83,7 +83,9 @@ export class StripedSender {
   /** [BULK-6] Reads the credit channel. The reader ends the session if it closes. */
   async serveCredits(socket: Socket): Promise<void> {
     const [{ bounds, count }, inbox] = [this.#options, openInbox()]
-    socket.setNoDelay().on('data', (bytes: Buffer) => void (inbox.push(bytes) || socket.pause()))
+    socket.setNoDelay().on('data', (bytes: Buffer) => {
+      inbox.push(bytes) || socket.pause()
+    })
     const [from, to] = [openReadingPipe({ socket, inbox }, bounds), openWritingPipe(socket, bounds)]
     count('creditChannelsServed')
     try {

@@ -49,7 +49,9 @@ export function openChunkOwners(parts: OwnersParts): ChunkOwners {
   const inOrder = <T>(owner: string, work: () => Promise<T>): Promise<T> => {
     assert(ownerPattern.test(owner), `a chunk owner must be a plain name: ${owner}`)
     const done = (tails.get(owner) ?? Promise.resolve()).then(work)
-    const forget = (): void => void (tails.get(owner) === tail && tails.delete(owner))
+    const forget = (): void => {
+      tails.get(owner) === tail && tails.delete(owner)
+    }
     const tail = done.then(forget, forget)
     tails.set(owner, tail)
     return done

@@ -90,7 +90,9 @@ export async function jobEnd(
   if (!isOpen() || signal.aborted) return
   const { promise, resolve } = Promise.withResolvers<void>()
   const finish = (): void => resolve()
-  const stop = watchers.watch(id, () => void (isOpen() || finish()))
+  const stop = watchers.watch(id, () => {
+    isOpen() || finish()
+  })
   const timer = clock.after(timeoutMs, finish)
   signal.addEventListener('abort', finish)
   await promise

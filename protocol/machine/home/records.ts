@@ -120,14 +120,12 @@ export function affordable(turn: Turn, contract: HomeContract, job: Job): number
 
 /** Returns the job's contracts that still accept tasks, sorted by host. */
 export function openContracts(turn: Turn, job: Job): HomeContract[] {
-  return (
-    job.contracts
-      .map((id) => turn.view.get('homeContracts', id))
-      .filter((contract): contract is HomeContract => contract?.open === true)
-      // Contracts with accused sites are closed at the end of the step.
-      .filter((contract) => !turn.accused.has(contract.host))
-      .sort((a, b) => compareBytes(a.host, b.host))
-  )
+  return job.contracts
+    .map((id) => turn.view.get('homeContracts', id))
+    .filter((contract): contract is HomeContract => contract?.open === true)
+    // Contracts with accused sites are closed at the end of the step.
+    .filter((contract) => !turn.accused.has(contract.host))
+    .sort((a, b) => compareBytes(a.host, b.host))
 }
 
 /** Returns how many more tasks may run concurrently under the limits of the job and its queue. */

@@ -203,7 +203,10 @@ export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsMergeFaile
   if (job?.state.kind !== 'open') return
   const isSerial = awaitsOwnResults(turn.view, job, documentOf(turn, job.id))
   const tries = noteFailure(turn, event)
-  if (tries === undefined) return void (isSerial && turn.toPlace.add(job.id))
+  if (tries === undefined) {
+    isSerial && turn.toPlace.add(job.id)
+    return
+  }
   count(turn, 'inputs_not_laid')
   if (!event.permanent && tries < mergeTriesMax) {
     return setTimer(turn, `wait/${job.id}`, turn.now + Math.min(60_000, 1_000 * 2 ** tries))

@@ -44,7 +44,9 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
       return out
     }
     const submitIn = (cwd: string) => async (): Promise<number> => {
-      const duration = await seconds(async () => void (await shell(cwd, sbatch)))
+      const duration = await seconds(async () => {
+        await shell(cwd, sbatch)
+      })
       await eventually(async () => (await shell(cwd, 'squeue --noheader')) === '')
       return duration
     }

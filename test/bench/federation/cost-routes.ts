@@ -184,7 +184,9 @@ export async function openCostCampus(
     async repeat(commands, line, count) {
       const { run } = prepare(commands, repeated(count, line))
       await warmUp(commands)
-      return await measure(count, async () => void (await run()))
+      return await measure(count, async () => {
+        await run()
+      })
     },
     async send(name, count) {
       // A site's first job reads the environment, and a user's first command creates a key.

@@ -78,7 +78,11 @@ async function echoSeconds(port: number): Promise<number> {
   const socket = await openService(port, 'e')
   const times: number[] = []
   for (let count = 0; count < echoes; count++) {
-    times.push(await seconds(async () => void (await echo(socket, Buffer.from('x')))))
+    times.push(
+      await seconds(async () => {
+        await echo(socket, Buffer.from('x'))
+      }),
+    )
   }
   socket.destroy()
   return median(times)

@@ -74,7 +74,9 @@ async function array(ctx: Context, sites: readonly Site[], label: string): Promi
   const size = ['--array', `1-${tasks}`, '--memory', '64MiB', '--walltime', '1m']
   const args = ['submit', '--wait', '--quiet', ...size, '--', 'sleep', String(taskSeconds)]
   const before = cpuMs(sites)
-  const ours = await seconds(async () => void (await command(home, ctx.tmp(), args)))
+  const ours = await seconds(async () => {
+    await command(home, ctx.tmp(), args)
+  })
   const cpuSeconds = (cpuMs(sites) - before) / 1_000
   const figure = timeFigure(
     `${tasks} tasks of ${taskSeconds} s, ${siteCount} sites, ${label} (goal: 0.8)`,

@@ -28,7 +28,9 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
     stdio: 'ignore',
   })
   process.env['NODE_EXTRA_CA_CERTS'] = certificate
-  ctx.after(() => void delete process.env['NODE_EXTRA_CA_CERTS'])
+  ctx.after(() => {
+    delete process.env['NODE_EXTRA_CA_CERTS']
+  })
   const port = await freePort()
   const url = `network.url=https://127.0.0.1:${port}/grid/`
   const sites = await openSites(ctx, program, [
@@ -47,7 +49,9 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   const submit = (host: Site, args: readonly string[]): Promise<string> =>
     command(home, folder, ['submit', '--quiet', '--walltime', '5m', '--sites', host.name, ...args])
   const small = (host: Site) => () =>
-    seconds(async () => void (await submit(host, ['--wait', '--', 'true'])))
+    seconds(async () => {
+      await submit(host, ['--wait', '--', 'true'])
+    })
   /** The rate that the receiving daemon has measured, in MiB/s. */
   const large = (host: Site) => async (): Promise<number> => {
     await submit(host, ['--wait', ...largeResultJob(mebibytes)])

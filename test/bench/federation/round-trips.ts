@@ -47,7 +47,9 @@ async function openJob(
     // New content in every round, because both sites cache chunks.
     const [folder, input] = [ctx.tmp(), randomBytes(inputBytes / 2).toString('hex')]
     writeFileSync(join(folder, 'in'), input)
-    const took = await seconds(async () => void (await command(home!, folder, args)))
+    const took = await seconds(async () => {
+      await command(home!, folder, args)
+    })
     const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     const result = paths.find((path) => /(^|\/)out$/.test(path))
     if (!result || readFileSync(join(folder, result), 'utf8') !== input.toUpperCase()) {

@@ -98,9 +98,9 @@ async function measure(ctx: Context, program: string, one: Case): Promise<string
   const before = freeBytes()
   let least = before
   const sampling = setInterval(() => (least = Math.min(least, freeBytes())), 250)
-  const duration = await seconds(async () => void (await command(home, folder, args))).finally(() =>
-    clearInterval(sampling),
-  )
+  const duration = await seconds(async () => {
+    await command(home, folder, args)
+  }).finally(() => clearInterval(sampling))
   const [job] = await home.client.get<JobSummary[]>('/v1/jobs', { state: 'all' })
   assert.equal(job?.state, 'done')
   one.check?.(folder, job!)

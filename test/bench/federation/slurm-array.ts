@@ -50,7 +50,9 @@ async function measure(
     const array = ['--array', `1-${tasks}`, '--memory', '16MiB', '--walltime', '1m']
     const args = ['submit', '--wait', '--quiet', ...array, '--', 'true']
     const before = calls()
-    const spent = await seconds(async () => void (await command(site!, ctx.tmp(), args)))
+    const spent = await seconds(async () => {
+      await command(site!, ctx.tmp(), args)
+    })
     callsMax = Math.max(callsMax, calls() - before)
     return tasks / spent
   }

@@ -36,7 +36,11 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
     const xargs = `seq ${tasks} | xargs -I{} -P${slots} ${peer}`
     const pairs = await paired(
       rounds,
-      async () => tasks / (await seconds(async () => void (await command(home!, folder, args)))),
+      async () =>
+        tasks /
+        (await seconds(async () => {
+          await command(home!, folder, args)
+        })),
       async () => tasks / (await seconds(() => void execFileSync('sh', ['-c', xargs]))),
     )
     await requireAllDone(home!, folder)

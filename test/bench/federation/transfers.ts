@@ -118,9 +118,9 @@ async function timed(
     () => samples.push({ ms: performance.now(), bytes: receivedBytes(receiver.pid()) - before }),
     20,
   )
-  const total = await seconds(async () => void (await work())).finally(() =>
-    clearInterval(sampling),
-  )
+  const total = await seconds(async () => {
+    await work()
+  }).finally(() => clearInterval(sampling))
   // Messages account for less than this.
   const marginBytes = 128 * 1024
   const first = samples.findLast(({ bytes }) => bytes < marginBytes)!

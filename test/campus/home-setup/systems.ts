@@ -42,8 +42,9 @@ export async function openSystems(ctx: Context, home: Center): Promise<Campus> {
           'scheduler.bubblewrap': 'false',
           'scheduler.apptainer': '"userns"',
         },
-        prepare: async (site) =>
-          void (await site.user('root').run(`ln -s ${apptainer}/bin/apptainer /usr/local/bin`)),
+        prepare: async (site) => {
+          await site.user('root').run(`ln -s ${apptainer}/bin/apptainer /usr/local/bin`)
+        },
       },
       south: { ...center('south'), rhel8: true },
       embedded: {},

@@ -43,5 +43,7 @@ export async function occupyMain(site: CampusSite): Promise<() => Promise<void>>
   const id = await root.run(`set -e
     id=$(sbatch --parsable -p main -N2 --exclusive -t 600 -o /dev/null --wrap 'exec sleep 10h')
     until [[ $(squeue -h -j $id -t R) ]]; do sleep 0.2; done; echo $id`)
-  return async () => void (await root.run(`scancel -Q ${id}`))
+  return async () => {
+    await root.run(`scancel -Q ${id}`)
+  }
 }

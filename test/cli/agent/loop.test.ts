@@ -20,7 +20,9 @@ function virtualClock() {
     sleep: (ms: number, signal: AbortSignal) =>
       new Promise<void>((resolve, reject) => {
         signal.throwIfAborted()
-        const abort = (): void => void (timers.delete(fire) && reject(new Error('aborted')))
+        const abort = (): void => {
+          timers.delete(fire) && reject(new Error('aborted'))
+        }
         const fire = (): void => (signal.removeEventListener('abort', abort), resolve())
         timers.set(fire, nowMs + ms)
         signal.addEventListener('abort', abort)

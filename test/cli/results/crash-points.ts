@@ -66,7 +66,9 @@ function appendTests(t: Suite, points: Points): void {
             one.path === 'new' ? recorded(tree).files[at]! : one,
           ),
         })
-        const merge = async () => void (await rig.merge(0, edit))
+        const merge = async () => {
+          await rig.merge(0, edit)
+        }
         const wasInterrupted = await interrupt({ kind, write }, merge).catch(() => true)
         const { conflicts } = await rig.merge(0, edit)
         assert.equal([write, conflicts, snapshot(rig.work)], [write, [], expected])

@@ -98,7 +98,9 @@ t('waiting for a job includes a long copy by another process', async (ctx) => {
     env: rig.env,
     err: { write: async () => undefined },
     nowEpochMs: () => nowEpochMs,
-    sleep: async () => void ((nowEpochMs += 10_000) > 90_000 && release()),
+    sleep: async () => {
+      ;(nowEpochMs += 10_000) > 90_000 && release()
+    },
   } as unknown as Terminal
   const release = (await openRecords(terminal).lockFiles(rig.cwd))!
   const call = async (route: string) => {

@@ -75,7 +75,9 @@ t('a site gets another setup only for a name that it does not list', async () =>
   const ignore = (): void => undefined
   const setups: string[] = []
   const wire = openWire(far, {
-    onMessage: (one) => void (one.kind === 'setup' && setups.push(one.sites.join())),
+    onMessage: (one) => {
+      one.kind === 'setup' && setups.push(one.sites.join())
+    },
     onChannel: ignore,
     onClose: ignore,
   })

@@ -17,7 +17,9 @@ function startIn(ctx: Context, task: number, [program, ...args]: readonly string
   const env = { GRIDNODE_TRANCHE: `${process.pid}`, GRIDNODE_TASK_ID: `${task}` }
   const child = spawn(program!, args, { env, uid, cwd: '/', stdio: ['pipe', 'pipe', 'inherit'] })
   const closed = once(child, 'exit')
-  const kill = async (): Promise<void> => void (child.kill('SIGKILL') && (await closed))
+  const kill = async (): Promise<void> => {
+    child.kill('SIGKILL') && (await closed)
+  }
   ctx.after(kill)
   return { child, kill }
 }

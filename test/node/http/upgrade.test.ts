@@ -117,7 +117,8 @@ t(
     let received = ''
     socket.on('data', (data: string) => (received += data))
     await eventually(() => received.includes('1\r\n\n\r\n1\r\n\n\r\n'))
-    const ended = Promise.all([once(socket, 'close'), closed(await open())])
+    const other = await open()
+    const ended = Promise.all([once(socket, 'close'), closed(other)])
     for (const onEnd of watchers) onEnd()
     await ended
     assert.equal(received.endsWith('\r\n0\r\n\r\n'), false)

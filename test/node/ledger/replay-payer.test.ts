@@ -46,7 +46,10 @@ function replaysOf(log: { at: TestSite }, bounds: PayerBounds = payerBounds): Pa
       async *fetch(_site: SiteName, header: string) {
         const { path } = JSON.parse(header) as { path: string }
         const tile = parseTilePath(path)
-        if (!tile) return void (yield Uint8Array.of(0))
+        if (!tile) {
+          yield Uint8Array.of(0)
+          return
+        }
         const from = tile.index * tileWidth
         const entries = Array.from({ length: tile.width }, (_, at) =>
           Buffer.from(view(log.at).get('ledgerEntries', entryKey(from + at)) ?? ''),

@@ -168,7 +168,7 @@ t(
   },
 )
 
-t('the rows sum to the total, for any choice of columns', () => {
+t('the rows sum to the total, for any choice of columns', async () => {
   const word = fc.constantFrom('a', 'b', 'c')
   const record = fc.record({
     month: fc.constantFrom('2026-02', '2026-05'),
@@ -183,7 +183,7 @@ t('the rows sum to the total, for any choice of columns', () => {
     gib_s: fc.nat(),
     amount: fc.bigInt(0n, 1n << 50n),
   })
-  always(
+  await always(
     fc.property(fc.array(record), fc.subarray([...reportColumns]), (records, by) => {
       const { rows, total } = must(reportOf(records, { ...asked, by }))
       assert.equal(

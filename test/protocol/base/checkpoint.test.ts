@@ -69,7 +69,7 @@ t('rejects anything but three lines in canonical form', () => {
   for (const text of wrong) assert.refused(parseCheckpoint(text), 'malformed')
 })
 
-t('a formatted checkpoint parses back to the same origin, size and root hash', () => {
+t('a formatted checkpoint parses back to the same origin, size and root hash', async () => {
   const heads = fc.record(
     {
       origin: fc.stringMatching(/^[a-z0-9./-]{1,40}$/),
@@ -78,7 +78,7 @@ t('a formatted checkpoint parses back to the same origin, size and root hash', (
     },
     { noNullPrototype: true },
   )
-  always(
+  await always(
     fc.property(heads, (head) => {
       assert.equal(assert.accepted(parseCheckpoint(formatCheckpoint(head))), head)
     }),

@@ -189,8 +189,8 @@ t("a quorum requires the configured number of the policy's distinct witnesses", 
 
 t(
   'false timestamps from under a third of the witnesses cannot push time bounds past honest timestamps',
-  () => {
-    always(
+  async () => {
+    await always(
       fc.property(
         fc.integer({ min: 1, max: 13 }),
         fc.array(fc.nat(1_000), { minLength: 13, maxLength: 13 }),

@@ -71,8 +71,8 @@ t('inputs of the wrong length fail verification without throwing', () => {
   }
 })
 
-t('agrees with the noble library on correctly generated signatures', () => {
-  always(
+t('agrees with the noble library on correctly generated signatures', async () => {
+  await always(
     fc.property(bytes(32, 32), bytes(0, 200), (seed, message) => {
       const key = keyPairFromSeed(seed)
       assert.ok(sameBytes(key.publicKey, ed.getPublicKey(seed)))
@@ -175,7 +175,7 @@ t('reports why a key is rejected', () => {
   assert.match(detail(base.add(torsion(1)).toBytes()), /prime order/)
 })
 
-t('agrees with the noble library on random changes to crafted signatures', () => {
+t('agrees with the noble library on random changes to crafted signatures', async () => {
   const secret = scalar('secret')
   const cases = fc.record({
     inKey: fc.nat(1),
@@ -184,7 +184,7 @@ t('agrees with the noble library on random changes to crafted signatures', () =>
     bit: fc.nat(1023),
     flip: fc.boolean(),
   })
-  always(
+  await always(
     fc.property(cases, ({ bit, flip, ...how }) => {
       const made = crafted({ secret, ...how })
       const signature = flip && bit < 512 ? flipped(made.signature, bit) : made.signature
@@ -212,8 +212,8 @@ t('hashes strings as UTF-8, and multiple arguments as their concatenation', () =
   assert.ok(!Buffer.isBuffer(sha256('a')) && !Buffer.isBuffer(sha256('a', 'b')))
 })
 
-t('hexadecimal and base64 have exactly one encoding for each value', () => {
-  always(
+t('hexadecimal and base64 have exactly one encoding for each value', async () => {
+  await always(
     fc.property(bytes(0, 40), (value) => {
       assert.equal(fromHex(toHex(value)), value)
       assert.equal(fromBase64(toBase64(value)), value)

@@ -44,8 +44,8 @@ t('rejects the invalid vectors, with the reason', () => {
   }
 })
 
-t('an encoded value decodes to the same value', () => {
-  always(
+t('an encoded value decodes to the same value', async () => {
+  await always(
     fc.property(values, (value) => {
       const text = encode(value)
       assert.equal(assert.accepted(decode(text, bound)), value)
@@ -55,8 +55,8 @@ t('an encoded value decodes to the same value', () => {
   )
 })
 
-t('the order of keys in memory does not matter', () => {
-  always(
+t('the order of keys in memory does not matter', async () => {
+  await always(
     fc.property(fc.uniqueArray(key, { maxLength: 8 }), (keys) => {
       const forwards = Object.fromEntries(keys.map((name) => [name, 1]))
       const backwards = Object.fromEntries(keys.map((name) => [name, 1] as const).toReversed())
@@ -66,7 +66,7 @@ t('the order of keys in memory does not matter', () => {
   )
 })
 
-t('agrees with the reference parser on slightly mutated input', () => {
+t('agrees with the reference parser on slightly mutated input', async () => {
   const pieces = [
     '"',
     ',',
@@ -99,7 +99,7 @@ t('agrees with the reference parser on slightly mutated input', () => {
     cut: fc.nat(3),
     insert: fc.constantFrom('', ...pieces),
   })
-  always(
+  await always(
     fc.property(change, ({ value, at, cut, insert }) => {
       const text = encode(value)
       const start = text.length === 0 ? 0 : at % text.length

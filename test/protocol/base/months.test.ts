@@ -6,7 +6,7 @@ import { always, fc } from '../../property.ts'
 
 const t = suite('calendar month arithmetic')
 
-t('months match the calendar at every boundary', () => {
+t('months match the calendar at every boundary', async () => {
   for (let month = 0; month < 12 * 500; month++) {
     const first = Date.UTC(1970, month, 1)
     const name = new Date(first).toISOString().slice(0, 7)
@@ -16,7 +16,7 @@ t('months match the calendar at every boundary', () => {
     const [start, last] = [first, Date.UTC(1970, month + 1, 1) - 1]
     for (const at of [start, last]) assert.equal(isoTime(at), new Date(at).toISOString())
   }
-  always(
+  await always(
     fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) }), (epochMs) => {
       assert.equal(monthOf(epochMs), new Date(epochMs).toISOString().slice(0, 7))
       assert.equal(isoTime(epochMs), new Date(epochMs).toISOString())

@@ -168,11 +168,11 @@ t('throws when signing an invalid text or with an invalid key name', () => {
   )
 })
 
-t('any signed text round-trips, and arbitrary bytes are parsed or rejected', () => {
+t('any signed text round-trips, and arbitrary bytes are parsed or rejected', async () => {
   const line = fc
     .string({ unit: 'grapheme', maxLength: 10 })
     .filter((part) => !/\p{Cc}/u.test(part))
-  always(
+  await always(
     fc.property(fc.array(line, { minLength: 1, maxLength: 4 }), (parts) => {
       const said = `${parts.join('\n')}\n`
       assert.equal(opened(signNote(said, alice)).text, said)
@@ -185,7 +185,7 @@ t('any signed text round-trips, and arbitrary bytes are parsed or rejected', () 
     cut: fc.nat(2),
     insert: fc.string({ maxLength: 2 }),
   })
-  always(
+  await always(
     fc.property(change, ({ at, cut, insert }) => {
       const changed = note.slice(0, at) + insert + note.slice(at + cut)
       const parsed = parseNote(changed, bound)

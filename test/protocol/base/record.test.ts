@@ -34,7 +34,7 @@ t('known values round-trip', () => {
   for (const value of known) assert.equal(unpack(pack(value)), value)
 })
 
-t('any value that a record may hold round-trips', () => {
+t('any value that a record may hold round-trips', async () => {
   const keys = fc
     .oneof(fc.string({ maxLength: 4 }), fc.constantFrom('$', '$n', '$b', '$$n'))
     .filter((key) => key !== '__proto__')
@@ -50,7 +50,7 @@ t('any value that a record may hold round-trips', () => {
       fc.dictionary(keys, tie('value'), { maxKeys: 4, noNullPrototype: true }),
     ),
   })).value
-  always(
+  await always(
     fc.property(values, (value) => {
       const text = pack(value)
       assert.equal(unpack(text), value)

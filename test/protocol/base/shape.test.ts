@@ -162,7 +162,7 @@ t('the decoded value is a deep copy of the input', () => {
   assert.equal(value.lines[0]?.tags, ['b'])
 })
 
-t('encoding with unshape is the inverse of decoding', () => {
+t('encoding with unshape is the inverse of decoding', async () => {
   const line = fc.record(
     {
       kind: fc.constantFrom('cpu', 'gpu'),
@@ -180,7 +180,7 @@ t('encoding with unshape is the inverse of decoding', () => {
     },
     { requiredKeys: ['site', 'price', 'count', 'lines'], noNullPrototype: true },
   )
-  always(
+  await always(
     fc.property(orders, (input) => {
       const value = assert.accepted(shaped(order, input))
       assert.equal(unshape(value), input)

@@ -42,7 +42,7 @@ t('tile paths match the specification', () => {
   }
 })
 
-t('rejects noncanonical tile paths', () => {
+t('rejects noncanonical tile paths', async () => {
   const wrong = [
     '',
     'tile',
@@ -80,7 +80,7 @@ t('rejects noncanonical tile paths', () => {
     },
     { noNullPrototype: true },
   )
-  always(
+  await always(
     fc.property(tiles, (tile) => {
       assert.equal(parseTilePath(tilePath(tile)), tile)
     }),
@@ -168,9 +168,9 @@ t('a Merkle tree can be rebuilt from its tile files', () => {
   assert.equal(levels, [[], [], []])
 })
 
-t('bundles round-trip their entries, and malformed bundles are rejected', () => {
+t('bundles round-trip their entries, and malformed bundles are rejected', async () => {
   const entry = fc.uint8Array({ maxLength: 40 }).map((bytes) => new Uint8Array(bytes))
-  always(
+  await always(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 8 }), (entries) => {
       const bytes = encodeBundle(entries)
       assert.equal(assert.accepted(decodeBundle(bytes, entries.length)), entries)

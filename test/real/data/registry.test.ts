@@ -125,7 +125,11 @@ t(
     let waits = 0
     const limited = {
       client: limiting((_, user) => !user && waits === 0),
-      retries: openRetries({ sleep: async () => void waits++ }),
+      retries: openRetries({
+        sleep: async () => {
+          waits++
+        },
+      }),
     }
     for (const name of ['public/tool:1', 'lab/tool:1']) {
       assert.equal(

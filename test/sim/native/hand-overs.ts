@@ -58,7 +58,9 @@ export async function runHandOvers(seed: number, { trace, decide }: HandOverOpti
     failsAtOnce: () => kind === 'broken',
   }))
   let messages = 0
-  const sent = (): void => void messages++
+  const sent = (): void => {
+    messages++
+  }
   const federation = openFederation(sites, {
     seed,
     queueAheadPermille: 1_000,

@@ -5,8 +5,8 @@ import { always, fc } from '../../property.ts'
 
 const t = suite('deliberately failing soak property')
 
-t('fails for seeds that generate a number above 980', () => {
-  always(
+t('fails for seeds that generate a number above 980', async () => {
+  await always(
     fc.property(fc.nat(1_000), (number) => number <= 980),
     { numRuns: 2 },
   )

@@ -47,7 +47,9 @@ export function openPreflight(hosts: readonly string[]): Preflight {
   }
   return {
     end,
-    begin: (host) => void (refused.delete(host) && pending.add(host)),
+    begin: (host) => {
+      refused.delete(host) && pending.add(host)
+    },
     agree(host, isReady) {
       const { promise } = verdict
       if (!isReady) refused.add(host)

@@ -68,8 +68,9 @@ export function jobUses({ scan, lines, dialect, own }: JobText): JobUses {
   const variables = new Map<string, Origin>()
   const jobDirectories = new Map<string, Origin>()
   const paths = new Map<string, Origin>()
-  const note = (found: Map<string, Origin>, key: string, { file, line }: Origin): void =>
-    void (found.has(key) || found.set(key, { file, line }))
+  const note = (found: Map<string, Origin>, key: string, { file, line }: Origin): void => {
+    found.has(key) || found.set(key, { file, line })
+  }
   const isOutside = (path: string): boolean => !own.some((one) => isInside(path, one))
   const assigned = new Set(scan.scripts.flatMap((script) => certainAssignments(script.lines)))
   const isInherited = (name: string): boolean =>

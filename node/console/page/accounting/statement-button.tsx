@@ -77,8 +77,10 @@ export function StatementDialog({
   const issue = async ({ body }: Preview): Promise<void> => {
     const detail =
       body.verb === 'credit'
-        ? (await call('POST /v1/credit', { body: { site: body.site, limit: body.limit } }),
-          `the credit limit of ${body.site} was changed`)
+        ? (
+            await call('POST /v1/credit', { body: { site: body.site, limit: body.limit } }),
+            `the credit limit of ${body.site} was changed`
+          )
         : (await call('POST /v1/ledger/word', { body })).detail
     onClose()
     onRecorded(detail)

@@ -22,7 +22,9 @@ export async function fill(
 ): Promise<() => Promise<void>> {
   const cores = centerCores - longJobCores - freeCores
   const id = await start(site, { name: 'filler', cores, minutes })
-  return async () => void (await site.user('bob').run(`${schedulerOf(site).cancel} ${id}`))
+  return async () => {
+    await site.user('bob').run(`${schedulerOf(site).cancel} ${id}`)
+  }
 }
 
 /** A longer dependent job would delay the start that Slurm predicts, and so the host's bids [BID-16]. */

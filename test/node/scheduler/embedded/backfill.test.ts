@@ -69,7 +69,7 @@ function promised(total: number, running: readonly RunningTask[], first: QueueEn
   return Infinity
 }
 
-t('never delays the first waiting task, and never overcommits', () => {
+t('never delays the first waiting task, and never overcommits', async () => {
   const total = 8
   const cores = fc.integer({ min: 1, max: total })
   const time = fc.integer({ min: 1, max: 100 })
@@ -78,7 +78,7 @@ t('never delays the first waiting task, and never overcommits', () => {
     maxLength: 6,
   })
   const holdings = fc.array(fc.tuple(cores, time), { maxLength: 6 })
-  always(
+  await always(
     fc.property(holdings, entries, (held, asked) => {
       const running: RunningTask[] = []
       let used = 0
@@ -139,10 +139,10 @@ t(
   },
 )
 
-t('never overcommits before, during or after reservations', () => {
+t('never overcommits before, during or after reservations', async () => {
   const [cores, time] = [fc.integer({ min: 1, max: 4 }), fc.integer({ min: 1, max: 50 })]
   const bookings = fc.array(fc.tuple(cores, time, time), { minLength: 1, maxLength: 2 })
-  always(
+  await always(
     fc.property(bookings, fc.array(fc.tuple(cores, time, cores)), (booked, asked) => {
       const spans = booked.map(([size, start, length]) => booking(size, start, start + length))
       const queue = asked.map(([size, walltimeMs, count]) => entry(size, walltimeMs, count))

@@ -112,7 +112,7 @@ const by: Readonly<Record<string, (a: Job, b: Job) => number>> = {
   age,
 }
 
-t('a cached list equals a full scan of all jobs', () => {
+t('a cached list equals a full scan of all jobs', async () => {
   const asked = fc.record({
     kind: fc.constantFrom(undefined, 'open', 'failed', 'done', 'cancelled'),
     like: fc.constantFrom(undefined, 'l', 'bl?st'),
@@ -130,7 +130,7 @@ t('a cached list equals a full scan of all jobs', () => {
       { state: 'auctioning,cancelled' },
     ),
   })
-  always(
+  await always(
     fc.property(fc.array(change, { maxLength: 60 }), asked, (changes, query) => {
       const keys = users.map((user) => [keyOf(user, 0), { user, state: 'good' }] as const)
       const tables: Tables = new Map([['keys', new Map<string, unknown>(keys)]])

@@ -45,9 +45,9 @@ function mapOf(tasks: readonly State[], fields: number) {
   return taskMap(tables, job, fields)
 }
 
-t('each cell shows the worst state of its tasks', () => {
+t('each cell shows the worst state of its tasks', async () => {
   const tasks = fc.array(fc.constantFrom(...states), { minLength: 6, maxLength: 40 })
-  always(
+  await always(
     fc.property(tasks, fc.integer({ min: 1, max: 12 }), (all, fields) => {
       const map = mapOf(all, fields)
       const parts = Array.from({ length: Math.ceil(all.length / map.tasksEach) }, (_, at) =>

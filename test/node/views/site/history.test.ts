@@ -36,7 +36,11 @@ function opened(ctx: Context, path = join(ctx.tmp(), 'history'), own?: () => Own
     path,
     now: () => state.nowMs,
     sample: () => state.samples,
-    logger: { warn: () => void state.warned++ },
+    logger: {
+      warn: () => {
+        state.warned++
+      },
+    },
     ...(own && { own }),
   })
   ctx.after(() => history.stop())

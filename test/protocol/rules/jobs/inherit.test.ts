@@ -141,7 +141,9 @@ t(
     const [a, b] = ['a', 'b'].map((name) => ran(sent, [], (at) => void (at['f'] = name)))
     assert.equal(files(sent, [a!, b!]), { f: 'a', [`f.${beside(b!)}`]: 'b' })
     assert.equal(files({ f: 'edited' }, [a!]), { f: 'edited', [`f.${beside(a!)}`]: 'a' })
-    const gone = ran(sent, [], (at) => void delete at['f'])
+    const gone = ran(sent, [], (at) => {
+      delete at['f']
+    })
     assert.equal(files({ f: 'edited' }, [gone]), { f: 'edited' })
     const tasks = ['1', '2', '3'].map((name) => ({
       ...ran(sent, [], (at) => void (at['f'] = name)),
@@ -205,7 +207,9 @@ t('the creation and deletion of empty directories is inherited', () => {
 t('[INHERIT-1] a change overrides the deletion by another parent, in either order', () => {
   const sent = { f: '0' }
   const both = [
-    ran(sent, [], (at) => void delete at['f']),
+    ran(sent, [], (at) => {
+      delete at['f']
+    }),
     ran(sent, [], (at) => void (at['f'] = '1')),
   ]
   assert.equal([files(sent, both), files(sent, both.toReversed())], [{ f: '1' }, { f: '1' }])

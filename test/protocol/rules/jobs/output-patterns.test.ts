@@ -136,8 +136,8 @@ const pattern = fc
   )
   .map(([names, isDirectory]) => names.join('/') + (isDirectory ? '/' : ''))
 
-t('matching agrees with the reference implementation', () => {
-  always(
+t('matching agrees with the reference implementation', async () => {
+  await always(
     fc.property(
       fc.array(pattern, { minLength: 1, maxLength: 4 }),
       fc.array(path),

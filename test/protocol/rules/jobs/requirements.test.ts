@@ -249,7 +249,7 @@ requirements('every built-in attribute of an offer can be used in an expression'
   }
 })
 
-requirements('any string compiles or is rejected, and evaluation is deterministic', () => {
+requirements('any string compiles or is rejected, and evaluation is deterministic', async () => {
   const piece = fc.constantFrom(
     'cores_total',
     'os',
@@ -293,7 +293,7 @@ requirements('any string compiles or is rejected, and evaluation is deterministi
     '\\',
     '\0',
   )
-  always(
+  await always(
     fc.property(fc.array(piece, { maxLength: 14 }), (pieces) => {
       const text = pieces.join('')
       const compiled = compileRequirement(text)
@@ -345,7 +345,7 @@ interface Random<Value> {
   readonly value: Value
 }
 
-requirements('random expressions evaluate to the same value as in JavaScript', () => {
+requirements('random expressions evaluate to the same value as in JavaScript', async () => {
   const { integer } = fc.letrec<{ integer: Random<bigint>; truth: Random<boolean> }>((tie) => ({
     integer: fc.oneof(
       { depthSize: 'medium', maxDepth: 4 },
@@ -392,7 +392,7 @@ requirements('random expressions evaluate to the same value as in JavaScript', (
       tie('truth').map(({ text, value }) => ({ text: `!${text}`, value: !value })),
     ),
   }))
-  always(
+  await always(
     fc.property(integer, ({ text, value }) => {
       const compiled = compileRank(text)
       // Expressions that are too deep or too long are rejected; other tests cover that.

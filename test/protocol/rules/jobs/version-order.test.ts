@@ -24,9 +24,9 @@ t('real-world versions sort in the expected order', () => {
   assert.equal(compareVersions('1.02', '1.2'), 0)
 })
 
-t('the comparison is a total order', () => {
+t('the comparison is a total order', async () => {
   const text = fc.stringMatching(/^[0-9a.~-]{0,8}$/)
-  always(
+  await always(
     fc.property(text, text, text, (a, b, c) => {
       assert.equal(Math.sign(compareVersions(a, b)), -Math.sign(compareVersions(b, a)) + 0)
       if (compareVersions(a, b) <= 0 && compareVersions(b, c) <= 0) {

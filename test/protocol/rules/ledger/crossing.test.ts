@@ -511,15 +511,18 @@ function drain(pair: Pair): void {
   }
 }
 
-t('each site accepts every statement that its peer may issue, and the ledgers converge', () => {
-  always(
-    fc.property(fc.nat(), (seed) => void walk(seed, 500)),
-    {
-      numRuns: 20,
-      endOnFailure: true,
-    },
-  )
-})
+t(
+  'each site accepts every statement that its peer may issue, and the ledgers converge',
+  async () => {
+    await always(
+      fc.property(fc.nat(), (seed) => void walk(seed, 500)),
+      {
+        numRuns: 20,
+        endOnFailure: true,
+      },
+    )
+  },
+)
 
 t('the randomized test issues every kind of statement', () => {
   const said = new Map<string, number>()

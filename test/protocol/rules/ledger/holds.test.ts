@@ -342,13 +342,13 @@ function wordFor(
 
 t(
   'statements that cross in transit after the final usage leave both ledgers in the same state',
-  () => {
+  async () => {
     let done = 0
     const step = fc.record({
       what: fc.integer({ min: 0, max: 11 }),
       amount: fc.oneof(fc.constantFrom(0, 100_000, 500_000), fc.integer({ min: 0, max: 500_000 })),
     })
-    always(
+    await always(
       fc.property(fc.array(step, { minLength: 4, maxLength: 24 }), (steps) => {
         const all = claimed()
         const { home, host } = all.deal

@@ -24,8 +24,8 @@ t('a price is computed with one division, rounded down', () => {
 
 t(
   'the maximum cost of a resource request is at least the price of any usage within that request',
-  () => {
-    always(
+  async () => {
+    await always(
       fc.property(
         rates,
         factor,
@@ -49,8 +49,8 @@ t(
   },
 )
 
-t('a price never decreases as usage grows, and equals the exact amount rounded down', () => {
-  always(
+t('a price never decreases as usage grows, and equals the exact amount rounded down', async () => {
+  await always(
     fc.property(
       rates,
       factor,

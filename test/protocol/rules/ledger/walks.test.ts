@@ -218,8 +218,8 @@ function audit(at: TestSite): LogSummary {
 
 t(
   'for random statements, account totals stay consistent, ledgers converge, and the audit finds no error',
-  () => {
-    always(
+  async () => {
+    await always(
       fc.property(fc.nat(), (seed) => void walkThrough(stepsFrom(seed))),
       {
         numRuns: 15,

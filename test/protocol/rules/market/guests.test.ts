@@ -33,28 +33,31 @@ t('[GUEST-1] a task must end within the permitted hours, and a refusal states th
   assert.equal(guestBlocker({ ...rules, hours: [] }, 10 ** 7, at(1, 12)), undefined)
 })
 
-t('[GUEST-1] a random task that is allowed to start never runs outside the permitted hours', () => {
-  always(
-    fc.property(
-      fc.nat(7 * 24 * 60 - 1),
-      fc.integer({ min: 1, max: 4 * 86_400 }),
-      (minute, walltime) => {
-        const now = at(0, 0, minute)
-        const startBy = guestStartBy(rules, walltime, now)!
-        assert.equal(guestBlocker(rules, walltime, now) === undefined, startBy >= now)
-        if (startBy < now) return
-        for (const start of [now, startBy]) {
-          for (let passed = 0; passed <= walltime; passed += 900) {
-            const moment = start + Math.min(passed, walltime) * 1_000
-            assert.equal(
-              guestSpan(rules, moment).fromEpochMs,
-              moment,
-              'the time is within guest hours',
-            )
+t(
+  '[GUEST-1] a random task that is allowed to start never runs outside the permitted hours',
+  async () => {
+    await always(
+      fc.property(
+        fc.nat(7 * 24 * 60 - 1),
+        fc.integer({ min: 1, max: 4 * 86_400 }),
+        (minute, walltime) => {
+          const now = at(0, 0, minute)
+          const startBy = guestStartBy(rules, walltime, now)!
+          assert.equal(guestBlocker(rules, walltime, now) === undefined, startBy >= now)
+          if (startBy < now) return
+          for (const start of [now, startBy]) {
+            for (let passed = 0; passed <= walltime; passed += 900) {
+              const moment = start + Math.min(passed, walltime) * 1_000
+              assert.equal(
+                guestSpan(rules, moment).fromEpochMs,
+                moment,
+                'the time is within guest hours',
+              )
+            }
           }
-        }
-      },
-    ),
-    { numRuns: 1_000 },
-  )
-})
+        },
+      ),
+      { numRuns: 1_000 },
+    )
+  },
+)

@@ -26,8 +26,8 @@ const lanes = fc.record({
 
 t(
   "[AWARD-5] a host's share is the number of tasks it can finish within the optimal makespan",
-  () => {
-    always(
+  async () => {
+    await always(
       fc.property(
         fc.integer({ min: 1, max: 40 }),
         fc.array(lanes, { minLength: 1, maxLength: 4 }),

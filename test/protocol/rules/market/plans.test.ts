@@ -136,10 +136,10 @@ t(
   },
 )
 
-t('[QUOTE-6] in any order of sites, all tasks are placed within the quoted cost', () => {
+t('[QUOTE-6] in any order of sites, all tasks are placed within the quoted cost', async () => {
   const site = fc.record({ cap: fc.integer({ min: 0, max: 5 }), planned: fc.nat({ max: 4 }) })
   const order = fc.array(fc.nat({ max: 2 }), { maxLength: 40 })
-  always(
+  await always(
     fc.property(fc.array(site, { minLength: 1, maxLength: 3 }), order, (terms, turns) => {
       const sites = terms.map(({ cap, planned }) => ({
         taskCap: microcredits(BigInt(cap)),
@@ -249,7 +249,7 @@ function slowSearch(sites: readonly Terms[], wish: PlanConstraint): Found[] {
     .filter((one, at, all) => at === 0 || JSON.stringify(one) !== JSON.stringify(all[at - 1]))
 }
 
-t('[QUOTE-2] [QUOTE-3] the plans match an exhaustive search of all splits', () => {
+t('[QUOTE-2] [QUOTE-3] the plans match an exhaustive search of all splits', async () => {
   const small = (min: number, max: number): fc.Arbitrary<number> => fc.integer({ min, max })
   const site = fc.record({
     cap: small(0, 5),
@@ -266,7 +266,7 @@ t('[QUOTE-2] [QUOTE-3] the plans match an exhaustive search of all splits', () =
     tasksAtOnce: small(0, 3),
     deadlineSeconds: fc.option(small(1, 20), { nil: undefined }),
   })
-  always(
+  await always(
     fc.property(fc.array(site, { minLength: 1, maxLength: 4 }), wish, (sites, said) => {
       const { deadlineSeconds, ...rest } = said
       const asked = wishOf({ ...rest, ...(deadlineSeconds !== undefined && { deadlineSeconds }) })

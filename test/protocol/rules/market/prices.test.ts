@@ -88,10 +88,10 @@ t("the first row that matches the task's home, hour, GPUs and size applies", () 
 
 t(
   "a task's GPU cost is folded into its core-hour rate, with an error below one microcredit per core-hour",
-  () => {
+  async () => {
     assert.equal(ratesFor(byDefault, { cores: 4, gpus: 1 }).core_hour, credits(8))
     assert.equal(ratesFor(byDefault, { cores: 4, gpus: 0 }).core_hour, credits(3))
-    always(
+    await always(
       fc.property(
         fc.bigInt(0n, 10n ** 12n),
         fc.bigInt(0n, 10n ** 12n),
@@ -181,8 +181,8 @@ function isIn(hours: readonly string[] | undefined, nowMs: number, offset: numbe
   })
 }
 
-t('random price lists match a reference that checks every quarter of an hour', () => {
-  always(
+t('random price lists match a reference that checks every quarter of an hour', async () => {
+  await always(
     fc.property(drawnList, fc.nat(7 * 96 - 1), (list, quarter) => {
       const slow = (now: number): PriceRow =>
         list.rows.find(({ hours }) => isIn(hours, now, list.offset_minutes))!

@@ -21,7 +21,7 @@ const pieces = [
   ' ~/x ', '"~"',
 ]
 
-t('quotes, variables, braces and command substitutions expand as in bash', (ctx) => {
+t('quotes, variables, braces and command substitutions expand as in bash', async (ctx) => {
   const home = ctx.tmp()
   const line = fc.array(fc.constantFrom(...pieces), { maxLength: 6 }).map((all) => all.join(''))
   const property = fc.property(fc.array(line, { minLength: 1, maxLength: 8 }), (lines) => {
@@ -35,5 +35,5 @@ t('quotes, variables, braces and command substitutions expand as in bash', (ctx)
       output.split('\0').slice(0, -1),
     )
   })
-  always(property, { numRuns: 40 })
+  await always(property, { numRuns: 40 })
 })
