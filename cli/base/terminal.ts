@@ -105,8 +105,8 @@ function keyboardOf(standardInput: () => NodeJS.ReadStream): Keyboard {
     },
     onBytes(listener, onEnd) {
       const stream = standardInput()
-      const onData = (bytes: Buffer): void => {
-        const taken = listener(bytes)
+      const onData = (data: Buffer | string): void => {
+        const taken = listener(typeof data === 'string' ? Buffer.from(data) : data)
         if (!taken) return
         stream.pause()
         void taken.then(() => stream.listeners('data').includes(onData) && stream.resume())
