@@ -18,7 +18,6 @@ import { addCount } from '../system/add-count.ts'
 import { clock } from '../system/clock.ts'
 import { deflated } from '../system/precompressed.ts'
 import { movePiece } from './body-buffers.ts'
-import { canReadInThread, readInThread } from './body-thread.ts'
 import type { FileStream } from './endpoint.ts'
 import { firstBytes, selectRange } from './range.ts'
 import {
@@ -77,11 +76,6 @@ export async function readBody(
     if (user !== undefined) addCount(budget.bytesByUser[kind], user, count)
   }
   try {
-    if (into && canReadInThread(request) && !checkBudget(budget, user, kind, stated)) {
-      take(stated)
-      if (await readInThread(request, into)) return ok(into)
-      take(-stated)
-    }
     for await (const chunk of request.iterator({ destroyOnReturn: false })) {
       const piece = chunk as Buffer
       const offset = bytes

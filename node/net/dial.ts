@@ -127,7 +127,7 @@ export function openDialer(
       return transports.dial(route.address, {
         signal,
         onProgress: ({ type }) => {
-          type === handshakeStarted && onContact()
+          if (type === handshakeStarted) onContact()
         },
       })
     }

@@ -31,7 +31,7 @@ export function openTickets(validMs: number): Tickets {
   const allow: Tickets['allow'] = (ticket, onConnection) => {
     valid.set(ticket, onConnection)
     return () => {
-      valid.get(ticket) === onConnection && valid.delete(ticket)
+      if (valid.get(ticket) === onConnection) valid.delete(ticket)
     }
   }
   return {

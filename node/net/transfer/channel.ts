@@ -144,7 +144,7 @@ function connectTo(
   }
   const socket = connect({ ...options, socket: target })
   socket.on('data', (bytes: Buffer) => {
-    inbox.push(bytes) || socket.pause()
+    if (!inbox.push(bytes)) socket.pause()
   })
   socket.once('close', () => target.destroy())
   return socket

@@ -84,7 +84,7 @@ export class StripedSender {
   async serveCredits(socket: Socket): Promise<void> {
     const [{ bounds, count }, inbox] = [this.#options, openInbox()]
     socket.setNoDelay().on('data', (bytes: Buffer) => {
-      inbox.push(bytes) || socket.pause()
+      if (!inbox.push(bytes)) socket.pause()
     })
     const [from, to] = [openReadingPipe({ socket, inbox }, bounds), openWritingPipe(socket, bounds)]
     count('creditChannelsServed')

@@ -6,7 +6,6 @@ import { Agent, request as open, type ClientRequest, type IncomingMessage } from
 import { connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { socketGate } from '../../../node/http/authentication.ts'
-import { canReadInThread } from '../../../node/http/body-thread.ts'
 import { startServer, type ApiBounds, type ApiServer } from '../../../node/http/server.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
@@ -432,13 +431,12 @@ t(
 )
 
 t(
-  '[BULK-4] a chunk that another thread reads is verified, and its client may stall or leave',
+  'a full chunk is verified, and its client may stall or leave',
   async (ctx) => {
     const { ask, begin, server, log } = await run(ctx, { stopMs: 1 })
     const chunk = Buffer.alloc(limits.chunkBytes, 'content')
     const target = `/v1/chunks/${sha256Hex(chunk)}`
-    const headers = { connection: 'close', 'content-length': chunk.length }
-    await eventually(() => canReadInThread({ method: 'PUT', headers, socket: {} } as never))
+    const headers = { 'content-length': chunk.length }
     const half = async (): Promise<ClientRequest> => {
       const sent = begin('PUT', target, headers).on('error', () => {})
       await new Promise((resolve) => sent.write(chunk.subarray(0, chunk.length / 2), resolve))

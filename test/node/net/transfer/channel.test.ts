@@ -23,7 +23,7 @@ const never = new AbortController().signal
 async function openPort(ctx: Context, bounds: NetBounds = netBounds) {
   const others: number[] = []
   const server: Server = createServer((socket: Socket) => {
-    socket.once('data', (bytes) => {
+    socket.once('data', (bytes: Buffer) => {
       others.push(bytes[0]!)
       socket.destroy()
     })

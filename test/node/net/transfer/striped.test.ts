@@ -77,8 +77,9 @@ t(
         const socket = way > 0 && createConnection(endpoint)
         if (socket) await once(socket, 'connect')
         if (socket && way === 2) forwarded.push(socket)
-        const target =
-          socket && (way === 1 ? socket : Duplex.from({ readable: socket, writable: socket }))
+        // The declared type of `Duplex.from` lacks the documented pair of Node streams.
+        const pair = { readable: socket, writable: socket } as never
+        const target = socket && (way === 1 ? socket : Duplex.from(pair))
         channels.push(await connect(target || endpoint, { signal, onContact: () => {} }))
       },
     })
