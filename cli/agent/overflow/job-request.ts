@@ -9,11 +9,7 @@ import {
   type SlurmJob,
 } from '../../../node/overflow/slurm-job.ts'
 import type { SlurmFacts } from '../../../protocol/handling/job-facts.ts'
-import {
-  arrayTaskVariable,
-  homeIdVariable,
-  pbsIdVariable,
-} from '../../../protocol/rules/jobs/carried-fields.ts'
+import { arrayTaskVariable, pbsIdVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { isSlurmLauncherSetting } from '../../../protocol/rules/jobs/job-variables.ts'
 import { readQueue, type EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
 import type { Launch } from './spool.ts'
@@ -96,10 +92,7 @@ function exportedNames(env: Variables): string | undefined {
   return [...(isWhole ? ['ALL'] : []), ...own].join(',') || 'NONE'
 }
 
-/**
- * COMPAT(0.5) The task sees the IDs and the name that the job has at its home. The host derives SLURM_JOB_ID from
- * the job's number: up to version 0.5.0, its srun would take a value that is sent for a job of its own.
- */
+/** The task sees the IDs and the name that the job has at its home. SLURM_JOB_ID is the job's number. */
 export function identityVariables(
   { fields }: Pick<SlurmJob, 'fields'>,
   env: Variables,
@@ -109,23 +102,11 @@ export function identityVariables(
   return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
     .filter(([name]) => isSent(name))
     .map(([name, value]) => ({ name: name === 'PBS_JOBID' ? pbsIdVariable : name, value }))
-    .concat({ name: homeIdVariable, value: fields.JobID }, arrayTaskVariables(fields))
+    .concat(arrayTaskVariables(fields))
 }
 
 export function arrayTaskVariables({ ArrayJobID, ArrayTaskID }: SlurmJob['fields']) {
   return ArrayTaskID ? [{ name: arrayTaskVariable, value: `${ArrayJobID}_${ArrayTaskID}` }] : []
-}
-
-/**
- * COMPAT(0.4) Hosts up to version 0.4.0 do not know a job's number, so a shell script that uses its ID sets it
- * before its first command. No line is added, so that line numbers in error messages stay correct.
- */
-export function withHomeId(script: string): string {
-  const isShell = /^#!.*\b(ba|da|k|z)?sh\b/.test(script)
-  const mayCopyItself = /\$\{?(0|BASH_SOURCE)/.test(script)
-  if (!isShell || mayCopyItself || !/SLURM_JOB_?ID/.test(script)) return script
-  const assignments = `export SLURM_JOB_ID=$${homeIdVariable} SLURM_JOBID=$${homeIdVariable}; `
-  return script.replace(/^(?=[ \t]*[^\s#])/m, () => assignments)
 }
 
 /** Returns a variable of another scheduler that the script uses, and that not every host can set. */

@@ -41,7 +41,6 @@ import {
   submittersVariables,
   unsendableVariable,
   recordFacts,
-  withHomeId,
 } from './job-request.ts'
 import { polledPartitions } from './nextflow.ts'
 import { arrayOutputs, outputPattern } from './output-files.ts'
@@ -95,8 +94,8 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   const { root, handling } = examinedFor(agent, candidate) ?? (await examine(agent, plan))
   const layers = optionLayers({ site, user: defaultOptions(plan.env), script: batch.options })
   const { queue: _, ...merged } = (await withSiteNames(context, layers)).merged
-  // The daemon must find the sites that could take the job with its shortest limit. COMPAT(0.6) The
-  // plan keeps the whole limit, because an agent of that version would not return the job.
+  // The daemon must find the sites that could take the job with its shortest limit. The plan keeps the
+  // whole limit, from which each quote derives the one that a sibling gets [NATIVE-17].
   const shortest = unstatedLimit && {
     walltimeSeconds: Math.min(unstatedSecondsMin, unstatedLimit.seconds ?? Infinity),
   }
@@ -160,7 +159,7 @@ export async function planOf(
   const context = { ...agent.context, terminal: { ...terminal, env, cwd: directory, err } }
   const text = scriptText(launch.script)
   const request = sbatchArguments(job, launch.env, candidate.homeQueue)
-  const polled = await partitionsThatHide(agent, candidate, launch)
+  const polled = partitionsThatHide(agent, candidate, launch)
   const facts = factsOf({ job, launch }, { script: text?.text, request, site, polled })
   const info = facts.options.sites?.length
     ? await agent.context.client().call('GET /v1/info')
@@ -173,7 +172,7 @@ export async function planOf(
   const { environment = [] } = understood('slurm', [], script).options
   const signals = environment.filter(({ name }) => name === signalVariable)
   const { job: read } = await readBatchScript(context, 'slurm', request, {
-    script: withHomeId(script),
+    script,
     command: job.fields.Command || '(null)',
     options: {
       ...gridOptions(script),
@@ -232,19 +231,15 @@ function unstatedLimitOf(
 }
 
 /** [FORWARD-11] A job without a compute partition would be hidden at home too, in the default one. */
-async function partitionsThatHide(
-  { context, partition, slurm }: Planner,
+function partitionsThatHide(
+  { context, partition }: Planner,
   { hasComputePartition }: Candidate,
   launch: Launch,
-): Promise<string | undefined> {
+): string | undefined {
   const polled =
     hasComputePartition && polledPartitions(launch, context.terminal.env['HOME'] ?? '/')
   if (!polled) return undefined
-  // COMPAT(0.5) With that version's lines in slurm.conf, proxies run in the overflow partition.
-  const names = (await slurm.partitions()).map(({ name }) => name)
-  const proxies = proxyPartitionOf({ partition })
-  const running = names.includes(partition) && !names.includes(proxies) ? partition : proxies
-  return polled.split(',').includes(running) ? undefined : polled
+  return polled.split(',').includes(proxyPartitionOf({ partition })) ? undefined : polled
 }
 
 /** [HANDLE-1] */

@@ -5,7 +5,6 @@ import {
   submittersVariables,
   identityVariables,
   unsendableVariable,
-  withHomeId,
 } from '../../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../../cli/agent/overflow/partitions.ts'
 import { commentWith, parseJobs } from '../../../../node/overflow/slurm-job.ts'
@@ -59,12 +58,7 @@ t('[FORWARD-5] what only this cluster provides keeps a job here', () => {
 t('[FORWARD-2] the variables of a PBS script are sent, or keep the job here', () => {
   const env = { PBS_O_WORKDIR: '/w', PBS_JOBID: '7', SLURM_JOB_ID: '7', SLURM_JOBID: '7' }
   const sent = identityVariables(jobWith({}), env).map(({ name }) => name)
-  assert.equal(sent, [
-    'PBS_O_WORKDIR',
-    'GRIDNODE_PBS_JOBID',
-    'SLURM_JOB_NAME',
-    'GRIDNODE_SLURM_JOB_ID',
-  ])
+  assert.equal(sent, ['PBS_O_WORKDIR', 'GRIDNODE_PBS_JOBID', 'SLURM_JOB_NAME'])
   assert.equal(unsendableVariable('cd $PBS_O_WORKDIR; echo $LSB_JOBID', env), undefined)
   assert.equal(unsendableVariable('mkdir $PBS_JOBID', env), 'PBS_JOBID')
 })
@@ -79,18 +73,6 @@ t("[VAR-10] Slurm's settings for mpirun stay here, and the owner's are sent", ()
   const own = { HYDRA_BOOTSTRAP: 'ssh', OMPI_MCA_btl: 'self' }
   const slurms = { I_MPI_HYDRA_BOOTSTRAP: 'slurm', PRTE_MCA_plm_slurm_args: '--external-launcher' }
   assert.equal(submittersVariables({ ...own, ...slurms }), own)
-})
-
-t('[VAR-10] only a shell script that uses its ID sets it, on the line of its first command', () => {
-  const lines = withHomeId('#!/bin/bash\n#GRID -v\n\n  echo $SLURM_JOB_ID\n').split('\n')
-  assert.equal(lines.slice(0, 3), ['#!/bin/bash', '#GRID -v', ''])
-  assert.match(lines[3]!, /^export SLURM_JOB_ID=.*; {3}echo \$SLURM_JOB_ID$/)
-  for (const script of [
-    '#!/bin/tcsh\necho $SLURM_JOB_ID',
-    '#!/bin/sh\ncp $0 $SLURM_JOB_ID',
-    '#!/bin/sh\nid',
-  ])
-    assert.equal(withHomeId(script), script)
 })
 
 t("[FORWARD-3] the owner's comment stays, whatever it contains", () => {
