@@ -19,7 +19,6 @@ import type {
 } from '@libp2p/interface'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'
-import { tls } from '@libp2p/tls'
 import { yamux } from '@libp2p/yamux'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { createLibp2p } from 'libp2p'
@@ -66,9 +65,8 @@ export function stackOf(bounds: NetBounds) {
         outboundSocketInactivityTimeout: socketIdleMs,
       }),
     ],
-    // The dialing side prefers the first. TLS certificates have a start of validity, so TLS fails
-    // if two clocks differ by more than an hour. Noise does not depend on clocks.
-    connectionEncrypters: [withJoinedWrites(noise()), tls()],
+    // Unlike TLS, whose certificates have a start of validity, Noise does not depend on clocks.
+    connectionEncrypters: [withJoinedWrites(noise())],
     streamMuxers: [
       yamux({
         keepAliveInterval: muxerKeepAliveMs,
