@@ -2,6 +2,7 @@
 
 import type { ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { version } from '../../node/system/version.ts'
 import type { ApiError } from '../../protocol/api/jobs.ts'
 import {
   listingCoding,
@@ -9,6 +10,7 @@ import {
   streamErrorHeader,
   type StreamError,
 } from '../../protocol/api/route-request.ts'
+import { anyVersion, versionHeader } from '../../protocol/api/version-check.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {
@@ -25,6 +27,8 @@ export interface Call {
   readonly isStream?: boolean
   /** The request is one of many, so a local connection is worth keeping open. */
   readonly isPooled?: boolean
+  /** [VERSION-1] A daemon of any version may respond. */
+  readonly acceptsAnyVersion?: boolean | undefined
 }
 
 /** How one attempt of a request reaches the daemon. */
@@ -78,6 +82,7 @@ export async function requestStream(carrier: Carrier, call: Call): Promise<Incom
       ...(call.signal ? { signal: call.signal } : {}),
       headers: {
         [streamErrorHeader]: '1',
+        [versionHeader]: versionOf(call),
         ...carrier.headers,
         ...call.headers,
         ...(call.body ? { 'content-length': call.body.length } : {}),
@@ -107,7 +112,7 @@ export async function requestBody(carrier: Carrier, call: Call): Promise<Buffer>
 export async function requestUpgrade(carrier: Carrier, call: Call): Promise<Duplex> {
   const { openWebSocket, UpgradeRefused } = await import('../../node/web/websocket.ts')
   const url = `http://localhost${carrier.prefix}${call.path}`
-  const { headers } = carrier
+  const headers = { ...carrier.headers, [versionHeader]: versionOf(call) }
   try {
     return await openWebSocket(await carrier.connect(), { url, headers, signal: call.signal })
   } catch (error) {
@@ -116,6 +121,10 @@ export async function requestUpgrade(carrier: Carrier, call: Call): Promise<Dupl
     const isLost = !(error instanceof CommandFailure) && (code === 'broken' || code === 'timeout')
     throw isLost ? new ConnectionLost() : error
   }
+}
+
+function versionOf({ acceptsAnyVersion }: Call): string {
+  return acceptsAnyVersion ? anyVersion : version
 }
 
 function refusalOf(status: number, text: string): CommandFailure {
@@ -129,8 +138,7 @@ function refusalOf(status: number, text: string): CommandFailure {
     }
     return failure(
       'malformed',
-      `unexpected response from the daemon (status ${status}): ${text.slice(0, 200)}. Run ` +
-        "'gridnode version' to check for a version mismatch.",
+      `unexpected response from the daemon (status ${status}): ${text.slice(0, 200)}`,
     )
   }
 }

@@ -1,0 +1,51 @@
+// [VERSION-1] Decides whether a daemon serves one of gridnode's own programs: a command, an agent, a
+// command server or the overflow service. Both must have the same major and minor version. Any
+// other client of the API, such as a portal, states no version and is always served.
+
+import { streamErrorHeader } from './route-request.ts'
+
+/** Has the program's version in a request, and the daemon's in the response to that request. */
+export const versionHeader = 'gridnode-version'
+
+/** Replaces the program's version in a request that must work during an upgrade. */
+export const anyVersion = '*'
+
+type Headers = Readonly<Record<string, unknown>>
+
+export interface Versions {
+  readonly program: string | undefined
+  readonly daemon: string | undefined
+}
+
+/** Returns undefined if the daemon serves the request. */
+export function versionRefusal(
+  { url = '', headers }: { readonly url?: string | undefined; readonly headers: Headers },
+  daemon: string,
+): { readonly reason: 'other_version' | 'stopping'; readonly detail: string } | undefined {
+  const stated = headers[versionHeader]
+  const program = typeof stated === 'string' ? stated : undefined
+  const isOwnProgram = program !== undefined || streamErrorHeader in headers
+  const detail = isOwnProgram ? versionConflict({ program, daemon }) : undefined
+  if (detail === undefined) return undefined
+  // A program that states no version takes an unknown code for a final rejection of its work, but
+  // keeps that work through an outage. Only its long poll fails for good, which ends the program.
+  const isFinal = program !== undefined || url.includes('/v1/batch/changes')
+  return { reason: isFinal ? 'other_version' : 'stopping', detail }
+}
+
+/** Returns the message for the user, or undefined if the two work together. */
+export function versionConflict({ program, daemon }: Versions): string | undefined {
+  const series = seriesOf(daemon)
+  if (program === anyVersion || (series !== undefined && series === seriesOf(program)))
+    return undefined
+  const named = (version: string | undefined): string =>
+    seriesOf(version) === undefined ? 'another version' : `version ${version}`
+  return (
+    `this program has ${named(program)} of gridnode, but the daemon has ${named(daemon)}; ` +
+    'upgrade the older one and start it again. No job is affected.'
+  )
+}
+
+function seriesOf(version: string | undefined): string | undefined {
+  return /^(\d{1,9}\.\d{1,9})\.[\w.+-]{1,40}$/.exec(version ?? '')?.[1]
+}
