@@ -26,7 +26,6 @@ import {
   snapshotsDirectory,
   type SnapshotFiles,
 } from './store/snapshot-files.ts'
-import { resumeRecords } from './store/suspended-records.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
 import { watchClock, type ClockWatch } from './time/clock-watch.ts'
@@ -64,11 +63,10 @@ export function openStorage(
   return openPhase(logger, async (opened) => {
     // Reports a port conflict before the database is loaded, which can take long.
     await requireFreePorts(config.network.listen)
-    const database = opened.add(await site.openStore({ signal }), (db) => db.close())
+    const database = opened.add(await site.openStore({ signal, onProgress }), (db) => db.close())
     void database.scanError.then(({ message }) =>
       logger.error('cannot read some stored jobs or files', { error: message }),
     )
-    await resumeRecords(database)
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))

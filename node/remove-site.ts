@@ -7,7 +7,6 @@ import { dirname, join, resolve } from 'node:path'
 import { configFileName, readConfig, type Config } from './config/config.ts'
 import { emptyCache } from './data/cache-directory.ts'
 import { removeTree } from './data/cache-tree.ts'
-import { all, resident } from './downgrade/records.ts'
 import { keptDirectoryName, keptRecordName, keptRecords } from './host/accounts/kept-tasks.ts'
 import { probeTagsName } from './host/probe/site-probe.ts'
 import { readPlaces } from './host/stage/job-data-place.ts'
@@ -15,8 +14,10 @@ import { layerDirectoryName } from './host/system/published-system.ts'
 import { openDriver } from './open-driver.ts'
 import { membershipOf } from './site/enrollment/existing-site.ts'
 import { holdStoppedSite } from './site/open-site.ts'
+import { upgradeConfig } from './site/upgrade.ts'
 import { ownerFileName, removeIfEmpty } from './staging/space/move-spool.ts'
 import type { Store } from './store/level.ts'
+import { all, resident } from './store/stored-records.ts'
 import { clock } from './system/clock.ts'
 import { ignoreAbsent, messageOf, Problem } from './system/failure.ts'
 
@@ -36,6 +37,7 @@ const cancelMs = 120_000
 
 /** @throws Problem `exists` if work would be lost, or `locked` */
 export async function removeSite({ directory, isForced, warn, confirm }: Removal): Promise<void> {
+  upgradeConfig(directory)
   const config = readConfig(join(directory, configFileName))
   const [member, places] = [await membershipOf(directory), await readPlaces(directory)]
   const jobs = resolve(directory, places?.jobs.path ?? config.staging.jobs)

@@ -9,7 +9,6 @@ import type { SiteName } from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
 import { configFileName, loadConfig, type Config } from './config/config.ts'
 import { CurrentConfig } from './config/current-config.ts'
-import { restoreConfig } from './config/downgrade/saved-config.ts'
 import { watchJobsDirectory } from './host/stage/job-data-place.ts'
 import { get } from './loop/tables.ts'
 import type { SiteHealth } from './monitoring/site-health.ts'
@@ -20,6 +19,7 @@ import { requireSite } from './site/enrollment/existing-site.ts'
 import { recordMembership } from './site/enrollment/membership-file.ts'
 import { requireSafeFailover } from './site/isolation-advice.ts'
 import { holdSiteAsDaemon } from './site/open-site.ts'
+import { upgradeConfig } from './site/upgrade.ts'
 import { setGeneration } from './system/generation.ts'
 import { createLogger, stderrLogger, type Logger, type Sink } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
@@ -130,11 +130,13 @@ function configure(
   directory: string,
   options: StartOptions,
 ): { readonly configText: string; readonly config: Config; readonly logger: Logger } {
-  restoreConfig(directory)
+  const reports: string[] = []
+  upgradeConfig(directory, (message) => void reports.push(message))
   const { config, text: configText } = loadConfig(join(directory, configFileName))
   const { logSink: sink } = options
   const logger =
     options.logger ??
     (sink ? createLogger({ ...config.log, sink, readable: false }) : stderrLogger(config.log))
+  for (const message of reports) logger.warn(message)
   return { configText, config, logger }
 }

@@ -55,12 +55,6 @@ export const adminCommands: CommandTable = {
     summary: 'check the database and repair damaged records',
     load: async () => (await import('./daemon/repair-database.ts')).repair,
   },
-  downgrade: {
-    role: 'administrator',
-    isLocal: true,
-    summary: 'convert the data directory for the previous version',
-    load: async () => (await import('./daemon/downgrade.ts')).downgrade,
-  },
   stays: {
     role: 'administrator',
     summary: 'list what keeps waiting jobs at this site',

@@ -24,7 +24,6 @@ import { databaseOf } from './failover/token-name.ts'
 import { keyPath } from './identity.ts'
 import { recordBackup } from './last-backup.ts'
 import { fillDirectory } from './new-directory.ts'
-import { databaseName } from './open-site.ts'
 
 /** Directory of the users' web console preferences. */
 export const preferencesDirectory = 'own-choices'
@@ -96,14 +95,8 @@ async function createBackup(
     new Problem('exists', `${destination} is not empty; specify a new directory`)
   const copied = await fillDirectory(destination, occupied, async (building) => {
     await requireSpace(directory, building)
-    const database = join(building, databaseName)
-    const { commits, records } = await store.copyTo(database)
-    const count = openCommitCount(database)
-    count.set(commits + 1)
-    count.close()
-    await copyBackedUpFiles({ from: directory, to: building })
-    const origin = linkTarget(directory)
-    if (origin !== undefined) await writeFile(join(building, configOriginName), `${origin}\n`)
+    const { commits, records } = await store.copyTo(join(building, databaseOf(0)))
+    await completeBackup({ directory, building, commits })
     await protectAndSync(building)
     return records
   }).catch((error: unknown) => {
@@ -117,6 +110,21 @@ async function createBackup(
   })
   recordBackup(directory, { atEpochMs: clock.now(), target: destination })
   return copied
+}
+
+/** Adds everything else to a copy of the database that has `commits` commits. */
+export async function completeBackup(backup: {
+  readonly directory: string
+  readonly building: string
+  readonly commits: number
+}): Promise<void> {
+  const { directory, building, commits } = backup
+  const count = openCommitCount(join(building, databaseOf(0)))
+  count.set(commits + 1)
+  count.close()
+  await copyBackedUpFiles({ from: directory, to: building })
+  const origin = linkTarget(directory)
+  if (origin !== undefined) await writeFile(join(building, configOriginName), `${origin}\n`)
 }
 
 /** Returns the config that the site was linked to. A file system snapshot has the link itself. */
@@ -152,11 +160,7 @@ export async function copyBackedUpFiles({
 async function requireSpace(directory: string, building: string): Promise<void> {
   if ((await stat(directory)).dev !== (await stat(building)).dev) return
   const database = join(directory, databaseOf(readLeader(directory)?.database ?? 0))
-  let sizeBytes = 0
-  for (const name of await readdir(database).catch(() => [])) {
-    // A compaction may delete a file meanwhile.
-    sizeBytes += (await stat(join(database, name)).catch(() => undefined))?.size ?? 0
-  }
+  const sizeBytes = await databaseBytes(database)
   const reserve = await openDiskReserve(building)
   if (sizeBytes <= (await reserve.bytesFree())) return
   throw new Problem(
@@ -164,6 +168,15 @@ async function requireSpace(directory: string, building: string): Promise<void> 
     `a backup of ${formatBytes(sizeBytes)} would leave less than ` +
       `${formatBytes(reserve.reserveBytes)} free on the disk of ${directory}; put it on another disk`,
   )
+}
+
+export async function databaseBytes(database: string): Promise<number> {
+  let sizeBytes = 0
+  for (const name of await readdir(database).catch(() => [])) {
+    // A compaction may delete a file meanwhile.
+    sizeBytes += (await stat(join(database, name)).catch(() => undefined))?.size ?? 0
+  }
+  return sizeBytes
 }
 
 /**

@@ -11,7 +11,7 @@ import type { Takeover } from '../../protocol/api/health.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { configFileName, type Config } from '../config/config.ts'
 import { configDigest } from '../config/files/sources.ts'
-import { openStore, type Store } from '../store/level.ts'
+import { openDatabase, openStore, type OpenedDatabase, type Store } from '../store/level.ts'
 import { clock } from '../system/clock.ts'
 import { entropy } from '../system/entropy.ts'
 import { codeOf, messageOf, Problem } from '../system/failure.ts'
@@ -33,6 +33,7 @@ import {
   machineLabel,
 } from './failover/token-name.ts'
 import { acquireLock, type Lock } from './lock.ts'
+import { upgradeDatabase } from './upgrade.ts'
 
 export const databaseName = databaseOf(0)
 
@@ -50,8 +51,8 @@ export interface HeldSite {
   readonly leadership: Leadership | undefined
   /** Name of the database that this process found. */
   readonly database: string
-  /** Opens the database. Call it at most once. @throws StoreError */
-  openStore(options?: GenerationOptions): Promise<Store>
+  /** Opens the database, and migrates it if necessary. Call it at most once. @throws Problem, StoreError */
+  openStore(options?: StoreOptions): Promise<Store>
   /** Makes the database that the caller has put at `ownDatabase` the site's database. */
   adopt(commits: number): Promise<void>
   /** Name of the database that this process writes. */
@@ -60,6 +61,12 @@ export interface HeldSite {
   markRecovered(): void
   /** Call it after everything else is closed. Idempotent. */
   release(): void
+}
+
+interface StoreOptions extends Omit<GenerationOptions, 'upgrade'> {
+  /** Skips the migration. The caller reads only the ledger's head and the members, and writes nothing. */
+  readonly asFound?: boolean
+  readonly onProgress?: ((status: string) => void) | undefined
 }
 
 interface DaemonOptions {
@@ -93,7 +100,7 @@ export async function holdStoppedSite(
   { log = commandLog, signal }: Partial<Pick<DaemonOptions, 'log' | 'signal'>> = {},
 ): Promise<HeldSite> {
   const lock = lockUnlessLed(directory)
-  if (lock) return heldByLock(directory, lock)
+  if (lock) return heldByLock(directory, lock, log)
   let hasWarned = false
   return holdByToken(directory, log, {
     site,
@@ -158,16 +165,27 @@ export function usesFailover(directory: string): boolean {
   )
 }
 
-export function heldByLock(directory: string, lock: Lock): HeldSite {
+export function heldByLock(directory: string, lock: Lock, log = commandLog): HeldSite {
   return {
     leadership: undefined,
     database: databaseName,
     ownDatabase: databaseName,
-    openStore: (options) => openStore(join(directory, databaseName), options),
+    async openStore(options = {}) {
+      const opened = await openDatabase(join(directory, databaseName), options)
+      return (await upgrader({ directory, database: databaseName, log }, options)(opened)).store
+    },
     adopt: () => Promise.resolve(),
     markRecovered() {},
     release: () => lock.release(),
   }
+}
+
+function upgrader(
+  site: { readonly directory: string; readonly database: string; readonly log: FailoverLog },
+  { asFound, onProgress, signal }: StoreOptions,
+): (opened: OpenedDatabase) => Promise<OpenedDatabase> {
+  return async (opened) =>
+    asFound ? opened : await upgradeDatabase(opened, { ...site, onProgress, signal })
 }
 
 async function holdByToken(
@@ -212,7 +230,11 @@ async function holdByToken(
     leadership: { generation, machine, wasAbandoned, takeover },
     database: databaseOf(previous.database),
     ownDatabase: databaseOf(generation),
-    openStore: (given) => openGeneration(ports, token, given),
+    openStore: (given = {}) =>
+      openGeneration(ports, token, {
+        ...given,
+        upgrade: upgrader({ directory, database: databaseOf(generation), log }, given),
+      }),
     adopt: (commits) => adoptDatabase(ports, token, commits),
     markRecovered: () => rmSync(marker, { force: true }),
     release: () => token.release(),

@@ -33,6 +33,7 @@ import { offlineTime } from '../time/clock-record.ts'
 import { keyPath, readKey } from './identity.ts'
 import { openRing, readRings, storeRingNote } from './key-rings.ts'
 import { holdStoppedSite, type HeldSite } from './open-site.ts'
+import { upgradeConfig } from './upgrade.ts'
 
 /** The path of a key file, its contents, or the key itself. */
 export type RootKeySource =
@@ -112,6 +113,7 @@ async function withStoppedSite<T>(
   action: (site: Stopped, held: HeldSite) => Promise<T>,
 ): Promise<T> {
   const directory = resolve(given.directory)
+  upgradeConfig(directory)
   const config = readConfig(join(directory, configFileName))
   const held = await holdStoppedSite(directory, config.site.name)
   try {

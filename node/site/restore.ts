@@ -28,6 +28,7 @@ import { isInside } from '../../protocol/rules/jobs/roots.ts'
 import { ledgerHead, type LedgerHead } from '../../protocol/rules/ledger/tables.ts'
 import { configFileName } from '../config/config.ts'
 import { hasEntry, includeName, isLink, readInitDefaults } from '../config/files/sources.ts'
+import { migrateDatabase } from '../migrations/migrate-database.ts'
 import { commitCountPath, parseCommitCount } from '../store/commit-count.ts'
 import {
   damageOf,
@@ -39,7 +40,7 @@ import {
 import { ledgerScan } from '../store/damage/ledger-check.ts'
 import { fileScan } from '../store/damage/table-check.ts'
 import { markName } from '../store/high-water-mark.ts'
-import { openStore, type Store } from '../store/level.ts'
+import { openDatabase, openStore, type Store } from '../store/level.ts'
 import { StoreError } from '../store/store-error.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Problem } from '../system/failure.ts'
@@ -118,9 +119,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     renameSync(join(work, source), join(work, databaseName))
     await protectAndSync(work)
     if (!options.allowDamage) await requireIntact(join(work, databaseName), backup)
-    const head = await headOf(
-      await openStore(join(work, databaseName), { acceptLostCommits: true }),
-    )
+    const head = await headOf(await migratedCopy(work))
     if (!head) throw new Problem('config', `the database in ${backup} has no ledger`)
     if (!options.replace) await requireOlder(directory, held, head)
     const recovered = await startEpoch({ directory, work, rootKey })
@@ -235,6 +234,12 @@ async function damageIn(database: string): Promise<Damage | undefined> {
   }
 }
 
+/** The backup itself stays as it is, so the copy needs none. */
+async function migratedCopy(work: string): Promise<Store> {
+  const opened = await openDatabase(join(work, databaseName), { acceptLostCommits: true })
+  return (await migrateDatabase(opened)).store
+}
+
 async function headOf(store: Store): Promise<LedgerHead | undefined> {
   try {
     return ledgerHead(draft<CoreTables>(await store.loadAll()))
@@ -246,7 +251,7 @@ async function headOf(store: Store): Promise<LedgerHead | undefined> {
 async function requireOlder(directory: string, held: HeldSite, backup: LedgerHead): Promise<void> {
   if (!existsSync(join(directory, held.database))) return
   const head = await held
-    .openStore({ acceptLostCommits: true })
+    .openStore({ acceptLostCommits: true, asFound: true })
     .then(headOf)
     .catch((error: unknown) => {
       if (codeOf(error) !== 'CORRUPT') throw error

@@ -42,7 +42,7 @@ import {
   ownNamespace,
   storedKey,
 } from './keyspace.ts'
-import { checkLayout, layoutAfter, layoutKey, layoutTable, type Layout } from './layout.ts'
+import { currentLayout, layoutKey, layoutTable, readLayout, type Layout } from './layout.ts'
 import { pointReads, type PointReads } from './point-reads.ts'
 import { checksumOf, damageAt, isSealed, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
@@ -86,14 +86,14 @@ export interface OpenOptions {
   readonly acceptLostCommits?: boolean
   /** The files are a disposable copy, so they need not be preserved while the database opens. */
   readonly isCopy?: boolean
-  /** Accepts a partly converted database, and holds nothing in memory for each hot record. */
-  readonly isDowngrade?: boolean
 }
 
 export interface OpenedDatabase {
   readonly store: Store
   /** Number of the last commit at the time of opening. */
   readonly commits: number
+  /** Set if the records need a migration. */
+  readonly outdatedLayout?: Layout
 }
 
 /**
@@ -124,13 +124,18 @@ export async function openDatabase(
       ...(disk && { writeBufferSize: diskBudgetOf(disk).writeBufferBytes }),
     })
     await database.open()
-    const layout = await checkLayout(database, options)
-    const found = { ...(await survey(database, directory, options)), layout }
+    const layout = await readLayout(database)
+    const checks = new Map<string, number>()
+    const found = await survey(database, directory, checks)
     commits = openCommitCount(directory)
     if (!options.acceptLostCommits) requireCommits(directory, found.mark.sequence, commits.last)
     syncDirectory(directory)
     preserved?.drop()
-    return { store: storeOn(database, directory, { found, commits }), commits: found.mark.sequence }
+    return {
+      store: storeOn(database, directory, { found, checks, commits }),
+      commits: found.mark.sequence,
+      ...(layout !== currentLayout && { outdatedLayout: layout }),
+    }
   } catch (cause) {
     const error = storeError(cause, `opening the database ${directory}`)
     commits?.close()
@@ -156,9 +161,9 @@ function requireCommits(directory: string, found: number, counted: number): void
 function storeOn(
   database: Level,
   directory: string,
-  { found, commits }: { found: Survey & { layout: Layout }; commits: CommitCount },
+  { found, checks, commits }: { found: Survey; checks: Checks; commits: CommitCount },
 ): Store {
-  const checks = found.checks ?? new Map<string, number>()
+  const lostCommits = Math.max(0, commits.last - found.mark.sequence)
   const scanError = Promise.withResolvers<StoreError>()
   const damageMet = new Listeners<[Damage]>()
   const failed = (cause: unknown, doing: string): StoreError => {
@@ -169,7 +174,7 @@ function storeOn(
   const reads = pointReads(database, (error) =>
     scanError.resolve(failed(error, `scanning the database ${directory}`)),
   )
-  let { layout, oldestMark } = found
+  let { oldestMark } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
   const note = (key: string, check: number | undefined): void => {
@@ -181,10 +186,8 @@ function storeOn(
   }
   const write = async (writes: readonly Write[]): Promise<void> => {
     const batch: Operation[] = []
-    const before = layout
-    if (!found.checks) await loadChecks(database, writes, checks)
+    const layout = writes.findLast(({ table }) => table === layoutTable)
     for (const { table, key, value } of writes) {
-      layout = layoutAfter(layout, table, value)
       if (table === layoutTable || !isStored(table)) continue
       const stored = storedKey(namespaceOf(table), key)
       const sealed = value === undefined ? undefined : sealRecord(stored, value)
@@ -195,16 +198,18 @@ function storeOn(
       )
       if (isHot(table)) note(stored, sealed === undefined ? undefined : checksumOf(sealed))
     }
-    if (layout !== before) {
-      batch.push({ type: 'put', key: layoutKey, value: sealRecord(layoutKey, layout) })
-    }
+    if (layout)
+      batch.push({ type: 'put', key: layoutKey, value: sealRecord(layoutKey, layout.value) })
     sequence += 1
     const key = markKey(sequence)
     batch.push({ type: 'put', key, value: sealRecord(key, { sequence, count, sum }) })
     while (oldestMark < sequence) batch.push({ type: 'del', key: markKey(oldestMark++) })
     reads.beforeBatch(batch)
+    // Only a new epoch makes up for lost commits, so a migration keeps the count ahead.
+    const staysAhead = layout !== undefined && lostCommits > 0
+    if (staysAhead) commits.set(sequence + lostCommits)
     await database.batch(batch, { sync: true })
-    commits.set(sequence)
+    if (!staysAhead) commits.set(sequence)
   }
   return {
     scanError: scanError.promise,
@@ -265,21 +270,6 @@ function storeOn(
   }
 }
 
-/** Replaces `checks` with the checksums of the hot records that `writes` overwrite. */
-async function loadChecks(
-  database: Level,
-  writes: readonly Write[],
-  checks: Map<string, number>,
-): Promise<void> {
-  const keys = writes
-    .filter(({ table }) => table !== layoutTable && isStored(table) && isHot(table))
-    .map(({ table, key }) => storedKey(namespaceOf(table), key))
-  checks.clear()
-  for (const [at, value] of (await database.getMany(keys)).entries()) {
-    if (value !== undefined) checks.set(keys[at]!, checksumOf(value))
-  }
-}
-
 function archiveIn(
   database: Level,
   reads: PointReads,
@@ -324,7 +314,7 @@ async function copyVerified(database: Level, target: string): Promise<Copied> {
   })
   // Only the commit mark and the Merkle tree show that no record is missing.
   await using copy = await openUnchecked(target)
-  await survey(copy, database.location, { isDowngrade: true })
+  await survey(copy, database.location)
   const reads = pointReads(copy)
   const damage = await firstLedgerDamage({
     get: (table, key) => reads.get(storedKey(namespaceOf(table), key)),
@@ -425,11 +415,12 @@ interface Mark {
 
 interface Survey {
   readonly mark: Mark
-  /** COMPAT The sequence number of the oldest mark. Released versions retain thousands. */
+  /** The sequence number of the oldest mark. The next commit deletes all marks from there on. */
   readonly oldestMark: number
-  /** The checksum of each hot record, by stored key. Undefined during a downgrade. */
-  readonly checks: Map<string, number> | undefined
 }
+
+/** The checksum of each hot record, by stored key. */
+type Checks = Map<string, number>
 
 const whole = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 const markShape = record({ sequence: whole, count: whole, sum: whole })
@@ -437,9 +428,8 @@ const markShape = record({ sequence: whole, count: whole, sum: whole })
 const sumModulus = 2 ** 52
 
 /** Checks every mark and every hot record. Throws CORRUPT if any is missing. */
-async function survey(database: Level, directory: string, options: OpenOptions): Promise<Survey> {
+async function survey(database: Level, directory: string, checks?: Checks): Promise<Survey> {
   const { mark, oldestMark } = await readMarks(database, directory)
-  const checks = options.isDowngrade ? undefined : new Map<string, number>()
   let [count, sum] = [0, 0]
   await readHot(database, (_, key, value) => {
     const check = checksumOf(value)
@@ -453,10 +443,10 @@ async function survey(database: Level, directory: string, options: OpenOptions):
       `commit ${mark.sequence} left ${mark.count} records, but ${count} were found`,
     )
   }
-  return { mark, oldestMark, checks }
+  return { mark, oldestMark }
 }
 
-async function readMarks(database: Level, directory: string): Promise<Omit<Survey, 'checks'>> {
+async function readMarks(database: Level, directory: string): Promise<Survey> {
   const { first, end } = boundsOf(ownNamespace)
   let last: Mark | undefined
   let oldestMark = 1

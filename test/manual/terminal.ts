@@ -51,9 +51,6 @@ export const lsfHeading = 'LSF'
 /** This needs two federations, so test/e2e/remote/gateway-sites.test.ts follows it. */
 const gatewayHeading = 'Another federation'
 
-/** test/outside/downgrade.ts follows this. */
-const downgradeHeading = 'Downgrade'
-
 /** The examples of these pages are not steps for the site that walk.ts sets up. */
 const otherPages: readonly string[] = `accounting allocations audit governance job-accounts ledger
   network overflow personal-data queues rentals shared-projects trust users`.split(/\s+/)
@@ -65,7 +62,6 @@ export function untypedSteps(): string[] {
     kubernetesHeading,
     lsfHeading,
     gatewayHeading,
-    downgradeHeading,
   ]
   return steps
     .filter((step) => !otherPages.includes(step.page))

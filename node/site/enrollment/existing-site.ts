@@ -91,7 +91,7 @@ export async function membershipOf(directory: string): Promise<Membership | unde
   if (recorded) return recorded
   const held = await holdStoppedSite(directory, `the site in ${directory}`)
   try {
-    const store = await held.openStore()
+    const store = await held.openStore({ asFound: true })
     try {
       const head = ledgerHead(draft<CoreTables>(await store.loadAll()))
       if (head) recordMembership(directory, head)

@@ -6,20 +6,22 @@
 
 import { confirmedStore } from '../../store/confirmed-store.ts'
 import { copyDatabase } from '../../store/database-copy.ts'
-import type { OpenedDatabase, OpenOptions, Store } from '../../store/level.ts'
+import type { OpenedDatabase, Store } from '../../store/level.ts'
 import { StoreError } from '../../store/store-error.ts'
 import { messageOf } from '../../system/failure.ts'
 import type { LeaderToken } from './leader-token.ts'
 import type { FailoverPorts } from './ports.ts'
 import { databaseOf, generationOf } from './token-name.ts'
 
-export interface GenerationOptions extends Pick<OpenOptions, 'isDowngrade'> {
+export interface GenerationOptions {
   /**
    * Accepts a copy with fewer commits than were confirmed. It is adopted only by its first commit,
    * the new epoch, so that a failed recovery leaves the site closed.
    */
   readonly acceptLostCommits?: boolean
   readonly signal?: AbortSignal | undefined
+  /** Migrates the copy before it is adopted, so a migration that fails leaves no trace. */
+  readonly upgrade?: (opened: OpenedDatabase) => Promise<OpenedDatabase>
 }
 
 /** By then the file server has released the files that a dead machine had open. */
@@ -40,7 +42,8 @@ export async function openGeneration(
   }
   let opened: OpenedDatabase | undefined
   try {
-    opened = await openCopy(ports, token, options)
+    const copy = await openCopy(ports, token, options)
+    opened = options.upgrade ? await options.upgrade(copy) : copy
     if (!options.acceptLostCommits) await adoptDatabase(ports, token, opened.commits)
   } catch (error) {
     await opened?.store.close()
@@ -79,7 +82,7 @@ export async function adoptDatabase(
 async function openCopy(
   ports: FailoverPorts,
   token: LeaderToken,
-  { acceptLostCommits = false, isDowngrade = false, signal }: GenerationOptions,
+  { acceptLostCommits = false, signal }: GenerationOptions,
 ): Promise<OpenedDatabase> {
   const { generation, database, commit } = token.current()
   const [source, target] = [databaseOf(database), databaseOf(generation)]
@@ -89,7 +92,7 @@ async function openCopy(
   await ports.writeCount(target, required)
   await ports.sync('.')
   // The count is compared here, so that the error names the source and not the discarded copy.
-  const opened = await ports.open(target, { acceptLostCommits: true, isCopy: true, isDowngrade })
+  const opened = await ports.open(target, { acceptLostCommits: true, isCopy: true })
   if (opened.commits >= required || acceptLostCommits) return opened
   await opened.store.close()
   throw new StoreError(

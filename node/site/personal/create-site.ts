@@ -8,7 +8,6 @@ import {
   traitsOf,
   type SchedulerKind,
 } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
-import { restoreConfig } from '../../config/downgrade/saved-config.ts'
 import { currentValues, setDefaults, setKeys, type KeyValues } from '../../config/files/edit.ts'
 import { restricted } from '../../packing/propose-export.ts'
 import { Problem } from '../../system/failure.ts'
@@ -16,6 +15,7 @@ import { detectSchedulers } from '../detect-scheduler.ts'
 import { init } from '../enroll.ts'
 import { isSite, personalSite } from '../enrollment/existing-site.ts'
 import { holdStoppedSite } from '../open-site.ts'
+import { upgradeConfig } from '../upgrade.ts'
 
 /** The user at the laptop. */
 export interface Owner {
@@ -90,7 +90,7 @@ export async function askForScratch(owner: Owner, { site, why }: Record<'site' |
 export async function prepareSite(plan: SitePlan, owner: Owner): Promise<void> {
   const { directory, sites, set } = plan
   if (!isSite(directory)) await createSite(plan, owner)
-  restoreConfig(directory)
+  upgradeConfig(directory, (message) => owner.report(message))
   const { ownSites, federation } = (await personalSite(directory))!
   // [SETUP-5] The whole list also covers modules that are installed later.
   const exports = 'data.export_software' in set
@@ -111,7 +111,7 @@ async function confirmedSites(plan: SitePlan, names: readonly string[], owner: O
   const held = opened.adopt(await holdStoppedSite(plan.directory, plan.site), (one) =>
     one.release(),
   )
-  const store = opened.adopt(await held.openStore(), (one) => one.close())
+  const store = opened.adopt(await held.openStore({ asFound: true }), (one) => one.close())
   const members = await Promise.all(names.map((name) => store.get('members', name)))
   await opened.disposeAsync()
   const confirmed = names.filter((_, at) => members[at] === undefined)
