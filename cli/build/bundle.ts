@@ -51,7 +51,6 @@ const companions = [
   'node/scheduler/processes/starter-process.ts',
   'node/home/software/packer-process.ts',
   'node/staging/small-files-worker.ts',
-  'node/http/body-worker.ts',
   'node/net/transfer/striped-worker.ts',
   'cli/verify/signature-worker.ts',
 ]

@@ -45,7 +45,10 @@ overlay ${kernel}/lib/modules usr/lib/modules
 mkdir -p var/{cache/apt/archives,lib/apt/lists}/partial var/{cache/debconf,log/apt}
 for top in bin sbin lib lib64; do ln -s usr/$top $top; done
 mount -t 9p -o msize=512000 shared admin/shared
-mount -t tmpfs -o mode=755 none usr/local && mkdir usr/local/bin
+mount -t tmpfs -o mode=755 none usr/local && mkdir usr/local/{bin,libexec}
+# Only the checkout finds this Node.
+: >usr/local/libexec/node && mount --bind '${process.execPath}' usr/local/libexec/node
+ln -sf /usr/local/libexec/node admin/checkout/node_modules/.bin/node
 mount --move /dev dev && mount --move /proc proc
 pivot_root . mnt && cd /
 

@@ -3,7 +3,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { Duplex } from 'node:stream'
+import { duplexOf } from '../../../cli/commands/remote/connect/duplex.ts'
 import type { Prompts } from '../../../cli/commands/remote/connect/prompts.ts'
 import { openRemoval, openRoster } from '../../../cli/commands/remote/connect/roster.ts'
 import { runSite, type SiteSession } from '../../../cli/commands/remote/connect/site-session.ts'
@@ -58,7 +58,7 @@ function connect(removal?: SiteSession['removal']) {
     await once(child.stdout, 'data')
     const report = (_: string, message: string): void => void (log += `${host}: ${message}\n`)
     const settings = host === 'south' ? ['staging.directory=/home/ada/bulk'] : []
-    const stream = Duplex.from({ readable: child.stdout, writable: child.stdin })
+    const stream = duplexOf({ readable: child.stdout, writable: child.stdin })
     await runSite({ ...shared, host, name: host, settings, report }, stream).catch(
       (error: unknown) => report('', messageOf(error)),
     )

@@ -3,7 +3,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
-import { Duplex, duplexPair } from 'node:stream'
+import { duplexPair } from 'node:stream'
+import { duplexOf } from '../../../cli/commands/remote/connect/duplex.ts'
 import { serveReverse, type ReversePorts } from '../../../cli/jobs/reverse/reverse-session.ts'
 import { reverseCommand } from '../../../node/host/sessions/reverse-program.ts'
 import { encodeChannelFrame, parseListeners } from '../../../node/web/channel-frames.ts'
@@ -41,7 +42,7 @@ function python(ctx: Context, task: number, code: string, uid?: number) {
 
 async function forward(ctx: Context, task: number, ports: ReversePorts, first = 'is forwarded') {
   const { child, kill } = startIn(ctx, task, reverseCommand(ports.port, undefined))
-  const stream = Duplex.from({ readable: child.stdout, writable: child.stdin })
+  const stream = duplexOf({ readable: child.stdout, writable: child.stdin })
   stream.on('error', () => undefined).write('probe\n')
   await once(stream, 'data')
   let notes = ''

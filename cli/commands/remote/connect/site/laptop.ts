@@ -1,7 +1,7 @@
 // The site's end of the connection to `gridnode sites connect`: receives its requests, and shows
 // progress and prompts to the user there.
 
-import { Duplex } from 'node:stream'
+import { duplexOf } from '../duplex.ts'
 import { marker, openWire, type Message, type Wire } from '../wire.ts'
 
 type Request = Extract<Message, { kind: 'inspect' | 'setup' | 'remove' | 'ping' }>
@@ -48,7 +48,7 @@ export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
   // The terminal's listener would exit without releasing the site's lock.
   process.stdout.removeAllListeners('error').on('error', () => listeners.onClose('write failed'))
   process.stdout.write(marker)
-  const stream = Duplex.from({ readable: process.stdin, writable: process.stdout })
+  const stream = duplexOf({ readable: process.stdin, writable: process.stdout })
   const wire = openWire(stream, { ...listeners, onMessage })
   return {
     wire,
