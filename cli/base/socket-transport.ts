@@ -23,9 +23,6 @@ import { identification, type SignRequest } from './identify.ts'
 import { hasConfig } from './site-selection.ts'
 import { packagedDirectory } from './site-selection.ts'
 
-/** The size of a full chunk. Loading the protocol's limits would delay every command. */
-const ownConnectionBytes = 4 * 2 ** 20
-
 /** The daemon limits the connections of all users together. */
 const keptMsMax = 1_000
 
@@ -96,8 +93,7 @@ export function socketTransport(directory: string, { prove, name, sign }: Socket
   }
   return (call, exchange) => {
     const isPooled = call.isPooled ?? (isLongLived && call.isRepeatable && !call.isStream)
-    // [BULK-4] The daemon reads a full chunk in another thread if it has its own connection.
-    if (!isPooled || (call.body?.length ?? 0) >= ownConnectionBytes) return send({ call, exchange })
+    if (!isPooled) return send({ call, exchange })
     pool ??= openPool()
     // The daemon may have just closed the connection.
     return send({ call, exchange, agent: pool }).catch((error: unknown) => {

@@ -15,7 +15,6 @@ import {
   rangesValues,
   type Ranges,
 } from '../../protocol/base/ranges.ts'
-import { legacyWaitReason, taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import type { TaskMetrics } from '../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { commitReasons } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Wait } from '../../protocol/rules/jobs/wait-reason.ts'
@@ -302,12 +301,10 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
 function waitOf(row: BatchRow, state: LineState): Pick<Line, 'wait' | 'expectedStartEpochMs'> {
   if (state === 'held') return { wait: { reason: 'held' } }
   if (state !== 'waiting' && state !== 'parked') return {}
-  // A daemon that was not restarted after an upgrade sends only the note.
-  const legacy = legacyWaitReason(row.note)
   const wait: Wait =
     state === 'parked'
-      ? (row.parkedWait ?? { reason: legacy === 'begin_time' ? legacy : 'dependency' })
-      : (row.wait ?? { reason: legacy ?? 'resources' })
+      ? (row.parkedWait ?? { reason: 'dependency' })
+      : (row.wait ?? { reason: 'resources' })
   const forecast = state === 'waiting' ? row.waitingStartEpochMs : undefined
   return { wait, expectedStartEpochMs: wait.untilEpochMs ?? forecast }
 }
@@ -337,7 +334,7 @@ function stateOf(task: TaskRow, back: boolean): LineState {
   if (!back) return 'returning'
   if (state === 'done') return 'done'
   if (state === 'cancelled') return 'cancelled'
-  const reason = taskReasonOf(task)
+  const { reason } = task
   return reason === 'walltime' || reason === 'memory' ? reason : 'failed'
 }
 

@@ -6,7 +6,6 @@ import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { formatRanges, rangesOf, shortRanges } from '../../protocol/base/ranges.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { placeText } from '../../protocol/rules/jobs/failures.ts'
-import { taskReasonOf } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { exitCodeAdvice, exitCodeText } from '../../protocol/rules/jobs/task-reason.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { printable, shortWords, table } from '../base/output.ts'
@@ -151,7 +150,7 @@ function remarksOn({ first, isLogMissing, faultyPlace }: Group): string[] {
 }
 
 function adviceFor(row: TaskRow): string | undefined {
-  const reason = taskReasonOf(row)
+  const { reason } = row
   if (reason === 'walltime') return 'request more time with --walltime'
   if (reason === 'memory') return 'request more memory with --memory'
   if (reason === 'results_too_large')
@@ -165,7 +164,7 @@ function failureText(row: TaskRow): string {
 
 function causeText(row: TaskRow): string {
   const { exitCode = -1, detail = '' } = row
-  if (taskReasonOf(row) === 'exit_code') return exitCodeText(exitCode)
+  if (row.reason === 'exit_code') return exitCodeText(exitCode)
   return [exitCode < 0 ? '' : `exit code ${exitCode}`, detail]
     .filter((part) => part !== '')
     .join(': ')

@@ -6,7 +6,6 @@ import { freeSiteText, shortageText } from '../../protocol/api/text/start-text.t
 import { amountText } from '../../protocol/base/amount-text.ts'
 import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { plural } from '../../protocol/base/units.ts'
-import { isCountsNote } from '../../protocol/rules/jobs/legacy-reasons.ts'
 import { wrap, type Context } from '../base/command.ts'
 import { age, inLocalTime, paintState, printable, type Style } from '../base/output.ts'
 import { failuresText } from './failure-text.ts'
@@ -56,7 +55,7 @@ export function returnedTasksText(context: Context, rows: readonly GivenBackRow[
 export function failedTasksText(context: Context, detail: JobDetail): string {
   const columns = context.terminal.err.columns()
   const failures = failuresText(context, detail, columns)
-  if (failures !== '' || isCountsNote(detail)) return failures
+  if (failures !== '' || detail.noteRepeatsCounts) return failures
   const note = inLocalTime(detail.note, context.terminal.nowEpochMs())
   return wrap(printable(note), Math.min(columns, 100) - 2)
     .map((line) => `  ${line}\n`)

@@ -92,7 +92,7 @@ export type Action =
   /** The outcome has those of the tasks that are now held and have not started. */
   | { readonly kind: 'claim'; readonly tasks: Ranges }
   /** Stores what the copy-back needs, and reports the tasks as held. */
-  | { readonly kind: 'leave'; readonly tasks: Ranges; readonly fence: number | undefined }
+  | { readonly kind: 'leave'; readonly tasks: Ranges; readonly fence: number }
   | { readonly kind: 'release'; readonly tasks: Ranges }
   | { readonly kind: 'throttle'; readonly tasks: number }
   | { readonly kind: 'finish'; readonly tasks: Ranges }

@@ -153,7 +153,7 @@ function proceed(
       // During a pause, no release follows that would withdraw the copies.
       const unheld = isPauseNeeded(record.claim, seen.work) ? withdrawal(action.tasks) : undefined
       if (tasks.length === 0) return giveUp(answered, outcome, now, unheld)
-      const leave = { kind: 'leave', tasks, fence: seen.work?.fence } as const
+      const leave = { kind: 'leave', tasks, fence: seen.work?.fence ?? 0 } as const
       return { record: { ...answered, fenced: undefined, failedAsks: 0 }, action: leave }
     }
     case 'report':

@@ -160,7 +160,7 @@ export interface PeerRow {
   readonly trouble?: string
   /** The reason code of `trouble`, and its message without the suggested command. */
   readonly problem?: {
-    readonly reason: 'link' | 'epoch' | 'claim' | 'clock'
+    readonly reason: 'link' | 'epoch' | 'claim' | 'clock' | 'protocol'
     readonly text: string
   }
 }

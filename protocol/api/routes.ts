@@ -9,11 +9,7 @@
 import type { ReportScope } from '../accounting/report.ts'
 import type { CopyBackReport } from '../rules/jobs/data/copy-back-report.ts'
 import type { ProgressReport } from '../rules/jobs/data/progress-report.ts'
-import type {
-  NativeRegistration,
-  ProxySubmission,
-  NativeUpdate,
-} from '../rules/jobs/native/native-job.ts'
+import type { NativeRegistration, NativeUpdate } from '../rules/jobs/native/native-job.ts'
 import type { StayCause } from '../rules/jobs/stay-reasons.ts'
 import type { InvoiceTerms } from '../rules/jobs/users/billing-rules.ts'
 import type { BatchFilter, BatchRow, ResultTree, ResultTrees, TaskLookups } from './batch.ts'
@@ -322,7 +318,6 @@ export interface Routes {
   }
   'GET /v1/jobs/:id/results': { query: { directories?: Flag }; response: readonly ResultFile[] }
   'GET /v1/jobs/:id/results/file': { query: { path: string }; response: Uint8Array }
-  'POST /v1/forwarded-jobs': { body: ProxySubmission; response: SubmitResponse }
   'POST /v1/native-jobs': { body: NativeRegistration; response: SubmitResponse }
   'POST /v1/native-jobs/arguments': {
     body: { job: Document }

@@ -3,7 +3,6 @@
 
 import type { NumberedJob } from '../base/decimal-id.ts'
 import { plural } from '../base/units.ts'
-import { isCountsNote } from '../rules/jobs/legacy-reasons.ts'
 import { amountText, stagingText } from '../rules/market/locality/transfer-text.ts'
 import type { JobDetail, JobStateName, JobSummary, TaskRow } from './jobs.ts'
 import type { ProgressRow } from './transfers.ts'
@@ -90,7 +89,7 @@ export function shownReason(job: JobSummary): string {
   const stays =
     shown === 'queued' && !isOthers && job.native?.away === '' && job.native.staysBecause
   if (stays) return `cannot leave: ${stays}`
-  if (isCountsNote(job)) return ''
+  if (job.noteRepeatsCounts) return ''
   if (!rental && state === 'active' && tasks.total === 1 && tasks.waiting === 0) {
     if (job.staging) return stagingText(job.staging)
     if (tasks.running === 1) return ''

@@ -212,7 +212,6 @@ const withoutJob = new Set([
   'POST /v1/jobs',
   'POST /v1/native-jobs',
   'POST /v1/native-jobs/arguments',
-  'POST /v1/forwarded-jobs',
   'POST /v1/preflight',
   'POST /v1/preflight/share',
   'POST /v1/site-layers',

@@ -85,7 +85,7 @@ const listed = {
   local: `
     POST /v1/backup, POST /v1/repair, POST /v1/ledger/export, POST /v1/ledger/prune, POST /v1/people,
     POST /v1/people/nonce, POST /v1/native-jobs, POST /v1/native-jobs/arguments,
-    POST /v1/forwarded-jobs, PUT /v1/native-jobs/stays, PUT /v1/native-jobs/runs`,
+    PUT /v1/native-jobs/stays, PUT /v1/native-jobs/runs`,
 }
 
 /** Routes for which the test has no valid request. None of their arguments selects a job. */

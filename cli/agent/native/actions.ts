@@ -67,7 +67,6 @@ export interface Acting extends Shared {
   readonly stop: AbortController
 }
 
-/** COMPAT(0.5) An agent of version 0.5.0 takes the same lock. */
 const holdsLock = 'holds'
 const done: Outcome = { kind: 'done' }
 
@@ -202,15 +201,8 @@ function plannedJob(acting: Acting): PlannedJob {
 async function report(acting: Acting, update: NativeUpdate): Promise<void> {
   const expected = update.copy && workOf(acting).expectedEpochMs
   const timed = expected ? { ...update, copy: { ...update.copy, expected_ms: expected } } : update
-  const body = acting.listed.hasFences ? timed : forReleasedDaemon(update)
-  await updateNative(acting.context, acting.job, body)
+  await updateNative(acting.context, acting.job, timed)
   await refresh(acting)
-}
-
-/** The daemon may be upgraded after the login nodes. */
-function forReleasedDaemon({ unheld: _, waits: __, copy, ...update }: NativeUpdate): NativeUpdate {
-  const { tasks_max: ___, ...notes } = copy ?? {}
-  return { ...update, ...(copy && { copy: notes }) }
 }
 
 async function compare(
@@ -247,8 +239,7 @@ async function leave(
   const kept = Object.entries(table.get(job) ?? {}).filter(([task]) => !delivered.has(Number(task)))
   const added = [...rangesValues(tasks)].map((task) => [task, outdated] as const)
   table.put(job, Object.fromEntries([...kept, ...added]))
-  const held = { tasks: formatRanges(tasks), at_gate: 1, ...(fence !== undefined && { fence }) }
-  await report(acting, { leave: held })
+  await report(acting, { leave: { tasks: formatRanges(tasks), fence } })
   return done
 }
 

@@ -65,18 +65,6 @@ export function nativeDuties(context: Context): Duty[] {
       run: ({ scheduler }) => reviewDependents(context, scheduler),
     },
     {
-      // COMPAT(0.5) A daemon of version 0.5.0 returns an unplaced task to the scheduler only on request.
-      name: 'unplaced tasks',
-      pauseMs: 20_000,
-      applies: ({ work }) => work.some(({ waiting }) => waiting !== ''),
-      async run({ work }) {
-        const longAgo = context.terminal.nowEpochMs() - 20_000
-        for (const { job, waiting, progressEpochMs } of work) {
-          if (waiting && progressEpochMs < longAgo) await updateNative(context, job, { recall: 1 })
-        }
-      },
-    },
-    {
       name: 'jobs that wait for a start',
       pauseMs: 10_000,
       applies: ({ work }) => work.some(({ away }) => away !== ''),

@@ -13,9 +13,9 @@ export function factsAtHome(
   policy: SharePolicy,
   { way, options, ...job }: Pick<JobFacts, 'way' | 'options'> & Partial<HomeFacts>,
 ): FactsAtHome {
-  const { site, inPlace, account, checksFiles, isAlone } = policy
+  const { site, inPlace, account, isAlone } = policy
   const isOwnAccount = !!inPlace && account === userInfo().username && !client().remote
-  const home = { isOwnAccount, checksFiles: !!checksFiles, isAlone: !!isAlone, ...job }
+  const home = { isOwnAccount, isAlone: !!isAlone, ...job }
   return { way, options, env: terminal.env, site, home }
 }
 

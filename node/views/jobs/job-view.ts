@@ -44,7 +44,6 @@ import type {
 import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import { dataSummary } from '../../../protocol/rules/jobs/data/input-text.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { legacyWaitReason } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { withoutPlatform } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { get, viewOf } from '../../loop/tables.ts'
@@ -227,8 +226,8 @@ export function isAllHeld(tables: Tables, job: Job): boolean {
   )
 }
 
-export function parkedWait({ wait, words: message }: JobControl): Wait {
-  return wait ?? { reason: legacyWaitReason(message) ?? 'dependency' }
+export function parkedWait({ wait }: JobControl): Wait {
+  return wait ?? { reason: 'dependency' }
 }
 
 /**
@@ -264,7 +263,7 @@ function waitsFor(tables: Tables, job: Job): { readonly wait: Wait; readonly tex
       ? budgetName(shared.token)
       : undefined
   if (spent !== undefined) return { wait: { reason: 'budget' }, text: spent }
-  const wait = job.wait ?? { reason: legacyWaitReason(job.note) ?? 'resources' }
+  const wait = job.wait ?? { reason: 'resources' }
   return { wait, text: wait.reason === 'allowance' ? 'its allocation' : 'a slot' }
 }
 

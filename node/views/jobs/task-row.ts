@@ -2,13 +2,12 @@
 
 import type { TaskRow } from '../../../protocol/api/jobs.ts'
 import type { HomeTask, Preempted } from '../../../protocol/machine/model/home-records.ts'
-import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { metricsOf } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { commitReasons, uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts'
 
 export function taskRow(task: HomeTask): TaskRow {
   const { report } = task
-  const reason = taskReasonOf(task)
+  const reason = task.state === 'failed' ? task.reason : undefined
   const detail = delayOf(task) ?? task.detail
   // [RENT-13] The signal that ends a rental is not a result of its script.
   const isRentalOver = task.state === 'done' && report?.how === 'walltime'

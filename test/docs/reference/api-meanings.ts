@@ -54,7 +54,6 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'GET /v1/jobs/:id/results/file': 'Downloads one result file. Supports `Range`.',
   'GET /v1/jobs/:id/results/all': 'Downloads all results as a tar or zip archive. Supports `Range`.',
   'POST /v1/native-jobs': "Registers a job that its owner has submitted to the site's scheduler.",
-  'POST /v1/forwarded-jobs': 'Submits a signed job for a Slurm job in the proxy partition.',
   'POST /v1/native-jobs/arguments': "Returns the scheduler's arguments for the resources of a job of another dialect.",
   'GET /v1/native-jobs': "Lists the user's jobs in the scheduler, and what their background process must do.",
   'GET /v1/native-jobs/task': 'Finds the array task that has this ID in the scheduler.',

@@ -87,7 +87,6 @@ sweoA ---- -  GET /v1/guests
 ----A ---- -  PUT /v1/native-jobs/runs
 -weoA -u-a -  GET /v1/gain
 sweoA ---- -  POST /v1/native-jobs
-sweoA ---- -  POST /v1/forwarded-jobs
 sweoA ---- -  POST /v1/native-jobs/arguments
 sweoA ---- -  GET /v1/native-jobs
 sweoA ---- -  GET /v1/native-jobs/task

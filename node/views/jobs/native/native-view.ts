@@ -183,7 +183,6 @@ export function nativeJobsOf(
       unseenEpochMs !== undefined
     )
   })
-  const sites = [...turn.view.entries('offers')].map(([site]) => site)
   const left = { queue: copiedJobsMax, slot: slotJobsMax, ungated: 1 }
   const callFor = (job: Job): Call => {
     const mayQuote = ready.has(job) && left.queue > 0
@@ -207,9 +206,8 @@ export function nativeJobsOf(
     return { isDue: hasSlot || needsQuote || (mayQueue && called.length > 0), hasSlot }
   }
   return {
-    hasFences: true,
     open: jobs.map(({ id }) => id),
-    work: work.map((job) => ({ ...workOf(turn, job, callFor(job)), uncertainSites: sites })),
+    work: work.map((job) => workOf(turn, job, callFor(job))),
   }
 }
 
@@ -241,7 +239,7 @@ function copiesOf(turn: Turn, job: Job, call: Call): NativeCopies {
   }
 }
 
-function workOf(turn: Turn, job: Job, call: Call): Omit<NativeWork, 'uncertainSites'> {
+function workOf(turn: Turn, job: Job, call: Call): NativeWork {
   const { id, here, ready, away, commands, unseenEpochMs, taskIndices } = job.native!
   const { fence = 0, expectedEpochMs } = job.native!
   const isRunning = (task: number): boolean =>
@@ -262,8 +260,6 @@ function workOf(turn: Turn, job: Job, call: Call): Omit<NativeWork, 'uncertainSi
     progressEpochMs: job.lastProgressEpochMs,
     ...(expectedEpochMs !== undefined && { expectedEpochMs }),
     fence,
-    waiting: '',
-    queuedAway: '',
     copies: copiesOf(turn, job, call),
     isSent: hasFixedInputs(turn, job),
     isHidden: unseenEpochMs !== undefined,
