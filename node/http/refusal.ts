@@ -36,6 +36,8 @@ export const apiStatus = {
   conflict: 409,
   /** No site can meet the job's deadline. */
   too_late: 409,
+  /** [VERSION-1] The client is a program of another version of gridnode. */
+  other_version: 409,
   /** A browser used a host name that is not the site's. */
   wrong_host: 421,
   too_slow: 408,

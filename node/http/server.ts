@@ -8,12 +8,14 @@
 import { once } from 'node:events'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
+import { versionHeader, versionRefusal } from '../../protocol/api/version-check.ts'
 import { ok, refuse } from '../../protocol/base/outcome.ts'
 import { sourceOf } from '../system/address-source.ts'
 import { clock } from '../system/clock.ts'
 import { openCounters, type Counters } from '../system/counters.ts'
 import { http } from '../system/http.ts'
 import type { Logger } from '../system/logger.ts'
+import { version } from '../system/version.ts'
 import { orAborted, orTimeout } from '../system/waiting.ts'
 import type { Admitted, Gate } from './authentication.ts'
 import { borrowBodyBuffer } from './body-buffers.ts'
@@ -213,6 +215,7 @@ async function serveOne(
   for (const [name, value] of Object.entries(shared.gate.headers)) {
     response.setHeader(name, value)
   }
+  if (versionHeader in request.headers) response.setHeader(versionHeader, version)
   try {
     const result = await handleRequest(shared, { request, response, disconnected, revoked })
     if (!result.ok) {
@@ -243,6 +246,8 @@ async function handleRequest(shared: Shared, exchange: Exchange): Reply<void> {
   if (shared.stopping.signal.aborted) {
     return refused('stopping', 'the daemon is stopping; restart it and try again')
   }
+  const conflict = versionRefusal(request, version)
+  if (conflict) return refuse(conflict)
   const admitted = shared.gate.admit(request)
   if (!admitted.ok) return admitted
   if ('body' in admitted.value) {
