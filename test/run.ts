@@ -15,7 +15,7 @@ import { chmodSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:f
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { installReleasesFor } from './released/versions.ts'
+import { installReleaseFor } from './released/release.ts'
 import { buildProgram } from './runner/build-program.ts'
 import { fillCompileCache } from './runner/compile-cache.ts'
 import { watchIdleCores } from './runner/idle-cores.ts'
@@ -98,7 +98,7 @@ if (isTier && !existsSync(compileCache)) {
     compileCache,
   )
 }
-installReleasesFor(files)
+installReleaseFor(files)
 const shared: Readonly<Record<string, string>> = {
   // Saves a quarter of a second of CPU time for each process.
   NODE_COMPILE_CACHE: compileCache,

@@ -4,14 +4,14 @@ import { symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { program } from '../e2e/site.ts'
 import type { Context } from '../harness.ts'
-import { latest, programOf } from '../released/versions.ts'
+import { release, releaseProgram } from '../released/release.ts'
 
-export const latestRelease = latest.commit.slice(0, 8)
+export const latestRelease = release.version
 export const currentProgram = program
 
 /** Uses the release's own build, because that of the tests starts commands and agents more slowly. */
 export async function releasedProgram(ctx: Context): Promise<string> {
-  const sources = join(programOf(ctx, latest), '../..')
+  const sources = join(releaseProgram(ctx), '../..')
   const { bundleProgram } = await import(join(sources, 'cli/build/bundle.ts'))
   const built = ctx.tmp()
   await bundleProgram(sources, built)

@@ -72,7 +72,7 @@ export async function openCampus(ctx: Context, plan: CampusPlan = {}): Promise<C
           id,
           mounts,
           set: {
-            ...(!plan.inPlace && id !== 'released' && { 'accounts.in_place': 'false' }),
+            ...(!plan.inPlace && { 'accounts.in_place': 'false' }),
             ...plan.set,
             ...wanted[id]?.set,
           },

@@ -1,5 +1,5 @@
 // Runs the commands of docs/admin/ verbatim on three machines. b.example has Slurm and the
-// current DEB. a.example runs the archive of release 0.3.0, and is upgraded to the DEB. c.example
+// current DEB. a.example runs the archive of the latest release, and is upgraded to the DEB. c.example
 // uses the current archive. test/manual/systemctl applies the shipped unit.
 
 import { realpathSync } from 'node:fs'
@@ -18,7 +18,7 @@ import {
 } from '../manual/walk.ts'
 import { readableTree } from '../readable-tree.ts'
 import { slurmMissing } from '../real/slurm-cluster.ts'
-import { checkout, lastBefore, programOf } from '../released/versions.ts'
+import { releaseProgram } from '../released/release.ts'
 import { bootMachine } from './machine.ts'
 import { checkoutMount } from './software.ts'
 
@@ -39,11 +39,11 @@ t.before(async (ctx) => {
   requireNamespaces(ctx)
   if (slurmMissing().length > 0) ctx.skip(`needs ${slurmMissing().join(', ')}; see .ci/run`)
   const network = openStar(ctx, ['a', 'b', 'c'])
-  const release = dirname(dirname(programOf(ctx, lastBefore('4'))))
+  const release = dirname(dirname(releaseProgram(ctx)))
   const packages = ctx.tmp()
   await buildReleases(ctx, packages, ['archive'])
   const mounts = {
-    [checkoutMount]: checkout,
+    [checkoutMount]: join(import.meta.dirname, '../..'),
     '/admin/shared': packages,
     '/admin/release': release,
     '/opt/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),

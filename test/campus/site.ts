@@ -27,7 +27,6 @@ export type SiteId =
   | 'hub'
   | 'firewalled'
   | 'proxied'
-  | 'released'
   | 'north'
   | 'south'
 export type Flavour = (typeof flavours)[number]
@@ -154,7 +153,6 @@ export const layouts: Readonly<Record<SiteId, Layout>> = {
   hub: embeddedLayout(5_000),
   firewalled: embeddedLayout(6_000),
   proxied: embeddedLayout(7_000),
-  released: embeddedLayout(8_000),
   north: slurmLayout(9_000, '/apps'),
   south: slurmLayout(10_000, '/spack'),
 }
@@ -240,8 +238,6 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
   await startScheduler(site, plan, prefix)
   await installModules(root, plan.modules ?? layout.modules, layout.software)
   if (mode === 'root') await root.run(`chown root ${dataDirectory} ${jobsDirectory}`)
-  // The init of 0.2.0 replaces the data directory with a private one.
-  if (id === 'released') await root.run('chown gridnode /srv')
   await plan.prepare?.(site)
   const hasJobAccounts = mode === 'sudo' || mode === 'root'
   const settings = Object.entries({ ...everySite, ...layout.set, ...plan.set })
@@ -256,7 +252,6 @@ export async function buildSite(ctx: Context, plan: SitePlan): Promise<CampusSit
       site.name,
     ].join('\n'),
   })
-  if (id === 'released') await service.run(`chmod 750 ${dataDirectory}`)
   if (hasJobAccounts) {
     await root.run(`set -e
 ${/run as root:\n([^]*)\nnext:/.exec(printed)?.[1] ?? ''}

@@ -246,8 +246,7 @@ let exports = 0
 
 /**
  * Exports every ledger into a directory and runs `verify` on it, until no hold is open and each
- * export has all statements of its site. A finding of the current verifier fails at once. Released
- * verifiers also report a statement that was issued between two exports, so they get new exports.
+ * export has all statements of its site. A finding fails at once.
  */
 export async function untilExportsHold(
   federation: Pick<Federation, 'sites' | 'directory'>,
@@ -265,10 +264,12 @@ export async function untilExportsHold(
           })
         }
         const report = await verify(directory)
-        const { missing } = report as Partial<VerifyReport>
-        if (missing && report.findings[0]) violation = findingText(report.findings[0])
+        if (report.findings[0]) violation = findingText(report.findings[0])
         assert.equal([violation, report.verdict, report.findings], [undefined, 'holds', []])
-        assert.equal(missing?.filter(({ site, from }) => site === from) ?? [], [])
+        assert.equal(
+          report.missing.filter(({ site, from }) => site === from),
+          [],
+        )
         assert.equal(report.openHolds, [], 'no hold is open')
         await balancesAgree(federation)
         return report

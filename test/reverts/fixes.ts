@@ -42,7 +42,7 @@ const rows: readonly Row[] = [
   ['2b48f13e2', 'drivers', false, 'node/scheduler/slurm/calls', 'obtains the predicted start'],
   ['070ec2b6d', 'upgrades', false, 'node/host/upgraded-recorder', 'receives a shell'],
   ['49fd02d1d', 'upgrades', false, 'node/host/upgraded-recorder', 'without its header'],
-  ['a76ab21b7', 'upgrades', false, 'released/unknown-keys', 'every record of every message'],
+  ['a76ab21b7', 'upgrades', false, 'protocol/unknown-keys', 'every record of every message'],
 ]
 
 export const fixes = rows.map(([commit, area, losesData, file, name]) => ({

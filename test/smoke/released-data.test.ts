@@ -1,19 +1,20 @@
-// The current version opens the data of released versions with the same jobs, ledgers and
-// allocations, and has all their commands and options. Without a directory of such data
-// (`releasedData`), the options are compared with the help of each released version, and
-// released/federation.test.ts tests the data.
+// The current version opens the data of every release with the same jobs, ledgers and allocations,
+// and has the documented commands, options and fields. It needs a directory of such data, with a
+// program `check`. Without one, node/migrations/stored-site.test.ts still opens a stored site.
 
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { run } from '../e2e/command.ts'
 import { program } from '../e2e/site.ts'
 import { assert, suite } from '../harness.ts'
-import { allReleased, checkout, predates, programOf, releasedData } from '../released/versions.ts'
 
-const t = suite('compatibility with released gridnode versions')
+const t = suite('data of released gridnode versions')
+const checkout = join(import.meta.dirname, '..', '..')
+const releasedData =
+  process.env['GRIDNODE_TEST_RELEASED_DATA'] ||
+  [join(checkout, '../shared/released')].find((path) => existsSync(join(path, 'check')))
 
 if (releasedData !== undefined) {
-  const check = resolve(releasedData, 'check')
   t('data written by released versions opens with the same content', async (ctx) => {
     // `check` expects a checkout. This one has the compiled program, which needs no set-up.
     const cwd = ctx.tmp()
@@ -21,43 +22,10 @@ if (releasedData !== undefined) {
     writeFileSync(join(cwd, 'cli/setup'), '')
     symlinkSync(program, join(cwd, 'cli/gridnode'))
     for (const name of ['docs', 'node_modules']) symlinkSync(join(checkout, name), join(cwd, name))
+    const check = resolve(releasedData, 'check')
     const { code, out, err } = await run(check, [], { cwd, timeoutMs: 1_100_000 })
     assert.equal(code, 0, out + err)
-    for (const { name } of allReleased) assert.match(out, `version ${name}: data of`)
+    for (const name of readdirSync(releasedData).filter((one) => /^\d+$/.test(one)))
+      assert.match(out, `version ${name}: data of`)
   })
-}
-
-for (const version of releasedData ? [] : allReleased) {
-  t(`the current version has every command and option of version ${version.name}`, async (ctx) => {
-    // Since version 3, plain `help` lists only the common commands.
-    const listAll = predates(version, '3') ? ['help'] : ['help', '--all']
-    const old = programOf(ctx, version)
-    const names = (await run(old, listAll)).out.match(/(?<=^ {2})[a-z][a-z-]*(?= {2})/gm) ?? []
-    const before = await optionsOf(old, names, [])
-    const now = await optionsOf(program, names, ['--all'])
-    for (const known of ['submit --array', 'status -a', 'ledger']) {
-      assert.ok(before.includes(known), `${known} is not among ${before.join()}`)
-    }
-    assert.equal(
-      before.filter((option) => !now.includes(option)),
-      [],
-    )
-  })
-}
-
-/** For example `submit --array`, taken from the tables in the program's help. */
-async function optionsOf(own: string, names: string[], flags: string[]): Promise<string[]> {
-  const options: string[] = []
-  for (const name of names) {
-    const { code, out } = await run(own, ['help', name, ...flags])
-    assert.equal([name, code], [name, 0])
-    const rows = out.matchAll(/^ {2}(?:(-\w), | {4})(--[a-z-]+)/gm)
-    options.push(
-      name,
-      ...[...rows].flatMap(([, short, long]) =>
-        [short, long].flatMap((option) => (option === undefined ? [] : [`${name} ${option}`])),
-      ),
-    )
-  }
-  return options
 }

@@ -1,4 +1,4 @@
-// Measures a federation of 40 small sites against release 0.2.0, one after the other: the CPU
+// Measures a federation of 40 small sites: the CPU
 // time of an idle daemon, and an array that is three times as wide as the federation. The array runs
 // twice, because a site's first job also runs a login shell, and here all sites share a few cores.
 //
@@ -10,8 +10,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { OfferRow } from '../../../protocol/api/jobs.ts'
 import type { Site } from '../../e2e/site.ts'
 import { eventually, type Context } from '../../harness.ts'
-import { lastBefore, programOf } from '../../released/versions.ts'
-import { currentProgram } from '../programs.ts'
 import { seconds, timeFigure, type Figure } from '../results.ts'
 import { command, openSites } from './sites.ts'
 
@@ -20,8 +18,6 @@ const siteCount = Number(process.env['GRIDNODE_BENCH_SITES'] ?? 40)
 const windowSeconds = Number(process.env['GRIDNODE_BENCH_SECONDS'] ?? 120)
 /** New members grant credit to each other, and reconcile after two checks at intervals of 30 s. */
 const settleSeconds = 120
-/** The goal for idle daemons is relative to this release. */
-const baseline = '0.2.0'
 const coresEach = 2
 const waves = 3
 const taskSeconds = 10
@@ -30,19 +26,9 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   const ours = await measure(ctx, program)
   const name = `idle daemon among ${siteCount} sites, CPU time per minute`
   const idle = `${Math.round(ours.idleMs)} ms`
-  if (program !== currentProgram)
-    return [{ name, ours: idle, peerName: '', peer: '', ratio: '' }, ...ours.arrays]
-  const theirs = await measure(ctx, programOf(ctx, lastBefore('3')))
   return [
-    {
-      name: `${name} (goal: 5)`,
-      ours: idle,
-      peerName: baseline,
-      peer: `${Math.round(theirs.idleMs)} ms`,
-      ratio: (theirs.idleMs / ours.idleMs).toFixed(2),
-    },
+    { name: `${name} (goal: 5)`, ours: idle, peerName: '', peer: '', ratio: '' },
     ...ours.arrays,
-    ...theirs.arrays.map((figure) => ({ ...figure, name: `${baseline}: ${figure.name}` })),
   ]
 }
 

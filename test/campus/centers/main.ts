@@ -4,7 +4,6 @@
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { apptainerPrefix } from '../../real/data/apptainer.ts'
-import { allReleased, programOf } from '../../released/versions.ts'
 import { installedNames } from '../installed-schedulers.ts'
 import { withContext, writeCommands } from '../manual-use.ts'
 import { systemChoices, variants } from './centers.ts'
@@ -18,7 +17,6 @@ const usage = `usage: npm run centers -- [OPTION...] [JOB...]
   --variant VARIANT   ${variants.join(', ')} (default: normal)
   --systems SYSTEMS   ${systemChoices.join(', ')} (default: published)
   --apptainer         the host has Apptainer instead of bubblewrap
-  --version VERSION   runs a commit, or N for release 0.N.0, instead of the checkout
   --north SCHEDULER   north runs ${installedNames.join(' or ')} instead of Slurm
   --north-slurm DIR   runs this Slurm of test/real/install-slurm at north
   --south-slurm DIR   the same at south
@@ -35,7 +33,6 @@ const { values, positionals } = parseArgs({
     variant: { type: 'string', default: 'normal' },
     systems: { type: 'string', default: 'published' },
     apptainer: { type: 'boolean' },
-    version: { type: 'string' },
     north: { type: 'string' },
     'north-slurm': { type: 'string' },
     'south-slurm': { type: 'string' },
@@ -66,14 +63,7 @@ const jobs = runnable(
 if (values.help) print(usage)
 else {
   await withContext(async (ctx) => {
-    const { version, keep } = values
-    if (version !== undefined) {
-      const released = allReleased.find(({ name }) => name === version)
-      process.env['GRIDNODE_TEST_PROGRAM'] = programOf(
-        ctx,
-        released ?? { name: version, commit: version },
-      )
-    }
+    const { keep } = values
     const trial = await openTrial(ctx, {
       variant,
       jobs,

@@ -13,7 +13,7 @@ let campus: Campus
 
 t.before(async (ctx) => {
   campus = await openCampus(ctx, {
-    sites: { hub: {}, firewalled: {}, proxied: {}, released: {} },
+    sites: { hub: {}, firewalled: {}, proxied: {} },
   })
 })
 
@@ -62,13 +62,6 @@ t("two firewalled sites run each other's jobs, with logs -f and exec", async () 
   const proxy = campus.network.listen('proxy').split('/')[2]
   assert.match(campus.site('hub').log(), `/ip4/${proxy}/tcp/0/ws`)
 })
-
-t(
-  'a site behind a proxy exchanges jobs with a gridnode version without relay support',
-  async () => {
-    await Promise.all([trade('proxied', 'released'), trade('released', 'proxied')])
-  },
-)
 
 t(
   'join reports why a tunnel fails: no Upgrade header, proxy refusal or invalid certificate',
@@ -152,8 +145,7 @@ t('all ledgers verify, the sites are healthy, and the proxy password is not logg
   for (const id of ['firewalled', 'proxied'] as const) {
     const { findings } = await campus.site(id).client.get<HealthResponse>('/v1/health')
     assert.equal(
-      // One member runs an earlier version.
-      findings.filter(({ check }) => check !== 'new_members' && check !== 'outdated_hosts'),
+      findings.filter(({ check }) => check !== 'new_members'),
       [],
     )
   }

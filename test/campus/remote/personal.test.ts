@@ -1,11 +1,7 @@
 // Tests personal sites that have their own installation, and a cluster that is added to them. The
 // three clusters accept only ssh, and can open no connections. The user's name at beta is bob.
 
-import { realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
 import { assert, eventually, invariant, suite } from '../../harness.ts'
-import { readableTree } from '../../readable-tree.ts'
-import { named, programOf } from '../../released/versions.ts'
 import { openCampus, type Campus, type CampusSite, type User } from '../campus.ts'
 import type { Account } from '../machine.ts'
 import { admitOnlySsh } from './own-accounts.ts'
@@ -23,12 +19,7 @@ const at = (name: Cluster): User =>
 const addressOf = (name: Cluster): string => campus.network.listen(clusters[name]).split('/')[2]!
 
 t.before(async (ctx) => {
-  const release = dirname(dirname(programOf(ctx, named('5'))))
-  const mounts = {
-    '/opt/released': readableTree(ctx, release),
-    '/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
-  }
-  campus = await openCampus(ctx, { withoutDaemons: true, machines: ['laptop'], mounts })
+  campus = await openCampus(ctx, { withoutDaemons: true, machines: ['laptop'] })
   laptop = await campus.boot('laptop')
   const key = await laptop.run(
     "ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub",
@@ -53,8 +44,8 @@ async function prepare(site: CampusSite, user: User, key: string): Promise<void>
 const disconnect = (): Promise<string> =>
   laptop.run('pid=$(cat connect.pid); kill $pid; while kill -0 $pid; do sleep 0.1; done')
 
-async function connect(program = 'gridnode', hosts = names, options = ''): Promise<void> {
-  const command = `: >connect.log; ${program} sites connect ${options} ${hosts.join(' ')}`
+async function connect(hosts = names, options = ''): Promise<void> {
+  const command = `: >connect.log; gridnode sites connect ${options} ${hosts.join(' ')}`
   await laptop.run(`${command} >connect.log 2>&1 </dev/null & echo $! >connect.pid`)
   await eventually(
     () => {
@@ -73,17 +64,15 @@ const peersOf = (name: Cluster): Promise<string> => at(name).run('gridnode sites
 const daemonsOf = async (name: Cluster): Promise<string> =>
   (await at(name).attempt('pgrep -u $USER -f "main.js star[t]"')).out.trim()
 
-t('sites of version 0.5.0 and of this one work with a laptop of either', async () => {
-  for (const [name, program, list] of [
-    ['alpha', 'gridnode', 'alpha,beta'],
-    ['beta', 'released', 'alpha,beta,gamma'],
+t('sites that have their own installation are connected', async () => {
+  for (const [name, list] of [
+    ['alpha', 'alpha,beta'],
+    ['beta', 'alpha,beta,gamma'],
   ] as const) {
-    await at(name).run(`set -e; mkdir -p .local/bin; ln -s /opt/${program}/cli/gridnode .local/bin/
+    await at(name).run(`set -e; mkdir -p .local/bin; ln -s /opt/gridnode/cli/gridnode .local/bin/
       sed -i '1i export PATH=$HOME/.local/bin:$PATH' .bashrc; gridnode init --personal ${list} ${name}`)
   }
-  await connect('/opt/released/cli/gridnode', ['alpha', 'beta'])
-  await disconnect()
-  await connect('gridnode', ['alpha', 'beta'], 'gamma')
+  await connect(['alpha', 'beta'], 'gamma')
   await eventually(() => /gamma: .*scheduler.kind=embedded/.test(laptop.read('connect.log')))
   assert.match(await peersOf('alpha'), / up\b/, 'a host that is not set up stops no other')
   await disconnect()
@@ -92,7 +81,7 @@ t('sites of version 0.5.0 and of this one work with a laptop of either', async (
 t(
   '[CONNECT-1] [CONNECT-2] a cluster is added by naming it, and jobs run at all three',
   async () => {
-    await connect('gridnode', names, '--set gamma:scheduler.kind=embedded')
+    await connect(names, '--set gamma:scheduler.kind=embedded')
     await eventually(async () =>
       /beta[^]*gamma|gamma[^]*beta/.test(await at('alpha').run('gridnode sites')),
     )
@@ -146,7 +135,7 @@ t("[ACCOUNT-1] another user's jobs are refused, even from a site that was invite
   const token = await ada.run('gridnode admin invite')
   await bob.run(`${program} init --scheduler none --listen none --join - guest`, { input: token })
   await bob.run(`${program} start --wait 2>daemon.log`)
-  await eventually(async () => (await bob.run(`${program} sites`)).includes('alpha'))
+  await eventually(async () => (await bob.run(`gridnode sites`)).includes('alpha'))
   const job = (
     await bob.run(`${program} submit -q --sites alpha -- touch ${ada.home}/guest`)
   ).trim()

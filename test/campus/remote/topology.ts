@@ -1,12 +1,10 @@
-// Plans the campus sites for remote access: hub, firewalled with its login node, proxied with its
-// proxy, and released. README.md describes them.
+// Plans the campus sites for remote access: hub, firewalled with its login node, and proxied with
+// its proxy. README.md describes them.
 
-import { chmodSync, chownSync, mkdirSync, realpathSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { chmodSync, chownSync, mkdirSync } from 'node:fs'
+import { join } from 'node:path'
 import type { Star } from '../../e2e/namespaces.ts'
 import type { Context } from '../../harness.ts'
-import { readableTree } from '../../readable-tree.ts'
-import { lastBefore, programOf } from '../../released/versions.ts'
 import { bootMachine, type Account } from '../machine.ts'
 import { layouts, type CampusSite, type SiteId, type SitePlan } from '../site.ts'
 import {
@@ -72,8 +70,6 @@ export function openTopology(
             await installFirewall(site.user('root'), { to: addressOf('proxy') })
           },
         })
-      case 'released':
-        return { ...plan, mounts: releaseMounts(ctx, plan.mounts) }
       default:
         return plan
     }
@@ -116,15 +112,4 @@ function createSharedDirectory(ctx: Context): string {
   chmodSync(path, 0o755)
   chownSync(path, serviceUid, serviceUid)
   return path
-}
-
-/** Replaces the program. From /opt/gridnode, its node_modules link leads to /node_modules. */
-function releaseMounts(ctx: Context, mounts: SitePlan['mounts']): SitePlan['mounts'] {
-  const release = dirname(dirname(programOf(ctx, lastBefore('3'))))
-  const { '/opt/gridnode/node_modules': _, ...others } = mounts
-  return {
-    ...others,
-    '/opt/gridnode': readableTree(ctx, release),
-    '/node_modules': readableTree(ctx, realpathSync(join(release, 'node_modules'))),
-  }
 }

@@ -1,5 +1,5 @@
 // Among equal sites, a job runs where its inputs already are. Without that, the first site by name
-// would win. test/released/federation.test.ts checks the same at released hosts.
+// would win.
 
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'

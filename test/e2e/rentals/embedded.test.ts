@@ -4,11 +4,9 @@
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { configFileName } from '../../../node/config/config.ts'
-import type { VerifyReport } from '../../../protocol/accounting/verify/verify.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import type { RentalQuoteResponse } from '../../../protocol/api/quotes.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { lastBefore, programOf } from '../../released/versions.ts'
 import { gridnodeAs, run, type As } from '../command.ts'
 import {
   ended,
@@ -16,8 +14,7 @@ import {
   jobOf,
   ledgerOf,
   openFederation,
-  settled,
-  untilExportsHold,
+  verifyLedgers,
   untilJob,
   type Federation,
 } from '../federation.ts'
@@ -220,13 +217,7 @@ t(
   },
 )
 
-t('the verifier of the last gridnode version without rentals accepts the ledgers', async (ctx) => {
-  const released = programOf(ctx, lastBefore('3'))
-  await settled(federation)
+t('the ledgers verify', async () => {
   assert.ok((await ledgerOf(home)).pairs.some(({ balance }) => balance !== '0'))
-  const report = await untilExportsHold(federation, async (directory) => {
-    const { out } = await run(released, ['verify', '--json', directory])
-    return JSON.parse(out) as VerifyReport
-  })
-  assert.equal(report.logs.length, 3)
+  assert.equal((await verifyLedgers(federation)).logs.length, 3)
 })

@@ -1,33 +1,30 @@
-// Follows docs/admin/governance.md on real daemons: the founder's exit, a recovery and an expulsion, with
-// one site of 0.4.0 that keeps trading.
+// Follows docs/admin/governance.md on real daemons: the founder's exit, a recovery and an expulsion.
 
 import { join } from 'node:path'
 import type { HealthResponse } from '../../protocol/api/health.ts'
-import { run } from '../e2e/command.ts'
-import { ended, waitForLinks } from '../e2e/federation.ts'
-import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { auditExports } from '../verifiers/audit-exports.ts'
-import { addSite, bothVerify } from './pair.ts'
-import { lastBefore, programOf } from './versions.ts'
+import { run } from './command.ts'
+import { ended, waitForLinks } from './federation.ts'
+import { addSite, allVerify } from './pair.ts'
+import { type Site } from './site.ts'
 
-const t = suite('governance with a site of 0.4.0')
+const t = suite('governance')
 const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
 async function openSites(ctx: Context) {
   const [folder, cwd] = [ctx.tmp(), ctx.tmp()]
-  const add = (name: string, sponsor?: Site, own = program, ...more: string[]): Promise<Site> =>
+  const add = (name: string, sponsor?: Site, ...more: string[]): Promise<Site> =>
     addSite(ctx, folder, {
       name,
-      program: own,
       options: [...embedded, ...more],
       ...(sponsor && { sponsor }),
     })
   const a = await add('a')
-  const old = await add('old', a, programOf(ctx, lastBefore('5')))
+  const other = await add('other', a)
   const b = await add('b', a)
-  const c = await add('c', a, program, '--set', 'credit.require_approval=true')
-  await waitForLinks({ sites: [a, b, c, old] })
+  const c = await add('c', a, '--set', 'credit.require_approval=true')
+  await waitForLinks({ sites: [a, b, c, other] })
   const attempt = (site: Site, command: string) => {
     const env = {
       GRIDNODE_DIR: site.directory,
@@ -54,18 +51,17 @@ async function openSites(ctx: Context) {
     assert.equal((await ended(home, await submit(home, host, options))).state, 'done')
   const audit = async (...sites: Site[]): Promise<string> =>
     (await auditExports(sites, ctx.tmp())).replaceAll(/\s+/g, ' ')
-  return { folder, a, b, c, old, add, attempt, at, shows, reports, submit, trades, audit }
+  return { folder, a, b, c, other, add, attempt, at, shows, reports, submit, trades, audit }
 }
 
 t(
   'the founder hands over, is expelled while connected, and cannot return under a new name',
   async (ctx) => {
-    const { folder, a, b, c, old, add, attempt, at, shows, reports, trades, audit } =
+    const { folder, a, b, c, other, add, attempt, at, shows, reports, trades, audit } =
       await openSites(ctx)
     await trades(a, c)
     await at(a, 'sites federation policy --governor b --governor c --witness c --authority c')
-    await shows(old, 'sites federation', /authorities +c.example/)
-    await reports(b, 'outdated_members', /old.example/)
+    await shows(other, 'sites federation', /authorities +c.example/)
     const [vote] = /sites federation vote \w+/.exec(await at(b, 'sites federation expel a'))!
     await reports(c, 'motions', /b.example/)
     await at(c, vote)
@@ -82,19 +78,18 @@ t(
     }
 
     await at(c, 'sites federation grant b physics 500')
-    await trades(b, old, '--allocation physics ')
-    await trades(old, c)
-    await at(old, 'audit c.example')
-    await bothVerify({ folder, earlier: old, today: c })
-    const report = await audit(b, c, old)
+    await trades(b, other, '--allocation physics ')
+    await trades(other, c)
+    await at(other, 'audit c.example')
+    await allVerify(folder, [other, c])
+    const report = await audit(b, c, other)
     assert.match(report, 'expelled a.example')
     assert.match(report, 'a2.example is excluded')
-    assert.match(report, 'old.example still grants credit to a.example')
   },
 )
 
 t('members replace a founder that is gone, and a later member follows them', async (ctx) => {
-  const { folder, a, b, c, old, add, attempt, at, shows, reports, submit, trades, audit } =
+  const { folder, a, b, c, other, add, at, shows, reports, submit, trades, audit } =
     await openSites(ctx)
   await at(a, 'sites federation policy --witness a --authority a')
   await at(a, 'sites federation grant b physics 500')
@@ -110,14 +105,13 @@ t('members replace a founder that is gone, and a later member follows them', asy
   await reports(c, 'motions', /recovery/)
   assert.match(await at(c, recover), 'is adopted')
   assert.equal((await ended(b, waiting)).state, 'done')
-  await trades(old, b)
-  await trades(b, old)
-  await bothVerify({ folder, earlier: old, today: b })
+  await trades(other, b)
+  await trades(b, other)
+  await allVerify(folder, [other, b])
 
   const grant = 'sites federation grant b optics 500'
-  assert.match((await attempt(c, grant)).err, /upgraded.*old.example/s)
-  await at(c, 'sites federation retire old')
-  await old.stop()
+  await at(c, 'sites federation retire other')
+  await other.stop()
   await at(c, grant)
   const d = await add('d', b)
   await shows(d, 'sites federation', /governors +b.example, c.example.*optics.*physics/s)

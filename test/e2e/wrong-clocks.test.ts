@@ -1,16 +1,15 @@
-// Steps the clock of real daemons, and upgrades a released site whose clock was once wrong.
+// Steps the clock of real daemons.
 
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ClockStatus } from '../../protocol/api/health.ts'
 import { dayMs, hourMs } from '../../protocol/base/units.ts'
-import { commandsAt, findingOf } from '../e2e/failures/commands.ts'
-import { ended, jobOf, settled, untilJob, waitForLinks } from '../e2e/federation.ts'
-import { logOf, submit } from '../e2e/jobs.ts'
-import { program, siteAt, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
-import { bothVerify, openPair } from './pair.ts'
-import { lastBefore, named } from './versions.ts'
+import { commandsAt, findingOf } from './failures/commands.ts'
+import { ended, jobOf, settled, untilJob } from './federation.ts'
+import { logOf, submit } from './jobs.ts'
+import { allVerify, openPair } from './pair.ts'
+import { siteAt, type Site } from './site.ts'
 
 const t = suite('wrong clocks')
 const options = '--scheduler embedded --cores 2 --memory 4GiB --set scheduler.sandbox=none'.split(
@@ -32,7 +31,7 @@ async function withClock(ctx: Context, site: Site) {
   )
   await site.stop()
   const within = ['env', `NODE_OPTIONS=--require=${file}.cjs`]
-  return { site: siteAt(ctx, site.name, site.directory, within, site.program), setError }
+  return { site: siteAt(ctx, site.name, site.directory, within), setError }
 }
 
 async function reboot(site: Site, whileDown: () => void, downMs = 0): Promise<void> {
@@ -60,8 +59,8 @@ async function runsElsewhere(home: Site): Promise<string> {
 }
 
 t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ctx) => {
-  const pair = await openPair(ctx, named('5'), { earlier: options, today: options })
-  const { site, setError } = await withClock(ctx, pair.today)
+  const pair = await openPair(ctx, { peer: options, main: options })
+  const { site, setError } = await withClock(ctx, pair.main)
   await site.start()
   const finished = await runsElsewhere(site)
   const gate = join(pair.folder, 'gate')
@@ -73,7 +72,7 @@ t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ct
 
   setError(400 * dayMs)
   await eventually(async () => (await findingOf(site, 'clock_step')).includes('ahead'))
-  await runsElsewhere(pair.earlier)
+  await runsElsewhere(pair.peer)
   await reboot(site, () => undefined)
   await eventually(async () => (await findingOf(site, 'clock_step')).includes('contradict'))
   setError(0)
@@ -86,11 +85,11 @@ t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ct
 
   await reboot(site, () => undefined, 100 * dayMs)
   await untilRight(site)
-  await runsElsewhere(pair.earlier)
-  await settled({ sites: [site, pair.earlier] })
-  await bothVerify({ ...pair, today: site })
+  await runsElsewhere(pair.peer)
+  await settled({ sites: [site, pair.peer] })
+  await allVerify(pair.folder, [site, pair.peer])
 
-  await pair.earlier.stop()
+  await pair.peer.stop()
   await reboot(site, () => setError(100 * dayMs))
   const local = await submit(site, { script: 'true' })
   assert.equal((await ended(site, local)).state, 'done')
@@ -104,25 +103,4 @@ t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ct
     ),
   )
   assert.equal((await jobOf(site, local)).state, 'done')
-})
-
-t('[CLOCK-7] a released site that has signed 400 days ahead hosts again', async (ctx) => {
-  const pair = await openPair(ctx, lastBefore('5'), { earlier: options, today: options })
-  const { site, setError } = await withClock(ctx, pair.earlier)
-  await site.start()
-  await runsElsewhere(pair.today)
-  setError(400 * dayMs)
-  await commandsAt(ctx, site)('ledger', 'credit', pair.today.name, '9000')
-  await settled({ sites: [site, pair.today] })
-  await site.stop()
-
-  const upgraded = siteAt(ctx, site.name, site.directory, [], program)
-  await upgraded.start()
-  await untilRight(upgraded)
-  await waitForLinks({ sites: [upgraded, pair.today] })
-  assert.ok((await findingOf(upgraded, 'future_dates')).includes(pair.today.name))
-  await runsElsewhere(pair.today)
-  await runsElsewhere(upgraded)
-  await settled({ sites: [upgraded, pair.today] })
-  await bothVerify({ ...pair, earlier: { ...upgraded, program: site.program } })
 })

@@ -1,16 +1,15 @@
-// Tests who is reported as a voter, on real daemons of which one runs 0.5.0, with a vote in Chromium.
+// Tests who is reported as a voter, on real daemons, with a vote in Chromium.
 
 import type { HealthResponse } from '../../protocol/api/health.ts'
 import { openChromium } from '../browser/rig/browser.ts'
 import { hasNoFaults, openConsole } from '../browser/rig/open-console.ts'
-import { run } from '../e2e/command.ts'
-import { waitForLinks } from '../e2e/federation.ts'
-import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { addSite, bothVerify } from './pair.ts'
-import { named, programOf } from './versions.ts'
+import { run } from './command.ts'
+import { waitForLinks } from './federation.ts'
+import { addSite, allVerify } from './pair.ts'
+import { program, type Site } from './site.ts'
 
-const t = suite('votes with a site of 0.5.0')
+const t = suite('votes')
 const options = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler.sandbox="none"']
 
 async function at(site: Site, command: string): Promise<string> {
@@ -24,25 +23,24 @@ const shows = (site: Site, text: string) =>
   eventually(async () => (await at(site, 'sites federation')).includes(text))
 
 t(
-  '[GOVERN-10] both versions accept a vote from the console, and an expelled site does not count',
+  '[GOVERN-10] a vote from the console is accepted, and an expelled site does not count',
   async (ctx) => {
     const browser = await openChromium(ctx)
     const folder = ctx.tmp()
-    const old = await addSite(ctx, folder, {
-      name: 'old',
-      program: programOf(ctx, named('5')),
+    const other = await addSite(ctx, folder, {
+      name: 'other',
       options,
     })
-    const c = await addSite(ctx, folder, { name: 'c', program, options, sponsor: old })
-    await waitForLinks({ sites: [old, c] })
-    await at(old, 'sites federation policy --governor c --governor old')
-    await at(old, 'sites federation policy --governor c')
-    await shows(c, '* removes governor old.example')
+    const c = await addSite(ctx, folder, { name: 'c', options, sponsor: other })
+    await waitForLinks({ sites: [other, c] })
+    await at(other, 'sites federation policy --governor c --governor other')
+    await at(other, 'sites federation policy --governor c')
+    await shows(c, '* removes governor other.example')
 
     const page = await browser.newPage()
     await page.goto(await openConsole(ctx, c, folder, ['--admin']))
     await page.getByRole('link', { name: 'View motions' }).click()
-    await page.getByText('Removes governor old.example').waitFor()
+    await page.getByText('Removes governor other.example').waitFor()
     await page.setViewportSize({ width: 360, height: 800 })
     await hasNoFaults(page)
     await page.getByRole('button', { name: 'Vote…' }).click()
@@ -51,19 +49,18 @@ t(
       await page.getByText('has enough votes').waitFor()
       await page.getByText('No open motions').waitFor()
     } catch (cause) {
-      const details = [await page.innerText('body'), c.log(), old.log()].join('\n')
+      const details = [await page.innerText('body'), c.log(), other.log()].join('\n')
       throw Object.assign(new Error(String(cause), { cause }), { details })
     }
 
-    await shows(old, 'policy 2')
-    const report = await at(c, 'audit old.example')
-    assert.match(report, /votes were not recorded.* by c.example \(1 more vote not recorded\)/)
-    assert.match(report, 'decisions may be missing for old.example:')
-    await bothVerify({ folder, earlier: old, today: c })
+    await shows(other, 'policy 2')
+    const report = await at(c, 'audit other.example')
+    assert.match(report, /voted for by (c|other).example, (c|other).example/)
+    await allVerify(folder, [other, c])
 
     assert.match(
-      await at(c, 'sites federation expel old'),
-      /\* expels old.example.* votes c.example/,
+      await at(c, 'sites federation expel other'),
+      /\* expels other.example.* votes c.example/,
     )
     const health = await run(program, ['health', '--json', '--dir', c.directory])
     assert.equal((JSON.parse(health.out) as HealthResponse).peersKnown, 0)

@@ -17,7 +17,7 @@ import { considerOffer, offerShape } from '../../protocol/rules/market/offer.ts'
 import { corpus } from '../fuzz/corpus.ts'
 import { sampleFrames } from '../fuzz/session-targets.ts'
 import { assert, suite } from '../harness.ts'
-import { fed, goodOffer, host, nowMs, verifierFor } from '../protocol/rules/market/notes.ts'
+import { fed, goodOffer, host, nowMs, verifierFor } from './rules/market/notes.ts'
 
 const t = suite('unknown fields sent by newer gridnode versions')
 

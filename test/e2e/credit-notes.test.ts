@@ -1,15 +1,14 @@
-// Credit notes on real daemons: two sites of the current version, and one of 0.4.0.
+// Credit notes on real daemons of three sites.
 
 import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import { run } from '../e2e/command.ts'
-import { ended, settled, waitForLinks } from '../e2e/federation.ts'
-import { program, type Site } from '../e2e/site.ts'
 import { assert, eventually, suite } from '../harness.ts'
-import { addSite, bothVerify, openPair } from './pair.ts'
-import { lastBefore } from './versions.ts'
+import { run } from './command.ts'
+import { ended, settled, waitForLinks } from './federation.ts'
+import { addSite, allVerify, openPair } from './pair.ts'
+import { type Site } from './site.ts'
 
-const t = suite('credit notes with released gridnode versions')
+const t = suite('credit notes')
 const options = [
   '--scheduler=embedded',
   '--cores=1',
@@ -25,11 +24,10 @@ const options = [
 const period = '--period 2020-01-01..2999-12-31'
 
 t('credit notes reduce the invoice and return to the user once', async (ctx) => {
-  const version = lastBefore('5')
-  const pair = await openPair(ctx, version, { earlier: options, today: options })
-  const { folder, earlier, today: home } = pair
-  const host = await addSite(ctx, folder, { name: 'host', program, options, sponsor: earlier })
-  const sites = [earlier, home, host]
+  const pair = await openPair(ctx, { peer: options, main: options })
+  const { folder, peer, main: home } = pair
+  const host = await addSite(ctx, folder, { name: 'host', options, sponsor: peer })
+  const sites = [peer, home, host]
   await waitForLinks({ sites })
   const cwd = ctx.tmp()
   const attempt = (site: Site, command: string, ...more: string[]) => {
@@ -96,34 +94,26 @@ t('credit notes reduce the invoice and return to the user once', async (ctx) => 
   await shows(host, `billing invoice ${home.name} ${period} -f html`, /22.00 EUR.*: =&lt;b&gt;/)
   await hasSpent(44)
 
-  // A host of 0.4.0 runs the command that the request prints.
-  const old = await buy(home, earlier)
-  const requested = await at(home, `billing ledger dispute ${old.hold} --contest 40 --reason slow`)
-  const [, command = '', reference = ''] = /with: gridnode (.*) '(.*)'/.exec(requested)!
-  await shows(earlier, 'billing ledger open', `credit request, hold ${old.hold}`)
-  await at(earlier, command, reference)
-  await at(earlier, `billing ledger settle --agree ${requested.slice(-64)}`)
+  const bought = await buy(home, peer)
+  await at(peer, `billing ledger forgive ${bought.hold} 40`)
   await hasSpent(100)
-  await shows(home, `billing invoice ${earlier.name} ${period}`, 'Total 28.00 EUR')
-
-  // A home of 0.4.0 owes less, and refunds its user manually.
-  const sold = await buy(earlier, host)
+  await shows(home, `billing invoice ${peer.name} ${period}`, 'Total 28.00 EUR')
+  const sold = await buy(peer, host)
   await at(host, `billing ledger forgive ${sold.hold} 90`)
-  await shows(earlier, `billing invoice ${host.name}`, 'closing balance -6.00 cr')
-  await at(earlier, `billing refund ${sold.job} 90 --reason credited`)
+  await shows(peer, `billing invoice ${host.name}`, 'closing balance -6.00 cr')
 
   // Work on a site allocation is credited to its authority.
   await eventually(() =>
-    at(earlier, `federation policy --witness ${earlier.name} --authority ${earlier.name}`),
+    at(peer, `federation policy --witness ${peer.name} --authority ${peer.name}`),
   )
-  await at(earlier, `federation grant ${home.name} physics 1000 --for 9d`)
+  await at(peer, `federation grant ${home.name} physics 1000 --for 9d`)
   await shows(home, 'sites federation', 'physics')
   const granted = await buy(home, host, ' --allocation physics')
   await at(host, `billing ledger forgive ${granted.hold} 16`)
-  await shows(host, `billing invoice ${earlier.name} --allocations ${period}`, 'Total 40.00 EUR')
+  await shows(host, `billing invoice ${peer.name} --allocations ${period}`, 'Total 40.00 EUR')
   await shows(
     host,
-    `billing ledger settle ${earlier.name} 81 --allocations --reference R`,
+    `billing ledger settle ${peer.name} 81 --allocations --reference R`,
     'owes 80.00 cr',
   )
   await shows(home, `status ${granted.job}`, '16.00 cr')
@@ -133,16 +123,11 @@ t('credit notes reduce the invoice and return to the user once', async (ctx) => 
   await shows(
     home,
     'billing balance --netting',
-    `at ${earlier.name}: gridnode billing ledger settle ${host.name} 6`,
+    `at ${peer.name}: gridnode billing ledger settle ${host.name} 6`,
   )
   await at(host, `users erase ada@${home.name}`)
   await shows(host, `users erase ada@${home.name}`, 'has no records')
-  await bothVerify(pair)
-  await bothVerify({ folder: ctx.tmp(), earlier, today: host })
-
-  // Only the audit notices that a host of 0.4.0 credits more than it has charged.
-  await buy(home, earlier)
-  await at(earlier, `ledger forgive ${home.name} 57 --reference`, `${reference} 2`)
-  await shows(home, `audit ${earlier.name}`, 'exceeds the remaining charge of 56.00 cr')
+  await allVerify(folder, sites)
+  await at(home, `audit ${peer.name}`)
   await at(home, `audit ${home.name}`)
 })

@@ -1,12 +1,12 @@
-// Runs shell scripts that were written for versions 0.3.0 and 0.4.0 against the current version.
+// Runs shell scripts that submit jobs and fetch their results, as users write them.
 
 import { dirname, join } from 'node:path'
-import { run } from '../e2e/command.ts'
-import { program, type Site } from '../e2e/site.ts'
 import { assert, suite, type Context } from '../harness.ts'
+import { run } from './command.ts'
 import { addSite } from './pair.ts'
+import { program, type Site } from './site.ts'
 
-const t = suite('scripts for released versions')
+const t = suite('shell scripts of users')
 let site: Site
 let home = ''
 
@@ -15,7 +15,7 @@ t.before(async (ctx) => {
   const options = ['--cores=2', '--set=accounts.shared=true', '--set=api.remote=true']
   // The default limit on results depends on the disk.
   options.push('--set=staging.spool_max=20GiB', '--scheduler=embedded')
-  site = await addSite(ctx, ctx.tmp(), { name: 'a', program, options })
+  site = await addSite(ctx, ctx.tmp(), { name: 'a', options })
 })
 
 async function shell(ctx: Context, script: string) {
@@ -102,11 +102,6 @@ t('fetch names a link that it does not download', async (ctx) => {
     'mkdir d; ln -s /bin/sh d/sh; gridnode submit --in d --out d --fetch res -- touch d/x',
   )
   assert.match(err, 'are not downloaded: d/sh')
-})
-
-t('verify prints the verdict of both versions', async (ctx) => {
-  const { out } = await shell(ctx, 'gridnode ledger export copy; gridnode verify copy')
-  assert.match(out, /^all holds: 1 ledger.*\nVerified: 1 ledger/m)
 })
 
 t('a job can create a directory that also exists locally', async (ctx) => {
