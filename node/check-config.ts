@@ -24,6 +24,7 @@ import {
 } from './config/files/sources.ts'
 import { whyUnusable } from './config/files/usable.ts'
 import { appliedDefaults, initDefaults } from './config/text.ts'
+import { renamingAdvice } from './migrations/config-keys.ts'
 import { checkLicensedModules } from './monitoring/names/licensed-modules.ts'
 import type { KnownNames } from './monitoring/names/lookups.ts'
 import { unknownNames } from './monitoring/names/unknown-names.ts'
@@ -101,6 +102,7 @@ export async function checkConfig(options: CheckOptions): Promise<Checked> {
       ...(isUnused
         ? [`the site in ${directory} does not use these files; see 'gridnode help init'`]
         : []),
+      ...sources.flatMap(renamingAdvice),
       ...exposedPasswords(sources.filter((one) => one.file !== except)),
       ...(await nameWarnings(config, isOwnName ? await options.knownNames?.() : {}, options)),
     ],

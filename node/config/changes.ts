@@ -1,6 +1,6 @@
 // Compares two versions of a config key by key, and determines which changes a reload can apply.
 
-import { parseTree, withStandardNames } from './toml.ts'
+import { parseToml } from './toml.ts'
 
 /** Sections and individual keys that a reload applies. All others require a restart. */
 const liveSections = new Set([
@@ -49,7 +49,7 @@ export interface ConfigChanges {
   readonly restart: readonly string[]
 }
 
-/** Lists the changed keys by their standard names. Both configs must be valid. */
+/** Lists the changed keys. Both configs must be valid. */
 export function configChanges(before: string, after: string): ConfigChanges {
   const [old, now] = [valuesOf(before), valuesOf(after)]
   const keys = [...new Set([...old.keys(), ...now.keys()])].toSorted()
@@ -62,7 +62,7 @@ export function configChanges(before: string, after: string): ConfigChanges {
 
 function valuesOf(text: string): Map<string, string> {
   const values = new Map<string, string>()
-  for (const [section, table] of Object.entries(withStandardNames(parseTree(text)).tree)) {
+  for (const [section, table] of Object.entries(parseToml(text).tree)) {
     for (const [key, value] of Object.entries(table as object)) {
       values.set(
         `${section}.${key}`,

@@ -5,11 +5,10 @@
 // together, each with the file, line, key, and the expected and actual value. No key is silently
 // ignored.
 
-import { existsSync, statSync } from 'node:fs'
+import { statSync } from 'node:fs'
 import { availableParallelism, totalmem } from 'node:os'
 import { dirname, resolve } from 'node:path'
 import * as v from 'valibot'
-import { releasedPath, standardPath } from '../../protocol/api/config-aliases.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
 import { nearestFew } from '../../protocol/base/nearest.ts'
@@ -157,7 +156,7 @@ export interface LoadedConfig {
   readonly config: Config
   /** The main file. */
   readonly file: string
-  /** All files merged into one, with standard names and without comments. */
+  /** All files merged into one, without comments. */
   readonly text: string
 }
 
@@ -215,10 +214,7 @@ export function loadConfig(path: string): LoadedConfig {
   const files = siteConfigFiles(path)
   const sources = readSources(files)
   const defaults = readInitDefaults(directory)
-  // COMPAT Released versions accept a single file with any owner and mode.
-  if (defaults || existsSync(files.include)) {
-    requireProtected(files, { uid: statSync(directory).uid, directory })
-  }
+  requireProtected(files, { uid: statSync(directory).uid, directory })
   return parseSources(sources, localMachine(), defaults)
 }
 
@@ -291,9 +287,7 @@ function* unknownKeys(tree: Record<string, unknown>, kind: unknown, machine: Mac
     for (const key of Object.keys(value)) {
       if (known.includes(key)) continue
       const others = schedulerKinds.filter((one) => schedulerKeys(one, machine).includes(key))
-      const elsewhere = names.find(
-        (one) => one !== section && keysOf(one)?.includes(standardPath([one, key])[1]!),
-      )
+      const elsewhere = names.find((one) => one !== section && keysOf(one)?.includes(key))
       if (section === 'scheduler' && others.length > 0) {
         const validKinds = others.map((one) => JSON.stringify(one)).join(', ')
         const own = schedulerKinds.find((one) => one === kind) ?? 'embedded'
@@ -409,9 +403,12 @@ function build(read: ConfigRead): Config {
       tokenFile: read.metrics.token_file,
       peersMax: read.metrics.peers,
     },
-    // Offers keep the released names.
     attributes: new Map(
-      read.attributes.map(([name, value]) => [releasedPath(['attributes', name])[1]!, value]),
+      read.attributes.map(([name, value]) => [
+        // The attribute's name in offers and in JSON.
+        name === 'memory_enforcement' ? 'memory_kept_by' : name,
+        value,
+      ]),
     ),
     accounts: accountsConfig(read.accounts),
     operators: new Map(read.operators.map(([name, key]) => [key, name])),

@@ -2,7 +2,6 @@
 // schemas that parse the config. `gridnode help config` prints it.
 
 import * as v from 'valibot'
-import { keyAliases, releasedPath, valueAliases } from '../../protocol/api/config-aliases.ts'
 import {
   schedulerKinds,
   traitsOf,
@@ -92,7 +91,7 @@ export function reloadText(keys: readonly ConfigKey[]): string {
   return `Changes to ${names} take effect on 'gridnode admin reload', others after a restart.`
 }
 
-/** Formats the keys by section for a terminal. `isFull` adds the advanced keys and the aliases. */
+/** Formats the keys by section for a terminal. `isFull` adds the advanced keys. */
 export function configHelp(isFull = false): string {
   const keys = configKeys()
   const common = sectionTexts(keys.filter(({ advanced }) => !advanced))
@@ -101,11 +100,6 @@ export function configHelp(isFull = false): string {
         'Advanced keys\n',
         wrapped(aboutAdvanced, ''),
         ...sectionTexts(keys.filter(({ advanced }) => advanced)),
-        'Aliases\n',
-        wrapped(aboutAliases, ''),
-        aliasRows()
-          .map(([alias, name]) => `  ${alias.padEnd(29)} ${name}\n`)
-          .join(''),
       ]
     : ["'gridnode help config --all' adds advanced keys, such as contract terms.\n"]
   return [
@@ -136,26 +130,8 @@ export function valuesText({ section, name, means, takes, example, table }: Conf
   return isEvident ? takes : `${takes}, such as ${example}`
 }
 
-/** Returns each released name with its standard name, sorted by the former. */
-export function aliasRows(): (readonly [alias: string, standard: string])[] {
-  const released = (path: string): string => releasedPath(path.split('.')).join('.')
-  const keys = keyAliases.map(([table, alias, name]): [string, string] => {
-    if (table !== '') return [released(`${table}.${name}`), `${table}.${name}`]
-    const rest = name in named ? '.NAME' : ''
-    return [`[${alias}${rest}]`, `[${name}${rest}]`]
-  })
-  const values = valueAliases.map(
-    ([key, alias, name]) => [`${released(key)} = "${alias}"`, `${key} = "${name}"`] as const,
-  )
-  return [...keys, ...values].toSorted(([a], [b]) => (a < b ? -1 : 1))
-}
-
 export const aboutAdvanced =
   'Contract terms and the tuning of auctions. The defaults suit most federations.'
-
-export const aboutAliases =
-  'These former names remain valid. Using both names of one key or section is an error. ' +
-  "'gridnode admin reload --json' reports keys under their former names."
 
 export const aboutFiles: readonly string[] = [
   "gridnode.toml is in the data directory, or is a link that 'gridnode init --config' creates. " +

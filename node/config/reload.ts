@@ -2,7 +2,6 @@
 // reported and changes nothing. Otherwise reloadable keys are applied, and keys that require a
 // restart are listed.
 
-import { releasedKey } from '../../protocol/api/config-aliases.ts'
 import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import type { Loop } from '../loop/loop.ts'
@@ -53,11 +52,7 @@ export function openReload(parts: Reloading, text: string): Reload {
       loop.configure(now)
       apply(config, restart, now)
       const { bidder } = config
-      return ok({
-        live: released(live),
-        restart: released(restart),
-        ...(bidder !== '' && { programs: [bidder] }),
-      })
+      return ok({ live, restart, ...(bidder !== '' && { programs: [bidder] }) })
     } catch (error) {
       return refuse({ detail: messageOf(error) })
     }
@@ -68,9 +63,4 @@ export function openReload(parts: Reloading, text: string): Reload {
     else logger.error('invalid config; the previous config remains in effect', { ...done.refusal })
     return done
   }
-}
-
-/** Programs read the response, so it keeps the released names. */
-function released(keys: readonly string[]): string[] {
-  return keys.map(releasedKey).toSorted()
 }

@@ -5,7 +5,6 @@ import { cpus, machine, platform, release } from 'node:os'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { resultBytesMax } from '../staging/space/default-limits.ts'
-import { version } from '../system/version.ts'
 import type { Config } from './config.ts'
 import { dataRulesOf } from './data.ts'
 import { unisolatedUse } from './isolation.ts'
@@ -59,7 +58,6 @@ function ownMachine({ scheduler }: Config): (readonly [string, string])[] {
     ['os', platform()],
     ['arch', machine()],
     ...(hasPods ? [] : [['kernel', release()] as const]),
-    ['gridnode_version', version],
     ...(model === '' ? [] : [['cpu_model', model.slice(0, 128)] as const]),
   ]
 }

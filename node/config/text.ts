@@ -2,11 +2,10 @@
 // out, so that an upgrade can change a default that the administrator did not choose. For a config
 // that was deployed first, init records the same choices as defaults in a file of their own.
 
-import { releasedPath, standardPath } from '../../protocol/api/config-aliases.ts'
 import type { SchedulerKind } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
+import { currentPath, withCurrentNames } from '../migrations/config-keys.ts'
 import { Problem } from '../system/failure.ts'
 import { configFileName, ConfigProblem } from './config.ts'
-import { newKeys } from './downgrade/released-config.ts'
 import type { Machine } from './fields.ts'
 import { mergeSources, treeText, valuesByKey } from './files/merge.ts'
 import { initDefaultsName, type ConfigSource } from './files/sources.ts'
@@ -52,34 +51,18 @@ export function configText(
   )
 }
 
-/** By standard section and key: a line that is commented out. */
+/** By section and key: a line that is commented out. */
 type CommentedKeys = ReadonlyMap<string, Map<string, string>>
 
-/** COMPAT(0.3) The keys and sections that version 0.3.0 lacks. */
-const laterKeys: ReadonlySet<string> = new Set([
-  ...newKeys,
-  ...`accounts.cleanup accounts.exclusive accounts.history accounts.reassign_after accounts.reserved
-    data.export_software data.no_export platform sign_on.groups_claim sign_on.groups_lifetime
-    site.fair_share users.end users.start project.NAME.end project.NAME.start
-    queue.NAME.urgent_after user.NAME.end user.NAME.start accounts.in_place accounts.own_sites
-    billing.number_suffix_from credit.require_approval guests.copies guests.yield_for
-    price.NAME.gpu_model scheduler.apptainer scheduler.routes staging.share_max
-    data.licensed_modules dataset.NAME.mirrored platform.node_names platform.stack
-    scheduler.environment staging.directory`.split(/\s+/),
-])
-
-/** COMPAT(0.3) Returns the sections and lines that version 0.3.0 wrote, because installation scripts edit them. */
 function commentedKeys(scheduler: SchedulerKind, machine: Machine): CommentedKeys {
   const sections = new Map<string, Map<string, string>>()
   for (const { section, name, table, byDefault, example, kinds } of configKeys(machine)) {
-    if (laterKeys.has(section) || laterKeys.has(`${section}.${name}`)) continue
     if (inNamedSection.test(`${section}.NAME.key`) || kinds?.includes(scheduler) === false) continue
+    // Even an empty table would be invalid after a change of `scheduler.kind`.
+    if (table && kinds) continue
     const title = table && name !== '' ? `${section}.${name}` : section
-    const released = releasedPath([section, name])[1]!
-    const note = released === name ? '' : ` # standard name: ${name}`
-    const lines = sections.get(title) ?? new Map<string, string>()
-    sections.set(title, lines)
-    lines.set(name, table ? `#${example}\n` : `#${released} = ${byDefault ?? example}${note}\n`)
+    const line = table ? `#${example}\n` : `#${name} = ${byDefault ?? example}\n`
+    sections.getOrInsert(title, new Map()).set(name, line)
   }
   return sections
 }
@@ -110,7 +93,7 @@ export function appliedDefaults(sources: readonly ConfigSource[], merged: string
     .map(([key, value]) => `${key} = ${value}`)
 }
 
-/** The schema's defaults of these keys preserve the behavior of sites that are older than the keys. */
+/** What init chooses for a new site instead of the schema's defaults. */
 function newSiteEntries(): Entry[] {
   return [
     ['accounts.shared', 'false'],
@@ -123,7 +106,7 @@ function newSiteEntries(): Entry[] {
   ]
 }
 
-/** A generated config omits these, because scripts for 0.5.0 add them, and a key may be set only once. */
+/** A generated config omits these, so that any file may set them: a key may be set only once. */
 const recordedEntries: readonly Entry[] = [
   ['guests.yield_for', yieldForDefault],
   ['guests.copies', 'true'],
@@ -165,9 +148,9 @@ function fileText(
 ): string {
   const sections = new Map<string, Map<string, string>>()
   for (const [key, value] of entries) {
-    const path = standardPath(pathOf(key, value)).map(quoted)
+    const path = currentPath(pathOf(key, value)).map(quoted)
     const title = path.slice(0, -1).join('.')
-    sections.set(title, (sections.get(title) ?? new Map<string, string>()).set(path.at(-1)!, value))
+    sections.getOrInsert(title, new Map()).set(path.at(-1)!, value)
   }
   const parts = [...sections].map(([title, keys]) => {
     const lines = [...keys].map(([name, value]) => `${name} = ${withRouteLines(name, value)}\n`)
@@ -178,9 +161,9 @@ function fileText(
     const path = title.split('.')
     const isInline = sections.get(path[0]!)?.has(path[1] ?? '')
     if (sections.has(title) || isInline) continue
-    parts.push(`[${releasedPath(path).join('.')}]\n${[...lines.values()].join('')}`)
+    parts.push(`[${title}]\n${[...lines.values()].join('')}`)
   }
-  return [comment, ...parts].join('\n')
+  return withCurrentNames('--set', [comment, ...parts].join('\n')).text
 }
 
 /** Puts each route on a line of its own. Leaves a list unchanged whose strings have braces. */

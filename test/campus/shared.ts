@@ -3,7 +3,7 @@
 
 import { isTable } from '../../node/config/fields.ts'
 import { treeText } from '../../node/config/files/merge.ts'
-import { parseTree, withStandardNames } from '../../node/config/toml.ts'
+import { parseToml } from '../../node/config/toml.ts'
 import type { JobSummary } from '../../protocol/api/jobs.ts'
 import { eventually, sharedFixture, type Context } from '../harness.ts'
 import { openCampus, type Campus, type CampusPlan, type CampusSite } from './campus.ts'
@@ -79,7 +79,7 @@ async function applyConfig(site: CampusSite, text: string): Promise<void> {
 }
 
 function treeOf(text: string): Tree {
-  return withStandardNames(parseTree(text)).tree
+  return parseToml(text).tree
 }
 
 function overlaid(base: Tree, added: Tree): Tree {

@@ -48,7 +48,7 @@ t('a huge script, input or expression is rejected before it is read', async (ctx
 
 t('a config that exceeds a limit is rejected with a short message naming the limit', () => {
   assert.match(
-    configFaults(`[project.p]\npeople = [${repeated(20_000, (at) => `"u${at}",`)}]\n`),
+    configFaults(`[project.p]\nmembers = [${repeated(20_000, (at) => `"u${at}",`)}]\n`),
     'at most 10000 users, got 20000',
   )
   assert.match(configFaults(repeated(5_000, (at) => `[price.p${at}]\n`)), 'at most 16 prices')
@@ -63,7 +63,7 @@ t('a config that exceeds a limit is rejected with a short message naming the lim
 })
 
 t('the error for a config key with a dot explains that it needs quotes', () => {
-  for (const text of ['[credit.limits]\nb.example = "5 cr"\n', '[person.ada.lovelace]\n']) {
+  for (const text of ['[credit.limits]\nb.example = "5 cr"\n', '[user.ada.lovelace]\n']) {
     assert.match(configFaults(text), 'a name that contains a dot must be quoted')
   }
 })

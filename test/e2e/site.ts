@@ -8,7 +8,6 @@ import { spawn, type ChildProcess } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { configFileName } from '../../node/config/config.ts'
-import { standardPath } from '../../protocol/api/config-aliases.ts'
 import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { ReloadResponse } from '../../protocol/api/site.ts'
 import { assert, eventually, exitOf, type Context } from '../harness.ts'
@@ -153,11 +152,9 @@ export function siteAt(
 export function setKey(file: string, path: string, value: string): void {
   const [section = '', key = ''] = path.split(/\.(?=[^.]*$)/)
   const lines = readFileSync(file, 'utf8').split('\n')
-  // The file may be that of a released version, so a key is added under the given name.
-  const [standardSection, standardName] = standardPath([section, key])
-  let start = lines.findIndex((line) => line === `[${section}]` || line === `[${standardSection}]`)
+  let start = lines.findIndex((line) => line === `[${section}]`)
   if (start < 0) start = lines.push(`[${section}]`, '') - 2
-  const keyOrEnd = new RegExp(`^(\\[|(${key}|${standardName}) = )`)
+  const keyOrEnd = new RegExp(`^(\\[|${key} = )`)
   const at = lines.findIndex((line, index) => index > start && keyOrEnd.test(line))
   if (at >= 0 && !lines[at]!.startsWith('[')) lines.splice(at, 1)
   lines.splice(start + 1, 0, `${key} = ${value}`)

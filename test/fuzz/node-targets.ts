@@ -7,10 +7,10 @@ import { join } from 'node:path'
 import { endpoints } from '../../node/api/endpoints/table.ts'
 import { decodeAttachment, encodeAttachment } from '../../node/attachments/format.ts'
 import { ConfigProblem, parseConfig, parseSources } from '../../node/config/config.ts'
-import { tomlLines } from '../../node/config/toml-lines.ts'
 import { readUsageReport, usagePrefix } from '../../node/home/usage-reports.ts'
 import { parseBidderResponse } from '../../node/host/capacity/bidder-protocol.ts'
 import { logHeader, openPeerLog } from '../../node/ledger/peer-log.ts'
+import { withCurrentNames } from '../../node/migrations/config-keys.ts'
 import { readError } from '../../node/net/exchange.ts'
 import {
   frameKind,
@@ -306,10 +306,10 @@ function escaped(text: string, random: Random): string {
 
 const machine = { cores: 8, memoryBytes: 2 ** 34 }
 const config = `${configWithEveryKey(machine)}
-[people]
-[person.eve]
-gets = "9 cr a month"
-beyond = "slow"
+[users]
+[user.eve]
+allocation = "9 cr a month"
+on_exhaustion = "deprioritize"
 `
 const slurm = (name: string): string =>
   readFileSync(join(import.meta.dirname, '..', 'fixtures', 'slurm', name), 'utf8')
@@ -387,7 +387,7 @@ const texts: readonly Target[] = [
         () => parseSources(sources, machine, { file: 'defaults.toml', text: input }),
         isProblem,
       )
-      tomlLines(input).lineOf(['site', 'name'])
+      onlyThrows(() => withCurrentNames('config.toml', input), isProblem)
     },
   },
   {

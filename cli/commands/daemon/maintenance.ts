@@ -1,7 +1,6 @@
 // `gridnode admin reload`, `backup`, `drain` and `undrain`: maintenance commands for a running site.
 
 import { resolve } from 'node:path'
-import { standardKey } from '../../../protocol/api/config-aliases.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { readTime } from '../../../protocol/scripts/options/begin-time.ts'
 import { rejectWords } from '../../base/arguments.ts'
@@ -29,9 +28,8 @@ async function runReload(context: Context): Promise<number> {
   const { live, restart, programs = [], unknown } = response
   for (const { text } of unknown ?? []) await printNote(context.terminal, `warning: ${text}`)
   let text = ''
-  if (live.length > 0) text += `applied: ${live.map(standardKey).join(', ')}\n`
-  if (restart.length > 0)
-    text += `requires a restart of the daemon: ${restart.map(standardKey).join(', ')}\n`
+  if (live.length > 0) text += `applied: ${live.join(', ')}\n`
+  if (restart.length > 0) text += `requires a restart of the daemon: ${restart.join(', ')}\n`
   if (programs.length > 0) text += `restarted: ${programs.join(', ')}\n`
   return printResult(
     context,

@@ -4,12 +4,12 @@
 
 import { realpathSync, statSync } from 'node:fs'
 import { join } from 'node:path'
-import { standardPath } from '../../../protocol/api/config-aliases.ts'
+import { currentPath } from '../../migrations/config-keys.ts'
 import { replaceFile } from '../../system/files.ts'
 import { configFileName, loadConfig, localMachine, parseSources } from '../config.ts'
 import { chosenText, defaultsHead } from '../text.ts'
-import { headersOf, statementAt } from '../toml-lines.ts'
-import { mergeSources, valuesByKey } from './merge.ts'
+import { isSamePath, parseToml, spliced } from '../toml.ts'
+import { valuesByKey } from './merge.ts'
 import {
   initDefaultsName,
   readInitDefaults,
@@ -31,7 +31,7 @@ export function setKeys(directory: string, values: KeyValues): void {
   const before = readSources(siteConfigFiles(join(directory, configFileName)))
   const sources = [...before]
   for (const [given, value] of Object.entries(values)) {
-    const key = standardPath(given.split('.')).join('.')
+    const key = currentPath(given.split('.')).join('.')
     const at = Math.max(
       0,
       sources.findIndex(({ text }) => valuesByKey(text).has(key)),
@@ -60,21 +60,19 @@ export function setDefaults(directory: string, values: KeyValues): string[] {
   return changed
 }
 
-function withKey(source: ConfigSource, [key, value]: readonly [string, string]): ConfigSource {
-  const { file, text } = source
+function withKey(
+  { file, text }: ConfigSource,
+  [key, value]: readonly [string, string],
+): ConfigSource {
   const added = chosenText({ set: { [key]: value } }).trim()
-  const [header = '', ...assignment] = added.split('\n')
+  const [header, assignment] = parseToml(added).statements
+  const { statements } = parseToml(text)
+  const old = statements.find(({ path }) => isSamePath(path, assignment!.path))?.node
+  if (old?.type === 'TOMLKeyValue') return { file, text: spliced(text, old.value.range, value) }
+  const section = statements.find(({ path }) => isSamePath(path, header!.path))?.node
   const lines = text.split('\n')
-  if (valuesByKey(text).has(key)) {
-    const { line } = mergeSources([source]).issueAt(key.split('.'), '')
-    const old = statementAt(text, line)
-    lines.splice(line - 1, old.split('\n').length, `${old.split('=')[0]}= ${value}`)
-  } else {
-    const section = headersOf(text).findLast(
-      ({ name }) => `[${standardPath(name.split('.')).join('.')}]` === header,
-    )
-    if (section) lines.splice(section.line, 0, ...assignment)
-    else lines.push(added, '')
-  }
+  if (section?.type === 'TOMLTable')
+    lines.splice(section.loc.start.line, 0, added.slice(...assignment!.node.range))
+  else lines.push(added, '')
   return { file, text: lines.join('\n') }
 }

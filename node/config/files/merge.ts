@@ -1,18 +1,12 @@
-// Merges the files of a config into one tree with standard names, and locates its keys for error
-// messages.
+// Merges the files of a config into one tree, and locates its keys for error messages.
 //
 // Invariants: tables are merged at every depth, in the order of the files. Any other value, including
 // a list, may be set only once, so no file overrides another. Only init's defaults yield.
 
-import { stringify, TomlError } from 'smol-toml'
-import { standardPath } from '../../../protocol/api/config-aliases.ts'
+import { stringify } from 'smol-toml'
 import { isTable } from '../fields.ts'
-import { tomlLines } from '../toml-lines.ts'
-import { openedBefore, parseTree, withStandardNames } from '../toml.ts'
+import { emptyTable, lineFinder, parseToml, TomlProblem, type Path, type Tree } from '../toml.ts'
 import type { ConfigSource } from './sources.ts'
-
-type Path = readonly string[]
-type Tree = Record<string, unknown>
 
 export interface ConfigIssue {
   readonly file: string
@@ -27,16 +21,14 @@ interface Merged {
   /** Undefined if a file has a syntax error. */
   readonly tree: Tree | undefined
   readonly issues: readonly ConfigIssue[]
-  /** Locates a standard path in the first file that has it, or else its nearest ancestor. */
+  /** Locates a path in the first file that has it, or else its nearest ancestor. */
   readonly issueAt: (path: Path, message: string) => ConfigIssue
 }
 
-interface ParsedFile extends Merged {
+interface ParsedFile extends Pick<Merged, 'issueAt'> {
   readonly tree: Tree
 }
 
-/** Exceeds the depth of any config key, and limits the recursion. */
-const depthMax = 8
 /** More than are shown. Locating a conflict searches all files. */
 const conflictsMax = 100
 
@@ -53,7 +45,7 @@ export function mergeSources(sources: readonly ConfigSource[], defaults?: Config
     }
     return best.issueAt(path, message)
   }
-  const issues = parsed.flatMap((one) => ('tree' in one ? one.issues : [one]))
+  const issues = parsed.filter((one) => 'message' in one)
   if (files.length < parsed.length) return { tree: undefined, issues, issueAt }
   const tree = emptyTable()
   for (const file of files.slice(0, sources.length)) {
@@ -72,7 +64,7 @@ export function treeText(tree: Tree): string {
   return stringify(tree, { numbersAsFloat: true })
 }
 
-/** Returns the values of a valid config by their standard dotted keys, in a comparable form. */
+/** Returns the values of a valid config by their dotted keys, in a comparable form. */
 export function valuesByKey(text: string): Map<string, string> {
   const entries = (table: Tree, prefix: string): [string, string][] =>
     Object.entries(table).flatMap(([name, value]): [string, string][] =>
@@ -87,7 +79,7 @@ export function valuesByKey(text: string): Map<string, string> {
             ],
           ],
     )
-  return new Map(entries(withStandardNames(parseTree(text)).tree, ''))
+  return new Map(entries(parseToml(text).tree, ''))
 }
 
 /** The defaults of `[scheduler]` are those of one kind of scheduler. */
@@ -99,11 +91,6 @@ function applicable({ scheduler: recorded, ...others }: Tree, { scheduler }: Tre
   return { ...others, scheduler: apptainer === 'none' ? recorded : rest }
 }
 
-/** Has no prototype, because `__proto__` and `constructor` are valid TOML keys. */
-function emptyTable(): Tree {
-  return Object.create(null) as Tree
-}
-
 function mergeInto(
   target: Tree,
   added: Tree,
@@ -112,7 +99,7 @@ function mergeInto(
 ): void {
   for (const [name, value] of Object.entries(added)) {
     const path = [...parent, name]
-    if (isTable(value) && path.length < depthMax) {
+    if (isTable(value)) {
       const table = (target[name] ??= emptyTable())
       if (isTable(table)) mergeInto(table, value, path, onConflict)
       else onConflict(path)
@@ -127,39 +114,19 @@ function depthIn(tree: unknown, [name, ...rest]: Path): number {
   return isPresent ? 1 + depthIn(tree[name], rest) : 0
 }
 
-function parseFile(source: ConfigSource): ParsedFile | ConfigIssue {
-  const { file, text } = source
-  let written: Tree
+function parseFile({ file, text }: ConfigSource): ParsedFile | ConfigIssue {
   try {
-    written = parseTree(text)
+    const document = parseToml(text)
+    let lineOf: ((path: Path) => number) | undefined
+    return {
+      tree: document.tree,
+      issueAt(path, message) {
+        lineOf ??= lineFinder(document)
+        return { file, line: lineOf(path), key: path.join('.'), message }
+      },
+    }
   } catch (error) {
-    if (error instanceof TomlError) return syntaxIssue(source, error)
-    throw error
+    if (!(error instanceof TomlProblem)) throw error
+    return { file, line: error.line, key: '', message: error.message }
   }
-  const { tree, duplicates, asWritten } = withStandardNames(written)
-  const lines = tomlLines(text)
-  const locate = (path: Path, message: string): ConfigIssue => ({
-    file,
-    line: lines.lineOf(path),
-    key: path.join('.'),
-    message,
-  })
-  const issues = duplicates.map(([first, second]) => {
-    const other = `${first.join('.')} on line ${lines.lineOf(first)}`
-    return locate(second, `same as ${other}; use only the name ${standardPath(first).at(-1)}`)
-  })
-  return { tree, issues, issueAt: (path, message) => locate(asWritten(path), message) }
-}
-
-function syntaxIssue({ file, text }: ConfigSource, error: TomlError): ConfigIssue {
-  const what = error.message.split('\n')[0]?.replace(/^Invalid TOML document: /, '') ?? ''
-  const hint = /[\u00a0\u2018-\u201e]/.test(text.split('\n')[error.line - 1] ?? '')
-    ? '; retype the non-breaking spaces or typographic quotes in this line'
-    : ''
-  const before = openedBefore(text, error.line)
-  const message =
-    before === undefined
-      ? `invalid TOML at column ${error.column}: ${what}${hint}`
-      : `this section is already defined on line ${before}; merge the two`
-  return { file, line: error.line, key: '', message }
 }

@@ -7,6 +7,7 @@
 import { lstatSync, readdirSync, readFileSync, realpathSync, readlinkSync, statSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
+import { withCurrentNames } from '../../migrations/config-keys.ts'
 import { codeOf, messageOf, Problem } from '../../system/failure.ts'
 
 export const includeName = 'gridnode.d'
@@ -16,6 +17,8 @@ export interface ConfigSource {
   /** The name shown in messages. */
   readonly file: string
   readonly text: string
+  /** The edits of a migration that `text` has and the file lacks. */
+  readonly renamed?: readonly string[]
 }
 
 export interface ConfigFiles {
@@ -82,7 +85,7 @@ export function readSources(files: ConfigFiles, read = readText): ConfigSource[]
   return [main, ...fragments].map((file) => {
     const text = read(file)
     sizeBytes += Buffer.byteLength(text)
-    if (sizeBytes <= configBytesMax) return { file, text }
+    if (sizeBytes <= configBytesMax) return withCurrentNames(file, text)
     throw new Problem('config', `${file}: the config files exceed ${configBytesMax} bytes in total`)
   })
 }
@@ -108,7 +111,7 @@ export function siteConfigFiles(path: string): ConfigFiles {
 
 export function readInitDefaults(directory: string): ConfigSource | undefined {
   const file = join(directory, initDefaultsName)
-  return hasEntry(file) ? { file, text: readText(file) } : undefined
+  return hasEntry(file) ? withCurrentNames(file, readText(file)) : undefined
 }
 
 /** @throws Problem if the file is missing, too large or not UTF-8. */

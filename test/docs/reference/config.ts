@@ -1,6 +1,7 @@
 // Generates docs/reference/config.md from the schemas of gridnode.toml.
 
-import { aboutAdvanced, aboutAliases, aboutFiles, aliasRows, configFormat, configKeys, defaultText, kindsText, reloadText, valuesText, type ConfigKey } from '../../../node/config/reference.ts'
+import { aboutAdvanced, aboutFiles, configFormat, configKeys, defaultText, kindsText, reloadText, valuesText, type ConfigKey } from '../../../node/config/reference.ts'
+import { formerKeys, formerValues } from '../../../node/migrations/config-keys.ts'
 import { code, page, plain, table } from './markdown.ts'
 
 export function configPage(): string {
@@ -15,10 +16,24 @@ export function configPage(): string {
     '## Advanced keys',
     plain(aboutAdvanced),
     ...sections('###', keys.filter(({ advanced }) => advanced)),
-    '## Aliases',
-    plain(aboutAliases),
-    table(['alias', 'standard name'], aliasRows().map((row) => row.map(code))),
+    '## Renamed keys',
+    'At startup, the daemon renames these in the files of its data directory after it has saved them in the backup. ' +
+      'It converts other files, such as those in `/etc/gridnode`, in memory; the log and `gridnode config check` list the lines to change. ' +
+      'All output, including that of `gridnode admin reload --json`, uses the current names.',
+    table(['former name', 'current name'], renamedRows().map((row) => row.map(code))),
   ])
+}
+
+function renamedRows(): string[][] {
+  const former = (path: string): string => path.split('.').map((name, at, parts) =>
+    formerKeys.find(([parent, , current]) => current === name && parent === parts.slice(0, at).join('.'))?.[1] ?? name).join('.')
+  const keys = formerKeys.map(([parent, name, current]) => {
+    if (parent !== '') return [former(`${parent}.${current}`), `${parent}.${current}`]
+    const rest = current === 'user' ? '.NAME' : ''
+    return [`[${name}${rest}]`, `[${current}${rest}]`]
+  })
+  const values = formerValues.map(([key, value, current]) => [`${former(key)} = "${value}"`, `${key} = "${current}"`])
+  return [...keys, ...values].toSorted(([a], [b]) => (a! < b! ? -1 : 1))
 }
 
 function sections(level: string, all: readonly ConfigKey[]): string[] {

@@ -371,15 +371,15 @@ t('the console can be exposed only over loopback or an encrypted connection', ()
   assert.equal(read(of(mine)).console.listen, { host: '127.0.0.1', port: 7_790 })
   assert.match(faults(of(all)), ':6: console.listen: expected a loopback address')
   assert.equal(read(of(all, 'url = "https://grid.example/"')).console.url, 'https://grid.example/')
-  const frames = 'frames = ["https://portal.example:8443"]'
+  const frames = 'frame_ancestors = ["https://portal.example:8443"]'
   assert.equal(read(of(frames)).console.frames, ['https://portal.example:8443'])
   for (const [line, expected] of [
     ['socket_mode = "0666"', '"0600" (owner only)'],
-    ['stay = "1m"', 'from 10m to 366d'],
-    ['others = "some"', '"summary" or "none" or "all"'],
-    ['frames = ["https://portal.example/x"]', 'expected an origin without a path'],
-    ['frames = ["http://portal.example"]', 'expected an origin without a path'],
-    ['frames = ["https://*"]', 'expected an origin without a path'],
+    ['session_lifetime = "1m"', 'from 10m to 366d'],
+    ['job_visibility = "some"', '"summary" or "none" or "all"'],
+    ['frame_ancestors = ["https://portal.example/x"]', 'expected an origin without a path'],
+    ['frame_ancestors = ["http://portal.example"]', 'expected an origin without a path'],
+    ['frame_ancestors = ["https://*"]', 'expected an origin without a path'],
     ['url = "http://grid.example/"', 'expected a URL such as "https://'],
   ] as const)
     assert.match(faults(of(line)), expected)
@@ -402,45 +402,46 @@ t('rejects values that contradict each other', () => {
 t(
   'only the site that owns a project sets its allocation; a multi-site project cannot be warn-only',
   () => {
-    const people = 'people = ["ada@b.example"]\ngets = "9 cr a month"\neach = "2 cr"\n'
+    const people =
+      'members = ["ada@b.example"]\nallocation = "9 cr a month"\nper_user_limit = "2 cr"\n'
     const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`
-    const { each, allowance } = read(climate(`${people}beyond = "slow"`)).people!.projects.get(
+    const { each, allowance } = read(climate(`${people}on_exhaustion = "deprioritize"`)).people!.projects.get(
       'climate',
     )!
     assert.equal([each, allowance?.beyond, allowance?.over], [2_000_000n, 'slow', 900_000n])
     assert.match(
-      faults(climate(`${people}beyond = "warn"`)),
+      faults(climate(`${people}on_exhaustion = "warn"`)),
       'is not allowed for a project with users of other sites',
     )
     for (const key of [
-      'gets = "9 cr a year"',
-      'each = "2 cr"',
-      'over = "2 cr"',
-      'beyond = "slow"',
+      'allocation = "9 cr a year"',
+      'per_user_limit = "2 cr"',
+      'overdraft = "2 cr"',
+      'on_exhaustion = "deprioritize"',
     ]) {
       assert.match(
-        faults(climate(`of = "a.example"\n${key}`)),
+        faults(climate(`authority = "a.example"\n${key}`)),
         "only the project's authority can set this key",
       )
     }
-    assert.equal(read(`${smallest}[people]\nown_work = 0.5`).people?.ownWorkPermille, 500)
+    assert.equal(read(`${smallest}[users]\nlocal_price_factor = 0.5`).people?.ownWorkPermille, 500)
   },
 )
 
 t("the manual's examples can be appended to the file that init writes", () => {
   const written = configText(choices, machine)
   assert.ok(!written.includes('undefined'))
-  const more = '[people]\ngets = "9 cr a month"\n[project.physics]\npeople = ["ada"]\n'
+  const more = '[users]\nallocation = "9 cr a month"\n[project.physics]\nmembers = ["ada"]\n'
   const { people } = read(`${written}\n${more}`)
   assert.equal([people!.everybody!.gets, people!.projects.size], [9_000_000n, 1])
-  const twice = faults(`${smallest}${more}\n\n[people]\nbeyond = "slow"\n`)
+  const twice = faults(`${smallest}${more}\n\n[users]\non_exhaustion = "deprioritize"\n`)
   assert.match(twice, ':11: this section is already defined on line 5; merge the two')
 })
 
-t('a script can uncomment the keys that the init of 0.3.0 wrote', () => {
+t('a script can uncomment the keys that init writes', () => {
   const edited = configText(choices, machine)
     .replace('#window = "1s"', 'window = "2s"')
-    .replace(/^#gets = .*/m, 'gets = "9 cr a month"')
+    .replace(/^#allocation = .*/m, 'allocation = "9 cr a month"')
     .replace('[credit.limits]\n', '$&"b.example" = "7 cr"\n')
   const { market, people, credit } = read(edited)
   assert.equal(

@@ -16,8 +16,8 @@ t(
   () => {
     assert.equal(read('').data.from, [])
     const text = `[data]
-from = ["public", "HTTP://Store.example:80/"]
-never = ["192.0.2.0/24", "2001:db8::/32"]
+allow = ["public", "HTTP://Store.example:80/"]
+deny = ["192.0.2.0/24", "2001:db8::/32"]
 proxy = "http://ada:hunter2@proxy.example:3128"
 cache_max = "1GiB"
 images = "none"
@@ -39,10 +39,10 @@ t("rejects invalid values, and never quotes a URL's password in the error", () =
     (_, at) => `[dataset.${'n'.repeat(60)}${at}]\npath = "/d"\nversion = "${'1'.repeat(20)}"`,
   )
   for (const [text, expected] of [
-    ['[data]\nfrom = ["https://data.example/ref"]', /an origin without a path/],
-    ['[data]\nfrom = ["https://ada:hunter2@data.example"]', /cannot contain credentials/],
-    [`[data]\nfrom = ${JSON.stringify(origins)}`, /at most 16 origins/],
-    ['[data]\nnever = ["192.0.2.0/33"]', /expected a network/],
+    ['[data]\nallow = ["https://data.example/ref"]', /an origin without a path/],
+    ['[data]\nallow = ["https://ada:hunter2@data.example"]', /cannot contain credentials/],
+    [`[data]\nallow = ${JSON.stringify(origins)}`, /at most 16 origins/],
+    ['[data]\ndeny = ["192.0.2.0/33"]', /expected a network/],
     ['[data]\nproxy = "socks5://ada:hunter2@proxy.example"', /data.proxy: expected a URL/],
     ['[dataset.genomes]\nversion = "1"', /dataset.genomes.path: missing/],
     [long.join('\n'), /the limit is 3 KiB/],

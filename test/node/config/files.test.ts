@@ -36,7 +36,7 @@ t('fragments are merged in the byte order of their names', (ctx) => {
 t('an error names its file and line, and a conflict names both places', (ctx) => {
   for (const [a, b, expected] of [
     ['', '\n[network]\nlisten = []', /b.toml:3: network.listen: already set at .*gridnode.toml:4/],
-    ['data.allow = []', '\ndata.from = []', /b.toml:2: data.from: already set at .*a.toml:1/],
+    ['data.allow = []', '\ndata.from = []', /b.toml:2: data.allow: already set at .*a.toml:1/],
     ['credit.limits = 1', '[credit.limits]', /b.toml:1: credit.limits: already set/],
     ['[market]', '[market]\nwindow = 3', /b.toml:2: market.window: expected a duration/],
     ['[x', '\n= 1', /2 errors:\n.*a.toml:1: invalid TOML.*\n.*b.toml:2: invalid TOML/],

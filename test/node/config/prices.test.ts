@@ -91,7 +91,7 @@ t("[guests] sets the hours and cores available to other sites' jobs, and is opti
 t('[rentals] limits are parsed, and rejected if the scheduler cannot reserve cores', () => {
   assert.equal(read('').rentals, undefined)
   const { rentals, prices } = read(
-    '[rentals]\ncores = 64\nbooked_max = 500\n[price.all]\n[price.rent]\nfor = "rentals"\n',
+    '[rentals]\ncores = 64\nbooked_max = 500\n[price.all]\n[price.rent]\njob_type = "rentals"\n',
   )
   const times = { soonestSeconds: 600, aheadSeconds: 14 * 86_400 }
   assert.equal(rentals, { cores: 64, ...times, bookedCoreHoursMax: 500 })
@@ -99,14 +99,17 @@ t('[rentals] limits are parsed, and rejected if the scheduler cannot reserve cor
     prices.rows.map(({ name }) => name),
     ['rent', 'all'],
   )
-  assert.match(fault('[rentals]\nahead = "120d"\n'), /^rentals\.ahead: .* to 90d, got "120d"$/)
-  assert.equal(
-    fault('[rentals]\nahead = "5m"\n'),
-    'rentals.ahead: expected more than the minimum lead time (10m), got 5m',
+  assert.match(
+    fault('[rentals]\nlead_time_max = "120d"\n'),
+    /^rentals\.lead_time_max: .* to 90d, got "120d"$/,
   )
   assert.equal(
-    fault('[price.rent]\nfor = "rent"\n'),
-    'price.rent.for: expected "rentals" or "interruptible", got "rent"',
+    fault('[rentals]\nlead_time_max = "5m"\n'),
+    'rentals.lead_time_max: expected more than the minimum lead time (10m), got 5m',
+  )
+  assert.equal(
+    fault('[price.rent]\njob_type = "rent"\n'),
+    'price.rent.job_type: expected "rentals" or "interruptible", got "rent"',
   )
   assert.match(fault('[price.rent]\nnotice = "1m"\n'), /requires job_type = "interruptible"/)
   const on = (kind: string): string => `[scheduler]\nkind = "${kind}"\n[rentals]\ncores = 8\n`
@@ -115,7 +118,10 @@ t('[rentals] limits are parsed, and rejected if the scheduler cannot reserve cor
     'rentals.cores: LSF makes no reservations here; name a queue in a price row with ' +
       'job_type = "rentals"',
   )
-  assert.equal(read(`${on('lsf')}[price.rent]\nfor = "rentals"\nqueue = "r"\n`).rentals?.cores, 8)
+  assert.equal(
+    read(`${on('lsf')}[price.rent]\njob_type = "rentals"\nqueue = "r"\n`).rentals?.cores,
+    8,
+  )
   assert.equal(fault(on('htcondor')), 'rentals.cores: HTCondor cannot rent out cores')
 })
 

@@ -72,7 +72,7 @@ t(
 )
 
 t('[SETUP-3] an edit changes only its key, in the file that has it', async (ctx) => {
-  const { prepare, directory, value } = account(ctx)
+  const { prepare, directory } = account(ctx)
   await prepare(slurm)
   const [main, fragment] = [
     join(directory, 'gridnode.toml'),
@@ -88,8 +88,8 @@ t('[SETUP-3] an edit changes only its key, in the file that has it', async (ctx)
   assert.equal(readFileSync(fragment, 'utf8'), 'scheduler.arguments = ["-Anew"]\n# mine\n')
   assert.equal(setDefaults(directory, { 'scheduler.arguments': '["-Adetected"]' }), [])
   writeFileSync(fragment, 'platform = { stack = "old" }\n')
-  assert.match(await prepare({ 'platform.stack': '"new"' }), 'own.toml')
-  assert.equal(value('platform.stack'), '"old"')
+  assert.equal(await prepare({ 'platform.stack': '"new"' }), '')
+  assert.equal(readFileSync(fragment, 'utf8'), 'platform = { stack = "new" }\n')
 })
 
 t("[SETUP-8] the detected program yields to the owner's choice", async (ctx) => {
