@@ -42,8 +42,8 @@ const settingsShape = openRecord({
   /** Limits on running proxies. */
   proxiesMax: count,
   proxiesPerUserMax: count,
-  /** [ADMIT-7] COMPAT(0.5) Whether automatic overflow includes jobs with a constraint. Version 0.5.0 omits it. */
-  autoConstraints: optional(oneOf('on', 'off')),
+  /** [ADMIT-7] Whether automatic overflow includes jobs with a constraint. */
+  autoConstraints: oneOf('on', 'off'),
   /** The path of `gridnode`. */
   launcher: path,
   /** The `--dir` with which users reach the daemon. */

@@ -128,9 +128,9 @@ export const leavingPhase = 'leaving for another site'
 /** Begins the phase of a job that cannot leave. */
 export const stayPrefix = 'it stays at home: '
 
-/** Returns gridnode's part of a comment. COMPAT(0.6) A job that stays had the word of a return too. */
+/** Returns gridnode's part of a comment. */
 export function phaseIn(comment: string): string | undefined {
-  return /(?:^|; )gridnode: (?:returned: (?=it stays))?(.*)$/s.exec(comment)?.[1]
+  return /(?:^|; )gridnode: (.*)$/s.exec(comment)?.[1]
 }
 
 const marks = ['returned', 'reattaching', 'transfer'] as const

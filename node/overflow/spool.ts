@@ -12,22 +12,23 @@
 // Root writes `listed/UID/`, with an index and the submissions, and the grants in `recorded/ID`.
 
 import type { StayCause } from '../../protocol/rules/jobs/stay-reasons.ts'
+import { version } from '../system/version.ts'
 import type { SlurmJob } from './slurm-job.ts'
 
-/**
- * What the service does for the owner of a job [ADMIT-14]. It is a line in `changes/ID`.
- * COMPAT(0.6) Later agents write `phases` instead of `wait`.
- */
+/** What the service does for the owner of a job [ADMIT-14]. It is a line in `changes/ID`. */
 export type Change =
   | 'move'
   | 'back'
   | 'requeue'
   | `limit ${number}`
-  | `${'wait' | 'stay' | 'cause' | 'comment' | 'progress' | 'return' | 'retry'} ${string}`
+  | `${'stay' | 'cause' | 'comment' | 'progress' | 'return' | 'retry'} ${string}`
 
 export const changeBytesMax = 2_048
 /** Begins the reply for a job that the service has cancelled, because it can run nowhere. */
 export const strandedPrefix = 'stranded: '
+
+/** [ADMIT-11] An agent creates this empty file, so that the service need not read a user's file. */
+export const versionName = `version-${version}`
 
 export const phasesName = 'phases'
 /** [ADMIT-19] By job ID. `isReason`: the text says why the job does not leave. */
@@ -64,10 +65,10 @@ export interface Submission {
   readonly qos: string
   /** It also waits in a partition of compute nodes. */
   readonly hasHome: boolean
-  /** [FACT-5] COMPAT(0.5) The first such partition by name. Absent up to version 0.5.0. */
+  /** [FACT-5] The first such partition by name. */
   readonly homeQueue?: string | undefined
-  /** [NATIVE-17] COMPAT(0.6) Its time limit is that of a job without one. Absent up to version 0.6.0. */
-  readonly hasUsualLimit?: boolean
+  /** [NATIVE-17] Its time limit is that of a job without one. */
+  readonly hasUsualLimit: boolean
   /** Why it can have no proxy. */
   readonly obstacle: string | undefined
   readonly cause?: StayCause | undefined

@@ -18,9 +18,7 @@ const ifInvalidTexts: Readonly<Record<Handling['ifInvalid'], string>> = {
 
 export function checkText({ unchecked, ifInvalid }: Handling): string {
   if (unchecked === undefined) return ifInvalidTexts[ifInvalid]
-  // A later version may have stored another code.
-  const reason = (uncheckedRows[unchecked] as { reason: string } | undefined)?.reason
-  return `the job is not checked for missed files${reason ? `, because ${reason}` : ''}`
+  return `the job is not checked for missed files, because ${uncheckedRows[unchecked].reason}`
 }
 
 /** Returns what a submission must say about the check, if anything. */

@@ -59,11 +59,6 @@ export const uncheckedRows = {
     isQuiet: true,
   },
   image: { reason: 'it runs in an image', applies: ({ options }) => options.image !== undefined },
-  old_daemon: {
-    reason: 'the daemon runs version 0.4.0 or earlier',
-    applies: ({ home }) => home && !home.checksFiles,
-    isQuiet: true,
-  },
   // Such a task cannot run again, and gridnode's own lookups would be reported.
   may_submit: {
     reason: 'it has --may-submit',

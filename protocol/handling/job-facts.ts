@@ -26,7 +26,6 @@ export interface JobFacts {
 export interface HomeFacts {
   /** [OWNER-1] The site runs jobs in place, and would run this one under the submitter's account. */
   readonly isOwnAccount: boolean
-  readonly checksFiles: boolean
   /** No other site is allowed to run the job. */
   readonly isAlone: boolean
   /** It has an image, remote inputs or outputs, or inputs for single tasks. */

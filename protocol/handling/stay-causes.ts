@@ -131,7 +131,7 @@ export const stayTexts: ReadonlyMap<string, Texts> = new Map([
     .map(({ code, reason, remedy }): [string, Texts] => [code, [reason, remedy]]),
 ])
 
-/** A later version may send other codes. */
+/** The code may come from a user's spool or another program, so an unknown one counts as `other`. */
 export function receivedCause(cause: Parameters<typeof knownCause>[0]): StayCause {
   return {
     ...knownCause(cause),

@@ -174,8 +174,7 @@ export const stayRows: readonly StayRow[] = [
     scope: 'overflow',
     reason: 'it uses a reservation of this cluster',
     remedy: withoutOption,
-    // COMPAT(0.5) With that version's lines in slurm.conf, proxies run in a reservation of the service.
-    applies: ({ slurm }) => !/^(|gridnode-overflow-.*)$/.test(slurm?.fields.Reservation ?? ''),
+    applies: ({ slurm }) => !!slurm?.fields.Reservation,
   },
   {
     code: 'job_option',

@@ -97,7 +97,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     copyBackReported: { report: sampleReport },
     taskNumbersRequested: { count: 3 },
     nativeObserved: { rows: [], isIncomplete: false },
-    nativeUpdated: { update: { recall: 1 } },
+    nativeUpdated: { update: { waits: 'no site bids' } },
     verbRequested: { asked: { verb: 'alter', job, nonce: 'n', priority: 1 } },
     inviteRequested: { secretHash: hash, expiresEpochMs: later },
     inviteRevoked: { secretHash: hash },

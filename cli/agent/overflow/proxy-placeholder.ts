@@ -48,7 +48,8 @@ export function proxyCustody(agent: Agent): Custody {
     // The service lists a job only while it may leave, and again if it is changed.
     requireMovable: async () => undefined,
     showStep: (job, step) => {
-      step ? agent.steps.set(job, step) : agent.steps.delete(job)
+      if (step) agent.steps.set(job, step)
+      else agent.steps.delete(job)
     },
     withRequest: async ({ plan }) => plan,
   }

@@ -22,6 +22,7 @@ import type { SlurmJob } from '../../../node/overflow/slurm-job.ts'
 import {
   fieldsSuffix,
   indexName,
+  versionName,
   type ListedJob,
   type Submission,
 } from '../../../node/overflow/spool.ts'
@@ -172,9 +173,8 @@ export function grantedFields(spool: string, id: number): Partial<SlurmJob['fiel
   return readJson(join(spool, '../../recorded', id + fieldsSuffix)) ?? {}
 }
 
-/** Shows the service that the agent reads its lists. */
 export function announceAgent(spool: string): void {
-  writeFileSync(join(spool, 'lists'), '')
+  writeFileSync(join(spool, versionName), '')
 }
 
 /** Changes with the index. Returns '' if there is none, or if the service has been down for long. */

@@ -7,7 +7,7 @@ import { printable } from '../../base/output.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import type { Agent } from './forwarded.ts'
 
-/** [STAY-3] A refusal means that the job no longer waits, or that the service is of an earlier version. */
+/** [STAY-3] A refusal means that the job no longer waits. */
 export async function sendCause(
   agent: Agent,
   id: number,

@@ -123,7 +123,7 @@ export function uncoveredOffers(
   ]
 }
 
-/** COMPAT(0.6) Up to version 0.6.0, proxies did not share their nodes. */
+/** [PROXY-1] A setting that forbids sharing may have been added or removed since the setup. */
 export function sharingFindings(
   settings: Pick<OverflowSettings, 'nodes' | 'partition'>,
   conf: SlurmConf,
@@ -142,7 +142,7 @@ export function sharingFindings(
       check: 'overflow_size',
       severity: 'info',
       count,
-      text: `the proxy nodes add ${count * node.cpus} CPUs to job size priorities and to sreport; they can now be as small as the nodes of other sites`,
+      text: `the proxy nodes add ${count * node.cpus} CPUs to job size priorities and to sreport; they can be as small as the nodes of other sites`,
       todo: "run 'gridnode overflow setup' as root to see the gain, and add --resize to get the new lines",
     },
   ]

@@ -14,7 +14,10 @@ export async function serve(context: Context): Promise<number> {
   const { terminal } = context
   requireRoot('serve')
   for (const path of Object.values(overflowPaths)) requireTrusted(path)
-  if (!readSettings())
+  const migration = await import('../../../node/migrations/overflow-state.ts')
+  migration.migrateOverflowSettings()
+  const settings = readSettings()
+  if (!settings)
     throw failure('not_set_up', "overflow is not set up; run 'gridnode overflow setup'")
   mkdirSync(overflowPaths.run, { recursive: true })
   const release = await lock(serviceLock, terminal, 0)
@@ -23,13 +26,12 @@ export async function serve(context: Context): Promise<number> {
   chmodSync(serviceLock, 0o755)
   const stop = new AbortController()
   const undo = terminal.onStop(() => stop.abort())
+  const { signal } = stop
+  const log = (line: string): void => void terminal.err.write(`${line}\n`).catch(() => {})
   try {
-    await runOverflow({
-      signal: stop.signal,
-      // This client has no key, and writes no file at the daemon's request.
-      connect: openClient,
-      log: (line) => void terminal.err.write(`${line}\n`).catch(() => {}),
-    })
+    await migration.migrateOverflowRecords({ ...settings, signal }, log)
+    // This client has no key, and writes no file at the daemon's request.
+    await runOverflow({ signal, connect: openClient, log })
     return exitCodes.done
   } finally {
     undo()

@@ -19,6 +19,7 @@ export async function setup(context: Context): Promise<number> {
   const { args, terminal } = context
   requireRoot('setup')
   const offers = await otherOffers(context)
+  await migrateSettings()
   const previous = readSettings()
   const partition = args.value('partition') ?? previous?.partition ?? 'grid'
   if (previous && previous.partition !== partition) {
@@ -62,9 +63,16 @@ export async function setup(context: Context): Promise<number> {
   return printResult(context, result, () => resultText(result, partition))
 }
 
+/** The service may not have started since an upgrade. */
+async function migrateSettings(): Promise<void> {
+  const { migrateOverflowSettings } = await import('../../../node/migrations/overflow-state.ts')
+  migrateOverflowSettings()
+}
+
 export async function remove(context: Context): Promise<number> {
   const { terminal } = context
   requireRoot('remove')
+  await migrateSettings()
   const partition = await removeOverflow({
     lockService: () => lock(serviceLock, terminal, stopMsMax),
     note: (text) => terminal.err.write(`note: ${text}\n`),

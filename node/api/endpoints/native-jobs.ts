@@ -12,7 +12,6 @@ import { jobDocumentShape, jobNoteBytesMax } from '../../../protocol/rules/jobs/
 import {
   nativeRegistrationShape,
   nativeUpdateShape,
-  proxySubmissionShape,
   type TaskOutput,
 } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
@@ -22,7 +21,6 @@ import { booleanParam, count, json, query, required, stringParam } from '../../h
 import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, viewOf } from '../../loop/tables.ts'
-import { noteAgent } from '../../monitoring/agent-contacts.ts'
 import { clock } from '../../system/clock.ts'
 import { taskLookups } from '../../views/jobs/failures/task-lookups.ts'
 import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
@@ -66,23 +64,6 @@ export const nativeJobEndpoints = [
         proxy: { id, partition: proxy.partition, defaulted: [], hasHome: proxy.has_home === 1 },
       }
       const response = await submit(parts, { job }, { native, ...forwarded, ...numbers })
-      node.nativeWatch.pollSoon()
-      return response
-    },
-  ),
-
-  /** COMPAT(0.5) An agent of version 0.5.0 submits a job after its proxy has started. */
-  endpoint(
-    'POST /v1/forwarded-jobs',
-    localAccess,
-    json(proxySubmissionShape, 2 * jobNoteBytesMax),
-    async (node, { id, partition, defaulted, ...notes }, caller) => {
-      if (!traitsOf(node.info().scheduler).hasOverflow) return noOverflow
-      const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
-      const response = await submit(parts, notes, {
-        proxy: { id, partition, defaulted },
-        number: id,
-      })
       node.nativeWatch.pollSoon()
       return response
     },
@@ -135,8 +116,6 @@ export const nativeJobEndpoints = [
     access,
     query({ user: stringParam }),
     async (node, { user = '' }, caller) => {
-      // COMPAT(0.5) An agent of version 0.5.0 does not name its user when it waits for changes.
-      noteAgent(node.tables, user, clock.now())
       return ok(await node.outputRelay.take(user, ownedBy(node, caller), caller.signal))
     },
   ),
@@ -178,7 +157,7 @@ export const nativeJobEndpoints = [
       const trees = await storeOutputs(node, job, outputs).catch(stagingRefusal)
       if (!Array.isArray(trees)) return trees
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
-      const notes = await admitReplacement(parts, job.id, update.leave ?? update.copy ?? {})
+      const notes = await admitReplacement(parts, job.id, update.copy ?? {})
       if (!notes.ok) return notes
       const event = { kind: 'nativeUpdated', job: job.id, update, trees, ...notes.value } as const
       const response = await node.watchers.request(node.loop, event)

@@ -1,9 +1,10 @@
-// [ADMIT-11] Keeps an agent running for each user who has listed or moved jobs.
+// [ADMIT-11] Keeps an agent of this version running for each user who has listed or moved jobs.
 
 import { lstatSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { clock } from '../../system/clock.ts'
+import { versionName } from '../spool.ts'
 import { isAway } from './moves.ts'
 import { startAgent } from './start-agent.ts'
 import type { Service } from './state.ts'
@@ -26,7 +27,7 @@ export function openAgents(service: Service): () => Promise<void> {
       const spool = join(service.paths.spool, String(uid))
       const timeOf = (name: string) =>
         lstatSync(join(spool, name), { throwIfNoEntry: false })?.mtimeMs
-      const isCurrent = timeOf('lists') !== undefined
+      const isCurrent = timeOf(versionName) !== undefined
       if (isCurrent && Math.abs(clock.systemNow() - (timeOf('pulse') ?? 0)) < silenceMsMax) {
         silent.delete(uid)
         continue

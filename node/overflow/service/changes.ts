@@ -16,14 +16,13 @@ import {
   beginReturn,
   isAway,
   isHeld,
-  isOnRoute,
+  isInProxyPartition,
   keepAtHome,
   moveBack,
   recordOf,
   refused,
   requeue,
   returnHeld,
-  showWait,
 } from './moves.ts'
 import { inTurns, readChanges, replyTo, type ChangeRequest } from './requests.ts'
 import { sharingOf } from './sharing.ts'
@@ -74,7 +73,7 @@ async function apply(pass: Pass, { id, uid, change }: ChangeRequest): Promise<vo
   if (verb === 'progress') return showProgress(service, { id, uid }, text)
   const own = records.proxies.get(id) ?? listed.get(id)
   if (own?.uid !== uid) throw refused('you have no such forwarded job')
-  if (verb === 'cause') return recordCause(service, own.arrayId ?? id, text)
+  if (verb === 'cause') return recordCause(service, own.arrayId, text)
   const candidate = listed.get(id)
   // This can take seconds, so it precedes the query.
   const hasConsent = verb === 'move' && candidate && (await consent.isCurrent(candidate))
@@ -90,7 +89,6 @@ async function apply(pass: Pass, { id, uid, change }: ChangeRequest): Promise<vo
       if (!isPending || !candidate) throw refused('the job no longer waits')
       if (verb === 'move' && !hasConsent) throw refused('overflow is no longer on for the job')
       if (verb === 'move') return await move(pass, job, candidate)
-      if (verb === 'wait') return await showWait(service, job, why)
       if (verb === 'stay') return await stay(service, job, why)
     } else if (isPending || isProxy || job.state === 'COMPLETING') {
       if (verb === 'move' && !known.returning) return
@@ -145,7 +143,7 @@ async function move({ service, joint }: Pass, job: QueuedJob, listed: QueuedJob)
   if ([...records.proxies.values()].filter(isAway).length >= settings.proxiesMax) {
     throw refused(`the site has ${settings.proxiesMax} forwarded jobs`)
   }
-  if (isOnRoute(service, job)) throw refused('the job has just been moved back')
+  if (isInProxyPartition(service, job)) throw refused('the job has just been moved back')
   // The consent was checked for these.
   const [now, before] = [job, listed].map((one) =>
     [one.account, one.qos, ...one.partitions.toSorted()].join(),
@@ -172,7 +170,7 @@ async function move({ service, joint }: Pass, job: QueuedJob, listed: QueuedJob)
   } catch (error) {
     // An update that reports an error may still have moved the job.
     const after = await readJob(settings, job.id)
-    if (after && isOnRoute(service, after)) return
+    if (after && isInProxyPartition(service, after)) return
     if (after?.state === 'PENDING') await moveBack(service, after, record, messageOf(error))
     throw refused(messageOf(error))
   }

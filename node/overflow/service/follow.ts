@@ -12,7 +12,7 @@ import {
   finishMoveBack,
   finishReturn,
   isHeld,
-  isOnRoute,
+  isInProxyPartition,
   isUnfinished,
   moveBack,
   moveToProxies,
@@ -131,14 +131,7 @@ async function changeForPending(
   const { records } = service
   const { returned, ...known } = stored
   const retry = (why: string) => () => beginReturn(service, job, known, { why, isTemporary: true })
-  // Release 0.5.0 did not record its extensions.
-  if (
-    !known.arrayId &&
-    job.limitMinutes > (known.limitMinutes || Infinity) &&
-    !records.limits.has(job.id)
-  )
-    records.limits.set(job.id, { id: job.id, minutes: known.limitMinutes, at: 0 })
-  if (returned && !isOnRoute(service, job)) {
+  if (returned && !isInProxyPartition(service, job)) {
     if (isUnfinished(stored))
       return () => (known.returning ? finishReturn : finishMoveBack)(service, job, stored)
     // [ADMIT-12] Only a job with a record is released after a failed launch.
@@ -169,7 +162,7 @@ async function changeForPending(
   const { ended, ...away } = known
   if (ended || !known.homes) storeRecord(service, { ...away, homes: known.homes ?? job.partitions })
   // [FORWARD-8] A crash of the controller has undone the move, or the lines of slurm.conf have changed.
-  return isOnRoute(service, job) ? undefined : () => moveToProxies(service, job)
+  return isInProxyPartition(service, job) ? undefined : () => moveToProxies(service, job)
 }
 
 /** Detects partitions that the owner or an administrator has set. A crash restores the earlier ones. */

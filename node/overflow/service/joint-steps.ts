@@ -3,8 +3,9 @@
 // Invariant: each request gets the outcome that its own command would have had.
 
 import { codeOf } from '../../system/failure.ts'
+import { proxyPartitionOf } from '../settings.ts'
 import { sharedRuns } from '../shared-runs.ts'
-import { isOnRoute, moveToProxies, routeChanges, writeGrants } from './moves.ts'
+import { isInProxyPartition, moveToProxies, writeGrants } from './moves.ts'
 import { readJob, readUserJobs, updateJob, type QueuedJob } from './slurm.ts'
 import type { ProxyRecord, Service } from './state.ts'
 
@@ -44,13 +45,12 @@ export function openJointSteps(service: Service): JointSteps {
       return save()
     },
     async move(job, comment) {
-      const partition = `Partition=${service.cluster.route.partition}`
-      const changes = [partition, ...routeChanges(service, job), `Comment=${comment}`]
+      const changes = [`Partition=${proxyPartitionOf(settings)}`, `Comment=${comment}`]
       const outcome = await update(job, changes)
       if (outcome === 'done') return
       // Slurm would refuse another move of a task whose proxy has started.
       const current = outcome === 'failed' && (await readJob(settings, job.id))
-      if (current && isOnRoute(service, current)) return
+      if (current && isInProxyPartition(service, current)) return
       await moveToProxies(service, job, `Comment=${comment}`)
     },
     async comment(job, comment) {
@@ -88,7 +88,6 @@ function openJointUpdates({ settings }: Service) {
 function byKey<Item, Result>(run: (items: readonly Item[]) => Promise<Result>) {
   const runs = new Map<string, (item: Item) => Promise<Result>>()
   return (key: string, item: Item): Promise<Result> => {
-    if (!runs.has(key)) runs.set(key, sharedRuns(run))
-    return runs.get(key)!(item)
+    return runs.getOrInsertComputed(key, () => sharedRuns(run))(item)
   }
 }

@@ -71,7 +71,7 @@ export function openListing(service: Service, consent: Pass['consent']): () => P
       service,
       consent,
       read: openSubmissions(service),
-      moved: Map.groupBy(records.proxies.values(), ({ arrayId = 0 }) => arrayId),
+      moved: Map.groupBy(records.proxies.values(), ({ arrayId }) => arrayId),
       wholeNodes: away.reduce(
         (left, job) => left - (job.isExclusive ? job.nodes : 0),
         wholeNodesMax(settings.nodes.length, cluster.isShared),

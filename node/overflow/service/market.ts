@@ -9,7 +9,7 @@ import type { StayCause } from '../../../protocol/rules/jobs/stay-reasons.ts'
 import { domainLogin } from '../../../protocol/rules/jobs/users/login-name.ts'
 import { clock } from '../../system/clock.ts'
 import { isRecord } from '../../system/decoding.ts'
-import { Failure, ignoring } from '../../system/failure.ts'
+import { Failure } from '../../system/failure.ts'
 import { readLogin } from './opt-in.ts'
 import type { QueuedJob } from './slurm.ts'
 
@@ -24,9 +24,9 @@ export interface Market {
   freeCores(): Promise<number>
   /** Returns `unknown` unless the job was submitted with gridnode's batch commands. */
   nativeState(job: QueuedJob): Promise<'unknown' | 'stays' | 'may_leave'>
-  /** [STAY-3] COMPAT(0.5) Returns the revision of the daemon's settings, or 0 up to version 0.5.0. */
+  /** [STAY-3] Returns the revision of the daemon's settings. */
   reportStays(staying: readonly { job: QueuedJob; cause: StayCause }[]): Promise<number>
-  /** [GAIN-3] COMPAT(0.6) Does nothing up to version 0.6.0. */
+  /** [GAIN-3] */
   reportRuns(runs: readonly UnnamedRun[], proxies: number): Promise<void>
 }
 
@@ -55,11 +55,13 @@ export function openMarket(client: Daemon, stop: AbortSignal): Market {
             cause,
           })
       }
-      const response = await client
-        .call('PUT /v1/native-jobs/stays', { body: { jobs }, signal: within(10_000) })
-        .catch(ignoring('not_found'))
+      const response = await client.call('PUT /v1/native-jobs/stays', {
+        body: { jobs },
+        signal: within(10_000),
+      })
       const revision = isRecord(response) && response['revision']
-      return Number.isSafeInteger(revision) ? Number(revision) : 0
+      if (!Number.isSafeInteger(revision)) throw malformed()
+      return Number(revision)
     },
     async reportRuns(unnamed, proxies) {
       const runs = []
@@ -67,9 +69,10 @@ export function openMarket(client: Daemon, stop: AbortSignal): Market {
         const user = (await userOf(uid)) ?? String(uid)
         for (const { uid: _, ...run } of own) runs.push({ ...run, user })
       }
-      await client
-        .call('PUT /v1/native-jobs/runs', { body: { runs, proxies }, signal: within(10_000) })
-        .catch(ignoring('not_found'))
+      await client.call('PUT /v1/native-jobs/runs', {
+        body: { runs, proxies },
+        signal: within(10_000),
+      })
     },
     freeCores: async () =>
       parseOffers(await client.call('GET /v1/offers', { query: {}, signal: within(5_000) })),

@@ -9,14 +9,13 @@ import { join } from 'node:path'
 import { isUnanswered } from '../../scheduler/native/observe.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { Failure, ignoring } from '../../system/failure.ts'
-import { slurmEnvironment } from '../settings.ts'
+import { proxyPartitionOf, slurmEnvironment } from '../settings.ts'
 import { commentWith, isOverflowPartition, stayPrefix, yearMinutes } from '../slurm-job.ts'
 import { fieldsSuffix } from '../spool.ts'
 import { barAfterReturn } from './candidates.ts'
 import { readHomePartitions, restoreLimit, setLimit } from './limits.ts'
 import { hasForfeited, placeOf } from './place.ts'
 import { recordReturn } from './returns.ts'
-import { reservationPrefix } from './route.ts'
 import { restoreSharing } from './sharing.ts'
 import {
   cancelJob,
@@ -88,26 +87,16 @@ export function writeGrants(service: Service): void {
   for (const name of present) rmSync(join(directory, name))
 }
 
-export function isOnRoute({ cluster: { route } }: Service, job: QueuedJob): boolean {
-  return job.partitions.join() === route.partition && job.reservation === (route.reservation ?? '')
+export function isInProxyPartition({ settings }: Service, job: QueuedJob): boolean {
+  return job.partitions.join() === proxyPartitionOf(settings)
 }
 
-export async function moveToProxies(
-  service: Service,
+export function moveToProxies(
+  { settings }: Service,
   job: QueuedJob,
   ...changes: readonly string[]
 ): Promise<void> {
-  const all = [...routeChanges(service, job), ...changes]
-  await setPartitions(service.settings, job, [service.cluster.route.partition], ...all)
-}
-
-/** Returns what a move changes besides the partition. */
-export function routeChanges({ cluster: { route } }: Service, job: QueuedJob): string[] {
-  return route.reservation ? [`ReservationName=${route.reservation}`] : withoutReservation(job)
-}
-
-function withoutReservation({ reservation }: QueuedJob): string[] {
-  return reservation.startsWith(reservationPrefix) ? ['ReservationName='] : []
+  return setPartitions(settings, job, [proxyPartitionOf(settings)], ...changes)
 }
 
 export function computePartitions({ settings }: Service, names: readonly string[]): string[] {
@@ -129,8 +118,7 @@ export async function moveBack(
 ): Promise<void> {
   const { settings } = service
   const partitions = inSubmittedOrder(service, known.homes ?? [settings.partition])
-  if (isOnRoute(service, job))
-    await setPartitions(settings, job, partitions, ...withoutReservation(job))
+  if (isInProxyPartition(service, job)) await setPartitions(settings, job, partitions)
   pause(service, job, 0)
   const record = { ...known, returned: nowSeconds(), isUnfinished: 1 }
   storeRecord(service, record)
@@ -256,7 +244,7 @@ async function sendHome(service: Service, job: QueuedJob, known: ProxyRecord): P
       : [await defaultPartitionFor(service, job, why)]
   if (mayRetry) await showWait(service, { ...job, partitions }, why)
   else await showComment(service, job, `returned: ${why}`)
-  await setPartitions(settings, job, partitions, ...withoutReservation(job))
+  await setPartitions(settings, job, partitions)
   const moved = await readJob(settings, job.id)
   // After a failure up to here, the next pass repeats the return.
   if (moved) await restoreSharing(service, moved, known)

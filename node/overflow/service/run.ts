@@ -7,6 +7,7 @@ import { printable } from '../../../protocol/base/printable.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
 import { replaceFile } from '../../system/files.ts'
+import { proxyPartitionOf } from '../settings.ts'
 import { proxyNodeOf } from '../setup/layout.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { livePartitions } from '../setup/slurm-programs.ts'
@@ -20,7 +21,6 @@ import { openRunReports } from './gain.ts'
 import { restoreLimits } from './limits.ts'
 import { openListing } from './listing.ts'
 import { isAway, writeGrants } from './moves.ts'
-import { maintainRoute } from './route.ts'
 import { scontrol } from './slurm.ts'
 import { openRecords, type Cluster, type Service, type ServiceParts } from './state.ts'
 import { statusFile, type ServiceStatus } from './status.ts'
@@ -42,7 +42,7 @@ const problemsMax = 64
 
 /** Runs until `signal` is aborted. */
 export async function runLoops(parts: ServiceParts): Promise<void> {
-  const { settings, paths, signal, log, market } = parts
+  const { paths, signal, log, market } = parts
   for (const [path, mode] of [
     [join(paths.state, 'service'), 0o755],
     [join(paths.run, 'recorded'), 0o711],
@@ -59,7 +59,6 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
     records: openRecords(parts),
     queue: { at: 0, atMs: -Infinity, jobs: [], ties: new Map(), hasNews: false },
     cluster: {
-      route: settings,
       config: '',
       partitions: [],
       isOpen: false,
@@ -146,22 +145,26 @@ export async function runLoops(parts: ServiceParts): Promise<void> {
 }
 
 async function readCluster({ settings }: Service): Promise<Cluster> {
-  const route = await maintainRoute(settings)
   const all = await livePartitions(settings)
   const hasQos = (one: (typeof all)[number]): boolean => !/^(N\/A|)$/.test(one.get('qos') ?? '')
   const partitions = all.filter((one) =>
     isOverflowPartition(one.get('partitionname')!, settings.partition),
   )
-  const proxies = partitions.find((one) => one.get('partitionname') === route.partition)
-  if (!proxies) throw new Error(`slurmctld has no partition ${route.partition}`)
+  if (partitions.length === 0) throw new Error(`slurmctld has no partition ${settings.partition}`)
+  const [consent, proxies] = [settings.partition, proxyPartitionOf(settings)].map((name) =>
+    partitions.find((one) => one.get('partitionname') === name),
+  )
+  // [PROXY-10] Administrators often set all partitions up after maintenance. In the steady state
+  // nothing is changed, because each change of a partition aborts a backfill cycle.
+  const closed = { UP: 'DOWN', DRAIN: 'INACTIVE' }[consent?.get('state') ?? '']
+  if (closed)
+    await scontrol(settings, 'update', `PartitionName=${settings.partition}`, `State=${closed}`)
   const node = proxyNodeOf(settings, readSlurmConf(settings.slurmConf))
   return {
-    route,
     config: await scontrol(settings, 'show', 'config'),
     partitions,
-    isOpen:
-      proxies.get('state') === 'UP' && partitions.every((one) => one.get('state') !== 'INACTIVE'),
-    hasOwnLimits: hasQos(proxies),
+    isOpen: proxies?.get('state') === 'UP' && (closed ?? consent?.get('state')) !== 'INACTIVE',
+    hasOwnLimits: proxies !== undefined && hasQos(proxies),
     limitedPartitions: all.filter(hasQos).map((one) => one.get('partitionname')!),
     isShared: node?.isShared === true && node.gpus === 0,
   }

@@ -106,7 +106,6 @@ export interface QueuedJob {
   readonly isOversubscribed?: true
   /** Its resources include `billing`, which Slurm omits below 1. */
   readonly isBilled: boolean
-  readonly reservation: string
   /** Slurm holds the job for this reason. */
   readonly hasLaunchFailed: boolean
   readonly comment: string
@@ -341,7 +340,6 @@ function jobOf(row: JobRow): QueuedJob {
     ...(exclusivityOf(row) === 'NODE' && { isExclusive: true }),
     ...(row.OverSubscribe === 'YES' && { isOversubscribed: true }),
     isBilled: /\bbilling=[1-9]/.test(resources),
-    reservation: row.Reservation,
     hasLaunchFailed: row.State === 'PENDING' && /^launch.failed.requeued.held/.test(row.Reason),
     comment: row.Comment,
     mark: markOf(row.Comment),

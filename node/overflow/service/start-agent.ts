@@ -12,9 +12,10 @@ import type { ServiceParts } from './state.ts'
 const endAgent = 'read -r pid <agent && [ "/proc/$pid/cwd" -ef . ] && kill -KILL "$pid"; exec "$@"'
 
 /**
- * COMPAT(0.5) Has no effect if the agent is running. Its environment is that of a proxy.
+ * Has no effect if the agent is running. Its environment is that of a proxy.
  *
- * @param replaces a running agent is of version 0.5.0, and ignores listed jobs
+ * @param replaces a running agent has another version, and is killed first. The next one continues
+ *   from its records.
  */
 export async function startAgent(
   { settings, paths }: ServiceParts,

@@ -21,7 +21,6 @@ import type { Fields } from '../setup/slurm-conf.ts'
 import type { Bar, PartitionLimits } from './candidates.ts'
 import type { Market } from './market.ts'
 import type { Ties } from './place.ts'
-import type { Route } from './route.ts'
 import type { QueuedJob } from './slurm.ts'
 
 const number = integer({ min: -Number.MAX_SAFE_INTEGER, max: Number.MAX_SAFE_INTEGER })
@@ -29,6 +28,8 @@ const place = openRecord({ submitted: number, accrued: number, priority: number 
 const job = { id: number, restarts: number, place }
 
 export const whyBytesMax = 500
+/** node/migrations/overflow-state.ts converts the records to this format. */
+export const recordsFormat = 1
 
 /** A job that has been moved to the proxy partition. */
 const proxyShape = openRecord({
@@ -36,8 +37,7 @@ const proxyShape = openRecord({
   uid: number,
   cores: number,
   limitMinutes: number,
-  /** COMPAT(0.5) Absent in the records of version 0.5.0. */
-  arrayId: optional(number),
+  arrayId: number,
   /** The time of the move, until the proxy has started. */
   moved: optional(number),
   returning: optional(openRecord({ why: text({ bytesMax: whyBytesMax }), mayRetry: number })),
@@ -48,7 +48,7 @@ const proxyShape = openRecord({
   isUnfinished: optional(number),
   /** Its partitions before the move. */
   homes: optional(list(text({ bytesMax: 1_024 }), { max: 10_000 })),
-  /** [ADMIT-17] What it requested before the move. COMPAT(0.6) Absent in earlier records. */
+  /** [ADMIT-17] What it requested before the move. Absent if Slurm has started it without one. */
   sharing: optional(oneOf('exclusive', 'default', 'oversubscribed')),
   nodes: optional(number),
 })
@@ -66,7 +66,7 @@ const pauseShape = openRecord({
   id: number,
   until: number,
   count: number,
-  returns: optional(number),
+  returns: number,
 })
 /** [STAY-3] Why a job or array stays, under this revision of the daemon's settings. */
 const causeShape = openRecord({ id: number, cause: stayCauseShape, revision: number })
@@ -76,10 +76,10 @@ const bounds = { max: 10_000_000 }
 const storedShape = openRecord({
   proxies: list(proxyShape, bounds),
   returns: list(returnShape, bounds),
-  pauses: optional(list(pauseShape, bounds)),
-  causes: optional(list(causeShape, bounds)),
-  limits: optional(list(limitShape, bounds)),
-  unshared: optional(list(openRecord({ id: number }), bounds)),
+  pauses: list(pauseShape, bounds),
+  causes: list(causeShape, bounds),
+  limits: list(limitShape, bounds),
+  unshared: list(openRecord({ id: number }), bounds),
   barred: list(openRecord({ arrayId: number, until: number, seconds: number }), bounds),
 })
 
@@ -143,7 +143,6 @@ export interface Service extends ServiceParts {
 }
 
 export interface Cluster extends PartitionLimits {
-  readonly route: Route
   /** The output of `scontrol show config`. */
   readonly config: string
   /** Those of overflow. */
@@ -159,8 +158,12 @@ export function nowSeconds(): number {
   return Math.floor(clock.systemNow() / 1_000)
 }
 
+export function recordsFile({ state }: Pick<ServiceParts['paths'], 'state'>): string {
+  return join(state, 'service', 'jobs.json')
+}
+
 export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>): Records {
-  const file = join(paths.state, 'service', 'jobs.json')
+  const file = recordsFile(paths)
   let saved = existsSync(file) ? readFileSync(file, 'utf8') : undefined
   const outcome = shaped(storedShape, parseJson(saved ?? ''))
   if (!outcome.ok && saved !== undefined) {
@@ -173,18 +176,17 @@ export function openRecords({ paths, log }: Pick<ServiceParts, 'paths' | 'log'>)
   const tables = {
     proxies: new Map(stored?.proxies.map((one) => [one.id, one])),
     returns: new Map(stored?.returns.map((one) => [one.id, one])),
-    pauses: new Map(stored?.pauses?.map((one) => [one.id, one])),
-    causes: new Map(stored?.causes?.map((one) => [one.id, one])),
-    limits: new Map(stored?.limits?.map((one) => [one.id, one])),
-    unshared: new Map(stored?.unshared?.map((one) => [one.id, one])),
+    pauses: new Map(stored?.pauses.map((one) => [one.id, one])),
+    causes: new Map(stored?.causes.map((one) => [one.id, one])),
+    limits: new Map(stored?.limits.map((one) => [one.id, one])),
+    unshared: new Map(stored?.unshared.map((one) => [one.id, one])),
     barred: new Map(stored?.barred.map((one) => [one.arrayId, one])),
   }
   return {
     ...tables,
     save() {
       const lists = Object.entries(tables).map(([name, table]) => [name, [...table.values()]])
-      // COMPAT(0.5) Version 0.5.0 requires `moves`.
-      const current = JSON.stringify({ ...Object.fromEntries(lists), moves: [] })
+      const current = JSON.stringify({ format: recordsFormat, ...Object.fromEntries(lists) })
       if (current !== saved) replaceFile(file, current, 0o600)
       saved = current
     },

@@ -5,7 +5,7 @@
 import { clock } from '../../system/clock.ts'
 import { ignoring } from '../../system/failure.ts'
 import { follow, isProxy, isUseless } from './follow.ts'
-import { isOnRoute, writeGrants } from './moves.ts'
+import { isInProxyPartition, writeGrants } from './moves.ts'
 import { tiesOf } from './place.ts'
 import { inTurns, readSpool, type SpoolEntry } from './requests.ts'
 import { restorePlace } from './returns.ts'
@@ -131,7 +131,10 @@ async function scanQueue(watch: Watch): Promise<QueuedJob[]> {
 async function restorePlaces(service: Service, jobs: readonly QueuedJob[]): Promise<void> {
   const { returns } = service.records
   const returned = jobs
-    .filter((job) => returns.has(job.id) && !(job.state === 'PENDING' && isOnRoute(service, job)))
+    .filter(
+      (job) =>
+        returns.has(job.id) && !(job.state === 'PENDING' && isInProxyPartition(service, job)),
+    )
     .toSorted((a, b) => returns.get(a.id)!.bonus - returns.get(b.id)!.bonus)
   const rule = parsePriorityRule(service.cluster.config)
   let left = updatesPerPassMax

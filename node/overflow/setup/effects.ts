@@ -36,7 +36,7 @@ export function effectsOf(cluster: Cluster, live: Live, layout: Layout): string[
   ]
 }
 
-/** COMPAT(0.6) Describes what sharing would gain for nodes that were set up without it. */
+/** Describes the gain of `--resize` for nodes that could be shared but are not, as after the end of gang scheduling. */
 export function gainOfResize(
   cluster: Cluster,
   live: Live,

@@ -4,7 +4,6 @@
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { Failure, messageOf } from '../../system/failure.ts'
-import { removeReservations, reservationPrefix } from '../service/route.ts'
 import {
   nameOf,
   readJobs,
@@ -41,12 +40,10 @@ export async function removeOverflow(removal: Removal): Promise<string | undefin
     .map((one) => one.get('partitionname')!)
     .filter((name) => isOverflowPartition(name, partition))
   const others = partitions.filter((one) => !own.includes(one.get('partitionname')!))
-  // A draining partition still starts jobs. With the lines of 0.5.0, requeued proxies need that.
-  const [open, closed] = own.length > 1 ? ['DOWN', 'INACTIVE'] : ['UP', 'DRAIN']
   if (own.includes(partition)) {
-    await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, `State=${closed}`)
+    await outputOf(settings, 'scontrol', 'update', `PartitionName=${partition}`, 'State=INACTIVE')
   }
-  await emptyPartitions(removal, settings, others, open)
+  await emptyPartitions(removal, settings, others)
   await removeUnit(settings).catch((error: unknown) => {
     throw unfinished(
       error,
@@ -64,7 +61,6 @@ export async function removeOverflow(removal: Removal): Promise<string | undefin
     throw new Failure('running', "stop 'gridnode overflow serve', and run this command again")
   release()
   await stopOrphans(settings)
-  await removeReservations(settings)
   // This also removes the partition from the lists of jobs that run in another one. Otherwise
   // slurmctld would kill them when it starts without the partition.
   for (const name of own) await outputOf(settings, 'scontrol', 'delete', `PartitionName=${name}`)
@@ -79,16 +75,12 @@ async function emptyPartitions(
   removal: Removal,
   settings: OverflowSettings,
   others: readonly Fields[],
-  openState: string,
 ): Promise<void> {
   const { partition } = settings
   const errors = new Map<string, string>()
   for (const job of await jobsOf(settings)) {
     const runsElsewhere =
-      job.mark === 'reattaching' ||
-      existsSync(`${overflowPaths.run}/recorded/${job.id}`) ||
-      // COMPAT(0.5) An agent of version 0.5.0 writes this file.
-      existsSync(`${overflowPaths.spool}/${job.uid}/${job.id}/running`)
+      job.mark === 'reattaching' || existsSync(`${overflowPaths.run}/recorded/${job.id}`)
     if (job.state !== 'PENDING' || runsElsewhere) continue
     try {
       await move(settings, job, others)
@@ -111,7 +103,7 @@ async function emptyPartitions(
         .map(nameOf)
         .map((id) => `  ${id}: ${errors.get(id) ?? 'forwarded'}`),
       'Wait for forwarded jobs, move or cancel the others, and run this command again.',
-      `To keep overflow instead: scontrol update PartitionName=${partition} State=${openState}`,
+      `To keep overflow instead: scontrol update PartitionName=${partition} State=DOWN`,
     ].join('\n'),
   )
 }
@@ -138,7 +130,6 @@ async function move(
     settings,
     job,
     targets.map((one) => one.get('partitionname')!),
-    ...(job.reservation.startsWith(reservationPrefix) ? ['ReservationName='] : []),
   )
 }
 

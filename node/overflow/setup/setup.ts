@@ -44,7 +44,7 @@ export interface SetupRequest {
   readonly port: number | undefined
   readonly proxiesMax: number | undefined
   readonly proxiesPerUserMax: number | undefined
-  readonly autoConstraints: OverflowSettings['autoConstraints']
+  readonly autoConstraints: OverflowSettings['autoConstraints'] | undefined
   /** For these, an empty value restores the default. */
   readonly testUser: string | undefined
   readonly testOptions: readonly string[] | undefined
@@ -91,8 +91,6 @@ const confPaths = [
   '/usr/local/etc/slurm.conf',
   '/run/slurm/conf/slurm.conf',
 ]
-const constraintsWarning =
-  'automatic overflow omits jobs with a constraint; pass --auto-constraints on to include them, or off to keep this'
 
 /** Must run as root. */
 export async function setUp(request: SetupRequest): Promise<SetupResult> {
@@ -106,7 +104,6 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
   const own = [partition, proxyPartitionOf(request)]
   const cluster = { conf, release, nodes: nodes.filter((one) => !own.includes(one.partition)) }
   const layout = planLayout(cluster, offers, { previous, nodeCount, resizes })
-  const autoConstraints = request.autoConstraints ?? (previous ? previous.autoConstraints : 'on')
   const settings = parseSettings(
     {
       partition,
@@ -116,7 +113,7 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
       cpusPerNode: layout.node.cpus,
       proxiesMax: request.proxiesMax ?? previous?.proxiesMax ?? 500,
       proxiesPerUserMax: request.proxiesPerUserMax ?? previous?.proxiesPerUserMax ?? 200,
-      ...(autoConstraints && { autoConstraints }),
+      autoConstraints: request.autoConstraints ?? previous?.autoConstraints ?? 'on',
       launcher,
       directory: request.directory,
       ...slurm,
@@ -157,7 +154,6 @@ export async function setUp(request: SetupRequest): Promise<SetupResult> {
       ...gainOfResize(cluster, live, { layout, resized }),
       ...warningsOf(settings, conf, offers),
       ...savedStateWarnings(live),
-      ...(autoConstraints ? [] : [constraintsWarning]),
       ...selfTest.notes,
     ],
     selfTest,

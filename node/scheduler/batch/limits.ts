@@ -64,7 +64,7 @@ export function schedulerGpuModel(
   return (model === undefined ? undefined : matchingGpuModel(model, known)) ?? byDefault
 }
 
-/** Rejects a whole GPU where there are only slices. Homes of 0.4.0 take a slice for its GPU. */
+/** Rejects a whole GPU where there are only slices. */
 export function checkGpuSlices(
   { resources: { gpuModel } }: Pick<Submission, 'resources'>,
   { gpuModels = [] }: Pick<Capacity, 'gpuModels'>,

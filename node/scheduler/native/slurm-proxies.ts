@@ -16,7 +16,7 @@ export type ProxyState = 'waiting' | 'home' | 'ended' | 'hidden'
 
 const activePhases = ['queued', 'held', 'stuck', 'running', 'suspended']
 
-/** COMPAT(0.5) Proxies run in the second partition, or in the first with the lines of version 0.5.0. */
+/** Returns whether `name` is the partition that users request, or that in which its proxies run. */
 export function isOverflowPartition(name: string, partition: string): boolean {
   return name === partition || name === `${partition}-proxy`
 }

@@ -5,11 +5,10 @@ import type { NodeRow } from './capacity.ts'
 import { isProxy, proxiesOf, proxySuffix, proxyTier } from './proxies.ts'
 import { settingOf, type SlurmSettings } from './settings.ts'
 
-/** With the lines of 0.5.0 the nodes are reserved, so `reserved` and `maint` are normal. */
 const unavailable = /down|drain|fail|inval|unknown|\*/
 
-/** Users request `consent`, and proxies run in `proxies`. With the lines of 0.5.0, one does `both`. */
-type Role = 'consent' | 'proxies' | 'both'
+/** Users request `consent`, and proxies run in `proxies`. */
+type Role = 'consent' | 'proxies'
 
 /** The first value is the recommended one. */
 type Rule = readonly [key: string, values: readonly string[], harm: string]
@@ -21,12 +20,6 @@ const commonRules: readonly Rule[] = [
   ['DefMemPerCPU', ['1'], 'a job without a memory request appears to have one'],
 ]
 
-const runningRules: readonly Rule[] = [
-  ['OverTimeLimit', ['0'], 'a job that exceeds its time limit may not end as TIMEOUT'],
-  ['OverSubscribe', ['NO', 'FORCE'], 'a proxy may not get the CPUs that its job requests'],
-  ['PreemptMode', ['OFF'], 'Slurm may preempt forwarded jobs'],
-]
-
 const partitionRules: Readonly<Record<Role, readonly Rule[]>> = {
   consent: [
     ...commonRules,
@@ -34,16 +27,16 @@ const partitionRules: Readonly<Record<Role, readonly Rule[]>> = {
   ],
   proxies: [
     ...commonRules,
-    ...runningRules,
+    ['OverTimeLimit', ['0'], 'a job that exceeds its time limit may not end as TIMEOUT'],
+    ['OverSubscribe', ['NO', 'FORCE'], 'a proxy may not get the CPUs that its job requests'],
+    ['PreemptMode', ['OFF'], 'Slurm may preempt forwarded jobs'],
     ['PriorityTier', [String(proxyTier)], 'proxies may start late if the queue is long'],
     ['Hidden', ['NO'], 'squeue omits forwarded jobs'],
   ],
-  both: [...commonRules, ...runningRules],
 }
 
 function roleOf(name: string, all: readonly string[]): Role {
-  if (all.includes(name + proxySuffix)) return 'consent'
-  return all.some((other) => other + proxySuffix === name) ? 'proxies' : 'both'
+  return all.some((other) => other + proxySuffix === name) ? 'proxies' : 'consent'
 }
 
 /** @param rows all nodes of the cluster */
@@ -100,10 +93,10 @@ function* settingFaults(
   const roles = proxies.partitions.map((name) => roleOf(name, proxies.partitions))
   if (roles.length === 1) {
     yield {
-      text: `partition ${proxies.partitions[0]} has the line of gridnode 0.5.0, so proxies start late, and need a reservation that sreport counts`,
+      text: `partition ${proxies.partitions[0]} lacks its partition ${proxies.partitions[0]}${proxySuffix}, so no job leaves`,
       todo: "run 'gridnode overflow setup' as root, and replace the lines in slurm.conf",
     }
-  } else if (roles.length > 2 || roles.includes('both')) {
+  } else if (roles.length > 2 || !roles.includes('proxies')) {
     yield {
       text: `several partitions consist of proxy nodes: ${proxies.partitions.join(', ')}`,
       todo: "keep only the partitions that 'gridnode overflow setup' prints",

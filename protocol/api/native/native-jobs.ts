@@ -26,14 +26,7 @@ export interface NativeWork {
   /** When the scheduler expects to start the job. */
   readonly expectedEpochMs?: number
   /** [NATIVE-13] */
-  readonly fence?: number
-  /**
-   * COMPAT(0.5) The first two are empty, and the last has all sites, so that an agent of version 0.5.0 lets tasks
-   * leave only for their copies. A daemon of that version lists its unplaced tasks in `waiting`.
-   */
-  readonly waiting: string
-  readonly queuedAway: string
-  readonly uncertainSites: readonly string[]
+  readonly fence: number
   readonly copies: NativeCopies
   /** A task has left, so the job's inputs can no longer be replaced. */
   readonly isSent: boolean
@@ -49,10 +42,7 @@ export interface NativeWork {
 
 /** [NATIVE-12] */
 export interface NativeCopies {
-  /**
-   * [NATIVE-17] COMPAT(0.6) When a site expects to start a sibling for which it has idle cores now. Absent up
-   * to version 0.6.0.
-   */
+  /** [NATIVE-17] When a site expects to start a sibling for which it has idle cores now. */
   readonly gapEndsEpochMs?: number
   /** The id of the signed job that copies get. Absent if they need a new snapshot. */
   readonly snapshot?: string
@@ -84,8 +74,6 @@ export interface OutputRead {
 export interface NativeJobs {
   /** The value of `scheduler.kind`. */
   readonly scheduler: string
-  /** COMPAT(0.5) Absent in version 0.5.0, which rejects `fence`, `unheld`, `waits` and `tasks_max`. */
-  readonly hasFences?: true
   /** The ids of all unfinished native jobs of the owner. */
   readonly open: readonly string[]
   /** Oldest first. Only the first jobs that merely have `ready` tasks are included. */

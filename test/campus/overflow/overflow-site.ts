@@ -49,10 +49,7 @@ export async function setUpOverflow(
 ): Promise<OverflowSite> {
   const root = site.user('root')
   const withDaemons = `PATH=${site.slurmPrefix}/sbin:$PATH`
-  // The site may run version 0.5.0.
-  const isTested =
-    hasTestUser && (await root.run('gridnode overflow --help')).includes('--test-user')
-  const all = [args, isTested ? await addTestUser(site) : []].flat()
+  const all = [args, hasTestUser ? await addTestUser(site) : []].flat()
   const printed = await root.run(`${withDaemons} gridnode overflow setup ${all.join(' ')}`)
   const partition = /^PartitionName=(\S+)/m.exec(printed)![1]
   const kill = async (file: string, signal: Signal = 'TERM'): Promise<void> => {
@@ -111,7 +108,7 @@ export async function setUpOverflow(
     )
   }
   await overflow.start()
-  if (isTested) await overflow.tested()
+  if (hasTestUser) await overflow.tested()
   return overflow
 }
 

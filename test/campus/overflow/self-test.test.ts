@@ -1,5 +1,5 @@
 // [PROXY-11] [PROXY-12] Tests the self-test of overflow as the owner of a job, and at a site where it
-// fails. nodes.test.ts and released-steps.test.ts run it with a test user, on two releases of Slurm.
+// fails. nodes.test.ts runs it with a test user.
 
 import { assert, eventually, suite } from '../../harness.ts'
 import { openCampus } from '../campus.ts'

@@ -31,7 +31,7 @@ t('more memory is reported', () => {
   assert.match(found!.text, /lack: more than 800 MiB per proxy node$/)
 })
 
-t('the lines of 0.6.0 are reported, and shared nodes under gang scheduling', () => {
+t('nodes that could be shared are reported, and shared nodes under gang scheduling', () => {
   const shown = (...lines: string[]) => {
     const node = 'NodeName=grid1 CPUs=256 Features=gridnode-proxy'
     const conf = { lines: [node, ...lines], files: [], checksum: 0 }

@@ -60,7 +60,6 @@ export const jobs: Record<string, Job> = {
 export const records: Record<string, Job> = {
   licenses: { fields: { Licenses: 'solver:1' } },
   'a reservation': { fields: { Reservation: 'course' } },
-  "the service's reservation": { fields: { Reservation: 'gridnode-overflow-1' } },
   'a heterogeneous job': { fields: { HetJobID: '7' } },
   'a container': { fields: { Container: '/bundle' } },
   'a burst buffer': { fields: { BurstBuffer: 'capacity=1' } },
@@ -96,7 +95,6 @@ export const sites: Record<string, object> = {
   'a workstation': { ...copies, inPlace: true },
   'a lone workstation': { ...copies, inPlace: true, isAlone: true },
   'a site without in_place': copies,
-  'a site of 0.4.0': { ...copies, inPlace: true, checksFiles: undefined },
 }
 
 function placeOf(ctx: Context, { lines = '', env, startsAnywhere }: Job) {

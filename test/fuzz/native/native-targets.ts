@@ -140,8 +140,8 @@ export const nativeTargets: readonly Target[] = [
     cost: 1,
     seeds: () => [
       '{"copy":{"defaulted":["memory"],"job":"x"},"withdraw":"stale"}',
-      '{"leave":{"at_gate":1,"tasks":"1-3"},"stalled":"4,6"}',
-      '{"copy":{"tasks_max":4},"leave":{"at_gate":1,"fence":2,"tasks":"7"}}',
+      '{"leave":{"fence":0,"tasks":"1-3"},"signalled":1}',
+      '{"copy":{"tasks_max":4},"leave":{"fence":2,"tasks":"7"}}',
       '{"checked":{"fails":{"detail":"x","reason":"invalid_run"},"is_sent":1,"miss":"x","task":2}}',
       '{"checked":{"fails":{"detail":"","reason":"results_not_applied"},"task":0}}',
       '{"unheld":"1-3","waits":"no site bids","withdraw":"unheld"}',

@@ -18,7 +18,6 @@ async function assertWaitsAfterRestart(ctx: Context, restarts: number): Promise<
       slurmConf: `${bin}/slurm.conf`,
     },
     records: { proxies: new Map([[job.id, record]]), limits: new Map() },
-    cluster: { route: { partition: 'grid-proxy' } },
   }
   // The service reads a job again before each change, and this one has then left the queue.
   writeFileSync(`${bin}/squeue`, `#!/bin/sh\necho read >${bin}/calls\n`, { mode: 0o755 })

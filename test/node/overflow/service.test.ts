@@ -24,15 +24,15 @@ import { queued, queueRow, savedRecord, separator } from './queue-rows.ts'
 const t = suite('overflow service')
 
 const isMovable = (job = queued(), barred = new Map(), now = 2_000) =>
-  isWaiting(job, 'grid', now, false) && isAutomatic(job, barred, now, {})
+  isWaiting(job, 'grid', now, false) && isAutomatic(job, barred, now, { autoConstraints: 'off' })
 
 t(
   '[ADMIT-7] a job with a constraint overflows automatically only if the site has chosen that',
   () => {
-    const choices = [{}, { autoConstraints: 'off' }, { autoConstraints: 'on' }] as const
+    const choices = [{ autoConstraints: 'off' }, { autoConstraints: 'on' }] as const
     const listed = (job = queued()) => choices.map((one) => isAutomatic(job, new Map(), 2_000, one))
-    assert.equal(listed(), [true, true, true])
-    assert.equal(listed(queued({ Feature: 'haswell' })), [false, false, true])
+    assert.equal(listed(), [true, true])
+    assert.equal(listed(queued({ Feature: 'haswell' })), [false, true])
   },
 )
 
@@ -66,7 +66,10 @@ t(
       const job = queued({ Reason })
       const hasOwnLimits = limitedPartitions.includes('grid-proxy')
       const mayPass = mayPassLimit(job, { hasOwnLimits, limitedPartitions })
-      return isWaiting(job, 'grid', 2_000, mayPass) && isAutomatic(job, new Map(), 2_000, {})
+      return (
+        isWaiting(job, 'grid', 2_000, mayPass) &&
+        isAutomatic(job, new Map(), 2_000, { autoConstraints: 'off' })
+      )
     }
     for (const reason of ['QOSMaxCpuPerUserLimit', 'QOSGrpCpuLimit', 'MaxCpuPerAccount'])
       assert.equal(

@@ -47,7 +47,7 @@ const nodes = ['n1', 'n2'].map((name) => {
   const size = { cpus: 32, memoryMib: 65_536, gres: '' }
   return { name, partition: 'main', state: 'idle', features: [], reason: '', ...size }
 })
-const releasedLines = [
+const unsharedLines = [
   'NodeName=grid[1-2] NodeAddr=head,head Port=[6830-6831] CPUs=256 Sockets=1 CoresPerSocket=256 ' +
     'ThreadsPerCore=1 RealMemory=16777216 Features=gridnode-proxy',
   ...['grid State=DOWN', 'grid-proxy State=UP'].map(
@@ -132,19 +132,19 @@ t('[PROXY-1] proxies share what the cluster lets them share', () => {
   assert.match(linesWith('SelectTypeParameters=CR_Core_Memory'), /=65536 [^]*:500 \w+=CR_Core$/)
   assert.match(linesWith('SelectTypeParameters=CR_CPU'), /=65536 [^]*FORCE:500$/)
   assert.match(linesWith('SelectTypeParameters=CR_CPU_Memory'), /=131072 [^]*FORCE:500$/)
-  assert.equal(linesWith('PreemptMode=SUSPEND,GANG'), releasedLines.join('\n'))
-  assert.equal(linesWith('PartitionName=open OverSubscribe=YES:2'), releasedLines.join('\n'))
+  assert.equal(linesWith('PreemptMode=SUSPEND,GANG'), unsharedLines.join('\n'))
+  assert.equal(linesWith('PartitionName=open OverSubscribe=YES:2'), unsharedLines.join('\n'))
   assert.match(linesWith('PartitionName=open OverSubscribe=YES:1'), /FORCE:500/)
   const later = clusterOf('PreemptMode=GANG', ...linesWith('').split('\n'))
   const layout = planLayout(later, [small], { previous: settings })
-  assert.equal(confLines(later, layout, settings), releasedLines)
+  assert.equal(confLines(later, layout, settings), unsharedLines)
 })
 
-t('[PROXY-13] the lines of 0.6.0 stay until a resize, whose gain is stated', () => {
-  const cluster = { ...clusterOf(...releasedLines), nodes }
+t('[PROXY-13] unshared nodes stay until a resize, whose gain is stated', () => {
+  const cluster = { ...clusterOf(...unsharedLines), nodes }
   const layout = planLayout(cluster, [small], { previous: settings })
   const resized = planLayout(cluster, [small], { previous: settings, resizes: true })
-  assert.equal(confLines(cluster, layout, settings), releasedLines)
+  assert.equal(confLines(cluster, layout, settings), unsharedLines)
   assert.equal(resized, planLayout(clusterOf(), [small], {}))
   const live = confOf(...multifactor)
   assert.match(

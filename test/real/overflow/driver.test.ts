@@ -139,17 +139,16 @@ t('health reports unavailable proxy nodes and harmful settings, with remedies', 
     return driver.findings!({ config: {}, arch: '', outage: undefined, charged: () => 0n })
   }
   const { overflow_settings: settings } = await findings()
-  assert.equal(settings!.count, 3)
+  assert.equal(settings!.count, 4)
   assert.match(
     settings!.text,
-    /^partition mixed contains proxy.*line of gridnode 0\.5\.0.*JobRequeue=0/,
+    /^partition mixed contains proxy.*grid lacks its partition grid-proxy, so no job leaves.*PriorityTier=9/,
   )
-  assert.match(settings!.todo, /Nodes=ALL; run 'gridnode overflow setup' .*; set JobRequeue=1/)
+  assert.match(settings!.todo, /Nodes=ALL; run 'gridnode overflow setup' .*; set PriorityTier/)
 
   await update('NodeName=grid1 State=DRAIN Reason=test')
-  await update('PartitionName=grid State=DOWN')
   const { text, todo } = (await findings()).overflow_nodes!
-  assert.match(text, /grid has the state down; the proxy node grid1 is drained$/)
+  assert.match(text, /grid has the state up; the proxy node grid1 is drained$/)
   for (const [, words] of todo.matchAll(/'scontrol update (.*?)'/g)) await update(words!)
   await eventually(async () => (await findings()).overflow_nodes === undefined)
 
@@ -164,6 +163,7 @@ t('health reports unavailable proxy nodes and harmful settings, with remedies', 
     'Hidden=YES',
   ])
   ctx.after(() => cluster.command(['scontrol', 'delete', 'PartitionName=grid-proxy']))
+  await update('PartitionName=grid State=UP')
   const both = await findings()
   assert.match(both.overflow_nodes!.todo, /^run 'scontrol update PartitionName=grid State=DOWN'/)
   assert.match(both.overflow_settings!.text, /grid has PriorityTier=9.*grid-proxy has Hidden=YES/)

@@ -56,6 +56,7 @@ async function openRig(ctx: Context, configuration: readonly string[] = [], shar
     cpusPerNode: 256,
     proxiesMax: 99,
     proxiesPerUserMax: 99,
+    autoConstraints: 'off' as const,
     launcher: '/bin/true',
     directory,
     searchPath: `${directory}:${slurmPath}`,

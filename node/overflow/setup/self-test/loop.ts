@@ -33,7 +33,6 @@ export interface SelfTest {
 
 interface Readiness {
   readonly slurmVersion: string
-  readonly hasOldLines?: boolean
   /** What the test must wait for. */
   readonly lacks?: string
 }
@@ -69,7 +68,7 @@ export function openSelfTest(parts: Parts): SelfTest {
   async function test({ user, options }: Tester): Promise<void> {
     const login = await readLogin(user)
     if (!login?.uid) return publish('failed', `${user} is not an ordinary user`)
-    const name = `${probeName}-${Buffer.from(entropy.randomBytes(6)).toString('hex')}`
+    const name = `${probeName}-${entropy.randomBytes(6).toHex()}`
     const workspace = {
       uid: login.uid,
       directory: join(settings.testDirectory ?? login.home, name),
@@ -94,11 +93,10 @@ export function openSelfTest(parts: Parts): SelfTest {
       site = await readReadiness(parts, verdict)
       dueMs.query = clock.monotonicMs() + (site.lacks ? soonMs : routineMs)
     }
-    const { slurmVersion, hasOldLines, lacks } = site!
+    const { slurmVersion, lacks } = site!
     if (verdict.workspace) await cleanUp(verdict.workspace)
     const earlier = verdict.slurmVersion === slurmVersion ? verdict.state : undefined
     if (earlier === 'passed') return
-    if (hasOldLines) return publish('skipped', '')
     if (lacks) return publish('waiting', lacks)
     if (earlier !== 'failed') testers.endPauses()
     else if (clock.monotonicMs() < dueMs.trial) return
@@ -139,7 +137,6 @@ async function readReadiness({ settings, signal }: Parts, verdict: Verdict): Pro
   const [consent, proxies] = [settings.partition, proxyPartitionOf(settings)].map((name) =>
     partitions.find((one) => one.get('partitionname') === name)?.get('state'),
   )
-  if (consent && !proxies) return { slurmVersion, hasOldLines: true }
   if (consent !== 'DOWN' || proxies !== 'UP')
     return { slurmVersion, lacks: "the partitions that 'gridnode overflow setup' prints" }
   const isUp = upProxyNodes(settings, await liveNodes(slurm)).length > 0

@@ -158,7 +158,7 @@ async function forward(trial: Trial, job: QueuedJob): Promise<Report> {
 async function sendBack(trial: Trial, job: QueuedJob, twin: QueuedJob): Promise<void> {
   const { settings } = trial
   trial.admit(job.id)
-  // The comment may appear late, and older hosts send no output during a run.
+  // Either sign of the start may appear late.
   const hasStarted = async ({ state, comment }: QueuedJob): Promise<boolean> =>
     state === 'RUNNING' &&
     (comment.includes('gridnode: running at') ||

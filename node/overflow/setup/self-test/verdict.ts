@@ -18,8 +18,7 @@ import { updateFile } from '../root-files.ts'
 
 const line = text({ bytesMax: 8_192 })
 const verdictShape = openRecord({
-  /** `skipped`: the site has the lines of 0.5.0, with which it has forwarded jobs without a test. */
-  state: oneOf('waiting', 'running', 'passed', 'failed', 'skipped'),
+  state: oneOf('waiting', 'running', 'passed', 'failed'),
   slurmVersion: line,
   /** What the test waits for, or why it has failed. */
   detail: line,
@@ -57,7 +56,7 @@ export function forgetVerdict(): void {
 }
 
 export function letsJobsLeave({ state }: Pick<Verdict, 'state'>): boolean {
-  return state === 'passed' || state === 'skipped'
+  return state === 'passed'
 }
 
 export function verdictText({ state, slurmVersion, detail }: Verdict): string {
@@ -66,6 +65,5 @@ export function verdictText({ state, slurmVersion, detail }: Verdict): string {
     running: `no job leaves during the self-test, which waits for ${detail}`,
     failed: `no job leaves, because the self-test failed: ${detail}`,
     passed: `the self-test passed with Slurm ${slurmVersion}`,
-    skipped: 'the self-test runs when Slurm has the current lines',
   }[state]
 }

@@ -78,16 +78,6 @@ export type NativeRegistration = Shaped<typeof nativeRegistrationShape>
 const defaultedLimits = list(oneOf('walltime', 'memory'), { max: 2 })
 export type DefaultedLimits = Shaped<typeof defaultedLimits>
 
-/** COMPAT(0.5) An agent of version 0.5.0 sends this for a Slurm job whose proxy runs in `partition`. */
-export const proxySubmissionShape = record({
-  job: text({ bytesMax: jobNoteBytesMax }),
-  alter: optional(text({ bytesMax: 65_536 })),
-  id: integer({ min: 1, max: jobNumberMax }),
-  partition,
-  defaulted: defaultedLimits,
-})
-export type ProxySubmission = Shaped<typeof proxySubmissionShape>
-
 /** [NATIVE-8] Limits of the output that the daemon reads at a time, and stores. */
 export const readBytesMax = 256 * 1024
 export const outputBytesMax = 32 * 1024
@@ -141,9 +131,6 @@ export const nativeUpdateShape = record({
   unheld: optional(ranges),
   /** Why the job gets no copies for the time being. */
   waits: optional(detail),
-  /** COMPAT(0.5) An agent of version 0.5.0 sends these. They are ignored. */
-  stalled: optional(ranges),
-  recall: optional(integer({ min: 1, max: 1 })),
   /** For a forwarded job, this also cancels it and discards its results [FORWARD-5]. */
   stays: optional(detail),
   /** [FORWARD-6] The script of a forwarded job gets its owner's signal through a session. */

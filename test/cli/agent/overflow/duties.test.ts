@@ -6,6 +6,7 @@ import type { Round } from '../../../../cli/agent/duty.ts'
 import { forwardingDuties } from '../../../../cli/agent/overflow/duties.ts'
 import type { Context } from '../../../../cli/base/command.ts'
 import { overflowPaths, type OverflowSettings } from '../../../../node/overflow/settings.ts'
+import { versionName } from '../../../../node/overflow/spool.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite("the duties of a proxy machine's agent")
@@ -23,6 +24,7 @@ t('[FORWARD-1] an agent leaves the spool of a later setup to its successor', asy
     cpusPerNode: 1,
     proxiesMax: 1,
     proxiesPerUserMax: 1,
+    autoConstraints: 'on',
     launcher: join(directory, 'gridnode'),
     directory,
     searchPath: directory,
@@ -45,7 +47,7 @@ t('[FORWARD-1] an agent leaves the spool of a later setup to its successor', asy
   renameSync(spool, join(directory, 'removed'))
   const successor = await startAgent()
   await former.round(round)
-  assert.equal([former.isNeeded(), readdirSync(spool)], [false, ['lists']])
+  assert.equal([former.isNeeded(), readdirSync(spool)], [false, [versionName]])
   await successor.round(round)
-  assert.equal([successor.isNeeded(), readdirSync(spool)], [true, ['lists', 'pulse']])
+  assert.equal([successor.isNeeded(), readdirSync(spool)], [true, ['pulse', versionName]])
 })
