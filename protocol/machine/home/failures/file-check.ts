@@ -145,7 +145,7 @@ export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
   const job = turn.view.get('jobs', task.job)!
   const [why, tasks] = [missText(task.host, miss), [[task.task, task.task]] as const]
   count(turn, 'tasks_missed_files')
-  if ((job.native ?? job.proxy) && !isMissSent) {
+  if ((job.native) && !isMissSent) {
     returnTask(turn, task, why)
     return true
   }

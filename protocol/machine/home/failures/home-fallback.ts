@@ -23,7 +23,7 @@ const passingReasons: ReadonlySet<string> = new Set([
 
 export function mayRunAtHome(turn: Turn, job: Job): boolean {
   const { view, self } = turn
-  if (job.native ?? job.proxy) return true
+  if (job.native) return true
   const { place, sites, budget } = documentOf(turn, job.id)
   if (job.rental || place === 'remote') return false
   if (returnOf(job, self.site)?.isRefusal && hasReturnedTasks(turn, job, self.site)) return false

@@ -127,7 +127,7 @@ function applyNotes(
   view.put('jobOrders', id, { ...control, changed: { ...alter?.change, ...control.changed } })
   if (signed) {
     const { note, document, sid } = signed
-    const { defaulted = [] } = (update.leave ?? update.copy)!
+    const { defaulted = [] } = update.copy!
     discardSnapshot(turn, id)
     view.put('jobNotes', id, { note, document })
     changeJob(turn, id, { sid, inputBytes: ownInputBytes(document, document.inputs_bytes) })
@@ -160,7 +160,7 @@ function raiseFence(turn: Turn, job: Job, unheld: string | undefined): void {
 function depart(turn: Turn, { id }: Job, leave: NonNullable<Update['update']['leave']>): void {
   const job = turn.view.get('jobs', id)!
   const { native } = job
-  if (!leave.at_gate || (leave.fence !== undefined && leave.fence !== (native!.fence ?? 0))) return
+  if (leave.fence !== (native!.fence ?? 0)) return
   // A command that is on its way to the scheduler would miss the tasks.
   if (native!.commands.length > 0) return
   const held = commonRanges(tasksIn(leave.tasks), native!.here)
