@@ -56,7 +56,7 @@ t('a config that exceeds a limit is rejected with a short message naming the lim
     configFaults(`${repeated(90_000, (at) => `[s${at}]\n`)}[site]\n`),
     'already defined on line 1',
   )
-  assert.match(configFaults(`${'a.'.repeat(100_000)}a = 1\n`), 'network.a: unknown key')
+  assert.match(configFaults(`${'a.'.repeat(100_000)}a = 1\n`), 'at most 32 levels')
   const many = configFaults(repeated(50_000, (at) => `k${at} = 1\n`))
   assert.match(many, 'more than 20 errors')
   assert.equal(many.split('\n').length, 21)
