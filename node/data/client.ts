@@ -3,17 +3,20 @@
 //
 // Invariant: an error message contains no URL, address or header. Callers add what they may reveal.
 
-import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
-import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { Readable } from 'node:stream'
+import type { SecureContext } from 'node:tls'
+import { callbackify } from 'node:util'
+import type { Agent, Dispatcher } from 'undici'
 import { clock } from '../system/clock.ts'
 import { codeOf } from '../system/failure.ts'
-import { http } from '../system/http.ts'
+import { orAborted } from '../system/waiting.ts'
 import { proxyHeaders } from '../web/web-connection.ts'
 import {
   forbiddenAddress,
   openConnection,
   systemNetwork,
+  trustOf,
   type Network,
   type Route,
 } from './connection.ts'
@@ -38,68 +41,73 @@ export type HttpClientOptions = (
   readonly idleTimeoutMs?: number
 }
 
-/** The connections to one origin. */
-interface Pool {
-  readonly agent: Agent
-  requests: number
-}
-
 const redirectsMax = 5
-const idlePoolsMax = 64
-const keepAliveMs = 4_000
 
 export function openHttpClient(options: HttpClientOptions): HttpClient {
   const { network = systemNetwork, connectTimeoutMs = 30_000, idleTimeoutMs = 60_000 } = options
-  const pools = new Map<string, Pool>()
-  const active = new Set<AbortController>()
-  let isClosed = false
+  /** One for each policy and each set of certificates that the user or the site has configured. */
+  const agents = new Map<string, Agent>()
+  const closed = new AbortController()
 
-  /** A changed policy yields another key, so connections from the old policy are not reused. */
-  function poolOf(route: Route): Pool {
-    const trust = route.certificates && sha256Hex(route.certificates)
-    const key = JSON.stringify([route.url.origin, route.proxy?.href, route.guard, trust])
-    const known = pools.get(key)
-    if (known) return known
-    for (const [other, { agent, requests }] of pools) {
-      if (pools.size < idlePoolsMax) break
-      if (requests === 0 && pools.delete(other)) agent.destroy()
-    }
-    const agent = new http.Agent({ keepAlive: true, maxFreeSockets: 16, timeout: keepAliveMs })
-    agent.createConnection = (connectOptions, deliver) => {
-      const { attempt } = connectOptions as { attempt: AbortSignal }
-      connectWithin(route, network, connectTimeoutMs, attempt).then(
-        (socket) => deliver?.(null, socket),
-        (error: unknown) => (deliver as (error: Error) => void)(networkError(error)),
-      )
-      return undefined
-    }
-    const pool = { agent, requests: 0 }
-    pools.set(key, pool)
-    return pool
+  /** A changed policy selects another agent, so connections from the old policy are not reused. */
+  async function agentOf({ proxy, guard }: Route, { certificates }: HttpRequest): Promise<Agent> {
+    // Loading takes 0.1 s, and most processes never send a request.
+    const { default: undici } = await import('undici')
+    // The connection of the previous response is free only in the next turn of the event loop.
+    await clock.sleep(0)
+    closed.signal.throwIfAborted()
+    return agents.getOrInsertComputed(JSON.stringify([proxy, guard, certificates]), () => {
+      let context: SecureContext | undefined
+      const trust = (): SecureContext => (context ??= trustOf(certificates))
+      return new undici.Agent({
+        allowH2: false,
+        headersTimeout: idleTimeoutMs,
+        bodyTimeout: idleTimeoutMs,
+        connect({ protocol, host }, done) {
+          const route = { url: new URL(`${protocol}//${host}`), proxy, guard }
+          callbackify(connectWithin)(
+            (signal) => openConnection(route, { network, trust }, signal),
+            (error, socket) => (error ? done(error, null) : done(null, socket)),
+          )
+        },
+      })
+    })
   }
 
-  function send(route: Route, request: HttpRequest): Promise<IncomingMessage> {
-    request.signal.throwIfAborted()
-    if (isClosed) throw new DataError('unavailable', 'the HTTP client is closed')
-    const [pool, attempt] = [poolOf(route), new AbortController()]
-    const outgoing = createRequest(route, request, { agent: pool.agent, attempt: attempt.signal })
-    const abort = (): void => attempt.abort()
-    request.signal.addEventListener('abort', abort)
-    active.add(attempt)
-    pool.requests += 1
-    const finish = (): void => {
-      request.signal.removeEventListener('abort', abort)
-      if (active.delete(attempt)) pool.requests -= 1
-    }
-    outgoing.once('close', finish).once('error', finish)
-    attempt.signal.addEventListener('abort', () => outgoing.destroy())
-    return exchange(outgoing, request, idleTimeoutMs).catch((error: unknown) => {
-      request.signal.throwIfAborted()
-      // The server may have closed an idle connection just as it was reused. Each retry uses one up.
-      const isStale = outgoing.reusedSocket && ['ECONNRESET', 'EPIPE'].includes(codeOf(error))
-      if (isStale && request.method !== 'POST') return send(route, request)
-      throw error instanceof BodyError ? error.cause : networkError(error)
+  async function connectWithin(connect: (signal: AbortSignal) => Promise<Socket>): Promise<Socket> {
+    const attempt = new AbortController()
+    const timer = clock.after(connectTimeoutMs, () => {
+      const message = `cannot connect within ${connectTimeoutMs / 1000} s`
+      attempt.abort(new DataError('unavailable', message))
     })
+    const abort = (): void => attempt.abort(closed.signal.reason)
+    closed.signal.addEventListener('abort', abort)
+    try {
+      // Name resolution cannot be aborted, so the result does not wait for it.
+      return await orAborted(connect(attempt.signal), attempt.signal)
+    } catch (error) {
+      throw networkError(error)
+    } finally {
+      timer.stop()
+      closed.signal.removeEventListener('abort', abort)
+    }
+  }
+
+  async function send(route: Route, request: HttpRequest, isFirst = true): Promise<HttpResponse> {
+    const agent = await agentOf(route, request)
+    try {
+      return responseOf(await agent.request(optionsOf(route, request)))
+    } catch (error) {
+      request.signal.throwIfAborted()
+      if (error instanceof BodyError) throw error.cause
+      const code = codeOf(error)
+      if (code === 'UND_ERR_INVALID_ARG')
+        throw new DataError('denied', 'the request has an invalid header')
+      // The server may have closed an idle connection just as it was reused.
+      const mayBeStale = ['UND_ERR_SOCKET', 'ECONNRESET', 'EPIPE'].includes(code)
+      if (mayBeStale && isFirst && isRead(request)) return send(route, request, false)
+      throw networkError(error)
+    }
   }
 
   return {
@@ -108,17 +116,17 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
       const redirectOrigins: string[] = []
       while (redirectOrigins.length <= redirectsMax) {
         if (!url) throw new DataError('denied', 'the URL or the target of its redirect is invalid')
-        const route = { ...routeOf(url, options), certificates: request.certificates }
+        const route = routeOf(url, options)
         const response = await send(route, request)
-        const { statusCode: status = 0, headers } = response
+        const { status, headers, body } = response
         if (status === 407 && route.proxy) {
-          response.destroy()
+          body.destroy()
           throw proxyError(status)
         }
-        if (!isRedirect(status, request) || !headers.location)
-          return { ...responseOf(response), redirectOrigins }
-        response.destroy()
-        url = URL.parse(headers.location, url.href)
+        if (!isRedirect(status, request) || !headers['location'])
+          return { ...response, redirectOrigins }
+        body.destroy()
+        url = URL.parse(headers['location'], url.href)
         redirectOrigins.push(url?.origin ?? '')
         if (url?.origin === route.url.origin) continue
         if (request.body?.isSecret) throw new DataError('denied', 'redirected to another server')
@@ -127,10 +135,9 @@ export function openHttpClient(options: HttpClientOptions): HttpClient {
       throw new DataError('denied', `more than ${redirectsMax} redirects`)
     },
     close() {
-      isClosed = true
-      for (const attempt of active) attempt.abort()
-      for (const { agent } of pools.values()) agent.destroy()
-      pools.clear()
+      closed.abort(new DataError('unavailable', 'the HTTP client is closed'))
+      for (const agent of agents.values()) void agent.destroy(closed.signal.reason as Error)
+      agents.clear()
     },
   }
 }
@@ -151,101 +158,57 @@ function routeOf(url: URL, options: HttpClientOptions): Route {
   return { url, proxy: listsOrigin(noProxy, url) ? undefined : proxy, guard: 'none' }
 }
 
-function connectWithin(
-  route: Route,
-  network: Network,
-  timeoutMs: number,
-  signal: AbortSignal,
-): Promise<Socket> {
-  const connecting = new AbortController()
-  const abort = (): void => connecting.abort()
-  const timer = clock.after(timeoutMs, () =>
-    connecting.abort(new DataError('unavailable', `cannot connect within ${timeoutMs / 1000} s`)),
-  )
-  signal.addEventListener('abort', abort)
-  return new Promise<Socket>((resolve, reject) => {
-    // Name resolution cannot be aborted, so the result does not wait for it.
-    connecting.signal.addEventListener('abort', () => reject(connecting.signal.reason as Error))
-    openConnection(route, network, connecting.signal).then(resolve, reject)
-  }).finally(() => {
-    timer.stop()
-    signal.removeEventListener('abort', abort)
-  })
-}
-
-function createRequest(
-  { url, proxy }: Route,
-  { method = 'GET', headers, secretHeaders, body }: HttpRequest,
-  connection: RequestOptions & { readonly attempt: AbortSignal },
-): ClientRequest {
+function optionsOf({ url, proxy }: Route, request: HttpRequest): Dispatcher.RequestOptions {
+  const { method = 'GET', headers, secretHeaders, body, signal } = request
   const isForwarded = proxy !== undefined && url.protocol === 'http:'
-  try {
-    return http.request({
-      ...connection,
-      method,
-      path: `${isForwarded ? url.origin : ''}${url.pathname}${url.search}`,
-      headers: {
-        'user-agent': 'gridnode',
-        'accept-encoding': 'identity',
-        ...withoutFraming({ ...headers, ...secretHeaders }),
-        ...(isForwarded && proxyHeaders(proxy)),
-        ...(!isRead(method) && { 'content-length': String(body?.sizeBytes ?? 0) }),
-        host: url.host,
-      },
-    })
-  } catch (error) {
-    throw new DataError('denied', `the request has an invalid header (${codeOf(error)})`)
+  return {
+    method,
+    signal,
+    origin: url.origin,
+    path: `${isForwarded ? url.origin : ''}${url.pathname}${url.search}`,
+    headers: {
+      'user-agent': 'gridnode',
+      'accept-encoding': 'identity',
+      ...withoutFraming({ ...headers, ...secretHeaders }),
+      ...(isForwarded && proxyHeaders(proxy)),
+      ...(body && { 'content-length': String(body.sizeBytes) }),
+    },
+    body: body ? Readable.from(chunksOf(body), { objectMode: false }) : null,
   }
 }
 
 /** A ticket comes from another site, and must not select another virtual host or split a request. */
 function withoutFraming(headers: Readonly<Record<string, string>>): Record<string, string> {
-  const framing = /^(host|content-length|transfer-encoding|connection|upgrade|expect|proxy-.*)$/i
-  return Object.fromEntries(Object.entries(headers).filter(([name]) => !framing.test(name)))
+  const framing = /^(host|content-length|transfer-encoding|connection|upgrade|expect|proxy-.*)$/
+  const all = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value] as const)
+  return Object.fromEntries(all.filter(([name]) => !framing.test(name)))
 }
 
 /** Marks a failure to read the request body, which is not a network error. */
 class BodyError extends Error {}
 
-function exchange(
-  outgoing: ClientRequest,
-  { body }: HttpRequest,
-  idleTimeoutMs: number,
-): Promise<IncomingMessage> {
-  return new Promise((resolve, reject) => {
-    let response: IncomingMessage | undefined
-    outgoing.on('error', reject).once('response', (incoming) => resolve((response = incoming)))
-    outgoing.once('close', () => reject(new Error('closed without a response')))
-    outgoing.setTimeout(idleTimeoutMs, () => {
-      const stream = response ?? outgoing
-      stream.destroy(new DataError('unavailable', `no data for ${idleTimeoutMs / 1000} s`))
-    })
-    if (!body) return void outgoing.end()
-    const fail = (cause: unknown): void => void outgoing.destroy(new BodyError('', { cause }))
-    outgoing.once('socket', () => {
-      try {
-        const source = body.open()
-        outgoing.once('close', () => source.destroy())
-        source.on('error', fail).pipe(outgoing)
-      } catch (error) {
-        fail(error)
-      }
-    })
-  })
+async function* chunksOf(body: NonNullable<HttpRequest['body']>): AsyncIterable<unknown> {
+  try {
+    yield* body.open()
+  } catch (cause) {
+    throw new BodyError('', { cause })
+  }
 }
 
 /** 303 reports the result of a completed upload, which must not be repeated. */
-function isRedirect(status: number, { method = 'GET' }: HttpRequest): boolean {
-  return [301, 302, 307, 308].includes(status) || (status === 303 && isRead(method))
+function isRedirect(status: number, request: HttpRequest): boolean {
+  return [301, 302, 307, 308].includes(status) || (status === 303 && isRead(request))
 }
 
-function isRead(method: string): boolean {
+function isRead({ method = 'GET' }: HttpRequest): boolean {
   return method === 'GET' || method === 'HEAD'
 }
 
-function responseOf(body: IncomingMessage): HttpResponse {
-  const headers = Object.entries(body.headers).map(
-    ([name, value]) => [name, String(value)] as const,
-  )
-  return { status: body.statusCode ?? 0, headers: Object.fromEntries(headers), body }
+/** Of a repeated header, the first counts. Only a server's challenges form a list. */
+function responseOf({ statusCode, headers, body }: Dispatcher.ResponseData): HttpResponse {
+  const single = Object.entries(headers).map(([name, value]) => {
+    const all = [value].flat()
+    return [name, name === 'www-authenticate' ? all.join(', ') : all[0]] as const
+  })
+  return { status: statusCode, headers: Object.fromEntries(single), body }
 }

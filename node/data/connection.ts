@@ -7,8 +7,7 @@ import { lookup } from 'node:dns/promises'
 import { once } from 'node:events'
 import { connect, isIP, isIPv6, type Socket, type TcpNetConnectOpts } from 'node:net'
 import { networkInterfaces } from 'node:os'
-import type { ConnectionOptions, SecureContext } from 'node:tls'
-import { BoundedMap } from '../system/bounded-map.ts'
+import type { SecureContext } from 'node:tls'
 import { hostOf, portOf } from '../web/web-connection.ts'
 import { isPublicAddress } from './guard.ts'
 import { DataError } from './interface.ts'
@@ -20,7 +19,6 @@ export interface Network {
   resolve(name: string): Promise<readonly string[]>
   localAddresses(): readonly string[]
   connect(options: TcpNetConnectOpts): Socket
-  connectTls(options: TcpNetConnectOpts & ConnectionOptions): Socket
 }
 
 export interface Route {
@@ -28,31 +26,16 @@ export interface Route {
   readonly proxy: URL | undefined
   /** With `none`, the server need not have a public address. */
   readonly guard: { readonly never: readonly string[]; readonly proxyResolves: boolean } | 'none'
-  readonly certificates?: string | undefined
 }
 
 /** The number of addresses of one name that are tried through a proxy. */
 const tunnelAttemptsMax = 4
 
-/** By additional certificates. Each is created at its first use, because loading them takes time. */
-const contexts = new BoundedMap<string, SecureContext>(8)
-
 export const systemNetwork: Network = {
   resolve: async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
   localAddresses: () =>
     Object.values(networkInterfaces()).flatMap((list = []) => list.map(({ address }) => address)),
-  connect: (options) => connect(options),
-  connectTls(options) {
-    // The HTTP parser copies what it needs, so one buffer serves all reads (see free-buffer.ts).
-    const buffer = Buffer.allocUnsafeSlow(64 * 1024)
-    const callback = (count: number): boolean => {
-      socket.emit('data', buffer.subarray(0, count))
-      return true
-    }
-    const all = { ...options, onread: { buffer, callback } }
-    const socket = process.getBuiltinModule('node:tls').connect(all)
-    return socket
-  },
+  connect,
 }
 
 /**
@@ -61,35 +44,31 @@ export const systemNetwork: Network = {
  */
 export async function openConnection(
   route: Route,
-  network: Network,
+  { network, trust }: { readonly network: Network; trust(): SecureContext },
   signal: AbortSignal,
 ): Promise<Socket> {
   const { url, proxy } = route
   const addresses = await checkedAddresses(route, network)
-  if (!proxy) return dial(route, addresses, network, signal)
-  const dialProxy = async (): Promise<Socket> => {
-    try {
-      return await dial({ url: proxy }, undefined, network, signal)
-    } catch (error) {
-      throw networkError(error, 'cannot connect to the proxy')
-    }
-  }
-  if (url.protocol === 'http:') return dialProxy()
-  // This machine cannot know whether the proxy has IPv6, so IPv4 is tried first.
-  const hosts = addresses?.toSorted((a, b) => isIP(a) - isIP(b)) ?? [hostOf(url)]
-  let failure: unknown
-  for (const host of hosts.slice(0, tunnelAttemptsMax)) {
-    const socket = await dialProxy()
-    try {
-      await openTunnel(socket, proxy, `${isIPv6(host) ? `[${host}]` : host}:${portOf(url)}`)
-    } catch (error) {
-      failure ??= error
-      continue
-    }
-    const tunneled = process.getBuiltinModule('node:tls').connect({ socket, ...tlsOptions(route) })
-    return established(tunneled, 'secureConnect', signal)
-  }
-  throw failure
+  const socket = proxy
+    ? await dialThrough({ url, proxy }, addresses, network, signal)
+    : await dial(url, addresses, network, signal)
+  if (url.protocol === 'http:') return socket
+  const host = hostOf(url)
+  const secure = process.getBuiltinModule('node:tls').connect({
+    socket,
+    host,
+    secureContext: trust(),
+    ...(!isIP(host) && { servername: host }),
+  })
+  return established(secure, 'secureConnect', signal)
+}
+
+/** Returns a context that trusts the default authorities and these certificates. It is slow. */
+export function trustOf(certificates: string | undefined): SecureContext {
+  const tls = process.getBuiltinModule('node:tls')
+  return tls.createSecureContext(
+    certificates ? { ca: [...tls.getCACertificates(), certificates] } : {},
+  )
 }
 
 export function forbiddenAddress(): DataError {
@@ -120,18 +99,39 @@ async function checkedAddresses(
   throw forbiddenAddress()
 }
 
-type Server = Pick<Route, 'url' | 'certificates'>
+async function dialThrough(
+  { url, proxy }: { readonly url: URL; readonly proxy: URL },
+  addresses: readonly string[] | undefined,
+  network: Network,
+  signal: AbortSignal,
+): Promise<Socket> {
+  // This machine cannot know whether the proxy has IPv6, so IPv4 is tried first.
+  const hosts = addresses?.toSorted((a, b) => isIP(a) - isIP(b)) ?? [hostOf(url)]
+  let failure: unknown
+  for (const host of hosts.slice(0, tunnelAttemptsMax)) {
+    const socket = await dial(proxy, undefined, network, signal).catch((error: unknown) => {
+      throw networkError(error, 'cannot connect to the proxy')
+    })
+    if (url.protocol === 'http:') return socket
+    try {
+      await openTunnel(socket, proxy, `${isIPv6(host) ? `[${host}]` : host}:${portOf(url)}`)
+      return socket
+    } catch (error) {
+      failure ??= error
+    }
+  }
+  throw failure
+}
 
 async function dial(
-  server: Server,
+  url: URL,
   addresses: readonly string[] | undefined,
   network: Network,
   signal: AbortSignal,
 ): Promise<Socket> {
   signal.throwIfAborted()
-  const { url } = server
   const all = addresses?.map((address) => ({ address, family: isIP(address) }))
-  const options: TcpNetConnectOpts = {
+  const socket = network.connect({
     host: hostOf(url),
     port: portOf(url),
     noDelay: true,
@@ -139,24 +139,8 @@ async function dial(
     autoSelectFamily: true,
     autoSelectFamilyAttemptTimeout: 2_000,
     ...(all && { lookup: (_name, _options, done) => process.nextTick(done, null, all) }),
-  }
-  if (url.protocol !== 'https:') return established(network.connect(options), 'connect', signal)
-  const socket = network.connectTls({ ...options, ...tlsOptions(server) })
-  return established(socket.setNoDelay(), 'secureConnect', signal)
-}
-
-function tlsOptions({ url, certificates = '' }: Server): {
-  host: string
-  secureContext: SecureContext
-  servername?: string
-} {
-  const host = hostOf(url)
-  const tls = process.getBuiltinModule('node:tls')
-  const secureContext =
-    contexts.get(certificates) ??
-    tls.createSecureContext(certificates ? { ca: [...tls.getCACertificates(), certificates] } : {})
-  contexts.set(certificates, secureContext)
-  return { host, secureContext, ...(isIP(host) ? {} : { servername: host }) }
+  })
+  return established(socket, 'connect', signal)
 }
 
 async function established(socket: Socket, event: string, signal: AbortSignal): Promise<Socket> {

@@ -70,8 +70,7 @@ export function openRetries(policy: RetryPolicy = {}): Retries {
   return {
     async run(operation, attempt) {
       const { origin, signal } = operation
-      const throttle = throttles.get(origin) ?? newThrottle()
-      throttles.set(origin, throttle)
+      const throttle = throttles.getOrInsertComputed(origin, newThrottle)
       let [failures, isRejected] = [0, false]
       for (;;) {
         await enter(throttle, signal)

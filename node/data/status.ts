@@ -64,6 +64,10 @@ export function retryAfterMsOf(headers: HttpResponse['headers']): number | undef
 export function networkError(error: unknown, problem = 'the connection failed'): DataError {
   if (error instanceof DataError) return error
   const code = codeOf(error)
+  if (code === 'UND_ERR_HEADERS_TIMEOUT' || code === 'UND_ERR_BODY_TIMEOUT')
+    return new DataError('unavailable', 'the server sent no data for too long')
+  if (code === 'UND_ERR_SOCKET')
+    return new DataError('unavailable', `${problem} (closed by the server)`)
   const text = /CERT|SIGNATURE/.test(code) ? 'cannot verify the TLS certificate' : problem
   return new DataError('unavailable', code === '' ? text : `${text} (${code})`)
 }

@@ -7,7 +7,7 @@ import { connect, Socket, type TcpNetConnectOpts } from 'node:net'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
-import { connect as connectTls, setDefaultCACertificates } from 'node:tls'
+import { setDefaultCACertificates } from 'node:tls'
 import { openHttpClient, type HttpClientOptions } from '../../../node/data/client.ts'
 import { systemNetwork, type Network } from '../../../node/data/connection.ts'
 import type { AddressPolicy, HttpRequest } from '../../../node/data/interface.ts'
@@ -60,7 +60,6 @@ function fakeNetwork(names: Record<string, string[]>): Network & { dialed: unkno
       names[name] ?? Promise.reject(Object.assign(new Error(name), { code: 'ENOTFOUND' })),
     localAddresses: () => ['12.0.0.1'],
     connect: connectLocally,
-    connectTls: (options) => connectTls({ ...options, socket: connectLocally(options) }),
   }
 }
 
@@ -96,17 +95,50 @@ t(
   },
 )
 
-t('a TLS connection uses the address that the supplied DNS lookup returns', async () => {
-  const socket = systemNetwork.connectTls({
+t('a connection uses the address that the supplied DNS lookup returns', async () => {
+  const socket = systemNetwork.connect({
     host: 'unresolvable.invalid',
-    servername: 'localhost',
     port: portOf(secure.origin),
     autoSelectFamily: true,
     lookup: (_name, _options, done) =>
       process.nextTick(done, null, [{ address: '127.0.0.1', family: 4 }]),
   })
-  await once(socket, 'secureConnect')
+  await once(socket, 'connect')
   socket.destroy()
+})
+
+t('a read is sent once more if the server closes the connection, a write is not', async (ctx) => {
+  const { origin, requests } = await startScriptedServer(ctx, ({ url, socket }, response, index) =>
+    url === '/once' && index === 1 ? response.end('again') : socket.destroy(),
+  )
+  const get = open(ctx, { from: [origin] })
+  assert.equal(await get(`${origin}/once`), '200 again')
+  await assert.rejects(get(`${origin}/always`), /closed by the server/)
+  await assert.rejects(get(`${origin}/write`, { method: 'POST' }), /closed by the server/)
+  assert.equal(
+    requests.map(({ url }) => url),
+    ['/once', '/once', '/always', '/always', '/write'],
+  )
+})
+
+t('a header from a ticket cannot split a request', async (ctx) => {
+  const { origin, requests } = await startScriptedServer(ctx, (_, response) => response.end())
+  const secretHeaders = { authorization: 'a\r\nhost: other' }
+  await assert.rejects(open(ctx, { from: [origin] })(origin, { secretHeaders }), /invalid header/)
+  assert.equal(requests.length, 0)
+})
+
+t('closing the client ends a request that is connecting', async (ctx) => {
+  const { origin } = await startScriptedServer(ctx, () => {})
+  const socket = new Socket()
+  const dialed = Promise.withResolvers<void>()
+  const network = { ...fakeNetwork({}), connect: () => (dialed.resolve(), socket) }
+  const client = openHttpClient({ environment: {}, network })
+  const response = client.request({ url: origin, signal: ctx.signal })
+  await dialed.promise
+  client.close()
+  await assert.rejects(response, /the HTTP client is closed/)
+  assert.ok(socket.destroyed)
 })
 
 t('no connection is made to an address that is not public', async (ctx) => {
@@ -116,7 +148,7 @@ t('no connection is made to an address that is not public', async (ctx) => {
     never: ['13.0.0.1'],
     none: [],
   }
-  const network = { ...fakeNetwork(names), connectTls: () => assert.fail('connected') }
+  const network = { ...fakeNetwork(names), connect: () => assert.fail('connected') }
   const get = open(ctx, { from: ['public'], never: ['13.0.0.0/8'] }, { network })
   const literals = ['127.1', '0x7f000001', '2130706433', '0177.0.0.1', '[::1]', '[::ffff:10.0.0.1]']
   for (const host of [...Object.keys(names), ...literals]) {
@@ -170,7 +202,7 @@ t(
     })
     const get = open(ctx, { from: [origin] }, { idleTimeoutMs: 100 })
     await assert.rejects(get(`${origin}/head`), /no data for/)
-    await assert.rejects(get(`${origin}/body`), /no data for/)
+    await assert.rejects(get(`${origin}/body`), /Body Timeout/)
     const network = { ...fakeNetwork({}), connect: () => new Socket() }
     await assert.rejects(
       open(ctx, { from: [origin] }, { network, connectTimeoutMs: 20 })(origin),
