@@ -9,7 +9,7 @@ import type { Config } from '../config/config.ts'
 import { run } from '../scheduler/processes/exec.ts'
 import { clock } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
-import { composeMail, jsonLine, mailText, type AnyNotice } from './notification-text.ts'
+import { jsonLine, mailOf, type AnyNotice, type Mail } from './notification-text.ts'
 
 export type Messages = readonly [AnyNotice, ...AnyNotice[]]
 
@@ -47,8 +47,8 @@ export function openDeliverer(parts: {
         ])
       }
       if (mail !== '' && to.length > 0) {
-        const text = mailText(site, { from: senderOf(site, config), to }, all, parts.consoleUrl)
-        targets.push(['mail', () => runWithInput(mailCommand(config, to), text)])
+        const compose = () => composeMail(site, config, to, mailOf(all, parts.consoleUrl))
+        targets.push(['mail', async () => runWithInput(mailCommand(config, to), await compose())])
       }
       const acceptedBy = partial.get(id)
       partial.delete(id)
@@ -82,16 +82,12 @@ export async function sendTestMail(
     throw new Error(`expected a mail address, got ${JSON.stringify(to)}`)
   }
   const epochMs = clock.now()
-  const input = composeMail(
-    site,
-    { from: senderOf(site, config), to: [to] },
-    {
-      subject: 'test mail',
-      id: `test.${epochMs}`,
-      epochMs,
-      body: `The gridnode daemon of ${site} can send mail.\n`,
-    },
-  )
+  const input = await composeMail(site, config, [to], {
+    subject: 'test mail',
+    id: `test.${epochMs}`,
+    epochMs,
+    body: `The gridnode daemon of ${site} can send mail.\n`,
+  })
   await runProgram(mailCommand(config, [to]), { input, timeoutMs: testMailMs }).catch((cause) => {
     throw new Error(
       `the test mail was not sent: ${messageOf(cause)}. Under systemd, sendmail ` +
@@ -101,8 +97,25 @@ export async function sendTestMail(
   })
 }
 
-function senderOf(site: string, { from, mailDomains }: Config['notify']): string {
-  return from || `gridnode@${mailDomains[0] ?? site}`
+async function composeMail(
+  site: string,
+  { from, mailDomains }: Config['notify'],
+  to: readonly string[],
+  { subject, body, id, epochMs }: Mail,
+): Promise<string> {
+  const { default: MailComposer } = await import('nodemailer/lib/mail-composer')
+  const composer = new MailComposer({
+    from: from || `gridnode@${mailDomains[0] ?? site}`,
+    to: [...to],
+    subject: `[${site}] ${subject}`,
+    text: body,
+    messageId: `<${id}@${site}>`,
+    date: new Date(epochMs),
+    headers: { 'Auto-Submitted': 'auto-generated' },
+    textEncoding: 'quoted-printable',
+    newline: 'unix',
+  })
+  return (await composer.compile().build()).toString()
 }
 
 function mailCommand({ mail }: Config['notify'], to: readonly string[]): string[] {

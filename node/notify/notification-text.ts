@@ -1,5 +1,4 @@
-// Formats notifications as JSON lines and as plain-text mail. Job names are user input, so they
-// must never add a line to a mail header.
+// Formats notifications as JSON lines and as the text of mail.
 
 import type { Finding } from '../../protocol/api/health.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
@@ -81,62 +80,22 @@ export function jsonLine(site: string, notice: AnyNotice): string {
   })}\n`
 }
 
-/** Formats a complete mail for one or more notifications. */
-export function mailText(
-  site: string,
-  { from, to }: Envelope,
-  all: readonly [AnyNotice, ...AnyNotice[]],
-  consoleUrl = '',
-): string {
+export interface Mail {
+  readonly subject: string
+  readonly body: string
+  /** The part of the message ID before the site's name. */
+  readonly id: string
+  readonly epochMs: number
+}
+
+export function mailOf(all: readonly [AnyNotice, ...AnyNotice[]], consoleUrl = ''): Mail {
   const [first] = all
-  const subject = all.length > 1 ? `${all.length} job notifications` : subjectOf(first)
-  const message = { subject, id: noticeId(first), epochMs: first.epochMs }
-  const body = all.map((notice) => bodyOf(notice, consoleUrl)).join('\n')
-  return composeMail(site, { from, to }, { ...message, body })
-}
-
-interface Envelope {
-  readonly from: string
-  readonly to: readonly string[]
-}
-
-export function composeMail(
-  site: string,
-  { from, to }: Envelope,
-  { subject, id, epochMs, body }: Record<'subject' | 'id' | 'body', string> & { epochMs: number },
-): string {
-  const recipients = to.join(', ')
-  const head = [
-    `From: ${from}`,
-    `To: ${recipients.length <= lineBytesMax - 'To: '.length ? recipients : to.join(',\n ')}`,
-    `Subject: ${headerText(`[${site}] ${subject}`)}`,
-    `Date: ${new Date(epochMs).toUTCString().replace('GMT', '+0000')}`,
-    `Message-ID: <${id}@${site}>`,
-    'Auto-Submitted: auto-generated',
-    'MIME-Version: 1.0',
-    'Content-Type: text/plain; charset=utf-8',
-    'Content-Transfer-Encoding: 8bit',
-  ]
-  return `${head.join('\n')}\n\n${body.split('\n').flatMap(splitLine).join('\n')}`
-}
-
-/** RFC 5322, 2.1.1. */
-const lineBytesMax = 998
-
-/** Splits a long line at character boundaries, so that each part is valid UTF-8. */
-function splitLine(line: string): string[] {
-  const lines = ['']
-  let bytes = 0
-  for (const character of line) {
-    const size = Buffer.byteLength(character)
-    if (bytes + size > lineBytesMax) {
-      lines.push('')
-      bytes = 0
-    }
-    lines[lines.length - 1] += character
-    bytes += size
+  return {
+    subject: all.length > 1 ? `${all.length} job notifications` : subjectOf(first),
+    body: all.map((notice) => bodyOf(notice, consoleUrl)).join('\n'),
+    id: noticeId(first),
+    epochMs: first.epochMs,
   }
-  return lines
 }
 
 /** Describes the event, for the subject and for the first sentence. */
@@ -247,22 +206,4 @@ function bodyOf(notice: AnyNotice, consoleUrl: string): string {
     `${title}\n${sentence(notice)}\n${causeOf(notice)}${sizing}${written}` +
     `${link}  gridnode status ${job}\n  gridnode ${more} ${job}\n`
   )
-}
-
-/** Encodes header text according to RFC 2047 if it is long or not printable ASCII. */
-function headerText(text: string): string {
-  if (/^[\x20-\x7e]{0,200}$/.test(text)) return text
-  const words: string[] = []
-  let word = ''
-  for (const character of text) {
-    // An encoded word has at most 75 characters.
-    if (Buffer.byteLength(word + character) > 42) {
-      words.push(word)
-      word = ''
-    }
-    word += character
-  }
-  return [...words, word]
-    .map((one) => `=?UTF-8?B?${Buffer.from(one).toString('base64')}?=`)
-    .join('\n ')
 }

@@ -2,6 +2,7 @@
 // group: campus-services
 
 import { assert, eventually, suite } from '../harness.ts'
+import { decodedMail } from '../node/notify/decoded-mail.ts'
 import { overlapping } from '../overlap.ts'
 import { servicesCampus } from './groups.ts'
 import { setTemporarily, type SharedCampus } from './shared.ts'
@@ -36,6 +37,7 @@ async function mailWith(subject: RegExp): Promise<string> {
   const find = () =>
     (root.exists('/tmp/mails') ? root.read('/tmp/mails') : '')
       .split(/^(?=args: )/m)
+      .map(decodedMail)
       .find((mail) => subject.test(mail))
   await eventually(() => find() !== undefined, { what: `a mail matches ${subject}` })
   return find()!

@@ -45,7 +45,7 @@ t('health checks the config, backup, drain state, mail and versions', async (ctx
   })
   await site.bringUp()
   assert.match(await run('health', '--test-mail', 'ada@uni.example'), /^0 OK: /)
-  assert.match(readFileSync(`${mail}.sent`, 'utf8'), /^From: hpc@uni.example\nTo: ada@uni.example/)
+  assert.match(readFileSync(`${mail}.sent`, 'utf8'), /^From: hpc@uni.example\nTo: ada@uni.example/m)
 
   await eventually(async () => (await run('health')).startsWith('1 WARNING: no backup'))
   assert.match(await run('backup', join(folder, 'copy')), /^0 /)

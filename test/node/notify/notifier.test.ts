@@ -13,7 +13,7 @@ import {
 import { join } from 'node:path'
 import { openUsageFiles } from '../../../node/ledger/usage-files.ts'
 import { endOf, withLines } from '../../../node/notify/last-lines.ts'
-import { jsonLine, mailText, noticeId } from '../../../node/notify/notification-text.ts'
+import { jsonLine, mailOf, noticeId } from '../../../node/notify/notification-text.ts'
 import { openNotices, type Notices, type NoticesParts } from '../../../node/notify/notifier.ts'
 import { createLogger } from '../../../node/system/logger.ts'
 import type { Finding, HealthResponse } from '../../../protocol/api/health.ts'
@@ -23,6 +23,7 @@ import { microcredits } from '../../../protocol/base/units.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
 import type { JobNotice, Notice } from '../../../protocol/machine/model/notice-records.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
+import { decodedMail } from './decoded-mail.ts'
 
 const t = suite('notifications')
 const site = 'a.example' as SiteName
@@ -193,9 +194,13 @@ t(
       ['end', site, name, { total: 3, done: 3, failed: 0, cancelled: 0 }],
     )
     const [mail = ''] = got('mail')
-    const [head = '', ...body] = mail.split('\n\n')
-    assert.match(head, /^-i Ada\.L@uni\.example\nFrom: gridnode@uni\.example\n/)
-    assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?B\?/)
+    const [head = '', ...body] = decodedMail(mail).split('\n\n')
+    assert.match(head, /^-i Ada\.L@uni\.example\n/)
+    assert.match(head, /^From: gridnode@uni\.example$/m)
+    assert.match(head, /^Auto-Submitted: auto-generated$/m)
+    assert.match(head, /^Message-ID: <end\.3f2a\w*\.\d+@a\.example>$/m)
+    assert.ok(!mail.includes('\r'), 'sendmail expects local line ends')
+    assert.match(head, /\nTo: Ada\.L@uni\.example\nSubject: =\?UTF-8\?Q\?/)
     assert.ok(!/^Bcc/m.test(head), 'a job name cannot inject a header line')
     assert.match(body.join('\n\n'), /The job has ended: done\. 3 of 3 tasks are done/)
   },
@@ -228,8 +233,8 @@ t(
       ],
     )
     assert.ok(noticeId(told) !== noticeId({ ...told, allowance: undefined } as never))
-    const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [told])
-    assert.match(mail, 'Subject: [a.example] the allocation of physics is nearly exhausted\n')
+    const { subject, body: mail } = mailOf([told])
+    assert.equal(subject, 'the allocation of physics is nearly exhausted')
     assert.match(mail, '; <0.01 cr of ')
     assert.match(
       mail,
@@ -239,11 +244,10 @@ t(
 )
 
 t('a mail links to the job in the web console, if the site has a URL for it', () => {
-  const envelope = { from: 'grid@uni.example', to: ['ada@uni.example'] }
   const notice = ended('3f2a') as JobNotice
   const url = 'https://grid.uni.example/console/'
-  assert.match(mailText(site, envelope, [notice], url), `\n  ${url}#/jobs/${notice.job}\n`)
-  assert.ok(!mailText(site, envelope, [notice]).includes('#/jobs'))
+  assert.match(mailOf([notice], url).body, `\n  ${url}#/jobs/${notice.job}\n`)
+  assert.ok(!mailOf([notice]).body.includes('#/jobs'))
 })
 
 t('[ADOPT-7] a notification states how much work was lost, and why', () => {
@@ -255,8 +259,8 @@ t('[ADOPT-7] a notification states how much work was lost, and why', () => {
     epochMs: 1,
   } as const
   const notice: JobNotice = { ...(ended('3f2a') as JobNotice), kind: 'lost', lostWork }
-  const mail = mailText(site, { from: 'grid@uni.example', to: ['ada@uni.example'] }, [notice])
-  assert.match(mail, /^Subject: .*: work was lost/m)
+  const { subject, body: mail } = mailOf([notice])
+  assert.match(subject, ': work was lost')
   assert.match(
     mail,
     /^Lost: 2 runs with at least 2h of core time, while b.example .* placed again/m,
@@ -264,15 +268,20 @@ t('[ADOPT-7] a notification states how much work was lost, and why', () => {
   assert.equal((JSON.parse(jsonLine(site, notice)) as JobNotice).lostWork, lostWork)
 })
 
-t('no line of a mail exceeds 998 bytes, and no character is lost', () => {
-  const to = Array.from({ length: 100 }, (_, at) => `user${at}@uni.example`)
-  const told = { ...(ended('3f2a') as JobNotice), lines: '€'.repeat(1_001) }
-  const mail = mailText(site, { from: 'grid@uni.example', to }, [told])
+t('no line of a mail exceeds 998 bytes, and no character is lost', async (ctx) => {
+  const to = Array.from({ length: 100 }, (_, at) => `user${at}@uni.example`).join(',')
+  const { got } = telling(ctx, [ended('3f2a', { to, detail: '€'.repeat(1_001) })])
+  await eventually(() => got('mail').length === 1)
+  // The first line has the arguments of the mail program.
+  const mail = got('mail')[0]!.replace(/^.*\n/, '')
   assert.equal(
     mail.split('\n').filter((line) => Buffer.byteLength(line) > 998),
     [],
   )
-  assert.equal([mail.match(/€/g)?.length, mail.match(/user\d+@/g)?.length], [1_001, 100])
+  assert.equal(
+    [decodedMail(mail).match(/€/g)?.length, mail.match(/user\d+@/g)?.length],
+    [1_001, 100],
+  )
 })
 
 t("notifications above an owner's hourly limit are combined into one message", async (ctx) => {
@@ -288,7 +297,11 @@ t("notifications above an owner's hourly limit are combined into one message", a
   while (mails.length === many.length && hourMs < 200_000) mails = await sent((hourMs *= 5))
   assert.ok(mails.length < many.length, 'fewer messages than jobs')
   assert.match(mails.join(''), /^Subject: \[a\.example\] [0-9]+ job notifications$/m)
-  const jobs = mails.join('').match(/^Job \w+/gm) ?? []
+  const jobs =
+    mails
+      .map(decodedMail)
+      .join('')
+      .match(/^Job \w+/gm) ?? []
   assert.equal(jobs.toSorted(), many.map((one) => `Job ${'job' in one && one.job}`).toSorted())
 })
 
