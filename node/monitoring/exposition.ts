@@ -1,5 +1,7 @@
 // Formats metrics in the classic Prometheus text format or as OpenMetrics 1.0.
 
+import type { Metric, RegistryContentType } from '@prometheus-io/client'
+
 export type Labels = Readonly<Record<string, string>>
 
 export interface Sample {
@@ -41,65 +43,39 @@ export function by(label: string, values: Readonly<Record<string, number>>): Sam
   return Object.entries(values).map(([name, value]) => ({ labels: { [label]: name }, value }))
 }
 
-export type Format = 'classic' | 'openmetrics'
-
-export const contentTypes: Readonly<Record<Format, string>> = {
-  classic: 'text/plain; version=0.0.4; charset=utf-8',
-  openmetrics: 'application/openmetrics-text; version=1.0.0; charset=utf-8',
-}
-
-const units = ['seconds', 'bytes', 'ratio', 'credits']
-
-export function exposition(
+/** @param accept the header of the request, which selects the format */
+export async function exposition(
   families: readonly (Family | HistogramFamily)[],
-  format: Format,
-): string {
-  const lines: string[] = []
+  accept: string,
+): Promise<{ readonly type: string; readonly text: string }> {
+  // Loading takes 70 ms, and many sites are never scraped.
+  const { Registry } = (await import('@prometheus-io/client')).default
+  const registry = new Registry<RegistryContentType>()
+  const isOpenMetrics = accept.includes('application/openmetrics-text')
+  if (isOpenMetrics) registry.setContentType(Registry.OPENMETRICS_CONTENT_TYPE)
   for (const family of families) {
-    const { name, help, kind } = family
-    const titled = kind === 'counter' && format === 'classic' ? `${name}_total` : name
-    lines.push(`# HELP ${titled} ${escaped(help)}`, `# TYPE ${titled} ${kind}`)
-    const unit = units.find((one) => name.endsWith(`_${one}`))
-    if (unit !== undefined && format === 'openmetrics') lines.push(`# UNIT ${name} ${unit}`)
-    if (family.kind === 'histogram') lines.push(...histogramLines(family))
-    else {
-      const written = family.kind === 'counter' ? `${name}_total` : name
-      for (const { labels = {}, value } of family.samples) {
-        lines.push(`${written}${labelText(labels)} ${numberText(value)}`)
-      }
-    }
+    const { help, kind: type } = family
+    const name = type === 'counter' && !isOpenMetrics ? `${family.name}_total` : family.name
+    const values = family.kind === 'histogram' ? histogramValues(family) : family.samples
+    // The library's classes do the counting themselves, but these values have been counted already.
+    const metric = { name, get: () => ({ name, help, type, values }) }
+    registry.registerMetric(metric as unknown as Metric)
   }
-  if (format === 'openmetrics') lines.push('# EOF')
-  return `${lines.join('\n')}\n`
+  return { type: registry.contentType, text: await registry.metrics() }
 }
 
-function histogramLines({ name, series }: HistogramFamily): string[] {
+function histogramValues({ name, series }: HistogramFamily): (Sample & { metricName: string })[] {
   return series.flatMap(({ labels = {}, bounds, counts, sum }) => [
-    ...counts.map((count, at) => {
+    ...counts.map((value, at) => {
       const le = at < bounds.length ? boundText(bounds[at]!) : '+Inf'
-      return `${name}_bucket${labelText({ ...labels, le })} ${count}`
+      return { metricName: `${name}_bucket`, labels: { ...labels, le }, value }
     }),
-    `${name}_sum${labelText(labels)} ${numberText(sum)}`,
-    `${name}_count${labelText(labels)} ${counts.at(-1) ?? 0}`,
+    { metricName: `${name}_sum`, labels, value: sum },
+    { metricName: `${name}_count`, labels, value: counts.at(-1) ?? 0 },
   ])
 }
 
 /** OpenMetrics requires a decimal point in every bucket bound. */
 function boundText(bound: number): string {
   return Number.isInteger(bound) ? `${bound}.0` : String(bound)
-}
-
-function labelText(labels: Labels): string {
-  const all = Object.entries(labels).map(
-    ([name, value]) => `${name}="${escaped(value).replaceAll('"', '\\"')}"`,
-  )
-  return all.length === 0 ? '' : `{${all.join(',')}}`
-}
-
-function escaped(text: string): string {
-  return text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')
-}
-
-function numberText(value: number): string {
-  return Number.isFinite(value) ? String(value) : value > 0 ? '+Inf' : value < 0 ? '-Inf' : 'NaN'
 }

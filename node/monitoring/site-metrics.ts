@@ -14,7 +14,7 @@ import type { Measurements } from '../system/measurements.ts'
 import type { Opened } from '../system/opened.ts'
 import type { Overview } from '../views/jobs/overview.ts'
 import { spoolUsage } from './disk-findings.ts'
-import { contentTypes, exposition, type Format } from './exposition.ts'
+import { exposition } from './exposition.ts'
 import type { GainFacts } from './gain-metrics.ts'
 import { metricsOf } from './metrics.ts'
 import { openPagesSeen, type OpenPages } from './open-pages.ts'
@@ -96,10 +96,7 @@ export function openSiteMetrics(parts: SiteMetricsParts): SiteMetrics {
     async text(accept) {
       const atMs = clock.monotonicMs()
       if (!cached || atMs - cached.atMs > cacheMs) cached = { atMs, made: collect() }
-      const format: Format = accept.includes('application/openmetrics-text')
-        ? 'openmetrics'
-        : 'classic'
-      return { type: contentTypes[format], text: exposition(await cached.made, format) }
+      return exposition(await cached.made, accept)
     },
     pages,
     addListener: (name, counters) => void listeners.set(name, counters),

@@ -2,6 +2,7 @@
 // users.
 
 import {
+  counter,
   exposition,
   type Family,
   type HistogramFamily,
@@ -87,15 +88,15 @@ function scene(ctx: Context, sites = 2): Scene {
   }
 }
 
-function seriesOf(families: readonly (Family | HistogramFamily)[]): string[] {
-  return exposition(families, 'openmetrics')
+async function seriesOf(families: readonly (Family | HistogramFamily)[]): Promise<string[]> {
+  return (await exposition(families, 'application/openmetrics-text')).text
     .split('\n')
     .filter((line) => line !== '' && !line.startsWith('#'))
     .map((line) => line.slice(0, line.lastIndexOf(' ')))
 }
 
-function valueOf({ made }: Scene, series: string): number {
-  const line = exposition(made(), 'classic')
+async function valueOf({ made }: Scene, series: string): Promise<number> {
+  const line = (await exposition(made(), '')).text
     .split('\n')
     .find((one) => one.startsWith(`${series} `))
   return Number(line?.split(' ').at(-1))
@@ -127,74 +128,79 @@ const task = (id: string, number: number, change: Partial<HomeTask> = {}): Write
   value: { job: id, task: number, host: 'elsewhere', state: 'queued', detail: '', ...change },
 })
 
-t('the number of metric series does not grow with 10,000 jobs of 1,000 users', (ctx) => {
+t('the number of metric series does not grow with 10,000 jobs of 1,000 users', async (ctx) => {
   const at = scene(ctx)
-  const before = seriesOf(at.made())
+  const before = await seriesOf(at.made())
   at.write(
     ...Array.from({ length: 10_000 }, (_, number) =>
       job(`job-${number}`, { user: `user-${number % 1000}`, name: `name-${number}` }),
     ),
   )
-  assert.equal(seriesOf(at.made()), before)
-  assert.equal(valueOf(at, 'gridnode_jobs{state="waiting"}'), 10_000)
+  assert.equal(await seriesOf(at.made()), before)
+  assert.equal(await valueOf(at, 'gridnode_jobs{state="waiting"}'), 10_000)
   assert.ok(before.length < 400, String(before.length))
   assert.equal(new Set(before).size, before.length)
 })
 
-t("peers beyond the limit on per-peer series are aggregated under the label 'other'", (ctx) => {
-  const peers = seriesOf(scene(ctx, 5).made({ peersMax: 2 })).filter((series) =>
-    series.startsWith('gridnode_peer_up'),
-  )
-  assert.equal(peers.length, 3)
-  assert.equal(peers.at(-1), 'gridnode_peer_up{peer="other"}')
-})
+t(
+  "peers beyond the limit on per-peer series are aggregated under the label 'other'",
+  async (ctx) => {
+    const peers = (await seriesOf(scene(ctx, 5).made({ peersMax: 2 }))).filter((series) =>
+      series.startsWith('gridnode_peer_up'),
+    )
+    assert.equal(peers.length, 3)
+    assert.equal(peers.at(-1), 'gridnode_peer_up{peer="other"}')
+  },
+)
 
 t(
   'metrics for tasks, wait times and ended jobs are updated when their records are written',
-  (ctx) => {
+  async (ctx) => {
     const at = scene(ctx)
     at.write(job('a'), task('a', 1), task('a', 2, { host: at.site.name }))
     at.write(
       job('a', { waiting: [] }),
       task('a', 1, { state: 'running', runsSinceEpochMs: startMs + 30_000 }),
     )
-    assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 1)
-    assert.equal(valueOf(at, 'gridnode_tasks{state="queued",place="home"}'), 1)
-    assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="10.0"}'), 0)
-    assert.equal(valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="60.0"}'), 1)
+    assert.equal(await valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 1)
+    assert.equal(await valueOf(at, 'gridnode_tasks{state="queued",place="home"}'), 1)
+    assert.equal(await valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="10.0"}'), 0)
+    assert.equal(await valueOf(at, 'gridnode_job_start_wait_seconds_bucket{le="60.0"}'), 1)
     at.write(
       task('a', 1, { state: 'done' }),
       task('a', 2, { state: 'done' }),
       job('a', { waiting: [], done: 2, state: { kind: 'ended', how: 'done', epochMs: startMs } }),
     )
-    assert.equal(valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 0)
-    assert.equal(valueOf(at, 'gridnode_jobs{state="active"}'), 0)
-    assert.equal(valueOf(at, 'gridnode_jobs_ended_total{outcome="done"}'), 1)
+    assert.equal(await valueOf(at, 'gridnode_tasks{state="running",place="away"}'), 0)
+    assert.equal(await valueOf(at, 'gridnode_jobs{state="active"}'), 0)
+    assert.equal(await valueOf(at, 'gridnode_jobs_ended_total{outcome="done"}'), 1)
   },
 )
 
-t('job counts and the oldest submission time are updated between scrapes', (ctx) => {
+t('job counts and the oldest submission time are updated between scrapes', async (ctx) => {
   const at = scene(ctx)
-  const scrape = (): unknown[] => [
-    ...['waiting', 'auctioning', 'held', 'active'].map((state) =>
-      valueOf(at, `gridnode_jobs{state="${state}"}`),
-    ),
-    valueOf(at, 'gridnode_tasks{state="held",place="none"}'),
+  const scrape = async (): Promise<unknown[]> => [
+    ...(await Promise.all(
+      ['waiting', 'auctioning', 'held', 'active'].map((state) =>
+        valueOf(at, `gridnode_jobs{state="${state}"}`),
+      ),
+    )),
+    await valueOf(at, 'gridnode_tasks{state="held",place="none"}'),
     at.tally.open.totals().oldestEpochMs - startMs,
   ]
   at.write(job('a'), job('b', { submittedEpochMs: startMs + 5 }))
-  assert.equal(scrape(), [2, 0, 0, 0, 0, 0])
+  assert.equal(await scrape(), [2, 0, 0, 0, 0, 0])
   at.write({
     table: 'auctions',
     key: 'b/000000',
     value: { job: 'b', closedEpochMs: 0, entries: {} },
   })
   at.write(job('a', { waiting: [], parked: [[1, 2]] as never }))
-  assert.equal(scrape(), [1, 1, 0, 0, 0, 0])
+  assert.equal(await scrape(), [1, 1, 0, 0, 0, 0])
   at.write({ table: 'jobOrders', key: 'a', value: { held: [[1, 2]] } })
-  assert.equal(scrape(), [0, 1, 1, 0, 2, 5])
+  assert.equal(await scrape(), [0, 1, 1, 0, 2, 5])
   at.write(job('b', { waiting: [] }), { table: 'jobs', key: 'a', value: undefined })
-  assert.equal(scrape(), [0, 0, 0, 1, 0, Infinity])
+  assert.equal(await scrape(), [0, 0, 0, 1, 0, Infinity])
 })
 
 t('each bid or task outcome is counted once, even if its record is written again', (ctx) => {
@@ -263,17 +269,39 @@ t(
   },
 )
 
-t('exports a price for each resource, and notifications by outcome', (ctx) => {
+t('exports a price for each resource, and notifications by outcome', async (ctx) => {
   const at = scene(ctx)
   const tariff = { ...at.site.self.tariff, gpuHour: microcredits(2_500_000n) }
   const counters = { notices_given: 3, notices_dropped: 1 }
-  const text = exposition(at.made({ self: { ...at.site.self, tariff }, counters }), 'classic')
+  const { text } = await exposition(at.made({ self: { ...at.site.self, tariff }, counters }), '')
   for (const line of [
     'gridnode_price_credits{per="gpu_hour"} 2.5',
     'gridnode_notifications_total{result="sent"} 3',
     'gridnode_notifications_total{result="dropped"} 1',
   ])
     assert.ok(text.includes(`${line}\n`), line)
+})
+
+t('counters and histograms have the same series in both formats', async () => {
+  const series = [{ labels: { of: 'a"\n' }, bounds: [0.5, 1], counts: [1, 2, 4], sum: 9 }]
+  const families = [
+    counter('bids', 'Bids.', { value: 3 }),
+    { name: 'wait', help: 'Wait.', kind: 'histogram', series } as const,
+  ]
+  const samples = [
+    'gridnode_bids_total 3',
+    'wait_bucket{of="a\\"\\n",le="0.5"} 1',
+    'wait_bucket{of="a\\"\\n",le="1.0"} 2',
+    'wait_bucket{of="a\\"\\n",le="+Inf"} 4',
+    'wait_sum{of="a\\"\\n"} 9',
+    'wait_count{of="a\\"\\n"} 4',
+  ]
+  const classic = await exposition(families, '*/*')
+  const open = await exposition(families, 'application/openmetrics-text;version=1.0.0')
+  for (const { text } of [classic, open]) assert.equal(text.match(/^\w.*/gm), samples)
+  assert.match(classic.type + classic.text, /^text\/plain.*# TYPE gridnode_bids_total counter/s)
+  assert.match(open.type, /^application\/openmetrics-text/)
+  assert.match(open.text, /# TYPE gridnode_bids counter\n.*\n# EOF\n$/s)
 })
 
 t('a web console page is counted as open only while its browser keeps polling', () => {
