@@ -8,7 +8,7 @@ export type Cell = string | number | bigint | { readonly decimal: string }
 /**
  * Matches text that a spreadsheet could evaluate, also after whitespace or invisible characters.
  */
-const formula = /^[\s\p{Cf}]*['=+\-@＝＋－＠]|^[\s\p{Cf}]*[\t\r\n]/u
+const formula = /^[\s\p{Cf}]*['=+\-@＝＋－＠]|^[\s\p{Cf}]*\n/u
 const controls = /[\u0000-\u0009\u000b-\u001f\u007f]/g
 
 export interface CsvForm {
@@ -41,6 +41,7 @@ export function csvRows(
 function cellText(cell: Cell, hasCommas: boolean): string {
   if (typeof cell === 'object') return hasCommas ? cell.decimal.replace('.', ',') : cell.decimal
   if (typeof cell !== 'string') return String(cell)
-  const guarded = formula.test(cell) ? `'${cell}` : cell
-  return `"${guarded.replace(controls, '').replaceAll('"', '""')}"`
+  // A control character must not hide a formula that its removal uncovers.
+  const text = cell.replace(controls, '')
+  return `"${formula.test(text) ? "'" : ''}${text.replaceAll('"', '""')}"`
 }
