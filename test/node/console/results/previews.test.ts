@@ -20,7 +20,13 @@ t('a table may have any of three delimiters, a BOM, CRLF and quotes', () => {
   assert.equal(cellsOf('1,5;2,5\n3,5;4,5'), ['1,5|2,5', '3,5|4,5'])
   assert.equal(cellsOf('a, b\tc\n\t5" disk\n'), ['a, b|c', '|5" disk'])
   assert.equal(cellsOf('a;x,b\n1,2\n3,"open'), ['a;x|b', '1|2', '3|open'])
+  assert.equal(cellsOf('# Title\ra;b\r\n1;2\n'), ['# Title', 'a|b', '1|2'])
   assert.equal(cellsOf('a,b\n1,2\n3,4', false), ['a|b', '1|2'], 'a truncated row is omitted')
+})
+
+t('a stray quote hides no rows', () => {
+  assert.equal(cellsOf('a,b\n1,"x" y\n2,z\n'), ['a,b', '1,"x" y', '2,z'])
+  assert.equal(cellsOf('a\tb\n"x" y\t1\nz\t2\n'), [], 'the file is shown as text')
 })
 
 t('a table preview is truncated to a maximum of rows, columns and cell length', () => {

@@ -1,6 +1,8 @@
 // Parses the beginning of a CSV or TSV file for a preview (RFC 4180, with a comma, semicolon or tab).
 //
-// Invariants: any input is accepted, in linear time. The result is bounded by `previewLimits`.
+// Invariants: any input is accepted. The result is bounded by `previewLimits`.
+
+import Papa from 'papaparse'
 
 export const previewLimits = { rows: 200, columns: 50, cellCharacters: 500 } as const
 
@@ -17,52 +19,35 @@ export interface DelimitedTable {
 }
 
 /**
- * Parses with the delimiter that splits the most rows into as many fields as the first.
+ * Parses with the delimiter that splits the most rows into the same number of fields.
  *
  * @param isComplete false if `text` is only the beginning of the file, whose last row may be cut off
  */
 export function parseDelimited(text: string, isComplete: boolean): DelimitedTable {
-  const body = text.startsWith('\ufeff') ? text.slice(1) : text
+  const body = text.replaceAll(/\r\n?/g, '\n')
   const tables = delimiters.map((delimiter) => parseWith(body, delimiter, isComplete))
-  // A tie favors the rarer delimiter: `1,5;2,5` has decimal commas.
+  // A tie favors the rarer delimiter: `1,5;2,5` has decimal commas, at which Papa's guess would split.
   return tables.reduce((best, table) => (regularRows(table) > regularRows(best) ? table : best))
 }
 
 function regularRows({ rows }: DelimitedTable): number {
-  const width = rows[0]?.length ?? 0
-  return width < 2 ? 0 : rows.filter(({ length }) => length === width).length
+  const widths = rows.map(({ length }) => length).filter((width) => width > 1)
+  return Math.max(0, ...widths.map((width) => widths.filter((one) => one === width).length))
 }
 
 function parseWith(text: string, delimiter: Delimiter, isComplete: boolean): DelimitedTable {
-  const rows: string[][] = []
-  const fieldEnd = new RegExp(`[${delimiter}\\r\\n]|$`, 'g')
-  let [at, columns] = [0, 0]
-  for (;;) {
-    while (text[at] === '\r' || text[at] === '\n') at++
-    if (at >= text.length || rows.length > previewLimits.rows) break
-    const row: string[] = []
-    let count = 0
-    do {
-      const [quoted, rest] = quotedPart(text, at)
-      fieldEnd.lastIndex = rest
-      const end = fieldEnd.exec(text)!.index
-      if (++count <= previewLimits.columns) row.push(shortened(quoted + text.slice(rest, end)))
-      at = end + 1
-    } while (text[at - 1] === delimiter)
-    if (at > text.length && !isComplete && rows.length > 0) break
-    rows.push(row)
-    columns = Math.max(columns, count)
+  const { data, errors } = Papa.parse<string[]>(text, { delimiter, newline: '\n' })
+  // After a stray quote, the following rows would disappear into one cell.
+  if (errors.some(({ code }) => code === 'InvalidQuotes')) data.length = 0
+  if (!isComplete && data.length > 1) data.pop()
+  const all = data.filter((row) => row.length > 1 || row[0] !== '')
+  const shown = all.slice(0, previewLimits.rows + 1)
+  return {
+    delimiter,
+    rows: shown.map((row) => row.slice(0, previewLimits.columns).map(shortened)),
+    columns: Math.max(0, ...shown.map(({ length }) => length)),
+    hasMoreRows: !isComplete || shown.length < all.length,
   }
-  return { delimiter, rows, columns, hasMoreRows: !isComplete || at < text.length }
-}
-
-/** Returns the content of the quotes at `start`, if any, and the position after them. */
-function quotedPart(text: string, start: number): readonly [content: string, end: number] {
-  if (text[start] !== '"') return ['', start]
-  let close = text.indexOf('"', start + 1)
-  while (close >= 0 && text[close + 1] === '"') close = text.indexOf('"', close + 2)
-  const content = text.slice(start + 1, close < 0 ? undefined : close).replaceAll('""', '"')
-  return [content, close < 0 ? text.length : close + 1]
 }
 
 function shortened(cell: string): string {

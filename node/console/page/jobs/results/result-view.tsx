@@ -157,7 +157,7 @@ function TableView({ table: { rows }, name }: { table: DelimitedTable; name: str
           {body.map((row) => (
             <tr>
               {columns.map((kind, at) => (
-                <td class={kind}>{plain((row[at] ?? '').replaceAll('\r\n', '\n'))}</td>
+                <td class={kind}>{plain(row[at] ?? '')}</td>
               ))}
             </tr>
           ))}
