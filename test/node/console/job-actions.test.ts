@@ -233,9 +233,7 @@ t('tasks that ran out of memory are resubmitted with enough memory', () => {
     memoryBytesPeak: mib * 2 ** 20,
   })
   assert.ok(isOutOfMemory(row(13, 0)))
-  const legacy = 'killed for using more memory than it asked for'
-  assert.ok(isOutOfMemory({ state: 'failed', detail: legacy }))
-  assert.ok(!isOutOfMemory({ state: 'failed', detail: 'exit code 3' }))
+  assert.ok(!isOutOfMemory({ reason: 'exit_code' }))
   assert.equal(
     [describeTask(row(13, 2_048), 2_048), describeTask(row(13, 0), 512)],
     ['out of memory: used 2 GiB, requested 2 GiB', 'out of memory: requested 512 MiB'],

@@ -134,24 +134,24 @@ t('a site that accepts guests only from a later time is not shown as drained', (
 
 t('the members page lists the sites that run another gridnode version', () => {
   assert.equal(
-    [{ gridnode_version: '0.3.0' }, {}].map((attributes) => versionOf({ attributes })),
-    ['0.3.0', 'before 0.2.0'],
+    [{ gridnode_version: '1.0.0' }, {}].map((attributes) => versionOf({ attributes })),
+    ['1.0.0', '?'],
   )
-  const [same, away, old] = [
-    { site: 'b', version: '0.3.0' },
+  const [same, away, other] = [
+    { site: 'b', version: '1.0.0' },
     { site: 'c', version: '?' },
-    { site: 'd', version: '0.2.0' },
+    { site: 'd', version: '1.1.0' },
   ]
   assert.equal(
-    describeMembers('0.3.0', [same, away]),
-    'This site and 2 others are members. All whose version is known run gridnode 0.3.0.',
+    describeMembers('1.0.0', [same, away]),
+    'This site and 2 others are members. All whose version is known run gridnode 1.0.0.',
   )
-  assert.match(describeMembers('0.3.0', [same]), 'All of them run gridnode 0.3.0.')
+  assert.match(describeMembers('1.0.0', [same]), 'All of them run gridnode 1.0.0.')
   assert.equal(
-    describeMembers('0.3.0', [old]),
-    'This site and one other are members. This site runs gridnode 0.3.0, d 0.2.0.',
+    describeMembers('1.0.0', [other]),
+    'This site and one other are members. This site runs gridnode 1.0.0, d 1.1.0.',
   )
-  assert.equal(describeMembers(undefined, [old, old]), 'This site and 2 others are members.')
+  assert.equal(describeMembers(undefined, [other, other]), 'This site and 2 others are members.')
 })
 
 t("the summary of today's earnings and tasks states that the day starts at midnight UTC", () => {

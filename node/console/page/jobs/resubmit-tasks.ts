@@ -6,11 +6,10 @@ import {
 } from '../../../../protocol/accounting/efficiency/advice.ts'
 import type { JobDetail, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { formatRanges, rangesOf } from '../../../../protocol/base/ranges.ts'
-import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { durationOption } from '../../../web/resubmission.ts'
 
-export function isOutOfMemory(task: Pick<TaskRow, 'state' | 'reason' | 'detail'>): boolean {
-  return taskReasonOf(task) === 'memory'
+export function isOutOfMemory(task: Pick<TaskRow, 'reason'>): boolean {
+  return task.reason === 'memory'
 }
 
 /** Returns the URL parameters that prefill the submit form with these tasks. */

@@ -3,7 +3,6 @@
 import type { JobSummary, TaskRow } from '../../../../protocol/api/jobs.ts'
 import { recallText } from '../../../../protocol/api/text/scheduling-text.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import { taskReasonOf } from '../../../../protocol/rules/jobs/legacy-reasons.ts'
 import { preemptionText } from '../../../../protocol/rules/jobs/preemption-text.ts'
 import { exitCodeText } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { grouped, jobName, noteText, plain, plural } from '../shared/format.ts'
@@ -29,8 +28,8 @@ function resultOf(row: TaskRow, memoryMib: number): string {
     return `out of memory: ${took}requested ${formatBytes(memoryMib * 2 ** 20)}`
   }
   // The exit code of a task that was killed says nothing about the cause.
-  if (taskReasonOf(row) === 'walltime') return 'walltime limit exceeded'
-  if (taskReasonOf(row) === 'exit_code') return exitCodeText(exitCode ?? -1)
+  if (row.reason === 'walltime') return 'walltime limit exceeded'
+  if (row.reason === 'exit_code') return exitCodeText(exitCode ?? -1)
   const code = exitCode === undefined || exitCode <= 0 ? '' : `exit code ${exitCode}`
   // Omits memory usage for a failed task, where it would suggest that memory was the cause.
   const memory = peak > 0 && row.state !== 'failed' ? `${formatBytes(peak)} of memory` : ''

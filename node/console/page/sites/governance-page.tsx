@@ -12,7 +12,7 @@ import { capitalized, plain, plural } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { Card, Details, PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
-import { Banner, Empty, Pending } from '../shared/status.tsx'
+import { Empty, Pending } from '../shared/status.tsx'
 
 const pollIntervalMs = 5_000
 
@@ -24,7 +24,7 @@ export function Governance({ who }: { who: SessionResponse }): Rendered {
   const { value, error } = useResponse('GET /v1/federation', { everyMs: pollIntervalMs })
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Governance" error={error} />
-  const { motions = [], outdated = [] } = value.governance ?? {}
+  const { motions = [] } = value.governance ?? {}
   return (
     <>
       <PageHeader
@@ -32,11 +32,6 @@ export function Governance({ who }: { who: SessionResponse }): Rendered {
         subtitle={`The policy of ${plain(value.name)}, and the motions to change it.`}
       />
       {outcome}
-      {outdated.length > 0 && (
-        <Banner tone="warn" title="Some members must upgrade to vote and to follow decisions">
-          {listed(outdated)}
-        </Banner>
-      )}
       {motions.map((motion) => (
         <MotionCard key={motion.id} motion={motion} who={who} ask={ask} />
       ))}

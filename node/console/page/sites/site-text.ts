@@ -1,7 +1,6 @@
 // Formats the text of the site pages: site states, queue summaries, the results of administrative
 // actions, and the equivalent command.
 
-import { standardKey } from '../../../../protocol/api/config-aliases.ts'
 import type {
   DrainPreview,
   PromisesRow,
@@ -84,10 +83,8 @@ export function describeDrain({
 
 export function describeReload({ live, restart, unknown = [] }: ReloadResponse): string {
   const parts = [
-    ...(live.length > 0 ? [`Applied: ${live.map(standardKey).join(', ')}.`] : []),
-    ...(restart.length > 0
-      ? [`Takes effect after a restart: ${restart.map(standardKey).join(', ')}.`]
-      : []),
+    ...(live.length > 0 ? [`Applied: ${live.join(', ')}.`] : []),
+    ...(restart.length > 0 ? [`Takes effect after a restart: ${restart.join(', ')}.`] : []),
   ]
   if (parts.length === 0) parts.push('The configuration is unchanged.')
   return [...parts, ...unknown.map(({ text }) => text.replace(/[^.?]$/, '$&.'))].join(' ')
@@ -115,9 +112,8 @@ export function unavailableReason({
   return coresPerTaskMax === 0 ? 'drained' : undefined
 }
 
-/** Returns a site's gridnode version, which sites have advertised since 0.2.0. */
 export function versionOf({ attributes }: Pick<OfferRow, 'attributes'>): string {
-  return String(attributes['gridnode_version'] ?? 'before 0.2.0')
+  return String(attributes['gridnode_version'] ?? '?')
 }
 
 /** Summarizes the number of members and which of them run a different version. */
