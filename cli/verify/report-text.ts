@@ -213,8 +213,6 @@ function verdictText(context: Context, report: VerifyReport, shown: number): str
   switch (report.verdict) {
     case 'holds':
       return (
-        // COMPAT(0.3) Scripts that were written for version 0.3.0 search for this line.
-        (context.terminal.out.tty ? '' : `all holds: ${checked} (no rule is violated)\n`) +
         (gaps.length === 0
           ? `${style.green('Verified')}: ${checked}\n`
           : `${style.yellow('Verified')}: ${checked} (incomplete)\n${gaps.join('')}`) +

@@ -3,20 +3,13 @@
 // Some libp2p defaults fail in a federation under load and are overridden here:
 // - The connection monitor drops healthy peers. link.ts detects dead peers instead.
 // - The inbound rate limit is too low for several sites behind one address.
-// - The stream window is larger than the read buffer.
 // - Identify runs on every connection. Here it runs only on the message connection, so that gossip
 //   never uses a transfer connection.
 
 import { Server } from 'node:net'
 import type { gossipsub, GossipSub } from '@chainsafe/libp2p-gossipsub'
 import { identify, type Identify } from '@libp2p/identify'
-import type {
-  ConnectionGater,
-  Libp2p,
-  MessageStream,
-  PrivateKey,
-  Upgrader,
-} from '@libp2p/interface'
+import type { ConnectionGater, Libp2p, PrivateKey, Upgrader } from '@libp2p/interface'
 import { noise } from '@libp2p/noise'
 import { tcp } from '@libp2p/tcp'
 import { yamux } from '@libp2p/yamux'
@@ -48,8 +41,6 @@ export interface AssembleOptions {
 const muxerKeepAliveMs = 300_000
 const socketIdleMs = 2 * muxerKeepAliveMs
 
-const joinedBytesMax = 16 * 1024
-
 /**
  * Returns all options except the services. The temporary libp2p node of a join request shares them.
  */
@@ -66,14 +57,11 @@ export function stackOf(bounds: NetBounds) {
       }),
     ],
     // Unlike TLS, whose certificates have a start of validity, Noise does not depend on clocks.
-    connectionEncrypters: [withJoinedWrites(noise())],
+    connectionEncrypters: [noise()],
     streamMuxers: [
       yamux({
         keepAliveInterval: muxerKeepAliveMs,
-        streamOptions: {
-          maxStreamWindowSize: bounds.streamWindowBytes,
-          maxReadBufferLength: 2 * bounds.streamWindowBytes,
-        },
+        streamOptions: { maxStreamWindowSize: bounds.streamWindowBytes },
       }),
     ],
     connectionMonitor: { enabled: false },
@@ -87,26 +75,6 @@ export function stackOf(bounds: NetBounds) {
       outboundStreamProtocolNegotiationTimeout: bounds.handshakeMs,
       reconnectRetries: 0,
     },
-  }
-}
-
-/**
- * Noise sends the length of a message and its body as separate buffers, and the transport writes
- * each as its own TCP segment. Joining small ones halves the system calls and the peer's wakeups.
- */
-function withJoinedWrites(create: ReturnType<typeof noise>): ReturnType<typeof noise> {
-  const joined = <Stream extends MessageStream>(stream: Stream): Stream => {
-    const send = stream.send.bind(stream)
-    stream.send = (data) => send(data.byteLength <= joinedBytesMax ? data.subarray() : data)
-    return stream
-  }
-  return (components) => {
-    const encrypter = create(components)
-    const inbound = encrypter.secureInbound.bind(encrypter)
-    const outbound = encrypter.secureOutbound.bind(encrypter)
-    encrypter.secureInbound = (stream, options) => inbound(joined(stream), options)
-    encrypter.secureOutbound = (stream, options) => outbound(joined(stream), options)
-    return encrypter
   }
 }
 

@@ -1,5 +1,5 @@
 // Sends requests to members and reads bulk streams from them. A large transfer is striped over
-// several connections if the peer supports it, and is a single stream otherwise.
+// several connections if they can be opened, and is a single stream otherwise.
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
@@ -16,7 +16,6 @@ import type { Links } from './links.ts'
 import type { Known, Members } from './members.ts'
 import type { Protocols } from './serve.ts'
 import { readBulk, type BulkPool } from './transfer/bulk.ts'
-import { openChannel } from './transfer/channel.ts'
 import { openStripedPool, type StripedPool } from './transfer/striped-pool.ts'
 import { openStripedSession, type StripedSession } from './transfer/striped-thread.ts'
 import { singleStream, type Traffic, type TrafficSource } from './transfer/traffic.ts'
@@ -35,7 +34,7 @@ export interface ClientParts {
 
 async function openStream(
   connection: Connection,
-  protocol: string | string[],
+  protocol: string,
   signal: AbortSignal,
 ): Promise<Stream> {
   try {
@@ -62,48 +61,15 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'prepare
     return found
   }
 
-  /** Links whose channel could not be opened, with the monotonic time of the next attempt. */
-  const withoutChannel = new WeakMap<Connection, number>()
-
   async function* fetchSingle(
     peer: Known,
     header: string,
-    { isLarge, signal }: { readonly isLarge: boolean; readonly signal: AbortSignal },
+    signal: AbortSignal,
   ): AsyncGenerator<Uint8Array, void, undefined> {
     const { connection, release } = await bulk.acquire(peer, signal)
-    const link = links.get(peer.id)?.connection ?? connection
-    const useChannel = isLarge && (withoutChannel.get(link) ?? 0) <= clock.monotonicMs()
-    let isBlocked = false
-    const follow = useChannel
-      ? (ticket: Uint8Array) =>
-          dialer
-            .openChannel(
-              peer,
-              connection,
-              (target, attempt) => openChannel(target, ticket, { bounds, ...attempt }),
-              signal,
-            )
-            .catch((error: unknown) => {
-              isBlocked = true
-              throw error
-            })
-      : undefined
-    async function* read(protocol: string | string[]): AsyncGenerator<Uint8Array, void, undefined> {
-      const stream = await openStream(connection, protocol, signal)
-      yield* readBulk(stream, header, { bounds, signal, follow })
-    }
     try {
-      if (!follow) return yield* read(protocols.fetch)
-      try {
-        yield* read([protocols.channel, protocols.fetch])
-      } catch (error) {
-        if (!isBlocked || signal.aborted) throw error
-        // Something between the sites, such as a firewall, blocks the additional connection.
-        counters.add('channelsFailed')
-        if (codeOf(error) !== 'busy')
-          withoutChannel.set(link, clock.monotonicMs() + bounds.bulkRedialMs)
-        yield* read(protocols.fetch)
-      }
+      const stream = await openStream(connection, protocols.fetch, signal)
+      yield* readBulk(stream, header, { bounds, signal })
     } finally {
       release()
     }
@@ -155,8 +121,7 @@ export function clientOf(parts: ClientParts): Pick<Network, 'request' | 'prepare
       const held = await striped.acquire(peer, { isLarge, signal })
       try {
         const session = held?.session
-        const source =
-          session?.read(header, signal) ?? fetchSingle(peer, header, { isLarge, signal })
+        const source = session?.read(header, signal) ?? fetchSingle(peer, header, signal)
         const transport: TrafficSource['transport'] = () =>
           session ? { transport: 'striped', connections: session.connections() } : singleStream
         const metering = { peer: peer.id, direction: 'received', signal, transport } as const
@@ -185,15 +150,12 @@ export function stripedPoolOf(parts: Omit<ClientParts, 'striped'>): StripedPool 
         signal,
         bytesPerMs: rate && rate / 1_000,
         bandwidth: traffic.bandwidth,
-        // A relay allows few channels, which are needed for the data.
-        openStream: () =>
-          openStream(
-            connection,
-            isRelayed ? protocols.striped : [protocols.credited, protocols.striped],
-            signal,
-          ),
-        hasCreditChannel: ({ protocol }) => protocol === protocols.credited,
-        openChannel: (connect, closed) => dialer.openChannel(peer, connection, connect, closed),
+        openStream: () => openStream(connection, protocols.striped, signal),
+        openChannel: (connect, closed) =>
+          dialer.openChannel(peer, connection, connect, closed).catch((error: unknown) => {
+            if (!closed.aborted) counters.add('channelsFailed')
+            throw error
+          }),
         channelsMax: isRelayed ? bounds.relayedChannelsPerSession : undefined,
       })
       session.closed.addEventListener('abort', release, { once: true })

@@ -14,6 +14,7 @@ import {
   type GossipsubOpts,
   type Message,
 } from '@chainsafe/libp2p-gossipsub'
+import type { StreamMiddleware } from '@libp2p/interface'
 import { assert } from '../../protocol/base/assert.ts'
 import { sha256, sha256Hex } from '../../protocol/base/crypto.ts'
 import type { SiteName } from '../../protocol/base/ids.ts'
@@ -29,8 +30,6 @@ import type { Members } from './members.ts'
 import { openRate, type Rate } from './rate.ts'
 
 type Components = Parameters<ReturnType<typeof gossipsub>>[0]
-type Handle = Components['registrar']['handle']
-type Handler = Parameters<Handle>[1]
 
 const gossipTopics: readonly GossipTopic[] = ['offers', 'announcements']
 
@@ -87,26 +86,24 @@ export function gossipService(options: GossipOptions): (components: Components) 
   const { bounds, counters, members } = options
   const names = gossipTopics.map((topic) => topicName(options.federation, topic))
   const flow = openRate(bounds.gossipBytesPerMinutePerPeer, limits.sitesMax)
-  const guarded =
-    (handler: Handler): Handler =>
-    (stream, connection) => {
-      const id = connection.remotePeer.toString()
-      if (!members.byId(id)) {
-        counters.add('streamsRefused')
-        stream.abort(failure('refused', 'not a member'))
-        return
-      }
-      const count = (bytes: number): void => {
-        if (flow.allow(id, bytes)) return options.onData(id)
-        counters.add('gossipFloods')
-        connection.abort(failure('refused', 'gossip rate limit exceeded'))
-      }
-      // A stream delivers its buffered data to its first listener, which must be the handler.
-      clock.after(0, () =>
-        stream.addEventListener('message', (event) => count(event.data.byteLength)),
-      )
-      return handler(stream, connection)
+  const guard: StreamMiddleware = (stream, connection, next) => {
+    if (stream.direction === 'outbound') return next(stream, connection)
+    const id = connection.remotePeer.toString()
+    if (!members.byId(id)) {
+      counters.add('streamsRefused')
+      throw failure('refused', 'not a member')
     }
+    const count = (bytes: number): void => {
+      if (flow.allow(id, bytes)) return options.onData(id)
+      counters.add('gossipFloods')
+      connection.abort(failure('refused', 'gossip rate limit exceeded'))
+    }
+    // A stream delivers its buffered data to its first listener, which must be the handler.
+    clock.after(0, () =>
+      stream.addEventListener('message', (event) => count(event.data.byteLength)),
+    )
+    next(stream, connection)
+  }
   const service = gossipsub({
     globalSignaturePolicy: StrictSign,
     fallbackToFloodsub: false,
@@ -145,26 +142,9 @@ export function gossipService(options: GossipOptions): (components: Components) 
     },
   })
   return (components) => {
-    const { privateKey, peerId, peerStore, registrar, connectionManager, logger } = components
-    return service({
-      privateKey,
-      peerId,
-      peerStore,
-      connectionManager,
-      logger,
-      registrar: {
-        getProtocols: () => registrar.getProtocols(),
-        handle: (protocol, handler, opts) => registrar.handle(protocol, guarded(handler), opts),
-        unhandle: (protocol, opts) => registrar.unhandle(protocol, opts),
-        getHandler: (protocol) => registrar.getHandler(protocol),
-        use: registrar.use.bind(registrar),
-        unuse: registrar.unuse.bind(registrar),
-        getMiddleware: (protocol) => registrar.getMiddleware(protocol),
-        register: (protocol, topology, opts) => registrar.register(protocol, topology, opts),
-        unregister: (id) => registrar.unregister(id),
-        getTopologies: (protocol) => registrar.getTopologies(protocol),
-      },
-    })
+    const pubsub = service(components)
+    for (const protocol of pubsub.protocols) components.registrar.use(protocol, [guard])
+    return pubsub
   }
 }
 

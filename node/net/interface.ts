@@ -113,8 +113,8 @@ export interface NetworkOptions {
 
 /** The streams of sessions in running tasks [STREAM-1]. */
 export interface SessionStreams {
-  /** Returns undefined if the site is too old. `signal` aborts only the opening. */
-  open(to: SiteName, signal: AbortSignal): Promise<Duplex | undefined>
+  /** `signal` aborts only the opening. */
+  open(to: SiteName, signal: AbortSignal): Promise<Duplex>
   /** Until a handler is set, incoming streams are refused. */
   onIncoming(handler: (from: SiteName, stream: Duplex) => void): void
 }
@@ -137,12 +137,9 @@ export interface Network {
    * Returns a lower bound on how far the site's clock was ahead at link time; negative if behind.
    */
   clockAheadMs(site: SiteName): number
-  /** Returns the site's current time, continued from its hello; undefined if that had none. */
+  /** Returns the site's current time, continued from its hello; undefined before the first link. */
   timeOf(site: SiteName): number | undefined
-  /**
-   * Returns undefined if the site has not been linked since startup or is too old to send a
-   * version.
-   */
+  /** Returns undefined if the site has not been linked since startup. */
   versionOf(site: SiteName): string | undefined
   /** Returns the time without a link to the site, at most since startup; 0 while it is linked. */
   unlinkedMs(site: SiteName): number
@@ -155,9 +152,9 @@ export interface Network {
    * Sends a message in order; it is lost if the connection breaks. `full` refers to the send queue.
    */
   send(to: SiteName, text: string): 'queued' | 'down' | 'full'
-  /** Returns whether the site is linked and accepts attachments, and bandwidth is left. */
+  /** Returns whether the site is linked and bandwidth is left. */
   acceptsAttachments(site: SiteName): boolean
-  /** Sends an attachment in order with the messages, if the site accepts it. It may be lost. */
+  /** Sends an attachment in order with the messages. It may be lost. */
   attach(to: SiteName, body: Uint8Array): void
   /** A flooded message is sent to every neighbor instead of only to the gossip mesh. */
   publish(topic: GossipTopic, text: string, options?: { readonly isFlooded: boolean }): void

@@ -75,7 +75,6 @@ export const netBounds = {
   fetchFrameBytes: 256 * 1024,
   /** Transfers of at least this size get dedicated connections (channel.ts). */
   channelBytesMin: 8 * mebibyte,
-  channelFrameBytes: mebibyte,
   fetchStreamsPerPeer: 16,
   /** Interval of the server's keepalive frames while its source is slow. */
   fetchKeepAliveMs: 15_000,

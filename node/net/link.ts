@@ -22,14 +22,10 @@ import type { Pipe } from './pipe.ts'
 export interface Hello {
   readonly incarnation: string
   readonly opens: number
-  /** The sender's clock when it sent the hello; absent in older versions. */
-  readonly clockMs?: number
-  /** The sender's gridnode version; absent in older versions. */
-  readonly version?: string
-  /** [ATTACH-1] Present if the sender accepts attachments, at which older versions end the link. */
-  readonly attachments?: 1
-  /** [RELAY-1] Present if the sender calls back when a relay asks for it. */
-  readonly callbacks?: 1
+  /** The sender's clock when it sent the hello. */
+  readonly clockMs: number
+  /** The sender's gridnode version. */
+  readonly version: string
 }
 
 export interface Link {

@@ -128,6 +128,7 @@ export function openLinks(options: LinksOptions): Links {
         opens,
         clockMs: clock.now(),
         version,
+        // The protocol fixes these two values.
         attachments: 1,
         callbacks: 1,
       }),

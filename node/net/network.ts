@@ -217,10 +217,10 @@ function networkOf(
     peersUp: () => links.up(),
     send: (to, text) => linkTo(members, links, to)?.send(text) ?? 'down',
     acceptsAttachments: (site) =>
-      linkTo(members, links, site)?.remote.attachments === 1 && parts.traffic.canSend(),
+      linkTo(members, links, site) !== undefined && parts.traffic.canSend(),
     attach(to, body) {
       const link = linkTo(members, links, to)
-      if (link?.remote.attachments !== 1) return
+      if (!link) return
       parts.traffic.charge('sent', body.length)
       link.attach(body)
     },

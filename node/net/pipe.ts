@@ -3,9 +3,6 @@
 //
 // Invariants: the read buffer contains at most `readBufferBytes` plus one window. Bytes that
 // arrived before an error are delivered before it.
-//
-// `pause` is called in a microtask, because libp2p's own `resume` would undo it within a message
-// event. Writers wait for the `drain` event, because `onDrain()` works only once.
 
 import type { Stream } from '@libp2p/interface'
 import { clock } from '../system/clock.ts'
@@ -72,18 +69,11 @@ function take(inbox: Inbox, max: number): Uint8Array {
 export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
   const closing = new AbortController()
   const reader = openReader(stream, bounds)
-  let waiting: PromiseWithResolvers<void> | undefined
   let drains = 0
 
-  stream.addEventListener('drain', () => {
-    drains += 1
-    waiting?.resolve()
-    waiting = undefined
-  })
+  stream.addEventListener('drain', () => (drains += 1))
   const onClose = (error: Error | undefined): void => {
     reader.end(error)
-    waiting?.reject(failure('broken', 'the peer closed the stream', error))
-    waiting = undefined
     closing.abort(failure('broken', 'the stream is closed', error))
   }
   stream.addEventListener('close', (event) => onClose(event.error))
@@ -91,11 +81,16 @@ export function openPipe(stream: Stream, bounds: NetBounds): Pipe {
 
   async function writable(): Promise<void> {
     while (stream.writableNeedsDrain && !closing.signal.aborted) {
-      waiting ??= Promise.withResolvers<void>()
       const stalled = clock.after(bounds.fetchWriteMs, () =>
         stream.abort(failure('timeout', `the peer read nothing for ${bounds.fetchWriteMs} ms`)),
       )
-      await waiting.promise.finally(() => stalled.stop())
+      try {
+        await stream.onDrain()
+      } catch (error) {
+        throw failure('broken', 'the peer closed the stream', error)
+      } finally {
+        stalled.stop()
+      }
     }
     if (closing.signal.aborted) throw closing.signal.reason
   }
@@ -147,7 +142,6 @@ interface Reader {
 function openReader(stream: Stream, bounds: NetBounds): Reader {
   const inbox: Inbox = { chunks: [], head: 0, bytes: 0 }
   let received = 0
-  let paused = false
   let ended: { readonly error: Error | undefined } | undefined
   let waiting: PromiseWithResolvers<void> | undefined
 
@@ -156,7 +150,6 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
     waiting = undefined
   }
   const resume = (): void => {
-    paused = false
     try {
       if (stream.readStatus === 'paused') stream.resume()
     } catch {
@@ -173,15 +166,11 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
       received += part.byteLength
     }
     wake()
-    if (inbox.bytes < bounds.readBufferBytes || paused) return
-    paused = true
-    queueMicrotask(() => {
-      if (paused && stream.readStatus === 'readable') stream.pause()
-    })
+    if (inbox.bytes >= bounds.readBufferBytes && stream.readStatus === 'readable') stream.pause()
   })
   const end = (error: Error | undefined): void => {
     if (ended) return
-    if (paused) resume()
+    resume()
     ended = { error }
     wake()
   }
@@ -200,7 +189,7 @@ function openReader(stream: Stream, bounds: NetBounds): Reader {
     return true
   }
   function taken(part: Uint8Array): Uint8Array {
-    if (paused && inbox.bytes * 2 <= bounds.readBufferBytes) resume()
+    if (inbox.bytes * 2 <= bounds.readBufferBytes) resume()
     return part
   }
   return {

@@ -25,12 +25,8 @@ export interface Protocols {
   readonly message: string
   readonly request: string
   readonly fetch: string
-  /** Like `fetch`, but the server may respond on a channel. */
-  readonly channel: string
   /** Sessions of striped transfers. */
   readonly striped: string
-  /** Like `striped`, but with a channel for the credits. */
-  readonly credited: string
   readonly relay: string
   readonly join: string
 }
@@ -40,9 +36,7 @@ export function protocolsOf(federation: string): Protocols {
     message: `/gridnode/${federation}/message/1`,
     request: `/gridnode/${federation}/request/1`,
     fetch: `/gridnode/${federation}/fetch/1`,
-    channel: `/gridnode/${federation}/fetch/2`,
-    striped: `/gridnode/${federation}/fetch/3`,
-    credited: `/gridnode/${federation}/fetch/4`,
+    striped: `/gridnode/${federation}/fetch/4`,
     relay: `/gridnode/${federation}/relay/1`,
     join: joinProtocol(federation),
   }
@@ -138,31 +132,26 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       peer: from.id,
       direction: 'sent',
     })
-  const serveFetches = (protocol: string, channels?: ChannelListener): Promise<void> =>
-    libp2p.handle(
-      protocol,
-      forMembers((stream, from) => {
-        counters.add('fetchesReceived')
-        const served = serveBulk(stream, {
-          bounds,
-          counters,
-          channels,
-          open: (header, signal) =>
-            metered(from, header, { signal, transport: () => singleStream }),
-          onInternalError: onInternalError('fetch'),
-        })
-        countFailure(served, 'fetch')
-      }),
-      {
-        maxInboundStreams: 2 * bounds.fetchStreamsPerPeer,
-        maxOutboundStreams: bounds.fetchStreamsPerPeer,
-      },
-    )
-  await serveFetches(protocols.fetch)
-  await serveFetches(protocols.channel, parts.channels)
+  await libp2p.handle(
+    protocols.fetch,
+    forMembers((stream, from) => {
+      counters.add('fetchesReceived')
+      const served = serveBulk(stream, {
+        bounds,
+        counters,
+        open: (header, signal) => metered(from, header, { signal, transport: () => singleStream }),
+        onInternalError: onInternalError('fetch'),
+      })
+      countFailure(served, 'fetch')
+    }),
+    {
+      maxInboundStreams: 2 * bounds.fetchStreamsPerPeer,
+      maxOutboundStreams: bounds.fetchStreamsPerPeer,
+    },
+  )
   let sessions = 0
   await libp2p.handle(
-    [protocols.credited, protocols.striped],
+    protocols.striped,
     forMembers((stream, from) => {
       const isBusy = sessions >= bounds.stripedSessionsServedMax
       if (isBusy) counters.add('stripedSessionsRefused')
@@ -170,7 +159,6 @@ export async function serveProtocols(libp2p: Node, parts: ServeParts): Promise<v
       const served = serveStriped(stream, {
         bounds,
         counters,
-        hasCreditChannel: stream.protocol === protocols.credited,
         channels: isBusy ? undefined : parts.channels,
         open: (header, signal, connections) =>
           metered(from, header, {

@@ -2,24 +2,16 @@
 
 import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
-import {
-  formatRemoteSite,
-  releasedSiteFile,
-  remoteSiteFile,
-} from '../../protocol/rules/jobs/users/remote-site.ts'
+import { formatRemoteSite, remoteSiteFile } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { codeOf } from '../system/failure.ts'
 import { replaceFile } from '../system/files.ts'
 import { hasGeneration } from '../system/generation.ts'
-import { linkReleasedSiteFile } from '../web/site-file-link.ts'
 import { usableAddresses, type GatewayInfo } from './gateway-info.ts'
 
 /** Creates or updates the file, or removes it if the gateway is disabled. */
 export function updateSiteFile(directory: string, gateway: GatewayInfo): void {
   const path = join(directory, remoteSiteFile)
-  if (!gateway.isEnabled) {
-    rmSync(join(directory, releasedSiteFile), { force: true })
-    return rmSync(path, { force: true })
-  }
+  if (!gateway.isEnabled) return rmSync(path, { force: true })
   const address = gateway.address()
   // The announced addresses include the standby's, which the limit must not remove.
   const first = hasGeneration() ? address.addresses : []
@@ -29,7 +21,6 @@ export function updateSiteFile(directory: string, gateway: GatewayInfo): void {
   }
   const text = formatRemoteSite({ ...address, addresses })
   if (!hasText(path, text)) replaceFile(path, text, 0o644)
-  linkReleasedSiteFile(directory)
 }
 
 function hasText(path: string, text: string): boolean {

@@ -10,7 +10,6 @@ import {
   bundleHeaderBytes,
   type MissingChunks,
 } from '../../protocol/api/chunk-bundle.ts'
-import { codeOf } from '../system/failure.ts'
 import { inParallel } from '../system/parallel.ts'
 import { openUploadWindow, type Pause } from './upload-window.ts'
 
@@ -52,19 +51,11 @@ export async function uploadChunks<Hash extends string, Content>(
   const { missing, bytesFree } = await inWindow(() => findMissingChunks(hashes, target))
   const totalBytes = bytesOf(missing)
   upload.onStart?.({ totalBytes, bytesFree })
-  let [sentBytes, acceptsBundles] = [0, true]
-  const send = async (group: readonly Hash[]): Promise<void> => {
-    if (group.length > 1 && acceptsBundles) {
-      try {
-        return await upload.read(group, (contents) => target.putBundle(contents))
-      } catch (error) {
-        // An older daemon has no bundles, and they are not part of the stable API.
-        if (codeOf(error) !== 'not_found') throw error
-        acceptsBundles = false
-      }
-    }
-    for (const hash of group) await upload.read([hash], ([content]) => target.put(hash, content!))
-  }
+  let sentBytes = 0
+  const send = (group: readonly Hash[]): Promise<void> =>
+    upload.read(group, (contents) =>
+      group.length > 1 ? target.putBundle(contents) : target.put(group[0]!, contents[0]!),
+    )
   // The chunks that were hashed last are the most likely to be in the page cache.
   const groups = groupIntoRequests(missing, upload).toReversed()
   await inParallel(groups, upload.concurrency, async (group) => {

@@ -39,7 +39,7 @@ export const routeTargets: readonly Target[] = [
         { kind: 'connect', to: 'b.example' },
         { kind: 'callback', from: 'a.example', ticket },
         { ticket },
-        { incarnation: ticket.slice(16), opens: 1, version: '1.0', attachments: 1, callbacks: 1 },
+        { incarnation: ticket.slice(16), opens: 1, clockMs: 1, version: '1.0' },
       ].map((one) => JSON.stringify(one)),
     check(input) {
       for (const parse of [parseRelayRequest, parseHello]) {

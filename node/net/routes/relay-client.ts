@@ -146,7 +146,7 @@ export function openRelayClient(options: RelayClientOptions): RelayClient {
     },
     callsBack({ id }) {
       const link = links().get(id)
-      if (link?.remote.callbacks !== 1) return false
+      if (!link) return false
       return link.connection.direction === 'inbound' && relayOf(link.connection) === undefined
     },
     async connect({ id }, route, caller) {

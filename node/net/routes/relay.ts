@@ -110,13 +110,6 @@ export function openRelay(options: RelayOptions): Relay {
     return circuit
   }
 
-  async function reachTarget(target: Known, from: Known, signal: AbortSignal): Promise<Duplex> {
-    const link = await client.directLink(target, signal)
-    return link.remote.callbacks === 1
-      ? client.requestCallback(target, from.site, signal)
-      : client.connectToPort(target, signal)
-  }
-
   async function join(from: Known, to: SiteName, caller: AbortSignal): Promise<string> {
     if (!config) throw failure('refused', `${options.site} has not set network.relay`)
     const target = members.bySite(to)
@@ -126,7 +119,8 @@ export function openRelay(options: RelayOptions): Relay {
     const circuit = reserve(from.id, [from.id, target.id], bounds.relayConnectionsPerPair)
     try {
       const signal = AbortSignal.any([caller, circuit.closed, clock.deadline(bounds.relayTicketMs)])
-      const far = circuit.add(await reachTarget(target, from, signal))
+      await client.directLink(target, signal)
+      const far = circuit.add(await client.requestCallback(target, from.site, signal))
       signal.throwIfAborted()
       const { ticket, presented, cancel } = tickets.issue()
       circuit.closed.addEventListener('abort', cancel, { once: true })

@@ -85,13 +85,9 @@ class StreamConnection extends AbstractMultiaddrConnection {
     stream.resume()
   }
 
-  sendData(data: Iterable<Uint8Array>): SendResult {
-    let sentBytes = 0
-    for (const bytes of data) {
-      sentBytes += bytes.byteLength
-      if (!this.#stream.write(bytes)) return { sentBytes, canSendMore: false }
-    }
-    return { sentBytes, canSendMore: true }
+  sendData(data: Parameters<AbstractMultiaddrConnection['sendData']>[0]): SendResult {
+    // Noise passes a message's length and body separately, which would be two packets.
+    return { sentBytes: data.byteLength, canSendMore: this.#stream.write(data.subarray()) }
   }
 
   async sendClose(): Promise<void> {

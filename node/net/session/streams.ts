@@ -55,7 +55,6 @@ export async function openSessionStreams(
         return sessionStream(stream, parts).once('close', release)
       } catch (cause) {
         release()
-        if (cause instanceof Error && cause.name === 'UnsupportedProtocolError') return undefined
         throw failure('broken', `cannot open a stream: ${messageOf(cause)}`, cause)
       }
     },

@@ -4,9 +4,8 @@
 // The reader treats any other ending as an error: an error frame, a broken connection or a wrong
 // count. The server sends idle frames while its source is slow, so silence means that it is dead.
 //
-// For a large transfer, the server's first frame carries a ticket for a channel (channel.ts), and
-// all other frames use that connection. The stream stays open, and closing it ends the transfer.
-// This single stream is the fallback for a large transfer that cannot be striped (striped-send.ts).
+// Small transfers use this single stream, and so do large ones that cannot be striped
+// (striped-send.ts).
 
 import type { Connection, Stream } from '@libp2p/interface'
 import { limits } from '../../../protocol/base/limits.ts'
@@ -26,9 +25,7 @@ import {
 } from '../frames.ts'
 import type { NetBounds } from '../limits.ts'
 import type { Known } from '../members.ts'
-import { openPipe, type Pipe, type PipeEnd, type ReadingPipe, type WritingPipe } from '../pipe.ts'
-import { ticketBytes, type ChannelListener } from './channel.ts'
-import { openReadingPipe, openWritingPipe, type Channel } from './socket-pipe.ts'
+import { openPipe, type ReadingPipe, type WritingPipe } from '../pipe.ts'
 
 const countBytes = 8
 const idleFrame = frameOf(frameKind.idle, new Uint8Array(0))
@@ -47,42 +44,21 @@ export function endFrame(total: number): Uint8Array {
 export async function* readBulk(
   stream: Stream,
   header: string,
-  options: {
-    readonly bounds: NetBounds
-    readonly signal: AbortSignal
-    /** Opens a channel; absent if channels are not available. */
-    readonly follow?: ((ticket: Uint8Array) => Promise<Channel>) | undefined
-  },
+  { bounds, signal }: { readonly bounds: NetBounds; readonly signal: AbortSignal },
 ): AsyncGenerator<Uint8Array, void, undefined> {
-  const { bounds, signal, follow } = options
-  const control = openPipe(stream, bounds)
-  let pipe: ReadingPipe = control
+  const pipe = openPipe(stream, bounds)
   let complete = false
-  const abort = (reason: Error): void => {
-    control.abort(reason)
-    if (pipe !== control) pipe.abort(reason)
-  }
-  const stop = (): void => abort(failure('aborted', 'the reader aborted', signal.reason))
+  const stop = (): void => pipe.abort(failure('aborted', 'the reader aborted', signal.reason))
   signal.addEventListener('abort', stop, { once: true })
-  const watch = watchReads({ progress: () => pipe.progress(), abort }, bounds)
+  const watch = watchReads(pipe, bounds)
   try {
     signal.throwIfAborted()
-    await control.write(frameOf(frameKind.text, header))
+    await pipe.write(frameOf(frameKind.text, header))
     let total = 0
     for (;;) {
       const frame = await watch.reading(readHeader(pipe, limits.messageBytes))
       if (!frame)
         throw failure('broken', `the stream ended without an end frame after ${total} bytes`)
-      if (
-        frame.kind === frameKind.channel &&
-        follow &&
-        pipe === control &&
-        frame.bytes === ticketBytes
-      ) {
-        pipe = openReadingPipe(await follow(await readBody(control, ticketBytes)), bounds)
-        if (signal.aborted) stop()
-        continue
-      }
       if (frame.kind === frameKind.error) await readError(pipe, frame.bytes)
       if (frame.kind === frameKind.end) {
         await checkCount(pipe, frame.bytes, total)
@@ -107,15 +83,9 @@ export async function* readBulk(
   } finally {
     watch.stop()
     signal.removeEventListener('abort', stop)
-    if (!complete) abort(failure('aborted', 'the reader stopped before the end'))
-    else void finishBoth(pipe, control)
+    if (complete) void pipe.finish()
+    else pipe.abort(failure('aborted', 'the reader stopped before the end'))
   }
-}
-
-/** Closes the stream last, because closing it also closes the channel. */
-async function finishBoth(pipe: PipeEnd, control: PipeEnd): Promise<void> {
-  await pipe.finish()
-  if (pipe !== control) await control.finish()
 }
 
 /** Reads the body of an end frame. */
@@ -134,7 +104,7 @@ async function checkCount(pipe: ReadingPipe, bytes: number, total: number): Prom
 
 /** Aborts the pipe if a pending read makes no progress. Time between reads is not counted. */
 function watchReads(
-  pipe: Pick<ReadingPipe, 'progress' | 'abort'>,
+  pipe: ReadingPipe,
   bounds: NetBounds,
 ): { reading<T>(read: Promise<T>): Promise<T>; stop(): void } {
   let waiting = false
@@ -162,8 +132,6 @@ function watchReads(
 export interface ServeOptions {
   readonly bounds: NetBounds
   readonly counters: Counters
-  /** Listener for incoming channels. Absent if the reader does not support channels. */
-  readonly channels?: ChannelListener | undefined
   /** Opens the source. A piece may be overwritten once the next one is requested. */
   open(header: string, signal: AbortSignal): AsyncIterable<Uint8Array>
   /** Called for source errors that have no code, which indicate a bug. */
@@ -173,15 +141,13 @@ export interface ServeOptions {
 /** Serves one bulk stream. @throws if the reader violates the protocol or disconnects */
 export async function serveBulk(stream: Stream, options: ServeOptions): Promise<void> {
   const { bounds, counters } = options
-  const control = openPipe(stream, bounds)
-  let pipe: WritingPipe = control
+  const pipe = openPipe(stream, bounds)
   const timeout = clock.after(bounds.requestReadMs, () =>
-    control.abort(failure('timeout', 'timed out waiting for the header')),
+    pipe.abort(failure('timeout', 'timed out waiting for the header')),
   )
   try {
-    const header = await readText(control, frameKind.text, bounds.fetchHeaderBytes)
+    const header = await readText(pipe, frameKind.text, bounds.fetchHeaderBytes)
     timeout.stop()
-    pipe = (await offerChannel(control, options)) ?? control
     try {
       const total = await sendData(options.open(header, pipe.closed), pipe, options)
       await pipe.write(endFrame(total))
@@ -192,45 +158,12 @@ export async function serveBulk(stream: Stream, options: ServeOptions): Promise<
       if (!isForPeer(error)) options.onInternalError(error)
       await pipe.write(errorFrameOf(error, bounds))
     }
-    await finishBoth(pipe, control)
+    await pipe.finish()
   } catch (error) {
-    control.abort(failure('aborted', 'the bulk stream failed', error))
     pipe.abort(failure('aborted', 'the bulk stream failed', error))
     throw error
   } finally {
     timeout.stop()
-  }
-}
-
-/** Offers a channel to the reader and waits until it is open. */
-async function offerChannel(
-  control: Pipe,
-  { bounds, channels, counters }: ServeOptions,
-): Promise<WritingPipe | undefined> {
-  const offer = channels?.offer()
-  if (!offer) return undefined
-  const timeout = clock.after(bounds.handshakeMs, () =>
-    control.abort(failure('timeout', 'the reader did not open its channel')),
-  )
-  try {
-    await control.write(frameOf(frameKind.channel, offer.ticket))
-    const pipe = openWritingPipe(await orAborted(offer.opened, control.closed), bounds)
-    counters.add('channelsServed')
-    // Without traffic, the underlying connection would be considered dead.
-    const keepAlive = clock.every(
-      bounds.fetchKeepAliveMs,
-      () => void control.write(idleFrame).catch(() => undefined),
-    )
-    pipe.closed.addEventListener('abort', () => keepAlive.stop(), { once: true })
-    control.closed.addEventListener(
-      'abort',
-      () => pipe.abort(failure('broken', "the channel's control stream is closed")),
-      { once: true },
-    )
-    return pipe
-  } finally {
-    timeout.stop()
-    offer.end()
   }
 }
 
@@ -240,7 +173,7 @@ async function sendData(
   options: ServeOptions,
 ): Promise<number> {
   const { bounds, counters } = options
-  const frameBytes = options.channels ? bounds.channelFrameBytes : bounds.fetchFrameBytes
+  const frameBytes = bounds.fetchFrameBytes
   const iterator = source[Symbol.asyncIterator]()
   let waiting = false
   let exhausted = false

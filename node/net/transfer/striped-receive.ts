@@ -42,12 +42,12 @@ const creditGapMs = 20
 const streamGapMs = 1_000
 
 /** @param extra the number of tickets that are not for data */
-export async function readTickets(control: Control, extra: number): Promise<Uint8Array[]> {
+export async function readTickets(control: Control): Promise<Uint8Array[]> {
   const frame = await readHeader(control, controlFrameBytesMax)
   if (!frame) throw failure('broken', 'the stream ended before the first frame')
   if (frame.kind === frameKind.error) await readError(control, frame.bytes)
   const length = frame.bytes / ticketBytes
-  const isCount = Number.isInteger(length) && length > extra && length <= stripesMax + extra
+  const isCount = Number.isInteger(length) && length > 1 && length <= 1 + stripesMax
   if (frame.kind !== frameKind.channel || !isCount) {
     throw failure('malformed', `expected tickets, got ${frame.bytes} bytes of kind ${frame.kind}`)
   }

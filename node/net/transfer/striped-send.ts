@@ -146,6 +146,7 @@ export class StripedSender {
       const total = await this.#sendAll(open(header, () => this.#stripes.length))
       this.#isResponding = false
       count('fetchesServed')
+      count('channelsServed')
       await this.#control.write(endFrame(total))
     } catch (error) {
       if (signal.aborted || this.#control.closed.aborted) return

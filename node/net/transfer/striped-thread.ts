@@ -17,7 +17,7 @@ import type { BulkParts } from '../interface.ts'
 import type { NetBounds } from '../limits.ts'
 import { openPipe, type Pipe } from '../pipe.ts'
 import type { ServeOptions } from './bulk.ts'
-import type { ChannelConnector } from './channel.ts'
+import type { ChannelConnector, ChannelListener } from './channel.ts'
 import { blockBytes, stripesMax } from './striped-frames.ts'
 import { readTickets } from './striped-receive.ts'
 import type { ReaderCalls, RouteCalls, SourceCalls, StripedWorker } from './striped-worker.ts'
@@ -39,16 +39,15 @@ interface SessionOptions {
   /** Returns the site's bandwidth limit in bytes per second. */
   readonly bandwidth: () => number | undefined
   readonly openStream: () => Promise<Stream>
-  readonly hasCreditChannel: (stream: Stream) => boolean
   readonly openChannel: (connect: ChannelConnector, signal: AbortSignal) => Promise<unknown>
-  /** Default: as many as the server offers. */
+  /** Default: as many as the server offers. With a limit, all are used for data, none for credits. */
   readonly channelsMax?: number | undefined
   /** Aborts the opening. */
   readonly signal: AbortSignal
 }
 
 interface StripedServeOptions extends Omit<ServeOptions, 'open'> {
-  readonly hasCreditChannel: boolean
+  readonly channels: ChannelListener | undefined
   /** `connections` returns the number of open channels. */
   open(header: string, signal: AbortSignal, connections: () => number): AsyncIterable<Uint8Array>
 }
@@ -62,7 +61,7 @@ let lastId = 0
  * @throws if the reader violates the protocol or disconnects
  */
 export async function serveStriped(stream: Stream, options: StripedServeOptions): Promise<void> {
-  const { bounds, channels, hasCreditChannel } = options
+  const { bounds, channels } = options
   const control = openPipe(stream, bounds)
   if (!channels) {
     await control.write(errorFrameOf(failure('busy', 'too many striped transfers'), bounds))
@@ -72,15 +71,13 @@ export async function serveStriped(stream: Stream, options: StripedServeOptions)
   // A failure of the thread is reported by `send`.
   const accept = (raw: Duplex): void =>
     void thread.call('accept', id, moveStream(raw)).catch(() => undefined)
-  const offers = Array.from({ length: stripesMax + Number(hasCreditChannel) }, () =>
-    channels.delegate(accept),
-  )
+  const offers = Array.from({ length: 1 + stripesMax }, () => channels.delegate(accept))
   const tickets = offers.map(({ ticket }) => new Uint8Array(ticket))
   openCalls(port1, sourceCalls(control, options, closing.signal))
   try {
     await Promise.all([
       control.write(frameOf(frameKind.channel, Buffer.concat(tickets))),
-      thread.call('send', port2, { id, bounds, ...splitTickets(tickets, hasCreditChannel) }),
+      thread.call('send', port2, { id, bounds, ...splitTickets(tickets) }),
     ])
     await control.finish()
   } catch (error) {
@@ -136,8 +133,7 @@ function sourceCalls(
 export async function openStripedSession(options: SessionOptions): Promise<StripedSession> {
   const { bounds, bytesPerMs } = options
   const sinceMs = clock.monotonicMs()
-  const stream = await options.openStream()
-  const [control, hasCreditChannel] = [openPipe(stream, bounds), options.hasCreditChannel(stream)]
+  const control = openPipe(await options.openStream(), bounds)
   const [id, closing, { port1, port2 }] = [++lastId, new AbortController(), new MessageChannel()]
   const closed = closing.signal
   closed.addEventListener('abort', () => port1.close())
@@ -155,8 +151,8 @@ export async function openStripedSession(options: SessionOptions): Promise<Strip
   } satisfies RouteCalls)
   const [ended, spare] = [once(closed, 'abort'), new Uint8Array(new SharedArrayBuffer(blockBytes))]
   try {
-    const offered = await orAborted(readTickets(control, Number(hasCreditChannel)), options.signal)
-    const tickets = splitTickets(offered, hasCreditChannel, options.channelsMax)
+    const offered = await orAborted(readTickets(control), options.signal)
+    const tickets = splitTickets(offered, options.channelsMax)
     const path = { roundTripMs: clock.monotonicMs() - sinceMs, bytesPerMs }
     thread.call('receive', port2, { id, bounds, ...tickets }, path, spare).catch(fail)
     await orAborted(call('start'), options.signal)
@@ -197,9 +193,8 @@ export async function openStripedSession(options: SessionOptions): Promise<Strip
   }
 }
 
-function splitTickets(all: readonly Uint8Array[], hasCreditChannel: boolean, max?: number) {
-  const tickets = all.slice(Number(hasCreditChannel)).slice(0, max)
-  return { tickets, creditTicket: hasCreditChannel ? all[0] : undefined }
+function splitTickets([first, ...others]: readonly Uint8Array[], max?: number) {
+  return { tickets: others.slice(0, max), creditTicket: max === undefined ? first : undefined }
 }
 
 function connectorOf(id: number, ticket: Uint8Array, ended: Promise<unknown>): ChannelConnector {

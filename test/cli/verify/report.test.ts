@@ -95,10 +95,7 @@ t('the verdict names missing evidence, and the report unconfirmed payments', asy
   const folder = await folderOf(ctx, a, b)
   rmSync(join(folder, 'b.example/decided'))
   const out = await verify(ctx, 0, folder)
-  assert.match(
-    out,
-    /^all holds: 2 ledgers.*\nVerified: 2 .*\(incomplete\)\nincomplete: no ledger of c/m,
-  )
+  assert.match(out, /^Verified: 2 .*\(incomplete\)\nincomplete: no ledger of c/m)
   assert.ok(!out.includes('complete up to'))
   assert.equal(
     out.split('\n').filter((line) => line.startsWith('payment')),
@@ -128,7 +125,7 @@ t('a truncated export is one cause, counted in its row, and yields no balances',
     refused,
     /\nnot verified up to 2025-06-17 00:00:00Z.*\nmissing: the period ends after/,
   )
-  assert.ok(!refused.includes('all holds'))
+  assert.ok(!refused.includes('Verified'))
   assert.match(
     await verify(ctx, 2, others, '--until', '2025-06', '--departed', 'a'),
     'have no site a',

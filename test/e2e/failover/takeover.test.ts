@@ -101,7 +101,7 @@ function runWith(ctx: Context, variables: Record<string, string>, ...words: stri
 /** Returns the data directory as another machine sees it: the same files, but a dead socket. */
 function seenFromStandby(ctx: Context): string {
   const view = ctx.tmp()
-  for (const name of ['gridnode.toml', 'door.toml', 'leader']) {
+  for (const name of ['gridnode.toml', 'remote.toml', 'leader']) {
     symlinkSync(join(leader.directory, name), join(view, name))
   }
   return view

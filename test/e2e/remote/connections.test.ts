@@ -172,7 +172,7 @@ t(
 
     const standby = publicFolder(ctx)
     for (const name of ['gridnode.toml', 'node.sock']) writeFileSync(join(standby, name), '')
-    writeFileSync(join(standby, 'door.toml'), readFileSync(join(shared, 'door.toml')))
+    writeFileSync(join(standby, 'remote.toml'), readFileSync(join(shared, 'remote.toml')))
     assert.match(output(await run('account', '--dir', standby)), `${account.name} at a.example`)
   },
 )
@@ -180,7 +180,7 @@ t(
 t('a command sends nothing to a site whose key differs from the configured one', async (ctx) => {
   const directory = ctx.tmp()
   const other = { site: 'a.example', key: 'ab'.repeat(32), addresses: [`127.0.0.1:${port}`] }
-  writeFileSync(join(directory, 'door.toml'), formatRemoteSite(other))
+  writeFileSync(join(directory, 'remote.toml'), formatRemoteSite(other))
   const run = machine(ctx, { GRIDNODE_DIR: directory })
   assert.equal(await errorCode(run('status', '--json')), 'other_site')
   assert.equal(await errorCode(run('start', '--json')), 'local_only')

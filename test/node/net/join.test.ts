@@ -107,7 +107,12 @@ t('a non-member is refused every protocol except joining', async (ctx) => {
   const a = await open(ctx)
   const raw = await startRaw(ctx, 'raw')
   const protocols = protocolsOf(federation)
-  const hello = JSON.stringify({ incarnation: '0123456789abcdef', opens: 1 })
+  const hello = JSON.stringify({
+    incarnation: '0123456789abcdef',
+    opens: 1,
+    clockMs: Date.now(),
+    version: '1.0.0',
+  })
   for (const [protocol, frame] of [
     [protocols.message, frameOf(frameKind.hello, hello)],
     [protocols.request, frameOf(frameKind.text, 'x')],

@@ -279,8 +279,8 @@ t("one member can use at most half of a relay's connections", async () => {
     members: { bySite: (site: string) => known(site.split('.')[0]!) },
     tickets: openTickets(patientBounds.handshakeMs),
     client: {
-      directLink: async () => ({ remote: {} }),
-      connectToPort: async () => new PassThrough(),
+      directLink: async () => ({}),
+      requestCallback: async () => new PassThrough(),
     },
     bounds: { ...patientBounds, relayConnectionsMax: 6 },
     counters: openCounters(),

@@ -55,11 +55,14 @@ t(
   async (ctx) => {
     const path = join(ctx.tmp(), 'a')
     const { shared, added, prove } = open(path)
-    assert.equal(assert.accepted(parseRemoteSite(readFileSync(join(path, 'door.toml'), 'utf8'))), {
-      site,
-      key,
-      addresses: ['10.0.0.1:7700', 'a.example:7700'],
-    })
+    assert.equal(
+      assert.accepted(parseRemoteSite(readFileSync(join(path, 'remote.toml'), 'utf8'))),
+      {
+        site,
+        key,
+        addresses: ['10.0.0.1:7700', 'a.example:7700'],
+      },
+    )
     assert.equal(statSync(join(path, 'people')).mode & 0o7777, 0o1733)
     const nonce = shared.challenge({ user: username, key })
     assert.equal(await prove({ nonce }), 'ok')

@@ -1,9 +1,7 @@
-// Tests that current and released versions find each other's description of a remote site.
+// Tests the file in which the daemon describes its site to remote commands.
 
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { siteFileIn } from '../../../cli/base/site-selection.ts'
-import { replaceFile } from '../../../node/system/files.ts'
 import type { GatewayInfo } from '../../../node/users/gateway-info.ts'
 import { updateSiteFile } from '../../../node/users/site-file.ts'
 import { assert, suite } from '../../harness.ts'
@@ -15,22 +13,12 @@ function gatewayAt(address: string, isEnabled = true): GatewayInfo {
   return { isEnabled, address: () => site, portAddresses: () => [] } as unknown as GatewayInfo
 }
 
-t('[GATE-4] every version reads what any version wrote last', (ctx) => {
+t('[GATE-4] the file follows the addresses, and is removed with the remote API', (ctx) => {
   const directory = ctx.tmp()
-  const released = join(directory, 'door.toml')
-  const bothRead = (text: string): void => {
-    for (const path of [released, siteFileIn(directory)])
-      assert.match(readFileSync(path, 'utf8'), text)
-  }
   for (const address of ['head1:7700', 'head1:7700', 'head2:7700']) {
-    replaceFile(released, 'written by 0.3.0', 0o644)
-    bothRead('written by 0.3.0')
     updateSiteFile(directory, gatewayAt(address))
-    bothRead(address)
-    assert.equal(siteFileIn(directory), join(directory, 'remote.toml'))
+    assert.match(readFileSync(join(directory, 'remote.toml'), 'utf8'), address)
   }
-  updateSiteFile(directory, gatewayAt('head3:7700'))
-  bothRead('head3:7700')
   updateSiteFile(directory, gatewayAt('head3:7700', false))
   assert.equal(readdirSync(directory), [])
 })

@@ -49,14 +49,9 @@ t('fills bundles up to the limits that a daemon accepts', async () => {
   assert.equal(await requestsFor([1, bundledBytesMax + 1, 1]), [1, 2])
 })
 
-t(
-  'stops bundling chunks if the daemon lacks the bundle route, and reports other errors',
-  async () => {
-    const sizes = repeated(34, bundledBytesMax)
-    assert.equal(await requestsFor(sizes, 'not_found'), [...repeated(34, 1), 3])
-    await assert.rejects(requestsFor(sizes, 'spool_full'), /refused/)
-  },
-)
+t('reports the refusal of a bundle', async () => {
+  await assert.rejects(requestsFor(repeated(34, bundledBytesMax), 'spool_full'), /refused/)
+})
 
 /** Runs parallel uploads of 40 chunks each to a site that accepts `capacity` requests at a time. */
 function uploadInParallel(uploads: number, capacity: number, code = 'busy') {

@@ -432,7 +432,7 @@ t('a wrong byte count or an invalid frame from the server causes an error', asyn
   ] as const) {
     const serving = await reader.serve(protocolsOf(federation).fetch, frames)
     a.network.setMembers([{ ...serving, site: raw }])
-    // This peer supports only the protocol of older daemons, so both transports behave the same.
+    // This peer serves no striped transfers, so both transports behave the same.
     for (const expected of ways) {
       const got = read(a.network.fetch(raw, '', never, expected))
       assert.equal(await codeOfRejection(got), code)

@@ -117,6 +117,7 @@ t('a transfer falls back to the libp2p connection if no channel can be opened', 
     assert.equal(String(Buffer.concat(parts)), 'whole')
   }
   // The second transfer does not retry the channel.
-  assert.equal(a.network.counters()['channelsFailed'], 1)
+  assert.equal(a.network.counters()['stripedSessionsFailed'], 1)
+  assert.ok(a.network.counters()['channelsFailed']! > 0)
   assert.equal(b.network.counters()['channelsServed'] ?? 0, 0)
 })

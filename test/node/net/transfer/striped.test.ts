@@ -69,7 +69,7 @@ t(
       bytesPerMs: 1e12,
       bandwidth: () => undefined,
       openStream: () => connection.newStream(striped),
-      hasCreditChannel: () => false,
+      channelsMax: stripesMax,
       async openChannel(connect, signal) {
         // A channel is opened by the thread, moved to it as a socket, or forwarded to it.
         const endpoint = endpointAt(connection.remoteAddr)!
@@ -154,7 +154,6 @@ t(
   async (ctx) => {
     const limit = 32 * mebibyte
     const bandwidth = (): number => limit
-    // Without sessions, a site requests a single stream as released versions do.
     const single = { bounds: { stripedSessionsMax: 0 } }
     for (const [transport, more] of [
       ['striped', { a: { bandwidth } }],
