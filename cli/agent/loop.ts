@@ -7,7 +7,7 @@
 import { existsSync } from 'node:fs'
 import { dayMs } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
-import { isUnreachable } from '../base/failure.ts'
+import { isUnreachable, OtherVersion } from '../base/failure.ts'
 import { reuseConnections } from '../base/socket-transport.ts'
 import { userName } from '../base/user-key.ts'
 import { openChanges } from '../results/job-changes.ts'
@@ -47,7 +47,7 @@ const outageMsMax = 7 * dayMs
 const refusalsMax = 3
 const contactSubject = 'contact with the daemon'
 
-/** Returns when no duty is needed or `signal` is aborted. Throws if the daemon is lost for good. */
+/** Returns when no duty is needed or `signal` is aborted. Throws if the daemon is lost, or has another version. */
 export async function runDuties(
   context: Context,
   duties: readonly Duty[],
@@ -118,6 +118,7 @@ export async function runDuties(
         reporter.succeeded(contactSubject)
       } catch (error) {
         if (poll.signal.aborted) continue
+        if (error instanceof OtherVersion) throw error
         // A new agent may have other credentials, and a remote site may count failed logins.
         const isLost = isUnreachable(error)
           ? context.client().remote !== undefined ||

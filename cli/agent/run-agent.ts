@@ -6,9 +6,10 @@
 
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
+import { installedVersion, version } from '../../node/system/version.ts'
 import { minuteMs } from '../../protocol/base/units.ts'
 import type { Context } from '../base/command.ts'
-import { exitCodes, messageOf } from '../base/failure.ts'
+import { exitCodes, messageOf, OtherVersion } from '../base/failure.ts'
 import { isLocked, lock } from '../base/lock-file.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import { withStoredScheduler } from '../jobs/native/scheduler-location.ts'
@@ -21,6 +22,7 @@ import {
   requestRestarts,
 } from '../results/agent/restarts.ts'
 import { openRecords } from '../results/records.ts'
+import { startAgent } from '../results/start-agent.ts'
 import type { Duty } from './duty.ts'
 import { runDuties } from './loop.ts'
 import { nativeDuties } from './native/duties.ts'
@@ -50,6 +52,12 @@ async function run(given: Context, forwards: boolean): Promise<number> {
     await serve(withStoredScheduler(context), log, more)
     return exitCodes.done
   } catch (error) {
+    // [VERSION-1] The overflow service restarts the agents that forward.
+    if (error instanceof OtherVersion && !forwards && installedVersion() !== version) {
+      log.note(`version ${installedVersion()} takes over`)
+      await startAgent(context)
+      return exitCodes.done
+    }
     onCrash(error)
     // The log in the spool does not need the state directory.
     if (forwards) await given.terminal.err.write(`${messageOf(error)}\n`)
@@ -89,7 +97,7 @@ async function serve(context: Context, log: AgentLog, forwarding: readonly Duty[
       request,
     )
     rmSync(files.starting, { force: true })
-    // COMPAT(0.5) An agent of version 0.5.0 does not give way. Both then work, like those of two login nodes.
+    // If the other agent is too busy to give way, both work, like those of two login nodes.
     if (!release && !isSuccessor) return
     try {
       log.note(`started as process ${process.pid} for ${context.directory}`)

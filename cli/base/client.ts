@@ -30,17 +30,19 @@ import {
   type Call,
   type Transport,
 } from './exchange.ts'
-import { hasCode, isUnreachable } from './failure.ts'
+import { hasCode, isUnreachable, OtherVersion } from './failure.ts'
 import { requestSigner } from './identify.ts'
 import { openReconnection, type Reconnection } from './reconnect.ts'
 import type { SelectedSite } from './site-selection.ts'
 import { socketTransport } from './socket-transport.ts'
 import type { Terminal } from './terminal.ts'
 
+type CallOptions = Abortable & Pick<Call, 'acceptsAnyVersion'>
+
 export interface Client {
   /** Set if requests may go to another machine. */
   readonly remote?: RemoteSite | undefined
-  call<R extends JsonRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<ResponseOf<R>>
+  call<R extends JsonRoute>(route: R, ...args: ArgsList<R, CallOptions>): Promise<ResponseOf<R>>
   /** Returns the response body without parsing it. */
   callForBytes<R extends BytesRoute>(route: R, ...args: ArgsList<R, Abortable>): Promise<Uint8Array>
   /** Yields the values of a JSON Lines stream until the daemon closes it. */
@@ -117,7 +119,12 @@ function siteTransport(
   }
 }
 
-function clientOver(send: Transport, resumes = (): boolean => false): Client {
+function clientOver(transport: Transport, resumes = (): boolean => false): Client {
+  // The transports must not take it for an outage, because they would wait for its end.
+  const send: Transport = (call, exchange) =>
+    transport(call, exchange).catch((error: unknown) => {
+      throw hasCode(error, 'other_version') ? new OtherVersion(error.message) : error
+    })
   return {
     async call(route, ...[args]) {
       return jsonOf(await send(callOf(route, args), requestBody))
@@ -143,9 +150,10 @@ function nameOf({ env }: Terminal): string | undefined {
   return env['GRIDNODE_USER'] || env['SUDO_USER'] || env['LOGNAME'] || env['USER']
 }
 
-function callOf(route: Route, args: (AnyArgs & Abortable) | undefined): Call {
+function callOf(route: Route, args: (AnyArgs & CallOptions) | undefined): Call {
   const { method, path, body, isRepeatable } = requestFor(route, args)
-  const call = { route, method, path, isRepeatable, signal: args?.signal }
+  const { signal, acceptsAnyVersion } = args ?? {}
+  const call = { route, method, path, isRepeatable, signal, acceptsAnyVersion }
   if (body === undefined) return call
   if (body instanceof Uint8Array) {
     const headers = { 'content-type': 'application/octet-stream' }
@@ -159,10 +167,10 @@ function callOf(route: Route, args: (AnyArgs & Abortable) | undefined): Call {
   }
 }
 
-/** Returns undefined if the daemon is unreachable. */
+/** Returns undefined if the daemon is unreachable. It may have any version. */
 export async function infoIfRunning(client: Client): Promise<DaemonInfo | undefined> {
   try {
-    return await client.call('GET /v1/info')
+    return await client.call('GET /v1/info', { acceptsAnyVersion: true })
   } catch (error) {
     if (isUnreachable(error)) return undefined
     throw error

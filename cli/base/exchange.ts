@@ -10,7 +10,7 @@ import {
   streamErrorHeader,
   type StreamError,
 } from '../../protocol/api/route-request.ts'
-import { anyVersion, versionHeader } from '../../protocol/api/version-check.ts'
+import { anyVersion, versionConflict, versionHeader } from '../../protocol/api/version-check.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {
@@ -93,8 +93,15 @@ export async function requestStream(carrier: Carrier, call: Call): Promise<Incom
     outgoing.end(call.body)
   })
   const status = response.statusCode ?? 0
-  if (status >= 200 && status < 300) return response
-  throw refusalOf(status, (await bodyOf(response)).toString())
+  const daemon = response.headers[versionHeader] as string | undefined
+  const conflict = versionConflict({ program: versionOf(call), daemon })
+  const isSuccess = status >= 200 && status < 300
+  if (isSuccess && conflict === undefined) return response
+  if (isSuccess) response.destroy()
+  const text = isSuccess ? '' : (await bodyOf(response)).toString()
+  // The errors of a web server or of the HTTP parser have no version either.
+  const isMisread = isSuccess || ([400, 404].includes(status) && text.startsWith('{"error":'))
+  throw conflict && isMisread ? failure('other_version', conflict) : refusalOf(status, text)
 }
 
 export async function requestBody(carrier: Carrier, call: Call): Promise<Buffer> {

@@ -30,6 +30,13 @@ export class CommandFailure extends Error {
   }
 }
 
+/** [VERSION-1] Callers treat it as an outage, so that they keep their work for the right version. */
+export class OtherVersion extends CommandFailure {
+  constructor(message: string) {
+    super(exitCodes.unreachable, 'unreachable', message)
+  }
+}
+
 /** Creates the error for an invalid command line. */
 export function usageFailure(message: string): CommandFailure {
   return new CommandFailure(exitCodes.usage, 'usage', message)

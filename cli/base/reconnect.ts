@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs'
 import type { Call } from './exchange.ts'
-import { CommandFailure, hasCode, isUnreachable, unreachable } from './failure.ts'
+import { CommandFailure, hasCode, isUnreachable, OtherVersion, unreachable } from './failure.ts'
 import { printable } from './output.ts'
 import type { SelectedSite } from './site-selection.ts'
 
@@ -93,7 +93,9 @@ export function openReconnection(
     awaitJob: (stop) => void (job = { stop }),
     isAwaitingJob,
     tolerates: async (error) =>
-      (isUnreachable(error) || isTemporary(error)) && (await mayWait(error, jobOutageMsMax)),
+      !(error instanceof OtherVersion) &&
+      (isUnreachable(error) || isTemporary(error)) &&
+      (await mayWait(error, jobOutageMsMax)),
     async repeat(call, attempt) {
       for (let failures = 0; ; failures++) {
         const progress = { isSent: false, hasConnected: false }

@@ -11,7 +11,6 @@ import {
 import { addRanges, emptyRanges, type Ranges } from '../../protocol/base/ranges.ts'
 import { readArrayPart } from '../../protocol/scripts/options/array-part.ts'
 import type { Context } from '../base/command.ts'
-import { orWithEarlierVersion } from '../jobs/job-filter.ts'
 import { inBatches } from '../results/open-jobs.ts'
 
 export interface WrittenId {
@@ -83,13 +82,9 @@ export async function rowsOfIds(
   for (const piece of inBatches(ids, idsPerQuery)) {
     const jobs = piece.map((id) => jobOfDecimal(id)).join(',')
     const numbers = piece.filter((id) => parseJobNumber(id) !== undefined).join(',')
-    const query = (more: { numbers?: string }): Promise<readonly BatchRow[]> =>
-      context.client().call('GET /v1/batch', {
-        query: { jobs, state: 'all', user, limit: 10_000, ...more },
-      })
-    const found = await (numbers === ''
-      ? query({})
-      : orWithEarlierVersion(query({ numbers }), () => query({})))
+    const found = await context.client().call('GET /v1/batch', {
+      query: { jobs, state: 'all', user, limit: 10_000, ...(numbers !== '' && { numbers }) },
+    })
     for (const row of found) rows.set(row.job, row)
     for (const id of piece) meant.set(id, meaningOf(id, found))
   }

@@ -19,10 +19,9 @@ import type { TaskMetrics } from '../../protocol/rules/jobs/metrics/task-metrics
 import { commitReasons } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Wait } from '../../protocol/rules/jobs/wait-reason.ts'
 import type { Context } from '../base/command.ts'
-import { failure } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
-import { cursorAt, orWithEarlierVersion } from '../jobs/job-filter.ts'
+import { cursorAt } from '../jobs/job-filter.ts'
 import { taskRanges } from '../jobs/task-rows.ts'
 import { copyBack, isCopiedBack, withRejection } from '../results/copy-back.ts'
 import { followsOpen, withOpen } from '../results/open-jobs.ts'
@@ -176,39 +175,24 @@ export async function* linePages(
   const { isBeside, onRecent } = context as Partial<NarrowedContext>
   // The jobs that await their copy-back would otherwise need a second request.
   const also = isBeside ? records.openIds().slice(0, addedIdsMax) : []
-  let beside: QueryOf<'GET /v1/batch'> | undefined = isBeside
+  const beside: QueryOf<'GET /v1/batch'> | undefined = isBeside
     ? {
         beside: 1,
         recent: onRecent && userName(context.terminal),
         also: also.length > 0 ? also : undefined,
       }
     : undefined
-  const plainPage = (): Promise<readonly BatchRow[]> => {
-    beside = undefined
-    return bounds ? orWithEarlierVersion(page(bounds), () => page({})) : page({})
-  }
   const isSelected = ({ user: owner, endedEpochMs }: BatchRow): boolean =>
     (user ?? owner) === owner &&
     (endedEpochMs === undefined || (state === 'all' && endedEpochMs >= (bounds?.since ?? 0)))
-  let rows = await (beside
-    ? orWithEarlierVersion(page({ ...bounds, ...beside }), plainPage)
-    : plainPage())
+  let rows = await page({ ...bounds, ...beside })
   for (let alone = false; ; alone = true) {
     const lines = await linesAfterCopyBack(context, records, rows, { jobs: undefined, alone })
-    if (beside) onRecent?.(rows.filter((row) => row.endedEpochMs && row.user === beside!.recent))
+    if (beside) onRecent?.(rows.filter((row) => row.endedEpochMs && row.user === beside.recent))
     yield narrowedLines(context, beside ? lines.filter(({ row }) => isSelected(row)) : lines)
     // A page lacks the jobs that were purged while it was sent, so a short one may not be the last.
     if (rows.length < rowsMax / 2) return
-    const isFull = rows.length === rowsMax
-
-    const before = cursorAt(rows.at(-1)!)
-    rows = await orWithEarlierVersion(page({ ...bounds, ...beside, before }), () => {
-      if (!isFull) return Promise.resolve([])
-      throw failure(
-        'conflict',
-        `the running daemon cannot list more than ${rowsMax} jobs; upgrade and restart it`,
-      )
-    })
+    rows = await page({ ...bounds, ...beside, before: cursorAt(rows.at(-1)!) })
   }
 }
 

@@ -1,18 +1,15 @@
 // `gridnode job exec` and `gridnode job shell`: start a process in the environment of a running task.
 
 import type { Readable } from 'node:stream'
-import type { ExecResponse } from '../../protocol/api/requests.ts'
-import { fromBase64, toBase64 } from '../../protocol/base/crypto.ts'
-import type { Exec } from '../../protocol/rules/jobs/request.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
 import type { Sink } from '../base/terminal.ts'
 import { freshNonce } from '../base/user-key.ts'
-import { requestFromTask, type JobHome } from '../jobs/job-home.ts'
+import { type JobHome } from '../jobs/job-home.ts'
 import { homeByUniqueName } from '../jobs/job-lookup.ts'
 import { selectRunningTask } from '../jobs/select-task.ts'
-import { openSession, TooOld, type Session, type SessionStart } from '../jobs/session.ts'
+import { openSession, type Session, type SessionStart } from '../jobs/session.ts'
 
 const task: OptionTable = {
   task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
@@ -100,7 +97,6 @@ interface SessionOptions {
   readonly forwardsInput: boolean
 }
 
-const inputBytesMax = 48 * 1024
 /** Ctrl-D. */
 const endOfInput = Buffer.from([4])
 
@@ -111,7 +107,6 @@ async function runSession(
 ): Promise<number> {
   const keyboard = options.forwardsInput ? context.terminal.keyboard : undefined
   const start: SessionStart = {
-    // Both attempts use this id, so the host starts the command at most once.
     session: freshNonce(),
     task: options.task,
     command: [...options.command],
@@ -122,27 +117,14 @@ async function runSession(
   const stopping = new AbortController()
   const removeStopListener = context.terminal.onStop(() => stopping.abort())
   try {
-    const session = await openSession(context, home, start, stopping.signal).catch(
-      (error: unknown) => {
-        if (!(error instanceof TooOld)) throw error
-      },
-    )
-    if (!session?.version && options.terminal === 0) await warnOfMergedOutput(context)
-    if (session) return await copyStreams(context, session, options)
+    const session = await openSession(context, home, start, stopping.signal)
+    return await copyStreams(context, session, options)
   } catch (error) {
     if (stopping.signal.aborted) return exitCodes.interrupted
     throw error
   } finally {
     removeStopListener()
   }
-  return poll(context, home, { ...options, session: start.session })
-}
-
-async function warnOfMergedOutput({ terminal }: Context): Promise<void> {
-  if (terminal.out.tty) return
-  await terminal.err.write(
-    'warning: a site runs an older version, so the output includes standard error\n',
-  )
 }
 
 async function copy(from: Readable, to: Sink): Promise<void> {
@@ -174,79 +156,5 @@ async function copyStreams(
     stopReading?.()
     stopResizing?.()
     stream.destroy()
-  }
-}
-
-/**
- * Polls an older daemon or host until the process exits. Each request carries the input since the
- * previous one and waits briefly for output.
- */
-async function poll(
-  context: Context,
-  home: JobHome,
-  options: SessionOptions & { readonly session: string },
-): Promise<number> {
-  const { terminal } = context
-  const { session } = options
-  const keyboard = options.forwardsInput ? terminal.keyboard : undefined
-  let typed = Buffer.alloc(0)
-  let isEnd = keyboard === undefined
-  const undo = keyboard?.onBytes(
-    (bytes) => {
-      typed = Buffer.concat([typed, bytes])
-    },
-    () => {
-      // A terminal signals end of input with Ctrl-D, so the shell first reads the pending input.
-      if (options.terminal === 1) typed = Buffer.concat([typed, endOfInput])
-      else isEnd = true
-    },
-  )
-  let [offset, before, isFirst] = [0, 0, true]
-  const send = (input: Uint8Array, at: number, leave?: 1): Promise<ExecResponse> => {
-    const request: Exec = {
-      session,
-      task: options.task,
-      command: isFirst ? [...options.command] : [],
-      terminal: options.terminal,
-      rows: keyboard?.rows() ?? 0,
-      columns: keyboard?.columns() ?? 0,
-      input: toBase64(input),
-      before,
-      end: isEnd && input.length === typed.length ? 1 : 0,
-      ...(leave && { leave }),
-    }
-    const args = { offset: at }
-    return requestFromTask(
-      context,
-      { ...home, job: (home.detail.native ?? home.detail.proxy)?.idAtHosts ?? home.job },
-      {
-        verb: 'exec',
-        params: { exec: request },
-        args,
-      },
-    )
-  }
-  let isInterrupted = false
-  const removeStopListener = terminal.onStop(() => (isInterrupted = true))
-  try {
-    for (;;) {
-      if (isInterrupted && !isFirst) {
-        await send(new Uint8Array(), offset, 1).catch(() => undefined)
-        return exitCodes.interrupted
-      }
-      const input = typed.subarray(0, inputBytesMax)
-      const response = await send(input, offset)
-      isFirst = false
-      const taken = Math.max(0, response.taken - before)
-      before += taken
-      typed = typed.subarray(taken)
-      const bytes = fromBase64(response.bytes) ?? new Uint8Array()
-      offset += bytes.length
-      if (bytes.length > 0) await terminal.out.write(bytes)
-      if (response.over === 1) return response.code === 0 ? exitCodes.done : response.code
-    }
-  } finally {
-    removeStopListener()
-    undo?.()
   }
 }

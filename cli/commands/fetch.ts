@@ -5,7 +5,7 @@ import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
-import { fetchResults, listOf, uploadsText } from '../jobs/fetch-results.ts'
+import { fetchResults, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { unfinishedText } from '../jobs/fetch-warnings.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
@@ -45,7 +45,7 @@ async function runFetch(context: Context): Promise<number> {
   const patterns = onlyPatterns(args.list('only'))
   const home = await homeByIdOrName(context, jobArg)
   const { job, label } = home
-  const { files: listed, unmatched } = selectResults(await listOf(home), home, patterns)
+  const { files: listed, unmatched } = selectResults(await home.results(), home, patterns)
   const code = unmatched.length > 0 ? exitCodes.failed : exitCodes.done
   const errors = unmatched
     .map(

@@ -1,6 +1,5 @@
 // `gridnode rent`: searches for starts at which sites have machines free, and reserves one of them.
 
-import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { RentalPlan } from '../../protocol/api/quotes.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { amountText } from '../../protocol/base/amount-text.ts'
@@ -140,7 +139,7 @@ async function runRent(context: Context): Promise<number> {
   startRange(request, terminal.nowEpochMs())
   const isDry = args.flag('dry-run')
   if (isDry && take !== undefined) throw usageFailure('--dry-run and --take are mutually exclusive')
-  const notifies = !isDry && (await requireRentals(context)).tellsOwners === true
+  const notifies = !isDry && (await context.client().call('GET /v1/info')).tellsOwners === true
   const merged = { ...(notifies && { notify: rentalNotices }), ...request.options }
   const prepared = await prepareJob(context, {
     work,
@@ -208,17 +207,6 @@ function workOf(context: Context): Promise<Work> | Work {
     // What users leave on an interactive machine could exceed the host's limit on results.
     directives: { ...noDirectives, options: { outputs: [] } },
   }
-}
-
-/** An older daemon would reject the request as malformed. */
-async function requireRentals({ client }: Context): Promise<DaemonInfo> {
-  const info = await client().call('GET /v1/info')
-  if (info.acceptsRentals) return info
-  throw failure(
-    'unsupported',
-    `the daemon (version ${printable(info.version)}) does not support rentals; ask the ` +
-      'administrator to upgrade and restart it. Nothing is rented',
-  )
 }
 
 function planNumbered(search: Search, number: number): RentalPlan {

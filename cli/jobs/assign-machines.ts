@@ -8,7 +8,7 @@ import { plural } from '../../protocol/base/units.ts'
 import { signAssignment } from '../../protocol/rules/jobs/users/assignment.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import { printResult, sharedOptions, type Context } from '../base/command.ts'
-import { failure, hasCode, usageFailure } from '../base/failure.ts'
+import { usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
 import { requestValue, withHome } from './job-home.ts'
@@ -51,10 +51,7 @@ export async function runAssign(context: Context): Promise<number> {
   )
   const params = { assignments, ...(tasks !== undefined && { tasks }) }
   const request = { site, job, verb: 'alter', isOperator, params } as const
-  const response = await requestValue(context, request).catch((error: unknown) => {
-    if (!hasCode(error, 'malformed')) throw error
-    throw failure('malformed', `${error.message}; ${terms.home} may run a version without --assign`)
-  })
+  const response = await requestValue(context, request)
   const rows = response.job.rental?.assignments ?? []
   const table = itemTable(context, rows, [
     { title: 'MACHINE', cell: ({ task }) => `${task}` },

@@ -82,7 +82,7 @@ function failingPlaceText(row: FailingPlace): string {
   }[row.kind]
 }
 
-/** A home sends no groups to a user who may not read the logs, or if it runs an older version. */
+/** A home sends no groups to a user who may not read the logs. */
 function groupsOfRows(rows: readonly TaskRow[]): FailureGroup[] {
   const failed = rows.filter(({ state }) => state === 'failed').sort((a, b) => a.task - b.task)
   return [...Map.groupBy(failed, failureText).values()].slice(0, groupsShown).map((group) => ({

@@ -28,7 +28,6 @@ import {
   type Target,
 } from './fetch-targets.ts'
 import { collisionsText, omittedLinksText, type Collisions } from './fetch-warnings.ts'
-import { orWithEarlierVersion } from './job-filter.ts'
 import type { JobReader } from './job-home.ts'
 import { taskRowsOf } from './task-rows.ts'
 
@@ -59,7 +58,7 @@ export async function fetchResults(
   fetch: Fetch,
 ): Promise<Fetched> {
   const directory = resolve(terminal.cwd, fetch.into)
-  const { detail, listed = await listOf(job) } = fetch
+  const { detail, listed = await job.results() } = fetch
   const found = listed.filter((file) => file.url === undefined)
   const uploaded = listed.filter((file) => file.url !== undefined)
   const bytes = uploaded.reduce((sum, file) => sum + file.sizeBytes, 0)
@@ -144,11 +143,6 @@ async function createDirectories(top: string, entries: readonly PlacedFile[]): P
 /** Returns a line that states where the uploaded files are, or '' if there are none. */
 export function uploadsText({ uploads }: Fetched): string {
   return uploads ? `${printable(uploadedText(uploads))}\n` : ''
-}
-
-/** Lists the results. A daemon that runs an older version cannot report empty directories. */
-export async function listOf(job: JobReader): Promise<readonly ResultFile[]> {
-  return orWithEarlierVersion(job.results(true), () => job.results(false))
 }
 
 interface PlacedFile extends ResultFile, Target {

@@ -8,7 +8,7 @@ import { matchesNamePattern, matchesSitePattern } from '../../protocol/base/name
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 import type { Arguments } from '../base/arguments.ts'
 import type { Context } from '../base/command.ts'
-import { hasCode, usageFailure } from '../base/failure.ts'
+import { usageFailure } from '../base/failure.ts'
 
 export interface Filter {
   readonly name?: string | undefined
@@ -33,19 +33,13 @@ export function stateQuery(state: string | undefined): QueryOf<'GET /v1/jobs'> {
   return jobStates.some((one) => one === state) ? { is: state } : { shown: state }
 }
 
-/** Runs a query. For a daemon that does not know `shown`, it filters the unfinished jobs here. */
+/** Runs a query, in pages if it has no limit. */
 export function selectedJobs(
   context: Context,
   query: QueryOf<'GET /v1/jobs'>,
 ): Promise<readonly JobSummary[]> {
-  const { shown, limit, ...rest } = query
-  const response =
-    limit === undefined ? allJobs(context, query) : context.client().call('GET /v1/jobs', { query })
-  if (shown === undefined) return response
-  return orWithEarlierVersion(response, async () => {
-    const open = rest.state === 'ended' ? [] : await allJobs(context, { ...rest, state: 'open' })
-    return open.filter((job) => passes(job, { state: shown })).slice(0, limit)
-  })
+  if (query.limit === undefined) return allJobs(context, query)
+  return context.client().call('GET /v1/jobs', { query })
 }
 
 /** Applies the filter on the client, because a remote site returns all of the user's jobs. */
@@ -68,33 +62,19 @@ export async function allJobs(
   context: Context,
   query: QueryOf<'GET /v1/jobs'>,
 ): Promise<readonly JobSummary[]> {
-  const found = new Map<string, JobSummary>()
-  const page = (more: QueryOf<'GET /v1/jobs'>): Promise<readonly JobSummary[]> =>
-    context.client().call('GET /v1/jobs', { query: { ...query, limit: pageSize, ...more } })
-  let jobs = await page({})
-  for (let skip = pageSize; ; skip += pageSize) {
-    // With `skip`, jobs submitted in the meantime shift the pages, so a job may be returned twice.
-    for (const job of jobs) found.set(job.job, job)
+  const found: JobSummary[] = []
+  for (let more: QueryOf<'GET /v1/jobs'> = {}; ;) {
+    const jobs: readonly JobSummary[] = await context
+      .client()
+      .call('GET /v1/jobs', { query: { ...query, limit: pageSize, ...more } })
+    found.push(...jobs)
     // A page lacks the jobs that were purged while it was read, so a short one may not be the last.
-    if (jobs.length < pageSize / 2) return [...found.values()]
-    jobs = await orWithEarlierVersion(page({ before: cursorAt(jobs.at(-1)!) }), () =>
-      page({ skip }),
-    )
+    if (jobs.length < pageSize / 2) return found
+    more = { before: cursorAt(jobs.at(-1)!) }
   }
 }
 
 /** Returns the value of `before` for the page that follows this job. */
 export function cursorAt({ job, submittedEpochMs }: JobSummary): string {
   return `${submittedEpochMs}-${job}`
-}
-
-/** A daemon of an earlier version rejects a query parameter that it does not know. */
-export function orWithEarlierVersion<T>(
-  response: Promise<T>,
-  otherwise: () => Promise<T>,
-): Promise<T> {
-  return response.catch((error: unknown) => {
-    if (hasCode(error, 'malformed')) return otherwise()
-    throw error
-  })
 }

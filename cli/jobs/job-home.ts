@@ -44,8 +44,8 @@ export interface JobReader {
   /** `tasks` selects the task rows to return, as ranges. */
   status(tasks?: string): Promise<JobDetail>
   why(): Promise<WhyResponse>
-  /** `directories` includes empty directories. An older daemon rejects it with `malformed`. */
-  results(directories: boolean): Promise<readonly ResultFile[]>
+  /** Includes empty directories. */
+  results(): Promise<readonly ResultFile[]>
   /** `path` is as returned by `results`. */
   resultFile(path: string, signal?: AbortSignal): AsyncIterable<Uint8Array>
   /** Fetches several small files in the format of chunk-bundle.ts. Only for local jobs. */
@@ -126,7 +126,7 @@ async function nativeTask(
   const found = await client
     .call('GET /v1/native-jobs/task', { query: { id } })
     .catch((error: unknown) => {
-      // An earlier version lacks the route, and a token may not use it.
+      // A token may not use the route.
       if (error instanceof CommandFailure && !isUnreachable(error)) return undefined
       throw error
     })
@@ -247,22 +247,15 @@ export async function requestValue<Verb extends keyof AskValues>(
 }
 
 function malformed(site: string): CommandFailure {
-  return failure(
-    'malformed',
-    `unexpected response from ${site}; it may be running a different version`,
-  )
+  return failure('malformed', `unexpected response from ${site}`)
 }
 
-/** Sends a request to a running task, to read its files or run a process in its environment. */
-export async function requestFromTask<Verb extends 'peek' | 'exec'>(
+/** Reads a file or directory of a running task. */
+export async function requestFromTask(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'>,
-  request: {
-    readonly verb: Verb
-    readonly params?: RequestParams
-    readonly args: AskArgs
-  },
-): Promise<AskValues[Verb]> {
+  request: { readonly verb: 'peek'; readonly args: AskArgs },
+): Promise<AskValues['peek']> {
   return requestValue(context, { site: home.site, job: home.job, ...request })
 }
 
@@ -286,8 +279,7 @@ export function localJob(client: Client, id: string): JobReader {
   return {
     status: (tasks) => client.call('GET /v1/jobs/:id', { id, query: { tasks } }),
     why: () => client.call('GET /v1/jobs/:id/why', { id }),
-    results: (directories) =>
-      client.call('GET /v1/jobs/:id/results', { id, query: directories ? { directories: 1 } : {} }),
+    results: () => client.call('GET /v1/jobs/:id/results', { id, query: { directories: 1 } }),
     resultFile: (path, signal) =>
       client.bytes('GET /v1/jobs/:id/results/file', { id, query: { path }, signal }),
     smallFiles: (paths, signal) =>
@@ -321,13 +313,7 @@ async function* resumedLog(
     }
     throw new ConnectionLost()
   }
-  try {
-    yield* resumed(read, () => !signal?.aborted)
-  } catch (error) {
-    // A daemon before 0.3 has only the route without positions.
-    if (position || client.remote || !hasCode(error, 'not_found')) throw error
-    yield* client.bytes('GET /v1/jobs/:id/log', { id, ...(query && { query }), signal })
-  }
+  yield* resumed(read, () => !signal?.aborted)
 }
 
 /** Returns a reader for a job with a remote home. */
@@ -343,7 +329,7 @@ function remoteJob(
     status: async (tasks) =>
       withHome(await query('status', tasks === undefined ? {} : { params: { tasks } }), at.site),
     why: () => query('why'),
-    results: (directories) => query('fetch', directories ? { args: { directories: 1 } } : {}),
+    results: () => query('fetch', { args: { directories: 1 } }),
     resultFile: (path, signal) =>
       chunksOf(context, { ...at, verb: 'fetch', args: { path } }, { follow: true, signal }),
     log: ({ task, stream, follow }, signal) =>

@@ -23,9 +23,7 @@ export function copyConnection(
   }
   const onSessionEnd = (): void => {
     const { code = 0, detail = '' } = session.exit() ?? {}
-    // An older host closes both directions at the end of the input, and may have cut the reply.
-    const isCut = session.version === 0 && socket.readableEnded
-    if (code === 0 && !isCut) return socket.destroySoon()
+    if (code === 0) return socket.destroySoon()
     if (length === undefined && detail !== '') note(`closed a connection: ${detail}`)
     if (socket.writable) socket.write('', reset)
     else if (socket.writableFinished) reset()

@@ -7,7 +7,7 @@ import type { Context } from '../base/command.ts'
 export function reportProgress(context: Context, job: string): TransferMeter<ClientPhase> {
   return openTransferMeter((body) => {
     const signal = AbortSignal.timeout(progressGapMs)
-    // An older daemon lacks the route, and the transfer itself reports an outage.
+    // The transfer itself reports an outage.
     context
       .client()
       .call('PUT /v1/jobs/:id/progress', { id: job, body, signal })

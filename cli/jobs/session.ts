@@ -16,7 +16,7 @@ import {
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, exitCodes, failure, hasCode, unreachable } from '../base/failure.ts'
+import { type CommandFailure, failure, unreachable } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
 import { signForHome, type JobHome } from './job-home.ts'
@@ -31,26 +31,14 @@ export interface Session {
   readonly stream: Duplex
   /** The process's standard error, which must be read too. It ends with the session. */
   readonly errors: Readable
-  /** The host's session version. At 0, standard error is part of the output [STREAM-3]. */
-  readonly version: number
   resize(size: { readonly rows: number; readonly columns: number }): void
   /** Returns undefined while the process is running. */
   exit(): { readonly code: number; readonly detail: string } | undefined
 }
 
-/** A daemon on the route to the task predates streamed sessions. Nothing was started. */
-export class TooOld extends CommandFailure {
-  readonly site: string
-
-  constructor(site: string) {
-    super(exitCodes.failed, 'too_old', `${site} runs a version that cannot forward ports`)
-    this.site = site
-  }
-}
-
 const { dataBytes, windowBytes, silenceMs } = sessionBounds
 
-/** @throws TooOld, or a CommandFailure with the code of the refusal */
+/** @throws CommandFailure with the code of the refusal */
 export async function openSession(
   context: Context,
   home: Pick<JobHome, 'job' | 'site'> & {
@@ -62,7 +50,7 @@ export async function openSession(
   const exec = { ...start, input: '', before: sessionVersion, end: 0 }
   // The host verifies the request, and knows a job that has left a scheduler by another id.
   const job = (home.detail?.native ?? home.detail?.proxy)?.idAtHosts ?? home.job
-  const { note, via } = await signForHome(context, {
+  const { note } = await signForHome(context, {
     site: home.site,
     job,
     verb: 'exec',
@@ -71,10 +59,6 @@ export async function openSession(
   const connection = await context
     .client()
     .upgrade('GET /v1/jobs/:id/session', { id: home.job, signal })
-    .catch((error: unknown) => {
-      // The endpoint reports an unknown job in a frame, so this is an unknown endpoint.
-      throw hasCode(error, 'not_found') ? new TooOld(via) : error
-    })
   return startSession(connection, { note, key: openUser(context.terminal).signer.key }, signal)
 }
 
@@ -165,7 +149,7 @@ export function startSession(
       send({ kind: 'ack', bytes: output.acknowledged })
     } else if (frame.kind === 'started') {
       const resize: Session['resize'] = (size) => send({ kind: 'resize', ...size })
-      started.resolve({ stream, errors, version: frame.version ?? 0, resize, exit: () => exit })
+      started.resolve({ stream, errors, resize, exit: () => exit })
     } else if (frame.kind === 'exit') {
       exit = { code: frame.code, detail: printable(frame.detail) }
       started.reject(invalid('the process exited before it started'))
@@ -174,7 +158,7 @@ export function startSession(
       resumeInput()
     } else if (frame.kind === 'refused') {
       const detail = printable(frame.detail)
-      fail(frame.code === 'too_old' ? new TooOld(detail) : failure(frame.code, detail))
+      fail(failure(frame.code, detail))
     } else {
       fail(invalid(`unexpected frame: ${frame.kind}`))
     }

@@ -65,8 +65,8 @@ export function stayCauseOf(error: unknown): StayCause {
 }
 
 /**
- * COMPAT(0.5) Returns the cause as the daemon knows it, also if none is given. The job does not depend on this
- * request, which daemons up to version 0.5.0 refuse: it is then listed without its cause.
+ * Returns the cause as the daemon knows it, also if none is given. The job does not depend on this
+ * request: after a failure, it is listed without its cause.
  *
  * @param quoted the job that no site has bid for. What the offers lack overrides `cause`.
  */

@@ -4,7 +4,7 @@
 // ends with the task, so the job's status is polled only while there is none. A session that cannot
 // be opened is retried until the task has finished, wherever it runs by then [PORT-3].
 
-import { reverseVersion, reverseWord } from '../../node/web/channel-frames.ts'
+import { reverseWord } from '../../node/web/channel-frames.ts'
 import { parsePortReply, type PortCommand, type PortReply } from '../../node/web/session.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
@@ -142,11 +142,6 @@ export async function openWhenRunning(
     let reason: string
     try {
       const session = await openSession(context, home, start, signal)
-      if (isReverse && session.version < reverseVersion) {
-        session.stream.destroy()
-        const advice = 'select other sites with --sites'
-        throw failure('too_old', `the host runs a version without reverse forwarding; ${advice}`)
-      }
       // The last of it is also in the exit frame.
       session.errors.resume()
       await send(session, 'probe')

@@ -23,7 +23,7 @@ export async function withLiveUsage(
   return withRunning(detail, await liveSamples(context, detail.job), context.terminal.nowEpochMs())
 }
 
-/** Returns no samples if the daemon is too old. */
+/** Returns no samples if the job has been purged meanwhile. */
 export async function liveSamples(context: Context, id: string) {
   try {
     return (await context.client().call('GET /v1/jobs/:id/metrics', { id })).tasks

@@ -36,7 +36,7 @@ interface Intent {
   /** The size of the target before the append. */
   readonly offset: number
   readonly receipt: string
-  /** The content of the receipt. Absent in an intent of an earlier version. */
+  /** The content of the receipt; empty by default. */
   readonly text?: string
 }
 

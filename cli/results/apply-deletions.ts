@@ -33,7 +33,7 @@ export async function planDeletions(
   const reported = new Set(tree.changes?.deleted)
   const isGone = (path: string): boolean =>
     replaced.has(path) ||
-    // COMPAT An incomplete tree also has the missing inputs, so that released clients keep them.
+    // An incomplete tree may still list an input that the task has deleted.
     (reported.has(path) && (!returned.has(path) || !tree.changes?.complete)) ||
     (!returned.has(path) &&
       ((!tree.changes && !record.hasPartialResults) ||
@@ -104,7 +104,7 @@ export function whyNothingIsDeleted({
   unapplied,
   conflicts,
 }: Merge): string | undefined {
-  if (!tree.changes) return 'because a site with an earlier version cannot confirm deletions'
+  if (!tree.changes) return 'because the host has not reported its deletions'
   if (!tree.changes.complete || tree.unreturned) return 'because the results are incomplete'
   if (record.hasPartialResults) return 'because this job copies back only some of its files'
   const isApplied = unapplied.size + conflicts.length === 0

@@ -73,7 +73,7 @@ export async function applySteps(
   merge.undo.add(displaced.map((path) => displacedEntry(merge, path)))
   const publishers: (readonly [string, () => Promise<void> | void])[] = []
   const parts = new Set<string>()
-  // Older hosts send no file times. Equal times ensure that no file is older than its source.
+  // Results may lack file times. Equal times ensure that no file is older than its source.
   const nowEpochUs = merge.context.terminal.nowEpochMs() * 1_000
   for (const step of ordered) {
     await tryPath(merge.unapplied, step.origin ?? step.path, async () => {

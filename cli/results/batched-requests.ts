@@ -3,7 +3,6 @@
 import { tasksPerRequestMax, type ResultTree } from '../../protocol/api/batch.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode } from '../base/failure.ts'
-import { updateNative } from '../jobs/native/owner-scheduler.ts'
 import { noteContent } from './download-results.ts'
 import { inBatches } from './open-jobs.ts'
 
@@ -20,7 +19,6 @@ const treeAgeMsMax = 1_000
 export function openTrees(context: Context, job: string, order: readonly number[]) {
   const client = context.client()
   let fetched = new Map<number, ResultTree | undefined>()
-  let hasRoute = true
   let fetchedEpochMs = 0
   /** Since the last request. Slow tasks would leave most of a larger response unused. */
   let used = tasksPerRequestMax
@@ -38,14 +36,13 @@ export function openTrees(context: Context, job: string, order: readonly number[
         if (content !== undefined) noteContent(file, Buffer.from(content, 'base64'))
       }
     } catch (error) {
-      // COMPAT(0.6) Version 0.6.0 lacks the route.
+      // The job has been purged meanwhile.
       if (!hasCode(error, 'not_found')) throw error
-      hasRoute = false
     }
   }
   return async (task: number): Promise<ResultTree | undefined> => {
     if (Math.abs(context.terminal.nowEpochMs() - fetchedEpochMs) > treeAgeMsMax) fetched.clear()
-    if (hasRoute && !fetched.has(task)) await fetchFrom(task)
+    if (!fetched.has(task)) await fetchFrom(task)
     used++
     return (
       fetched.get(task) ??
@@ -65,14 +62,8 @@ export function openCommits(context: Context, job: string) {
   let hasEnded = false
   let timer: NodeJS.Timeout | undefined
   const report = async (tasks: readonly number[]): Promise<void> => {
-    try {
-      const request = { id: job, body: { tasks } }
-      ;({ hasEnded } = await context.client().call('PUT /v1/jobs/:id/commits', request))
-    } catch (error) {
-      // COMPAT(0.6) Version 0.6.0 lacks the route.
-      if (!hasCode(error, 'not_found')) throw error
-      for (const task of tasks) await updateNative(context, job, { checked: { task } })
-    }
+    const request = { id: job, body: { tasks } }
+    ;({ hasEnded } = await context.client().call('PUT /v1/jobs/:id/commits', request))
   }
   const flush = (): Promise<void> => {
     clearTimeout(timer)

@@ -206,7 +206,7 @@ async function copyOne(
   const fails = mayFail && outcome.fails
   if (outcome.fails && !record.returnsOnlyRoots) {
     records.keepReceipts(row.job, task)
-    // COMPAT(0.5) A daemon of version 0.5.0 refuses this, so the batch commands also read `rejected`.
+    // The daemon may refuse this, so the batch commands also read `rejected`.
     const checked = { task, fails: outcome.fails }
     await updateNative(context, row.job, { checked }).catch(unlessRefused)
   }

@@ -19,7 +19,7 @@ export function withActualTargets(
       const isChecked = actual === input || plainTarget({ path: location, target: actual }, root)
       return isChecked ? withText(actual) : link
     }
-    // COMPAT(0.6) An older host may return an unchanged input only in its relative form.
+    // Without a time or an actual target, only the text shows that an input is unchanged.
     const isUnchanged =
       input !== undefined &&
       link.modifiedEpochUs === undefined &&

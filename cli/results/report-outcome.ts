@@ -38,10 +38,7 @@ const noTotals: Totals = {
 const linesMax = 20
 const reportMsMax = 10_000
 
-/**
- * Returns false if the report should be repeated. A refusal is final: an older daemon does not have
- * this route.
- */
+/** Returns false if the report should be repeated. A refusal is final, as for a purged job. */
 export async function reportToHome(
   context: Context,
   { job, brought, whole, totals = noTotals }: JobRecord,

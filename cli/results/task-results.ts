@@ -87,10 +87,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
   ]
   if (sent.links?.length && !results.links && !tree.changes && !record.directories?.length) {
-    notes.push(
-      'the host runs an earlier version of gridnode, which does not preserve symbolic links or ' +
-        'file times',
-    )
+    notes.push('the host has not preserved symbolic links or file times')
   }
   const delivered = deliveredFiles(context.terminal, runOf(row, task))
   const { uses, supersedes } = review ?? {}

@@ -18,7 +18,7 @@ import type { Destination } from '../submit/share/share.ts'
 import type { ResultFile } from './download-results.ts'
 import { safePath, statusOf } from './result-paths.ts'
 
-/** A file as the task received it. Earlier versions did not record the size or the mode. */
+/** A file as the task received it. A stored listing may lack the size and the mode. */
 export interface SentFile {
   readonly path: string
   readonly digest: string

@@ -17,7 +17,6 @@ import type { Context } from '../base/command.ts'
 import { hasCode, usageFailure } from '../base/failure.ts'
 import { clockText } from '../base/output.ts'
 import { freshNonce, type User } from '../base/user-key.ts'
-import { orWithEarlierVersion } from '../jobs/job-filter.ts'
 import { resubmitAdvice } from '../jobs/resubmit-advice.ts'
 import { withParentSecrets } from './data/parent-secrets.ts'
 import { printNote } from './notes.ts'
@@ -101,13 +100,7 @@ async function post(
   const extra = secrets.length > 0 ? { secrets } : undefined
   const alter = await signedConstraints(context, { job: jobIdOf(sid), user, constraints, isSilent })
   const body = { job: note, ...(alter && { alter }), ...extra, ...(variables && { variables }) }
-  const send = () => client.call('POST /v1/jobs', { body: alter || extra ? body : note })
-  // [JOB-19] Only a job with a scheduler's variables needs the key, which 0.4.0 rejects.
-  if (!note.includes('"dialect":')) return send()
-  return orWithEarlierVersion(
-    client.call('POST /v1/jobs', { body: { ...body, numbered: 1 } }),
-    send,
-  )
+  return client.call('POST /v1/jobs', { body: alter || extra ? body : note })
 }
 
 /** Returns the request that carries the constraints, or undefined if this site applies none. */

@@ -9,8 +9,7 @@ import { siteVariablesOf } from '../../protocol/rules/jobs/platform/home-softwar
 import { asChildOf } from '../../protocol/rules/jobs/users/task-token.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure, failure, hasCode } from '../base/failure.ts'
-import { printable } from '../base/output.ts'
+import { CommandFailure, hasCode } from '../base/failure.ts'
 import { printNote } from './notes.ts'
 
 export interface Preflight {
@@ -50,7 +49,6 @@ export async function preflight(
       startsAtHome,
     }
   } catch (error) {
-    if (isUnknownRoute(error)) return { document, notes: [] }
     // A host sets this variable in every task.
     const isInTask = context.terminal.env['GRIDNODE_CONTRACT'] && !context.client().remote
     if (isInTask && hasCode(error, 'unreachable')) {
@@ -85,36 +83,9 @@ export async function daemonInfo({ client }: Context): Promise<DaemonInfo | unde
   }
 }
 
-/** An older daemon would reject the job as malformed, and possibly only after the upload. */
-export async function requireSupport(
-  context: Context,
-  flag: 'acceptsData' | 'acceptsImageUrls',
-  feature: string,
-): Promise<void> {
-  const info = await daemonInfo(context)
-  // Without a daemon, a submission fails at its next request.
-  if (!info || info[flag]) return
-  throw failure(
-    'unsupported',
-    `the daemon (version ${printable(info.version)}) does not support ${feature}; ` +
-      'ask the administrator to upgrade and restart it',
-  )
-}
-
 /** Returns notes about the comma-separated addresses to which this site does not send mail. */
 export async function mailNotes(context: Context, to: string): Promise<readonly PreflightNote[]> {
-  return context
-    .client()
-    .call('POST /v1/preflight/mail', { body: { notify_to: to } })
-    .catch((error: unknown) => {
-      if (isUnknownRoute(error)) return []
-      throw error
-    })
-}
-
-/** A daemon that was not restarted after an upgrade lacks the routes. */
-function isUnknownRoute(error: unknown): boolean {
-  return hasCode(error, 'not_found')
+  return context.client().call('POST /v1/preflight/mail', { body: { notify_to: to } })
 }
 
 export async function printNotes(

@@ -99,7 +99,7 @@ export async function requireSiteWithSpace(
   const text = `no ${inPlaceAt ? 'other ' : ''}site can take the job with its ${formatBytes(sizeBytes)} of inputs${siteDetails(small)}`
   if (inPlaceAt)
     throw staying('too_large', `${text}; with fewer files it could leave`, 'share_too_large')
-  // COMPAT Released versions queue such a job, and space may become free.
+  // The job is queued, because space may become free.
   await printNote(context.terminal, `gridnode: warning: ${text}; it will wait for space`)
 }
 

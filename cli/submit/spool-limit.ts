@@ -16,7 +16,7 @@ export async function checkSpoolLimit(
 ): Promise<void> {
   if (sizeBytes <= uncheckedBytesMax) return
   const info = await daemonInfo(context)
-  if (info?.spoolBytesMax === undefined || sizeBytes <= info.spoolBytesMax) return
+  if (!info || sizeBytes <= info.spoolBytesMax) return
   throw failure(
     'bad_inputs',
     `the inputs${largest === undefined ? '' : ` with ${largest}`} total ${formatBytes(sizeBytes)}, ` +

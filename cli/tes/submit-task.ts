@@ -18,7 +18,7 @@ import { postJob } from '../submit/constraints.ts'
 import type { PlacedInput } from '../submit/inputs.ts'
 import { orUsageFailure } from '../submit/job-request.ts'
 import { statusOf } from '../submit/local-paths.ts'
-import { printNotes, requireSupport } from '../submit/preflight.ts'
+import { printNotes } from '../submit/preflight.ts'
 import { checkedJob, prepareJob, type PreparedJob } from '../submit/prepared-job.ts'
 import { siteDefaults } from '../submit/site-defaults.ts'
 import { uploadAndPost } from '../submit/upload.ts'
@@ -104,9 +104,6 @@ async function prepareTask(context: Context, request: TaskRequest): Promise<Prep
   const { task, directories, defaults } = request
   const { cwd } = context.terminal
   const layout = taskLayout(task)
-  if (layout.roots.length > 0) {
-    await requireSupport(context, 'acceptsImageUrls', 'TES tasks with files outside /tmp')
-  }
   const commandLine = {
     ...taskOptions(task, defaults),
     image: imageOf(task, directories),

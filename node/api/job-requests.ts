@@ -252,8 +252,9 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
           ...estimateStart({ tables, self: parts.self }, job.value, clock.now()),
         }),
       )
-    case 'peek':
     case 'exec':
+      return refused('malformed', 'a process needs a session; use GET /v1/jobs/:id/session')
+    case 'peek':
       return taskPiece(parts, job.value, request, { ...incoming, isOperator })
     case 'logs':
       return checkNotPurged(job.value) ?? logPiece(parts, job.value, incoming.args)
@@ -393,32 +394,24 @@ async function taskPiece(
   parts: RequestParts,
   job: Job,
   request: JobRequest,
-  { note, args, isOperator }: IncomingRequest & { readonly isOperator: boolean },
+  { args, isOperator }: IncomingRequest & { readonly isOperator: boolean },
 ): RequestResult {
   const { self, loop, network, serving } = parts
   const found = runningTask(loop.tables, job, request, { peeked: args.task, isOperator })
   if (!found.ok) {
-    // Released commands know this refusal as a conflict.
+    // The API has no code for a task that does not run.
     const { reason, detail } = found.refusal
     return refused(reason === 'not_running' ? 'conflict' : reason, detail)
   }
-  const { host, tranche, task, vouches } = found.value
-  const offset = args.offset ?? 0
-  // An older host refuses the key `vouches`.
-  const query =
-    request.verb === 'exec'
-      ? { kind: 'exec', tranche, task, note, offset, ...(vouches.length > 0 && { vouches }) }
-      : { kind: 'look', tranche, task, path: args.path ?? '', offset }
+  const { host, tranche, task } = found.value
+  const query = { kind: 'look', tranche, task, path: args.path ?? '', offset: args.offset ?? 0 }
   const text = taskRequestPrefix + encode(query)
   try {
     const response =
       host === self.site
         ? await serving.request(self.site, text)
         : await network.request(host, text, { timeoutMs: requestTimeoutMs })
-    const parsed = parseTaskResponse(response)
-    if (parsed.ok || vouches.length === 0) return parsed
-    const hint = 'a host with an older version admits only the key that submitted the job'
-    return refused(parsed.refusal.reason, `${host}: ${parsed.refusal.detail} (${hint})`)
+    return parseTaskResponse(response)
   } catch (error) {
     return refused('peer_down', `${host} did not respond: ${messageOf(error)}`)
   }

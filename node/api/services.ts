@@ -106,5 +106,5 @@ export interface Services {
   mpiDefault(): string | undefined
   /** Rejects with the mail program's error. */
   sendTestMail(to: string): Promise<void>
-  info(): Omit<DaemonInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node'>
+  info(): Omit<DaemonInfo, 'peersUp' | 'peersKnown' | 'federationName' | 'node' | 'spoolBytesMax'>
 }

@@ -7,7 +7,7 @@
 import type { Duplex } from 'node:stream'
 import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
-import { ok, refuse, type Outcome } from '../../protocol/base/outcome.ts'
+import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { assignmentsOf } from '../../protocol/machine/home/rentals/assignments.ts'
 import type { StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import { readSigned } from '../../protocol/rules/jobs/request.ts'
@@ -115,7 +115,6 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
   async function forward(stream: Duplex, to: SiteName, first: SessionFrame): Routed {
     try {
       const next = await streams.open(to, clock.deadline(connectMs))
-      if (!next) return refuse({ reason: 'too_old', detail: to })
       next.write(encodeFrame(first))
       join(stream, next)
       return ok(undefined)

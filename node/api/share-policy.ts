@@ -84,13 +84,8 @@ export function sharePolicy(
     account,
     homeAccess,
     isOffered,
-    replacesInputs: true,
-    checksFiles: true,
-    validatesRuns: true,
-    repeatsSpoiledRuns: true,
     walltimeLimits: [...walltimeLimits],
     siblingLimits,
-    matchesSoftware: true,
     facts: site.probe.facts(),
     ...(other && { softwareElsewhere: `${missing}, which ${other.site} has` }),
     ...(self.accounts?.inPlace && homeAccess !== 'none' && { inPlace: true }),
@@ -98,11 +93,6 @@ export function sharePolicy(
     ...(mpiDefault !== undefined && { mpiDefault }),
     ...(exported && { software: { ...exported, hosts } }),
     ...site.exportRules(),
-    hasArchiveHosts:
-      allowed.some((offer) => offer.abilities?.includes('roots') && !offer.data?.file_layers) ||
-      // The version of a site without an offer is unknown.
-      (!isHomeAllowed && allowed.length === 0) ||
-      sites.some((name) => name !== self.site && !reader.view.get('offers', name)),
     datasets: mirroredDatasets(site, allowed),
   }
 }

@@ -1,10 +1,11 @@
-// The version of the running program. It is read at startup, because an upgrade may replace the
-// file while the daemon is running.
+// The version of the running program, and that of its installation, which an upgrade may replace.
 
 import { readFileSync } from 'node:fs'
 
-const description = JSON.parse(
-  readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
-) as { readonly version: string }
+export const version = installedVersion()
 
-export const { version } = description
+/** Returns the version that this program would have if it started now. */
+export function installedVersion(): string {
+  const text = readFileSync(new URL('../../package.json', import.meta.url), 'utf8')
+  return (JSON.parse(text) as { readonly version: string }).version
+}

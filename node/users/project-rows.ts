@@ -53,7 +53,7 @@ export function projectHomes(
     readonly month: string | undefined
     readonly onlyUser: string | undefined
   },
-): ProjectHomesResponse {
+): Omit<ProjectHomesResponse, 'usage'> {
   const { view, self } = context
   const months =
     month === undefined ? periodOf(context, allowanceRow(context, { user: '', project })) : [month]

@@ -15,10 +15,7 @@ export type BatchFilter = {
   limit?: number
   before?: string
   since?: number
-  /**
-   * COMPAT(0.6) Omits the jobs that the site's scheduler lists completely by itself. A daemon up to
-   * version 0.6.0 rejects this, `recent` and `also`.
-   */
+  /** Omits the jobs that the site's scheduler lists completely by itself. */
   beside?: 0 | 1
   /** Adds this user's jobs that have left the scheduler and ended within `placeholderMsMax`. */
   recent?: string
@@ -117,7 +114,7 @@ export interface ResultTree {
     readonly executable: boolean
     /** Identifies the content: SHA-256 of the comma-separated text of its chunk hashes. */
     readonly digest: string
-    /** COMPAT(0.5) Those hashes, if there are several. Absent up to version 0.5.0. */
+    /** Those hashes, if there are several. */
     readonly chunks?: readonly Hash[]
     /** Modification time. Absent if the host did not send it. */
     readonly modifiedEpochUs?: number
@@ -139,7 +136,7 @@ export interface ResultTree {
   /** Files at or below a link are copies. Absent if the host does not send links. */
   readonly links?: readonly ManifestLink[]
   readonly unreturned?: Unreturned
-  /** Absent if the host or the home runs a version that does not report deletions. */
+  /** Absent if the host has not reported deletions. Nothing may then be deleted. */
   readonly changes?: {
     /** Every write of the task is in the tree, and nothing but the task has changed its files. */
     readonly complete: boolean

@@ -7,8 +7,8 @@ export interface GatewayResponse {
   /** The site's network key, in hexadecimal. */
   readonly key: string
   readonly version: string
-  /** The authority of the port's certificate, as PEM text. Absent up to version 0.3. */
-  readonly certificate?: string
+  /** The authority of the port's certificate, as PEM text. */
+  readonly certificate: string
 }
 
 /** [LOGIN-2] The name of the file to create in `people/` of the shared directory. */

@@ -157,11 +157,11 @@ export interface HealthResponse {
   readonly peersKnown: number
   /** Most severe first. */
   readonly findings: readonly Finding[]
-  /** The checks that passed. Older daemons omit it. */
-  readonly holding?: readonly HealthCheck[]
+  /** The checks that passed. */
+  readonly holding: readonly HealthCheck[]
   /** Present if `failover.timeout` is set. */
   readonly failover?: FailoverStatus
-  /** Older daemons omit it. */
+  /** Only the route adds it. */
   readonly network?: NetworkStatus
 }
 

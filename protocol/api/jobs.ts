@@ -48,18 +48,12 @@ export interface DaemonInfo {
   readonly scheduler: string
   readonly peersUp: number
   readonly peersKnown: number
-  /** Value of `staging.spool_max`; absent in older versions. */
-  readonly spoolBytesMax?: number
+  /** Value of `staging.spool_max`. */
+  readonly spoolBytesMax: number
   /** The size of one compute node. Absent while the scheduler is unreachable. */
   readonly node?: { readonly cores: number; readonly memoryMib: number }
   /** Present if the site can send notifications to job owners. */
   readonly tellsOwners?: true
-  /** Present if the daemon accepts jobs with a `data` key. */
-  readonly acceptsData?: true
-  /** Present if it also accepts image URLs, roots in images, Requester Pays and identity tokens. */
-  readonly acceptsImageUrls?: true
-  /** Present if the daemon can book rentals for its users. */
-  readonly acceptsRentals?: true
   /** Present if `failover.timeout` is set. */
   readonly failover?: FailoverStatus
   /** All users may read all jobs: `console.job_visibility` is "all". */
@@ -107,7 +101,7 @@ export function totalClaimed({ claimed, accepted }: ContractRow): string {
 }
 
 export interface PeerTransfer {
-  /** `striped` uses parallel connections; `single` is one stream, as with older versions. */
+  /** `striped` uses parallel connections; `single` is one stream. */
   readonly transport: 'striped' | 'single'
   readonly connections: number
   readonly bytesPerSecond: number
@@ -171,8 +165,7 @@ export interface FederationResponse {
   readonly founder: string
   /** Number of entries in the local ledger. */
   readonly entries: number
-  /** COMPAT(0.4) Absent up to version 0.4.0. */
-  readonly governance?: GovernanceView
+  readonly governance: GovernanceView
   /** The federation's policy. Absent until a policy is set. */
   readonly policy?: {
     readonly version: number

@@ -3,8 +3,7 @@
 export interface LedgerSummary {
   readonly site: string
   readonly federation: string
-  /** COMPAT(0.3) Absent if the daemon runs version 0.3.0 or earlier. */
-  readonly federationName?: string
+  readonly federationName: string
   readonly entries: number
   readonly rootHash: string
   readonly pairs: readonly {

@@ -126,7 +126,7 @@ export interface PreflightNote {
  */
 export type HomeAccess = 'view' | 'plain' | 'sandbox' | 'none'
 
-/** What a client must know to plan the files of a job. */
+/** What a client must know to plan the files of a job. Without a daemon, it has only the required fields. */
 export interface SharePolicy {
   readonly site: SiteName
   /** The value of `scheduler.kind`. Only a client without a daemon omits it. */
@@ -137,42 +137,27 @@ export interface SharePolicy {
 
   /** Whether one of the job's sites has the ability `roots`. */
   readonly isOffered: boolean
-  /** [INHERIT-9] COMPAT(0.4) Absent in version 0.4.0. */
-  readonly replacesInputs?: true
-  /** [MISS-2] COMPAT(0.4) Absent in version 0.4.0. */
-  readonly checksFiles?: true
-  /** COMPAT(0.5) Absent in version 0.5.0, which cannot select the hosts that keep a full record. */
-  readonly validatesRuns?: true
-  /** [HOST-6] COMPAT(0.6) Absent up to version 0.6.0. */
-  readonly repeatsSpoiledRuns?: true
   /** [MISS-10] The time limits of the sites and of the home's queues, in seconds. */
   readonly walltimeLimits?: readonly number[]
-  /** [NATIVE-17] COMPAT(0.6) Those of the other sites that the job may use. Absent up to version 0.6.0. */
+  /** [NATIVE-17] Those of the other sites that the job may use. */
   readonly siblingLimits?: readonly SiblingLimit[]
   /** Set if `accounts.in_place` is, and tasks at the home can see the site's files. */
   readonly inPlace?: true
-  /** [PLATFORM-7] [PLATFORM-8] COMPAT(0.4) Absent in version 0.4.0, which also rejects `software` in the request. */
-  readonly matchesSoftware?: true
   /** Names a part of the requested `software` that the home lacks, and a site that has all of it. */
   readonly softwareElsewhere?: string
   /** Set if the job may run at no other member of the federation. */
   readonly isAlone?: true
-  /** COMPAT(0.4) The values of `staging.spool_max` and `staging.share_max`. Absent in version 0.4.0. */
+  /** The values of `staging.spool_max` and `staging.share_max`. */
   readonly spoolBytesMax?: number
   readonly shareBytesMax?: number
-  /** [SPACE-3] COMPAT(0.5) Absent up to version 0.5.0, and if `staging.share_max` is a size. */
+  /** [SPACE-3] Absent if `staging.share_max` is a size. */
   readonly namedBytesMax?: number
-  /** [VAR-11] COMPAT(0.5) The `MpiDefault` of the home's Slurm. Absent up to version 0.5.0. */
+  /** [VAR-11] The `MpiDefault` of the home's Slurm. */
   readonly mpiDefault?: string
-  /** [SOFT-1] COMPAT(0.5) Absent up to version 0.5.0. */
+  /** [SOFT-1] */
   readonly software?: SoftwarePolicy
-  /** [FACT-2] COMPAT(0.5) Absent up to version 0.5.0. */
+  /** [FACT-2] */
   readonly facts?: HomeFacts
-  /**
-   * [ROOT-7] COMPAT(0.5) Whether the job may run at a site that mounts only archives. This field and the next
-   * are absent up to version 0.5.0.
-   */
-  readonly hasArchiveHosts?: boolean
   /** [ROOT-8] The site's mirrored data sets, each with some of the job's other sites that offer it. */
   readonly datasets?: readonly {
     readonly name: string

@@ -16,7 +16,7 @@ export interface ProjectHomeRow {
   readonly home: string
   /** Total of the slices that started in these months. Absent in this site's own row. */
   readonly granted?: string
-  /** Absent if the home has not reported, because it was unreachable or runs an older version. */
+  /** Absent if the home has not reported, because it was unreachable. */
   readonly spent?: string
   readonly users: readonly { readonly user: string; readonly spent: string }[]
 }
@@ -27,8 +27,7 @@ export interface ProjectHomesResponse {
   readonly homes: readonly ProjectHomeRow[]
   /** The sum of all known amounts. */
   readonly spent: string
-  /** Absent in responses of 0.3.0 and older. */
-  readonly usage?: ProjectUsage
+  readonly usage: ProjectUsage
   /** Set if the site hides the spending of other users. All amounts are then this user's. */
   readonly onlyUser?: string
 }
@@ -89,7 +88,7 @@ export interface MotionView {
   readonly excluded: readonly string[]
   /** The sites whose administrators have voted for it. */
   readonly votes: readonly string[]
-  /** The number of further votes that carried it, which 0.5.0 did not record. */
+  /** The number of further votes that carried it, whose sites are not recorded. */
   readonly votesUnrecorded?: number
   /** How it differs from the preceding policy. Absent for the first decision. */
   readonly changes?: readonly string[]

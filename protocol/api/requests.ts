@@ -43,7 +43,6 @@ export interface AskValues extends Record<JobAction, VerbResponse> {
   readonly why: WhyResponse
   readonly fetch: readonly ResultFile[]
   readonly peek: PeekResponse
-  readonly exec: ExecResponse
   readonly account: AccountResponse
   readonly claim: AccountResponse
 }
@@ -51,14 +50,6 @@ export interface AskValues extends Record<JobAction, VerbResponse> {
 export type PeekResponse =
   | { readonly kind: 'file'; readonly bytes: string; readonly size: number }
   | { readonly kind: 'directory'; readonly entries: string }
-
-export interface ExecResponse {
-  readonly bytes: string
-  /** Number of input bytes received. */
-  readonly taken: number
-  readonly over: number
-  readonly code: number
-}
 
 export interface Located {
   readonly site: string

@@ -293,7 +293,7 @@ export interface Routes {
   }
   'GET /v1/batch/changes': {
     query: { jobs?: List; agent?: string; since?: string; wait?: number }
-    /** COMPAT(0.5) `jobs` have changed. It is absent if they cannot be listed, and up to version 0.5.0. */
+    /** `jobs` have changed. It is absent if they cannot be listed. */
     response: { readonly at: string; readonly jobs?: readonly string[] }
   }
   'GET /v1/batch': {

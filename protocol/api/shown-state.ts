@@ -44,15 +44,11 @@ export function stateText(state: JobStateName | TaskRow['state'] | ShownState): 
 }
 
 /** In the API, a job is active from its first award to its end, even while no task runs. */
-export function shownState(
-  job: JobSummary & { readonly taskRows?: readonly TaskRow[] },
-): ShownState {
-  const { state, tasks, wait, rental, taskRows = [] } = job
+export function shownState(job: JobSummary): ShownState {
+  const { state, tasks, wait, rental } = job
   if (state === 'active') {
     if (tasks.running > 0) {
-      // An older daemon sends only the rows.
-      const suspended = taskRows.filter((row) => row.state === 'suspended')
-      return (job.tasksSuspended ?? suspended.length) === tasks.running ? 'suspended' : 'running'
+      return job.tasksSuspended === tasks.running ? 'suspended' : 'running'
     }
     if (tasks.returning > 0) return 'returning'
     if (tasks.queued > (job.tasksHeld ?? 0))

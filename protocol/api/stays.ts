@@ -51,5 +51,5 @@ export interface StaysResponse {
   readonly omittedRows: number
 }
 
-/** `advice` tells the owner of a quoted job what to change. COMPAT(0.6) Earlier daemons have none. */
+/** `advice` tells the owner of a quoted job what to change. */
 export type AdvisedCause = StayCause & { readonly advice?: string }

@@ -46,7 +46,7 @@ export interface SystemLayer {
   readonly hasMpi: boolean
   /** The first 1,000 paths for each reason. */
   readonly omitted: Readonly<Partial<Record<OmissionReason, readonly string[]>>>
-  /** COMPAT(0.6) Both are absent from a layer whose files were not compared with the packages. */
+  /** Both are absent from a layer whose files were not compared with the packages. */
   readonly chosen?: SystemChoices
   readonly unchosen?: SystemChoices
   /** Why jobs no longer take it along. */

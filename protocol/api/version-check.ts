@@ -10,6 +10,8 @@ export const versionHeader = 'gridnode-version'
 /** Replaces the program's version in a request that must work during an upgrade. */
 export const anyVersion = '*'
 
+const ownHeaders = [versionHeader, streamErrorHeader, 'x-gridnode-user']
+
 type Headers = Readonly<Record<string, unknown>>
 
 export interface Versions {
@@ -24,7 +26,7 @@ export function versionRefusal(
 ): { readonly reason: 'other_version' | 'stopping'; readonly detail: string } | undefined {
   const stated = headers[versionHeader]
   const program = typeof stated === 'string' ? stated : undefined
-  const isOwnProgram = program !== undefined || streamErrorHeader in headers
+  const isOwnProgram = ownHeaders.some((name) => name in headers)
   const detail = isOwnProgram ? versionConflict({ program, daemon }) : undefined
   if (detail === undefined) return undefined
   // A program that states no version takes an unknown code for a final rejection of its work, but

@@ -12,7 +12,9 @@ import { stripVTControlCharacters } from 'node:util'
 import type { Keyboard, Sink, Terminal } from '../../cli/base/terminal.ts'
 import { runGridnode } from '../../cli/main.ts'
 import { certificateOf } from '../../node/http/certificate.ts'
+import { version } from '../../node/system/version.ts'
 import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
+import { versionHeader } from '../../protocol/api/version-check.ts'
 import { keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import { formatRemoteSite, remoteSiteFile } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
@@ -55,7 +57,7 @@ export async function fixtureNode(
   const asked: Asked[] = []
   const chunks = new Map<string, Buffer>()
   const listener: Listener = (request, response) =>
-    void answer(request, response, { routes, asked, chunks })
+    void answer(request, asDaemon(response), { routes, asked, chunks })
   const server = isRemoteRun
     ? await listenRemotely(directory, listener, routes['GET /v1/info'] !== undefined)
     : await listenLocally(directory, listener)
@@ -65,6 +67,11 @@ export async function fixtureNode(
   }
   ctx.after(stop)
   return { directory, asked, chunks, stop }
+}
+
+/** States this version, without which commands reject a response. */
+export function asDaemon(response: ServerResponse): ServerResponse {
+  return response.setHeader(versionHeader, version)
 }
 
 type Listener = (request: IncomingMessage, response: ServerResponse) => void
@@ -84,6 +91,7 @@ async function listenRemotely(
   const [site, key] = ['a.example', keyPairFromSeed(new Uint8Array(32).fill(7))]
   const defaults = join(directory, siteDefaultsFile)
   const server = createTlsServer(certificateOf(site, key), (request, response) => {
+    asDaemon(response)
     if (request.url === '/v1/info' && !hasInfo) return void response.end('{"showsAllJobs":true}')
     if (request.url?.includes('/log/lines')) asLogLines(request, response)
     if (request.url !== '/v1/defaults') return listener(request, response)
@@ -118,13 +126,6 @@ interface Serving {
   readonly chunks: Map<string, Buffer>
 }
 
-/** Returns the signed job alone if the body adds only `numbered`. */
-function plainSubmission(text: string): string {
-  if (!text.includes('"numbered":1')) return text
-  const { numbered: _, ...body } = JSON.parse(text) as { job: string; numbered: 1 }
-  return Object.keys(body).length === 1 ? body.job : JSON.stringify(body)
-}
-
 async function answer(
   request: IncomingMessage,
   response: ServerResponse,
@@ -139,7 +140,7 @@ async function answer(
     path: url.pathname,
     query: Object.fromEntries(url.searchParams),
     body,
-    text: url.pathname === '/v1/jobs' ? plainSubmission(body.toString()) : body.toString(),
+    text: body.toString(),
   }
   serving.asked.push(asked)
   const route = serving.routes[`${asked.method} ${asked.path}`]

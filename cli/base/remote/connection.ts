@@ -70,7 +70,7 @@ export async function connectToAny(addresses: readonly string[], dial: Dial): Pr
 
 export async function connectTo(address: string, dial: Dial): Promise<Connection> {
   const parsed = parseRemoteAddress(address)
-  if (!parsed) throw failure('bad_site', `unsupported address '${address}'; upgrade gridnode`)
+  if (!parsed) throw failure('bad_site', `unsupported address '${address}'`)
   // A ticket is a secret.
   const shown = parsed.kind === 'tls' ? address.split('/')[0]! : address
   const timeout = AbortSignal.timeout(connectMs)

@@ -17,7 +17,7 @@ import { freshNonce } from '../../base/user-key.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByUniqueName } from '../../jobs/job-lookup.ts'
 import { selectRunningTask } from '../../jobs/select-task.ts'
-import { openSession, TooOld } from '../../jobs/session.ts'
+import { openSession } from '../../jobs/session.ts'
 import { recordDelivery, runOf, type Delivery } from '../../results/delivered-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords, type JobRecord } from '../../results/records.ts'
@@ -149,10 +149,6 @@ async function deliver(
     )
     return false
   } catch (error) {
-    if (error instanceof TooOld) {
-      const advice = "write the file with 'gridnode job exec --stdin'"
-      throw notDelivered('too_old', `${error.site} runs a version before 0.3.0; ${advice}`)
-    }
     throw signal.aborted ? notDelivered('conflict', 'the task has not confirmed it in time') : error
   }
 }

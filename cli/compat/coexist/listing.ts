@@ -3,7 +3,7 @@
 // Invariants: if gridnode has nothing to add or to hide, the scheduler's command runs unchanged. A
 // listing takes one request, which omits the jobs that only the scheduler answers for.
 
-import { placeholderMsMax, type BatchRow } from '../../../protocol/api/batch.ts'
+import { type BatchRow } from '../../../protocol/api/batch.ts'
 import { shownId } from '../../../protocol/base/decimal-id.ts'
 import {
   formatRanges,
@@ -12,7 +12,6 @@ import {
   type Ranges,
 } from '../../../protocol/base/ranges.ts'
 import { hasCode } from '../../base/failure.ts'
-import { userName } from '../../base/user-key.ts'
 import { readTasks } from '../../batch/job-ids.ts'
 import { findLines, type NarrowedContext } from '../../batch/rows.ts'
 import { askReal, capturing, print, runReal, type Call, type Output } from './call.ts'
@@ -56,9 +55,7 @@ export async function list(call: Call, listing: Listing): Promise<number> {
     return call.own({ ...call.context, ...known }, ownArgsFor(ids))
 
   const hidden: Hidden = { away: new Map(), names: new Set(), numbers: new Set() }
-  let hasRecent = false
   const onRecent = (rows: readonly BatchRow[]): void => {
-    hasRecent = true
     for (const row of rows) addPlaceholders(call, hidden, row)
   }
   const context = { ...ownContext(call), ...known, onRecent }
@@ -67,7 +64,6 @@ export async function list(call: Call, listing: Listing): Promise<number> {
   const withoutNoJobs = (text: string): string =>
     noJobs ? text.replace(new RegExp(`^.*(?:${noJobs.source}).*\\n?`, 'gm'), '') : text
   await print(call, { err: withoutNoJobs(own.err) })
-  if (ids.length === 0 && !hasRecent) await addRecentPlaceholders(call, hidden)
   if (ownTable.entries.length + hidden.away.size + hidden.names.size === 0) {
     return runReal(call, ids.length === 0 ? call.args : argsFor(realIds), own.code)
   }
@@ -126,16 +122,6 @@ function addPlaceholders(call: Call, hidden: Hidden, row: BatchRow): void {
   if (row.native?.isByPosition && !call.context.terminal.credentials) hidden.numbers.add(id)
   const tasks = awayOf(call, row)
   if (tasks && tasks.length > 0) hidden.away.set(id, { tasks, row })
-}
-
-/** COMPAT(0.6) A daemon up to version 0.6.0 needs a second request for them. */
-async function addRecentPlaceholders(call: Call, hidden: Hidden): Promise<void> {
-  const { terminal } = call.context
-  if (terminal.credentials) return
-  const since = terminal.nowEpochMs() - placeholderMsMax
-  const { lines } = await findLines(call.context, { state: 'all', user: userName(terminal), since })
-  // An unfinished job may have changed since gridnode's lines were listed.
-  for (const { row } of lines) if (row.endedEpochMs) addPlaceholders(call, hidden, row)
 }
 
 /** A table truncates a name at its end, or in LSF at its start, and may mark that with `*`. */

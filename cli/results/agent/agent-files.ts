@@ -24,7 +24,6 @@ export function agentFiles({ terminal, directory }: AgentPlace, loginNode = logi
   const path = (suffix: string): string => join(own, `${name}.${suffix}`)
   return {
     name,
-    /** Earlier versions use the same lock. */
     lock: join(locks, name),
     log: path('log'),
     errors: path('errors'),

@@ -97,7 +97,7 @@ export function checkOfSubmission(
     required: false,
     moved,
     full: true,
-    stops: mayStop(planned.policy, options),
+    stops: mayStop(options),
   })
   return {
     handling,
@@ -126,7 +126,7 @@ function executablesOf({ manifest, chunks }: PreparedJob['snapshot']): string[] 
   })
 }
 
-/** A leak checker fails only at the end of a run, which a host of 0.6.0 would not have repeated. */
+/** A leak checker fails only at the end of a run, so its failure would cost a whole run. */
 function checksLeaks(programs: readonly string[]): boolean {
   return programs
     .slice(0, programsMax)

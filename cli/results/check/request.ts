@@ -3,7 +3,6 @@
 
 import { basename } from 'node:path'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
-import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import type { PlanFacts } from '../../../protocol/handling/job-facts.ts'
 import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -75,8 +74,8 @@ export function planFactsOf(planned: JobShare): PlanFacts {
 }
 
 /** [HOST-6] */
-export function mayStop(policy: SharePolicy, { rerun }: JobOptions): boolean {
-  return policy.repeatsSpoiledRuns === true && rerun !== false
+export function mayStop({ rerun }: JobOptions): boolean {
+  return rerun !== false
 }
 
 /** Returns the plan with the request for the lookups, and what the check will need. */
@@ -119,14 +118,9 @@ export function withCheck(
     draft.selection.withheld.some(
       (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
     )
-  const needsRecord =
-    mayReturn &&
-    !isSentAway &&
-    !options.sites?.length &&
-    !draft.hasDeclaredInputs &&
-    planned.policy.validatesRuns === true
+  const needsRecord = mayReturn && !isSentAway && !options.sites?.length && !draft.hasDeclaredInputs
   const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && mayReturn)]
-  const stops = mayStop(planned.policy, options)
+  const stops = mayStop(options)
   const request = checkVariable({ home: true, waits, required, full: true, stops })
   const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
   const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)

@@ -204,8 +204,7 @@ async function listOne(visit: Visit, directory: string) {
     const { isBinary = false, readEpochMs = 0 } = known ?? {}
     survey.files.set(path, { ...seen, isChanging: known !== undefined, isBinary, readEpochMs })
   }
-  // COMPAT(0.6) A host's overlay marks a deleted input with a device.
-  const names = entries?.flatMap(({ name, kind }) => (kind === 'other' ? [] : name))
+  const names = entries?.map(({ name }) => name)
   return { count: entries?.length ?? 0, names: names && new Set(names), directories }
 }
 

@@ -11,7 +11,6 @@ import { nameOf, type PlacedInput } from '../inputs.ts'
 import type { Work } from '../job-script.ts'
 import { statusOf } from '../local-paths.ts'
 import { printNote } from '../notes.ts'
-import { requireSupport } from '../preflight.ts'
 import type { ResolvedData } from './data-summary.ts'
 import type { DataRequest } from './resolve-data.ts'
 
@@ -62,17 +61,9 @@ export async function resolveInputs(
   if (inputs.length === 0 && each === undefined && image === undefined && !outTo) {
     return { options, local }
   }
-  await requireSupport(context, 'acceptsData', 'images, remote inputs or per-task inputs')
-  const { resolveData, newerFeatureOf } = await import('./resolve-data.ts')
+  const { resolveData } = await import('./resolve-data.ts')
   const architectures = () => offeredArchitectures(context)
   const data = await resolveData(terminal, { architectures, ...request, inputs })
-  const feature = newerFeatureOf(data)
-  try {
-    if (feature) await requireSupport(context, 'acceptsImageUrls', feature)
-  } catch (error) {
-    data.localImage?.close()
-    throw error
-  }
   for (const text of data.notes) await printNote(terminal, text)
   const array = data.list.each && { tasks: [[0, data.list.each.length - 1] as const], atOnce: 0 }
   return {

@@ -5,7 +5,6 @@ import { setMaxListeners } from 'node:events'
 import { isAbsolute, normalize, resolve } from 'node:path'
 import { openHttpClient } from '../../../node/data/client.ts'
 import { DataError } from '../../../node/data/interface.ts'
-import { identityTokenUser } from '../../../node/data/registry-token.ts'
 import { resolveImage, type DocumentCache } from '../../../node/data/registry.ts'
 import { openRetries, type Retries } from '../../../node/data/retries.ts'
 import { recordingOrigins } from '../../../node/data/small-response.ts'
@@ -47,7 +46,6 @@ import { openLocalImage } from './local-image.ts'
 import { resolveImageUrl, resolveOutTo, resolveUrl } from './remote-inputs.ts'
 import { checkEntries, type PlacedSource, type Resolver } from './resolver.ts'
 import { resolveS3Pattern } from './s3-inputs.ts'
-import { shortNameEntries } from './short-names.ts'
 
 export interface DataRequest {
   readonly options: JobOptions
@@ -104,9 +102,6 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   }
   try {
     const each = options.each === undefined ? undefined : await addEach(state, options.each)
-    const { script, args = [] } = request
-    const job = { script, args, outputs: options.outputs ?? [], directory: terminal.cwd }
-    const shortNames = each ? shortNameEntries(state.entries, each, job) : []
     const tasks = options.array
       ? [...rangesValues(options.array.tasks)]
       : each?.map((_, task) => task)
@@ -117,12 +112,11 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
       options.image === undefined ? {} : await imageOf(state, options.image)
     return {
       list: {
-        entries: [...state.entries, ...shortNames],
+        entries: state.entries,
         ...(each && { each }),
         ...(listed && { image: listed }),
         ...(state.readOnly.length > 0 && { read_only: state.readOnly }),
       },
-      optionalEntries: shortNames.length,
       local: state.local,
       ...image,
       outTo,
@@ -138,16 +132,6 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
     client.close()
     state.line.clear()
   }
-}
-
-/** COMPAT(0.3) Names a feature of the job that a daemon of version 0.3.0 lacks. */
-export function newerFeatureOf({ list, secrets }: ResolvedData): string | undefined {
-  if (list.image?.kind === 'url') return 'image files on a server, only downloaded ones'
-  if (secrets.some((one) => one.kind === 's3' && one.requester_pays)) return 'payer=requester'
-  const hasToken = secrets.some(
-    (one) => one.kind === 'registry' && one.username === identityTokenUser,
-  )
-  return hasToken ? 'registry logins with an identity token' : undefined
 }
 
 function checkOptions(options: JobOptions): void {

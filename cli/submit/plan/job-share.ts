@@ -24,7 +24,6 @@ import {
 } from '../../../protocol/scripts/node-selection.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
-import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { NamedPath } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
@@ -167,7 +166,6 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     storage: storageDirectories(terminal),
     ...sizeLimitsOf(terminal, policy),
     spoolBytesMax: policy.spoolBytesMax,
-    hasArchiveHosts: policy.hasArchiveHosts,
     datasets: datasetsOf(policy),
     missedPaths: request.missedPaths ?? [],
     isArray: options.array !== undefined,
@@ -244,9 +242,8 @@ function seesOwnHome({ runsAsUser, homeAccess }: PlanRequest): boolean {
 /** Plans the job's paths, and adds its other reasons to stay. */
 function draftOf(given: PlanRequest, job: Decided): Draft {
   const { request, terminal, env, scanned, policy, startup, names, selection, setup } = job
-  const { top, sends, rules, scan } = given
+  const { top, sends, rules } = given
   const { options } = request
-  const hasImage = options.image !== undefined
   const { licensedPaths = [] } = policy.software ?? {}
   const draft = planShare(given)
   const spellsDirectory = sends !== 'directory' && namesDirectory(scanned, request)
@@ -272,8 +269,6 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
       cause: { code: 'unsent_file' },
     })
   }
-  const [repository] = policy.matchesSoftware || hasImage ? [] : requiredRepositories(scan)
-  if (repository) keepAtHome(draft, { text: `other sites may lack /cvmfs/${repository}` })
   addCoordination(draft, options)
   // Any other job is not planned if it has such a reason.
   if (!mayRunInPlace(given.handling))

@@ -7,14 +7,13 @@ import type { ScannedWork } from './scan-work.ts'
 
 /** Returns the variable, unless the job has it already, or its home does not run Slurm. */
 export function mpiVariables(
-  { script, options, inheritsEnvironment, sends }: ScannedWork & { readonly sends: string },
+  { options, inheritsEnvironment, sends }: ScannedWork & { readonly sends: string },
   { mpiDefault }: SharePolicy,
   env: Terminal['env'],
 ): { name: string; value: string }[] {
   if (sends !== 'directory') return []
   const isNamed = options.environment?.some(({ name }) => name === mpiTypeVariable)
-  // COMPAT(0.5) Up to version 0.5.0, a host's srun ignores the script's value if the job has one.
-  if (isNamed || new RegExp(`\\b${mpiTypeVariable}=`).test(script)) return []
+  if (isNamed) return []
   const value = (inheritsEnvironment && env[mpiTypeVariable]) || mpiDefault
   return value ? [{ name: mpiTypeVariable, value }] : []
 }

@@ -7,7 +7,6 @@ import {
   siteBytesVariable,
   siteLayersVariable,
 } from '../../../protocol/rules/jobs/carried-fields.ts'
-import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   archiveIdOf,
@@ -120,19 +119,8 @@ export async function sendLayers(
   }
 }
 
-/** [ROOT-7] COMPAT A released site cannot run a job that needs a full record or its home's software anyway. */
-function splitOf({ layers, options, share, draft }: JobShare): SplitLayer[] {
-  const { hasArchiveHosts, selection } = draft
-  const whole = layers.map((rest) => ({ rest, files: [] }))
-  if (hasArchiveHosts === undefined) return whole
-  const environment = options.environment?.map(({ name, value = '' }) => ({ name, value })) ?? []
-  const check = checkOf({ environment, seen_at: share.root })
-  const excludesThem =
-    (check?.full && check.required && !options.sites?.length) ||
-    options.place === 'home' ||
-    options.platform?.software !== undefined ||
-    layers.some(({ dataset }) => dataset)
-  if (hasArchiveHosts && !excludesThem) return whole
+/** [ROOT-7] */
+function splitOf({ layers, draft: { selection } }: JobShare): SplitLayer[] {
   return splitLayers(layers, selection.files.size + selection.directories.size)
 }
 

@@ -72,16 +72,14 @@ export async function planSubmitShare(
 async function planFiles(context: Context, work: Work, inputs: SubmitInputs): Promise<JobShare> {
   const { options } = inputs
   if (!options.dependencies) return planWithout(context, work, inputs, () => false)
-  const { replacesInputs, site } = inputs.policy
-  const complete = replacesInputs && (await planDependent(context, work, inputs))
+  const { site } = inputs.policy
+  const complete = site !== '' && (await planDependent(context, work, inputs))
   if (complete) return complete
   // An old copy of a large result must not prevent the job.
   const reduced = await planWithout(context, work, inputs, () => true)
   if (site === '') return reduced
   reduced.draft.warnings.push({
-    text:
-      'the files of the current directory are not sent with this dependent job, because ' +
-      (replacesInputs ? 'they are too large' : 'the daemon runs an older version'),
+    text: 'the files of the current directory are not sent with this dependent job, because they are too large',
     advice: 'add those that it does not inherit with --in',
   })
   return reduced

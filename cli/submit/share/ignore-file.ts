@@ -1,6 +1,6 @@
 // Reads the pattern files `.gridnodeignore` and `.gridnoderesults`.
-// They follow gitignore(5), including files in subdirectories, with two differences for
-// compatibility with earlier versions: whitespace around a line is trimmed, and a pattern with
+// They follow gitignore(5), including files in subdirectories, with two differences that keep a
+// private file from being sent by mistake: whitespace around a line is trimmed, and a pattern with
 // brackets also matches a name that contains them literally.
 //
 // Invariant: a file with an invalid line is rejected, never partially applied.

@@ -38,7 +38,7 @@ interface PackedChanges {
 }
 
 export interface PackedLayer extends Uploaded, BinaryNeeds {
-  /** COMPAT(0.4) Absent in what version 0.4.0 has cached. */
+  /** Absent if the layer has no history. */
   readonly changes?: readonly PackedChanges[]
 }
 

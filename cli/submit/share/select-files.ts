@@ -2,8 +2,8 @@
 // modify the directory concurrently, so a file that disappears is skipped.
 //
 // Invariants: the cost of a walk is bounded by its limits, whatever the size of the directory.
-// Links are preserved; for older hosts, targets inside the part are also selected as copies. Every
-// omitted path is listed, unless the user's pattern files exclude it.
+// Links are preserved; a gateway site has none, so targets inside the part are also selected as copies.
+// Every omitted path is listed, unless the user's pattern files exclude it.
 
 import { lstatSync, opendirSync, statSync, type BigIntStats, type Dirent } from 'node:fs'
 import { basename, dirname } from 'node:path'

@@ -57,7 +57,6 @@ export interface PlanRequest {
   readonly exportedSoftware: readonly string[]
   /** [SOFT-1] The layers that the site's daemon provides. */
   readonly siteLayers?: readonly ListedLayer[]
-  readonly hasArchiveHosts?: SharePolicy['hasArchiveHosts']
   /** [ROOT-8] With real paths, the longest first. */
   readonly datasets?: readonly Dataset[]
   /** The paths in them that earlier jobs of the script have missed. */

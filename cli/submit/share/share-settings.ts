@@ -8,7 +8,7 @@ import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rul
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { readShare, type ShareOption } from '../../../protocol/scripts/options/share-option.ts'
 import type { Context } from '../../base/command.ts'
-import { CommandFailure, usageFailure } from '../../base/failure.ts'
+import { isUnreachable, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { userName } from '../../base/user-key.ts'
 import { resolveLinks, statusOf, type PassedLink } from '../local-paths.ts'
@@ -83,18 +83,13 @@ export async function sharePolicy(
       },
     })
   } catch (error) {
-    // An older daemon has no roots. `explain` needs no daemon, and a submission fails later without one.
-    const code = error instanceof CommandFailure ? error.code : ''
-    if (code !== 'not_found' && code !== 'unreachable') throw error
-    const isOffered = code === 'unreachable'
+    // `explain` needs no daemon, and a submission fails later without one.
+    if (!isUnreachable(error)) throw error
     return {
       site: '' as SharePolicy['site'],
-      // An older daemon applies no node selection.
-      ...(code === 'not_found' && { scheduler: 'none' }),
-      ...(code === 'unreachable' && { matchesSoftware: true }),
       homeAccess: 'none',
       account: '',
-      isOffered,
+      isOffered: true,
       noExport: [],
       exportedSoftware: [],
     }

@@ -13,10 +13,7 @@ interface Script {
   readonly options: JobOptions
 }
 
-/**
- * Returns a clause such as "the site lacks the module fftw/3.3, which b.example has". Call it only
- * for a daemon with `SharePolicy.matchesSoftware`.
- */
+/** Returns a clause such as "the site lacks the module fftw/3.3, which b.example has". */
 export async function softwareOnlyElsewhere(
   context: Context,
   job: Script,

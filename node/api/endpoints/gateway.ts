@@ -21,7 +21,7 @@ export const gatewayEndpoints = [
   endpoint('GET /v1/gateway', access, noParams, async ({ gateway, networkKey }, _, { via }) => {
     const { site, key } = gateway.address()
     return gateway.isEnabled || via === 'socket'
-      ? ok({ site, key, version, certificate: authorityOf(site, networkKey) })
+      ? ok({ site, key, version, certificate: await authorityOf(site, networkKey) })
       : refuse(noRemote(site))
   }),
 

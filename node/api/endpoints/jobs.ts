@@ -136,7 +136,7 @@ export const jobEndpoints = [
       if ('job' in submitted) {
         return submit(
           { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) },
-          { ...submitted, isEarlierClient: !submitted.numbered && caller.via !== 'browser' },
+          submitted,
         )
       }
       const bearer = bearerOf(caller)

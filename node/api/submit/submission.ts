@@ -63,15 +63,13 @@ export interface Submitted {
   /** A signed request with the owner's constraints, which apply from the first round [JOB-13]. */
   readonly alter?: string
   readonly secrets?: readonly Secret[]
-  /** The client would print the job's long decimal id, and name output files by it. */
-  readonly isEarlierClient?: boolean
   /** [OWNER-3] */
   readonly variables?: string
 }
 
 export async function submit(
   parts: SubmissionParts,
-  { job: note, alter, secrets = [], isEarlierClient, variables }: Submitted,
+  { job: note, alter, secrets = [], variables }: Submitted,
   inScheduler?: Pick<EventOf<'jobSubmitted'>, 'native' | 'proxy' | 'number' | 'firstTaskNumber'>,
 ): Reply<SubmitResponse> {
   const { loop, chunks, uploads, watchers, viewer } = parts
@@ -110,7 +108,6 @@ export async function submit(
       job: job.value,
       ...(pieces && { pieces }),
       ...inScheduler,
-      ...(isEarlierClient && document.dialect && { isUnnumbered: true }),
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
     })

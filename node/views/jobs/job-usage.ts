@@ -59,7 +59,7 @@ export function adviceLineOf(tables: Tables, id: JobId): string {
   return adviceLine({ cores, gpus, memoryMib, walltimeSeconds, usage })
 }
 
-/** Returns no rows for free work, and for contracts that an older version has opened. */
+/** Returns no rows for free work, and for a contract without stored prices. */
 export function chargesOf(
   tables: Tables,
   { prices, charged = noUsage, tranches, allocated, committed, ceded }: HomeContract,

@@ -150,7 +150,7 @@ export async function resultTree(
 
 /** Returns the inputs of a task, unless they are those of the signed job. */
 export async function givenTo(parts: TreeParts, task: HomeTask): Promise<Manifest | undefined> {
-  // COMPAT(0.4) A command of version 0.4.0 would delete every file that it has sent and does not find here.
+  // A task in place has got no files, so none can be missing from its results.
   if (task.inPlace) return emptyManifest
   const inherited = firstInputs(viewOf(parts.tables), task)
   return inherited && (await loadTree(parts.chunks, inherited)).manifest

@@ -58,7 +58,7 @@ export interface History {
 
 export const historyName = 'history'
 const rowsMax = 64
-/** These rows follow the site rows. Older versions do not read them. */
+/** These rows follow the site rows. */
 const ownRows = [rowsMax, rowsMax + 1] as const
 const firstMs = 15_000
 

@@ -60,12 +60,8 @@ function zoneFields(
   }
 }
 
-/** Older sites do not state what set their factor, but the load never lowers a price. */
 function isByProgram(offer: ClusterOffer, factorPermille: number): boolean {
-  return (
-    factorPermille < 1_000 ||
-    (offer.factor_by_program === 1 && factorPermille === offer.factor_permille)
-  )
+  return offer.factor_by_program === 1 && factorPermille === offer.factor_permille
 }
 
 export function rentalFields({ rentals }: ClusterOffer): Pick<PricesResponse, 'rentals'> {

@@ -33,7 +33,7 @@ export const jobMetrics = named(
         tasks: integer(),
         reason: code(
           ['unsupported', 'unreachable', 'unmeasured'],
-          'The host runs an older version, did not respond in time, or has no sample.',
+          'The host did not respond in time, or has no sample.',
         ),
       }),
       'Queried tasks without metrics.',

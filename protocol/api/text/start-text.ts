@@ -32,7 +32,7 @@ export function startText(
     long_queue: 'unknown: too many tasks are ahead of it for an estimate',
     blocked: 'unknown until the reason above is resolved',
   } satisfies Record<StartEstimate['basis'], string>
-  // A newer home may send another basis.
+  // The basis may come from another site.
   return Object.hasOwn(texts, basis) ? texts[basis]! : 'unknown'
 }
 

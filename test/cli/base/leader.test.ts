@@ -11,6 +11,7 @@ import { processTerminal } from '../../../cli/base/terminal.ts'
 import { machineLabel } from '../../../node/site/failover/token-name.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 import { rawClient } from '../../raw-client.ts'
+import { asDaemon } from '../fixture-node.ts'
 
 const t = suite('commands during daemon failover')
 
@@ -32,7 +33,7 @@ async function outcome(ctx: Context, situation: Situation): Promise<string> {
   writeFileSync(token(0), '')
   writeFileSync(join(directory, 'gridnode.toml'), '[site]\nname = "a.example"\n')
   if (hasStandby) writeFileSync(join(directory, 'standby'), '')
-  const server = createServer((_, response) => response.end('"ok"'))
+  const server = createServer((_, response) => asDaemon(response).end('"ok"'))
   ctx.after(() => server.close())
   const [real, startEpochMs] = [processTerminal(), Date.now()]
   let [sleptMs, beat, printed] = [0, 0, '']

@@ -8,6 +8,7 @@ import { siteClient } from '../../../cli/base/client.ts'
 import { unreachable } from '../../../cli/base/failure.ts'
 import { processTerminal } from '../../../cli/base/terminal.ts'
 import { assert, suite, type Context } from '../../harness.ts'
+import { asDaemon } from '../fixture-node.ts'
 
 const t = suite('reconnection of commands to the daemon')
 const limitMs = 30 * 60_000
@@ -33,7 +34,7 @@ function openSite(ctx: Context, onSleep: () => unknown = () => {}) {
     const server = createServer((_, response) => {
       const code = responses.shift()
       if (code === 'cut') response.destroy()
-      else if (code === 'ok') response.end('"ok"')
+      else if (code === 'ok') asDaemon(response).end('"ok"')
       else response.writeHead(503).end(JSON.stringify({ error: { code, message: code } }))
     })
     ctx.after(() => server.close())

@@ -21,6 +21,7 @@ const well: HealthResponse = {
   state: 'ok',
   peersUp: 2,
   peersKnown: 3,
+  holding: [],
   findings: [
     {
       check: 'drained',

@@ -20,7 +20,7 @@ async function sentAfter(ctx: TestContext, missed: readonly string[]): Promise<s
     '~/out/last.pt': large,
     '~/out/patients/scan': large,
   }
-  const bench = await shareBench(ctx, layout, { checksFiles: true, noExport: ['~/out/patients'] })
+  const bench = await shareBench(ctx, layout, { noExport: ['~/out/patients'] })
   const { env, cwd, node } = bench.rig
   const context = { terminal: { env, cwd, nowEpochMs: Date.now }, directory: node.directory }
   rememberMisses(

@@ -17,8 +17,6 @@ export interface Outdated {
   readonly paths: readonly string[]
   /** Those that were added or removed, except the standard output and error of jobs. */
   readonly entries: readonly string[]
-  /** COMPAT(0.5) Version 0.5.0 reads this subset of `entries` after a downgrade. */
-  readonly matches: readonly string[]
 }
 
 export interface SentJob {

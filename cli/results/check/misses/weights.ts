@@ -45,7 +45,7 @@ function isHomeOfJobAccount(path: string, { rules, pathsOf }: TaskView): boolean
 /** The task has created the cache again, so it did not depend on the copy here. */
 function isRefilled(path: string, { pathsOf }: TaskView): boolean {
   if (pathsOf('created').has(path) || pathsOf('written').has(path)) return true
-  // COMPAT(0.5) The record of version 0.5.0 has no written files.
+  // Only a full record lists the written files.
   return (
     pathsOf('full').size === 0 &&
     ancestorsOf(path).some((one) => pathsOf('created').has(one) && !one.endsWith('/.cache'))

@@ -95,13 +95,7 @@ export async function requestRerun(
   { text, isSent, ...others }: { text: string; isSent: boolean } & Pick<Checked, 'fails'>,
 ): Promise<boolean> {
   const checked = { task, miss: asDetail(text), ...(isSent && { is_sent: 1 }) }
-  const reported = updateNative(context, row.job, { checked: { ...checked, ...others } }).catch(
-    (error: unknown) => {
-      // COMPAT(0.5) A daemon of version 0.5.0 does not know `fails`.
-      if (!hasCode(error, 'malformed')) throw error
-      return updateNative(context, row.job, { checked })
-    },
-  )
+  const reported = updateNative(context, row.job, { checked: { ...checked, ...others } })
   if (!(await reported.then(() => true, unlessRefused))) return false
   const what = row.array ? `task ${task} of job ${shownId(row)}` : `job ${shownId(row)}`
   const how = isSent ? 'with other inputs' : 'here'

@@ -174,7 +174,7 @@ function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
   // The file is new, or the source of a hard link.
   if (uses.has(location, 'opened', 'deleted') && uses.has(location, 'written')) return true
   return [location, ...ancestorsOf(location)].some(
-    // COMPAT(0.6) On a host's overlay, mv copies a directory.
+    // Between file systems, mv copies and then deletes.
     (one) => uses.has(one, 'deleted') && uses.has(one, 'opened', 'listed'),
   )
 }

@@ -67,7 +67,7 @@ export function homeNames(
           own.map(({ type }) => type),
         )
       : undefined
-  // COMPAT Prices, routes and released sites know only a model's name, so one that loses no site is best.
+  // Prices and routes know only a model's name, so one that loses no site is best.
   const named = gpuModel === undefined && mayStay ? [] : requestsFor(gpus, facts)
   const best = named.find(
     (one) =>

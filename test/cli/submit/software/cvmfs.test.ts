@@ -8,7 +8,7 @@ import { shareBench } from '../share/share-bench.ts'
 const t = suite('CVMFS repositories')
 
 t('[PLATFORM-7] a job requires its repositories instead of their modules', async (ctx) => {
-  const { wrap, rig } = await shareBench(ctx, {}, { matchesSoftware: true })
+  const { wrap, rig } = await shareBench(ctx, {})
   for (const [script, cvmfs, modules] of [
     ['module load gcc; source /cvmfs/stack/init; module load fftw', ['stack'], ['gcc']],
     ['module use /cvmfs/a.org/modules; module load fftw', ['a.org'], []],
