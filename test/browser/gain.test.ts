@@ -4,11 +4,20 @@ import { join } from 'node:path'
 import { dayOf, writeStored } from '../../node/home/gain/daily-totals.ts'
 import { dayMs } from '../../protocol/base/units.ts'
 import { openFederation } from '../e2e/federation.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, eventually, suite } from '../harness.ts'
 import { openChromium } from './rig/browser.ts'
 import { hasNoFaults, openConsole } from './rig/open-console.ts'
 
 const t = suite('the console: the gain')
+
+/** Whether the canvas fills the chart, and has a pixel of the first line's color in this theme. */
+const isChartCurrent = `(() => {
+  const [chart, canvas, sample] = ['', 'canvas', '.c0'].map((one) => document.querySelector('.chart ' + one))
+  const { data } = canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height)
+  const color = getComputedStyle(sample).color.match(/\\d+/g).map(Number)
+  return canvas.clientWidth === chart.clientWidth &&
+    data.some((_, at) => at % 4 === 0 && color.every((level, part) => data[at + part] === level))
+})()`
 
 t(
   'the Overview page plots the site for an administrator, and only their jobs for a user',
@@ -81,8 +90,14 @@ t(
       ] as const) {
         await page.emulateMedia({ colorScheme })
         await page.setViewportSize({ width, height: 800 })
+        await eventually(() => page.evaluate<boolean>(isChartCurrent))
         await hasNoFaults(page)
       }
+      await page.emulateMedia({ media: 'print' })
+      await eventually(() => page.evaluate<boolean>(isChartCurrent))
+      await page.emulateMedia({ media: 'screen' })
+      await page.evaluate(`document.documentElement.dataset.colours = 'light'`)
+      await eventually(() => page.evaluate<boolean>(isChartCurrent))
     }
   },
 )

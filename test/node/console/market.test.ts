@@ -1,12 +1,6 @@
-// Tests the price and load charts of several sites: the selection of sites, the layout of lines and
-// labels, and the same data as a table and as a CSV file.
+// Tests the price and load charts of several sites: the selection of sites, the gaps in lines, and the
+// same data as a table and as a CSV file.
 
-import {
-  chartShape,
-  roundUp,
-  shortNames,
-  spreadLabels,
-} from '../../../node/console/page/sites/chart-layout.ts'
 import {
   fittedRange,
   marketCsv,
@@ -14,6 +8,7 @@ import {
   periodOf,
   sitesShown,
   withCurrent,
+  withGaps,
   wonOfTen,
 } from '../../../node/console/page/sites/market-rows.ts'
 import type { OwnPoint } from '../../../protocol/api/console.ts'
@@ -83,11 +78,6 @@ t("a chart's last point is the site's current offer, and the time axis fits the 
     now,
   )
   assert.equal(range, { fromMs: day, untilMs: now })
-  const shape = { lines: [], most: 1, stepMs: minute, isNarrow: true, offsetMs: 0, letters: 1 }
-  assert.equal(
-    chartShape({ ...shape, ...range }).moments.map(({ epochMs }) => (epochMs - day) / minute),
-    [0, 5, 10],
-  )
   assert.equal(
     ['hours=1', 'days=14', 'days=3'].map((query) => periodOf(new URLSearchParams(query)).label),
     ['1 hour', '14 days', '2 days'],
@@ -120,42 +110,7 @@ t(
   },
 )
 
-t('line labels do not overlap, and stay inside the chart', () => {
-  const bounds = { least: 10, most: 160 }
-  assert.equal(spreadLabels([50, 50, 20], bounds), [50, 67, 20])
-  assert.equal(spreadLabels([160, 160, 159], bounds), [143, 160, 126])
-  assert.equal(spreadLabels([], bounds), [])
-  assert.equal(shortNames(['alder.example', 'arboretum.example'], 8), ['alder', 'arboret…'])
-  assert.equal(shortNames(['hpc.a.example', 'hpc.b.example'], 13), [
-    'hpc.a.example',
-    'hpc.b.example',
-  ])
-})
-
-t('a chart has a rounded scale, gaps for missing data, and ticks at whole days', () => {
-  assert.equal([0, 0.3, 1, 36, 72, 100, 101].map(roundUp), [1, 0.4, 1, 40, 80, 100, 200])
-  const points = [0, 1, 5].map((at) => ({ epochMs: 19_000 * day + at * hour, value: at }))
-  for (const isNarrow of [false, true]) {
-    const { lines, values, moments, left, right, bottom } = chartShape({
-      lines: [{ name: 'a', points }],
-      most: 10,
-      fromMs: 18_986 * day,
-      untilMs: 19_000 * day + 5 * hour,
-      stepMs: hour,
-      isNarrow,
-      offsetMs: hour,
-      letters: 5,
-    })
-    assert.equal(lines[0]!.path.replaceAll(/[\d. ]+/g, ''), 'MhLMh')
-    assert.equal(
-      values.map(({ value }) => value),
-      [0, 5, 10],
-    )
-    assert.equal(values[0]!.y, bottom)
-    assert.ok(
-      moments.length >= 2 &&
-        moments.every(({ epochMs, x }) => (epochMs + hour) % day === 0 && x >= left && x <= right),
-      'ticks are at local midnight',
-    )
-  }
+t('a line is interrupted where more than one sample is missing', () => {
+  const points = [0, 1, 3, 6].map((at) => ({ epochMs: at * hour, value: at }))
+  assert.equal(withGaps(points, hour), [[0, 1, 3, 4, 6].map((at) => at * hour), [0, 1, 3, null, 6]])
 })

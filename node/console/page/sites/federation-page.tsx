@@ -7,6 +7,7 @@ import type { Rendered } from '../shared/html.ts'
 import { Card, PageHeader, Stat, Stats } from '../shared/layout.tsx'
 import { percentText, totalOwed } from '../shared/limits.ts'
 import { useResponse } from '../shared/live.ts'
+import { useNarrow } from '../shared/narrow-screen.ts'
 import { linkTo } from '../shared/route.ts'
 import {
   labeled,
@@ -17,7 +18,6 @@ import {
   type SortedColumn,
 } from '../shared/sorted-table.tsx'
 import { Empty, Pending } from '../shared/status.tsx'
-import { useNarrow } from './chart.tsx'
 import { LinkBadge } from './connections.tsx'
 import { federationMap, nameMax, type MapNode } from './federation-map.ts'
 import {

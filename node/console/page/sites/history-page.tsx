@@ -13,7 +13,6 @@ import { useResponse } from '../shared/live.ts'
 import { linkTo, type PageProps } from '../shared/route.ts'
 import { saveCsv } from '../shared/save.ts'
 import { Empty, Pending } from '../shared/status.tsx'
-import type { ChartLine, ChartPoint } from './chart-layout.ts'
 import { Chart } from './chart.tsx'
 import {
   fittedRange,
@@ -25,6 +24,8 @@ import {
   sitesShown,
   withCurrent,
   wonOfTen,
+  type ChartLine,
+  type ChartPoint,
   type MarketRow,
   type Period,
 } from './market-rows.ts'
@@ -271,7 +272,6 @@ function BidsWon({
             title="bids won"
             most={10}
             lines={[{ name: us, points: calls }]}
-            beside={sites.map(({ site }) => site)}
             span={{ ...range, stepMs }}
             text={String}
           />

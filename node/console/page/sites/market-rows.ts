@@ -5,7 +5,16 @@ import { csvText, type Cell } from '../../../../protocol/accounting/csv.ts'
 import type { HistoryPoint, MarketResponse, OwnPoint } from '../../../../protocol/api/console.ts'
 import type { OfferRow } from '../../../../protocol/api/jobs.ts'
 import { dayMs, hourMs, minuteMs } from '../../../../protocol/base/units.ts'
-import type { ChartPoint } from './chart-layout.ts'
+
+export interface ChartPoint {
+  readonly epochMs: number
+  readonly value: number
+}
+
+export interface ChartLine {
+  readonly name: string
+  readonly points: readonly ChartPoint[]
+}
 
 export const sitesMax = 6
 
@@ -40,6 +49,18 @@ export function withCurrent(
   const epochMs = Math.max(nowMs, (points.at(-1)?.epochMs ?? 0) + 1)
   const loadPermille = coresTotal === 0 ? 0 : Math.round((1 - coresFree / coresTotal) * 1_000)
   return [...points, { epochMs, loadPermille, coresFree, coreHour }]
+}
+
+/** Returns the columns of a line. A null interrupts it where samples are missing. */
+export function withGaps(
+  points: readonly ChartPoint[],
+  stepMs: number,
+): [times: number[], values: (number | null)[]] {
+  const all = points.flatMap((point, at) => {
+    const isGap = (points[at + 1]?.epochMs ?? -Infinity) - point.epochMs > 2 * stepMs
+    return isGap ? [point, { epochMs: point.epochMs + stepMs, value: null }] : [point]
+  })
+  return [all.map(({ epochMs }) => epochMs), all.map(({ value }) => value)]
 }
 
 /** Fits a time axis to the data: it starts at the first sample, but spans at least five minutes. */

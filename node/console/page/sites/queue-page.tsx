@@ -9,6 +9,7 @@ import { grouped, message, plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
 import { PageHeader } from '../shared/layout.tsx'
 import { useResponse } from '../shared/live.ts'
+import { useNarrow } from '../shared/narrow-screen.ts'
 import {
   countColumn,
   labeled,
@@ -18,7 +19,6 @@ import {
   type SortedColumn,
 } from '../shared/sorted-table.tsx'
 import { Empty, Pending } from '../shared/status.tsx'
-import { useNarrow } from './chart.tsx'
 import { queueCsv } from './csv-exports.ts'
 import { describeQueue, describeStart } from './site-text.ts'
 
