@@ -19,7 +19,6 @@ import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
 import { accountOf } from './host/accounts/local-account.ts'
 import type { FileIndex } from './host/files/file-index.ts'
 import { peekInPlace } from './host/in-place/streams.ts'
-import { peekRecord } from './host/lookups/task-record.ts'
 import type { PeerLog } from './ledger/peer-log.ts'
 import type { Loop } from './loop/loop.ts'
 import { get } from './loop/tables.ts'
@@ -176,11 +175,7 @@ async function handlePeek(parts: ServingParts, from: SiteName, text: string): Pr
         directory,
         account: await accountOf({ contract, tranche }, clock.deadline(lookupMs)),
       }
-    const document = get(parts.loop.tables, 'hostJobs', tranche.contract)?.document
     const bytes =
-      (document && stream === 'lookups'
-        ? await peekRecord({ workspace: parts.workspace, directory, document }, range)
-        : undefined) ??
       (inPlace && stream !== 'lookups' ? await peekInPlace(inPlace, stream, range) : undefined) ??
       (await parts.workspace.peek(directory, stream, range)).bytes
     const state = get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.state ?? 'queued'

@@ -22,10 +22,10 @@ export const orders: Readonly<Record<string, string>> = {
     'encoding-check | job-environment | slurm | pbs | lsf | grid-engine → ' +
     'option-layers | job-times | work-directory | data-names → options | shell',
   node:
-    'start | service-manager | check-config | remove-site → downgrade → ' +
-    'open-frontends → open-core → open-storage | open-network → migrations → ' +
+    'start | service-manager | check-config | remove-site → ' +
+    'open-frontends → open-core → open-storage | open-network → ' +
     'overflow | self | open-driver | perform → console → remote-api → api → notify | monitoring → users → ' +
-    'views | serving → home | host | site → attachments | config | ledger | time → ' +
+    'views | serving → home | host | site → migrations → attachments | config | ledger | time → ' +
     'loop → data | packing → http | net | scheduler | staging → web → store → system',
   // A task's stages, from the last to the first, and then what they share.
   'node/host':
@@ -169,7 +169,6 @@ const lazyForCli = [
   'node/console/offline.ts',
   'node/site/restore.ts',
   'node/site/damage/rebuild.ts',
-  'node/downgrade/downgrade.ts',
   'node/console/page-build.ts',
   'node/scheduler/native/observe.ts',
   'node/scheduler/native/htcondor-submit.ts',

@@ -3,22 +3,12 @@
 import { exceedsBytes } from '../../protocol/base/encoding.ts'
 import { quotedWord } from '../../protocol/base/shell-word.ts'
 import {
-  pbsServerVariable,
-  processVariable,
-  propagateVariable,
-  slurmPathsVariable,
-} from '../../protocol/rules/jobs/carried-fields.ts'
-import {
   isPlainName,
   isPossibleVariable,
   isSchedulerVariable,
-  type SlurmPaths,
 } from '../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
-import {
-  encodeProcessSettings,
-  type ResourceLimit,
-} from '../../protocol/rules/jobs/process-settings.ts'
+import type { ResourceLimit } from '../../protocol/rules/jobs/process-settings.ts'
 import { privateVariablesBytesMax } from '../../protocol/rules/jobs/users/as-owner.ts'
 import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import type { EnvironmentOption, JobOptions } from '../../protocol/scripts/options/job-options.ts'
@@ -58,25 +48,22 @@ export function variableOptions(
   { directory, env, server, process }: Submitter,
 ): JobOptions {
   const named = resolved(batch.options.environment ?? [], env)
-  const propagate = named.findLast(({ name }) => name === propagateVariable)?.value
   const { out, error, join } = batch.streams
-  const settings = encodeProcessSettings({
-    umask: (process?.umask ?? ownUmask()).toString(8).padStart(3, '0'),
-    joinsStreams: out !== '' && out !== '/dev/null' && (join || error === out),
-    limits: process?.limits ?? (batch.dialect === 'slurm' ? propagatedLimits(propagate) : []),
-  })
-  const paths: SlurmPaths = { command: batch.command, directory, out, error: join ? out : error }
+  const isSlurm = batch.dialect === 'slurm'
+  const isJoined = out !== '' && out !== '/dev/null' && (join || error === out)
+  const paths = { command: batch.command, directory, out, error: join ? out : error }
   return {
-    environment: [
-      // The submission directory may differ from the share root.
-      { name: whereVariables[batch.dialect], value: directory },
-      ...named.filter(({ name }) => name !== propagateVariable),
-      { name: processVariable, value: settings },
-      ...(server === undefined ? [] : [{ name: pbsServerVariable, value: server }]),
-      ...(batch.dialect === 'slurm'
-        ? [{ name: slurmPathsVariable, value: JSON.stringify(paths) }]
-        : []),
-    ],
+    // The submission directory may differ from the share root.
+    environment: [{ name: whereVariables[batch.dialect], value: directory }, ...named],
+    facts: {
+      process: {
+        umask: (process?.umask ?? ownUmask()).toString(8).padStart(3, '0'),
+        ...(isJoined && { joins_streams: 1 }),
+        limits: process?.limits ?? (isSlurm ? propagatedLimits(batch.options.propagate) : []),
+      },
+      ...(server !== undefined && { pbs_server: server }),
+      ...(isSlurm && { slurm_paths: paths }),
+    },
     ...(batch.wholeEnvironment && { wholeEnvironment: true }),
   }
 }

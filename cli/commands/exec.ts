@@ -142,7 +142,8 @@ async function copyStreams(
     (bytes) =>
       stream.write(bytes) ? undefined : new Promise((resolve) => stream.once('drain', resolve)),
     () => {
-      options.terminal === 1 ? stream.write(endOfInput) : stream.end()
+      if (options.terminal === 1) stream.write(endOfInput)
+      else stream.end()
     },
   )
   const stopResizing = keyboard?.onResize?.(() =>

@@ -241,7 +241,7 @@ async function serve(
 ): Promise<void> {
   const closing = new AbortController()
   const reset = (): void => {
-    socket.destroyed || socket.resetAndDestroy()
+    if (!socket.destroyed) socket.resetAndDestroy()
   }
   const timeout = setTimeout(() => {
     note('closed a connection: the task was unavailable for a minute')

@@ -130,7 +130,7 @@ export function startSession(
   })
   stream.on('error', started.reject).once('end', () => stream.destroy())
   const fail = (error: Error): void => {
-    exit ?? stream.destroy(error)
+    if (exit === undefined) stream.destroy(error)
   }
   const onAbort = (): void => fail(signal.reason as Error)
   const silence = setTimeout(() => fail(broken('the host stopped responding')), silenceMs)

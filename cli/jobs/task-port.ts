@@ -73,7 +73,7 @@ export function openTaskPort(context: Context, options: TaskPortOptions): TaskPo
         else stream.once('close', replace)
       },
       (error: unknown) => {
-        signal.aborted || options.onEnd(error)
+        if (!signal.aborted) options.onEnd(error)
       },
     )
     return attempt

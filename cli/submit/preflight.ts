@@ -4,8 +4,8 @@ import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { PreflightNote } from '../../protocol/api/quotes.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { Microcredits } from '../../protocol/base/units.ts'
+import { quotedPart } from '../../protocol/rules/jobs/job-facts.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { siteVariablesOf } from '../../protocol/rules/jobs/platform/home-software.ts'
 import { asChildOf } from '../../protocol/rules/jobs/users/task-token.ts'
 import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
@@ -30,12 +30,7 @@ export async function preflight(
       .client()
       .call('POST /v1/preflight', {
         body: {
-          job: unshape({
-            ...document,
-            script: '',
-            args: [],
-            environment: siteVariablesOf(document),
-          }),
+          job: unshape({ ...quotedPart(document), script: '', args: [] }),
           wishes: {
             ...(notify && { notify }),
             ...(notifyTo !== undefined && { notify_to: notifyTo }),

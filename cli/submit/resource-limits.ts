@@ -1,14 +1,12 @@
 // Reads the submitter's resource limits for `sbatch --propagate` and its default.
 
 import { readFileSync } from 'node:fs'
-import { processVariable, propagateVariable } from '../../protocol/rules/jobs/carried-fields.ts'
 import {
-  encodeProcessSettings,
   limitNames,
   type LimitName,
   type ResourceLimit,
 } from '../../protocol/rules/jobs/process-settings.ts'
-import type { JobOptions } from '../../protocol/scripts/options/job-options.ts'
+import { withFacts, type JobOptions } from '../../protocol/scripts/options/job-options.ts'
 import { callersOpenFiles } from '../base/terminal.ts'
 import { attempt } from './local-paths.ts'
 
@@ -29,15 +27,10 @@ const usualLimits: readonly LimitName[] = ['CORE', 'NOFILE', 'STACK']
 /** A higher limit on open files is a system's default, not the need of a program. */
 const openFilesNeededMax = 65_536
 
-/** Replaces a script's `--propagate` directive with the limits that it selects. */
+/** Adds the limits that a script's `--propagate` directive selects. */
 export function withPropagatedLimits(options: JobOptions): JobOptions {
-  const { environment = [] } = options
-  const option = environment.findLast(({ name }) => name === propagateVariable)?.value
-  if (option === undefined) return options
-  const limits = propagatedLimits(option)
-  const value = encodeProcessSettings({ umask: undefined, joinsStreams: false, limits })
-  const others = environment.filter(({ name }) => name !== propagateVariable)
-  return { ...options, environment: [...others, { name: processVariable, value }] }
+  if (options.propagate === undefined) return options
+  return withFacts(options, { process: { limits: propagatedLimits(options.propagate) } })
 }
 
 /**
@@ -54,13 +47,11 @@ export function propagatedLimits(option: string | undefined): ResourceLimit[] {
     const value = name === 'NOFILE' ? (callersOpenFiles ?? soft) : soft
     if (value === undefined) return []
     if (requested) {
-      return requested.includes(name) || requested.includes('ALL')
-        ? { name, value, isQuiet: false }
-        : []
+      return requested.includes(name) || requested.includes('ALL') ? { name, value, quiet: 0 } : []
     }
-    const isQuiet = isDispensable(name, value)
+    const quiet = Number(isDispensable(name, value))
     const isChosen = value !== hard && name !== 'NPROC' && name !== 'MEMLOCK'
-    return isChosen || usualLimits.includes(name) ? { name, value, isQuiet } : []
+    return isChosen || usualLimits.includes(name) ? { name, value, quiet } : []
   })
 }
 
@@ -72,7 +63,7 @@ export function limitsFromSlurm(
     const [, mark, digits] = /^(U?)(\d{1,20})$/.exec(env[`SLURM_RLIMIT_${name}`] ?? '') ?? []
     if (digits === undefined || (mark === '' && !usualLimits.includes(name))) return []
     const value = Number(digits) >= 2 ** 63 ? 'unlimited' : digits
-    return { name, value, isQuiet: mark === '' && isDispensable(name, value) }
+    return { name, value, quiet: Number(mark === '' && isDispensable(name, value)) }
   })
 }
 

@@ -3,8 +3,8 @@
 import type { QuoteResponse } from '../../protocol/api/quotes.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { formatBytes } from '../../protocol/base/units.ts'
+import { quotedPart } from '../../protocol/rules/jobs/job-facts.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { siteVariablesOf } from '../../protocol/rules/jobs/platform/home-software.ts'
 import type { JobRequest } from '../../protocol/scripts/job-document.ts'
 import type { Context } from '../base/command.ts'
 import { hasCode, staying } from '../base/failure.ts'
@@ -55,7 +55,7 @@ export async function quoteSizes(
     ...(seenAt !== undefined && { seenAt, roots }),
   })
   const checked = (await preflight(context, draft, options)).document
-  const document = { ...checked, environment: siteVariablesOf(checked) }
+  const document = quotedPart(checked)
   const quote = await requestQuote(context, {
     document: { ...document, ...(tasks && { tasks }) },
     constraints: constraintsOf(options, terminal.nowEpochMs()) ?? {},

@@ -86,11 +86,13 @@ export async function nextChangeOf(
     const { promise, resolve } = Promise.withResolvers<void>()
     const finish = (): void => resolve()
     const onChange = (job: JobId): void => {
-      isVisible(job) && changed.add(job) && finish()
+      if (!isVisible(job)) return
+      changed.add(job)
+      finish()
     }
     const stops = jobs?.map((job) =>
       parts.watchers.watch(job, (progress) => {
-        progress || onChange(job)
+        if (!progress) onChange(job)
       }),
     ) ?? [parts.watchers.watchAll(onChange)]
     const timer = systemClock.after(waitSeconds * 1_000, finish)

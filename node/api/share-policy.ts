@@ -12,7 +12,7 @@ import {
   softwareMissingAtHome,
 } from '../../protocol/machine/model/site-platforms.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
-import { datasetWord, type Software } from '../../protocol/rules/jobs/platform/platform-term.ts'
+import { datasetWord, type Software } from '../../protocol/rules/jobs/platform/job-platform.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { accountFor, mayExport } from '../../protocol/rules/jobs/users/account-map.ts'
 import type { ClusterOffer } from '../../protocol/rules/market/offer.ts'

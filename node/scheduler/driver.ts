@@ -35,6 +35,8 @@ export interface Resources {
    * schedulers whose launcher reads them from the allocation; otherwise undefined.
    */
   readonly processes?: { readonly count: number; readonly coresEach: number }
+  /** [VAR-3] The processes on each node of a group, if the job states them. */
+  readonly slots?: readonly { readonly nodes: number; readonly processes: number }[]
   /** Requested GPU model, if any. */
   readonly gpuModel?: string
   /** Required node features; `a|b` accepts either. A driver gets those that its nodes declare. */
@@ -100,6 +102,8 @@ export interface Submission {
   readonly pathSetup?: string
   /** [FAIL-10] The task needs the directory in its variable MODULESHOME. */
   readonly loadsModules?: true
+  /** [FED-1] A gateway site has submitted the job. */
+  readonly hasPassedGateway?: true
   /** [VAR-11] The task cannot start under a Slurm that lacks this MPI plugin. */
   readonly mpiPlugin?: string
   readonly resources: Resources

@@ -2,6 +2,7 @@
 
 import type { Secret } from '../rules/jobs/data/secrets.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
+import { type Platform } from '../rules/jobs/platform/job-platform.ts'
 import type { Obstacle } from '../rules/jobs/wait-reason.ts'
 import type { ExplainRow } from '../scripts/explain-rows.ts'
 import type { BeginOption } from '../scripts/options/job-options.ts'
@@ -161,6 +162,8 @@ export interface ResubmissionResponse {
   readonly options: readonly { readonly name: string; readonly value: string }[]
   /** Further options for a job that reruns only some tasks. */
   readonly subsetOptions?: ResubmissionResponse['options']
+  /** What the job needs from a site, if that does not follow from its script. */
+  readonly platform?: Platform
   /** Descriptions of the job's settings that neither the script nor `options` can express. */
   readonly leftOut?: readonly string[]
   /** The job's inputs, if the site still has all of them. */

@@ -16,6 +16,7 @@ export type SubmissionBody =
       options?: Document
       files?: readonly { path: string; base64: string; executable?: boolean }[] | { tree: string }
       nonce?: string
+      gateway?: string
     }
 
 export interface QuoteBody {
@@ -35,6 +36,7 @@ export interface RentalQuoteBody extends QuoteBody {
 export interface DraftBody extends Template {
   now: Record<'year' | 'month' | 'day' | 'hour' | 'minute' | 'second', number>
   earlier?: string
+  platform?: Document
 }
 
 interface TreeFile {

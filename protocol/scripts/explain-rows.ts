@@ -2,6 +2,7 @@
 // default that it comes from.
 
 import { plural } from '../base/units.ts'
+import { signalText } from '../rules/jobs/process-settings.ts'
 import type { Directives } from './directives.ts'
 import { jobDefaults, sizeOf } from './job-document.ts'
 import type { OptionLayers } from './option-layers.ts'
@@ -81,6 +82,9 @@ function directiveRows({
     walltime: [['GPU model', merged.gpuModel, 'gpuModel']],
     priority: [['rerun', rerun !== undefined && (rerun ? 'yes' : 'no'), 'rerun']],
     env: [
+      ['signal', merged.warningSignal && signalText(merged.warningSignal), 'warningSignal'],
+      ['umask', merged.umask, 'umask'],
+      ['propagated limits', merged.propagate, 'propagate'],
       ['stdout', merged.stdoutPath, 'stdoutPath'],
       joinStreams
         ? ['stderr', 'with stdout', 'joinStreams']

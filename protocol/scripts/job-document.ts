@@ -8,15 +8,17 @@ import { defaultBudgetMin } from '../rules/jobs/budget.ts'
 import { checkpointPatternsMax } from '../rules/jobs/checkpoint.ts'
 import type { JobData } from '../rules/jobs/data/job-data.ts'
 import { withGpuModel } from '../rules/jobs/gpu-model.ts'
+import { type JobFacts } from '../rules/jobs/job-facts.ts'
 import { jobDocumentShape, type Dialect, type JobDocument } from '../rules/jobs/job.ts'
 import { describeStageRefusal } from '../rules/jobs/manifest.ts'
 import { changedFilesPattern } from '../rules/jobs/output-names.ts'
 import { parseOutputPatterns } from '../rules/jobs/output-patterns.ts'
 import {
   systemPrograms,
-  withPlatform,
+  platformFrom,
   type Platform,
-} from '../rules/jobs/platform/platform-term.ts'
+  type StatedPlatform,
+} from '../rules/jobs/platform/job-platform.ts'
 import type { JobChange } from '../rules/jobs/request.ts'
 import type { Roots } from '../rules/jobs/roots.ts'
 import { sitesRequired } from '../rules/jobs/users/task-token.ts'
@@ -25,7 +27,7 @@ import { environmentOf, inheritedVariables } from './job-environment.ts'
 import { isPerNode, type JobOptions } from './options/job-options.ts'
 import { layoutError } from './options/node-layout.ts'
 import type { ScriptFacts } from './options/share-option.ts'
-import { nodeOf } from './options/uniform-nodes.ts'
+import { nodeOf, slotsOf } from './options/uniform-nodes.ts'
 import { factsWithoutFiles } from './script-facts.ts'
 import { shellModules } from './script-modules.ts'
 
@@ -65,6 +67,8 @@ export interface JobRequest {
   readonly roots?: Roots | undefined
   /** The distribution of the submitting machine, for `options.platform`. */
   readonly distribution?: string | undefined
+  /** That of the job which this one repeats with the same files. It replaces the derived one. */
+  readonly platform?: Platform | undefined
 }
 
 interface BadJob {
@@ -80,7 +84,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
   const invalid = isPerNode(options) ? nodesError(options) : undefined
   if (invalid !== undefined) return bad(invalid)
   const facts = options.scriptFacts ?? factsWithoutFiles(request)
-  const environment = environmentOf(request, facts.redirections)
+  const environment = environmentOf(request)
   if (!environment.ok) return environment
   // On a cluster, the files that a job writes persist, so users expect them back.
   const outputs = [...new Set(options.outputs ?? [changedFilesPattern])]
@@ -104,7 +108,9 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
     inputs_bytes: request.inputs.sizeBytes,
     ...(request.data && { data: request.data }),
     outputs,
-    requirements: requirementsOf(request, facts),
+    requirements: requirementsOf(options, facts),
+    platform: request.platform ?? platformFrom(withHomeFacts(platformFor(request, facts), options)),
+    ...factsFor(request, facts),
     ...(options.rank !== undefined && { rank: options.rank }),
     policy: options.policy ?? jobDefaults.policy,
     budget: options.budget ?? jobDefaults.budget,
@@ -206,55 +212,62 @@ function memoryMibOf(options: JobOptions, cores: number): number {
   return options.memoryMib ?? jobDefaults.memoryMib
 }
 
-function requirementsOf(request: JobRequest, facts: ScriptFacts): string {
-  const { gpuModel } = request.options
-  const stated = requirementWithContainers(facts.containerProgram, request.options)
-  const requirements = withPlatform(
-    stated,
-    withHomeFacts(platformFor(request, facts), request.options),
-  )
-  return gpuModel === undefined ? (requirements ?? '') : withGpuModel(requirements, gpuModel)
+function requirementsOf(options: JobOptions, facts: ScriptFacts): string {
+  const { gpuModel } = options
+  const stated = requirementWithContainers(facts.containerProgram, options)
+  return gpuModel === undefined ? (stated ?? '') : withGpuModel(stated, gpuModel)
+}
+
+/** The stored copy of a job keeps its redirections, which a client may have derived from more files. */
+function factsFor({ options, dialect }: JobRequest, { redirections }: ScriptFacts): JobFacts {
+  const { facts, warningSignal, umask, hasImpliedTasks } = options
+  const slots = slotsOf(options, dialect)
+  return {
+    ...(redirections.length > 0 && { redirections }),
+    ...facts,
+    ...(slots && { slots }),
+    ...(hasImpliedTasks && !isPerNode(options) && { implied_tasks: 1 }),
+    ...(warningSignal && { signal: warningSignal }),
+    ...(umask !== undefined && { process: { ...facts?.process, umask } }),
+  }
 }
 
 /** [FACT-5] The home gets the job's own selection, and other sites what it means. */
-function withHomeFacts(platform: Platform, options: JobOptions): Platform {
+function withHomeFacts(platform: StatedPlatform, options: JobOptions): StatedPlatform {
   const { place, homeNodes, needsAdditions, nodeSelection = [] } = options
-  if (place === 'home') return platform
+  const selectors = nodeSelection.map(({ kind, value }) => ({ kind, value }))
+  if (place === 'home') return { ...platform, node_selectors: selectors }
   return {
     ...platform,
-    ...homeNodes,
-    ...(homeNodes && place !== 'remote' && { nodeSelectors: nodeSelection }),
-    homeCpu: [...(platform.homeCpu ?? []), ...(homeNodes?.homeCpu ?? [])],
-    needsAdditions,
+    ...(homeNodes && place !== 'remote' && { node_selectors: selectors }),
+    home_cpu: [...(platform.home_cpu ?? []), ...(homeNodes?.homeCpu ?? [])],
+    home_gpus: homeNodes?.homeGpus,
+    own_gpu: homeNodes?.ownGpu,
+    additions: needsAdditions && 1,
   }
 }
 
 /** [PLATFORM-1] A job in an image uses none of a site's software. */
-function platformFor(request: JobRequest, facts: ScriptFacts): Platform {
-  const { platform = {}, cpuFeatures = [], image, place, nodeSelection = [] } = request.options
-  const { hasFileLayers, datasets } = platform
-  const none = { hasFileLayers, datasets, cpuFeatures, programs: [], modules: [], shellModules: [] }
-  if (place === 'home') return { ...none, nodeSelectors: nodeSelection }
-  if (image !== undefined) return { ...none, arch: platform.arch }
-  const { arch, software, stack, homeCpu } = platform
-  const common = { ...none, arch, software, stack, homeCpu, cvmfs: facts.cvmfs ?? [] }
+function platformFor(request: JobRequest, facts: ScriptFacts): StatedPlatform {
+  const { platform = {}, cpuFeatures, image, place } = request.options
+  const { datasets, arch, software, stack, homeCpu } = platform
+  const none = { datasets, cpu_features: cpuFeatures }
+  if (place === 'home') return none
+  if (image !== undefined) return { ...none, arch }
+  const common = { ...none, arch, software, stack, home_cpu: homeCpu, cvmfs: facts.cvmfs }
   if (software === 'system') return common
   const system = {
     ...common,
     libc: platform.libc,
     distribution: platform.distribution && (request.distribution ?? 'unknown'),
-    programs: (platform.programs ?? []).filter((name) => systemPrograms.includes(name)),
+    programs: platform.programs?.filter((name) => systemPrograms.includes(name)),
   }
   if (software) return system
-  return {
-    ...system,
-    ...(platform.hasFullNames && { hasFullNames: true }),
-    modules: [...facts.modules, ...(platform.modules ?? [])],
-    shellModules:
-      !facts.resetsModules && inheritedVariables(request).sent.has('LOADEDMODULES')
-        ? shellModules(request.env)
-        : [],
-  }
+  const modules = [...facts.modules, ...(platform.modules ?? [])]
+  const inherits = !facts.resetsModules && inheritedVariables(request).sent.has('LOADEDMODULES')
+  const loaded = inherits ? shellModules(request.env) : []
+  const hasFullNames = platform.hasFullNames && modules.length + loaded.length > 0
+  return { ...system, modules, shell_modules: loaded, ...(hasFullNames && { full_names: 1 }) }
 }
 
 function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {

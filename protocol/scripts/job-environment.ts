@@ -1,7 +1,6 @@
 // Selects the environment variables to include in a job document, and lists those that are omitted.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
-import { redirectionsVariable } from '../rules/jobs/carried-fields.ts'
 import {
   encodeVariables,
   isPossibleVariable,
@@ -48,7 +47,6 @@ const commonSettings = new RegExp(
 
 export function environmentOf(
   request: EnvironmentRequest,
-  redirections: string | undefined,
 ): Outcome<JobDocument['environment'], BadVariable> {
   const { options, env, dialect } = request
   const named = new Map(runVariablesOf(options, dialect).map(({ name, value }) => [name, value]))
@@ -68,9 +66,6 @@ export function environmentOf(
     }
     named.set(name, value)
   }
-  // The stored copy of a job keeps its value, which a client may have derived from more files.
-  if (redirections !== undefined && !named.has(redirectionsVariable))
-    named.set(redirectionsVariable, redirections)
   return ok(encodeVariables({ named, inherited: inheritedVariables(request).sent }))
 }
 

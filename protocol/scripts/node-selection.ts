@@ -2,8 +2,8 @@
 // [PLATFORM-6]: it stays at its home, the selection is ignored, or the script is rejected.
 
 import { ok, refuse, type Outcome } from '../base/outcome.ts'
+import type { SelectionOption } from '../rules/jobs/platform/job-platform.ts'
 import { appliesTo } from '../rules/jobs/platform/node-selectors.ts'
-import type { SelectionOption } from '../rules/jobs/platform/platform-term.ts'
 import { hasOwnNodes } from '../rules/jobs/platform/scheduler-traits.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { clusterSpecificError, type OverridableError } from './options/parser-state.ts'

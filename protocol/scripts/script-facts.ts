@@ -1,7 +1,7 @@
 // Derives from the scan of a script what its job document states. The command line scans with the
 // user's files. The API and the console have only the script.
 
-import { encodeRedirections } from '../rules/jobs/redirections.ts'
+import { listedRedirections } from '../rules/jobs/redirections.ts'
 import { treePathOf } from '../rules/jobs/roots.ts'
 import { containerProgram } from './container-calls.ts'
 import type { JobOptions } from './options/job-options.ts'
@@ -11,13 +11,10 @@ import { scanJob } from './shell/scan-job.ts'
 import type { Scan } from './shell/scan-result.ts'
 import { statedRedirections } from './shell/writes/appended-files.ts'
 
-interface Script {
+interface ScriptAlone {
   readonly script: string
   readonly args: readonly string[]
-}
-
-interface ScriptAlone extends Script {
-  readonly options: Pick<JobOptions, 'environment' | 'runVariables'>
+  readonly options: Pick<JobOptions, 'environment' | 'runVariables' | 'facts'>
   readonly env: Readonly<Record<string, string | undefined>>
   readonly seenAt?: string | undefined
 }
@@ -36,18 +33,18 @@ export function scanWithoutFiles({ script, args, options, env, seenAt }: ScriptA
       ...env,
       ...Object.fromEntries(named.map(({ name, value }) => [name, value ?? env[name]])),
     },
+    slurmCommand: options.facts?.slurm_paths?.command,
     isBrief: true,
   })
 }
 
 export function factsWithoutFiles(job: ScriptAlone): ScriptFacts {
   const layout = { seen_at: job.seenAt ?? someDirectory }
-  return scriptFacts(job, scanWithoutFiles(job), (path) => [treePathOf(layout, path) ?? []].flat())
+  return scriptFacts(scanWithoutFiles(job), (path) => [treePathOf(layout, path) ?? []].flat())
 }
 
 /** @param treePathsOf returns the paths that an absolute path may have in the job's tree */
 export function scriptFacts(
-  job: Script,
   scan: Scan,
   treePathsOf: (path: string) => readonly string[],
 ): ScriptFacts {
@@ -56,6 +53,6 @@ export function scriptFacts(
     cvmfs: requiredRepositories(scan),
     resetsModules: resetsModules(scan),
     containerProgram: containerProgram(scan),
-    redirections: encodeRedirections(job, statedRedirections(scan, treePathsOf)),
+    redirections: listedRedirections(statedRedirections(scan, treePathsOf)),
   }
 }

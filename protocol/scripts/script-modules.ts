@@ -4,10 +4,7 @@
 // A module in a conditional branch counts as required: that can only keep a job at its home.
 
 import { repositoriesIn } from '../rules/jobs/platform/cvmfs.ts'
-import { isPlatformWord } from '../rules/jobs/platform/platform-term.ts'
 import type { Scan } from './shell/scan-result.ts'
-
-const modulesMax = 100
 
 /**
  * Returns the modules that a job needs from a site, in order and as written, such as `gcc/9`. A
@@ -19,14 +16,14 @@ export function requiredModules({ moduleCalls }: Scan): readonly string[] {
     if (action === 'is-avail') tested.add(name)
     return action !== 'load' || isFailureHandled || mayBeOwn || tested.has(name) ? [] : nameOf(name)
   })
-  return [...new Set(names)].slice(0, modulesMax)
+  return [...new Set(names)]
 }
 
 /** [PLATFORM-7] Returns the CVMFS repositories that the job's shell scripts spell out. */
 export function requiredRepositories({ scripts, commands }: Scan): readonly string[] {
   const lines = scripts.flatMap((one) => one.lines.map(({ text }) => text))
   const args = commands.flatMap(({ words }) => words.slice(1))
-  return [...new Set([...lines, ...args].flatMap(repositoriesIn))].slice(0, modulesMax)
+  return [...new Set([...lines, ...args].flatMap(repositoriesIn))]
 }
 
 /** Returns whether the job script unloads the modules of the submitting shell. */
@@ -47,7 +44,6 @@ export function shellModules(env: Readonly<Record<string, string | undefined>>):
     .filter((_, at) => !env['HOME'] || !files[at]?.startsWith(`${env['HOME']}/`))
     .filter((name) => /^\w/.test(name) && !defaults.some((one) => `${name}/`.startsWith(`${one}/`)))
     .filter((name) => !name.includes('/.'))
-    .slice(-modulesMax)
 }
 
 /** Returns nothing for a path, a variant, or a name that is entirely unknown. */
@@ -56,5 +52,5 @@ function nameOf(word: string): string[] {
     .replace(/(^|\/)[^/]*[$*?{].*/, '')
     .replace(/@([\w.-]+)$/, '/$1')
     .replace(/@.*|\/default$|\.lua$|\/$/, '')
-  return /^\w/.test(name) && isPlatformWord(name) ? [name] : []
+  return /^\w[\w+.@/|:~,-]*$/.test(name) ? [name] : []
 }

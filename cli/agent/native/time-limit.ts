@@ -2,7 +2,6 @@
 
 import type { NativeWork } from '../../../protocol/api/native/native-jobs.ts'
 import type { QuotedSite, QuoteResponse } from '../../../protocol/api/quotes.ts'
-import { signalVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { SiblingLimit, TimeRequest } from '../../../protocol/rules/market/sibling-time.ts'
 import { jobDefaults } from '../../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
@@ -51,9 +50,7 @@ export function timeRequestOf(
     isStated,
     // Such a job can leave with its whole limit [FORWARD-4].
     mayReturn: merged.rerun !== false && !(isStated && forwarded?.hasHome === false),
-    isWarned:
-      readsTimeLimit(batch.script) ||
-      !!merged.environment?.some(({ name }) => name === signalVariable),
+    isWarned: readsTimeLimit(batch.script) || merged.warningSignal !== undefined,
     secondsMin: Math.max((minimum?.ok && minimum.value.walltimeSeconds) || 0, needed ?? 0),
   }
 }

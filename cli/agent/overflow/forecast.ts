@@ -11,7 +11,7 @@ import type { Context } from '../../base/command.ts'
 import { failure } from '../../base/failure.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { cached } from '../../submit/software/home-setup/recent.ts'
-import { defaultMemory, identityVariables, submittersVariables } from './job-request.ts'
+import { defaultMemory, identityOptions, submittersVariables } from './job-request.ts'
 import { variablesOf, type Launch } from './spool.ts'
 
 export interface Start {
@@ -139,7 +139,10 @@ export function differenceOf(planned: Start, real: Start): string | undefined {
   const traitsOf = (job: Start['job'], launch: Launch): Record<string, unknown> => {
     const { stdin, stdout, stderr } = launch.files
     const { fields } = job
-    const identity = identityVariables(job, { ...launch.env, SLURM_JOB_PARTITION: '' })
+    const { environment = [], facts } = identityOptions(job, {
+      ...launch.env,
+      SLURM_JOB_PARTITION: '',
+    })
     return {
       script: Buffer.from(launch.script).toString('latin1'),
       arguments: launch.args,
@@ -154,7 +157,9 @@ export function differenceOf(planned: Start, real: Start): string | undefined {
         fields.MinMemory,
       request: [fields.Requeue, fields['tres-per-node'], fields['tres-per-job']],
       ...Object.fromEntries(names.map((name) => [`$${name}`, launch.env[name]])),
-      ...Object.fromEntries(identity.map(({ name, value }) => [`$${name}`, value])),
+      $PBS_JOBID: facts?.pbs_job_id,
+      'array task': facts?.array_task,
+      ...Object.fromEntries(environment.map(({ name, value }) => [`$${name}`, value])),
     }
   }
   const [before, after] = [traitsOf(planned.job, planned.launch), traitsOf(real.job, real.launch)]

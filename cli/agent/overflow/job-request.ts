@@ -9,9 +9,9 @@ import {
   type SlurmJob,
 } from '../../../node/overflow/slurm-job.ts'
 import type { SlurmFacts } from '../../../protocol/handling/job-facts.ts'
-import { arrayTaskVariable, pbsIdVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { type JobFacts } from '../../../protocol/rules/jobs/job-facts.ts'
 import { isSlurmLauncherSetting } from '../../../protocol/rules/jobs/job-variables.ts'
-import { readQueue, type EnvironmentOption } from '../../../protocol/scripts/options/job-options.ts'
+import { readQueue, type JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Launch } from './spool.ts'
 
 type Variables = Launch['env']
@@ -93,20 +93,19 @@ function exportedNames(env: Variables): string | undefined {
 }
 
 /** The task sees the IDs and the name that the job has at its home. SLURM_JOB_ID is the job's number. */
-export function identityVariables(
-  { fields }: Pick<SlurmJob, 'fields'>,
-  env: Variables,
-): EnvironmentOption[] {
-  const isSent = (name: string): boolean =>
-    name === 'PBS_JOBID' || [identityNames, stepNames, borrowedNames].some((one) => one.test(name))
-  return Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
-    .filter(([name]) => isSent(name))
-    .map(([name, value]) => ({ name: name === 'PBS_JOBID' ? pbsIdVariable : name, value }))
-    .concat(arrayTaskVariables(fields))
+export function identityOptions({ fields }: Pick<SlurmJob, 'fields'>, env: Variables): JobOptions {
+  const environment = Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
+    .filter(([name]) => [identityNames, stepNames, borrowedNames].some((one) => one.test(name)))
+    .flatMap(([name, value]) => (name === 'PBS_JOBID' ? [] : { name, value }))
+  const pbsId = env['PBS_JOBID']
+  return {
+    environment,
+    facts: { ...arrayTaskOf(fields), ...(pbsId !== undefined && { pbs_job_id: pbsId }) },
+  }
 }
 
-export function arrayTaskVariables({ ArrayJobID, ArrayTaskID }: SlurmJob['fields']) {
-  return ArrayTaskID ? [{ name: arrayTaskVariable, value: `${ArrayJobID}_${ArrayTaskID}` }] : []
+export function arrayTaskOf({ ArrayJobID, ArrayTaskID }: SlurmJob['fields']): JobFacts {
+  return /^\d+$/.test(ArrayTaskID) ? { array_task: `${ArrayJobID}_${ArrayTaskID}` } : {}
 }
 
 /** Returns a variable of another scheduler that the script uses, and that not every host can set. */

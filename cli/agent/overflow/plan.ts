@@ -6,8 +6,8 @@ import { assert } from '../../../protocol/base/assert.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { handlingOf } from '../../../protocol/handling/handling.ts'
 import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
-import { signalVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { jobIdOf, signJob } from '../../../protocol/rules/jobs/job.ts'
+import { signalText } from '../../../protocol/rules/jobs/process-settings.ts'
 import { unstatedSecondsMin } from '../../../protocol/rules/market/sibling-time.ts'
 import { optionLayers } from '../../../protocol/scripts/option-layers.ts'
 import {
@@ -35,8 +35,8 @@ import { defaultedLimits, planQueued } from '../native/snapshot.ts'
 import type { Start } from './forecast.ts'
 import type { Agent, Examined } from './forwarded.ts'
 import {
-  arrayTaskVariables,
-  identityVariables,
+  arrayTaskOf,
+  identityOptions,
   sbatchArguments,
   submittersVariables,
   unsendableVariable,
@@ -101,9 +101,8 @@ export async function registerJob(agent: Agent, candidate: Candidate): Promise<s
   }
   const named = { ...batch, name: batch.fallbackName }
   const document = lightDocument(context, 'slurm', named, { ...merged, ...shortest })!
-  const environment = arrayTaskVariables(candidate.start.job.fields)
   const { note, sid } = signJob(
-    { ...document, environment, place: 'remote' },
+    { ...document, ...arrayTaskOf(candidate.start.job.fields), place: 'remote' },
     openUser(context.terminal).signer,
   )
   const proxy = { partition, has_home: Number(candidate.hasComputePartition) }
@@ -169,8 +168,7 @@ export async function planOf(
   assert(text, 'a job whose script is not a text file stays')
   const { text: script, isUtf8 } = text
   // Slurm's record does not show --signal.
-  const { environment = [] } = understood('slurm', [], script).options
-  const signals = environment.filter(({ name }) => name === signalVariable)
+  const { warningSignal } = understood('slurm', [], script).options
   const { job: read } = await readBatchScript(context, 'slurm', request, {
     script,
     command: job.fields.Command || '(null)',
@@ -182,7 +180,7 @@ export async function planOf(
       stderrPath: outputPattern(job, launch, 'stderr'),
       ...(launch.empty.length < 2 && { appendStdout: true, appendStderr: true }),
       ...(launch === unknownLaunch && { workDirectory: '/' }),
-      environment: signals,
+      ...(warningSignal && { warningSignal }),
     },
   })
   const defaulted = defaultedLimits(read.options)
@@ -192,16 +190,14 @@ export async function planOf(
   const batch = { ...read, options: overrideJobOptions(usual, read.options), isUtf8, args }
   const variables = overrideJobOptions(
     variableOptions(batch, { directory, env, process: { umask, limits: limitsFromSlurm(env) } }),
-    {
-      environment: identityVariables(job, { ...launch.env, SLURM_JOB_PARTITION: agent.partition }),
-    },
+    identityOptions(job, { ...launch.env, SLURM_JOB_PARTITION: agent.partition }),
   )
   const { STDOUT, STDERR, ArrayTaskID } = job.fields
   const { hasComputePartition, ...rest } = candidate
   const forwarded = {
     ...rest,
     hasHome: hasComputePartition,
-    signal: signals.at(-1)?.value,
+    signal: warningSignal && signalText(warningSignal),
     defaulted,
     isTask: ArrayTaskID !== '',
     ...(ArrayTaskID !== '' && { arrayId: job.fields.ArrayJobID }),

@@ -102,7 +102,7 @@ export async function readNative(
     },
     notes,
     [Symbol.dispose]: () => {
-      copy && rmSync(join(copy, '..'), { recursive: true })
+      if (copy) rmSync(join(copy, '..'), { recursive: true })
     },
   }
 }

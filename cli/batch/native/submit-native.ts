@@ -24,6 +24,7 @@ import {
   type Handling,
 } from '../../../protocol/handling/handling.ts'
 import type { JobFacts, QueueFacts } from '../../../protocol/handling/job-facts.ts'
+import { quotedPart } from '../../../protocol/rules/jobs/job-facts.ts'
 import {
   jobIdOf,
   signJob,
@@ -341,7 +342,7 @@ export function lightDocument(
   }
   const document = describe(rest) ?? describe(options.array ? { array: options.array } : {})
   const shown = script.slice(0, limits.scriptBytes / 8).toWellFormed()
-  return document && { ...document, script: shown, environment: [] }
+  return document && { ...quotedPart(document), script: shown }
 }
 
 async function needsHomeQueue(context: Context, document: JobDocument): Promise<boolean> {

@@ -8,7 +8,7 @@ import { userInfo } from 'node:os'
 import { dirname } from 'node:path'
 import { unshape } from '../../../protocol/base/shape.ts'
 import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
-import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { quotedPart } from '../../../protocol/rules/jobs/job-facts.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { awaitingEpochMs } from '../../../protocol/rules/jobs/native/native-job.ts'
 import { jobDocument } from '../../../protocol/scripts/job-document.ts'
@@ -242,8 +242,7 @@ async function noteCopy({ terminal }: Context, reason: string): Promise<undefine
 
 /** Returns the arguments of the daemon's driver, or undefined if they cannot be used. */
 async function requestResources(context: Context, document: JobDocument) {
-  const environment = document.environment.filter(({ name }) => name === slotsVariable)
-  const body = { job: unshape({ ...document, script: '', environment }) }
+  const body = { job: unshape({ ...quotedPart(document), script: '', slots: document.slots }) }
   const { args, firstTaskNumber } = await context
     .client()
     .call('POST /v1/native-jobs/arguments', { body })
@@ -260,7 +259,7 @@ function documentOf(
 ): JobDocument | undefined {
   const { env } = terminal
   const directory = realpathSync(job.directory)
-  const { environment = [] } = variableOptions(job, { directory, env })
+  const { environment = [], facts = {} } = variableOptions(job, { directory, env })
   // The preface would set these to its own directory.
   const name = { grid_engine: 'SGE_CWD_PATH', pbs: 'PBS_JOBDIR', torque: 'PBS_JOBDIR' }[
     job.dialect as string
@@ -268,6 +267,7 @@ function documentOf(
   const described = jobDocument({
     options: overrideJobOptions(options, {
       environment: [...environment, ...(name ? [{ name, value: directory }] : [])],
+      facts,
       wholeEnvironment: false,
       hold: false,
     }),

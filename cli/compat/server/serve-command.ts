@@ -81,7 +81,7 @@ function openConnection(socket: Socket): Connection {
       return frames.shift()
     },
     send: (frame) => {
-      socket.writable && socket.write(frame)
+      if (socket.writable) socket.write(frame)
     },
     close: () => void socket.destroy(),
   }

@@ -5,7 +5,7 @@ import { join, relative } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
 import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
-import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { checkField } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
@@ -91,17 +91,16 @@ export function checkOfSubmission(
     ),
   }
   const moved = seenAt !== share.root
-  const request = checkVariable({
+  const request = checkField({
     home: true,
     waits: false,
     required: false,
     moved,
-    full: true,
     stops: mayStop(options),
   })
   return {
     handling,
-    options: { environment: [request] },
+    options: { facts: request },
     async store(job) {
       const put = (): void => openTable<Stored>(context, tableName, jobsMax).put(job, stored)
       if (await storeOrWarn(context, 'the job is not checked for missed files', put))

@@ -5,10 +5,10 @@ import { basename } from 'node:path'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
 import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import type { PlanFacts } from '../../../protocol/handling/job-facts.ts'
-import { checkVariable } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { checkField } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import { treePathOf } from '../../../protocol/rules/jobs/roots.ts'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { type JobOptions, withFacts } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
 import { staying } from '../../base/failure.ts'
@@ -121,15 +121,14 @@ export function withCheck(
   const needsRecord = mayReturn && !isSentAway && !options.sites?.length && !draft.hasDeclaredInputs
   const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && mayReturn)]
   const stops = mayStop(options)
-  const request = checkVariable({ home: true, waits, required, full: true, stops })
-  const others = options.environment?.filter(({ name }) => name !== request.name) ?? []
+  const request = checkField({ home: true, waits, required, stops })
   const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)
   const limit = addedSeconds > 0 && { walltimeSeconds: options.walltimeSeconds! + addedSeconds }
   return {
     planned: {
       ...planned,
       share,
-      options: { ...options, ...limit, environment: [...others, request] },
+      options: { ...withFacts(options, request), ...limit },
     },
     snapshot: {
       ...snapshot,

@@ -8,7 +8,6 @@ import { resolve } from 'node:path'
 import { secretIn } from '../../../node/packing/secret-text.ts'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { isScheduled, mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
-import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import {
   isInside,
   isMountPoint,
@@ -65,7 +64,7 @@ import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
-import { platformOf, variablesFor } from './share-options.ts'
+import { platformOf, variablesFor, ownerFacts } from './share-options.ts'
 
 export interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
@@ -319,10 +318,8 @@ function completed(draft: Draft, decided: Decided): JobShare {
   const added = [
     ...startup.variables,
     ...(provided?.variables ?? []),
-    ...(sent?.environment ?? []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasImage ? [] : homeVariables(request, terminal.env)),
-    ...(decided.logical ? [{ name: logicalDirectoryVariable, value: decided.logical }] : []),
   ]
   const exported =
     added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}
@@ -335,7 +332,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
       { env, ...(inheritsEnvironment && setup) },
     ),
   }
-  const facts = scriptFacts(request, draft.scan, treePathsIn(arranged))
+  const facts = scriptFacts(draft.scan, treePathsIn(arranged))
   const pinned = place === 'home' ? undefined : setup.pinned
   return {
     ...arranged,
@@ -356,10 +353,17 @@ function completed(draft: Draft, decided: Decided): JobShare {
       ...(provided?.needsHost && { needsAdditions: true }),
       ...platformOf(draft, pinned, setup),
       ...variables,
+      facts: {
+        ...options.facts,
+        ...sent?.facts,
+        ...(arranged.roots && ownerFacts()),
+        ...(provided?.additions[0] && { additions: provided.additions }),
+        ...(decided.logical && { logical_directory: decided.logical }),
+      },
       scriptFacts: {
         ...facts,
         ...(sent && {
-          cvmfs: [...(facts.cvmfs ?? []), ...sent.repositories],
+          cvmfs: [...facts.cvmfs, ...sent.repositories],
           containerProgram: sent.container,
         }),
         ...(pinned && { modules: pinned.modules }),

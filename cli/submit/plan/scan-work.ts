@@ -112,7 +112,8 @@ function scanWork(
     if (content !== undefined && !content.includes('\0')) texts.set(path, content)
     return content
   }
-  const scan = scanJob({ script, args, directory, env, files: { ...files, textOf } })
+  const slurmCommand = work.options.facts?.slurm_paths?.command
+  const scan = scanJob({ script, args, directory, env, slurmCommand, files: { ...files, textOf } })
   const text = scan.scripts.flatMap(({ lines }) => lines.map((one) => one.text)).join('\n')
   const usesModules =
     !!env['LOADEDMODULES'] ||

@@ -3,10 +3,6 @@
 import { compressionDivisor } from '../../../node/packing/archive-stream.ts'
 import { binaryNeeds, joinedNeeds, readElf } from '../../../node/packing/elf.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import {
-  siteBytesVariable,
-  siteLayersVariable,
-} from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import {
   archiveIdOf,
@@ -19,10 +15,7 @@ import {
   type Layer,
   type Roots,
 } from '../../../protocol/rules/jobs/roots.ts'
-import {
-  overrideJobOptions,
-  type JobOptions,
-} from '../../../protocol/scripts/options/job-options.ts'
+import { withFacts, type JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import { totalBytes } from '../inputs.ts'
@@ -95,7 +88,6 @@ export async function sendLayers(
   const platform = {
     ...planned.options.platform,
     ...needs,
-    ...(split.some(({ rest }) => rest.isRest) && { hasFileLayers: true as const }),
     ...(datasets.length > 0 && { datasets }),
   }
   const positions = planned.layers.flatMap(({ site }, at) => (site ? at : []))
@@ -105,12 +97,11 @@ export async function sendLayers(
       packed[at]?.sizeBytes ?? estimatedBytes(planned.layers[at]!),
     ]),
   )
-  const environment = [
-    { name: siteLayersVariable, value: positions.join(',') },
-    { name: siteBytesVariable, value: String([...siteSizes.values()].reduce((a, b) => a + b, 0)) },
-  ]
+  const bytes = siteSizes.values().reduce((sum, size) => sum + size, 0)
   const options =
-    positions.length > 0 ? overrideJobOptions(planned.options, { environment }) : planned.options
+    positions.length > 0
+      ? withFacts(planned.options, { site_layers: { positions, bytes } })
+      : planned.options
   return {
     roots: planned.roots && { ...planned.roots, layers },
     archives: [...new Map(archives.map((file) => [file.path, file])).values()],
@@ -119,7 +110,6 @@ export async function sendLayers(
   }
 }
 
-/** [ROOT-7] */
 function splitOf({ layers, draft: { selection } }: JobShare): SplitLayer[] {
   return splitLayers(layers, selection.files.size + selection.directories.size)
 }

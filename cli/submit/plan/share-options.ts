@@ -1,7 +1,7 @@
 // Derives from a job's share what it needs from a host, and the variables that lead to its files.
 
 import { isAbsolute } from 'node:path'
-import { groupVariable, idsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
+import { type JobFacts } from '../../../protocol/rules/jobs/job-facts.ts'
 import {
   isSessionVariable,
   supplementaryGroupsMax,
@@ -66,7 +66,6 @@ export function variablesFor(
   const names = [...[...scan.variables].filter(leadsToRoot), ...(roots ? ['USER', 'LOGNAME'] : [])]
   const added = [
     ...names.flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] })),
-    ...(roots ? groupsOfUser() : []),
     ...(roots ? Object.entries(software.variables).map(([name, value]) => ({ name, value })) : []),
   ].filter(({ name }) => !options.environment?.some((one) => one.name === name))
   const runsOwn =
@@ -86,10 +85,10 @@ export function variablesFor(
   }
 }
 
-let groups: string | undefined
+let groups: string[] | undefined
 
 /** [HOST-11] The groups may be in a directory service, which only the C library can query. */
-function groupsOfUser(): { name: string; value: string }[] {
+export function ownerFacts(): JobFacts {
   const { spawnSync } = process.getBuiltinModule('node:child_process')
   // A name may contain spaces. Only GNU's id can separate the names in another way.
   const query = (options: string): string =>
@@ -98,10 +97,6 @@ function groupsOfUser(): { name: string; value: string }[] {
     .split('\0')
     .filter((name, index) => index === 0 || /\D/.test(name))
     .slice(0, 1 + supplementaryGroupsMax)
-    .join(':')
-  if (!/\D/.test(groups)) return []
-  return [
-    { name: groupVariable, value: groups },
-    { name: idsVariable, value: `${process.getuid!()}:${process.getgid!()}` },
-  ]
+  if (!groups.some((name) => /\D/.test(name))) return {}
+  return { groups, owner_ids: { uid: process.getuid!(), gid: process.getgid!() } }
 }

@@ -4,16 +4,19 @@
 import { realpathSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, relative, resolve } from 'node:path'
+import { exceedsBytes } from '../../../protocol/base/encoding.ts'
 import { handlingOf } from '../../../protocol/handling/handling.ts'
 import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
-import { replaceableVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { isLinked } from '../../../protocol/rules/jobs/file-attributes.ts'
-import { isPossibleVariable } from '../../../protocol/rules/jobs/job-variables.ts'
+import {
+  replaceableBytesMax,
+  replaceableInputsMax,
+} from '../../../protocol/rules/jobs/job-facts.ts'
 import type { Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import type { AsOwner } from '../../../protocol/rules/jobs/users/as-owner.ts'
-import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
+import { type JobOptions, withFacts } from '../../../protocol/scripts/options/job-options.ts'
 import { createdDirectories } from '../../../protocol/scripts/shell/created-directories.ts'
 import type { NamedPath } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
@@ -126,11 +129,11 @@ async function planDependent(
       while (dirname(path) !== '.' && !parents.has(dirname(path))) path = dirname(path)
       return path
     })
-  const value = [...new Set(paths)].join('\n')
-  if (value === '') return planned
-  if (!isPossibleVariable(replaceableVariable, value)) return undefined
-  const environment = [...(options.environment ?? []), { name: replaceableVariable, value }]
-  return { ...planned, options: { ...options, environment } }
+  const replaceable = [...new Set(paths)]
+  if (replaceable.length === 0) return planned
+  const isTooLong = exceedsBytes(replaceable.join(), replaceableBytesMax)
+  if (isTooLong || replaceable.length > replaceableInputsMax) return undefined
+  return { ...planned, options: withFacts(options, { replaceable_inputs: replaceable }) }
 }
 
 /** @param isInherited selects the paths in the job's directory that a parent job is to provide */

@@ -1,7 +1,7 @@
 // [ROOT-8] Decides which data sets of the home a job uses at its hosts, instead of sending the files.
 
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
-import { datasetWord } from '../../../protocol/rules/jobs/platform/platform-term.ts'
+import { datasetWord } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { isInside, isMountPoint, layersMax } from '../../../protocol/rules/jobs/roots.ts'
 import { resolveLinks } from '../local-paths.ts'
 import { unlistedLayer } from './list-layer.ts'

@@ -3,7 +3,7 @@
 import { isAbsolute, resolve } from 'node:path'
 import type { SharePolicy } from '../../../protocol/api/quotes.ts'
 import { parseBytes } from '../../../protocol/base/units.ts'
-import type { Software } from '../../../protocol/rules/jobs/platform/platform-term.ts'
+import type { Software } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { isInside, isMountPoint, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { readShare, type ShareOption } from '../../../protocol/scripts/options/share-option.ts'

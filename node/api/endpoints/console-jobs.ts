@@ -25,6 +25,7 @@ import {
   type Manifest,
   type ManifestFile,
 } from '../../../protocol/rules/jobs/manifest.ts'
+import { platformShape } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { isJobAction, requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
 import { viewerOf, type Viewer } from '../../http/caller.ts'
 import { json, noParams, note } from '../../http/params.ts'
@@ -78,6 +79,8 @@ const draftShape = record({
   }),
   /** An earlier job of the user, whose image, URLs and data sets are included. */
   earlier: optional(text({ bytesMax: 12 })),
+  /** That of the job which this one repeats. */
+  platform: optional(platformShape),
 })
 
 type Draft = Shaped<typeof draftShape>
@@ -207,7 +210,7 @@ export const consoleJobEndpoints = [
         scripted.job,
         caller.via === 'browser'
           ? []
-          : ['seen_at', 'dialect', 'environment', ...after.map(() => 'after' as const)],
+          : ['seen_at', 'dialect', 'environment', 'signal', ...after.map(() => 'after' as const)],
       )
       // A job in place has used files that the site has never stored.
       const needsInputs = inputs ?? job.native ?? latest.as_owner?.in_place

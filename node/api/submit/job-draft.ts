@@ -12,9 +12,9 @@ import { abbreviate } from '../../../protocol/base/clip.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../protocol/base/outcome.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
-import { propagateVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobData } from '../../../protocol/rules/jobs/data/job-data.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { type Platform } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
 import type { BadDependency } from '../../../protocol/scripts/dependencies.ts'
 import {
@@ -74,6 +74,8 @@ export interface Draft {
   readonly options: readonly { readonly name: string; readonly value: string }[]
   /** The current time on the submitter's clock. */
   readonly now: LocalTime
+  /** That of the job which this one repeats. */
+  readonly platform?: Platform
 }
 
 export interface DraftContext {
@@ -230,7 +232,7 @@ export function scriptNotes(
     line,
     text: option === 'note' ? why : `${option} is ignored: ${why}`,
   }))
-  if (merged.environment?.some(({ name }) => name === propagateVariable)) {
+  if (merged.propagate !== undefined) {
     const text = '--propagate is ignored: only the command line has limits to propagate'
     ignored.push({ code: 'ignored_directive', line: 0, text })
   }
@@ -278,7 +280,7 @@ function jobOf(
   const args = splitWords(draft.args, { comments: false })
   if (!args) return refuse(unterminatedQuote)
   const request = { script: draft.script, fallbackName: draft.fileName, args }
-  const job = unsignedJob({ ...request, data }, context, parsed)
+  const job = unsignedJob({ ...request, data, platform: draft.platform }, context, parsed)
   if (!job.ok) return job
   const time = (time: BeginOption | undefined): ParsedLocalTime | undefined =>
     time && timeOf(time, draft.now)
@@ -298,7 +300,10 @@ const unterminatedQuote = "the script's arguments contain an unterminated quote"
 
 /** Returns the job without its inputs and nonce, and its constraints without their times. */
 export function unsignedJob(
-  request: Pick<JobRequest, 'script' | 'fallbackName' | 'args' | 'beginEpochMs' | 'data'>,
+  request: Pick<
+    JobRequest,
+    'script' | 'fallbackName' | 'args' | 'beginEpochMs' | 'data' | 'platform'
+  >,
   context: DraftContext,
   { directives, merged }: ParsedScript,
 ): Outcome<{ readonly document: JobDocument; readonly constraints: JobChange }, string> {

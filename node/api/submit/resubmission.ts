@@ -7,11 +7,6 @@ import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { documentNow, type ConstrainedJob } from '../../../protocol/machine/model/current-job.ts'
-import {
-  lookupsVariable,
-  moduleStepsVariable,
-  redirectionsVariable,
-} from '../../../protocol/rules/jobs/carried-fields.ts'
 import { constraintFields } from '../../../protocol/rules/jobs/constraints.ts'
 import { decodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobChange } from '../../../protocol/rules/jobs/request.ts'
@@ -22,9 +17,6 @@ import {
 } from '../../../protocol/scripts/options/layout-variables.ts'
 import { entriesOf, optionTable } from '../../../protocol/scripts/options/option-table.ts'
 import { get, viewOf } from '../../loop/tables.ts'
-
-/** The command line adds these, and they mean nothing without its directory. */
-const clientVariables = [redirectionsVariable, lookupsVariable, moduleStepsVariable]
 
 /** The script that `gridnode submit -- COMMAND` submits. */
 const commandScript = '#!/bin/sh\nexec "$@"\n'
@@ -40,6 +32,7 @@ const omittedFields: readonly (readonly [label: string, field: Field])[] = [
   ...storedOptions.flatMap((one) => ('omitted' in one ? [[one.omitted, one.field] as const] : [])),
   ['start and sites of the rental', 'rental'],
   ['rerun setting', 'rerun'],
+  ['signal before the time limit', 'signal'],
   ['node requests', 'chunks'],
   ['output file names', 'streams'],
   ['working directory', 'seen_at'],
@@ -102,10 +95,8 @@ export function resubmissionDraft(
     differsFromScript('chunks') || differsFromScript('dialect') ? layoutOptions(job) : []
   const { named, inherited } = decodeVariables(job)
   // The new job derives these variables from its own request, which may differ.
-  const isDerived = (name: string): boolean =>
-    isLayoutVariable(name) || (clientVariables.includes(name) && !copied.includes('environment'))
   const environment = [...named].flatMap(([name, value]) =>
-    isDerived(name) ? [] : { name, value },
+    isLayoutVariable(name) ? [] : { name, value },
   )
   const options = [...optionsOf({ ...job, environment }, differsFromScript), ...layout]
   // The script's dependencies and times may now resolve differently than they did then.
@@ -127,6 +118,7 @@ export function resubmissionDraft(
   )
   const rest = {
     options,
+    ...(job.platform && differsFromScript('platform') && { platform: job.platform }),
     ...(subsetOptions.length > 0 && { subsetOptions }),
     ...(leftOut.length > 0 && { leftOut }),
   }

@@ -116,6 +116,7 @@ async function create(
   const { options, constraints } = job.value
   const draft: JobDocument = {
     ...job.value.document,
+    ...(request.gateway && { gateway: request.gateway }),
     nonce,
     inputs: treeHash,
     inputs_bytes: packedSizeOf(manifest),

@@ -8,14 +8,16 @@ import { processesOf, type ProcessFields } from '../foreign-scripts/processes.ts
 
 /** Returns the optional resources of a job: processes, GPUs, node chunks and licenses. */
 export function optionalResources(
-  document: Pick<JobDocument, 'gpus' | 'licences' | 'requirements'> & ProcessFields,
+  document: Pick<JobDocument, 'gpus' | 'licences' | 'requirements' | 'platform' | 'slots'> &
+    ProcessFields,
 ): Partial<Resources> {
-  const { gpus, chunks, licences, requirements } = document
+  const { gpus, chunks, licences, requirements, slots } = document
   const processes = processesOf(document)
   const gpuModel = gpus === undefined ? undefined : requiredGpuModel(requirements)
-  const features = requiredCpuFeatures(requirements)
+  const features = requiredCpuFeatures(document)
   return {
     ...(features.length > 0 && { features }),
+    ...(slots && { slots }),
     ...(processes && { processes }),
     ...(gpuModel !== undefined && { gpuModel }),
     ...(gpus !== undefined && { gpusPerTask: gpus }),

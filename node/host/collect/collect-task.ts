@@ -50,7 +50,8 @@ import { withMountPoints } from '../data/mount-points.ts'
 import { readOwnFile } from '../files/own-file.ts'
 import { endMarkers } from '../foreign-scripts/own-job.ts'
 import { copyStreamsInPlace } from '../in-place/streams.ts'
-import { earlierLines, finalRecord } from '../lookups/task-record.ts'
+import { readRecord, recordBytes } from '../lookups/read-record.ts'
+import { earlierLines } from '../lookups/task-record.ts'
 import {
   dataDirectoryOf,
   inputTreeOf,
@@ -346,12 +347,11 @@ async function withLookups(
   collected: Collected,
 ): Promise<Results> {
   const [{ document }, { restarts = 0 }] = [work, work.tranche]
-  const check = checkOf(document)
-  if (!check || (isCheckpoint && !check.full)) return collected
+  if (!checkOf(document)) return collected
   const earlier = restarts
     ? await earlierLines(parts.store, await inputsOf(parts, work), restarts)
     : []
-  const record = await finalRecord({ workspace: parts.workspace, directory, document }, earlier)
+  const record = recordBytes(await readRecord(parts.workspace, directory, earlier))
   const path = isCheckpoint ? earlierLookupsPath(restarts + 1) : lookupsPath
   // The last entry of a tree holds its modes and deletions.
   const { files, directories } = collected.manifest

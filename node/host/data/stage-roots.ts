@@ -6,7 +6,7 @@ import { basename, dirname, join, relative } from 'node:path'
 import { localCacheName } from '../../../protocol/rules/jobs/data/cache-name.ts'
 import { sizeOf, type Manifest, type ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { siteBytesOf, siteLayersOf } from '../../../protocol/rules/jobs/platform/home-software.ts'
-import { datasetWord, platformOf } from '../../../protocol/rules/jobs/platform/platform-term.ts'
+import { datasetWord } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import {
   ancestorsOf,
   archiveIdOf,
@@ -97,7 +97,7 @@ async function datasetAt({ data, document, site, tranche }: Staging, layer: Laye
     const access = { datasets, site, home: tranche.home }
     return (await resolveDataset(access, { name, subpath: '' })).root
   }
-  const lacking = platformOf(document.requirements)?.datasets?.find(isLayer)
+  const lacking = document.platform?.datasets?.find(isLayer)
   if (lacking !== undefined) throw refused(`${site} has no data set ${quoted(lacking)}`)
   return undefined
 }

@@ -6,7 +6,6 @@
 
 import { basename } from 'node:path'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
-import { logicalDirectoryVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { isPlainName } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { unloadedDirectory } from '../../../protocol/rules/jobs/platform/home-software.ts'
@@ -85,12 +84,16 @@ function setupLines(environment: TaskEnvironment): string[] {
     ...moduleCheckLines(environment),
     ...moduleLines(environment),
     ...inPlaceLines(environment),
-    ...(environment.variables.has(logicalDirectoryVariable) ? [logicalDirectoryLine] : []),
+    ...logicalDirectoryLines(environment),
   ]
 }
 
 /** [HOST-14] A shell keeps an inherited PWD only if it leads to its directory. */
-const logicalDirectoryLine = `if [ "$${logicalDirectoryVariable}" -ef . ]; then cd "$${logicalDirectoryVariable}"; unset OLDPWD; fi`
+function logicalDirectoryLines({ logicalDirectory }: TaskEnvironment): string[] {
+  if (logicalDirectory === undefined) return []
+  const path = quotedWord(logicalDirectory)
+  return [`if [ ${path} -ef . ]; then cd ${path}; unset OLDPWD; fi`]
+}
 
 /** The owner's own commands submit jobs, as they do under the plain scheduler. */
 function inPlaceLines({ directory, submitCommands }: TaskEnvironment): string[] {
@@ -177,7 +180,10 @@ done <<<"$gn_steps"`
 
 function moduleCheckLines({ moduleSteps, recordsLookups }: TaskEnvironment): string[] {
   if (moduleSteps === undefined || !recordsLookups) return []
-  const words = [moduleCheck, 'gridnode-modules', moduleSteps].map(quotedWord)
+  const lines = moduleSteps.map(
+    ({ action, loads, argument }) => `${action}|${loads.join(' ')}|${argument}`,
+  )
+  const words = [moduleCheck, 'gridnode-modules', lines.join('\n')].map(quotedWord)
   return [`bash --norc -c ${words.join(' ')} </dev/null >/dev/null 2>&1`]
 }
 

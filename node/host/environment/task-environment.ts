@@ -5,20 +5,12 @@
 // login, as under plain `sbatch`. See foreign-scripts/README.md for details.
 
 import { posix } from 'node:path'
-import {
-  additionsVariable,
-  groupVariable,
-  homeLoginVariable,
-  moduleStepsVariable,
-} from '../../../protocol/rules/jobs/carried-fields.ts'
+import { type JobFacts } from '../../../protocol/rules/jobs/job-facts.ts'
 import {
   decodeVariables,
   isPlainName,
   isSlurmLauncherSetting,
-  ownerIdsIn,
   searchPathNames,
-  unpackedVariables,
-  supplementaryGroupsMax,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { spansNodes } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
@@ -68,8 +60,10 @@ export interface TaskEnvironment {
   readonly moduleState?: readonly string[]
   /** [SOFT-7] Variables of the host's software. PBS runs the host's profile before every job. */
   readonly removed?: readonly string[]
-  /** [SOFT-8] The value of `moduleStepsVariable`. */
-  readonly moduleSteps?: string
+  /** [SOFT-8] */
+  readonly moduleSteps?: NonNullable<JobDocument['module_steps']>
+  /** [HOST-14] */
+  readonly logicalDirectory?: string
   /** [OWNER-2] The original directory, if the script runs in place. */
   readonly directory?: string | undefined
   readonly submitCommands?: SubmitCommands | undefined
@@ -80,7 +74,8 @@ export interface TaskEnvironment {
 type Job = Pick<
   JobDocument,
   'environment' | 'dialect' | 'script' | 'seen_at' | 'data' | 'roots' | 'chunks'
->
+> &
+  JobFacts
 
 const allocationNames = new RegExp(
   '^((CUDA|ROCR|HIP|NVIDIA|HABANA)_VISIBLE_DEVICES|' +
@@ -116,23 +111,16 @@ export function isSiteVariable(name: string): boolean {
 export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   const { named, inherited } = decodeVariables(job)
   const hasImage = job.data?.image !== undefined || host.hasDefaultImage === true
-  const homeLogin = named.get(homeLoginVariable)
-  const moduleSteps = !host.isHome && !hasImage && named.get(moduleStepsVariable)
+  const homeLogin = job.home_login?.map(({ name, value }) => [name, value] as const)
+  const moduleSteps = !host.isHome && !hasImage && job.module_steps
   const merged = hasImage
     ? inImage(job, inherited)
     : host.isHome
       ? atHome(inherited, host)
       : homeLogin === undefined
         ? elsewhere(job, inherited, host)
-        : withHomeSoftware(
-            job,
-            atHome(inherited, { login: new Map(unpackedVariables(homeLogin)) }),
-            host,
-          )
-  const all = [
-    ...[...merged.values].filter(([name]) => !allocationNames.test(name)),
-    ...[...named].filter(([name]) => name !== homeLoginVariable && name !== moduleStepsVariable),
-  ]
+        : withHomeSoftware(job, atHome(inherited, { login: new Map(homeLogin) }), host)
+  const all = [...[...merged.values].filter(([name]) => !allocationNames.test(name)), ...named]
   const where = (keep: (name: string) => boolean) => new Map(all.filter(([name]) => keep(name)))
   // In a sandbox, the host's scratch file system is read-only.
   const scratch = [...new Set([...inherited.keys(), ...host.login.keys()])].filter((name) => {
@@ -159,7 +147,8 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     fallbacks: new Map([...merged.fallbacks].filter(([name]) => !named.has(name))),
     ownPath: named.get('PATH')?.split(':') ?? merged.ownPath,
     scratch,
-    ...(!host.isHome && named.has(additionsVariable) && { additions: providedAdditions(named) }),
+    ...(!host.isHome && job.additions && { additions: providedAdditions(job.additions) }),
+    ...(job.logical_directory !== undefined && { logicalDirectory: job.logical_directory }),
     planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
     ...(merged.moduleState && { moduleState: merged.moduleState }),
@@ -173,19 +162,16 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
 
 /** ssh, qrsh and blaunch would try to reach the other nodes of a task under its owner's name. */
 function ownerOf(
-  { roots, chunks = [] }: Job,
+  { roots, chunks = [], groups = [], owner_ids: numbers }: Job,
   variables: ReadonlyMap<string, string>,
 ): Pick<TaskEnvironment, 'owner'> {
   const field = (value = ''): string | undefined =>
     /^[^:\n+#-][^:\n]{0,999}$/.test(value) ? value : undefined
   const [name, home] = [field(variables.get('USER')), field(roots?.home)]
   if (name === undefined || home === undefined || spansNodes(chunks)) return {}
-  const [group, ...others] = (variables.get(groupVariable) ?? '')
-    .split(':', 1 + supplementaryGroupsMax)
-    .map((one) => (one.length > 256 ? undefined : field(one)))
+  const [group, ...others] = groups.map((one) => (one.length > 256 ? undefined : field(one)))
   const shell = field(variables.get('SHELL')) ?? '/bin/sh'
   const otherGroups = others.flatMap((one) => one ?? [])
-  const numbers = ownerIdsIn(variables)
   // The name of root must not change.
   const ids = group !== undefined && numbers?.uid && numbers.gid && { ids: numbers }
   return { owner: { name, group, otherGroups, home, shell, ...ids } }

@@ -1,7 +1,6 @@
 // [FACT-3] Generates the shell code that gives a task what the prologs of its home would add. Pure.
 
-import { additionsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
-import { parseAdditions, type Addition } from '../../../protocol/rules/jobs/platform/home-facts.ts'
+import type { Addition } from '../../../protocol/rules/jobs/platform/home-facts.ts'
 
 export interface ProvidedAdditions {
   /** Lines for the task's directory, before its script starts. */
@@ -15,8 +14,7 @@ const stepAdditions = '.gridnode/additions'
 const topVariable = 'GRIDNODE_NODE_SCRATCH'
 
 /** The script itself gets all other additions as variables of the job. */
-export function providedAdditions(named: ReadonlyMap<string, string>): ProvidedAdditions {
-  const all = parseAdditions(named.get(additionsVariable) ?? '')
+export function providedAdditions(all: readonly Addition[]): ProvidedAdditions {
   const directories = new Map(
     all.filter(({ kind }) => kind === 'scratch').map((one) => [one.name, valueOf(one)]),
   )

@@ -1,6 +1,5 @@
 // Returns the parts of a task's preface that list its nodes and their slots.
 
-import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { readNodeName } from '../../scheduler/processes/node-name.ts'
 
@@ -30,17 +29,17 @@ fi
  * scheduler, Open MPI would count the physical cores of a single node instead.
  */
 export function slotsSetup(document: JobDocument): string {
-  const specified = document.environment.find(({ name }) => name === slotsVariable)?.value
-  const slots =
-    specified !== undefined && /^[0-9]+x[0-9]+( [0-9]+x[0-9]+)*$/.test(specified)
-      ? specified
-      : (document.chunks?.map(({ nodes, cores }) => `${nodes}x${cores}`).join(' ') ??
-        `1x${document.cores}`)
+  const groups =
+    document.slots ??
+    (document.chunks ?? [{ nodes: 1, cores: document.cores }]).map(({ nodes, cores }) => ({
+      nodes,
+      processes: cores,
+    }))
+  const slots = groups.map(({ nodes, processes }) => `${nodes}x${processes}`).join(' ')
   const expand =
     'BEGIN { n = split(slots, part, " "); for (i = 1; i <= n; i++) { ' +
     'split(part[i], x, "x"); for (j = 0; j < x[1]; j++) each[++all] = x[2] } }'
-  const parts = slots.split(' ').map((part) => part.split('x').map(Number))
-  const firstCores = parts.find(([nodes]) => nodes! > 0)?.[1] ?? 1
+  const firstCores = groups.find(({ nodes }) => nodes > 0)?.processes ?? 1
   // Most tasks have one node, and each awk would cost them about 3 ms.
   return `gn_slots='${slots}'
 case $gn_nodes in '' | *[!A-Za-z0-9._-]*)

@@ -7,8 +7,7 @@
 import { posix } from 'node:path'
 import { shownId, shownTaskId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { quotedWord, singleQuoted } from '../../../protocol/base/shell-word.ts'
-import { slurmPathsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
-import { slurmPathsIn, type JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
 import { readProgram } from '../../system/program-file.ts'
@@ -126,7 +125,7 @@ export GRIDNODE_COMMANDS="$PWD/.gridnode/bin"`
 function slurmFacts(own: OwnJob, named: JobVariables['named']): Record<string, string> {
   const { document, task, site } = own
   const { name, user, array } = document
-  const paths = slurmPathsIn(named.get(slurmPathsVariable))
+  const paths = document.slurm_paths
   const naming = { ...own, dialect: 'slurm', name, user, array: array === 1 } as const
   const file = (pattern: string): string =>
     posix.resolve('/', paths!.directory, expandPattern(naming, { task, site }, pattern))
@@ -149,7 +148,7 @@ function slurmFacts(own: OwnJob, named: JobVariables['named']): Record<string, s
   )
 }
 
-/** Returns the id that only this task has. It is long if the home assigns no numbers. */
+/** Returns the id that only this task has. */
 export function ownId(own: OwnJob): string {
   return own.document.array === 1 ? shownTaskId(own, own.task) : shownId(own)
 }
@@ -158,5 +157,5 @@ function requeueBlocker({ document, restarts }: OwnJob): string {
   if (document.rerun === 0) return 'this job was submitted as not rerunnable'
   return restarts !== undefined && document.inherits === 1
     ? ''
-    : 'this job was submitted with an earlier version of gridnode, which cannot requeue it'
+    : 'this job keeps no files between runs, so it cannot be requeued'
 }

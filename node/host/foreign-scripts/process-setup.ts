@@ -1,9 +1,8 @@
 // [VAR-9] Generates the shell code that gives a task the submitter's umask and resource limits, and
 // joins its streams. The umask exposes nothing, because other accounts cannot enter the task's directory.
 
-import { processVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { processSettingsOf, type LimitName } from '../../../protocol/rules/jobs/process-settings.ts'
+import type { LimitName } from '../../../protocol/rules/jobs/process-settings.ts'
 
 /** The option of `ulimit` in a POSIX shell, and its unit. For processes, dash has -p and bash -u. */
 const ulimitOptions: Readonly<Record<LimitName, readonly [option: string, unit: bigint]>> = {
@@ -28,17 +27,15 @@ const setLimit = `gn_limit() {
 }`
 
 export function processSetup(document: JobDocument): string[] {
-  const { umask, joinsStreams, limits } = processSettingsOf(document)
-  if (umask === undefined && !joinsStreams && limits.length === 0) return []
+  const { umask, joins_streams: joinsStreams, limits = [] } = document.process ?? {}
   return [
-    `unset ${processVariable}`,
     ...(joinsStreams ? ['exec 2>&1'] : []),
     ...(umask === undefined ? [] : [`umask ${umask}`]),
     ...(limits.length > 0 ? [setLimit] : []),
-    ...limits.map(({ name, value, isQuiet }) => {
+    ...limits.map(({ name, value, quiet }) => {
       const [option, unit] = ulimitOptions[name]
       const amount = value === 'unlimited' ? value : BigInt(value) / unit
-      return `gn_limit -${option} ${amount} ${isQuiet ? "''" : name}`
+      return `gn_limit -${option} ${amount} ${quiet ? "''" : name}`
     }),
   ]
 }

@@ -6,19 +6,12 @@ import { shownId, type NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import type { Ranges } from '../../../protocol/base/ranges.ts'
 import { singleQuoted } from '../../../protocol/base/shell-word.ts'
 import {
-  impliedTasksVariable,
-  pbsIdVariable,
-  pbsServerVariable,
-  processVariable,
-  signalVariable,
-} from '../../../protocol/rules/jobs/carried-fields.ts'
-import {
   decodeVariables,
   type JobVariables,
   mpiTypeVariable,
-  ownerIdsIn,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { signalText } from '../../../protocol/rules/jobs/process-settings.ts'
 import { arrayVariables } from '../../../protocol/scripts/array-variables.ts'
 import { shellChoice, stepSetup, wrapperSetup } from './host-launchers.ts'
 import { aprunProgram, jsrunProgram, srunProgram } from './launcher.ts'
@@ -91,7 +84,7 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     slotsSetup(facts.document),
     ...brought,
     ...lines,
-    ...taskCountSetup(facts.document),
+    ...(lacksTaskCount(facts.document) ? ['unset SLURM_NTASKS SLURM_NPROCS'] : []),
     stepSetup,
     ...(dialect === 'slurm' ? [pidSetup] : [slurmNodesSetup()]),
     ...signalSetup(dialect, facts.document),
@@ -105,15 +98,8 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
 function lacksTaskCount(document: JobDocument): boolean {
   const { named } = variablesIn(document)
   const isStated =
-    named.has('SLURM_NTASKS_PER_NODE') ||
-    (named.has('SLURM_NTASKS') && !named.has(impliedTasksVariable))
+    named.has('SLURM_NTASKS_PER_NODE') || (named.has('SLURM_NTASKS') && !document.implied_tasks)
   return document.dialect === 'slurm' && !isStated && !named.has('SLURM_HET_SIZE')
-}
-
-/** COMPAT A job of `gridnode submit`, which has no process settings, keeps the variables of released versions. */
-function taskCountSetup(document: JobDocument): string[] {
-  if (!lacksTaskCount(document) || !variablesIn(document).named.has(processVariable)) return []
-  return [`unset SLURM_NTASKS SLURM_NPROCS ${impliedTasksVariable}`]
 }
 
 /** Caches the decoded variables, because all tasks of an array share one document. */
@@ -141,25 +127,24 @@ function preservedPbsVariables({ chunks = [] }: JobDocument, dialect: Dialect): 
  */
 function signalSetup(
   dialect: Dialect,
-  { environment, walltime_seconds: walltime }: JobDocument,
+  { signal, walltime_seconds: walltime }: JobDocument,
 ): string[] {
-  const specified = environment.find(({ name }) => name === signalVariable)?.value ?? ''
-  const match = /^(B:)?([A-Z0-9]{1,4})@([0-9]{1,5})$/.exec(specified)
-  if (!match) return []
-  const [, script, signal, before] = match
+  if (!signal) return []
+  const announced = `export GRIDNODE_SIGNAL=${signalText(signal)}`
   // Slurm sends such a signal immediately. In Grid Engine it is a warning, which terminates a
   // script that has no trap.
-  if (dialect === 'grid_engine' && Number(before) >= walltime) return []
-  const to = script === undefined ? '$(cat .gridnode/steps)' : '$$'
+  if (dialect === 'grid_engine' && signal.seconds >= walltime) return [announced]
+  const to = signal.to_script ? '$$' : '$(cat .gridnode/steps)'
   return [
+    announced,
     `(
-  gn_left=${Math.max(0, walltime - Number(before))}
+  gn_left=${Math.max(0, walltime - signal.seconds)}
   while kill -0 $$ && [ "$gn_left" -gt 0 ]; do
     gn_nap=$((gn_left > 10 ? 10 : gn_left))
     sleep "$gn_nap"
     gn_left=$((gn_left - gn_nap))
   done
-  kill -s ${signal} ${to}
+  kill -s ${signal.name} ${to}
 ) </dev/null >/dev/null 2>&1 &`,
   ]
 }
@@ -331,9 +316,9 @@ function slurm(facts: TaskFacts): Assigned[] {
           ['SLURM_GPUS_ON_NODE', String(chunk?.gpus ?? document.gpus)],
         ]
   // [FORWARD-2] Under its own name, it would make the host appear to run PBS.
-  const pbsId = variablesIn(document).named.get(pbsIdVariable)
+  const pbsId = document.pbs_job_id
   // Like the user's name, these select paths at the home, so they are not those of the job account.
-  const ids = ownerIdsIn(variablesIn(document).named)
+  const ids = document.owner_ids
   const owner: Assigned[] = ids
     ? [
         ['SLURM_JOB_UID', String(ids.uid)],
@@ -383,7 +368,7 @@ function pbs(facts: TaskFacts, flavor: 'pbs' | 'torque'): Assigned[] {
   const [chunk] = document.chunks ?? []
   const cores = String(chunk?.cores ?? document.cores)
   const queue = singleQuoted(document.queue ?? 'gridnode')
-  const server = variablesIn(document).named.get(pbsServerVariable)
+  const server = document.pbs_server
   const whole = (number: string): string => singleQuoted(server ? `${number}.${server}` : number)
   const own: Assigned[] =
     flavor === 'torque'

@@ -6,7 +6,6 @@ import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
-import { processSettingsOf } from '../../../protocol/rules/jobs/process-settings.ts'
 import type { InPlace } from '../../../protocol/rules/jobs/users/as-owner.ts'
 
 interface TaskFacts extends NumberedJob {
@@ -32,7 +31,7 @@ const openStream = `gn_open() {
 
 /** Returns the shell code that precedes a task's preface. */
 export function inPlaceSetup(facts: TaskFacts, { directory, stdout, stderr }: InPlace): string {
-  const { umask } = processSettingsOf(facts.document)
+  const umask = facts.document.process?.umask
   const [out, error] = [stdout, stderr].map(({ pattern }) => pathWord(facts, directory, pattern))
   const open = (stream: string, word: string, append: number): string =>
     `(${umask === undefined ? '' : `umask ${umask}; `}gn_open ${stream} ${word} ${append}) || exit`

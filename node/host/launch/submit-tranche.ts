@@ -7,7 +7,6 @@ import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { excludedNodes } from '../../../protocol/machine/host/failures/local-faults.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
-import { platformOf } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import { gateSeconds } from '../../../protocol/rules/jobs/run.ts'
 import { viewOf } from '../../loop/tables.ts'
 import type { Resources, Submission } from '../../scheduler/driver.ts'
@@ -72,9 +71,10 @@ export async function submitTranche(
         memoryBytesPerTask: contract.memoryMib * 2 ** 20,
         walltimeSeconds: contract.walltimeSeconds,
         ...optionalResources(document),
-        ...selectedNodes(document.requirements, tranche.home === parts.site, parts.facts),
+        ...selectedNodes(document, tranche.home === parts.site, parts.facts),
         ...nodesToExclude(parts, work),
       },
+      ...(document.gateway !== undefined && { hasPassedGateway: true }),
       ...(loadsModules(document) && { loadsModules: true }),
       ...(mpiPlugin !== undefined && { mpiPlugin }),
       ...(contract.queue !== undefined && { queue: contract.queue }),
@@ -129,8 +129,8 @@ function nodesToExclude({ loop }: HostParts, { tranche, contract }: Work): Parti
   return nodes.length > 0 && contract.startEpochMs === undefined ? { excludedNodes: nodes } : {}
 }
 
-function loadsModules({ requirements, data }: JobDocument): boolean {
-  return !data?.image && (platformOf(requirements)?.modules.length ?? 0) > 0
+function loadsModules({ platform, data }: JobDocument): boolean {
+  return !data?.image && platform?.modules !== undefined
 }
 
 /** Returns a task's variables. The job's variables cannot override the GRIDNODE_ ones. */
@@ -147,6 +147,8 @@ function variablesOf(
       GRIDNODE_HOST_PATH: environment.hostPath,
     }),
     ...(document.roots && { HOME: document.roots.home }),
+    // The recorder and record.sh read their options here.
+    ...(document.check && { GRIDNODE_RECORD_LOOKUPS: ['1', ...document.check].join() }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NUMBER: shownId({ job, number: tranche.number }),
     GRIDNODE_JOB_NAME: document.name,

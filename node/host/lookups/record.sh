@@ -21,15 +21,6 @@ if [ "$gn_mode" = --copy ] || [ -e .gridnode-unrecorded ] || ! .gridnode/recorde
   exec "$@"
 fi
 case $gn_mode,$GRIDNODE_RECORD_LOOKUPS, in --task,*,moved,*) gn_mode=--moved-task ;; esac
-# released-record.ts omits the lookups of these paths.
-case $gn_mode,$GRIDNODE_RECORD_LOOKUPS, in
-  --step,* | *,full,*) ;;
-  *) (
-    PATH=${GRIDNODE_HOST_PATH:-$PATH}
-    printf '%s\n' "$PATH"
-    timeout -s KILL 5 getent passwd "$(id -u)"
-  ) </dev/null >.gridnode/lookups-host 2>/dev/null ;;
-esac
 # git would otherwise stop at the mount point of the job's directory, without a lookup.
 export GIT_DISCOVERY_ACROSS_FILESYSTEM="${GIT_DISCOVERY_ACROSS_FILESYSTEM:-1}"
 # bash examines this directory of the host at its start, which would count as a lookup of the job.

@@ -9,8 +9,8 @@ import {
   distributionOf,
   osReleasePaths,
 } from '../../../protocol/rules/jobs/platform/distribution.ts'
+import { systemPrograms } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { loadsOf, type ModuleEntry } from '../../../protocol/rules/jobs/platform/module-list.ts'
-import { systemPrograms } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { OfferedPlatform } from '../../../protocol/rules/jobs/platform/site-platform.ts'
 import {
   loginFiles,

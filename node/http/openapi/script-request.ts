@@ -16,6 +16,7 @@ import {
   text,
   type Shape,
   type Shaped,
+  siteName,
 } from '../../../protocol/base/shape.ts'
 import { chunksPerTreeMax } from '../../../protocol/rules/jobs/manifest.ts'
 import { isRecord } from '../../system/decoding.ts'
@@ -122,6 +123,12 @@ export const scriptRequestShape = record({
     ),
   ),
   files: optional(described('The input files: small ones in the request, or a tree.', files)),
+  gateway: optional(
+    described(
+      'Set by a gateway site to its name, so that no other gateway site forwards the job.',
+      siteName(),
+    ),
+  ),
   nonce: optional(
     described(
       'Makes the request safe to repeat: with the same token, the same nonce returns the same ' +

@@ -9,7 +9,6 @@ import type { SubmissionBody } from '../../../protocol/api/request-bodies.ts'
 import { clip } from '../../../protocol/base/clip.ts'
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import { decimalCredits } from '../../../protocol/base/units.ts'
-import { gatewayVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { changedFilesPattern } from '../../../protocol/rules/jobs/output-names.ts'
 import type { EndedHow, EndedTask, Submission, SubmitRefusal, TaskStatus } from '../driver.ts'
@@ -49,9 +48,9 @@ const endsByReason: Readonly<Record<string, EndedHow>> = {
 export function whyUnsupported(submission: Submission): SubmitRefusal | undefined {
   const invalid = checkSubmission(submission)
   if (invalid !== undefined) return { reason: 'refused', words: invalid }
-  const { environment, queue, image, seenAt, readOnly = [], startsEpochMs } = submission
+  const { queue, image, seenAt, readOnly = [], startsEpochMs } = submission
   if (queue !== undefined) return { reason: 'queueUnknown', words: 'a gateway site has no queues' }
-  if (environment[gatewayVariable] !== undefined) {
+  if (submission.hasPassedGateway) {
     return { reason: 'tooLarge', words: 'the job has already passed through a gateway site' }
   }
   if (!image && seenAt === undefined && readOnly.length === 0 && startsEpochMs === undefined) {
@@ -82,6 +81,7 @@ export function jobRequest(
     script: `#!/bin/sh\n${noRerun}exec /bin/sh ${runName}\n`,
     nonce: name,
     files: { tree },
+    gateway: terms.site,
     options: {
       name,
       cores: resources.coresPerTask,
@@ -91,7 +91,6 @@ export function jobRequest(
       out: outputs?.length
         ? outputs.map((pattern) => `${taskDirectory}/${pattern}`)
         : [outputs ? runName : changedFilesPattern],
-      env: `${gatewayVariable}=${terms.site}`,
       sites: sites.join(','),
       require: resources.gpuModel === undefined ? own : withGpuModel(own, resources.gpuModel),
       budget: decimalCredits(terms.taskBudget),

@@ -8,7 +8,6 @@
 
 import { ok, refuse } from '../../../protocol/base/outcome.ts'
 import { mebibyte } from '../../../protocol/base/units.ts'
-import { slotsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { selectorValues } from '../../../protocol/rules/jobs/platform/node-selectors.ts'
 import { jobIdLines } from '../batch/account-jobs.ts'
 import { withAccount } from '../batch/charge-account.ts'
@@ -230,13 +229,13 @@ export function pbsAbilities(config: PbsConfig): Abilities {
 }
 
 export function submitArguments(submission: JobRequest, config: PbsConfig): string[] {
-  const { tag, tasks, resources, environment } = submission
+  const { tag, tasks, resources } = submission
   const queue = queueOf(submission, config.queue)
   const licenses = (resources.licences ?? []).flatMap(({ name, count }) => [
     '-l',
     `${name}=${count}`,
   ])
-  const select = selectOf(submission, environment[slotsVariable])
+  const select = selectOf(submission)
   return [
     '-N',
     jobNameOf(tag),
@@ -286,11 +285,11 @@ export function ownerArguments({ owner }: Submission): string[] {
  * `listed` (`NODESxSLOTS` for each chunk), or one per core by default. MPI implementations number
  * the nodes by these slots.
  */
-function selectOf({ resources, route }: JobRequest, listed = ''): string {
-  const slots = listed.split(' ').map((part) => part.split('x').map(Number))
+function selectOf({ resources, route }: JobRequest): string {
+  const { slots = [] } = resources
   const chunks = chunksOf(resources)
   const isListed =
-    slots.length === chunks.length && slots.every(([nodes], at) => nodes === chunks[at]!.nodes)
+    slots.length === chunks.length && slots.every(({ nodes }, at) => nodes === chunks[at]!.nodes)
   const isOne = chunks.length === 1 && chunks[0]!.nodes === 1
   return chunks
     .map(({ nodes, coresPerNode, memoryBytesPerNode, gpusPerNode }, at) =>
@@ -299,7 +298,7 @@ function selectOf({ resources, route }: JobRequest, listed = ''): string {
         `ncpus=${coresPerNode}`,
         ...(memoryBytesPerNode > 0 ? [`mem=${Math.ceil(memoryBytesPerNode / mebibyte)}mb`] : []),
         ...(gpusPerNode > 0 ? [`ngpus=${gpusPerNode}`] : []),
-        ...(isOne ? [] : [`mpiprocs=${isListed ? slots[at]![1] : coresPerNode}`]),
+        ...(isOne ? [] : [`mpiprocs=${isListed ? slots[at]!.processes : coresPerNode}`]),
         ...selectorValues(resources.nodeSelectors, 'chunk', 'resource'),
         ...(route?.constraint === undefined ? [] : [route.constraint]),
       ].join(':'),

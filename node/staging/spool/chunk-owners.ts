@@ -50,7 +50,7 @@ export function openChunkOwners(parts: OwnersParts): ChunkOwners {
     assert(ownerPattern.test(owner), `a chunk owner must be a plain name: ${owner}`)
     const done = (tails.get(owner) ?? Promise.resolve()).then(work)
     const forget = (): void => {
-      tails.get(owner) === tail && tails.delete(owner)
+      if (tails.get(owner) === tail) tails.delete(owner)
     }
     const tail = done.then(forget, forget)
     tails.set(owner, tail)

@@ -91,7 +91,7 @@ export async function jobEnd(
   const { promise, resolve } = Promise.withResolvers<void>()
   const finish = (): void => resolve()
   const stop = watchers.watch(id, () => {
-    isOpen() || finish()
+    if (!isOpen()) finish()
   })
   const timer = clock.after(timeoutMs, finish)
   signal.addEventListener('abort', finish)

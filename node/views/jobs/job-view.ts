@@ -44,7 +44,6 @@ import type {
 import { auctionKey, taskKey } from '../../../protocol/machine/model/tables.ts'
 import { dataSummary } from '../../../protocol/rules/jobs/data/input-text.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { withoutPlatform } from '../../../protocol/rules/jobs/platform/platform-term.ts'
 import type { Wait } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { familyOf } from './children.ts'
@@ -297,7 +296,7 @@ export function jobDetail(tables: Tables, job: Job, only?: Ranges): JobDetail {
     outputs: document.outputs,
     ...(document.checkpoint && { checkpoint: document.checkpoint }),
     ...(job.lostCheckpoints && { lostCheckpoint: job.lostCheckpoints.last }),
-    requirements: withoutPlatform(document.requirements),
+    requirements: document.requirements,
     taskNumbers: document.tasks,
     ...(document.deadline_ms && { deadlineEpochMs: document.deadline_ms }),
     ...(document.start_by_ms && { startByEpochMs: document.start_by_ms }),

@@ -7,7 +7,6 @@ import { missingContainerProgram } from '../../rules/jobs/container-program.ts'
 import { providedCount } from '../../rules/jobs/data/data-needs.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { checkResourceCombination, checkResources, needsOf } from '../../rules/jobs/needs.ts'
-import { withoutPlatform } from '../../rules/jobs/platform/platform-term.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
 import {
   shortfallOf,
@@ -368,7 +367,7 @@ function unsuitable(
   }
   return miss('requirements', (sites) => ({
     reason: 'requirements',
-    detail: `has a requirement that no ${sites} meets: ${withoutPlatform(document.requirements)}`,
+    detail: `has a requirement that no ${sites} meets: ${document.requirements}`,
     advice: "change the requirement; gridnode sites SITE lists a site's attributes",
   }))
 }

@@ -204,7 +204,7 @@ export function onInputsMergeFailed(turn: Turn, event: EventOf<'inputsMergeFaile
   const isSerial = awaitsOwnResults(turn.view, job, documentOf(turn, job.id))
   const tries = noteFailure(turn, event)
   if (tries === undefined) {
-    isSerial && turn.toPlace.add(job.id)
+    if (isSerial) turn.toPlace.add(job.id)
     return
   }
   count(turn, 'inputs_not_laid')

@@ -4,7 +4,6 @@ import { commonRanges, emptyRanges, subtractRanges, type Ranges } from '../../ba
 import type { View } from '../../base/tables.ts'
 import type { Constraints } from '../../rules/jobs/constraints.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
-import { keepingPlatform } from '../../rules/jobs/platform/platform-term.ts'
 import type { JobControl } from './control-records.ts'
 import { effectiveData } from './effective-data.ts'
 import type { CoreTables } from './tables.ts'
@@ -30,12 +29,9 @@ function alteredDocument(
   const changed = view.get('jobOrders', job)?.changed
   if (!signed || !changed) return signed
   const { after, ...others } = changed
-  const { after: _, ...rest } = signed
-  const requirements =
-    others.requirements === undefined
-      ? signed.requirements
-      : keepingPlatform(others.requirements, signed.requirements)
-  const merged = { ...rest, ...others, requirements }
+  const { after: _, platform, ...rest } = signed
+  // An empty requirement means any site.
+  const merged = { ...rest, ...(others.requirements !== '' && platform && { platform }), ...others }
   const waitsFor = after ?? signed.after
   return waitsFor && waitsFor.length > 0 ? { ...merged, after: waitsFor } : merged
 }

@@ -2,8 +2,8 @@
 
 import type { View } from '../../base/tables.ts'
 import type { JobDocument } from '../../rules/jobs/job.ts'
+import { datasetWord, type Software } from '../../rules/jobs/platform/job-platform.ts'
 import { matchingModules } from '../../rules/jobs/platform/module-list.ts'
-import { datasetWord, platformOf, type Software } from '../../rules/jobs/platform/platform-term.ts'
 import {
   platformMismatch,
   type PlatformMismatch,
@@ -20,20 +20,19 @@ export interface PlatformReader {
 /** Returns why the job cannot run on the site's platform, or undefined. */
 export function mismatchAt(
   reader: PlatformReader,
-  { requirements, sites }: Pick<JobDocument, 'requirements' | 'sites'>,
+  { platform: stated, sites }: Pick<JobDocument, 'platform' | 'sites'>,
   offer: ClusterOffer,
 ): PlatformMismatch | undefined {
-  const stated = platformOf(requirements)
   if (!stated) return undefined
   const isOwn = offer.site === reader.self.site
   const own = reader.view.get('capacity', 'own')?.platform?.modules
   // A module that the home lacks is the user's own. One that every login has is not a choice.
-  const shellModules = stated.shellModules.filter(
+  const shellModules = (stated.shell_modules ?? []).filter(
     (name) => !own || (!own.loaded.includes(name) && matchingModules(own, name).length > 0),
   )
   const needs = isOwn
-    ? { cpuFeatures: stated.cpuFeatures, programs: [], modules: [], shellModules: [] }
-    : { ...stated, shellModules }
+    ? { cpu_features: stated.cpu_features ?? [] }
+    : { ...stated, shell_modules: shellModules }
   const mismatch = platformMismatch(needs, factsOf(reader, offer))
   const isChosen = isOwn || sites.includes(offer.site)
   return mismatch?.kind === 'unpublished' && isChosen ? undefined : mismatch
@@ -44,7 +43,7 @@ export function softwareMissingAtHome(
   { view }: PlatformReader,
   needs: Software,
 ): string | undefined {
-  if (needs.modules.length === 0 && !needs.cvmfs?.length) return undefined
+  if (!needs.modules?.length && !needs.cvmfs?.length) return undefined
   const own = view.get('capacity', 'own')?.platform
   if (!own) return undefined
   const facts = { attributes: {}, modules: own.modules ?? 'none', cvmfs: own.cvmfs ?? [] } as const
@@ -56,11 +55,8 @@ export function hasSoftware(reader: PlatformReader, needs: Software, offer: Clus
   return softwareMismatch(needs, factsOf(reader, offer)) === undefined
 }
 
-function softwareMismatch({ modules, cvmfs = [] }: Software, facts: SiteFacts) {
-  return platformMismatch(
-    { modules, cvmfs, cpuFeatures: [], programs: [], shellModules: [] },
-    facts,
-  )
+function softwareMismatch({ modules = [], cvmfs = [] }: Software, facts: SiteFacts) {
+  return platformMismatch({ modules, cvmfs }, facts)
 }
 
 function factsOf(reader: PlatformReader, offer: ClusterOffer): SiteFacts {

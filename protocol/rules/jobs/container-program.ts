@@ -1,5 +1,5 @@
 // Defines the requirement of a script that runs Apptainer or Singularity itself. It is an ordinary
-// term on the site's software, so released homes evaluate it and `alter --require` can remove it.
+// term on the site's software, so `alter --require` can remove it.
 
 import { withTerm } from './gpu-model.ts'
 import { needsOf, type ResourceRequest } from './needs.ts'

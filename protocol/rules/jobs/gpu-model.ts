@@ -1,5 +1,5 @@
 // Matches the GPU model that a job requests with the models of a site. The request is the last term
-// of the job's requirement, in a form that released homes and hosts understand.
+// of the job's requirement.
 //
 // A site publishes the only model of its scheduler as `gpu_model`, and several as `gpu_models`.
 // Only the last term is matched against the list, because only that model is requested from the

@@ -6,7 +6,7 @@
 // bad_tasks [JOB-4], bad_environment [JOB-5], bad_chunks [NEED-7].
 
 import { fromHex } from '../../base/crypto.ts'
-import { exceedsBytes } from '../../base/encoding.ts'
+import { exceedsBytes, type Malformed } from '../../base/encoding.ts'
 import { parseSealed, seal, verifySealed } from '../../base/envelope.ts'
 import type { JobId, Sid } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -18,6 +18,7 @@ import {
   hex,
   integer,
   list,
+  literal,
   oneOf,
   optional,
   record,
@@ -30,7 +31,13 @@ import {
 import { formatBytes } from '../../base/units.ts'
 import { grantNamePattern } from '../ledger/statement.ts'
 import { jobDataShape } from './data/job-data.ts'
+import { jobFactFields } from './job-facts.ts'
+import { format1Environment, fromFormat1 } from './job-format-1.ts'
+import { environmentShape } from './job-variables.ts'
 import { chunkMismatch, chunkShape, licenseShape } from './needs.ts'
+import { isValidAddition } from './platform/home-facts.ts'
+import { platformShape } from './platform/job-platform.ts'
+import { isValidSelector } from './platform/node-selectors.ts'
 import { rootsError, rootsShape } from './roots.ts'
 import { projectPattern } from './users/account-map.ts'
 import { userSignerName } from './users/login-name.ts'
@@ -48,7 +55,8 @@ export const afterShape = record({
   delay_seconds: integer({ min: 0, max: 366 * 86_400 }),
 })
 
-export const jobDocumentShape = record({
+/** The fields of every format. */
+const commonFields = {
   name,
   user: text({ bytesMax: 64, pattern: /^[A-Za-z0-9._-]{1,64}$/ }),
   /** The owner's Ed25519 public key. Requests about the job must be signed with it. */
@@ -57,13 +65,7 @@ export const jobDocumentShape = record({
   nonce: hex({ bytes: 16 }),
   script: text({ bytesMax: limits.scriptBytes }),
   args: list(text({ bytesMax: 4_096 }), { max: 256 }),
-  environment: list(
-    record({
-      name: text({ bytesMax: 256, pattern: /^[A-Za-z_][A-Za-z0-9_]*$/ }),
-      value: text({ bytesMax: 32_768 }),
-    }),
-    { max: 512 },
-  ),
+  environment: environmentShape,
   /** Task numbers, as canonical ranges; `0` for a job that is not an array. */
   tasks: text({ bytesMax: 65_536 }),
   /** 1 for an array, even of one task: each task's results are placed in their own directory. */
@@ -137,7 +139,21 @@ export const jobDocumentShape = record({
   data: optional(jobDataShape),
   /** [ROOT-1] Other directories and files that a task sees at their original paths. */
   roots: optional(rootsShape),
-})
+}
+
+const documentFields = {
+  ...commonFields,
+  /** [PLATFORM-1] What the job needs from a site's system and software. */
+  platform: optional(platformShape),
+  ...jobFactFields,
+}
+
+export const jobDocumentShape = record(documentFields)
+
+/** A signed job states its format beside its fields. One without it has format 1. */
+const format = 2
+const signedShape = record({ format: literal(format), ...documentFields })
+const format1Shape = record({ ...commonFields, environment: format1Environment })
 
 export type JobDocument = Shaped<typeof jobDocumentShape>
 export type Policy = JobDocument['policy']
@@ -169,7 +185,7 @@ export { userSignerName }
 
 /** Signs a job as its owner. The note is what `submit` sends. */
 export function signJob(document: JobDocument, signer: Signer): { note: string; sid: Sid } {
-  return seal('job', unshape(document), signer)
+  return seal('job', unshape({ ...document, format }), signer)
 }
 
 export function jobIdOf(sid: Sid): JobId {
@@ -189,7 +205,7 @@ export function readJob(note: string): Outcome<SignedJob, JobRefusal> {
   if (sealed.value.kind !== 'job') {
     return refuse({ reason: 'malformed', detail: `expected a job, got ${sealed.value.kind}` })
   }
-  const decoded = shaped(jobDocumentShape, sealed.value.body)
+  const decoded = documentIn(sealed.value.body)
   if (!decoded.ok) return refuse({ reason: 'malformed', detail: decoded.refusal.detail })
   const document = decoded.value
   const publicKey = fromHex(document.key)
@@ -201,6 +217,17 @@ export function readJob(note: string): Outcome<SignedJob, JobRefusal> {
   if (!tasks.ok) return tasks
   const sid = sealed.value.sid
   return ok({ id: jobIdOf(sid), sid, note, document, tasks: tasks.value })
+}
+
+function documentIn(body: unknown): Outcome<JobDocument, Malformed> {
+  if (typeof body === 'object' && body !== null && 'format' in body) {
+    const read = shaped(signedShape, body)
+    if (!read.ok) return read
+    const { format: _, ...document } = read.value
+    return ok(document)
+  }
+  const read = shaped(format1Shape, body)
+  return read.ok ? ok(fromFormat1(read.value)) : read
 }
 
 /** Validates the rules that the schema cannot express, and returns the job's task numbers. */
@@ -223,6 +250,12 @@ export function tasksOf(document: JobDocument): Outcome<Ranges, JobRefusal> {
   }
   const problem = chunkMismatch(document)
   if (problem !== undefined) return refuse({ reason: 'bad_chunks', detail: problem })
+  if (!(document.platform?.node_selectors ?? []).every(isValidSelector)) {
+    return refuse({ reason: 'malformed', detail: 'invalid node selector' })
+  }
+  if (!(document.additions ?? []).every(isValidAddition)) {
+    return refuse({ reason: 'malformed', detail: 'invalid scratch directory in the additions' })
+  }
   const error = rootsError(document)
   return error === undefined ? ok(tasks) : refuse({ reason: 'malformed', detail: error })
 }

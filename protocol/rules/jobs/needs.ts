@@ -13,7 +13,7 @@ import { dataMismatch, dataNeedsOf, dataNeedsShape, type SiteData } from './data
 import type { JobData } from './data/job-data.ts'
 import { addSizes } from './data/upload-report.ts'
 import { siteLayersOf, type LayeredJob } from './platform/home-software.ts'
-import { platformOf } from './platform/platform-term.ts'
+import type { Platform } from './platform/job-platform.ts'
 import type { AsOwner } from './users/as-owner.ts'
 
 /** Capabilities of a scheduler, as configured at a site. */
@@ -78,7 +78,7 @@ export interface ResourceRequest extends LayeredJob {
   readonly chunks?: readonly JobChunk[]
   readonly licences?: readonly License[]
   readonly seen_at?: string
-  readonly requirements?: string
+  readonly platform?: Platform
   readonly data?: JobData
   readonly may_submit?: bigint
   readonly as_owner?: AsOwner
@@ -106,7 +106,7 @@ export function needsOf(job: ResourceRequest, isHome = false): Needs | undefined
   if (seenAt !== undefined) abilities.push('seen_at')
   if (roots) abilities.push('roots')
   // [ROOT-8] Only the host knows whether it offers a data set to this home.
-  const mounted = (roots && platformOf(job.requirements ?? '')?.datasets) ?? []
+  const mounted = (roots && job.platform?.datasets) ?? []
   const isCached = data !== undefined || layerBytes > 0 || mounted.length > 0
   if (isCached) abilities.push('data')
   if (data?.image) abilities.push('image')

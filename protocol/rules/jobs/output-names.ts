@@ -1,11 +1,6 @@
 // Defines the default output pattern, which selects the new and changed files of a task.
 
-import { gatewayVariable } from './carried-fields.ts'
-
-/**
- * [STAGE-10] COMPAT The output pattern for new and changed files. Released sites treat it as `**`, so they
- * also return the unchanged inputs.
- */
+/** [STAGE-10] The reserved output pattern for new and changed files. */
 export const changedFilesPattern = '**/**'
 
 export function returnsChangedFiles({ outputs }: { readonly outputs: readonly string[] }): boolean {
@@ -15,7 +10,7 @@ export function returnsChangedFiles({ outputs }: { readonly outputs: readonly st
 export interface OutputRequest {
   readonly outputs: readonly string[]
   readonly dialect?: string | undefined
-  readonly environment?: readonly { readonly name: string }[]
+  readonly gateway?: string | undefined
 }
 
 /**
@@ -23,8 +18,7 @@ export interface OutputRequest {
  * may be temporary files, so they must not make the job, its download or a dependent job fail.
  */
 export function returnsUnrequestedFiles(job: OutputRequest): boolean {
-  const isForwarded = job.environment?.some(({ name }) => name === gatewayVariable)
-  return returnsChangedFiles(job) && job.dialect === undefined && !isForwarded
+  return returnsChangedFiles(job) && job.dialect === undefined && job.gateway === undefined
 }
 
 /** Formats a job's output patterns for display. */

@@ -1,8 +1,7 @@
-// [VAR-9] Encodes what a task's process inherits from the submitter besides variables: the umask and
-// the soft resource limits. A variable carries them, which a released host ignores.
+// Defines what a task's process gets besides variables: the submitter's umask and soft resource
+// limits [VAR-9], and a signal before its time limit [VAR-4].
 
-import { processVariable, umaskVariable } from './carried-fields.ts'
-import type { JobDocument } from './job.ts'
+import { integer, list, oneOf, optional, record, text, type Shaped } from '../../base/shape.ts'
 
 /** The names of `sbatch --propagate`. */
 export const limitNames = [
@@ -20,46 +19,33 @@ export const limitNames = [
 
 export type LimitName = (typeof limitNames)[number]
 
-export interface ResourceLimit {
-  readonly name: LimitName
+const limitShape = record({
+  name: oneOf(...limitNames),
   /** `unlimited`, or a decimal number in the unit of setrlimit(2). */
-  readonly value: string
-  /** The task's stderr gets no notice if the host cannot grant the limit. */
-  readonly isQuiet: boolean
-}
+  value: text({ bytesMax: 20, pattern: /^(unlimited|[0-9]+)$/ }),
+  /** 1: the task's stderr gets no notice if the host cannot grant the limit. */
+  quiet: integer({ min: 0, max: 1 }),
+})
+export type ResourceLimit = Shaped<typeof limitShape>
 
-interface ProcessSettings {
-  /** Three octal digits. */
-  readonly umask: string | undefined
-  /** Standard error is written to standard output, so that they interleave. */
-  readonly joinsStreams: boolean
-  readonly limits: readonly ResourceLimit[]
-}
+export const processShape = record({
+  umask: optional(text({ bytesMax: 3, pattern: /^[0-7]{3}$/ })),
+  /** 1: standard error is written to standard output, so that they interleave. */
+  joins_streams: optional(integer({ min: 1, max: 1 })),
+  limits: optional(list(limitShape, { max: limitNames.length })),
+})
 
-/** Returns words such as `umask=022 join STACK=unlimited CORE=0?`. */
-export function encodeProcessSettings({ umask, joinsStreams, limits }: ProcessSettings): string {
-  return [
-    ...(umask === undefined ? [] : [`umask=${umask}`]),
-    ...(joinsStreams ? ['join'] : []),
-    ...limits.map(({ name, value, isQuiet }) => `${name}=${value}${isQuiet ? '?' : ''}`),
-  ].join(' ')
-}
+export const signalShape = record({
+  /** A name without `SIG`, or a number. */
+  name: text({ bytesMax: 4, pattern: /^[A-Z0-9]+$/ }),
+  /** Before the time limit. */
+  seconds: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+  /** 1: the script gets it. 0: its steps do. */
+  to_script: integer({ min: 0, max: 1 }),
+})
+export type WarningSignal = Shaped<typeof signalShape>
 
-/** Ignores unknown and malformed words. */
-export function processSettingsOf({
-  environment,
-}: Pick<JobDocument, 'environment'>): ProcessSettings {
-  const variable = (name: string): string | undefined =>
-    environment.find((one) => one.name === name)?.value
-  const words = variable(processVariable)?.split(' ') ?? []
-  const valueOf = (name: string): string =>
-    words.find((word) => word.startsWith(`${name}=`))?.slice(name.length + 1) ?? ''
-  return {
-    umask: /^[0-7]{3}$/.exec(variable(umaskVariable) ?? valueOf('umask'))?.[0],
-    joinsStreams: words.includes('join'),
-    limits: limitNames.flatMap((name) => {
-      const [, value, quiet] = /^(unlimited|[0-9]{1,18})(\??)$/.exec(valueOf(name)) ?? []
-      return value === undefined ? [] : { name, value, isQuiet: quiet === '?' }
-    }),
-  }
+/** Formats a signal in the syntax of sbatch's --signal. */
+export function signalText({ name, seconds, to_script: toScript }: WarningSignal): string {
+  return `${toScript ? 'B:' : ''}${name}@${seconds}`
 }

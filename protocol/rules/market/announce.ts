@@ -34,7 +34,6 @@ import {
   needsShape,
   type ResourceRefusal,
 } from '../jobs/needs.ts'
-import { withoutPlatform } from '../jobs/platform/platform-term.ts'
 import type { PlatformMismatch } from '../jobs/platform/site-platform.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
 import { hostGapOf, lacksRecord, outdatedFor } from './host-versions.ts'
@@ -244,7 +243,7 @@ export function unmetRequirement(
     if (program !== undefined) {
       return { reason: 'requirements', detail: `tasks at the site cannot run ${program}` }
     }
-    const stated = withoutPlatform(job.requirements)
+    const stated = job.requirements
     const values = valuesNamed(stated, candidate.attributes)
     const here = values === '' ? '' : `; ${values}`
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }

@@ -6,7 +6,6 @@ import type { Constraints } from '../jobs/constraints.ts'
 import { checkOf } from '../jobs/data/lookups.ts'
 import type { JobDocument } from '../jobs/job.ts'
 import { needsOf, type Ability } from '../jobs/needs.ts'
-import { platformOf } from '../jobs/platform/platform-term.ts'
 import type { PlatformMismatch } from '../jobs/platform/site-platform.ts'
 import { compareVersions } from '../jobs/platform/version-order.ts'
 import { offerAttributes, type ClusterOffer } from './offer.ts'
@@ -44,9 +43,14 @@ const hostFeatures: readonly HostFeature[] = [
     since: '0.6.0',
     purpose: "provide the software, prolog settings or read-only data of the job's home",
     isNeeded({ job }) {
-      const { software, stack, needsAdditions, hasFileLayers, datasets } =
-        platformOf(job.requirements) ?? {}
-      return !!(software || stack || needsAdditions || hasFileLayers || datasets?.length)
+      const {
+        software,
+        stack,
+        additions: needsAdditions,
+
+        datasets,
+      } = job.platform ?? {}
+      return !!(software || stack || needsAdditions || datasets?.length)
     },
   },
   {
@@ -103,7 +107,7 @@ export function versionBefore(offer: ClusterOffer, version: string): string | un
 /** [MISS-6] Returns whether the job needs a record that this other site cannot write. */
 export function lacksRecord({ job, offer }: Placement): boolean {
   const check = checkOf(job)
-  const records = check?.full ? offer.data?.full_lookups : offer.data?.lookups
+  const records = offer.data?.full_lookups
   return !records && !!check?.required && !job.sites.includes(offer.site)
 }
 

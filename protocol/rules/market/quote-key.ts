@@ -5,6 +5,7 @@ import { encode } from '../../base/encoding.ts'
 import type { Hash } from '../../base/ids.ts'
 import { unshape } from '../../base/shape.ts'
 import type { Constraints } from '../jobs/constraints.ts'
+import { withoutFacts } from '../jobs/job-facts.ts'
 import type { JobDocument } from '../jobs/job.ts'
 
 /**
@@ -22,7 +23,7 @@ export function quoteKey(document: JobDocument, constraints: Constraints, times 
     inherits: _inherits,
     data,
     ...request
-  } = document
+  } = withoutFacts(document)
   const {
     deadline_ms: _deadline,
     start_by_ms: _start,

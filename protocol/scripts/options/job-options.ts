@@ -9,7 +9,9 @@ import { ok, refuse, type Outcome } from '../../base/outcome.ts'
 import { addRanges, rangesSize, type Ranges } from '../../base/ranges.ts'
 import { parseDurationSeconds, type Microcredits } from '../../base/units.ts'
 import type { Ceilings, NoticeKind } from '../../rules/jobs/constraints.ts'
-import type { PlatformOptions } from '../../rules/jobs/platform/platform-term.ts'
+import { type JobFacts } from '../../rules/jobs/job-facts.ts'
+import type { PlatformOptions } from '../../rules/jobs/platform/job-platform.ts'
+import { type WarningSignal } from '../../rules/jobs/process-settings.ts'
 import { projectPattern } from '../../rules/jobs/users/account-map.ts'
 import { readArrayPart } from './array-part.ts'
 import * as data from './data-options.ts'
@@ -111,6 +113,17 @@ export interface JobOptions extends PlatformOptions, ShareOptions {
   readonly wholeEnvironment?: boolean
   /** Variables that the scheduler would derive from its options at run time. */
   readonly runVariables?: readonly { readonly name: string; readonly value: string }[]
+  /** The processes on each node of a group. Like `runVariables`, they follow from the layout. */
+  readonly slots?: NonNullable<JobFacts['slots']>
+  /** [VAR-13] SLURM_NTASKS in `runVariables` only repeats the number of nodes. */
+  readonly hasImpliedTasks?: true
+  readonly warningSignal?: WarningSignal
+  /** Three octal digits, which override the submitter's umask. */
+  readonly umask?: string
+  /** The value of sbatch's --propagate, from which the command line selects its limits. */
+  readonly propagate?: string
+  /** What the client has determined about the job. */
+  readonly facts?: JobFacts
   /** The script's interpreter, overriding its `#!` line. */
   readonly shell?: string
   /** The working directory as the job sees it; '.' is the submission directory. */
@@ -177,7 +190,7 @@ const nameBytesMax = 128
 
 /**
  * Overrides options, including lists, with those of a higher-precedence source. Variables are
- * overridden by name, and shared paths accumulate.
+ * and facts are overridden by name, and shared paths accumulate.
  */
 export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): JobOptions {
   const set = new Set(stronger.environment?.map((variable) => variable.name))
@@ -187,8 +200,13 @@ export function overrideJobOptions(weaker: JobOptions, stronger: JobOptions): Jo
     ...withoutConflicts(isPerNode(stronger) ? perNode(weaker, stronger) : weaker, stronger),
     ...stronger,
     ...(environment.length === 0 ? {} : { environment }),
+    ...(weaker.facts && stronger.facts && { facts: { ...weaker.facts, ...stronger.facts } }),
     ...(weaker.share && stronger.share && { share: [...weaker.share, ...stronger.share] }),
   }
+}
+
+export function withFacts(options: JobOptions, facts: JobFacts): JobOptions {
+  return { ...options, facts: { ...options.facts, ...facts } }
 }
 
 /** Returns whether gridnode's own options, rather than a scheduler's, determine the layout. */
@@ -227,12 +245,13 @@ export function withoutConflicts(weaker: JobOptions, stronger: JobOptions): JobO
         : { ...rest, chunks: rest.chunks.map((chunk) => ({ ...chunk, memoryMib: 0 })) }
   }
   if (stronger.cores !== undefined) {
-    const { chunks, runVariables = [], ...rest } = retained
+    const { chunks, runVariables = [], slots, hasImpliedTasks, ...rest } = retained
     const rescaled = rescaledVariables(runVariables, stronger.cores)
     retained = rescaled.length > 0 ? { ...rest, runVariables: rescaled } : rest
   }
   if (stronger.chunks !== undefined) {
-    const { cores, gpus, nodes, processesPerNode, runVariables, ...rest } = retained
+    const { cores, gpus, nodes, processesPerNode, runVariables, slots, hasImpliedTasks, ...rest } =
+      retained
     retained = rest
   }
   if (retained.isPlaceFromSites && (stronger.sites ?? stronger.place)) {

@@ -1,14 +1,11 @@
 // Names the variables that describe a task's processes, and adapts them to another number of cores.
 
-import { slotsVariable } from '../../rules/jobs/carried-fields.ts'
-
 export type Variables = readonly { readonly name: string; readonly value: string }[]
 
 export const layoutVariables = {
   processes: 'SLURM_NTASKS',
   processesPerNode: 'SLURM_NTASKS_PER_NODE',
   coresPerProcess: 'SLURM_CPUS_PER_TASK',
-  slots: slotsVariable,
 } as const
 
 export function isLayoutVariable(name: string): boolean {

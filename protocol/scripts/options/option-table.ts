@@ -80,7 +80,7 @@ export function readAlteration(
 /** The fields that are not the `key` of an option, such as those of a scheduler's directives. */
 const otherKeys: Readonly<Record<NativeUse, readonly (keyof JobOptions)[]>> = {
   travel: ['isPlaceFromSites'],
-  host: [],
+  host: ['warningSignal', 'umask', 'propagate'],
   translated: [
     'memoryMibPerCore',
     'chunks',
@@ -92,6 +92,11 @@ const otherKeys: Readonly<Record<NativeUse, readonly (keyof JobOptions)[]>> = {
     'joinStreams',
     'wholeEnvironment',
     'runVariables',
+    'slots',
+    'hasImpliedTasks',
+    'warningSignal',
+    'umask',
+    'propagate',
     'shell',
     'workDirectory',
   ],

@@ -4,13 +4,13 @@
 
 import { nearest } from '../../base/nearest.ts'
 import type { Outcome } from '../../base/outcome.ts'
+import type { SelectionOption } from '../../rules/jobs/platform/job-platform.ts'
 import {
   isValidSelector,
   selectorsLengthMax,
-  selectorWord,
+  selectorsMax,
   type NodeSelector,
 } from '../../rules/jobs/platform/node-selectors.ts'
-import type { SelectionOption } from '../../rules/jobs/platform/platform-term.ts'
 import {
   wholeNodeUnknown,
   type BadValue,
@@ -249,8 +249,9 @@ export function selectNodes(
   selector: NodeSelector,
   what = 'it',
 ): void {
-  const words = [...reading.selection, selector].map(selectorWord)
-  if (isValidSelector(selector) && words.join(' nodes=').length <= selectorsLengthMax) {
+  const values = [...reading.selection, selector].map(({ value }) => value)
+  const fits = values.length <= selectorsMax && values.join('').length <= selectorsLengthMax
+  if (isValidSelector(selector) && fits) {
     reading.selection.push({ ...selector, line: option.line, option: option.written, what })
   } else if (selector.kind === 'exclude') ignore(reading, option, exclusionIgnored)
   else rejectLocal(reading, option, what)

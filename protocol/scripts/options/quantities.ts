@@ -3,7 +3,6 @@
 import { limits } from '../../base/limits.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
 import { divUp } from '../../base/units.ts'
-import { signalVariable } from '../../rules/jobs/carried-fields.ts'
 import {
   badValue,
   integerIn,
@@ -236,7 +235,7 @@ export function readPriority(text: string): Read {
 
 /** Makes the task's preface signal the script `seconds` before the walltime expires. */
 export function signalBefore(signal: string, seconds: number): JobOptions {
-  return { environment: [{ name: signalVariable, value: `B:${signal}@${seconds}` }] }
+  return { warningSignal: { name: signal, seconds, to_script: 1 } }
 }
 
 /** Parses a single range `n[-m[:s]]`, as in PBS Pro and Grid Engine. */

@@ -1,5 +1,7 @@
 // Parses `--share` and $GRIDNODE_SHARE, which list paths that a job sees outside its directory.
 
+import { type StatedRedirection } from '../../rules/jobs/redirections.ts'
+
 export interface ShareOption {
   /** As written. The client expands `~` and variables. */
   readonly path: string
@@ -9,13 +11,11 @@ export interface ShareOption {
 /** What a job's document states about its script and the files that the script runs. */
 export interface ScriptFacts {
   readonly modules: readonly string[]
-  /** COMPAT(0.4) Absent in the records of version 0.4.0. */
-  readonly cvmfs?: readonly string[]
+  readonly cvmfs: readonly string[]
   /** The script unloads the modules of the submitting shell. */
   readonly resetsModules: boolean
   readonly containerProgram: string | undefined
-  /** The value of `redirectionsVariable`. */
-  readonly redirections: string | undefined
+  readonly redirections: readonly StatedRedirection[]
 }
 
 export interface ShareOptions {

@@ -1,5 +1,5 @@
 // Implements `--nodes` and `--ntasks-per-node`, which request identical nodes. The job gets the same
-// layout and variables as from a scheduler's directives, so hosts of every version can run it.
+// layout and variables as from a scheduler's directives.
 
 import type { Dialect } from '../../rules/jobs/job.ts'
 import { isPerNode, type JobOptions } from './job-options.ts'
@@ -29,9 +29,16 @@ export function runVariablesOf(options: JobOptions, dialect: Dialect = 'slurm'):
           [layoutVariables.processesPerNode]: processes,
           [layoutVariables.coresPerProcess]: Math.floor(cores / processes),
         }
-      : { [layoutVariables.slots]: `${nodes}x${processes}` }
+      : {}
   return [
     ...runVariables.filter(({ name }) => !isLayoutVariable(name) && name !== 'SLURM_HET_SIZE'),
     ...Object.entries(values).map(([name, value]) => ({ name, value: String(value) })),
   ]
+}
+
+/** Returns the processes on each node, for a script that takes them from a file of nodes. */
+export function slotsOf(options: JobOptions, dialect: Dialect = 'slurm'): JobOptions['slots'] {
+  if (!isPerNode(options)) return options.slots
+  const slots = [{ nodes: options.nodes ?? 1, processes: nodeOf(options).processes }]
+  return dialect === 'slurm' ? undefined : slots
 }

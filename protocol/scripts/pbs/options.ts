@@ -1,6 +1,5 @@
 // Parses the options of qsub (PBS Pro and Torque), except for -l (resources.ts).
 
-import { umaskVariable } from '../../rules/jobs/carried-fields.ts'
 import { readPosixBegin } from '../options/begin-time.ts'
 import { readPbsDependency } from '../options/dependency-syntax.ts'
 import {
@@ -209,8 +208,7 @@ function takeAttribute(reading: Reading, option: ParsedOption, name: string): vo
     case 'umask': {
       const [, digits] = /^0?([0-7]{1,3})$/.exec(value) ?? []
       if (digits === undefined) return expected(reading, option, 'an octal mask')
-      const environment = [{ name: umaskVariable, value: digits.padStart(3, '0') }]
-      return applyOption(reading, option, { environment })
+      return applyOption(reading, option, { umask: digits.padStart(3, '0') })
     }
     case 'block':
       if (/^true$/i.test(value)) reading.switches.wait = true

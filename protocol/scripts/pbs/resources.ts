@@ -3,7 +3,6 @@
 // and `pmem` is per process. With select, only job-wide resources are allowed outside the chunks.
 
 import { divUp } from '../../base/units.ts'
-import { slotsVariable } from '../../rules/jobs/carried-fields.ts'
 import { takeCpuResource } from '../options/cpu-options.ts'
 import type { ChunkOption, JobOptions } from '../options/job-options.ts'
 import {
@@ -249,14 +248,11 @@ function processesOf(
   const pattern = new RegExp(`:${word}=([0-9]+)`)
   const slots = spec.split('+').map((chunk) => ({
     nodes: Number(/^[0-9]+/.exec(chunk)?.[0] ?? '1'),
-    each: Number(pattern.exec(`:${chunk}`)?.[1] ?? '1'),
+    processes: Number(pattern.exec(`:${chunk}`)?.[1] ?? '1'),
   }))
   if (slots.length > 16) return
-  const value = packed
-    ? `1x${slots.reduce((sum, { nodes, each }) => sum + nodes * each, 0)}`
-    : slots.map(({ nodes, each }) => `${nodes}x${each}`).join(' ')
-  const runVariables = [{ name: slotsVariable, value }]
-  reading.options.push({ runVariables })
+  const processes = slots.reduce((sum, one) => sum + one.nodes * one.processes, 0)
+  reading.options.push({ slots: packed ? [{ nodes: 1, processes }] : slots })
 }
 
 /** Sets the thread count from the first chunk, even if other chunks share its node. */

@@ -8,6 +8,8 @@ export interface ScanRequest {
   readonly directory: string
   /** The variables with which the script starts, including HOME, USER and the submission directory. */
   readonly env: Readonly<Record<string, string | undefined>>
+  /** The script's path as Slurm reports it. */
+  readonly slurmCommand?: string | undefined
   /** Without it, the scan finds no file. */
   readonly files?: FileAccess
   /** Lowers the limits, for a scan that blocks a daemon. */

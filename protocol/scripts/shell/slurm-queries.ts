@@ -1,7 +1,5 @@
 // Recognizes the queries with which a script finds its own path, since `$0` is Slurm's copy of it.
 
-import { slurmPathsVariable } from '../../rules/jobs/carried-fields.ts'
-import { slurmPathsIn } from '../../rules/jobs/job-variables.ts'
 import type { Shell } from './shell-state.ts'
 import type { Statement } from './syntax/shell-syntax.ts'
 import type { Values } from './values.ts'
@@ -17,7 +15,7 @@ export function queriedScript(shell: Shell, stages: readonly string[]): Values |
     ? filters.some((filter) => filter.includes('Command'))
     : /^(\S*\/)?squeue .*[ =o](%o|[Cc]ommand\S*)( |$)/.test(query)
   if (!isQueried) return undefined
-  const command = slurmPathsIn(shell.scanner.request.env[slurmPathsVariable])?.command
+  const command = shell.scanner.request.slurmCommand
   return command?.includes('/') ? [command] : undefined
 }
 

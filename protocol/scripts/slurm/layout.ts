@@ -6,7 +6,6 @@
 // - Nodes: one by default, the minimum of a range, and never more than there are tasks.
 
 import { divUp } from '../../base/units.ts'
-import { impliedTasksVariable } from '../../rules/jobs/carried-fields.ts'
 import { integerIn, type ChunkOption, type JobOptions } from '../options/job-options.ts'
 import {
   countOf,
@@ -161,6 +160,8 @@ export function applyLayout(reading: Reading, given: OptionsByName, layout: Layo
     ...(components > 1 ? [{ name: 'SLURM_HET_SIZE', value: String(components) }] : []),
   ]
   if (runVariables.length > 0) reading.options.push({ runVariables })
+  if (tasks > 1 && !given.keys().some((name) => /^(ntasks|gpus|extra-node-info)/.test(name)))
+    reading.options.push({ hasImpliedTasks: true })
 }
 
 const variableOf: readonly (readonly [option: string, variable: string])[] = [
@@ -179,8 +180,6 @@ function variablesOf(given: OptionsByName, tasks: number): { name: string; value
   })
   if (tasks > 1 || given.has('ntasks'))
     variables.push({ name: tasksVariable, value: String(tasks) })
-  if (tasks > 1 && ![...given.keys()].some((name) => /^(ntasks|gpus|extra-node-info)/.test(name)))
-    variables.push({ name: impliedTasksVariable, value: '1' })
   const perCpu = given.get('mem-per-cpu')
   const mib = perCpu && slurmMib(perCpu.value)
   if (mib?.ok) variables.push({ name: 'SLURM_MEM_PER_CPU', value: String(mib.value) })

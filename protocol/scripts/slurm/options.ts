@@ -3,7 +3,6 @@
 // that they request in combination.
 
 import { ok, type Outcome } from '../../base/outcome.ts'
-import { propagateVariable, signalVariable } from '../../rules/jobs/carried-fields.ts'
 import { limitNames } from '../../rules/jobs/process-settings.ts'
 import { readAs, readTime } from '../options/begin-time.ts'
 import { readPyxisImage } from '../options/data-options.ts'
@@ -272,7 +271,7 @@ function readPropagate(text: string): Read {
   const value = text.toUpperCase() || 'ALL'
   const known: readonly string[] = ['ALL', 'NONE', ...limitNames]
   return value.split(',').every((name) => known.includes(name))
-    ? ok({ environment: [{ name: propagateVariable, value }] })
+    ? ok({ propagate: value })
     : badValue(`a list of ${known.join(', ')}`, text)
 }
 
@@ -332,8 +331,7 @@ export function treatSbatchOption(name: string, text: string): Outcome<SbatchTre
 
 /**
  * Parses `[B:]USR1[@60]`: the signal is sent that many seconds before the walltime expires, to the
- * script (B) or to the processes that srun started. A variable instructs the task's preface to send
- * it.
+ * script (B) or to the processes that srun started. The task's preface sends it.
  */
 function readSignal(text: string): Read {
   const form = /^(?:([BR]{1,2}):)?(?:SIG)?([A-Z]{3,4}[12]?|[1-9][0-9]?)(?:@([0-9]{1,5}))?$/i
@@ -342,9 +340,8 @@ function readSignal(text: string): Read {
   if (!match || !/^(HUP|INT|QUIT|ABRT|KILL|USR[12]|ALRM|TERM|CONT|STOP|[0-9]+)$/.test(name)) {
     return badValue('a signal such as USR1@60 or B:TERM@120', text)
   }
-  const to = /B/i.test(match[1] ?? '') ? 'B:' : ''
-  const value = `${to}${name}@${Number(match[3] ?? '60')}`
-  return ok({ environment: [{ name: signalVariable, value }] })
+  const toScript = Number(/B/i.test(match[1] ?? ''))
+  return ok({ warningSignal: { name, seconds: Number(match[3] ?? '60'), to_script: toScript } })
 }
 
 /** Parses ALL (the entire environment), NONE, or names with optional values. */

@@ -3,7 +3,7 @@
 import type { ResubmissionResponse } from '../../../../protocol/api/drafts.ts'
 import type { Ranges } from '../../../../protocol/base/ranges.ts'
 import { shaped } from '../../../../protocol/base/shape.ts'
-import { redirectionsVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
+import { factsOf } from '../../../../protocol/rules/jobs/job-facts.ts'
 import { decodeVariables } from '../../../../protocol/rules/jobs/job-variables.ts'
 import { jobDocumentShape } from '../../../../protocol/rules/jobs/job.ts'
 import { arrayVariables } from '../../../../protocol/scripts/array-variables.ts'
@@ -49,7 +49,6 @@ export async function prepareStoredCopy(
   const earlier = parsed.value
   const { script, dialect } = earlier
   const outdated = args.flag('array') ? arrayVariables(dialect, []).map(([name]) => name) : []
-  if (args.flag('env')) outdated.push(redirectionsVariable)
   const copied = stored.options.filter(
     ({ name, value }) => name !== 'env' || !outdated.includes(value.split('=')[0]!),
   )
@@ -65,8 +64,15 @@ export async function prepareStoredCopy(
   const { inherited } = decodeVariables(earlier)
   const variables = { wholeEnvironment: false, inheritedVariables: [...inherited.keys()] }
   const retained = [...inherited].filter(([name]) => !args.list('env').includes(name))
+  // The new job derives its layout again, and its redirections if other variables may change them.
+  const { slots: _, implied_tasks: __, redirections, ...kept } = factsOf(earlier)
+  const facts = { ...kept, ...(redirections && !args.flag('env') && { redirections }) }
   // A script that selects nodes stays at its home without an option that says so.
-  const options = withTasks({ place: earlier.place, ...merged, ...variables }, tasks, dialect)
+  const options = withTasks(
+    { place: earlier.place, ...merged, ...variables, facts },
+    tasks,
+    dialect,
+  )
   const after = await findParents(context, options.dependencies)
   const now = terminal.nowEpochMs()
   const manifest = { files: [], directories: [] }
@@ -94,6 +100,7 @@ export async function prepareStoredCopy(
         beginEpochMs: beginEpochMs(options.begin, now),
         seenAt: earlier.seen_at,
         roots: earlier.roots,
+        platform: earlier.platform,
       }),
   }
 }

@@ -48,7 +48,7 @@ export function openPreflight(hosts: readonly string[]): Preflight {
   return {
     end,
     begin: (host) => {
-      refused.delete(host) && pending.add(host)
+      if (refused.delete(host)) pending.add(host)
     },
     agree(host, isReady) {
       const { promise } = verdict

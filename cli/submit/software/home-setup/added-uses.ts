@@ -69,7 +69,7 @@ export function jobUses({ scan, lines, dialect, own }: JobText): JobUses {
   const jobDirectories = new Map<string, Origin>()
   const paths = new Map<string, Origin>()
   const note = (found: Map<string, Origin>, key: string, { file, line }: Origin): void => {
-    found.has(key) || found.set(key, { file, line })
+    found.getOrInsert(key, { file, line })
   }
   const isOutside = (path: string): boolean => !own.some((one) => isInside(path, one))
   const assigned = new Set(scan.scripts.flatMap((script) => certainAssignments(script.lines)))

@@ -1,13 +1,8 @@
 // [FACT-3] Decides which of the additions that the probe has found a host can give to a job.
 
 import { basename, resolve } from 'node:path'
-import { additionsVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { isSessionVariable } from '../../../../protocol/rules/jobs/job-variables.ts'
-import {
-  formatAdditions,
-  threadNames,
-  type Addition,
-} from '../../../../protocol/rules/jobs/platform/home-facts.ts'
+import { threadNames, type Addition } from '../../../../protocol/rules/jobs/platform/home-facts.ts'
 import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import { sizeOf } from '../../../../protocol/scripts/job-document.ts'
 import type { JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
@@ -26,6 +21,8 @@ export interface AddedJob extends Pick<JobText, 'scan' | 'dialect'> {
 export interface Provided {
   readonly names: ReadonlySet<string>
   readonly variables: readonly { readonly name: string; readonly value: string }[]
+  /** What the host sets. */
+  readonly additions: readonly Addition[]
   /** The job must not run at a host that only sets the variables. */
   readonly needsHost: boolean
 }
@@ -62,12 +59,12 @@ export function provide(known: readonly KnownAddition[], uses: JobUses, job: Add
       if (replaces === 'always' && job.dialect === 'slurm') atHost.push(addition)
     }
   }
-  if (atHost.length > 0) variables.push({ name: additionsVariable, value: formatAdditions(atHost) })
   const hasSteps = scan.scripts.some(({ lines }) => lines.some(({ text }) => /\bsrun\b/.test(text)))
   const needsHost = atHost.some(({ name, kind }) =>
     kind === 'scratch' ? uses.variables.has(name) : hasSteps,
   )
-  return { names, variables, needsHost }
+  const additions = atHost.map(({ name, kind, value }) => ({ name, kind, value }))
+  return { names, variables, additions, needsHost }
 }
 
 /** cp refuses to copy a directory to a place below itself. */

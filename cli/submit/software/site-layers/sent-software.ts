@@ -3,13 +3,11 @@
 import { binaryNeeds, readElf } from '../../../../node/packing/elf.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import type { SiteLayer } from '../../../../protocol/api/site-software.ts'
-import {
-  homeLoginVariable,
-  moduleStepsVariable,
-} from '../../../../protocol/rules/jobs/carried-fields.ts'
+import { type JobFacts } from '../../../../protocol/rules/jobs/job-facts.ts'
 import {
   isSchedulerVariable,
   isSessionVariable,
+  isPossibleVariable,
 } from '../../../../protocol/rules/jobs/job-variables.ts'
 import { systemLayerPath } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
@@ -57,7 +55,7 @@ export interface SentSoftware extends Pick<Collected, 'layers' | 'links' | 'repo
   readonly collections: ResolvedModules['collections']
   /** The names of the variables that the login and the modules define. */
   readonly variables: readonly string[]
-  readonly environment: readonly { readonly name: string; readonly value: string }[]
+  readonly facts: Pick<JobFacts, 'home_login' | 'module_steps'>
   readonly platform: NonNullable<JobOptions['platform']>
   readonly snapshot: SoftwareSnapshot
   /** The host must provide this runtime, even if a module does at the home. */
@@ -175,10 +173,7 @@ async function selectSoftware(
     },
     collections,
     variables: [...new Set(steps.flatMap(({ after }) => Object.keys(after.env)))],
-    environment: [
-      { name: homeLoginVariable, value: JSON.stringify(loginVariables(job, resolved)) },
-      ...moduleSteps(resolved),
-    ],
+    facts: { home_login: loginVariables(job, resolved), ...moduleSteps(resolved) },
     platform: hasSystem
       ? { software: 'system' }
       : { software: 'modules', distribution: true, programs: [...found.systemPrograms, program] },
@@ -198,15 +193,16 @@ async function selectSoftware(
 }
 
 /** [SOFT-8] A command without an effect is left out, because each takes time at the start of a task. */
-function moduleSteps({ steps }: ResolvedModules): SentSoftware['environment'] {
-  const lines = steps.flatMap((step) => {
+function moduleSteps({ steps }: ResolvedModules): SentSoftware['facts'] {
+  const changes = steps.flatMap((step) => {
     const { origin, before, after } = step
     const [first, last] = [before, after].map((one) => [...one.loaded, ...one.directories].join())
     if (!origin || first === last) return []
     const names = addedModules(step).map(({ name }) => name)
-    return `${loads.test(origin.action) ? 'load' : origin.action}|${names.join(' ')}|${origin.name}`
+    const action = loads.test(origin.action) ? 'load' : origin.action
+    return { action, argument: origin.name, loads: names }
   })
-  return lines.length > 0 ? [{ name: moduleStepsVariable, value: lines.join('\n') }] : []
+  return changes.length > 0 ? { module_steps: changes } : {}
 }
 
 /** [SOFT-5] A site builds its MPI for its own interconnect and launcher. */
@@ -249,4 +245,5 @@ function loginVariables({ env, inheritsEnvironment }: Job, { login, steps }: Res
     .filter(([name, value]) => (isSessionVariable(name) ? isOfModule(name, value) : !isInherited))
     .map(([name, value]) => [name, (isInherited && env[name]) || personalized(value, env)] as const)
     .filter(([name, value]) => !looksSecret(name, value) && !/LICEN[CS]E/.test(name))
+    .flatMap(([name, value]) => (isPossibleVariable(name, value) ? { name, value } : []))
 }

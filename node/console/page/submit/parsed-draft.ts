@@ -12,6 +12,8 @@ export interface DraftText {
   readonly args: string
   /** Option values as typed; multiple values are on separate lines. */
   readonly options: Readonly<Record<string, string>>
+  /** What an earlier job needed from a site. */
+  readonly platform?: ResubmissionResponse['platform']
   /** The stored inputs of an earlier job. */
   readonly again?: (ResubmissionResponse['inputs'] & { readonly job: string }) | undefined
 }
@@ -38,6 +40,7 @@ export function isOf(last: Pick<ParsedDraft, 'of'> | undefined, now: DraftText):
     last.of.script === now.script &&
     last.of.args === now.args &&
     last.of.fileName === now.fileName &&
+    last.of.platform === now.platform &&
     last.of.again === now.again &&
     last.of.options === now.options
   )
@@ -89,13 +92,21 @@ export function optionList(
     .filter(({ value }) => value !== '')
 }
 
-export function draftBody({ script, fileName, args, options, again }: DraftText): DraftBody {
+export function draftBody({
+  script,
+  fileName,
+  args,
+  options,
+  again,
+  platform,
+}: DraftText): DraftBody {
   return {
     script: withShell(script),
     fileName,
     args,
     options: optionList(options),
     ...(again?.hasData && { earlier: again.job }),
+    ...(platform && { platform }),
     now: localZone.localTimeOf(Date.now()),
   }
 }

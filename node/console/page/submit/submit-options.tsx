@@ -4,11 +4,6 @@
 import type { DraftResponse, DraftRow } from '../../../../protocol/api/drafts.ts'
 import { shortRanges } from '../../../../protocol/base/ranges.ts'
 import {
-  platformOf,
-  withoutPlatform,
-  withPlatform,
-} from '../../../../protocol/rules/jobs/platform/platform-term.ts'
-import {
   entriesOf,
   optionTable,
   rowOf,
@@ -17,6 +12,7 @@ import {
 import { Field, FieldGroup } from '../shared/controls.tsx'
 import { plain } from '../shared/format.ts'
 import type { Rendered } from '../shared/html.ts'
+import { type Form } from './form-state.ts'
 import { PlatformNote } from './platform-note.tsx'
 import { promptValue, withoutPromptValues, withPromptValue } from './prompt-values.ts'
 
@@ -124,6 +120,7 @@ export const ownFields: ReadonlySet<string> = new Set(
 interface Change {
   options?: Readonly<Record<string, string>>
   args?: string
+  platform?: undefined
 }
 
 interface Given {
@@ -190,7 +187,7 @@ function Prompts({ options, draft, change }: Given): Rendered {
 }
 
 /** Shows the script's prompts and the most common options. */
-export function Options(given: Given): Rendered {
+export function Options(given: Given & Pick<Form, 'platform'>): Rendered {
   const { options, draft, change } = given
   const asks = draft?.asks ?? []
   const isPreset = draft?.rows.some(
@@ -227,10 +224,7 @@ export function Options(given: Given): Rendered {
         Interruptible{isPreset && ' (set by the script or the site)'}
       </label>
       <p class="note">Cheaper at some sites, but a task may be stopped and run again.</p>
-      <PlatformNote
-        requirement={options['require'] ?? ''}
-        set={(value) => change({ options: { ...options, require: value } })}
-      />
+      <PlatformNote platform={given.platform} remove={() => change({ platform: undefined })} />
     </>
   )
 }
@@ -240,7 +234,7 @@ export function MoreOptions({ args, ...given }: Given & { args: string }): Rende
   const { options, draft, change } = given
   const entered = withoutPromptValues(options, draft?.asks ?? [])
   const set = further.flatMap(({ option }) => {
-    const value = shownValue(entered, option)
+    const value = entered[option] ?? ''
     return value === '' ? [] : [`${fieldLabel(option)} ${value.replaceAll('\n', ', ')}`]
   })
   if (args !== '') set.push(`Arguments ${args}`)
@@ -283,29 +277,18 @@ function fieldsOf(
       <Input
         key={field.option}
         field={field}
-        value={shownValue(options, field.option)}
+        value={options[field.option] ?? ''}
         overriddenLine={draft?.overriddenLines?.[rowOf(field.option)]}
         sites={field.option === 'place' ? sites : undefined}
         error={draft?.wrong[field.option]}
         row={rowFor(field.option, draft?.rows ?? defaults)}
         set={(value: string) =>
           change({
-            options: { ...options, [field.option]: storedValue(options, field.option, value) },
+            options: { ...options, [field.option]: value },
           })
         }
       />
     ))
-}
-
-/** The platform term of an earlier job is shown by `PlatformNote` instead. */
-function shownValue(options: Given['options'], option: OptionName): string {
-  const value = options[option] ?? ''
-  return option === 'require' ? withoutPlatform(value) : value
-}
-
-function storedValue(options: Given['options'], option: OptionName, typed: string): string {
-  const platform = option === 'require' && platformOf(options[option] ?? '')
-  return platform ? (withPlatform(typed, platform) ?? typed) : typed
 }
 
 /** With several nodes, a row has the total of a resource whose field is per node. */

@@ -3,7 +3,6 @@
 
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { formatBytes } from '../../../../protocol/base/units.ts'
-import { platformOf } from '../../../../protocol/rules/jobs/platform/platform-term.ts'
 import { Refusal } from '../shared/components.tsx'
 import { Button } from '../shared/controls.tsx'
 import { plain, plural } from '../shared/format.ts'
@@ -230,7 +229,13 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
       key="settings"
       title={form.template === undefined ? 'Resources' : `Template ${plain(form.template)}`}
     >
-      <Options defaults={defaults} options={form.options} draft={draft} change={change} />
+      <Options
+        platform={form.platform}
+        defaults={defaults}
+        options={form.options}
+        draft={draft}
+        change={change}
+      />
       <MoreOptions
         defaults={defaults}
         options={form.options}
@@ -255,16 +260,15 @@ export function Submit({ place: { query } }: { place: PageRoute }): Rendered {
       {draft?.prices?.obstacle && (
         <ObstacleAdvice obstacle={draft.prices.obstacle} applyOption={applyOption} />
       )}
-      {needed !== undefined &&
-        !platformOf(form.options['require'] ?? '')?.programs.includes(needed) && (
-          <p class="note">
-            The job fails at a site that does not have {needed}. To be sure,{' '}
-            <button type="button" class="link" onClick={() => applyOption('image')}>
-              set a container image
-            </button>
-            .
-          </p>
-        )}
+      {needed !== undefined && !form.platform?.programs?.includes(needed) && (
+        <p class="note">
+          The job fails at a site that does not have {needed}. To be sure,{' '}
+          <button type="button" class="link" onClick={() => applyOption('image')}>
+            set a container image
+          </button>
+          .
+        </p>
+      )}
       {problem && <Refusal error={problem} />}
       <div class="row submit-actions">
         <Button

@@ -18,7 +18,7 @@ export function useDraft(form: DraftText): {
 } {
   const [last, setLast] = useState<ParsedDraft>()
   const [isOffline, setOffline] = useState(false)
-  const { script, fileName, args, options, again } = form
+  const { script, fileName, args, options, again, platform } = form
   const [refreshes, setRefreshes] = useState(0)
   // Refreshes periodically, because prices change even if the draft does not.
   useEffect(() => {
@@ -41,7 +41,7 @@ export function useDraft(form: DraftText): {
       setOffline(false)
     })
     return () => stop.abort()
-  }, [script, fileName, args, options, again, refreshes])
+  }, [script, fileName, args, options, again, platform, refreshes])
   return { draft: last?.draft, isPresent: isOf(last, form), isOffline }
 }
 
@@ -87,7 +87,7 @@ export function useResubmit(
     if (job === '') return undefined
     const stop = new AbortController()
     call('GET /v1/view/jobs/:id/again', { id: job, signal: stop.signal }).then(
-      ({ script, args, options, subsetOptions = [], inputs, inputsGone, leftOut }) => {
+      ({ script, args, options, subsetOptions = [], inputs, inputsGone, leftOut, platform }) => {
         const typed = typedOf(tasks ? [...options, ...subsetOptions] : options)
         const limit = /%\d+$/.exec(typed['array'] ?? '')?.[0] ?? ''
         replace({
@@ -98,6 +98,7 @@ export function useResubmit(
           options: { ...typed, ...(tasks && { array: tasks + limit }), ...sizes },
           ...(inputs && { again: { ...inputs, job } }),
           ...(inputsGone && { gone: { ...inputsGone, job } }),
+          platform,
           ...(leftOut && { leftOut }),
         })
         // A reload must keep the user's edits instead of loading the job again.

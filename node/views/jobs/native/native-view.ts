@@ -40,7 +40,6 @@ import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
-import { arrayTaskVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { excessOf } from '../../../../protocol/rules/market/announce.ts'
 import { gapAdvice, hostGapOf } from '../../../../protocol/rules/market/host-versions.ts'
 import { isBuyerOnly } from '../../../../protocol/rules/market/offer.ts'
@@ -67,12 +66,11 @@ export function nativeSummary(view: View, job: Job): Pick<JobSummary, 'native' |
     const { id, returnedBecause, isTemporary } = proxy
     const waitsBecause = native && whyNoCopies(view, job)
     const queuedAt = nativeRaces(job).flatMap(({ copies }) => copies.map(({ host }) => host))
-    const variables = view.get('jobNotes', job.id)?.document.environment
-    const arrayTask = variables?.find(({ name }) => name === arrayTaskVariable)?.value ?? ''
+    const arrayTask = view.get('jobNotes', job.id)?.document.array_task
     return {
       proxy: {
         id: String(id),
-        ...(/^\d{1,10}_\d{1,10}$/.test(arrayTask) && { arrayTask }),
+        ...(arrayTask !== undefined && { arrayTask }),
         ...(native?.away.length === 0 && { isAtHome: true }),
         ...(native?.idAtHosts && { idAtHosts: native.idAtHosts }),
         ...(queuedAt.length > 0 && { queuedAt }),

@@ -10,7 +10,7 @@ import { documentOf } from '../../../../protocol/machine/home/records.ts'
 import type { ConstrainedJob } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { beginTurn, type Turn } from '../../../../protocol/machine/model/turn.ts'
-import { checkVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { checkField } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { viewOf } from '../../../loop/tables.ts'
 import type { ForecastSource } from './forecast.ts'
 
@@ -42,6 +42,6 @@ function documentAtHosts(turn: Turn, job: Job): ConstrainedJob {
   const document = { ...stored, walltime_seconds, place: 'remote' as const }
   const isUnplanned = !snapshotOf(job) && job.native.waitsBecause === undefined
   if (!isUnplanned || job.proxy?.hasHome === false || document.sites.length > 0) return document
-  const check = { home: true, waits: true, required: true, moved: true, full: true }
-  return { ...document, environment: [checkVariable(check)] }
+  const check = { home: true, waits: true, required: true, moved: true }
+  return { ...document, ...checkField(check) }
 }

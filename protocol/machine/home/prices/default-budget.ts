@@ -15,7 +15,6 @@ import {
 import { defaultBudgetMin } from '../../../rules/jobs/budget.ts'
 import type { JobDocument } from '../../../rules/jobs/job.ts'
 import { needsOf } from '../../../rules/jobs/needs.ts'
-import { platformOf } from '../../../rules/jobs/platform/platform-term.ts'
 import { compileRequirement } from '../../../rules/jobs/requirements.ts'
 import { mayExport } from '../../../rules/jobs/users/account-map.ts'
 import { allocationNamed } from '../../../rules/jobs/users/allowance.ts'
@@ -129,7 +128,7 @@ export function sitesWithoutPlatform(
 ): readonly { readonly site: string; readonly detail: string }[] {
   const { view, self } = reader
   const own = view.get('offers', self.site)?.offer
-  if (!own || !platformOf(document.requirements) || whyUnfit(reader, document, own)) return []
+  if (!own || !document.platform || whyUnfit(reader, document, own)) return []
   const excluded = []
   for (const [site, { offer }] of view.entries('offers')) {
     if (site === self.site) continue
@@ -150,7 +149,7 @@ export function homeSoftwareGap(
   document: JobDocument,
 ): { readonly missing: string; readonly site?: string } | undefined {
   const { view, self, now } = reader
-  const needs = platformOf(document.requirements)
+  const needs = document.platform
   const missing = needs && softwareMissingAtHome(reader, needs)
   if (!needs || missing === undefined) return undefined
   for (const [site, { offer, expiresEpochMs }] of view.entries('offers')) {

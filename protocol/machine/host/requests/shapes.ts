@@ -79,6 +79,6 @@ export function requestOf(turn: Turn, tranche: HostTranche): SubmittedRequest | 
   // The owner is named, so the shape is known.
   const shape = shapeOf(turn, called, { queue: contract.queue, account: contract.account })!
   const processes = job.environment.filter(({ name }) => /^SLURM_(NTASKS$|CPUS_PER_)/.test(name))
-  const rest = [keyOf(shape), job.requirements, processes.map(({ value }) => value)]
+  const rest = [keyOf(shape), job.requirements, job.platform, processes.map(({ value }) => value)]
   return { shape, digest: sha256Hex(JSON.stringify(rest)).slice(0, 32) }
 }

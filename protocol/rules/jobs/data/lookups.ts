@@ -3,7 +3,7 @@
 
 import { limits } from '../../../base/limits.ts'
 import { integer, oneOf, optional, record, text, type Shaped } from '../../../base/shape.ts'
-import { lookupsVariable } from '../carried-fields.ts'
+import { checkOptions } from '../job-facts.ts'
 import type { JobDocument } from '../job.ts'
 import { commitReasons } from '../task-reason.ts'
 import { dataDirectory } from './data-list.ts'
@@ -102,23 +102,7 @@ const controlBytes: Readonly<Record<string, number>> = { t: 9, n: 10, v: 11, f: 
 const kindsByName = new Map<string, Lookup['kind']>(lookupKinds.map((kind) => [kind, kind]))
 const incomplete: Lookup = { kind: 'incomplete', path: '/' }
 
-/** The value of `lookupsVariable` lists the options that are set. */
-export interface Check {
-  /** Tasks at the job's home are recorded too. */
-  readonly home: boolean
-  /** [MISS-2] The owner's agent checks each task before its outcome is decided. */
-  readonly waits: boolean
-  /** [MISS-6] The job uses only sites that record, and those that it names. */
-  readonly required: boolean
-  /** The job has no `seen_at`, so its record names the directory that the host has chosen. */
-  readonly moved?: boolean
-  /** The owner reads a full record. */
-  readonly full?: boolean
-  /** [HOST-6] The home repeats a spoiled run, so the recorder may stop it at once. */
-  readonly stops?: boolean
-}
-
-const checkOptions = ['home', 'waits', 'required', 'moved', 'full', 'stops'] as const
+export type Check = Readonly<Record<(typeof checkOptions)[number], boolean>>
 
 /** [MISS-2] The report of an owner who has checked the lookups of a task. */
 export const checkedShape = record({
@@ -134,17 +118,17 @@ export const checkedShape = record({
 })
 export type Checked = Shaped<typeof checkedShape>
 
-export function checkOf(job: Pick<JobDocument, 'environment' | 'seen_at'>): Check | undefined {
-  const words = job.environment.find(({ name }) => name === lookupsVariable)?.value.split(',')
-  if (!words || (job.seen_at === undefined && !words.includes('moved'))) return undefined
-  const [home = false, waits = false, required = false] = checkOptions.map((one) =>
-    words.includes(one),
-  )
-  return { home, waits, required, full: words.includes('full'), stops: words.includes('stops') }
+export function checkOf({
+  check,
+  seen_at: seenAt,
+}: Pick<JobDocument, 'check' | 'seen_at'>): Check | undefined {
+  if (!check || (seenAt === undefined && !check.includes('moved'))) return undefined
+  return Object.fromEntries(checkOptions.map((one) => [one, check.includes(one)])) as Check
 }
 
-export function checkVariable(check: Check): { readonly name: string; readonly value: string } {
-  return { name: lookupsVariable, value: ['1', ...checkOptions.filter((one) => check[one])].join() }
+/** Returns the field of a job that requests this check. */
+export function checkField(check: Partial<Check>): Required<Pick<JobDocument, 'check'>> {
+  return { check: checkOptions.filter((one) => check[one]) }
 }
 
 /**

@@ -1,15 +1,12 @@
 // [INHERIT-9] Marks the inputs of a dependent job that were sent only because its script names them.
-// They may be old copies of results, so inherited files replace them. The mark is a variable,
-// because released sites reject unknown fields in a job.
+// They may be old copies of results, so inherited files replace them.
 
-import { replaceableVariable } from '../carried-fields.ts'
-import { decodeVariables } from '../job-variables.ts'
 import type { JobDocument } from '../job.ts'
 import type { Manifest } from '../manifest.ts'
 import { selfOrAbove } from './list-summary.ts'
 
 export function replaceablePaths(job: JobDocument): ReadonlySet<string> {
-  return new Set(decodeVariables(job).named.get(replaceableVariable)?.split('\n'))
+  return new Set(job.replaceable_inputs)
 }
 
 /** Removes the entries at and below `paths`. */

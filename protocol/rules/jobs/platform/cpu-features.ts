@@ -1,7 +1,7 @@
 // Names the CPU features that sites publish and jobs request [PLATFORM-4]. The names are those of
 // /proc/cpuinfo. Only instruction sets that programs are commonly compiled for are included.
 
-import { platformOf, withoutPlatform } from './platform-term.ts'
+import type { Platform } from './job-platform.ts'
 
 export const cpuFeatureNames: readonly string[] = (
   'ssse3 sse4_1 sse4_2 popcnt aes avx f16c fma fma4 bmi2 avx2 avx_vnni sha_ni avx512f avx512bw ' +
@@ -22,10 +22,15 @@ export function cpuFeatureNamed(spelling: string): string | undefined {
   return bySpelling.get(spelling.toLowerCase().replaceAll(/[_.-]/g, ''))
 }
 
-/** Returns the features that a requirement certainly needs. `a|b` accepts either. */
-export function requiredCpuFeatures(requirement: string): readonly string[] {
-  const stated = withoutPlatform(requirement)
-  const isConjunction = !/\|\||\?|!(?!=)|\bfalse\b/.test(stated)
-  const terms = isConjunction ? [...stated.matchAll(/["'](\w+)["']\s+in\s+cpu_features\b/g)] : []
-  return [...(platformOf(requirement)?.cpuFeatures ?? []), ...terms.map(([, name]) => name!)]
+/** Returns the features that a job certainly needs. `a|b` accepts either. */
+export function requiredCpuFeatures({
+  requirements,
+  platform,
+}: {
+  readonly requirements: string
+  readonly platform?: Platform
+}): readonly string[] {
+  const isConjunction = !/\|\||\?|!(?!=)|\bfalse\b/.test(requirements)
+  const terms = isConjunction ? requirements.matchAll(/["'](\w+)["']\s+in\s+cpu_features\b/g) : []
+  return [...(platform?.cpu_features ?? []), ...Array.from(terms, ([, name]) => name!)]
 }

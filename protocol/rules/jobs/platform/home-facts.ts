@@ -1,5 +1,6 @@
 // Defines what a site knows about its compute nodes, and about what its prologs add to a job.
 
+import { oneOf, record, text, type Shaped } from '../../../base/shape.ts'
 import type { GpuType } from './gpu-types.ts'
 import type { Gpu, NodeNames } from './hardware-names.ts'
 
@@ -24,11 +25,13 @@ export interface NodeKind {
  */
 export const additionKinds = ['scratch', 'task_cpus', 'node_cpus', 'constant', 'unknown'] as const
 
-export interface Addition {
-  readonly name: string
-  readonly kind: (typeof additionKinds)[number]
-  readonly value: string
-}
+/** Names and values need no quoting in a shell. */
+export const additionShape = record({
+  name: text({ bytesMax: 256, pattern: /^[A-Za-z_]\w*$/ }),
+  kind: oneOf(...additionKinds),
+  value: text({ bytesMax: 4_096, pattern: /^[\w.+,-]*$/ }),
+})
+export type Addition = Shaped<typeof additionShape>
 
 export interface ProbedAdditions {
   /** Identifies the prologs and plugins at the time of the probe. */
@@ -55,15 +58,7 @@ export const threadNames = /^[A-Z\d_]+_THREADS$/
 
 export const additionsMax = 128
 
-export function formatAdditions(additions: readonly Addition[]): string {
-  return additions.map(({ name, kind, value }) => `${name}:${kind}:${value}`).join(' ')
-}
-
-/** Omits malformed entries. Names and values need no quoting in a shell. */
-export function parseAdditions(text: string): Addition[] {
-  return text.split(' ', additionsMax).flatMap((word) => {
-    const [, name, stated, value = ''] = /^([A-Za-z_]\w*):(\w+):([\w.+,-]*)$/.exec(word) ?? []
-    const kind = additionKinds.find((one) => one === stated)
-    return name && kind && (kind !== 'scratch' || /^\d+$/.test(value)) ? { name, kind, value } : []
-  })
+/** The value of a scratch addition names a directory at the host, so it must be a number. */
+export function isValidAddition({ kind, value }: Addition): boolean {
+  return kind !== 'scratch' || /^\d+$/.test(value)
 }

@@ -1,6 +1,6 @@
 // [SOFT-1] Defines how a job states that it runs its home's software, and which modules are licensed.
 
-import { siteBytesVariable, siteLayersVariable } from '../carried-fields.ts'
+import { integer, list, record, type Shaped } from '../../../base/shape.ts'
 import type { Layer, Roots } from '../roots.ts'
 
 /** `modules`: the job has its home's modules. `system`: it also has the system layer. */
@@ -14,8 +14,15 @@ export const withheldDirectory = '/.gridnode-withheld'
 /** A task looks up the name of a module that does not load below this directory. */
 export const unloadedDirectory = '/.gridnode-unloaded'
 
+export const siteLayersShape = record({
+  /** In `roots.layers`. */
+  positions: list(integer({ min: 0, max: 65_535 }), { max: 65_536 }),
+  /** The size of their archives. */
+  bytes: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
+})
+
 export interface LayeredJob {
-  readonly environment?: readonly { readonly name: string; readonly value: string }[]
+  readonly site_layers?: Shaped<typeof siteLayersShape>
   readonly roots?: Roots
 }
 
@@ -24,14 +31,12 @@ export function ownInputBytes(job: LayeredJob, inputsBytes: number): number {
   return Math.max(0, inputsBytes - siteBytesOf(job))
 }
 
-export function siteBytesOf({ environment = [] }: LayeredJob): number {
-  const value = environment.find(({ name }) => name === siteBytesVariable)?.value ?? ''
-  return /^\d{1,15}$/.test(value) ? Number(value) : 0
+export function siteBytesOf({ site_layers: layers }: LayeredJob): number {
+  return layers?.bytes ?? 0
 }
 
-export function siteLayersOf({ environment = [], roots }: LayeredJob): Layer[] {
-  const positions = environment.find(({ name }) => name === siteLayersVariable)?.value.split(',')
-  return roots?.layers.filter((_, at) => positions?.includes(String(at))) ?? []
+export function siteLayersOf({ site_layers: layers, roots }: LayeredJob): Layer[] {
+  return roots?.layers.filter((_, at) => layers?.positions.includes(at)) ?? []
 }
 
 /**
@@ -44,9 +49,4 @@ export function licenseOf(nameOrPath: string, licensed: readonly string[]): stri
     const name = parts.join('[^/]*').replaceAll('\\/', '[/-]')
     return new RegExp(`(^|/)\\.?${name}(?![a-z])`, 'i').test(nameOrPath)
   })
-}
-
-/** Returns the variables on which a quote depends. */
-export function siteVariablesOf({ environment = [] }: LayeredJob) {
-  return environment.filter(({ name }) => name === siteLayersVariable || name === siteBytesVariable)
 }

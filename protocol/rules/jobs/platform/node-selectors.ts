@@ -4,6 +4,8 @@
 // Invariant: a valid selector cannot name another option, queue, reservation or account, and
 // requests no cores, memory, GPUs or time.
 
+import { oneOf, record, text } from '../../../base/shape.ts'
+
 export interface NodeSelector {
   readonly kind: SelectorKind
   /** In the scheduler's syntax. */
@@ -55,8 +57,15 @@ const kinds = {
   },
 } as const
 
-/** The limit for all selectors of a job, so that they fit in its requirement. */
+export const selectorsMax = 256
+/** For the values of all selectors of a job together. */
 export const selectorsLengthMax = 2_000
+
+/** A document's selectors must also satisfy `isValidSelector`. */
+export const nodeSelectorShape = record({
+  kind: oneOf(...(Object.keys(kinds) as SelectorKind[])),
+  value: text({ bytesMax: selectorsLengthMax }),
+})
 
 export function isValidSelector(selector: {
   readonly kind: string
@@ -77,18 +86,6 @@ export function selectorValues(
   ...wanted: readonly SelectorKind[]
 ): string[] {
   return (selectors ?? []).filter(({ kind }) => wanted.includes(kind)).map(({ value }) => value)
-}
-
-/** Encodes a selector as `KIND:VALUE`, without spaces and double quotes. */
-export function selectorWord({ kind, value }: NodeSelector): string {
-  return `${kind}:${value.replaceAll(' ', '%20').replaceAll('"', '%22')}`
-}
-
-/** Returns undefined for an invalid selector, or one of a later version. */
-export function selectorOf(word: string): NodeSelector | undefined {
-  const [, kind = '', value = ''] = /^(\w+):(.*)$/.exec(word) ?? []
-  const selector = { kind, value: value.replaceAll('%20', ' ').replaceAll('%22', '"') }
-  return isValidSelector(selector) ? selector : undefined
 }
 
 /** Brackets must be balanced, so that a value cannot escape from a conjunction with the site's own. */

@@ -16,8 +16,8 @@ import { repositoriesMax } from './cvmfs.ts'
 import { gpuTypesOf, hasGpu, offeredGpuTypes } from './gpu-types.ts'
 import { gpusText } from './hardware-names.ts'
 import type { HomeSoftware } from './home-software.ts'
+import { platformNameBytesMax, platformNamesMax, type Platform } from './job-platform.ts'
 import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
-import type { Platform } from './platform-term.ts'
 import { compareVersions } from './version-order.ts'
 
 const word = text({ bytesMax: 80 })
@@ -61,7 +61,7 @@ export interface SiteFacts {
   readonly additions?: number | undefined
   /** The most that a task can have of its home's software. */
   readonly accepts?: HomeSoftware | undefined
-  /** [ROOT-7] [ROOT-8] The `datasetWord` of its data sets. Absent if all layers must be archives. */
+  /** [ROOT-8] The `datasetWord` of the data sets that it can mount. */
   readonly datasets?: readonly string[] | undefined
   /** COMPAT `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
   readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
@@ -78,9 +78,17 @@ export interface PlatformMismatch {
 export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMismatch | undefined {
   const { arch, libc, distribution, cpu_features: features, programs } = site.attributes
   const isOlder = (has: string): boolean => compareVersions(has, needs.libc ?? '') < 0
-  const gpus = gpuTypesOf(needs.homeGpus)
+  const gpus = gpuTypesOf(needs.home_gpus)
   const all = [
-    ...ofLayers(needs, site),
+    because(
+      'software_not_exported',
+      !!needs.oversized &&
+        lacks(
+          `cannot be checked for the job's software: a job can name at most ${platformNamesMax} ` +
+            `modules, programs or repositories, each in at most ${platformNameBytesMax} bytes`,
+        ),
+    ),
+    because('no_host', ofList(site.datasets ?? [], 'data set', needs.datasets ?? [])),
     because(
       'host_ability',
       needs.software &&
@@ -119,11 +127,11 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
     ),
     because(
       'cpu',
-      ofList(features, 'CPU feature', [...needs.cpuFeatures, ...(needs.homeCpu ?? [])]),
+      ofList(features, 'CPU feature', [...(needs.cpu_features ?? []), ...(needs.home_cpu ?? [])]),
     ),
     because(
       'host_ability',
-      needs.needsAdditions &&
+      !!needs.additions &&
         !site.additions &&
         lacks("cannot provide what the prologs of the job's home add", 'additions'),
     ),
@@ -139,7 +147,7 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
     ),
     because('cvmfs', ofRepositories(needs.cvmfs ?? [], site)),
     because('software_not_exported', ofModules(needs, site)),
-    because('system', ofList(programs, 'program', needs.programs)),
+    because('system', ofList(programs, 'program', needs.programs ?? [])),
   ].flat()
   const first = (kind: PlatformMismatch['kind']) => all.find((one) => one.kind === kind)
   return first('lacks') ?? first('pending') ?? first('unpublished')
@@ -169,13 +177,6 @@ function ofList(value: unknown, what: string, required: readonly string[]): Foun
     : lacks(`lacks the ${what} ${missing.replaceAll('|', ' or ')}`, missing)
 }
 
-function ofLayers(needs: Platform, { datasets }: SiteFacts): PlatformMismatch[] {
-  if (!needs.hasFileLayers && !needs.datasets?.length) return []
-  return datasets
-    ? because('no_host', ofList(datasets, 'data set', needs.datasets ?? []))
-    : because('host_ability', lacks("needs an upgrade to mount the job's read-only data", 'roots'))
-}
-
 function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
   if (names.length === 0) return undefined
   const what = 'CVMFS repository'
@@ -183,7 +184,7 @@ function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
 }
 
 function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
-  const names = [...needs.shellModules, ...needs.modules]
+  const names = [...(needs.shell_modules ?? []), ...(needs.modules ?? [])]
   if (names.length === 0) return undefined
   if (modules === 'pending') {
     return { kind: 'pending', detail: "the site's module list has not arrived yet" }
@@ -192,7 +193,10 @@ function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
     const unlisted = names.find((name) => !isInAttributes(name, attributes, needs))
     return unlisted === undefined ? undefined : unpublished(`the module ${unlisted}`)
   }
-  const missing = modules === 'none' ? { name: names[0]! } : missingModule(modules, names, needs)
+  const missing =
+    modules === 'none'
+      ? { name: names[0]! }
+      : missingModule(modules, names, { hasFullNames: !!needs.full_names })
   if (!missing) return undefined
   return lacks(
     missing.parents
@@ -207,7 +211,7 @@ function isInAttributes(module: string, attributes: Attributes, needs: Platform)
   const [name = '', ...levels] = module.split('/')
   const version = attributes[softwareAttribute(name)]
   if (typeof version !== 'string') return false
-  if (needs.hasFullNames) return version === levels.join('/')
+  if (needs.full_names) return version === levels.join('/')
   return levels.length === 0 || `${version}.`.startsWith(`${levels.join('/').replace(/^v/, '')}.`)
 }
 

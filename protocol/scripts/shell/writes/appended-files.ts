@@ -15,7 +15,6 @@ interface Write extends ScannedWrite {
 
 const comparedCharactersMax = 1_000_000
 const exactMatchStepsMax = 2_048
-const otherFilesMax = 16
 const marks = /\uFDD5[^\]]{0,64}\]|[\uFDD0-\uFDD5]/g
 
 /**
@@ -42,12 +41,7 @@ export function statedRedirections(
   const appends = all
     .filter(({ mode, names }) => mode === 'append' && !isVague(names.at(-1) ?? unknown))
     .slice(0, Math.ceil(comparedCharactersMax / characters))
-  // COMPAT(0.4) A home of version 0.4.0 also reads the script, and these statements correct what it finds.
-  const overwritten = others.filter(({ mode, path }) => mode === 'overwrite' && isFixed(path))
-  return [
-    ...appends.map((append) => statementsOn(append, others)),
-    ...overwritten.slice(0, otherFilesMax).map(({ names }) => [stated('overwrite', names)]),
-  ]
+  return appends.map((append) => statementsOn(append, others))
 }
 
 function statementsOn({ path, names }: Write, others: readonly Write[]): StatedRedirection[] {
