@@ -23,7 +23,7 @@ export async function containerFigures(): Promise<Figure[]> {
   try {
     const apptainer = programPath(ctx, 'apptainer')
     const registry = await startRegistry(ctx)
-    const set = { 'data.from': `["${registry.origin}"]`, 'scheduler.sandbox': '"bubblewrap"' }
+    const set = { 'data.allow': `["${registry.origin}"]`, 'scheduler.sandbox': '"bubblewrap"' }
     const federation = await openFederation(ctx, {
       sites: [{ name: 'home', cores, set }],
       set: { 'log.level': '"warn"', 'tariff.core_hour': '"1 cr"' },

@@ -22,7 +22,7 @@ export async function dataFigures(): Promise<Figure[]> {
     process.env['NODE_EXTRA_CA_CERTS'] = certificate
     ctx.after(() => delete process.env['NODE_EXTRA_CA_CERTS'])
     const federation = await openFederation(ctx, {
-      sites: [{ name: 'home' }, { name: 'host', set: { 'data.from': `["${origin}"]` } }],
+      sites: [{ name: 'home' }, { name: 'host', set: { 'data.allow': `["${origin}"]` } }],
       set: { 'log.level': '"warn"' },
     })
     const [home, folder] = [federation.site('home'), ctx.tmp()]

@@ -87,7 +87,7 @@ async function takeoverFigure(ctx: Context, name: string, size: SiteSize): Promi
     found: 'bench',
     cores: 1,
     listen: ['/ip4/127.0.0.1/tcp/0'],
-    set: { 'failover.after': `"${afterSeconds}s"`, 'accounts.shared': 'true' },
+    set: { 'failover.timeout': `"${afterSeconds}s"`, 'accounts.shared': 'true' },
   })
   await fill(directory, size)
   const leader = startDaemon(ctx, directory)

@@ -39,7 +39,7 @@ const template = `#!/bin/sh
 #GRID-ASK DB "Which database?" nr nr,pdb
 blastp -db "$DB"
 `
-const project = '\n[project.physics]\npeople = ["ada"]\ngets = "500 cr a month"\n'
+const project = '\n[project.physics]\nmembers = ["ada"]\nallocation = "500 cr a month"\n'
 
 /** The control to press on a page before its screenshot, and what then appears. */
 const presses: Readonly<Record<string, { readonly press: string; readonly comes: string }>> = {
@@ -117,7 +117,7 @@ export async function checkPages(ctx: Context, looks: Looks): Promise<void> {
     set: {
       'tariff.core_hour': '"36 cr"',
       'tariff.load_factor_max': '1.5',
-      'people.gets': '"1000 cr a month"',
+      'users.allocation': '"1000 cr a month"',
     },
   })
   const site = sites[0]!

@@ -22,7 +22,7 @@ t(
       'billing.scheduler_accounts': '["* * * = grid_{home}"]',
       'billing.addresses."embedded.example"': '["Institute of Embedding"]',
     })
-    await setTemporarily(ctx, home, { 'people.gets': '"1 cr a month"' })
+    await setTemporarily(ctx, home, { 'users.allocation': '"1 cr a month"' })
     const [user, admin, hostAdmin] = [
       home.user(campus.newUser(ctx)),
       home.user('gridnode'),

@@ -53,7 +53,7 @@ t.before(async (ctx) => {
   const host = campus.site('slurm')
   host.user('root').write('/db/genomes/hg38/hg38.idx', 'index of hg38\n')
   await setTemporarily(ctx, host, {
-    'data.from': JSON.stringify(origins),
+    'data.allow': JSON.stringify(origins),
     'dataset.genomes.path': '"/db/genomes"',
     'dataset.genomes.version': '"2026.09"',
   })

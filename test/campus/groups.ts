@@ -34,13 +34,13 @@ export const servicesCampus = sharedCampus({
         'tariff.core_hour': '"0 cr"',
         'tariff.load_factor_max': '1',
         // The daemon is not a Slurm operator, so rentals need a queue.
-        'price.rent.for': '"rentals"',
+        'price.rent.job_type': '"rentals"',
         'price.rent.queue': '"main"',
       },
     },
     embedded: {},
   },
-  set: { 'guests.cores': '4', 'rentals.cores': '4', 'rentals.soonest': '"1s"' },
+  set: { 'guests.cores': '4', 'rentals.cores': '4', 'rentals.lead_time_min': '"1s"' },
 })
 
 const withDatabase = sharedCampus({

@@ -14,7 +14,9 @@ let ada: User, bob: User, admin: User, root: User
 
 t.before(async (ctx) => {
   const campus = await openCampus(ctx, {
-    sites: { embedded: { users: ['ada', 'bob', 'dan', 'eve'], set: { 'people.own_work': '1' } } },
+    sites: {
+      embedded: { users: ['ada', 'bob', 'dan', 'eve'], set: { 'users.local_price_factor': '1' } },
+    },
   })
   site = campus.site('embedded')
   ;[ada, bob, admin, root] = [
@@ -34,8 +36,8 @@ t.before(async (ctx) => {
     done`)
   await admin.run('cat >>/srv/gridnode/gridnode.toml && gridnode admin reload', {
     input:
-      '[project.physics]\npeople = ["%physics"]\n' +
-      '[project.lab]\npeople = ["%lab staff@uni.example"]\ngets = "50 cr a month"\n',
+      '[project.physics]\nmembers = ["%physics"]\n' +
+      '[project.lab]\nmembers = ["%lab staff@uni.example"]\nallocation = "50 cr a month"\n',
   })
 })
 

@@ -64,11 +64,11 @@ t('damage is reported everywhere, and repaired when the counterparty returns', a
 
 for (const failover of ['off', '20s']) {
   t(
-    `exports, backups and a rebuild repair a site with failover.after = ${failover}`,
+    `exports, backups and a rebuild repair a site with failover.timeout = ${failover}`,
     async (ctx) => {
       const { main, peer, folder, expect, damage } = await trading(
         ctx,
-        `--set=failover.after=${failover}`,
+        `--set=failover.timeout=${failover}`,
       )
       const [exported, backup, bad] = [
         join(folder, 'export'),

@@ -424,12 +424,12 @@ t("[GATE-3] only the owner can find or use a job's files, also after a restart",
   assert.match((await submit()).text, '"already":false')
 })
 
-t('console.others = "none" hides the job, and "all" shows its contents', async (ctx) => {
-  site.configure(ctx, { 'console.others': '"none"' })
+t('console.job_visibility = "none" hides the job, and "all" shows its contents', async (ctx) => {
+  site.configure(ctx, { 'console.job_visibility': '"none"' })
   await site.bringUp()
   assert.equal(await routesRevealing(signedBy('eve'), 'eve', 'job.sh'), [])
   assert.ok((await routesRevealing(signedBy('ada'), 'ada', 'job.sh')).includes('GET /v1/report'))
-  site.configure(ctx, { 'console.others': '"all"' })
+  site.configure(ctx, { 'console.job_visibility': '"all"' })
   await site.bringUp()
   assert.ok((await routesRevealing(anonymous, 'eve')).includes('GET /v1/jobs/:id/log'))
 })

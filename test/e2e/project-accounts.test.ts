@@ -48,8 +48,11 @@ t.before(async (ctx) => {
     set: { 'credit.default_limit': '"0 cr"' },
   })
   await eventually(() => run('a', 'federation policy --witness a.example --authority a.example'))
-  await configure('a', '[project.climate]\npeople = ["ada@b.example"]\ngets = "9000 cr a month"')
-  await configure('b', '[project.climate]\nof = "a.example"')
+  await configure(
+    'a',
+    '[project.climate]\nmembers = ["ada@b.example"]\nallocation = "9000 cr a month"',
+  )
+  await configure('b', '[project.climate]\nauthority = "a.example"')
 })
 
 t(

@@ -37,8 +37,8 @@ function reload(site: Site): Promise<ReloadResponse> {
 const queues = `
 [queues]
 default = "normal"
-urgent = 9000
-urgent_for = "30s"
+urgent_threshold = 9000
+urgent_timeout = "30s"
 
 [queue.normal]
 tasks_per_user = 1
@@ -120,7 +120,7 @@ t(
     assert.equal(await tellsOwners(), false)
     setKey(path, 'notify.program', '"/bin/true"')
     setKey(path, 'tariff.core_hour', '"7 cr"')
-    assert.equal((await reload(home())).live, ['notify.run', 'tariff.core_hour'])
+    assert.equal((await reload(home())).live, ['notify.program', 'tariff.core_hour'])
     assert.equal(await tellsOwners(), true)
     await eventually(async () => {
       const parts: Uint8Array[] = []

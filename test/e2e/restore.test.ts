@@ -33,7 +33,7 @@ t.before(async (ctx) => {
   writeFileSync(join(folder, 'tell'), `#!/bin/sh\ncat >>${told}\n`, { mode: 0o755 })
   federation = await openFederation(ctx, {
     sites: [
-      { name: 'a.example', cores: 1, set: { 'notify.run': `"${join(folder, 'tell')}"` } },
+      { name: 'a.example', cores: 1, set: { 'notify.program': `"${join(folder, 'tell')}"` } },
       { name: 'b.example', cores: 2, set: { 'ledger.usage_records': 'true' } },
     ],
   })

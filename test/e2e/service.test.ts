@@ -137,7 +137,7 @@ t('stop ends only the daemon of its directory, and reports one that does not exi
 
 t('stop ends a standby before its leader, however they name the directory', async (ctx) => {
   const { directory, run } = siteIn(ctx, 0)
-  setKey(join(directory, 'gridnode.toml'), 'failover.after', '"1m"')
+  setKey(join(directory, 'gridnode.toml'), 'failover.timeout', '"1m"')
   setKey(join(directory, 'gridnode.toml'), 'accounts.shared', 'true')
   const start = async (args: readonly string[], env = process.env): Promise<number> => {
     const child = spawn(program, ['start', ...args], {

@@ -69,7 +69,7 @@ t.before(async (ctx) => {
         cores: 2,
         set: {
           'api.socket_mode': '"0660"',
-          'people.gets': '"100 cr a month"',
+          'users.allocation': '"100 cr a month"',
         },
       },
     ],
@@ -82,9 +82,9 @@ t.before(async (ctx) => {
     join(site.directory, 'gridnode.toml'),
     `
 [project.physics]
-people = ["%${ada}"]
-gets = "5000 cr a quarter"
-beyond = "slow"
+members = ["%${ada}"]
+allocation = "5000 cr a quarter"
+on_exhaustion = "deprioritize"
 `,
   )
   chownSync(site.directory, 0, group)

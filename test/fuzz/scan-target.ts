@@ -2,7 +2,6 @@
 
 import { resolve } from 'node:path'
 import { localFiles } from '../../cli/submit/local-files.ts'
-import { redirectionsVariable } from '../../protocol/rules/jobs/carried-fields.ts'
 import { redirectionsOf } from '../../protocol/rules/jobs/redirections.ts'
 import { factsWithoutFiles } from '../../protocol/scripts/script-facts.ts'
 import { scanJob } from '../../protocol/scripts/shell/scan-job.ts'

@@ -87,7 +87,7 @@ t.before(async (ctx) => {
           'scheduler.poll_interval': '2s',
           'staging.jobs': join(cluster.volumeDirectory, 'jobs'),
           'accounts.shared': false,
-          'data.from': [registry.origin, hiddenRegistry.origin],
+          'data.allow': [registry.origin, hiddenRegistry.origin],
           'dataset.genomes.path': dataset,
           'dataset.elsewhere.path': folder,
         }),

@@ -19,7 +19,7 @@ const t = suite('failover on NFS')
 let machine: NfsServer
 
 const settings = [
-  'failover.after=10s',
+  'failover.timeout=10s',
   'scheduler.sandbox=none',
   // Jobs stay queued, because only their acknowledgment matters here.
   'scheduler.draining=true',

@@ -33,7 +33,7 @@ t.before(async (ctx) => {
     }
   }
   image = registry.push(root, 'lab/tools:1.7').replace('docker://', '')
-  campus = await openCampus(ctx, { set: { 'data.from': JSON.stringify([registry.origin]) } })
+  campus = await openCampus(ctx, { set: { 'data.allow': JSON.stringify([registry.origin]) } })
   for (const { id } of campus.sites) {
     await relayPorts(ctx, campus.network.within(id), [new URL(registry.origin).port])
   }

@@ -53,7 +53,7 @@ t.before(async (ctx) => {
     scheduler: 'slurm',
     listen: ['/ip4/127.0.0.1/tcp/0'],
     set: {
-      'failover.after': '"5s"',
+      'failover.timeout': '"5s"',
       'accounts.shared': 'true',
       'scheduler.conf': JSON.stringify(cluster.confPath),
       'scheduler.bin': JSON.stringify(bin),
@@ -119,7 +119,7 @@ t(
   },
 )
 
-/** Starts a daemon and waits until it leads, which takes `failover.after` if the token is held. */
+/** Starts a daemon and waits until it leads, which takes `failover.timeout` if the token is held. */
 async function startLeader(): Promise<void> {
   leader = site.launch()
   daemons.push(leader)

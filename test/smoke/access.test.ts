@@ -40,7 +40,7 @@ const t = suite('access control for remote callers')
 const home = 'a.example' as SiteName
 /** Appears in the script, arguments, variables, file names, files and output of ada's jobs. */
 const secret = 'SECRET'
-/** The name of those jobs, which other users see unless `console.others` is "none". */
+/** The name of those jobs, which other users see unless `console.job_visibility` is "none". */
 const jobName = 'NAMED'
 
 /** How a caller has authenticated. */

@@ -59,7 +59,7 @@ function setQueues({ directory }: Site): void {
     `
 [queues]
 default = "normal"
-[queues.owners]
+[queues.user_priority]
 bob = 200
 [queue.normal]
 [queue.night]

@@ -21,7 +21,7 @@ function virtualClock() {
       new Promise<void>((resolve, reject) => {
         signal.throwIfAborted()
         const abort = (): void => {
-          timers.delete(fire) && reject(new Error('aborted'))
+          if (timers.delete(fire)) reject(new Error('aborted'))
         }
         const fire = (): void => (signal.removeEventListener('abort', abort), resolve())
         timers.set(fire, nowMs + ms)

@@ -99,7 +99,7 @@ t('waiting for a job includes a long copy by another process', async (ctx) => {
     err: { write: async () => undefined },
     nowEpochMs: () => nowEpochMs,
     sleep: async () => {
-      ;(nowEpochMs += 10_000) > 90_000 && release()
+      if ((nowEpochMs += 10_000) > 90_000) release()
     },
   } as unknown as Terminal
   const release = (await openRecords(terminal).lockFiles(rig.cwd))!

@@ -2,7 +2,6 @@
 // schemas and the comments in those schemas.
 
 import * as messages from '../../../protocol/machine/model/messages.ts'
-import { carriedFields } from '../../../protocol/rules/jobs/carried-fields.ts'
 import * as dataList from '../../../protocol/rules/jobs/data/data-list.ts'
 import * as dataNeeds from '../../../protocol/rules/jobs/data/data-needs.ts'
 import * as jobData from '../../../protocol/rules/jobs/data/job-data.ts'

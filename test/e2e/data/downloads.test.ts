@@ -28,7 +28,7 @@ let handle: Handler
 
 t.before(async (ctx) => {
   server = await startScriptedServer(ctx, (...all) => handle(...all))
-  const federation = await dataSites(ctx, { host: { 'data.from': `["${server.origin}"]` } })
+  const federation = await dataSites(ctx, { host: { 'data.allow': `["${server.origin}"]` } })
   ;[home, host] = [federation.site('home'), federation.site('host')]
 })
 

@@ -28,7 +28,7 @@ t.before(async (ctx) => {
   registry = await startRegistry(ctx)
   server = await startFileServer(ctx)
   const set = {
-    'data.from': JSON.stringify([registry.origin, server.origin]),
+    'data.allow': JSON.stringify([registry.origin, server.origin]),
     'dataset.images.path': JSON.stringify(dirname(busyboxRoot(ctx, { version: 'data set\n' }))),
     'dataset.images.version': '"1"',
   }

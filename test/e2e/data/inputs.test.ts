@@ -24,7 +24,7 @@ let home: Site, sandboxed: Site, open: Site
 t.before(async (ctx) => {
   server = await startFileServer(ctx)
   ;[folder, dataset] = [ctx.tmp(), ctx.tmp()]
-  const from = { 'data.from': `["${server.origin}"]` }
+  const from = { 'data.allow': `["${server.origin}"]` }
   const genomes = { 'dataset.genomes.path': `"${dataset}"` }
   federation = await openFederation(ctx, {
     sites: [

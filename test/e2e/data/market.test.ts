@@ -20,7 +20,7 @@ t.before(async (ctx) => {
   server = await startFileServer(ctx)
   ;[folder, genomes] = [ctx.tmp(), ctx.tmp()]
   writeFileSync(join(folder, 'job.sh'), '#!/bin/sh\ncat part-*.csv\n')
-  const from = { 'data.from': `["public", "${server.origin}"]` }
+  const from = { 'data.allow': `["public", "${server.origin}"]` }
   const set = {
     ...from,
     'dataset.genomes.path': `"${genomes}"`,

@@ -38,7 +38,7 @@ t.before(async (ctx) => {
   await once(server.listen(0, '127.0.0.1').unref(), 'listening')
   origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
   store = (await startFileServer(ctx)).origin
-  const set = { 'data.from': JSON.stringify([origin, store]), 'api.socket_mode': '"0660"' }
+  const set = { 'data.allow': JSON.stringify([origin, store]), 'api.socket_mode': '"0660"' }
   federation = await openFederation(ctx, { sites, set })
   folder = ctx.tmp()
 })

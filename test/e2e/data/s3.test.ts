@@ -55,7 +55,7 @@ t.before(async (ctx) => {
   federation = await openFederation(ctx, {
     sites: [{ name: 'a.example' }, { name: 'b.example' }],
     set: {
-      'data.from': JSON.stringify(from),
+      'data.allow': JSON.stringify(from),
       'scheduler.sandbox': '"bubblewrap"',
       'tariff.core_hour': '"1 cr"',
     },

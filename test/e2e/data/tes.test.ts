@@ -49,7 +49,7 @@ t.before(async (ctx) => {
   image = registry.push(root, 'lab/tools:1').replace('docker://', '')
   s3 = await starting
   const set = {
-    'data.from': JSON.stringify([registry.origin, s3.origin]),
+    'data.allow': JSON.stringify([registry.origin, s3.origin]),
   }
   home = (await dataSites(ctx, { host: set })).site('home')
   env = {

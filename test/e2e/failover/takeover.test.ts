@@ -38,10 +38,10 @@ t.before(async (ctx) => {
   )
   origin = server.origin
   const set = {
-    'failover.after': '"5s"',
+    'failover.timeout': '"5s"',
     'network.listen': JSON.stringify([addressOf(ports[0])]),
     'network.announce': JSON.stringify(ports.map(addressOf)),
-    'data.from': JSON.stringify([origin]),
+    'data.allow': JSON.stringify([origin]),
     ...rentsOut(1),
   }
   const federation = await openFederation(ctx, {
@@ -198,7 +198,10 @@ t(
     const takeover = await startStandby()
     assert.equal(await leader.stop(), 0)
     await takeover()
-    assert.ok(!leader.log().includes('was silent'), 'the standby does not wait for failover.after')
+    assert.ok(
+      !leader.log().includes('was silent'),
+      'the standby does not wait for failover.timeout',
+    )
     assert.equal((await info()).failover?.takeover?.cause, 'stopped')
 
     const copy = siteAt(ctx, leader.name, join(ctx.tmp(), 'copy'))

@@ -76,7 +76,7 @@ t('a site gets another setup only for a name that it does not list', async () =>
   const setups: string[] = []
   const wire = openWire(far, {
     onMessage: (one) => {
-      one.kind === 'setup' && setups.push(one.sites.join())
+      if (one.kind === 'setup') setups.push(one.sites.join())
     },
     onChannel: ignore,
     onClose: ignore,

@@ -39,7 +39,11 @@ t.before(async (ctx) => {
       {
         name,
         cores,
-        set: { 'api.remote': 'true', 'people.own_work': '1', 'tariff.core_hour': '"360 cr"' },
+        set: {
+          'api.remote': 'true',
+          'users.local_price_factor': '1',
+          'tariff.core_hour': '"360 cr"',
+        },
       },
     ]
     return (await openFederation(ctx, { sites })).site(name)

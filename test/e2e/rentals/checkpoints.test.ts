@@ -19,7 +19,7 @@ let folder = ''
 t.before(async (ctx) => {
   folder = ctx.tmp()
   const set = {
-    'price.spare.for': '"interruptible"',
+    'price.spare.job_type': '"interruptible"',
     'price.spare.core_hour': '"360 cr"',
     'price.spare.notice': '"60s"',
     'staging.spool_max': '"200MiB"',

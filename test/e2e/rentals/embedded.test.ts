@@ -48,7 +48,7 @@ t.before(async (ctx) => {
   ada = { user: 'ada', folder: ctx.tmp() }
   // Jobs pay 1 cr per core-second, and rentals at b.example pay 2.
   const host = federation.site('b.example')
-  const row = '\n[price.rent]\nfor = "rentals"\ncore_hour = "7200 cr"\n'
+  const row = '\n[price.rent]\njob_type = "rentals"\ncore_hour = "7200 cr"\n'
   appendFileSync(join(host.directory, configFileName), row)
   await host.bringUp()
 })

@@ -17,7 +17,7 @@ const noticeSeconds = 13
 /** Microcredits per core-second. The usual price is ten times as high. */
 const sparePrice = 100_000
 const spareRow = {
-  'price.spare.for': '"interruptible"',
+  'price.spare.job_type': '"interruptible"',
   'price.spare.core_hour': '"360 cr"',
   'price.spare.notice': `"${noticeSeconds}s"`,
 }

@@ -14,7 +14,7 @@ export interface Rented {
 
 /** The settings of a host that rents out this many cores at short notice. */
 export function rentsOut(cores: number): Record<string, string> {
-  return { 'rentals.cores': String(cores), 'rentals.soonest': '"1s"' }
+  return { 'rentals.cores': String(cores), 'rentals.lead_time_min': '"1s"' }
 }
 
 /** Returns the options for exactly this start, which is rounded down to a second. */

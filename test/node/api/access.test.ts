@@ -30,7 +30,7 @@ import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('access to the local API')
 
-// Each row lists the callers that have access, with `console.others = "summary"`. The job of `:id`
+// Each row lists the callers that have access, with `console.job_visibility = "summary"`. The job of `:id`
 // belongs to the user who opened the browser sessions.
 //
 //   s  node.sock, unsigned          n  browser, not logged in
@@ -391,7 +391,7 @@ t('each route allows exactly the callers that the access matrix lists for it', a
 })
 
 t(
-  "with console.others set to all, every user of the local socket can read other users' logs and results",
+  "with console.job_visibility set to all, every user of the local socket can read other users' logs and results",
   async (ctx) => {
     const rows = await measure(ctx, 'all')
     assert.equal(
@@ -415,25 +415,28 @@ t(
   },
 )
 
-t('console.others = "none" hides jobs from all but their owner and operators', async (ctx) => {
-  const rows = await measure(ctx, 'none')
-  assert.equal(
-    rows.filter((row) => !matrix.includes(row)),
-    [
-      '---oA ---- -  GET /v1/guests',
-      '-w-oA -u-a -  GET /v1/jobs/:id',
-      '-w-oA -u-a -  GET /v1/view/jobs/:id/tasks',
-      '-w-oA -u-a -  GET /v1/jobs/:id/why',
-      '-w-oA ---- -  POST /v1/jobs/:id/cancel',
-      '-w-oA ---- -  GET /v1/jobs/:id/events',
-      '-weoA -u-a -  GET /v1/report',
-      '---oA ---a -  GET /v1/view/drain',
-      '-w-oA -u-a -  GET /v1/view/jobs/:id/map',
-      '-w-oA -u-a -  GET /v1/jobs/:id/metrics',
-      '-w-oA -u-a -  GET /v1/jobs/:id/tasks',
-    ],
-  )
-})
+t(
+  'console.job_visibility = "none" hides jobs from all but their owner and operators',
+  async (ctx) => {
+    const rows = await measure(ctx, 'none')
+    assert.equal(
+      rows.filter((row) => !matrix.includes(row)),
+      [
+        '---oA ---- -  GET /v1/guests',
+        '-w-oA -u-a -  GET /v1/jobs/:id',
+        '-w-oA -u-a -  GET /v1/view/jobs/:id/tasks',
+        '-w-oA -u-a -  GET /v1/jobs/:id/why',
+        '-w-oA ---- -  POST /v1/jobs/:id/cancel',
+        '-w-oA ---- -  GET /v1/jobs/:id/events',
+        '-weoA -u-a -  GET /v1/report',
+        '---oA ---a -  GET /v1/view/drain',
+        '-w-oA -u-a -  GET /v1/view/jobs/:id/map',
+        '-w-oA -u-a -  GET /v1/jobs/:id/metrics',
+        '-w-oA -u-a -  GET /v1/jobs/:id/tasks',
+      ],
+    )
+  },
+)
 
 t("[ASSIGN-1] an assignee sees a hidden rental's summary, and nothing else of it", async (ctx) => {
   const rows = await measure(ctx, 'none', 'eve')

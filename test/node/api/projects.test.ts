@@ -26,12 +26,12 @@ async function reportedUsers(via: Via, filter: string): Promise<string[]> {
 async function scene(ctx: Context, others: string) {
   const site = await openSite(ctx, {
     'console.url': '"https://localhost/"',
-    'console.others': `"${others}"`,
+    'console.job_visibility': `"${others}"`,
   })
   const node = await servicesOf(site.admin)
   appendFileSync(
     join(node.directory, 'gridnode.toml'),
-    '\n[project.physics]\npeople = ["ada", "bob"]\n',
+    '\n[project.physics]\nmembers = ["ada", "bob"]\n',
   )
   await site.reload({})
   const [totals, jobs] = [new Map<string, unknown>(), new Map<string, unknown>()]

@@ -413,7 +413,7 @@ t('[NAME-5] a submission in progress is rejected if its key is revoked meanwhile
   ctx.after(() => service.close().closeAllConnections())
   await once(service, 'listening')
   const origin = `http://127.0.0.1:${(service.address() as AddressInfo).port}`
-  await site.reload({ 'data.from': `["${origin}"]` })
+  await site.reload({ 'data.allow': `["${origin}"]` })
   const login = { kind: 'registry', name: 'r', origin, repository: 'a', realm: origin }
   await forEachRevocation(['a local key', 'a login', 'a browser'], async (client, revoke) => {
     const submitted = site.submit(client, {}, [{ ...login, username: 'u', password: 'p' }])

@@ -8,7 +8,6 @@ import { text } from 'node:stream/consumers'
 import { installRecorder, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
 import { finalRecord } from '../../../node/host/lookups/task-record.ts'
 import type { Workspace } from '../../../node/staging/workspace.ts'
-import { lookupsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, type Context } from '../../harness.ts'
 

@@ -19,7 +19,7 @@ function startIn(ctx: Context, task: number, [program, ...args]: readonly string
   const child = spawn(program!, args, { env, uid, cwd: '/', stdio: ['pipe', 'pipe', 'inherit'] })
   const closed = once(child, 'exit')
   const kill = async (): Promise<void> => {
-    child.kill('SIGKILL') && (await closed)
+    if (child.kill('SIGKILL')) await closed
   }
   ctx.after(kill)
   return { child, kill }

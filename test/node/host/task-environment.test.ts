@@ -11,7 +11,6 @@ import {
   type TaskEnvironment,
 } from '../../../node/host/environment/task-environment.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
-import { homeLoginVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { encodeVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../harness.ts'

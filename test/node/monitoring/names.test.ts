@@ -50,7 +50,7 @@ const misspellings: readonly (readonly [right: string, wrong: string, ...configs
   [
     'root',
     'rooot',
-    '[person.X]\ngets = "1 cr a month"',
+    '[user.X]\nallocation = "1 cr a month"',
     '[project.p]\nmembers = ["%X"]',
     '[sign_on]\nusers = ["%X"]',
   ],

@@ -58,7 +58,7 @@ t(
   () => {
     const isRefused = (scheduler: string, accounts = '', isSandboxed = false, after = '20s') => {
       const text =
-        `[site]\nname = "a.example"\n[network]\nlisten = []\n[failover]\nafter = "${after}"\n` +
+        `[site]\nname = "a.example"\n[network]\nlisten = []\n[failover]\ntimeout = "${after}"\n` +
         `[scheduler]\n${scheduler}\n[accounts]\n${accounts}\n`
       const config = parseConfig(text, 'gridnode.toml', localMachine())
       return whyFailoverUnsafe(config, isSandboxed) !== undefined

@@ -86,7 +86,7 @@ t("job directories must be on the pods' shared volume, and the site's keys must 
 t('a config that rents out cores or sets a price for interruptible jobs is rejected', () => {
   assert.throws(() => configWith({ 'rentals.cores': '4' }), /Kubernetes cannot rent out cores/)
   assert.throws(
-    () => configWith({ 'price.spot.for': '"interruptible"' }),
+    () => configWith({ 'price.spot.job_type': '"interruptible"' }),
     /cannot run interruptible/,
   )
 })

@@ -68,7 +68,7 @@ t(
   'a repeated init needs neither the lock nor the root key, and rejects contradictions',
   async (ctx) => {
     const directory = ctx.tmp()
-    const options = { directory, site, listen, found: 'grid', set: { 'data.from': '[]' } }
+    const options = { directory, site, listen, found: 'grid', set: { 'data.allow': '[]' } }
     const { federation } = await init(options)
     rmSync(join(directory, 'keys/root.key'))
     // Released versions did not write this file.

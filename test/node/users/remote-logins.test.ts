@@ -35,7 +35,7 @@ async function logIn(isAdmin: boolean) {
   }
 }
 
-t('[LOGIN-1] a login expires after the time set by console.stay', async () => {
+t('[LOGIN-1] a login expires after the time set by console.session_lifetime', async () => {
   const requestAfter = await logIn(false)
   assert.equal(requestAfter(24 * 60 - 1), 'user')
   assert.match(requestAfter(1), /^your login expired on 2025-06-16/)

@@ -1,6 +1,6 @@
 // Tests the node selections of each dialect, from the directive to the job's requirement.
 
-import { platformOf, withPlatform } from '../../../protocol/rules/jobs/platform/platform-term.ts'
+import { platformOf, withPlatform } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { planSelection } from '../../../protocol/scripts/node-selection.ts'
 import { assert, suite } from '../../harness.ts'

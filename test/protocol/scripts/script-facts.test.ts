@@ -3,7 +3,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { redirectionsVariable } from '../../../protocol/rules/jobs/carried-fields.ts'
 import { redirectionsOf } from '../../../protocol/rules/jobs/redirections.ts'
 import { factsWithoutFiles, scanWithoutFiles } from '../../../protocol/scripts/script-facts.ts'
 import {

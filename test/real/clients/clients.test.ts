@@ -29,7 +29,7 @@ t.before(async (ctx) => {
     set: {
       'scheduler.sandbox': '"bubblewrap"',
       'tariff.core_hour': '"1 cr"',
-      ...(installed && { 'scheduler.sandbox_show': JSON.stringify([installed]) }),
+      ...(installed && { 'scheduler.sandbox_paths': JSON.stringify([installed]) }),
     },
   })
 })

@@ -2,8 +2,8 @@
 
 import { isModuleName } from '../../../../cli/submit/software/home-setup/module-login.ts'
 import { withFullName } from '../../../../cli/submit/software/home-setup/pin-modules.ts'
+import { platformOf, withPlatform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
-import { platformOf, withPlatform } from '../../../../protocol/rules/jobs/platform/platform-term.ts'
 import {
   platformMismatch,
   type SiteFacts,

@@ -1,7 +1,7 @@
 // Tests that a CVMFS repository is required from a host, and how a site finds its repositories.
 
 import { repositoriesOf } from '../../../../node/host/platform/detect-platform.ts'
-import { platformOf } from '../../../../protocol/rules/jobs/platform/platform-term.ts'
+import { platformOf } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { assert, suite } from '../../../harness.ts'
 import { shareBench } from '../share/share-bench.ts'
 

@@ -87,19 +87,19 @@ const databases = (directory: string): string[] =>
     .filter((name) => name.startsWith('db'))
     .toSorted()
 
-t('failover.after is "off" or a time from 5s to 10m', () => {
+t('failover.timeout is "off" or a time from 5s to 10m', () => {
   const parse = (line: string) =>
     parseConfig(
       `[site]\nname = "${site}"\n[network]\nlisten = []\n[failover]\n${line}`,
       'f',
       localMachine(),
     ).failover.afterSeconds
-  assert.equal(['', 'after = "5s"', 'after = "10m"'].map(parse), ['off', 5, 600])
+  assert.equal(['', 'timeout = "5s"', 'timeout = "10m"'].map(parse), ['off', 5, 600])
   assert.throws(
-    () => parse('after = "1s"'),
-    /failover.after: expected "off" or a time from 5s to 10m, got "1s"/,
+    () => parse('timeout = "1s"'),
+    /failover.timeout: expected "off" or a time from 5s to 10m, got "1s"/,
   )
-  assert.throws(() => parse('after = "601s"'), /failover.after/)
+  assert.throws(() => parse('timeout = "601s"'), /failover.timeout/)
 })
 
 t(

@@ -5,16 +5,16 @@ import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/
 import { requiredCpuFeatures } from '../../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { distributionOf } from '../../../../protocol/rules/jobs/platform/distribution.ts'
 import {
-  missingModule,
-  moduleListOf,
-} from '../../../../protocol/rules/jobs/platform/module-list.ts'
-import {
   keepingPlatform,
   platformOf,
   withoutPlatform,
   withPlatform,
   type Platform,
-} from '../../../../protocol/rules/jobs/platform/platform-term.ts'
+} from '../../../../protocol/rules/jobs/platform/job-platform.ts'
+import {
+  missingModule,
+  moduleListOf,
+} from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import {
   platformMismatch,
   type SiteFacts,

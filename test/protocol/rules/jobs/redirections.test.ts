@@ -1,6 +1,5 @@
 // Tests which files the job of a released client is found to append to or to overwrite.
 
-import { redirectionsVariable } from '../../../../protocol/rules/jobs/carried-fields.ts'
 import { parseLookups } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import {
   redirectionsOf,
