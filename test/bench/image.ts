@@ -17,13 +17,13 @@ import { benchContext } from './context.ts'
 import type { Figure } from './results.ts'
 
 const taskSeconds = 3
-export const idealSeconds = idealRounds * taskSeconds
+const idealSeconds = idealRounds * taskSeconds
 
 /**
  * The fast site's tasks in the best split, in which both sites finish together, after 17 and 12
  * rounds.
  */
-export const fastTasks = 1_068
+const fastTasks = 1_068
 
 /**
  * Measures the overhead of a task on an idle machine: its shell, the start of sleep(1), and two
@@ -45,7 +45,7 @@ function secondsBesideSleep(directory: string): number {
  * Returns a script that takes 3 s at speed 1 and 4 s at speed 3/4, including `besideSleep` seconds
  * of overhead. In a manual run, its arguments are the site and the task number.
  */
-export function imageScript(stamps: string, besideSleep = 0): string {
+function imageScript(stamps: string, besideSleep = 0): string {
   const slept = (seconds: number): string => Math.max(0, seconds - besideSleep).toFixed(4)
   return `#!/bin/sh
 task=\${GRIDNODE_TASK_ID:-\${SLURM_ARRAY_TASK_ID:-$2}}
@@ -58,7 +58,7 @@ esac
 `
 }
 
-export interface Stamps {
+interface Stamps {
   readonly firstStartMs: number
   readonly lastEndMs: number
   readonly makespanSeconds: number
@@ -68,7 +68,7 @@ export interface Stamps {
  * Waits until every task has recorded its end. It polls rarely, because it shares the CPUs with the
  * tasks.
  */
-export async function stampsOf(directory: string, tasks = imageTasks): Promise<Stamps> {
+async function stampsOf(directory: string, tasks = imageTasks): Promise<Stamps> {
   const untilMs = performance.now() + 600_000
   while (readdirSync(directory).length < 2 * tasks) {
     if (performance.now() > untilMs) throw new Error(`expected ${tasks} tasks to end in 600 s`)
@@ -83,13 +83,13 @@ export async function stampsOf(directory: string, tasks = imageTasks): Promise<S
   return { firstStartMs, lastEndMs, makespanSeconds: (lastEndMs - firstStartMs) / 1_000 }
 }
 
-export interface ImageSites {
+interface ImageSites {
   readonly fast: Partial<SitePlan>
   readonly slow: Partial<SitePlan>
 }
 
 /** Starts a federation of the two sites, with the market settings of a production site. */
-export function openImage(
+function openImage(
   ctx: ReturnType<typeof benchContext>,
   { fast, slow }: ImageSites,
 ): Promise<Federation> {
@@ -195,7 +195,7 @@ export async function imageFigures(): Promise<Figure[]> {
   }
 }
 
-export function imageFigure(
+function imageFigure(
   name: string,
   { seconds, against, peer }: { seconds: number; against: string; peer: number },
 ): Figure {

@@ -11,21 +11,13 @@ import { benchContext } from './context.ts'
 import { printFigures, seconds, type Figure } from './results.ts'
 
 const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
-  ledger: async () => (await import('./ledger.ts')).ledgerFigures(),
-  'audit-memory': async () => (await import('./audit.ts')).auditMemoryFigures(),
-  staging: async () => (await import('./staging.ts')).stagingFigures(),
   data: async () => (await import('./data.ts')).dataFigures(),
-  submit: async () => (await import('./submit.ts')).submitFigures(),
   start: async () => (await import('./start.ts')).startFigures(),
   history: async () => (await import('./history.ts')).historyFigures(),
   polling: async () => (await import('./polling.ts')).pollingFigures(),
-  agent: async () => (await import('./agent.ts')).agentFigures(),
   sizes: () => measure('sizes', 'current'),
   failover: async () => (await import('./failover.ts')).failoverFigures(),
-  'image-slurm': async () => (await import('./image-slurm.ts')).imageSlurmFigures(),
   workflow: async () => (await import('./workflow.ts')).workflowFigures(),
-  crowd: async () => (await import('./crowd.ts')).crowdFigures(),
-  console: async () => (await import('./console.ts')).consoleFigures(),
   image: async () => (await import('./image.ts')).imageFigures(),
   'remote-status': () => measure('remote-status', 'current'),
   environment: () => measure('environment', 'current'),

@@ -140,7 +140,7 @@ async function submitFigures({ campus, record }: Run): Promise<Figure[]> {
   // The first eight runs fill the code cache.
   await campus.send('submit', 8)
   const ours = await record('submit', campus.send('submit', count))
-  const node = '/opt/gridnode/node_modules/node-linux-*/bin/node -e 0'
+  const node = '/opt/gridnode/node_modules/.bin/node -e 0'
   const peer = await record('node -e 0', campus.repeat('Slurm', node, count))
   const name = 'gridnode submit, the command alone (goal: 4.5)'
   return [figure(name, cpuMsOf(ours, ['command']), 'node -e 0', cpuMsOf(peer, ['command']))]
