@@ -2,7 +2,7 @@
 
 import { accessSync, closeSync, constants, openSync, readSync, statSync } from 'node:fs'
 
-/** COMPAT Wrappers that released versions created are recognized by this exact line. */
+/** Wrappers are stored in users' directories with this exact line, so it must not change. */
 export const wrapperMark = '# Made by gridnode compat.'
 
 export function isRealProgram(path: string): boolean {

@@ -2,7 +2,7 @@
 
 import { curlPin } from '../../../protocol/api/gateway.ts'
 import { printResult, type Command } from '../../base/command.ts'
-import { failure, usageFailure } from '../../base/failure.ts'
+import { usageFailure } from '../../base/failure.ts'
 
 export const certificate: Command = {
   usage: ['[options]'],
@@ -20,9 +20,6 @@ export const certificate: Command = {
   async run({ args, client, json, terminal }) {
     if (args.words.length > 0) throw usageFailure(`unexpected argument '${args.words[0]}'`)
     const { site, key, certificate: pem } = await client().call('GET /v1/gateway')
-    if (pem === undefined) {
-      throw failure('too_old', `${site} runs a version without an authority; pin ${curlPin(key)}`)
-    }
     return printResult({ terminal, json }, { site, certificate: pem, pin: curlPin(key) }, () => pem)
   },
 }

@@ -7,7 +7,6 @@
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import { linkReleasedSiteFile } from '../../../node/web/site-file-link.ts'
 import type { KeyInfo } from '../../../protocol/api/tokens.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { parseSiteName } from '../../../protocol/base/ids.ts'
@@ -106,7 +105,6 @@ async function runLogin(context: Context): Promise<number> {
   }
   writeFileSync(pending, formatRemoteSite({ ...remote, user }), { mode: 0o600, flush: true })
   renameSync(pending, join(directory, remoteSiteFile))
-  linkReleasedSiteFile(directory)
   const until = untilEpochMs === undefined ? '' : ` until ${day(untilEpochMs)}`
   await printResult(
     context,

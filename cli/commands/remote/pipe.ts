@@ -4,14 +4,7 @@
 import type { Socket } from 'node:net'
 import { openClient } from '../../base/client.ts'
 import type { Command, Context } from '../../base/command.ts'
-import {
-  CommandFailure,
-  exitCodes,
-  failure,
-  hasCode,
-  isUnreachable,
-  usageFailure,
-} from '../../base/failure.ts'
+import { CommandFailure, exitCodes, isUnreachable, usageFailure } from '../../base/failure.ts'
 import { formatGreeting, type Greeting } from '../../base/remote/greeting.ts'
 import { connectSocket } from '../../base/socket-transport.ts'
 
@@ -51,12 +44,12 @@ async function connect(context: Context): Promise<Greeting & { readonly socket: 
   const { directory, terminal } = context
   const { remote } = context.client()
   try {
-    const { site, key } = await openClient(directory).call('GET /v1/gateway')
+    const { site, key } = await openClient(directory).call('GET /v1/gateway', {
+      acceptsAnyVersion: true,
+    })
     const socket = await connectSocket(directory, 'node.sock')
     return { site, key, socket, isSocket: true, host: 'localhost', prefix: '' }
   } catch (error) {
-    if (hasCode(error, 'not_found'))
-      throw failure('too_old', 'the daemon is too old for ssh logins')
     if (!remote || !isUnreachable(error)) throw error
   }
   // An ssh address could lead back to this account.

@@ -18,7 +18,7 @@ import { completeSetup } from './site/first-run.ts'
 import { openLaptop, type Laptop } from './site/laptop.ts'
 import { claimUserDirectories, removeAll } from './site/remove.ts'
 import { watchSpace } from './site/watch-space.ts'
-import type { Hello, Setup } from './wire.ts'
+import { otherVersion, type Hello, type Setup } from './wire.ts'
 
 const logBytesMax = 16 * 2 ** 20
 /** Output that a stalled connection does not accept must not keep the process alive. */
@@ -33,8 +33,6 @@ interface Attachment {
   readonly ports: PeerPorts
   readonly ending: AbortController
   readonly token: PromiseWithResolvers<string>
-  /** COMPAT(0.5) Undefined if the laptop has version 0.5.0. */
-  setup?: Setup
   /** Resolved to restart the daemon. */
   restart: PromiseWithResolvers<void>
   adjustments: number
@@ -60,21 +58,18 @@ export async function runAttached(context: Context): Promise<number> {
   const attachment: Attachment = { laptop, ports, ending, token, restart, adjustments: 0 }
   const undoStop = context.terminal.onStop(() => ending.abort())
   try {
-    let request = await unlessEnded(laptop.request(), ending)
+    await unlessEnded(laptop.request(), ending)
     const found = hasConfig(context.directory) ? await helloOf(context) : undefined
-    if (request.kind === 'inspect') {
-      wire.send({ kind: 'found', site: found?.site, federation: found?.federation })
-      request = await unlessEnded(laptop.request(), ending)
-    }
+    wire.send({ kind: 'found', site: found?.site, federation: found?.federation })
+    const request = await unlessEnded(laptop.request(), ending)
     if (request.kind === 'remove') {
       const confirm = () => unlessEnded(laptop.ask('remove', '', ['yes']), ending)
       if (found) await removeAll(context, laptop, { ...request, confirm })
       wire.send({ kind: 'removed' })
       return exitCodes.done
     }
-    if (request.kind === 'setup') attachment.setup = request
-    void followSetups(attachment)
-    return await keepServing(context, attachment)
+    if (request.kind !== 'setup') throw failure('usage', otherVersion)
+    return await keepServing(context, attachment, request)
   } catch (error) {
     if (error === ending.signal.reason) return exitCodes.done
     const isFinal = finalCodes.includes(codeOf(error))
@@ -89,29 +84,34 @@ export async function runAttached(context: Context): Promise<number> {
   }
 }
 
-async function followSetups(attachment: Attachment): Promise<void> {
+async function followSetups(
+  attachment: Attachment,
+  onSetup: (setup: Setup) => void,
+): Promise<void> {
   for (;;) {
     const request = await attachment.laptop.request()
     if (request.kind !== 'setup') continue
-    attachment.setup = request
+    onSetup(request)
     attachment.restart.resolve()
   }
 }
 
 /** [SETUP-7] The daemon restarts within this process, because a new login may need a password. */
-async function keepServing(context: Context, attachment: Attachment): Promise<never> {
+async function keepServing(context: Context, attachment: Attachment, first: Setup): Promise<never> {
   const { laptop, ending } = attachment
+  let latest = first
+  void followSetups(attachment, (setup) => (latest = setup))
   let applied: Setup | undefined
   let failed = { message: '', waitMs: 0 }
   for (;;) {
     attachment.restart = Promise.withResolvers()
-    const { setup } = attachment
+    const setup = latest
     try {
-      if (setup && setup !== applied) await unlessEnded(applySetup(context, setup, laptop), ending)
+      if (setup !== applied) await unlessEnded(applySetup(context, setup, laptop), ending)
       applied = setup
       await serve(context, attachment, () => (failed.message = ''))
     } catch (error) {
-      if (ending.signal.aborted || !setup || finalCodes.includes(codeOf(error))) throw error
+      if (ending.signal.aborted || finalCodes.includes(codeOf(error))) throw error
       const message = `the daemon is down, and starts as soon as it can: ${withRemedy(error)}`
       if (message !== failed.message)
         laptop.wire.send({ kind: 'progress', message, isWarning: true })
@@ -183,22 +183,20 @@ async function serve(context: Context, attachment: Attachment, onUp: () => void)
     ports.serve(port)
     laptop.wire.send({ kind: 'up', federation })
     onUp()
-    if (attachment.setup) {
-      void watchSpace(context, laptop, stopping.signal)
-      void completeSetup({
-        ...hello,
-        context,
-        owner: laptop,
-        signal: stopping.signal,
-        mayAdjust: attachment.adjustments < adjustmentsMax,
-        reload: () => node.reload(),
-        restart() {
-          attachment.adjustments += 1
-          stopping.abort()
-          restart.resolve()
-        },
-      })
-    }
+    void watchSpace(context, laptop, stopping.signal)
+    void completeSetup({
+      ...hello,
+      context,
+      owner: laptop,
+      signal: stopping.signal,
+      mayAdjust: attachment.adjustments < adjustmentsMax,
+      reload: () => node.reload(),
+      restart() {
+        attachment.adjustments += 1
+        stopping.abort()
+        restart.resolve()
+      },
+    })
     await unlessEnded(restart.promise, ending)
   } finally {
     stopping.abort()

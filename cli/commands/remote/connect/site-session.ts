@@ -7,7 +7,7 @@ import { printable } from '../../../base/output.ts'
 import type { Prompts } from './prompts.ts'
 import type { Arrival, Removal, Roster } from './roster.ts'
 import type { Switchboard } from './switchboard.ts'
-import { openWire, type Hello, type Message, type Setup } from './wire.ts'
+import { openWire, otherVersion, type Hello, type Message, type Setup } from './wire.ts'
 
 export interface Target {
   readonly host: string
@@ -83,10 +83,7 @@ export function runSite(session: SiteSession, stream: Duplex): Promise<string | 
   }
 
   function onHello(hello: Hello): void {
-    if (state === 'new') {
-      if (removal || settings.length > 0) return end('not_set_up', tooOld)
-      arrive(hello.site, hello.federation, ({ sites }) => missingNames(hello, sites).forEach(note))
-    }
+    if (state === 'new') return end('not_set_up', otherVersion)
     if (over.signal.aborted) return
     if (site !== undefined) board.remove(site)
     const why = board.add(hello, wire)
@@ -141,15 +138,3 @@ async function respond(
 }
 
 const othersRemain = 'not removed, because another host cannot be'
-const tooOld =
-  'the gridnode that is installed there is too old for --set and --remove; upgrade or uninstall it'
-
-/** COMPAT(0.5) Version 0.5.0 does not change its own list. */
-function missingNames({ site, ownSites }: Hello, sites: readonly string[]): string[] {
-  return sites
-    .filter((one) => one !== site && !ownSites.includes(one))
-    .map(
-      (one) =>
-        `warning: add "${one}" to accounts.own_sites in the gridnode.toml of ${site}, and connect again`,
-    )
-}

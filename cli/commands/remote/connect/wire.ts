@@ -10,6 +10,10 @@ import { frameHeaderBytes, sessionBounds } from '../../../../protocol/rules/jobs
 
 export const marker = 'gridnode-attached/1\n'
 
+/** The error of either end if the other one does not begin as expected. */
+export const otherVersion =
+  'the laptop and the cluster have different versions of gridnode; upgrade the older one'
+
 export interface Hello {
   readonly kind: 'hello'
   readonly site: string
@@ -35,7 +39,7 @@ export interface Setup {
 
 /** A message of an unknown kind is ignored. */
 export type Message =
-  /** COMPAT(0.5) The laptop's first message. Version 0.5.0 starts with `ping`, and responds with `hello`. */
+  /** The laptop's first message, to which the site responds with `found` or `error`. */
   | { readonly kind: 'inspect' }
   /** `site` is absent if the host has none. The laptop continues with `setup` or `remove`. */
   | {

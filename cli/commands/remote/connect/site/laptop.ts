@@ -2,13 +2,13 @@
 // progress and prompts to the user there.
 
 import { duplexOf } from '../duplex.ts'
-import { marker, openWire, type Message, type Wire } from '../wire.ts'
+import { marker, openWire, otherVersion, type Message, type Wire } from '../wire.ts'
 
-type Request = Extract<Message, { kind: 'inspect' | 'setup' | 'remove' | 'ping' }>
+type Request = Extract<Message, { kind: 'inspect' | 'setup' | 'remove' }>
 
 export interface Laptop {
   readonly wire: Wire
-  /** COMPAT(0.5) Resolves to the next request. `ping` is one only as the first message, from version 0.5.0. */
+  /** Resolves to the next request. The first one is `inspect`. */
   request(): Promise<Request>
   readonly report: (message: string) => void
   readonly warn: (message: string) => void
@@ -31,12 +31,10 @@ export function openLaptop(listeners: Parameters<typeof openWire>[1]): Laptop {
     if (kind === 'setup') canAsk = message.canAsk
     // The laptop itself responds to the prompt of a removal.
     if (kind === 'remove') canAsk = true
-    if (
-      kind === 'inspect' ||
-      kind === 'setup' ||
-      kind === 'remove' ||
-      (kind === 'ping' && isFirst)
-    ) {
+    if (isFirst && kind !== 'inspect') {
+      wire.send({ kind: 'error', message: otherVersion, isFinal: true })
+      listeners.onClose(otherVersion)
+    } else if (kind === 'inspect' || kind === 'setup' || kind === 'remove') {
       unread = message
       arrival.resolve()
     } else if (kind === 'answer') {
