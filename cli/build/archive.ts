@@ -3,12 +3,13 @@
 //
 //   dist/gridnode-VERSION-linux-x64.tar.gz     unpack anywhere and run cli/gridnode
 
-import { cpSync, mkdirSync, mkdtempDisposableSync, mkdtempSync, rmSync } from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { basename, dirname, join } from 'node:path'
 import { architectures, machineOf, type Machine } from '../../node/system/c-programs.ts'
 import { requirePrograms } from '../base/carried-programs.ts'
 import { usageFailure } from '../base/failure.ts'
-import { copyProgramFiles, findPackage, nodeDownload, readManifest } from '../base/program-files.ts'
+import { copyProgramFiles, readManifest } from '../base/program-files.ts'
+import { linkNode, runtimeDirectory, writeNode } from '../commands/remote/connect/node-runtime.ts'
 import { bundleProgram } from './bundle.ts'
 import { runBuild, runTool } from './run-tool.ts'
 
@@ -42,7 +43,7 @@ export async function writeArchive(
 /**
  * Writes the contents of the archive to a new directory in `parent`, and returns its path.
  *
- * @throws `no_compiler` if a program in C cannot be compiled for `machine`
+ * @throws `no_compiler` if a program in C cannot be compiled for `machine`, or `no_node`
  */
 export async function stageProgram(
   root: string,
@@ -53,16 +54,8 @@ export async function stageProgram(
   const top = join(parent, `gridnode-${readManifest(root).version}-${platform}`)
   await bundleProgram(root, top, undefined, requirePrograms([machine]))
   copyProgramFiles({ root, top, platform })
-  using download = mkdtempDisposableSync(join(parent, 'node-'))
-  const name = `node-${platform}`
-  const installed = findPackage(root, name)
-  if (installed === undefined)
-    runTool('npm', nodeDownload(root, { platform, prefix: download.path }))
-  const node = installed ?? join(download.path, 'node_modules', name)
-  cpSync(node, join(top, 'node_modules', name), {
-    recursive: true,
-    filter: (path) => !['include', 'share'].includes(relative(node, path)),
-  })
+  await writeNode(join(top, runtimeDirectory), machine)
+  linkNode(top)
   return top
 }
 

@@ -41,10 +41,16 @@ const copied = [
 const common = {
   bundle: true,
   platform: 'node',
-  target: 'node22',
+  target: 'node26',
   legalComments: 'none',
   logLevel: 'warning',
 } as const
+
+/** Runs before the program is parsed, so it uses only syntax that every Node knows. */
+const nodeCheck = `if (parseInt(process.versions.node) < 26) {
+  console.error('gridnode: Node.js 26 or later is required, but %s is %s.', process.execPath, process.version)
+  process.exit(1)
+}`
 
 /** Entry points of the child processes and worker threads. */
 const companions = [
@@ -87,7 +93,8 @@ export async function bundleProgram(
     ...common,
     metafile: true,
     absWorkingDir: root,
-    entryPoints: [entry, ...companions],
+    entryPoints: [entry === mainEntry ? { in: entry, out: 'program' } : entry, ...companions],
+    define: entry === mainEntry ? { 'import.meta.main': 'true' } : {},
     outdir: join(directory, 'lib'),
     entryNames: '[name]',
     chunkNames: '[name]-[hash]',
@@ -97,8 +104,19 @@ export async function bundleProgram(
     plugins: [sourceRelativePaths(root), lazyCrypto],
   })
   optimizeImports(join(directory, 'lib'), constants)
-  if (entry === mainEntry)
+  if (entry === mainEntry) {
+    writeFileSync(join(directory, 'lib/main.js'), `${nodeCheck}\nawait import('./program.js')\n`)
     await Promise.all(scripts.map((name) => bundleScript(root, join(directory, 'lib'), name)))
+    // The scripts load this megabyte only for a job with remote data.
+    await build({
+      ...common,
+      absWorkingDir: root,
+      entryPoints: ['undici'],
+      format: 'cjs',
+      minifyWhitespace: true,
+      outfile: join(directory, 'lib/undici.cjs'),
+    })
+  }
   const { buildPage } = await import('../../node/console/page-build.ts')
   const page = buildPage(root)
   writeFileSync(join(directory, 'lib/console-page.json'), JSON.stringify(page.scripts))
@@ -133,6 +151,7 @@ async function bundleScript(root: string, lib: string, name: string): Promise<vo
     ...options,
     entryPoints: ['cli/build/script-entry.ts'],
     outfile: join(lib, `${name}.cjs`),
+    banner: { js: `'use strict';${nodeCheck}` },
   })
 }
 
@@ -148,6 +167,7 @@ function onlyCommand(name: string): Plugin {
         return isCommand && !isNeeded ? { external: true } : undefined
       })
       // Each start reads the whole script, so even unused code slows every sbatch.
+      bundler.onResolve({ filter: /^undici$/ }, () => ({ path: './undici.cjs', external: true }))
       bundler.onResolve({ filter: /^(libp2p|level|classic-level)$/ }, ({ path }) => ({
         errors: [{ text: `gridnode ${name} must not include the daemon's package ${path}` }],
       }))

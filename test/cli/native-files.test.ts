@@ -48,10 +48,9 @@ function isTooNew(symbolVersion: string): boolean {
 t('need no newer system libraries than those of RHEL 8, or have a fallback', () => {
   const files = shippedPackages()
     .filter((path) => !withFallback.includes(path))
-    .flatMap((path) => globSync([`${path}/**/*.{node,so}`, `${path}/bin/node`], { cwd: root }))
+    .flatMap((path) => globSync(`${path}/**/*.{node,so}`, { cwd: root }))
     .filter((file) => !file.includes('/prebuilds/') || /\/linux-(x64|arm64)\//.test(file))
     .filter((file) => !file.includes('musl'))
-  assert.ok(files.some((file) => file.endsWith('/bin/node')))
   assert.ok(files.filter((file) => file.includes('classic-level')).length >= 2)
   for (const file of files) {
     const needed = versionsNeeded(file)

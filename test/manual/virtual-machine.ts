@@ -10,7 +10,6 @@ import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { eventually, exitOf, type Context } from '../harness.ts'
-import { checkout } from '../released/versions.ts'
 import { isolatePackageManager } from './packages.ts'
 import type { RootShell } from './terminal.ts'
 
@@ -24,6 +23,7 @@ export interface VirtualMachine {
 }
 
 /** See install-kernel. */
+const checkout = join(import.meta.dirname, '../..')
 const kernel = '/opt/gridnode-test/kernel'
 
 const init = `#!/bin/bash

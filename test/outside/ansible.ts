@@ -101,7 +101,7 @@ async function prepareHead(ctx: Context, shell: RootShell, shared: string): Prom
     dpkg-deb --extract gridnode.deb /opt/other
     ${copyExample('/opt/other/opt/gridnode/docs/deploy/ansible', 'head')}
     useradd --create-home other
-    cd /admin/checkout && /opt/other/opt/gridnode/node_modules/node-*/bin/node test/manual/start-slurm.ts`,
+    cd /admin/checkout && /opt/other/opt/gridnode/node_modules/.bin/node test/manual/start-slurm.ts`,
   )
   await atMember(
     'gridnode init --found physics --scheduler none --listen /ip4/127.0.0.1/tcp/7701 ' +

@@ -55,6 +55,8 @@ t('installs from the package file without scripts, and runs as another user', (c
   assert.equal(others, [], 'the package contains only run-time files')
   for (const path of requiredFiles(machines)) assert.ok(files.includes(`package/${path}`), path)
   assert.equal(run(program, ['version'], { cwd: '/' }), `gridnode ${version}\n`)
+  const withoutNode = { cwd: '/', env: { PATH: '/usr/bin:/bin' } }
+  assert.equal(run(program, ['version'], withoutNode), `gridnode ${version}\n`)
   const home = join(top, 'a home')
   mkdirSync(home)
   chownSync(home, nobody, nobody)
@@ -76,7 +78,7 @@ t('installs globally from git, and names what it lacks', (ctx) => {
   const [cwd, within] = [ctx.tmp(), withoutPrograms(ctx, compilers)]
   const program = installWithNpm('git', { repository, prefix: prefixOf('git'), within })
   const shell = (script: string): string => run('sh', ['-ec', script, program], { cwd, within })
-  // This needs the bundled Node and both native modules.
+  // This needs the native modules.
   assert.match(
     shell('"$0" init --dir site --scheduler none --found physics a.example'),
     'federation physics founded',
@@ -97,6 +99,7 @@ const ownAccounts = sharedFixture(async (ctx) => {
   const { laptop, alpha, beta } = centers
   beta.user('ada').write('.ssh/authorized_keys', alpha.user('ada').read('.ssh/authorized_keys'))
   await laptop.run('mkdir bin; ln -s /usr/bin/* bin; rm bin/cc bin/*gcc*')
+  await laptop.run('ln -sf /opt/gridnode/node_modules/.bin/node bin')
   return centers
 })
 

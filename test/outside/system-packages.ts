@@ -53,9 +53,11 @@ t('the RPM requires only what RHEL 8 has, and provides only itself', (ctx) => {
     required.filter((name) => name.startsWith('rpmlib')),
     ['CompressedFileNames', 'FileDigests', 'PayloadFilesHavePrefix'].map((one) => `rpmlib(${one})`),
   )
+  assert.ok(required.includes('libatomic.so.1()(64bit)'))
+  assert.match(runTool('dpkg-deb', ['--field', first.deb, 'Depends']), 'libatomic1')
   // An update of Node or LevelDB must not need newer libraries than the package declares.
   const platform = `linux-${process.arch}`
-  const binaries = `node-${platform}/bin/node classic-level/prebuilds/${platform}/*.node ../lib/addon-*`
+  const binaries = `.bin/node classic-level/prebuilds/${platform}/*.node ../lib/addon-*`
   for (const library of ['GLIBC', 'GLIBCXX']) {
     const script = `objdump -p ${binaries} | grep -o '${library}_[0-9.]*' | sort -V | tail -n 1`
     const newest = runTool('sh', ['-c', script], join(program, 'node_modules')).trim()
@@ -92,8 +94,9 @@ for (const format of formats) {
       await root.run("stat -c '%U %a' /srv/gridnode ~gridnode /etc/gridnode"),
       'gridnode 700\ngridnode 700\nroot 755\n',
     )
-    const node = `node_modules/node-linux-${process.arch}/bin/node`
-    runTool('cmp', [join(checkout, node), root.path(`/opt/gridnode/${node}`)])
+    // Packaging must not strip the binary.
+    const node = 'node_modules/.runtime/bin/node'
+    runTool('cmp', [join(program, node), root.path(`/opt/gridnode/${node}`)])
     assert.match(await ada.run('zcat /usr/share/man/man1/gridnode-submit.1.gz'), /^\.TH/)
     assert.match(await ada.run(`fish -c 'complete -C "gridnode subm"'`), /^submit/)
     await ada.run('. /usr/share/bash-completion/completions/gridnode && complete -p gridnode')

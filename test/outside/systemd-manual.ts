@@ -32,7 +32,7 @@ manual.before(async (ctx) => {
     ${download(1)}
     mkdir /opt/other && tar -xzf gridnode-*.tar.gz -C /opt/other --strip-components=1
     useradd --create-home other
-    cd /admin/checkout && /opt/other/node_modules/node-*/bin/node test/manual/start-slurm.ts`,
+    cd /admin/checkout && /opt/other/node_modules/.bin/node test/manual/start-slurm.ts`,
   )
   // The other site is on the same machine, under an account of its own.
   const other = 'PATH=/opt/other/cli:$PATH; export GRIDNODE_DIR=~/site; '

@@ -1,8 +1,9 @@
 // Stages the files that the DEB and the RPM install, and defines what both builders receive.
 
-import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import type { Machine } from '../../../node/system/c-programs.ts'
+import { runtimeDirectory } from '../../commands/remote/connect/node-runtime.ts'
 import { runTool } from '../run-tool.ts'
 
 export interface PackagePlan {
@@ -26,6 +27,8 @@ export function stageTree({ program, tree }: { program: string; tree: string }):
     mkdirSync(join(tree, path), { recursive: true })
   }
   runTool('cp', ['-al', program, join(tree, 'opt/gridnode')])
+  // The packages depend on the system's libatomic, which receives its updates.
+  rmSync(join(tree, 'opt/gridnode', runtimeDirectory, 'lib'), { recursive: true, force: true })
   symlinkSync('/opt/gridnode/cli/gridnode', join(tree, 'usr/bin/gridnode'))
   // The scratch directory may be mounted noexec.
   const gridnode = (...args: string[]): string =>

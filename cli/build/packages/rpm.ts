@@ -65,6 +65,7 @@ Summary: ${summary}
 License: ${plan.license}
 AutoReqProv: no
 Requires: libc.so.6(GLIBC_2.28)(64bit), libstdc++.so.6(GLIBCXX_3.4.21)(64bit), libgcc_s.so.1()(64bit)
+Requires: libatomic.so.1()(64bit)
 Requires: bash, coreutils, findutils, gawk, grep, sed, tar, util-linux
 Requires(pre): coreutils, /usr/bin/getent, /usr/sbin/groupadd, /usr/sbin/useradd
 Recommends: bubblewrap, procps-ng, sudo

@@ -54,3 +54,14 @@ t('the archive contains everything that the program needs, including Node.js', (
   assert.match(demo.stdout, /Verified: 3 ledgers/)
   assert.match(demo.stdout, /^ {2}gridnode demo --keep$/m)
 })
+
+t('each entry point of the compiled program rejects an older Node.js', () => {
+  const older =
+    "data:text/javascript,Object.defineProperty(process.versions, 'node', { value: '24.0.0' })"
+  for (const entry of ['main.js', 'compat.cjs', 'submit.cjs']) {
+    const args = ['--import', older, join(program, 'lib', entry), 'version']
+    const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+    assert.equal([status, stdout], [1, ''])
+    assert.match(stderr, /^gridnode: Node.js 26 or later is required, but .*\n$/)
+  }
+})

@@ -115,6 +115,7 @@ t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', asy
 
   const agent = spawn('tail', ['-f', join(versions, '1.0.0+0/package.json')], { stdio: 'ignore' })
   ctx.after(() => void agent.kill())
+  writeFileSync(join(versions, '1.0.0+0/cli/gridnode'), '#!/bin/sh\nexit 1\n')
   for (const minor of [8, 9, 10, 11]) await provide(ctx, home, labeled(`1.${minor}.0`))
   const links = readdirSync(versions, { withFileTypes: true }).filter((one) => !one.isDirectory())
   assert.equal(
@@ -122,7 +123,7 @@ t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', asy
     ['1.8.0+0'],
   )
   rmSync(join(versions, '1.9.0+0/lib'), { recursive: true })
-  for (const old of ['1.8.0+0', '1.9.0+0']) {
+  for (const old of ['1.0.0+0', '1.8.0+0', '1.9.0+0']) {
     const printed = execFileSync(join(versions, old, 'cli/gridnode'), ['--version'])
     assert.match(String(printed), real.version)
   }
@@ -131,6 +132,15 @@ t('[CONNECT-3] upgrades are atomic, never go back, and keep what is in use', asy
 
   await runStep((await logIn(ctx, home)).shell, 'uninstall')
   assert.equal(readdirSync(join(home, '.local'), { recursive: true }), ['bin', 'share'])
+})
+
+t('a Node that does not start at the cluster is reported, and nothing stays', async (ctx) => {
+  const [home, cwd] = [ctx.tmp(), ctx.tmp()]
+  write(join(cwd, 'bin/node'), '#!/bin/sh\necho libatomic.so.1: not found >&2; exit 127\n')
+  const node = async () => execFileSync('tar', ['-czf', '-', '.'], { cwd })
+  const printed = await provide(ctx, home, { ...labeled('1.0.0'), node })
+  assert.match(printed, /does not start there[^]*Install the package libatomic/)
+  assert.equal(readdirSync(join(home, base)), [])
 })
 
 t('an older version is installed once the link to the newer one is deleted', async (ctx) => {

@@ -58,10 +58,12 @@ describe() {
   case :$login_path: in *:"${link%/*}":*) say isInPath ;; esac
   if [ -h "$base/current" ]; then
     say current "$(basename "$(readlink "$base/current")")"
-    for node in "$base"/current/node_modules/node-linux-*; do
-      [ ! -d "$node" ] || say platform "${node##*/node-}"
-      if (launch "$managed" --version) >/dev/null 2>&1; then say node "$("$node/bin/node" --version)"; fi
+    for binaries in "$base"/current/node_modules/classic-level/prebuilds/*; do
+      [ ! -d "$binaries" ] || say platform "${binaries##*/}"
     done
+    if (launch "$managed" --version) >/dev/null 2>&1; then
+      say node "$("$base/current/node_modules/.runtime/bin/node" --version 2>/dev/null)"
+    fi
   fi
   [ ! -d "$HOME/.local/lib/node_modules/gridnode" ] || say npm
   own=$(PATH=$PATH:$login_path:${link%/*} && command -v gridnode)
@@ -117,15 +119,24 @@ reuse() {
   cp -al "$base/current/$1" "$part/$1" 2>/dev/null || cp -aT "$base/current/$1" "$part/$1"
 }
 
+verify() {
+  "$part/cli/gridnode" --version >/dev/null
+}
+
 activate() {
-  chmod -R go-w "$part" && "$part/cli/gridnode" --version >/dev/null && mkdir -p "$versions" &&
+  chmod -R go-w "$part" && mkdir -p "$versions" &&
     ln -s "connect-versions/$1" "$part.link" && discard "$versions/$1" &&
     mv -T "$part" "$versions/$1" && touch "$versions/$1" && mv -T "$part.link" "$base/current"
 }
 
 # Keeps the three newest versions, and those of running processes. The others become links, because
-# job scripts and the commands of `gridnode compat` contain their paths.
+# job scripts and the commands of `gridnode compat` contain their paths. Those that are kept get the
+# current launcher, because it runs the current version and must find that version's Node.
 retire() {
+  for launcher in "$versions"/*/cli/gridnode; do
+    [ ! "$launcher" -ef "$managed" ] || continue
+    cp "$managed" "$part.link" && mv -T "$part.link" "$launcher" || return
+  done
   find "$versions" -mindepth 1 -maxdepth 1 -type d -printf '%T@ %f\n' | sort -rn | tail -n +4 |
     while read -r _ name; do
       [ "$(readlink "$base/current")" != "connect-versions/$name" ] || continue
@@ -168,7 +179,7 @@ say ok
 while read -r verb first second; do
   if [ "$first" = own ]; then program=$own; else program=$managed; fi
   case $verb in
-    compiles | begin | receive | reuse | activate | retire | publish | uninstall) step "$verb" "$first" "$second" ;;
+    compiles | begin | receive | reuse | verify | activate | retire | publish | uninstall) step "$verb" "$first" "$second" ;;
     start)
       user=$base/site.$(echo "$site" | cksum | tr ' ' .)
       [ "$first" = own ] || [ -h "$user" ] || ln -s "$site" "$user"

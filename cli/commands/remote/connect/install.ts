@@ -9,6 +9,7 @@ import { formatBytes } from '../../../../protocol/base/units.ts'
 import { compareVersions } from '../../../../protocol/rules/jobs/platform/version-order.ts'
 import { failure, hasCode, messageOf } from '../../../base/failure.ts'
 import { sshErrorStatus } from '../../../base/remote/ssh.ts'
+import { glibcMin, runtimeDirectory } from './node-runtime.ts'
 import type { Payload } from './payload.ts'
 import type { Shell } from './remote-shell.ts'
 import { marker } from './wire.ts'
@@ -37,7 +38,6 @@ export const npmAdvice =
 const platforms = new Map(
   machines.map((one) => [`Linux ${one}`, `linux-${architectures[one].node}`]),
 )
-const glibcMin = '2.28'
 const factsMax = 64
 const sliceBytes = 256 * 1024
 const progressMs = 5_000
@@ -150,14 +150,16 @@ async function install(installer: Installer): Promise<void> {
   await checkPrograms(installer, platform)
   note(`installing gridnode ${payload.version} in ${base}`)
   const archive = await payload.program(platform)
-  const hasNode = facts.get('node') === `v${payload.nodeVersion(platform)}`
+  const hasNode = facts.get('node') === payload.nodeVersion(platform)
   if (!hasNode) note('packing Node, which is sent only once')
   const node = hasNode ? undefined : await payload.node(platform)
-  const directory = `node_modules/node-${platform}`
   await runStep(shell, 'begin')
   await upload(installer, { name: 'the program', archive, directory: '.' })
-  if (node) await upload(installer, { name: 'Node', archive: node, directory })
-  else await runStep(shell, `reuse ${directory}`)
+  if (node) await upload(installer, { name: 'Node', archive: node, directory: runtimeDirectory })
+  else await runStep(shell, `reuse ${runtimeDirectory}`)
+  await runStep(shell, 'verify').catch((error: unknown) => {
+    throw hasCode(error, 'install') ? failure('not_runnable', messageOf(error)) : error
+  })
   await runStep(shell, `activate ${id}`)
   const isLinked = !facts.has('own') || facts.has('isOwnLink')
   const linked = facts.has('isInPath') ? '' : '~/.local/bin/'
@@ -240,12 +242,14 @@ async function upload(
 function explain(error: unknown): string {
   if (hasCode(error, 'no_recorder')) return messageOf(error)
   if (hasCode(error, 'platform')) {
-    return `${messageOf(error)}. Name another login node, or install gridnode there with npm and Node 24 (or from the archive for that system), so that a login finds it`
+    return `${messageOf(error)}. Name another login node, or install gridnode there with npm and Node.js 26 (or from the archive for that system), so that a login finds it`
   }
+  if (hasCode(error, 'not_runnable'))
+    return `it does not start there. ${base} must permit programs, or be a link to a directory that does.\n${messageOf(error)}`
   if (!hasCode(error, 'install')) return `on this machine: ${messageOf(error)}`
   // tar repeats its error for every file.
   const [cause] = messageOf(error).split(' tar: ')
-  return `${cause}. It needs tar, gzip and up to 200 MiB: free some of your quota there, or make ${base} a link to a directory with space that permits programs`
+  return `${cause}. It needs tar, gzip and up to 200 MiB: free some of your quota there, or make ${base} a link to a directory with space`
 }
 
 export function environmentWarnings(facts: Facts): string[] {

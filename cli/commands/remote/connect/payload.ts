@@ -27,20 +27,14 @@ import {
   writePrograms,
   type CarriedPrograms,
 } from '../../../base/carried-programs.ts'
-import { failure, messageOf } from '../../../base/failure.ts'
-import {
-  copyProgramFiles,
-  findPackage,
-  nodeDownload,
-  readManifest,
-  requirePlatform,
-} from '../../../base/program-files.ts'
+import { copyProgramFiles, readManifest, requirePlatform } from '../../../base/program-files.ts'
+import { linkNode, nodeVersionFor, writeNode } from './node-runtime.ts'
 
 /** The archives are gzipped tar files. A platform is named like `linux-x64`. */
 export interface Payload {
   readonly version: string
-  /** Returns undefined for a platform that the program does not support. */
-  nodeVersion(platform: string): string | undefined
+  /** As `node --version` prints it. */
+  nodeVersion(platform: string): string
   /** The programs in C that this machine neither has nor can compile for the platform. */
   missing(platform: string): CarriedPrograms['missing']
   recorderSources(): Promise<Buffer>
@@ -53,8 +47,8 @@ export interface Payload {
 const limits = { timeout: 15 * 60_000, maxBuffer: 2 ** 28 }
 
 export function openPayload(signal: AbortSignal): Payload {
-  const { version, optionalDependencies = {} } = readManifest(root)
-  const nodeVersion = (platform: string) => optionalDependencies[`node-${platform}`]
+  const { version } = readManifest(root)
+  const machineFor = (platform: string) => machineOf(platform.replace('linux-', ''))!
   // The variable keeps the tar of macOS from adding files.
   const env = { ...process.env, COPYFILE_DISABLE: '1' }
   const run = async (program: string, ...args: string[]): Promise<Buffer> =>
@@ -85,8 +79,7 @@ export function openPayload(signal: AbortSignal): Payload {
 
   const collected = new Map<string, CarriedPrograms>()
   function programsFor(platform: string): CarriedPrograms {
-    const programs =
-      collected.get(platform) ?? collectPrograms([machineOf(platform.replace('linux-', ''))!])
+    const programs = collected.get(platform) ?? collectPrograms([machineFor(platform)])
     // The user may install a compiler, and try again.
     if (!programs.missing.some(({ name }) => name === 'recorder')) collected.set(platform, programs)
     return programs
@@ -108,26 +101,16 @@ export function openPayload(signal: AbortSignal): Payload {
     cpSync(await findLib(), join(top, 'lib'), { recursive: true })
     writePrograms(programsFor(platform), top)
     copyProgramFiles({ root, top, platform })
+    linkNode(top)
     return await pack(top, '.')
   })
   const node = oncePerPlatform(async (platform, scratch) => {
-    const name = `node-${platform}`
-    const installed = findPackage(root, name)
-    if (installed === undefined) {
-      await run('npm', ...nodeDownload(root, { platform, prefix: scratch })).catch(
-        (error: unknown) => {
-          throw failure(
-            'platform',
-            `npm cannot download ${name} here: ${messageOf(error).slice(0, 400)}`,
-          )
-        },
-      )
-    }
-    return await pack(installed ?? join(scratch, 'node_modules', name), 'bin/node', 'LICENSE')
+    await writeNode(scratch, machineFor(platform), signal)
+    return await pack(scratch, '.')
   })
   return {
     version,
-    nodeVersion,
+    nodeVersion: (platform) => nodeVersionFor(machineFor(platform)),
     hash,
     program,
     node,
