@@ -2,8 +2,6 @@
 
 import type { JobId } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import type { ParentOutput } from '../../protocol/machine/home/inherited-inputs.ts'
-import { taskKey } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import { redirectionsOf, type Redirections } from '../../protocol/rules/jobs/redirections.ts'
@@ -12,18 +10,9 @@ import { get } from '../loop/tables.ts'
 
 const ancestorsMax = 64
 
-/** COMPAT Marks the results of a released host as incomplete if they may lack files that still exist. */
-export function withCompleteness(
-  tables: Tables,
-  { job, task }: ParentOutput,
-  results: Manifest,
-): Manifest {
-  if (results.changes) return results
-  // The results of a job with a data list lack its read-only inputs and those of other tasks.
-  const isPartial =
-    get(tables, 'homeTasks', taskKey(job, task))?.report?.unreturned ??
-    get(tables, 'jobNotes', job)?.document.data
-  return isPartial ? { ...results, changes: { complete: false, deleted: [] } } : results
+/** Only a change set is evidence of a deletion, so results without one delete nothing. */
+export function withCompleteness(results: Manifest): Manifest {
+  return { ...results, changes: results.changes ?? { complete: false, deleted: [] } }
 }
 
 /** [INHERIT-8] Only jobs of batch commands refer to each other's directories by absolute path. */

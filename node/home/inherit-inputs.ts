@@ -131,7 +131,7 @@ export async function mergeInputs(
           store,
           loop.tables,
           one,
-          withCompleteness(loop.tables, one, await resultsOf(store, loop.tables, one)),
+          withCompleteness(await resultsOf(store, loop.tables, one)),
         ),
       )
       const results = parent && sharesPaths(parent, document) ? withLinkTexts(returned) : returned

@@ -182,7 +182,7 @@ export function openProjectSlices(parts: ProjectSlicesParts): ProjectSlices {
       }
       const read = parseProjectRequest(payload)
       if (!read || !rate.allow(from)) return ''
-      return encodeProjectResponse(payload, await grant(from, read))
+      return encodeProjectResponse(await grant(from, read))
     },
     stop: () => timer.stop(),
   }

@@ -18,11 +18,7 @@ import { datePattern } from '../../protocol/rules/jobs/users/term.ts'
 import { userPattern } from '../../protocol/rules/jobs/users/user-note.ts'
 import { usagePrefix } from './usage-reports.ts'
 
-/**
- * Request prefixes. Older homes reject a response that contains more than the user list; they use
- * the prefix `people`.
- */
-const prefixes = { people: 'gridnode/project\n', all: 'gridnode/project2\n' } as const
+const prefix = 'gridnode/project2\n'
 const usersMax = 10_000
 const responseBytesMax = 1024 * 1024
 
@@ -61,7 +57,7 @@ export type ProjectRequest = Shaped<typeof requestShape>
 export type ProjectResponse = Shaped<typeof responseShape>
 
 export function isProjectRequest(message: string): boolean {
-  return [prefixes.people, prefixes.all, usagePrefix].some((prefix) => message.startsWith(prefix))
+  return message.startsWith(prefix) || message.startsWith(usagePrefix)
 }
 
 /** Queries the authority about a project. `request` sends a payload to the authority. */
@@ -70,14 +66,8 @@ export async function queryProject(
   { project, wanted }: { readonly project: string; readonly wanted: bigint },
 ): Promise<ProjectResponse> {
   const payload = encode({ project, wanted: String(wanted) })
-  const message = await request(prefixes.all + payload)
-  // An older authority supports only the `people` request. An empty response means that the request
-  // was rejected, so there is no fallback.
-  const response =
-    parseResponse(message) ??
-    (message === '' ? undefined : parseResponse(await request(prefixes.people + payload)))
-  if (!response)
-    throw new Error('cannot parse the response; the authority may run an older version')
+  const response = parseResponse(await request(prefix + payload))
+  if (!response) throw new Error('the authority refused the request, or its response is invalid')
   return response
 }
 
@@ -93,8 +83,6 @@ export function parseProjectRequest(message: string): ProjectRequest | undefined
   return read.ok ? read.value : undefined
 }
 
-/** Encodes a response in the format that the requesting home supports. */
-export function encodeProjectResponse(payload: string, response: ProjectResponse): string {
-  const { known, people } = response
-  return encode(unshape(payload.startsWith(prefixes.all) ? response : { known, people }))
+export function encodeProjectResponse(response: ProjectResponse): string {
+  return encode(unshape(response))
 }

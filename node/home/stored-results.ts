@@ -14,9 +14,6 @@ import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { loadTree, storedContent } from '../staging/stored-tree.ts'
 
-/** A host that went back to 0.5.0 during a run cuts its record off at this size, without a mark. */
-const releasedBytesMax = 2 * 2 ** 20
-
 /** [MISS-2] Returns whether a run's results have arrived. Its owner reads them before it is decided. */
 export function hasReturned(task: HomeTask): boolean {
   return isOver(task) || uncheckedIn(task) !== undefined
@@ -39,7 +36,6 @@ export async function storedLookups(
   const file = await resultFile(store, task, lookupsPath)
   if (!file || file.sizeBytes > lookupsBytesMax) return undefined
   const entries = parseLookups((await storedContent(store, file.chunks)).toString('latin1'))
-  if (file.sizeBytes === releasedBytesMax) entries.push({ kind: 'incomplete', path: '/' })
   const { how, exit_code: code } = task.report!
   // A cancellation says nothing about the files.
   return {

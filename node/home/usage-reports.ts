@@ -27,7 +27,7 @@ import { projectPattern } from '../../protocol/rules/jobs/users/account-map.ts'
 import { projectKey } from '../../protocol/rules/jobs/users/project-name.ts'
 
 export const usagePrefix = 'gridnode/project-usage\n'
-/** The authority's acknowledgment. Versions that do not support the request send something else. */
+/** The authority's acknowledgment. */
 export const usageAcknowledged = 'taken'
 
 const countMax = { allocations: 200, stranded: 16, months: 8, users: 500 } as const

@@ -6,14 +6,14 @@ import type { LogFiles } from '../../protocol/accounting/verify/log-files.ts'
 import { snapshotStateAt } from '../../protocol/accounting/verify/pruned-log.ts'
 import type { Hash, SiteName } from '../../protocol/base/ids.ts'
 import { tileWidth } from '../../protocol/base/tiles.ts'
-import { snapshotPartBytes, textBytesMax } from './live-log.ts'
+import { snapshotPartBytes } from './live-log.ts'
 
 export interface RemoteSnapshot {
   /** The snapshot statement, its index, and the state that it commits to. */
   readonly entry: Uint8Array
   readonly index: number
   readonly state: Hash
-  readonly text: AsyncIterable<string> | Iterable<string>
+  readonly text: AsyncIterable<string>
 }
 
 /** Returns the index of the first entry that the site has not pruned. */
@@ -43,10 +43,7 @@ export async function* snapshotsOf(
 
 async function textOf(log: LogFiles, path: string): Promise<RemoteSnapshot['text'] | undefined> {
   const first = await log.read(`${path}/0`, snapshotPartBytes)
-  if (first) return partsFrom(log, path, first)
-  // COMPAT(0.5) Up to version 0.5.0, a daemon serves only the whole text.
-  const whole = await log.read(path, textBytesMax)
-  return whole && [Buffer.from(whole).toString()]
+  return first && partsFrom(log, path, first)
 }
 
 async function* partsFrom(

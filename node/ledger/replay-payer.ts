@@ -25,7 +25,6 @@ import { openLedgerReader } from '../../protocol/rules/ledger/snapshot.ts'
 import type { HoldRecord } from '../../protocol/rules/ledger/tables.ts'
 import type { Network } from '../net/interface.ts'
 import { clock } from '../system/clock.ts'
-import { codeOf } from '../system/failure.ts'
 import { remoteLog } from './remote-log.ts'
 import { firstRetained, snapshotsOf, type RemoteSnapshot } from './remote-snapshot.ts'
 import { openSpill, type DiskSpill } from './spilled-records.ts'
@@ -216,9 +215,6 @@ async function fromSnapshot(
       else problem = `snapshot ${snapshot.index} is unusable (${error})`
       if (loaded || ++tried === snapshotsTriedMax) break
     }
-  } catch (error) {
-    if (codeOf(error) !== 'refused:too-large') throw error
-    return refused(`${home} must upgrade gridnode to serve the large snapshot of its pruned ledger`)
   } finally {
     // Unverified records must not stay in the cache.
     if (!loaded) restart()

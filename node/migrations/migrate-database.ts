@@ -14,6 +14,8 @@ import type { Convert, DatabaseStep, MigratingDatabase } from './step.ts'
 import { databaseSteps } from './steps.ts'
 
 export interface MigrationOptions {
+  /** The site's data directory. */
+  readonly directory: string
   /** Called before the first change, and not for a migration that was interrupted. */
   readonly backUp?: () => Promise<void>
   readonly report?: (message: string) => void
@@ -37,7 +39,7 @@ const unfinishedDowngrades: ReadonlyMap<Layout, string> = new Map([
 /** Closes the database if it fails. @throws StoreError */
 export async function migrateDatabase(
   opened: OpenedDatabase,
-  options: MigrationOptions = {},
+  options: MigrationOptions,
 ): Promise<OpenedDatabase> {
   const { store, outdatedLayout } = opened
   if (outdatedLayout === undefined) return opened
@@ -55,7 +57,7 @@ export async function migrateDatabase(
         options.onProgress?.(`migrating the database: ${step.name}`)
         if (writes.length > 0) await commitAs(`${from}, partly migrated (${step.name})`, writes)
       }
-      await step.run(migrating(store, commit, options.report ?? (() => {})))
+      await step.run(migrating(store, commit, options))
     }
     await commitAs(currentLayout, [])
     options.report?.(`migrated the database from layout ${from} to ${currentLayout}`)
@@ -90,7 +92,7 @@ function remainingSteps(
 function migrating(
   store: Store,
   commitPlaced: (writes: readonly Write[]) => Promise<void>,
-  report: (message: string) => void,
+  { directory, report = () => {} }: MigrationOptions,
 ): MigratingDatabase {
   const commit = async (writes: readonly Write[]): Promise<void> =>
     commitPlaced(await placed(store, writes))
@@ -98,6 +100,7 @@ function migrating(
     get: (table, key) => store.get(table, key),
     range: (table, from, to) => store.range(table, from, to),
     commit,
+    directory,
     report,
     async rewrite(table, convert) {
       let page: Write[] = []

@@ -15,6 +15,8 @@ export interface DatabaseStep {
 
 /** The functions of `store/stored-records.ts` read it. */
 export interface MigratingDatabase extends Pick<Store, 'get' | 'range'> {
+  /** The site's data directory. */
+  readonly directory: string
   /**
    * Replaces each record of a table, resident or archived, with what `convert` returns. The same
    * value leaves the record alone, and undefined deletes it. Writes that `convert` passes to `also`

@@ -1,9 +1,11 @@
 // Lists the migration steps in the order in which they run. A new step goes last.
 
-import { restoreConfig } from '../config/downgrade/saved-config.ts'
+import { configKeyNames } from './config-files.ts'
+import { downgradedConfig } from './downgraded-config.ts'
+import { spoolRecords } from './spool-records.ts'
 import type { ConfigStep, DatabaseStep } from './step.ts'
 import { suspendedRecords } from './suspended-records.ts'
 
-export const configSteps: readonly ConfigStep[] = [({ directory }) => restoreConfig(directory)]
+export const configSteps: readonly ConfigStep[] = [downgradedConfig, configKeyNames]
 
-export const databaseSteps: readonly DatabaseStep[] = [suspendedRecords]
+export const databaseSteps: readonly DatabaseStep[] = [suspendedRecords, spoolRecords]

@@ -44,7 +44,6 @@ interface Holder {
   /** Process start time in clock ticks since boot; empty if unknown. */
   readonly startTicks: string
   readonly bootId: string
-  /** Empty in a version 1 lock, which did not record the machine. */
   readonly machine: string
   readonly sinceEpochMs: number
 }
@@ -152,7 +151,6 @@ function heldAt(directory: string, { machine, sinceEpochMs }: Holder): Problem {
 
 /** Returns whether the holder is on another machine or in another pid namespace. */
 function isElsewhere({ machine, bootId: boot }: Holder): boolean {
-  if (machine === '') return false
   const here = bootId()
   return machine !== machineName() || (boot !== here && boot.split(' ')[0] === here.split(' ')[0])
 }
@@ -204,7 +202,7 @@ function numbers(lockDirectory: string): number[] {
 function readHolder(path: string): Holder | undefined {
   try {
     const fields = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>
-    const { pid, startTicks, bootId, machine = '', sinceEpochMs } = fields
+    const { pid, startTicks, bootId, machine, sinceEpochMs } = fields
     if (!Number.isSafeInteger(pid) || Number(pid) < 1) return undefined
     return {
       pid: Number(pid),

@@ -119,7 +119,7 @@ export async function restore(options: RestoreOptions): Promise<Restored> {
     renameSync(join(work, source), join(work, databaseName))
     await protectAndSync(work)
     if (!options.allowDamage) await requireIntact(join(work, databaseName), backup)
-    const head = await headOf(await migratedCopy(work))
+    const head = await headOf(await migratedCopy(work, directory))
     if (!head) throw new Problem('config', `the database in ${backup} has no ledger`)
     if (!options.replace) await requireOlder(directory, held, head)
     const recovered = await startEpoch({ directory, work, rootKey })
@@ -235,9 +235,9 @@ async function damageIn(database: string): Promise<Damage | undefined> {
 }
 
 /** The backup itself stays as it is, so the copy needs none. */
-async function migratedCopy(work: string): Promise<Store> {
+async function migratedCopy(work: string, directory: string): Promise<Store> {
   const opened = await openDatabase(join(work, databaseName), { acceptLostCommits: true })
-  return (await migrateDatabase(opened)).store
+  return (await migrateDatabase(opened, { directory })).store
 }
 
 async function headOf(store: Store): Promise<LedgerHead | undefined> {

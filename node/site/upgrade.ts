@@ -40,9 +40,13 @@ export function upgradeConfig(
   directory: string,
   report = (message: string): void => void process.stderr.write(`${message}\n`),
 ): void {
+  const kept = new Set<string>()
   const keep = (path: string): void => {
     const isFragment = basename(dirname(path)) === includeName
     const place = join(directory, backupsName, keptName, isFragment ? includeName : '')
+    // The first step that changes a file has the original.
+    if (kept.has(path)) return
+    kept.add(path)
     mkdirSync(place, { recursive: true, mode: 0o700 })
     replaceFile(join(place, basename(path)), readFileSync(path, 'utf8'), 0o600)
   }
@@ -51,9 +55,10 @@ export function upgradeConfig(
 
 /** Closes the database if it fails. @throws Problem, StoreError */
 export function upgradeDatabase(opened: OpenedDatabase, upgrade: Upgrade): Promise<OpenedDatabase> {
-  const { log, signal } = upgrade
+  const { directory, log, signal } = upgrade
   let reportedMs = -Infinity
   return migrateDatabase(opened, {
+    directory,
     backUp: () => backUp(upgrade, opened.commits),
     report: (message) => log.warn(message),
     onProgress(status) {

@@ -97,8 +97,8 @@ export interface ChunkStore {
   close(): Promise<void>
 }
 
-/** [EXPORT-5] COMPAT A released version takes this for a tranche that has ended, and so frees the chunks after a downgrade. */
-export const siteLayersOwner = 'stage-site-layers'
+/** [EXPORT-5] */
+export const siteLayersOwner = 'site-layers'
 export const graceMsDefault = 3_600_000
 /** A chunk up to this size is stored in the database. As a file it would occupy a whole block. */
 const recordBytesMax = 4_096

@@ -175,7 +175,7 @@ export async function collectTree(
           link.target !== content &&
           !isInside(content, top.path) &&
           !exceedsBytes(content, limits.pathBytes)
-        // [HOST-17] The time shows that the task, and not an older host, has made the link relative.
+        // [HOST-17] The time shows that the task has made the link relative.
         const isReplaced = input?.startsWith('/') === true && input !== content
         const time = (isReplaced || stats.ctimeMs - stats.mtimeMs > 1_000) && fileTimeOf(stats)
         const actual = isRewritten && { actualTarget: content }

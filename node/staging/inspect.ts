@@ -83,8 +83,7 @@ async function pageOf(directory: FileHandle, offset: number): Promise<InspectedP
   const entries: KeptEntry[] = []
   let [seen, bytes] = [0, 0]
   for await (const found of await opendir(pathOf(directory), { bufferSize: 1_024 })) {
-    // COMPAT(0.6) An overlay marks a deleted input with a device.
-    if (found.isCharacterDevice() || seen++ < offset) continue
+    if (seen++ < offset) continue
     const { name } = found
     const stats = await lstat(below(directory, name)).catch(() => undefined)
     const entry: KeptEntry = {

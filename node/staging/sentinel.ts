@@ -11,7 +11,7 @@ export interface FileTimes {
   readonly modifiedEpochMs: number
 }
 
-/** `unknown`: an earlier version staged the tranche, or the whole sentinel directory is gone. */
+/** `unknown`: the whole sentinel directory is gone. */
 export type SentinelState = 'intact' | 'removed' | 'unknown'
 
 export const sentinelName = 'sentinel'

@@ -1,7 +1,7 @@
 // [STAY-4] Keeps the causes that owners and the overflow service report, and samples the jobs that
 // wait because of them.
 //
-// Invariant: the site also works without the file, and earlier versions ignore it.
+// Invariant: the site also works without the file.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -41,7 +41,7 @@ export function storedCopy(name: string, store: RecordReader): LogCopy {
   }
 }
 
-/** Reads the files of tlog-tiles, which exports contain and all versions serve. */
+/** Reads the files of tlog-tiles, which exports contain and daemons serve. */
 export function tiledCopy(files: LogFiles): LogCopy {
   const text = async (path: string): Promise<string> =>
     Buffer.from((await files.read(path, limits.statementBytes)) ?? []).toString()

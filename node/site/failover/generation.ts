@@ -75,7 +75,7 @@ export async function adoptDatabase(
   commits: number,
 ): Promise<void> {
   await token.adopt(commits)
-  // A version that ignores the token must refuse db/ even before it is deleted [FAILOVER-12].
+  // db/ is stale now, so nothing may open it without the token before it is deleted [FAILOVER-12].
   await ports.writeCount(databaseOf(0), Number.MAX_SAFE_INTEGER)
 }
 

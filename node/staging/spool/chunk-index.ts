@@ -28,6 +28,7 @@ const empty: SpoolTotals = {
   bytes: 0,
   chunks: 0,
   unowned: 0,
+  retainedBytes: 0,
   revision: 0,
   isImported: false,
   nextOwner: '',
@@ -53,10 +54,8 @@ export async function openChunkIndex(records: RecordBuffer): Promise<ChunkIndex>
         bytes: totals.bytes + after.sizeBytes - before.sizeBytes,
         chunks: totals.chunks + change(isStored),
         unowned: totals.unowned + change(isUnowned),
-        retainedBytes: Math.max(
-          0,
+        retainedBytes:
           (totals.retainedBytes ?? 0) + retainedBytesOf(after) - retainedBytesOf(before),
-        ),
         revision: totals.revision + 1,
       }
       records.set('spoolTotals', 'totals', totals)

@@ -20,11 +20,7 @@ export interface ReleaseOptions {
 }
 
 export interface ChunkOwners {
-  retain(
-    owner: string,
-    hashes: Iterable<Hash>,
-    marks?: Pick<OwnerRecord, 'hasFiles'>,
-  ): Promise<number>
+  retain(owner: string, hashes: Iterable<Hash>): Promise<number>
   /** Releases all of the owner's chunks except these. */
   narrow(owner: string, kept: ReadonlySet<Hash>, options?: ReleaseOptions): Promise<void>
   /** Resolves when the changes in progress have ended. */
@@ -35,7 +31,6 @@ interface OwnersParts {
   readonly records: RecordBuffer
   readonly index: ChunkIndex
   now(): number
-  removeFiles(owner: string): Promise<void>
 }
 
 export const ownerPattern = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/
@@ -57,13 +52,13 @@ export function openChunkOwners(parts: OwnersParts): ChunkOwners {
     return done
   }
   return {
-    async retain(owner, hashes, marks) {
+    async retain(owner, hashes) {
       let group = waiting.get(owner)
       if (!group) {
         const all = new Set<Hash>()
         const done = inOrder(owner, () => {
           if (waiting.get(owner)?.hashes === all) waiting.delete(owner)
-          return addHashes(parts, owner, all, marks)
+          return addHashes(parts, owner, all)
         })
         waiting.set(owner, (group = { hashes: all, done }))
       }
@@ -82,14 +77,13 @@ async function addHashes(
   { records, index, now }: OwnersParts,
   owner: string,
   hashes: Set<Hash>,
-  marks: Pick<OwnerRecord, 'hasFiles'> | undefined,
 ): Promise<number> {
   const known = await records.read('spoolOwners', owner)
   let addedBytes = 0
   if (!known && hashes.size === 0) return addedBytes
   for (const hash of known?.hashes ?? []) hashes.delete(hash)
   const fresh = [...hashes]
-  let record: OwnerRecord = { pages: 0, hashes: [], ...known, ...marks, retainedEpochMs: now() }
+  let record: OwnerRecord = { pages: 0, hashes: [], ...known, retainedEpochMs: now() }
   do {
     const batch = fresh.splice(0, retainBatchSize)
     await index.update(batch, () => {
@@ -111,7 +105,7 @@ async function addHashes(
 }
 
 async function removeHashes(
-  { records, index, removeFiles }: OwnersParts,
+  { records, index }: OwnersParts,
   owner: string,
   kept: ReadonlySet<Hash>,
   { discard, skipGrace, onlyIf }: ReleaseOptions,
@@ -146,9 +140,6 @@ async function removeHashes(
       if (left.length === page.length) return
       records.set('spoolOwnerPages', key, left.length > 0 ? left : undefined)
     })
-  }
-  if (known.hasFiles && !known.hashes.some((hash) => kept.has(hash)) && pages === 0) {
-    await removeFiles(owner)
   }
   await filter(known.hashes, (hashes) => {
     if (pages === 0 && hashes.length === 0) records.set('spoolOwners', owner, undefined)

@@ -1,4 +1,4 @@
-// Opens the records, files and disks of a chunk store, and reconciles them after a crash or an upgrade.
+// Opens the records, files and disks of a chunk store, and reconciles them after a crash.
 
 import { mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -14,13 +14,7 @@ import { openChunkFiles } from './chunk-files.ts'
 import { openChunkIndex } from './chunk-index.ts'
 import { openChunkOwners } from './chunk-owners.ts'
 import { readKeptSince } from './kept-since.ts'
-import {
-  importSpool,
-  reconcileFiles,
-  removeOwnerFiles,
-  takeClosedMark,
-  type SpoolParts,
-} from './reconcile.ts'
+import { importSpool, reconcileFiles, takeClosedMark, type SpoolParts } from './reconcile.ts'
 import { openRecordBuffer, type SpoolDatabase } from './record-buffer.ts'
 
 export interface SpoolOptions {
@@ -36,7 +30,7 @@ export interface SpoolOptions {
   readonly graceMs?: number
   readonly now?: () => number
   readonly logger?: Pick<Logger, 'info' | 'warn'>
-  /** Interrupts the import of a spool that an older version wrote. */
+  /** Interrupts the first indexing of the spool. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -49,8 +43,7 @@ export async function openSpoolParts(options: SpoolOptions): Promise<OpenedParts
   const records = openRecordBuffer(options.database ?? own!)
   const index = await openChunkIndex(records)
   const files = await openChunkFiles(directory, now, signal)
-  const removeFiles = (owner: string): Promise<void> => removeOwnerFiles(directory, owner)
-  const owners = openChunkOwners({ records, index, now, removeFiles })
+  const owners = openChunkOwners({ records, index, now })
   const parts = { directory, records, index, owners, files, logger, signal }
   const reserve = await openDiskReserve(directory, options.freeBytesMin)
   const databaseReserve = await openDiskReserve(

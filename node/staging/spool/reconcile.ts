@@ -1,8 +1,5 @@
-// Brings the chunk store's records in line with its directory: after a crash or a restore, and when
-// the spool was written by a version up to 0.3.0, which had files only.
-//
-// Invariant: an import deletes no valid file and can be repeated, so it survives a crash at any
-// point. An owner's files stay until it is released, for a backup that was taken before the import.
+// Brings the chunk store's records in line with its directory, after a crash or a restore, and when
+// the database is new.
 
 import { existsSync } from 'node:fs'
 import { readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
@@ -14,7 +11,7 @@ import type { Logger } from '../../system/logger.ts'
 import { inParallel } from '../../system/parallel.ts'
 import type { ChunkFiles } from './chunk-files.ts'
 import { isInDatabase, isInFile, type ChunkIndex } from './chunk-index.ts'
-import { ownerPattern, type ChunkOwners } from './chunk-owners.ts'
+import type { ChunkOwners } from './chunk-owners.ts'
 import type { RecordBuffer } from './record-buffer.ts'
 
 export interface SpoolParts {
@@ -45,34 +42,11 @@ export async function takeClosedMark({ directory, index }: SpoolParts): Promise<
   return text === `${index.totals().revision}\n`
 }
 
-/** Creates records for the files `owners/NAME`, `owners/NAME~2` and so on, and for all chunks. */
+/** Indexes all chunks of a spool that the database has not seen. It can be repeated after a crash. */
 export async function importSpool(parts: SpoolParts): Promise<void> {
-  const { owners, index, logger, signal } = parts
-  const directory = join(parts.directory, 'owners')
-  const names = (await readdir(directory).catch(ignoreAbsent)) ?? []
-  const ownerDone = progressLog(logger, 'owners', names.length)
-  await inParallel(names, concurrency, async (name) => {
-    signal.throwIfAborted()
-    const [path, owner] = [join(directory, name), name.replace(/~.*/s, '')]
-    if (ownerPattern.test(owner)) {
-      const lines = (await readFile(path, 'utf8')).split('\n').filter((line) => line !== '')
-      const hashes = lines.flatMap((line) => parseHash(line) ?? [])
-      if (hashes.length < lines.length) logger?.warn('skipped invalid chunk hashes', { path })
-      await owners.retain(owner, hashes, { hasFiles: true })
-    }
-    ownerDone()
-  })
-  await reconcileFiles(parts, (groups) => progressLog(logger, 'chunk directories', groups))
-  index.note({ isImported: true })
+  await reconcileFiles(parts, (groups) => progressLog(parts.logger, groups))
+  parts.index.note({ isImported: true })
   await parts.records.flush()
-}
-
-export async function removeOwnerFiles(directory: string, owner: string): Promise<void> {
-  const pathOf = (number: number): string =>
-    join(directory, 'owners', number === 1 ? owner : `${owner}~${number}`)
-  let last = 1
-  while (await stat(pathOf(last + 1)).catch(ignoreAbsent)) last++
-  for (; last >= 1; last--) await rm(pathOf(last), { force: true })
 }
 
 /** Adds the files that have no record, and removes the records that have no file. */
@@ -126,11 +100,11 @@ export async function adoptFile({ index, files }: SpoolParts, hash: Hash): Promi
 }
 
 /** Returns a function to call after each item. */
-function progressLog(logger: SpoolParts['logger'], items: string, total: number): () => void {
+function progressLog(logger: SpoolParts['logger'], total: number): () => void {
   let [done, loggedMs] = [0, -Infinity]
   return () => {
     if (++done < total && clock.monotonicMs() - loggedMs < progressMs) return
     loggedMs = clock.monotonicMs()
-    logger?.info('indexing the spool', { items, done, total })
+    logger?.info('indexing the spool', { done, total })
   }
 }

@@ -7,7 +7,7 @@ import {
   type ProjectSlicesParts,
 } from '../../../node/home/project-slices.ts'
 import { clock } from '../../../node/system/clock.ts'
-import { decode, encode } from '../../../protocol/base/encoding.ts'
+import { encode } from '../../../protocol/base/encoding.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
@@ -75,34 +75,14 @@ const limited: Project = {
   },
 }
 
-t(
-  '[SLICE-1] the owning site returns project members and limits, but only members to a legacy request',
-  async () => {
-    const { slices } = opened(authority!, limited)
-    const asked = `gridnode/project\n${encode({ project: 'climate', wanted: '0' })}`
-    const read = decode(await slices.answer(home!, asked), { bytesMax: 1_024 })
-    assert.equal(read, { ok: true, value: { known: 1, people: ['bob'] } })
-
-    const { heard, pass } = opened(home!, { people: [], of: authority! }, (question) =>
-      slices.answer(home!, question),
-    )
-    await pass(0)
-    assert.equal(heard, [{ people: ['bob'], each: { amount: 7n, period: 'month' }, most: 100n }])
-  },
-)
-
-t(
-  '[SLICE-1] a home falls back to the legacy request format if the owning site rejects the current one',
-  async () => {
-    const { heard, pass } = opened(home!, { people: [], of: authority! }, async (question) =>
-      question.startsWith('gridnode/project\n')
-        ? encode({ known: 1, people: ['bob'] })
-        : encode({ kind: 'refused', detail: 'not canonical' }),
-    )
-    await pass(0)
-    assert.equal(heard, [{ people: ['bob'] }])
-  },
-)
+t('[SLICE-1] the owning site returns project members and limits', async () => {
+  const { slices } = opened(authority!, limited)
+  const { heard, pass } = opened(home!, { people: [], of: authority! }, (question) =>
+    slices.answer(home!, question),
+  )
+  await pass(0)
+  assert.equal(heard, [{ people: ['bob'], each: { amount: 7n, period: 'month' }, most: 100n }])
+})
 
 t(
   'a request is repeated after one minute if it failed, and otherwise after ten minutes',

@@ -22,9 +22,13 @@ export async function migrated(
   ctx: Context,
   writes: readonly Write[],
   steps: readonly DatabaseStep[],
+  directory = ctx.tmp(),
 ): Promise<Store> {
   const opened = await openDatabase(await outdatedDatabase(ctx, writes), {})
-  const { store } = await migrateDatabase(opened, { steps: steps.flatMap((one) => [one, one]) })
+  const { store } = await migrateDatabase(opened, {
+    directory,
+    steps: steps.flatMap((one) => [one, one]),
+  })
   ctx.after(() => store.close())
   return store
 }

@@ -71,7 +71,7 @@ t(
     const options = { directory, site, listen, found: 'grid', set: { 'data.allow': '[]' } }
     const { federation } = await init(options)
     rmSync(join(directory, 'keys/root.key'))
-    // Released versions did not write this file.
+    // A crash may prevent this file from being written.
     rmSync(join(directory, 'membership.json'))
     assert.equal((await init(options)).changed, false)
     const lock = acquireLock(directory)

@@ -1,6 +1,6 @@
-// Tests the records of the chunk store: owners, durability, cost, and spools of released versions.
+// Tests the records of the chunk store: owners, durability, and cost.
 
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ChunkStore, ChunkStoreOptions } from '../../../node/staging/chunk-store.ts'
 import { writeChunk } from '../../../node/staging/small-chunks.ts'
@@ -210,47 +210,5 @@ t(
     })
     await put('a', 5_000)
     assert.equal([(await store.read(hash))?.length, store.usage().bytes], [5_000, 5_000])
-  },
-)
-
-t(
-  'a chunk store written by an older gridnode version is imported, even after a crash at any commit',
-  async (ctx) => {
-    const original = ctx.tmp()
-    const write = (text: string): Hash => {
-      const hash = sha256Hex(text)
-      mkdirSync(join(original, 'chunks', hash.slice(0, 2)), { recursive: true })
-      writeFileSync(join(original, 'chunks', hash.slice(0, 2), hash), text)
-      return hash
-    }
-    const [a, b, c] = [write('a'), write('b'), write('c'), write('unowned')]
-    mkdirSync(join(original, 'owners'))
-    writeFileSync(join(original, 'owners', 'result-1'), `${a}\n${sha256Hex('not fetched')}\n`)
-    writeFileSync(join(original, 'owners', 'result-1~2'), `${b}\n`)
-    writeFileSync(join(original, 'owners', 'job-2'), `${b}\n${c}\nabc`)
-    for (let commits = 0, isComplete = false; !isComplete; commits++) {
-      const [directory, database] = [ctx.tmp(), await openDatabase(ctx)]
-      cpSync(original, directory, { recursive: true })
-      let left = commits
-      const commit: Store['commit'] = (writes) =>
-        left-- > 0 ? database.commit(writes) : Promise.reject(new Error('killed'))
-      const logged = new Set<string>()
-      const log = (text: string): void => void logged.add(text)
-      const logger = { info: log, warn: log }
-      isComplete = await open(ctx, { directory, database: { ...database, commit }, logger }).then(
-        () => true,
-        () => false,
-      )
-      assert.equal(logged, new Set(['indexing the spool', 'skipped invalid chunk hashes']))
-      const { store, later } = await open(ctx, { directory, database })
-      assert.equal(await later().gc(), { chunks: 1, bytes: 7 })
-      assert.equal(String(await store.read(a)), 'a')
-      await store.release('result-1')
-      assert.equal(await later().gc(), { chunks: 1, bytes: 1 })
-      assert.equal([await store.has(b), await store.has(c)], [true, true])
-      assert.ok(!existsSync(join(directory, 'owners', 'result-1~2')))
-      await store.release('job-2')
-      assert.equal([await later().gc(), store.usage().bytes], [{ chunks: 2, bytes: 2 }, 0])
-    }
   },
 )

@@ -11,6 +11,7 @@ import {
   storedKey,
   storedTables,
 } from '../../../node/store/keyspace.ts'
+import { currentLayout } from '../../../node/store/layout.ts'
 import { openStore } from '../../../node/store/level.ts'
 import { openRecord, sealRecord } from '../../../node/store/sealed-record.ts'
 import { StoreError, storeError } from '../../../node/store/store-error.ts'
@@ -126,17 +127,12 @@ t('a database that gridnode did not create is rejected as corrupt', async (ctx) 
   assert.equal((await failureOf(openStore(directory))).code, 'CORRUPT')
 })
 
-t("a write to an archive or spool table raises the database's format version to 2", async (ctx) => {
+t('a new database has the current layout', async (ctx) => {
   const { Level } = await import('level')
-  const key = storedKey(ownNamespace, 'version')
-  for (const [table, version] of Object.entries({ jobs: 1, archive: 2, spoolOwners: 2 })) {
-    const directory = join(ctx.tmp(), 'store')
-    const store = await openStore(directory)
-    await store.commit([put(table, 'a', 1)])
-    await store.close()
-    await using database = new Level(directory)
-    assert.equal(openRecord(key, await database.get(key)), version, table)
-  }
+  const [directory, key] = [join(ctx.tmp(), 'store'), storedKey(ownNamespace, 'version')]
+  await (await openStore(directory)).close()
+  await using database = new Level(directory)
+  assert.equal(openRecord(key, await database.get(key)), currentLayout)
 })
 
 for (const where of ['write-ahead log', 'sorted tables']) {
@@ -193,7 +189,7 @@ t('a lost commit is detected even if it wrote only disk-only tables', async (ctx
   assert.match(error.message, 'commit 2 is missing')
 })
 
-t('the first commit deletes all the marks that a released version has retained', async (ctx) => {
+t('the first commit deletes all the marks that the database has retained', async (ctx) => {
   const directory = join(ctx.tmp(), 'store')
   await (await openStore(directory)).close()
   const { Level } = await import('level')

@@ -201,7 +201,7 @@ t(
 )
 
 t(
-  '[FAILOVER-8] superseded database copies are deleted, and older gridnode versions cannot open the database',
+  '[FAILOVER-8] superseded database copies are deleted, and the first database does not open without the token',
   async (ctx) => {
     const { directory } = await ledSite(ctx)
     await assert.rejects(openStore(join(directory, 'db')), /db.commits records/)
