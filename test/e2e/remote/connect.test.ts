@@ -6,11 +6,12 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { duplexPair } from 'node:stream'
 import { processTerminal } from '../../../cli/base/terminal.ts'
+import { duplexOf } from '../../../cli/commands/remote/connect/duplex.ts'
 import { openPrompts } from '../../../cli/commands/remote/connect/prompts.ts'
 import { openRemoval, openRoster } from '../../../cli/commands/remote/connect/roster.ts'
 import { runSite } from '../../../cli/commands/remote/connect/site-session.ts'
 import { openSwitchboard } from '../../../cli/commands/remote/connect/switchboard.ts'
-import { openWire } from '../../../cli/commands/remote/connect/wire.ts'
+import { openWire, otherVersion, type Message } from '../../../cli/commands/remote/connect/wire.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { program } from '../site.ts'
 
@@ -95,6 +96,31 @@ t('a site gets another setup only for a name that it does not list', async () =>
   wire.stop()
   await ended
   assert.equal(setups, ['a', 'a,b,c'])
+})
+
+t('either end reports another version if the exchange does not begin as expected', async (ctx) => {
+  const [[near, far], { signal }] = [duplexPair(), new AbortController()]
+  const ignore = (): void => undefined
+  const site = openWire(far, { onMessage: ignore, onChannel: ignore, onClose: ignore })
+  ctx.after(() => site.stop())
+  site.send({ kind: 'hello', site: 'a', ownSites: [] })
+  const shared = { roster: openRoster(['a']), board: openSwitchboard(), signal, report: ignore }
+  const target = { host: 'a', name: 'a', settings: [], removal: undefined }
+  const prompts = openPrompts(processTerminal(), signal)
+  await assert.rejects(runSite({ ...shared, ...target, prompts }, near), /different versions/)
+
+  const child = spawn(program, ['start', '--attached', '--dir', ctx.tmp()])
+  const exited = once(child, 'exit')
+  ctx.after(() => void child.kill())
+  await once(child.stdout, 'data')
+  const received = Promise.withResolvers<Message>()
+  const stream = duplexOf({ readable: child.stdout, writable: child.stdin })
+  const onClose = received.reject
+  const laptop = openWire(stream, { onMessage: received.resolve, onChannel: ignore, onClose })
+  ctx.after(() => laptop.stop())
+  laptop.send({ kind: 'ping' })
+  assert.equal(await received.promise, { kind: 'error', message: otherVersion, isFinal: true })
+  await exited
 })
 
 t('[CONNECT-5] hosts that need a prompt log in one after another', async (ctx) => {
