@@ -7,7 +7,7 @@ import { join } from 'node:path'
 
 const checkout = join(import.meta.dirname, '..', '..')
 const [commit = '', root = ''] = process.argv.slice(2)
-const stamp = join(root, `.installed-${process.version}`)
+const stamp = join(root, `.installed-with-${process.version}`)
 
 if (!existsSync(stamp)) {
   const archive = `${root}.tar`
@@ -16,8 +16,8 @@ if (!existsSync(stamp)) {
   execFileSync('git', ['-C', checkout, 'archive', '--output', archive, commit])
   execFileSync('tar', ['-xf', archive, '-C', root])
   rmSync(archive)
-  const omitted = ['--omit=dev', '--omit=optional', '--ignore-scripts', '--no-audit', '--no-fund']
-  execFileSync('npm', ['ci', ...omitted], { cwd: root })
+  const flags = ['--include=dev', '--omit=optional', '--ignore-scripts', '--no-audit', '--no-fund']
+  execFileSync('npm', ['ci', ...flags], { cwd: root })
   // The launcher looks for Node in an optional package. It gets the one that runs the tests.
   const bin = join(root, 'node_modules', `node-linux-${process.arch}`, 'bin')
   mkdirSync(bin, { recursive: true })
