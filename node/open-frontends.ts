@@ -272,10 +272,7 @@ function openLocalNode(parts: FrontendParts, core: Core, opened: Opened): Servic
     outputRelay,
     sourceLookups: sourceLookups(
       () => current.config.data,
-      async () =>
-        sorted(loop.tables, 'offers').map(([, { offer }]) =>
-          String(offer.attributes.find(({ name }) => name === 'arch')?.value),
-        ),
+      async () => sorted(loop.tables, 'offers').map(([, { offer }]) => String(offer.machine.arch)),
     ),
     requests,
     sessions: openSessionRouter({

@@ -14,6 +14,7 @@ import { get, viewOf } from './loop/tables.ts'
 import type { Member } from './net/interface.ts'
 import type { Keys } from './site/identity.ts'
 import { Problem } from './system/failure.ts'
+import { version } from './system/version.ts'
 
 /**
  * Returns the site's identity and settings.
@@ -36,6 +37,7 @@ export function selfOf(config: Config, keys: Keys<'statement' | 'witness'>, tabl
   return {
     site,
     federation,
+    version,
     signer: { site, epoch, statement: statementSigner(site, epoch, keys.statement) },
     witness: { name: witnessSignerName(site, epoch), key: keys.witness },
     scheduler: config.scheduler.kind,

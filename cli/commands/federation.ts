@@ -189,7 +189,7 @@ function motionText(motion: MotionView): string {
 
 function outdatedText(governance: GovernanceView | undefined): string {
   const sites = governance?.outdated.join(', ')
-  return sites ? `these members must upgrade to vote and to follow decisions: ${sites}\n` : ''
+  return sites ? `these members must upgrade gridnode to trade with this site: ${sites}\n` : ''
 }
 
 function governanceTexts(context: Context, governance: GovernanceView): string[] {

@@ -58,7 +58,11 @@ async function runOffers(context: Context): Promise<number> {
   const all = await context.client().call('GET /v1/offers', { query: { where } })
   const rows = args.words.length === 0 ? all : all.filter((row) => args.words.includes(row.site))
   const unknown = args.words.find((word) => !all.some((row) => row.site === word))
+  const isList = args.words.length === 0 && where === undefined && !context.json
+  const upgrades = isList || unknown !== undefined ? await upgradesOf(context) : []
   if (unknown !== undefined) {
+    const upgrade = upgrades.find(({ site }) => site === unknown)
+    if (upgrade) throw failure('not_found', `no offer from '${unknown}'; ${upgrade.text}`)
     const known = all.map((row) => row.site).join(', ') || 'none'
     const what = where === undefined ? 'offer' : 'matching offer'
     const hint = "'gridnode sites peers' also lists the members that are down"
@@ -70,7 +74,15 @@ async function runOffers(context: Context): Promise<number> {
   return printResult(context, rows, () =>
     args.words.length > 0
       ? rows.map((row) => offerText(context, row)).join('\n')
-      : offersText(context, rows, where),
+      : offersText(context, rows, where) + upgrades.map(({ text }) => `${text}\n`).join(''),
+  )
+}
+
+/** [VERSION-1] Returns the sites that have no offer because they use another protocol number. */
+async function upgradesOf(context: Context): Promise<{ site: string; text: string }[]> {
+  const peers = await context.client().call('GET /v1/peers')
+  return peers.flatMap(({ site, problem }) =>
+    problem?.reason === 'protocol' ? { site, text: printable(problem.text) } : [],
   )
 }
 

@@ -3,11 +3,7 @@
 
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import {
-  isDistrusted,
-  isExpelled,
-  outdatedMembers,
-} from '../../protocol/machine/ledger/credit-limits.ts'
+import { isDistrusted, isExpelled } from '../../protocol/machine/ledger/credit-limits.ts'
 import { governorsOf, shortId } from '../../protocol/rules/ledger/motion.ts'
 import { councilOf, openHead } from '../../protocol/rules/ledger/tables.ts'
 import { sorted, viewOf } from '../loop/tables.ts'
@@ -53,21 +49,6 @@ export const governanceChecks = {
     const gone = governors.filter((site) => view.get('departed', site))
     if (governors.length - gone.length >= (motion?.threshold ?? 1)) return undefined
     return { text: `the federation's policy cannot change without ${listText(gone)}`, todo }
-  },
-
-  outdated_members({ tables }: Facts): Found | undefined {
-    const view = viewOf(tables)
-    const outdated = outdatedMembers(view)
-    if (outdated.length === 0 || (!councilOf(view) && sorted(tables, 'ballots').length === 0)) {
-      return undefined
-    }
-    return {
-      text:
-        `members run 0.4.0 or older: ${listText(outdated)}; they cannot vote, ignore expulsions, and ` +
-        'follow only the witnesses and authorities that the founder has published',
-      todo: 'ask their administrators to upgrade gridnode',
-      count: outdated.length,
-    }
   },
 }
 

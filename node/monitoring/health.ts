@@ -290,8 +290,10 @@ const checks: Readonly<Checks> = {
   },
 
   peer({ peers }) {
-    // Clock skew has its own check.
-    const troubled = peers.filter(({ problem }) => problem && problem.reason !== 'clock')
+    // Clock skew and protocol numbers have their own checks.
+    const troubled = peers.filter(
+      ({ problem }) => problem && problem.reason !== 'clock' && problem.reason !== 'protocol',
+    )
     const [first] = troubled
     if (!first) return undefined
     const { reason, text } = first.problem!

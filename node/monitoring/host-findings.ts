@@ -1,9 +1,12 @@
-// [ANNOUNCE-21] The health checks for other sites that cannot take this site's usual jobs. Both are
-// notes: only the other site can act, and its state must not change this site's exit code.
+// [ANNOUNCE-21] The health checks for other sites that cannot take this site's usual jobs. Where only
+// the other site can act, the finding is a note, so that it does not change this site's exit code.
 
+import { printable } from '../../protocol/base/printable.ts'
 import { isCutOff } from '../../protocol/machine/ledger/credit-limits.ts'
-import { hostVersionMin, versionBefore } from '../../protocol/rules/market/host-versions.ts'
+import { protocolGaps, type ProtocolGap } from '../../protocol/machine/links/protocols.ts'
+import { noRecordText } from '../../protocol/rules/market/host-gaps.ts'
 import { isBuyerOnly, type ClusterOffer } from '../../protocol/rules/market/offer.ts'
+import { protocolNumber } from '../../protocol/rules/market/protocol-number.ts'
 import { sorted, viewOf } from '../loop/tables.ts'
 import type { DriverFinding as Found } from '../scheduler/driver.ts'
 import { listText } from './governance-findings.ts'
@@ -11,17 +14,22 @@ import type { HealthFacts } from './health-facts.ts'
 
 export const hostChecks = {
   outdated_hosts(facts: HealthFacts): Found | undefined {
-    const names = hostOffers(facts).flatMap((offer) => {
-      const version = versionBefore(offer, hostVersionMin)
-      return version === undefined ? [] : `${offer.site} (${version})`
-    })
-    if (names.length === 0) return undefined
+    const older = gapsOf(facts).filter(({ isNewer }) => !isNewer)
+    if (older.length === 0) return undefined
     return {
-      text:
-        `these sites must upgrade to ${hostVersionMin} or later: ${listText(names)}; until then, ` +
-        "they get no batch job that can also run here, and no job that takes this site's software along",
-      todo: `ask their administrators to upgrade gridnode; ${byName}`,
-      count: names.length,
+      text: `these sites must upgrade gridnode: ${namesOf(older)}; ${untilThen}`,
+      todo: 'ask their administrators to upgrade',
+      count: older.length,
+    }
+  },
+
+  outdated_site(facts: HealthFacts): Found | undefined {
+    const newer = gapsOf(facts).filter(({ isNewer }) => isNewer)
+    if (newer.length === 0) return undefined
+    return {
+      text: `this site must upgrade gridnode, as these sites have: ${namesOf(newer)}; ${untilThen}`,
+      todo: 'install the version that they run, and restart the daemon',
+      count: newer.length,
     }
   },
 
@@ -29,13 +37,11 @@ export const hostChecks = {
     // Only a job that can run in place needs a record.
     if (!facts.self.accounts?.inPlace) return undefined
     const names = hostOffers(facts)
-      .filter((offer) => !offer.data?.full_lookups && !versionBefore(offer, hostVersionMin))
+      .filter((offer) => !offer.data?.full_lookups)
       .map(({ site }) => site)
     if (names.length === 0) return undefined
     return {
-      text:
-        `these sites need no upgrade, but cannot record which files a task uses: ` +
-        `${listText(names)}; they get no batch job that can also run here`,
+      text: `these sites ${noRecordText}: ${listText(names)}; they get no batch job that can also run here`,
       todo: `ask their administrators to run 'gridnode health' and 'gridnode admin probe', which name the cause; ${byName}`,
       count: names.length,
     }
@@ -43,6 +49,22 @@ export const hostChecks = {
 }
 
 const byName = 'a job that names such a site in --sites runs there without a full check'
+
+function gapsOf({ tables, self }: HealthFacts): ProtocolGap[] {
+  return protocolGaps({ view: viewOf(tables), self })
+}
+
+function namesOf(gaps: readonly ProtocolGap[]): string {
+  return listText(
+    gaps.map(({ site, protocol, version }) =>
+      printable(
+        `${site} (${version === undefined ? '' : `gridnode ${version}, `}protocol ${protocol})`,
+      ),
+    ),
+  )
+}
+
+const untilThen = `until then, no job starts between them and this site, which uses protocol ${protocolNumber}`
 
 function hostOffers({ tables, self, now }: HealthFacts): ClusterOffer[] {
   const view = viewOf(tables)

@@ -1,9 +1,8 @@
 // Runs the site clock in the daemon: reviews it every second, stores its record and logs its steps.
 
 import { clockStepText } from '../../protocol/api/text/clock-text.ts'
-import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
-import { get, viewOf } from '../loop/tables.ts'
+import { viewOf } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
 import { clock, useSiteTime } from '../system/clock.ts'
 import { messageOf } from '../system/failure.ts'
@@ -35,14 +34,9 @@ export function watchClock({ directory, tables, logger, onClockSetBack }: WatchP
   const changed = new Listeners<[ClockChange]>()
   let peers: Peers | undefined
   let saved = Promise.resolve()
-  // COMPAT(0.1) Version 0.1.0 sends its time only in offers.
-  const timeOf = (site: SiteName): number | undefined => {
-    const stored = get(tables, 'offers', site)
-    return peers?.timeOf(site) ?? (stored && stored.offer.at + clock.now() - stored.receivedEpochMs)
-  }
   const siteClock = openSiteClock(readClockRecord(directory, viewOf(tables)), {
     ...machineClocks(),
-    peerTimes: () => peers?.peersUp().flatMap((site) => timeOf(site) ?? []) ?? [],
+    peerTimes: () => peers?.peersUp().flatMap((site) => peers?.timeOf(site) ?? []) ?? [],
     save(record) {
       saved = saved
         .then(() => writeClockRecord(directory, record))

@@ -37,7 +37,7 @@ import { onHeadShown, proveMarked } from './home/proofs.ts'
 import { dispatch as dispatchJobs } from './home/queue/dispatch.ts'
 import { wakeAll } from './home/queue/parking.ts'
 import { onQuoteRequested } from './home/quotes.ts'
-import { closeContractsWithAccused } from './home/records.ts'
+import { closeBarredContracts } from './home/records.ts'
 import { onPeersWanted } from './home/rentals/peers.ts'
 import { onDeclined, onHeld, onReports, onVoid } from './home/reports.ts'
 import { onVerbRequested } from './home/requests.ts'
@@ -104,6 +104,7 @@ import { onNoticeDelivered } from './ledger/notices.ts'
 import * as receipts from './ledger/receipts.ts'
 import { onSnapshotRequested } from './ledger/snapshots.ts'
 import { onModules, onModulesWanted, prefetchModules } from './links/module-lists.ts'
+import { noteProtocol } from './links/protocols.ts'
 import { onNotReached } from './links/reach.ts'
 import type { Effect } from './model/effects.ts'
 import type { Event } from './model/events.ts'
@@ -137,7 +138,7 @@ export function step(self: Self, tables: Tables, ...events: readonly [Event, ...
   for (const event of events) route(turn, event)
   if (view.changes('council').length > 0) followDecisions(turn)
   dropBidsToAccused(turn)
-  closeContractsWithAccused(turn)
+  closeBarredContracts(turn)
   adoptMarked(turn)
   dispatchJobs(turn)
   proveMarked(turn)
@@ -352,9 +353,11 @@ function onMessage(turn: Turn, from: SiteName, encoded: string): void {
   const decoded = decodeMessage(encoded)
   // [LAW-7] A malformed message changes nothing but a counter.
   if (!decoded.ok) return count(turn, 'message_malformed')
+  const { message, protocol } = decoded.value
+  noteProtocol(turn, from, { protocol })
   // [CLOCK-3] A response would be dated. The peer repeats its message, as after a loss.
-  if (turn.doubt?.isProvisional && decoded.value.kind !== 'offers') return undefined
-  return dispatch(turn, from, decoded.value)
+  if (turn.doubt?.isProvisional && message.kind !== 'offers') return undefined
+  return dispatch(turn, from, message)
 }
 
 function dispatch(turn: Turn, from: SiteName, message: Message): void {

@@ -9,6 +9,7 @@ import { directionOf, issueStatement } from '../../protocol/rules/ledger/ledger.
 import { sealStatement, type Statement } from '../../protocol/rules/ledger/statement.ts'
 import { openHead } from '../../protocol/rules/ledger/tables.ts'
 import { sealAnnouncement } from '../../protocol/rules/market/announce.ts'
+import { protocolNumber } from '../../protocol/rules/market/protocol-number.ts'
 import { assert } from '../harness.ts'
 import {
   carry,
@@ -148,6 +149,7 @@ export function announce(world: World, from: Site, to: Site): void {
       memory_mib: 256,
       walltime_seconds: 60,
       inputs_bytes: 0,
+      protocol: protocolNumber,
       window_ms: 1_000,
     },
     from.identity.signer.statement,

@@ -191,7 +191,9 @@ function rareMessages(sites: readonly Site[]): Message[] {
   return [
     {
       kind: 'reports',
-      reports: [{ tranche: tranche as never, revision: 3, phase: 'staging', tasks: [], staged }],
+      reports: [
+        { tranche: tranche as never, revision: 3, phase: 'staging', tasks: [], staged, drops: 1 },
+      ],
     },
     {
       kind: 'contract_closed',
@@ -279,6 +281,7 @@ function rareMessages(sites: readonly Site[]): Message[] {
       contract: 'ab'.repeat(8) as never,
       tranche: tranche as never,
       job: notes[0] ?? '',
+      restarts: 0,
       number: 100_000_001,
       first_task_number: 100_000_002,
       document: {

@@ -80,6 +80,7 @@ import {
   trancheTasks,
 } from '../../protocol/rules/market/contract.ts'
 import { considerOffer, offerAttributes, sealOffer } from '../../protocol/rules/market/offer.ts'
+import { protocolNumber } from '../../protocol/rules/market/protocol-number.ts'
 import { optionNames, readJobOption } from '../../protocol/scripts/options/option-table.ts'
 import { sbatchOptionNames, treatSbatchOption } from '../../protocol/scripts/slurm/options.ts'
 import { withRoots } from '../protocol/rules/jobs/roots-sample.ts'
@@ -133,10 +134,17 @@ const signed = (corpus: Corpus): Target[] => [
       detailed(read, input)
       if (!read.ok) return
       // Unknown keys are ignored, and are missing from the encoded result.
-      const known = encodeMessage(read.value)
-      requireThat(known.length <= input.length, 'the encoded message is no longer than the input')
+      const known = encodeMessage(read.value.message, read.value.protocol)
+      const stated = input.includes('"protocol":') ? 0 : ',"protocol":1'.length
+      requireThat(
+        known.length <= input.length + stated,
+        'the encoded message is no longer than the input',
+      )
       const again = decodeMessage(known)
-      same(again.ok ? encodeMessage(again.value) : again.refusal.detail, known)
+      same(
+        again.ok ? encodeMessage(again.value.message, again.value.protocol) : again.refusal.detail,
+        known,
+      )
     },
   },
   {
@@ -223,22 +231,30 @@ const market = (corpus: Corpus): Target[] => {
     at: corpus.moments[0]!.nowMs,
     data: offered,
     rentals: { cores: 4, soonest_s: 600, ahead_s: 86_400 },
-    prices: { offset_minutes: 0, rows: [ordinaryRow], for_rows: [rentRow, spareRow] },
+    prices: { offset_minutes: 0, rows: [rentRow, spareRow, ordinaryRow] },
+    machine: { arch: 'x86_64', gpu_models: ['a100', 'h100'], connectivity_out: 1 },
+    software: [{ name: 'gcc', version: '12.2' }],
   })
   return [
     {
       name: 'offers',
       cost: 4,
-      seeds: () => [...of('offer'), sealOffer(dataOffer, two.signer.statement)],
+      seeds: () => [
+        ...of('offer'),
+        ...[protocolNumber, protocolNumber + 1].map((protocol) =>
+          sealOffer({ ...dataOffer, protocol }, two.signer.statement),
+        ),
+      ],
       check(input) {
         const read = considerOffer(input, {
           federation,
           verifierOf: corpus.verifierOf,
-          known: () => undefined,
+          protocol: protocolNumber,
+          knownSequence: () => undefined,
           nowEpochMs: corpus.moments[0]!.nowMs,
         })
         detailed(read, input)
-        if (!read.ok) return
+        if (!read.ok || 'isForeign' in read.value) return
         const attributes = offerAttributes(read.value.offer)
         for (const requirement of requirements) {
           const compiled = compileRequirement(requirement)
@@ -259,8 +275,14 @@ const market = (corpus: Corpus): Target[] => {
     {
       name: 'calls',
       cost: 4,
-      seeds: () => [...of('announce'), sealAnnouncement(dataCall, two.signer.statement)],
-      check: (input) => detailed(readAnnouncement(input, expected), input),
+      seeds: () => [
+        ...of('announce'),
+        ...[protocolNumber, protocolNumber + 1].map((protocol) =>
+          sealAnnouncement({ ...dataCall, protocol }, two.signer.statement),
+        ),
+      ],
+      check: (input) =>
+        detailed(readAnnouncement(input, { ...expected, protocol: protocolNumber }), input),
     },
     {
       name: 'bids',

@@ -53,7 +53,7 @@ async function openPair(ctx: Context, { accepts = true, spoolBytes = 2 ** 30 } =
     for (const tree of trees) await outbox.prepare(receiver, tree)
     const ended = { ...unstartedTask, state: 'ended' } as const
     const tasks = trees.map((tree, task) => ({ ...ended, task, tree }))
-    const reports = [{ tranche, revision, phase: 'running' as const, tasks }]
+    const reports = [{ tranche, revision, phase: 'running' as const, tasks, drops: 1 as const }]
     outbox.send(receiver, { kind: 'reports', reports })
   }
   /** Receives a tree as a site does, and returns the number of chunks that it had to fetch. */
@@ -90,6 +90,7 @@ t(
       contract: '0123456789abcdef' as ContractId,
       tranche,
       job: 'note',
+      restarts: 0,
       document: { salt: '0'.repeat(32), tasks: '0' },
     })
     await eventually(() => frames.length === 2)

@@ -27,7 +27,7 @@ export interface SiteProfile {
   readonly sellsSpare?: boolean
   /** The daemon plans bookings as for the embedded executor: around tasks, and without margins. */
   readonly isEmbedded?: boolean
-  /** [COPY-1] Whose copies the driver accepts. A released site has no gates. */
+  /** [COPY-1] Whose copies the driver accepts. Undefined if it has no gates. */
   readonly gates?: 'all' | 'own' | undefined
   /** The scheduler starts no task for this long. */
   readonly maintenanceMs?: number
@@ -83,6 +83,8 @@ export interface Profile {
   readonly queues?: QueueRules
   /** Native jobs fill the sites, so that tasks get copies. */
   readonly races?: true
+  /** Each site upgrades to the next protocol number during the run. */
+  readonly upgrades?: true
   /** Number of pool accounts at each site. */
   readonly poolAccounts?: number
   /** Number of rentals that users attempt, in addition to `jobs`. */

@@ -18,6 +18,7 @@ import { startRaces } from './actors/races.ts'
 import { interruptibleFor, startRenters } from './actors/rentals.ts'
 import { checkSources } from './actors/sources.ts'
 import { withToken } from './actors/tokens.ts'
+import { startUpgrades } from './actors/upgrades.ts'
 import { drawJob, parentJob } from './actors/users.ts'
 import { checkSpent } from './allowances.ts'
 import { auditExports, type AuditCounts } from './audit/audits.ts'
@@ -95,6 +96,7 @@ export function run(profile: Profile, options: WorldOptions = {}): Run {
     startArchivists(world)
     startLeaving(world)
     startVerbs(world)
+    startUpgrades(world)
     const plan = planFaults({ ...world, log: (text) => world.log(text) })
     world.point = (machine, what) => plan.point(machine, what)
     startHostility(world)

@@ -15,7 +15,7 @@ import {
   type ParsedStatement,
 } from '../../rules/ledger/statement.ts'
 import { councilOf, openHead, policyOf, publicKey } from '../../rules/ledger/tables.ts'
-import { isRetired, outdatedMembers } from '../ledger/credit-limits.ts'
+import { isRetired } from '../ledger/credit-limits.ts'
 import { onStatementRefused } from '../ledger/evidence-search.ts'
 import { quarantine } from '../links/quarantine.ts'
 import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
@@ -133,24 +133,11 @@ export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): 
   if (isRetired(turn.view, event.grant.grantee)) {
     return refused(turn, event.request, 'not_member', `${event.grant.grantee} is retired`)
   }
-  const why = whyNoGrants(turn)
-  if (why !== undefined) return refused(turn, event.request, 'wrong_state', why)
-  issue(turn, event.request, { kind: 'grant', ...event.grant })
-}
-
-/** [GOVERN-9] Older versions reject a log with a grant that the founder's policy does not permit. */
-function whyNoGrants({ view, self }: Turn): string | undefined {
-  if (!policyOf(view).authorities.includes(self.site)) {
-    return `${self.site} is not authorized to grant allocations`
+  if (!policyOf(turn.view).authorities.includes(turn.self.site)) {
+    const why = `${turn.self.site} is not authorized to grant allocations`
+    return refused(turn, event.request, 'wrong_state', why)
   }
-  if (view.get('ledgerPolicy', 'federation')?.authorities.includes(self.site)) return undefined
-  const outdated = outdatedMembers(view)
-  const isTooLate = [...view.entries('grantors')].some(([, { isUsed }]) => isUsed)
-  if (outdated.length === 0 || isTooLate) return undefined
-  return (
-    `the founder has not named ${self.site} as an authority, so it can grant allocations only ` +
-    `after these members have upgraded or are retired: ${outdated.slice(0, 16).join(', ')}`
-  )
+  issue(turn, event.request, { kind: 'grant', ...event.grant })
 }
 
 /**

@@ -7,6 +7,7 @@ import { limits } from '../../base/limits.ts'
 import type { View } from '../../base/tables.ts'
 import { readAnnouncement } from '../../rules/market/announce.ts'
 import { considerOffer } from '../../rules/market/offer.ts'
+import { ownProtocol } from '../../rules/market/protocol-number.ts'
 import { verifierOf } from '../links/directory.ts'
 import type { EventOf } from '../model/events.ts'
 import type { CoreTables, Self } from '../model/tables.ts'
@@ -69,13 +70,18 @@ function judgeCall(view: View<CoreTables>, self: Self, message: GossipMessage): 
   const { from, note } = message
   const verifier = verifierOf(view, from)
   if (!verifier) return { verdict: 'ignore' }
-  const read = readAnnouncement(note, { federation: self.federation, from, verifier })
+  const read = readAnnouncement(note, {
+    federation: self.federation,
+    from,
+    verifier,
+    protocol: ownProtocol(self),
+  })
   return read.ok
     ? { verdict: 'accept', event: { kind: 'callReceived', from, note } }
     : judgeUnreadable(view, self, message)
 }
 
-/** Ignores an authentic but unreadable note without penalty: its author may run a later version. */
+/** Ignores an authentic but unreadable note without penalty: its forwarder may be able to read it. */
 function judgeUnreadable(
   view: View<CoreTables>,
   self: Self,

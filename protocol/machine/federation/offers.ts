@@ -15,11 +15,15 @@ import {
   considerOffer,
   sealOffer,
   type ClusterOffer,
+  type ForeignOffer,
   type OfferContext,
+  type OfferHeader,
   type OfferRefusal,
   type StoredOffer,
 } from '../../rules/market/offer.ts'
+import { offeredFacts } from '../../rules/market/offered-facts.ts'
 import { offeredList, priceEnds, smallTask } from '../../rules/market/prices.ts'
+import { ownProtocol, statedProtocol } from '../../rules/market/protocol-number.ts'
 import { dataAbilities, offeredData } from '../../rules/market/site-data.ts'
 import { offeredFactor, programFactor, queryOfferPrice } from '../host/bidder.ts'
 import { committed, coresLeft, gpusLeft, leftByOthers, memoryLeft } from '../host/capacity.ts'
@@ -28,8 +32,9 @@ import { postedPrices, pricesNow, publicPrices } from '../host/prices.ts'
 import { isDraining } from '../host/refusals.ts'
 import { offeredUnits } from '../host/routing/units.ts'
 import { isCutOff } from '../ledger/credit-limits.ts'
-import { namesOn, rosterOf, verifierOf, type Page } from '../links/directory.ts'
+import { namesOn, offerSequenceOf, rosterOf, verifierOf, type Page } from '../links/directory.ts'
 import { prefetchModules } from '../links/module-lists.ts'
+import { noteProtocol } from '../links/protocols.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isMesh } from '../links/reach.ts'
 import { offeredRoutes, rememberRoutes } from '../links/routes.ts'
@@ -60,7 +65,8 @@ export function offerContext(view: View<CoreTables>, self: Self, nowEpochMs: num
   return {
     federation: self.federation,
     verifierOf: (site) => verifierOf(view, site),
-    known: (site) => view.get('offers', site),
+    protocol: ownProtocol(self),
+    knownSequence: (site) => offerSequenceOf(view, site),
     nowEpochMs,
   }
 }
@@ -110,7 +116,7 @@ function gapBefore({ view, self }: Turn, next: ClusterOffer, pace: Pace): number
   if (!last || pace.loadGapMs === pace.gapMs) return pace.gapMs
   const hasMoreFree =
     next.cores_free > last.cores_free ||
-    (next.cores_idle ?? 0) > (last.cores_idle ?? 0) ||
+    next.cores_idle > last.cores_idle ||
     next.memory_mib_free > last.memory_mib_free ||
     (next.gpus_free ?? 0) > (last.gpus_free ?? 0)
   return hasMoreFree || termsOf(next) !== termsOf(last) ? pace.gapMs : pace.loadGapMs
@@ -177,6 +183,8 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     ...(offersInterruptible({ self }) ? ['interruptible' as const] : []),
   ]
   return {
+    protocol: ownProtocol(self),
+    version: self.version,
     fed: self.federation,
     site: self.site,
     sequence: 1,
@@ -205,8 +213,8 @@ function draftOffer(turn: Turn): ClusterOffer | undefined {
     ...(programFactor(turn) !== undefined && { factor_by_program: 1 }),
     ...offeredRentals(turn, capacity),
     prices: publicPrices(turn),
-    attributes: attributesOf(turn, capacity),
-    ...(resultsMibMax !== undefined && { results_mib_max: resultsMibMax }),
+    ...offeredFacts(attributesOf(turn, capacity)),
+    results_mib_max: resultsMibMax,
     ...(siteAbilities.length > 0 && { abilities: siteAbilities }),
     ...(capacity.data && { data: offeredData(self.data, capacity.data) }),
     ...(capacity.platform && { platform: offeredPlatform(capacity.platform) }),
@@ -237,7 +245,6 @@ function offeredRentals(turn: Turn, capacity: CapacityRecord): Pick<ClusterOffer
       cores,
       soonest_s: soonestSeconds,
       ahead_s: aheadSeconds,
-      assignments: 1,
       ...(bookedCoreHoursMax > 0 && { booked_core_hours_max: bookedCoreHoursMax }),
       ...(always && {
         cores_per_task_max: always.cores_per_task_max,
@@ -274,9 +281,7 @@ function withQueues(own: LocalCapacity, { queues = [] }: CapacityRecord): LocalC
   }
 }
 
-/**
- * [GUEST-4] Returns the capacity available to guest jobs, in fields that older versions understand.
- */
+/** [GUEST-4] Returns the capacity available to guest jobs. */
 function guestCapacity(
   turn: Turn,
   capacity: CapacityRecord,
@@ -348,8 +353,8 @@ function isWithin(one: LargestTask, other: LargestTask): boolean {
 function attributesOf(
   turn: Turn,
   { more, data, platform }: CapacityRecord,
-): ClusterOffer['attributes'] {
-  // The capacity is still advertised, so that homes of any version call and receive the reason.
+): Map<string, string | number> {
+  // The capacity is still advertised, so that homes call and receive the reason.
   const closed = turn.self.accounts?.ownSites?.length
     ? [{ name: 'no_guests', value: 'personal site' }]
     : whyUnisolated(turn, 'guest') === undefined
@@ -360,13 +365,12 @@ function attributesOf(
     value: version,
   }))
   const attributes = [...closed, ...software, ...(more?.attributes ?? []), ...turn.self.attributes]
-  const byName = new Map(attributes.map((one) => [one.name, one]))
+  const byName = new Map(attributes.map((one) => [one.name, one.value]))
   for (const one of platform?.software ?? []) {
-    if (byName.size < limits.attributesPerOffer && !byName.has(one.name)) byName.set(one.name, one)
+    if (byName.size < limits.attributesPerOffer && !byName.has(one.name))
+      byName.set(one.name, one.value)
   }
-  return [...byName.values()].map(({ name, value }) =>
-    typeof value === 'string' ? { kind: 'text', name, value } : { kind: 'number', name, value },
-  )
+  return byName
 }
 
 /** Stores an offer if it is authentic and newer, and otherwise increments a counter. */
@@ -380,20 +384,21 @@ export function storeOffer(turn: Turn, note: string): void {
  * Like `storeOffer`, but for an offer that is already verified, as gossip is before it is
  * forwarded. Offers are not persisted.
  */
-export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): void {
+export function storeVerifiedOffer(turn: Turn, cached: StoredOffer | ForeignOffer): void {
   const { offer } = cached
   const known = turn.view.get('offers', offer.site)
-  if (known && known.offer.sequence >= offer.sequence) {
+  if ((offerSequenceOf(turn.view, offer.site) ?? 0) >= offer.sequence) {
     const reason: OfferRefusal['reason'] = 'not_newer'
     return count(turn, `offer_${reason}`)
   }
+  const { version, sequence } = offer
+  noteProtocol(turn, offer.site, { protocol: statedProtocol(offer), version, sequence })
   const isSecondhand = offer.site !== turn.self.site && !turn.view.get('links', offer.site)
   // Other members may still relay the offers of a site whose capacity this one cannot use.
-  if (!isCutOff(turn.view, offer.site)) {
+  if (!('isForeign' in cached) && !isCutOff(turn.view, offer.site)) {
     turn.view.put('offers', offer.site, isSecondhand ? { ...cached, isSecondhand } : cached)
     prefetchModules(turn, offer.site)
   }
-  noteVersion(turn, offer)
   const moved = !known || known.offer.addresses.join() !== offer.addresses.join()
   if (moved && offer.site !== turn.self.site) rememberAddresses(turn, offer)
   if (offer.site !== turn.self.site && rememberRoutes(turn, offer)) {
@@ -401,14 +406,7 @@ export function storeVerifiedOffer(turn: Turn, cached: StoredOffer): void {
   }
 }
 
-/** [GOVERN-9] The versions that know decisions are those whose offers have `units`. */
-function noteVersion({ view, now }: Turn, { site, units }: ClusterOffer): void {
-  const isNoted = view.get('outdated', site) !== undefined
-  if (units && isNoted) view.remove('outdated', site)
-  else if (!units && !isNoted) view.put('outdated', site, now)
-}
-
-function rememberAddresses(turn: Turn, offer: ClusterOffer): void {
+function rememberAddresses(turn: Turn, offer: OfferHeader): void {
   const member = turn.view.get('members', offer.site)
   // Joining sites receive these addresses and reject malformed ones.
   const addresses = readAddresses(offer.addresses)

@@ -295,10 +295,11 @@ function callByGossip(turn: Turn, key: string, auction: Auction): boolean {
   const document = documentOf(turn, job.id)
   // Every member reads a gossiped call, which may name the user and the project.
   if (!isExportAllowed(turn, document, '*')) return false
-  const { place, data, may_submit: maySubmit } = document
-  // [ANNOUNCE-13] COMPAT Released sites treat a call with these requirements as malformed gossip.
-  if (place === 'home' || data || maySubmit || job.rental) return false
-  const others = [...view.entries('offers')].some(([site]) => site !== self.site)
+  // A call names the origins of the job's data, and a rental needs the offers' clocks [RENT-10].
+  if (document.place === 'home' || document.data || job.rental) return false
+  const others = [...view.entries('offers'), ...view.entries('otherProtocols')].some(
+    ([site]) => site !== self.site,
+  )
   const kinds = Object.values(auction.entries).map((entry) => entry.kind)
   const unanswered =
     kinds.includes('asked') && kinds.every((kind) => kind === 'asked' || kind === 'unfit')

@@ -19,15 +19,16 @@ import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
 import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
-import { gapAdvice, hostGapOf, type HostGap } from '../../rules/market/host-versions.ts'
+import { gapAdvice, recordGapOf } from '../../rules/market/host-gaps.ts'
 import { isBuyerOnly, offerResources, pricesOf } from '../../rules/market/offer.ts'
 import { isCutOff, remainingPeers } from '../ledger/credit-limits.ts'
 import { isFrozen } from '../ledger/evidence.ts'
+import { protocolGaps, type ProtocolGap } from '../links/protocols.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
 import { documentOf, grantFor } from './records.ts'
-import { candidateOf } from './shortlist.ts'
+import { candidateOf, isAllowed } from './shortlist.ts'
 import { allowanceObstacle, fullAllowance } from './users/allowances.ts'
 import { budgetName, tokenLimit } from './users/token-budgets.ts'
 import { isBudgetFinal } from './users/tokens.ts'
@@ -122,16 +123,17 @@ function nearestMiss(
     : compiled(document.requirements)
   const misses: Miss[] = []
   const unknown: string[] = []
+  const gaps = protocolGaps(turn).filter(({ site }) => allowed.includes(site))
   for (const site of allowed) {
+    if (view.get('otherProtocols', site)) continue
     const cached = view.get('offers', site)
     if (!cached || cached.expiresEpochMs <= now || cached.offer.cores_total === 0)
       unknown.push(site)
     else if (!isFrozen(view, cached.offer.site)) {
       const candidate = candidateOf(turn, document, cached)
       const miss =
-        gapMiss('outdated', document, candidate) ??
         unsuitable(document, requirement, candidate) ??
-        gapMiss('no_record', document, candidate) ??
+        unrecorded(document, candidate) ??
         tooSmall(document, candidate) ??
         unaffordable(turn, document, job, candidate)
       if (!miss) return undefined
@@ -140,10 +142,11 @@ function nearestMiss(
   }
   const rank = ({ reason }: Miss): number => nearness.indexOf(reason)
   const [nearest] = misses.toSorted((a, b) => rank(b) - rank(a) || Number(b.merit - a.merit))
-  if (!nearest) return undefined
+  const [gap] = gaps
+  if (!nearest) return gap && upgradeObstacle(gap)
   const alike = misses.filter(({ reason }) => reason === nearest.reason)
   const obstacle = nearest.explain(
-    alike.length < misses.length
+    alike.length < misses.length || gap
       ? 'otherwise suitable site'
       : placed.length < members.size
         ? 'allowed site'
@@ -155,8 +158,22 @@ function nearestMiss(
       ? ''
       : ` (no current offer from ${unknown.length === 1 ? unknown[0] : `${unknown.length} sites`})`
   return {
-    obstacle: { ...obstacle, detail: clip(obstacle.detail, 300) + rest },
+    obstacle: {
+      ...obstacle,
+      detail: clip(obstacle.detail, 300) + rest + (gap ? `; ${gap.detail}` : ''),
+    },
     cause: nearest.cause,
+  }
+}
+
+function upgradeObstacle({ detail }: ProtocolGap): ReturnType<typeof nearestMiss> {
+  return {
+    obstacle: {
+      reason: 'ability',
+      detail: `needs a site with the same protocol number (${detail})`,
+      advice: gapAdvice({ reason: 'outdated' }),
+    },
+    cause: { code: 'host_ability', subject: 'protocol' },
   }
 }
 
@@ -215,13 +232,6 @@ function leastCapAbove(turn: Turn, document: ConstrainedJob, limit: bigint): big
   return least
 }
 
-export function isAllowed({ self }: Turn, { sites, place }: ConstrainedJob, site: string): boolean {
-  return (
-    (sites.length === 0 || sites.some((one) => one === site)) &&
-    place !== (site === self.site ? 'remote' : 'home')
-  )
-}
-
 /** [BUY-1] A site without a known offer may run jobs. */
 function runsJobs({ self, view }: Turn, site: string): boolean {
   return !isBuyerOnly(site === self.site ? self : view.get('offers', site)?.offer)
@@ -253,23 +263,17 @@ function isMet(requirement: Requirement | undefined, { attributes }: Candidate):
 }
 
 /** [ANNOUNCE-21] Only the site's administrator can fix this. */
-function gapMiss(
-  kind: HostGap['reason'],
-  job: ConstrainedJob,
-  candidate: Candidate,
-): Miss | undefined {
-  const gap = candidate.mayGo && !candidate.own && hostGapOf({ ...candidate, job })
-  if (!gap || gap.reason !== kind) return undefined
-  const { site, abilities = [] } = candidate.offer
-  const isAble = needsOf(job)?.abilities.every((one) => abilities.includes(one)) ?? true
-  const reason = isAble ? 'requirements' : 'ability'
+function unrecorded(job: ConstrainedJob, candidate: Candidate): Miss | undefined {
+  const gap = !candidate.own && recordGapOf(job, candidate.offer)
+  if (!gap) return undefined
+  const reason = 'requirements'
   const explain: Miss['explain'] = (sites) => ({
     reason,
-    detail: `needs a feature that no ${sites} has (${site} ${gap.predicate})`,
-    advice: gapAdvice(gap, site),
+    detail: `needs a feature that no ${sites} has (${gap.detail})`,
+    advice: gapAdvice(gap),
   })
-  const subject = gap.neededVersion ? `gridnode-${gap.neededVersion}` : 'recorder'
-  return { reason, merit: 0n, candidate, explain, cause: { code: 'host_ability', subject } }
+  const cause = { code: 'host_ability', subject: 'recorder' } as const
+  return { reason, merit: 0n, candidate, explain, cause }
 }
 
 /** Checks for mismatches that a smaller request would not fix. */

@@ -309,11 +309,18 @@ export function isOver(task: HomeTask): boolean {
   return task.state === 'done' || task.state === 'failed' || task.state === 'cancelled'
 }
 
-/** Runs at the end of a step. Accused sites receive no new tasks; running tasks continue. */
-export function closeContractsWithAccused(turn: Turn): void {
-  if (turn.accused.size === 0) return
+/**
+ * Runs at the end of a step. Accused sites and those with another protocol number receive no new
+ * tasks; running tasks continue.
+ */
+export function closeBarredContracts(turn: Turn): void {
+  const barred = new Set<string>(turn.accused)
+  for (const [site, before, after] of turn.view.changes('otherProtocols')) {
+    if (after && !before) barred.add(site)
+  }
+  if (barred.size === 0) return
   for (const [, contract] of Array.from(turn.view.entries('homeContracts'))) {
-    if (!turn.accused.has(contract.host) || !contract.open) continue
+    if (!barred.has(contract.host) || !contract.open) continue
     closeContract(turn, contract)
     turn.toPlace.add(contract.job)
   }

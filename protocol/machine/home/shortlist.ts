@@ -31,8 +31,10 @@ import {
   type StoredOffer,
 } from '../../rules/market/offer.ts'
 import { pricedTask } from '../../rules/market/prices.ts'
+import { ownProtocol } from '../../rules/market/protocol-number.ts'
 import { freeSlots, sitesToFill } from '../../rules/market/round-width.ts'
 import { requestModules } from '../links/module-lists.ts'
+import { protocolGaps } from '../links/protocols.ts'
 import { mayBeReachable } from '../links/reach.ts'
 import { whyNoWorkWith } from '../links/readiness.ts'
 import { whyNotLinked } from '../links/routes.ts'
@@ -62,48 +64,25 @@ export function callsFor(
   auctionRequest: AuctionRequest,
   auction: Pick<Auction, 'id' | 'entries'>,
 ): Calls {
-  const call = callFor(turn, auctionRequest, auction)
   const { interruptible, as_owner: asOwner } = auctionRequest.document
-  const { gpuModel } = pricedTask(turn.self.site, auctionRequest.document)
-  const model = gpuModel !== undefined && { gpu_model: gpuModel }
+  const own = asOwner?.in_place ? { ...auctionRequest, inputsBytes: 0 } : auctionRequest
   return {
-    call,
-    ...(model && {
-      modelCall: callFor(turn, auctionRequest, auction, {
-        ...model,
-        ...(interruptible === 1 && { interruptible }),
-      }),
-    }),
-    ...(interruptible === 1 && {
-      interruptibleCall: callFor(turn, auctionRequest, auction, { interruptible: 1 }),
-    }),
-    ...(asOwner?.in_place && {
-      ownCall: callFor(turn, { ...auctionRequest, inputsBytes: 0 }, auction, {
-        ...model,
-        isOwn: true,
-      }),
+    call: callFor(turn, auctionRequest, auction),
+    ...((asOwner?.in_place || interruptible === 1) && {
+      ownCall: callFor(turn, own, auction, { isOwn: true }),
     }),
   }
 }
 
-/** [SPARE-1] Sites without the ability may reject a call that has the key `interruptible`. */
-export function callTo({ view, self }: Turn, site: SiteName, calls: Calls): string {
-  const { call, interruptibleCall, modelCall, ownCall } = calls
-  const isPlain = interruptibleCall === undefined
-  if (site === self.site) return ownCall ?? (isPlain ? modelCall : undefined) ?? call
-  const offer = view.get('offers', site)?.offer
-  if (!isPlain && !offer?.abilities?.includes('interruptible')) return call
-  return (offer?.units && modelCall) ?? interruptibleCall ?? call
+export function callTo({ self }: Turn, site: SiteName, { call, ownCall }: Calls): string {
+  return (site === self.site ? ownCall : undefined) ?? call
 }
 
 export function callFor(
   turn: Turn,
   { document, tasks, inputsBytes }: AuctionRequest,
   auction: Pick<Auction, 'id' | 'entries'>,
-  {
-    isOwn,
-    ...more
-  }: { readonly interruptible?: 1; readonly gpu_model?: string; readonly isOwn?: true } = {},
+  { isOwn = false } = {},
 ): string {
   const grant = grantFor(turn, document)?.sid
   // Inherited sources may add origins beyond the limit of a call. The shortlist has checked all.
@@ -111,9 +90,14 @@ export function callFor(
     ...document.data,
     origins: document.data.origins.slice(0, originsMax),
   }
-  const needs = needsOf({ ...document, ...(data && { data }) }, isOwn)
+  const needs = needsOf(
+    { ...document, ...(data && { data }) },
+    isOwn && !!document.as_owner?.in_place,
+  )
+  const { gpuModel } = pricedTask(turn.self.site, document)
   return sealAnnouncement(
     {
+      protocol: ownProtocol(turn.self),
       fed: turn.self.federation,
       auction: auction.id,
       home: turn.self.site,
@@ -129,7 +113,9 @@ export function callFor(
       }),
       ...(grant !== undefined && { grant }),
       ...(document.rental && { start_ms: document.rental.start_ms }),
-      ...more,
+      ...(gpuModel !== undefined && { gpu_model: gpuModel }),
+      // [SPARE-1] A site does not preempt its own jobs.
+      ...(document.interruptible === 1 && !isOwn && { interruptible: 1 }),
       window_ms: turn.self.market.windowMs,
     },
     turn.self.signer.statement,
@@ -230,7 +216,7 @@ type Judged = { readonly site: SiteName; readonly awaitsModules?: boolean } & (
   | { readonly why?: undefined; readonly candidate: Candidate }
 )
 
-/** Yields every site with a valid offer, as a candidate or with the reason it is ineligible. */
+/** Yields every site with a valid offer or another protocol number, as a candidate or with the reason it is ineligible. */
 export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Judged> {
   const judge = siteJudge(turn, auctionRequest)
   const taken = new Set(auctionRequest.taken)
@@ -239,6 +225,18 @@ export function* judged(turn: Turn, auctionRequest: AuctionRequest): Iterable<Ju
     const verdict = judge(cached)
     if (verdict) yield verdict
   }
+  for (const { site, detail } of protocolGaps(turn)) {
+    if (!taken.has(site) && isAllowed(turn, auctionRequest.document, site)) {
+      yield { site, why: { reason: 'ability', detail } }
+    }
+  }
+}
+
+export function isAllowed({ self }: Turn, { sites, place }: JobDocument, site: string): boolean {
+  return (
+    (sites.length === 0 || sites.some((one) => one === site)) &&
+    place !== (site === self.site ? 'remote' : 'home')
+  )
 }
 
 /** Returns a function that judges one site. It returns undefined for a site that is not listed. */

@@ -132,7 +132,7 @@ export function commitCopy(
 }
 
 function mayCommit(turn: Turn, job: Job, { host, sid }: HomeContract): boolean {
-  if (outboxFull(turn, host)) return false
+  if (outboxFull(turn, host) || turn.view.get('otherProtocols', host)) return false
   return (sid === '' || whyNoWorkWith(turn, host) === undefined) && !awaitsReportOf(turn, job, host)
 }
 

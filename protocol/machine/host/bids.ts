@@ -11,7 +11,12 @@ import { creditLimit, exposure } from '../../rules/ledger/ledger.ts'
 import { freeOf, policyOf } from '../../rules/ledger/tables.ts'
 import { capFor } from '../../rules/ledger/tariff.ts'
 import { perRequestedCore } from '../../rules/market/allocation-unit.ts'
-import { calledTask, readAnnouncement, type Announcement } from '../../rules/market/announce.ts'
+import {
+  calledTask,
+  readAnnouncement,
+  type Announcement,
+  type ForeignCall,
+} from '../../rules/market/announce.ts'
 import {
   considerAnnouncement,
   sealBidResponse,
@@ -22,6 +27,7 @@ import {
 } from '../../rules/market/bid.ts'
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import { isBuyerOnly } from '../../rules/market/offer.ts'
+import { ownProtocol, statedProtocol, upgradeText } from '../../rules/market/protocol-number.ts'
 import { unknownWaitSeconds } from '../../rules/market/queue-wait.ts'
 import { spaceFor } from '../../rules/market/site-data.ts'
 import { isFrozen } from '../ledger/evidence.ts'
@@ -69,13 +75,21 @@ export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'annou
   // [BUY-1] Only a call by gossip reaches such a site.
   if (isBuyerOnly(turn.self)) return undefined
   const verifier = verifierOf(turn.view, from)
-  const { federation } = turn.self
-  const read = verifier && readAnnouncement(message.note, { federation, from, verifier })
+  const [{ federation }, protocol] = [turn.self, ownProtocol(turn.self)]
+  const read = verifier && readAnnouncement(message.note, { federation, from, verifier, protocol })
   if (!read?.ok) return count(turn, 'announce_malformed')
   const call = read.value
+  if ('isForeign' in call) return refuseForeignCall(turn, call)
   const isReserved =
     call.start_ms !== undefined && needsCalendar(turn, priceForTask(turn, calledTask(call)).row)
   return isReserved && awaitCalendar(turn, call) ? undefined : respond(turn, call)
+}
+
+/** [VERSION-3] A home of any number can read this refusal, and shows it to the job's owner. */
+function refuseForeignCall(turn: Turn, call: ForeignCall): void {
+  const own = { site: turn.self.site, protocol: ownProtocol(turn.self) }
+  const detail = upgradeText(own, { site: call.home, protocol: statedProtocol(call) })
+  sendRefusal(turn, call, { reason: 'draining', detail })
 }
 
 /** [RENT-16] Responds to the calls that waited for the calendar, even if it has not arrived. */
@@ -148,8 +162,7 @@ function consider(
     (startMs === undefined ? loadFactor(turn, price.rates.factor_permille_max, row.queue) : 1_000)
   // Tariffs that depend on the size and those of program-selected rows are published with the bid.
   const mayPost =
-    (needsOwnTariff({ ...calledTask(call), allocated }) || chosen !== undefined) &&
-    call.home !== turn.self.site
+    (needsOwnTariff(calledTask(call)) || chosen !== undefined) && call.home !== turn.self.site
   if (price.sid === undefined && !mayPost) return refuse(noPrices)
   const account = accountOf(turn, call.home, call.owner, startMs)
   // A rental is submitted into a reservation, which has limits of its own.
@@ -277,7 +290,7 @@ function bid(
     ...(room.nextMs !== undefined && { next_ms: room.nextMs }),
     ...(room.limit !== undefined && { limit: clip(room.limit, 500) }),
     ...(noticeSeconds !== undefined && { notice_s: noticeSeconds }),
-    ...(allocated && allocated.rateFactor === undefined && { allocated }),
+    ...(allocated && { allocated }),
   }
   const note = sealBidResponse(response, self.signer.statement)
   const expiresEpochMs = now + self.market.bidValidSeconds * 1000
@@ -343,8 +356,18 @@ const noResponse = {
 function refuseCall(
   turn: Turn,
   call: Announcement,
-  { nextMs, ...refusal }: CallRefusal,
+  refusal: CallRefusal,
   decided: Pick<AnsweredCall, 'by' | 'trouble' | 'row'>,
+): void {
+  const { reason, detail } = refusal
+  noteCall(turn, call, { ...decided, outcome: { kind: 'refused', reason, detail } })
+  sendRefusal(turn, call, refusal)
+}
+
+function sendRefusal(
+  turn: Turn,
+  call: Pick<Announcement, 'home' | 'auction'>,
+  { nextMs, ...refusal }: CallRefusal,
 ): void {
   const { self } = turn
   const { auction } = call
@@ -352,7 +375,6 @@ function refuseCall(
   const body = { ...head, ...refusal, ...(nextMs !== undefined && { next_ms: nextMs }) }
   const note = sealBidResponse({ kind: 'refusal', ...body }, self.signer.statement)
   count(turn, `call_refused_${refusal.reason}`)
-  noteCall(turn, call, { ...decided, outcome: { kind: 'refused', ...refusal } })
   send(turn, call.home, { kind: 'answer', note, tariff: '' })
 }
 

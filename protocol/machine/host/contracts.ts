@@ -51,7 +51,8 @@ export function onContractOffer(
   const mine = turn.view.get('openBids', openBidKey(home, terms.auction))
   const why = disagreement(terms, mine, turn.now)
   const known = turn.view.get('hostContracts', contractIdOf(logged.sid))
-  if (why !== undefined || !mine || known) return count(turn, 'contract_not_agreed')
+  const isForeign = turn.view.get('otherProtocols', home) !== undefined
+  if (why !== undefined || !mine || known || isForeign) return count(turn, 'contract_not_agreed')
   const agreed = issue(turn, {
     kind: 'contract',
     to: home,
@@ -161,6 +162,8 @@ function whyDeclined(
     return 'bid_expired'
   }
   if (isFrozen(turn.view, hold.from)) return 'frozen'
+  // [VERSION-4] The contract dates from before an upgrade.
+  if (turn.view.get('otherProtocols', hold.from)) return 'contract_closed'
   if (isRetired(turn.view, hold.from) || whyBlocked(turn, hold.from)) return 'credit'
   const headroom = hold.grant === '' ? undefined : authorityHeadroom(turn, hold.grant)
   if (headroom && hold.amount > headroom.left) return 'credit'

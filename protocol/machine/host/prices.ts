@@ -6,14 +6,14 @@
 
 import type { Sid, SiteName } from '../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../base/outcome.ts'
-import { clampMicrocredits, formatDuration, hourMs, zeroMicrocredits } from '../../base/units.ts'
+import { formatDuration, hourMs, zeroMicrocredits } from '../../base/units.ts'
 import type { GpuTerms } from '../../rules/ledger/billing-references.ts'
 import { issueStatement } from '../../rules/ledger/ledger.ts'
 import type { TariffFields } from '../../rules/ledger/statement.ts'
 import type { KnownTariff } from '../../rules/ledger/tables.ts'
+import type { Allocated } from '../../rules/market/allocation-unit.ts'
 import { calledTask, type Announcement } from '../../rules/market/announce.ts'
 import type { BidRefusalReason } from '../../rules/market/bid.ts'
-import type { HostAllocated } from '../../rules/market/contract.ts'
 import {
   bytesPerTaskOf,
   defaultRowName,
@@ -49,7 +49,7 @@ export interface TaskPrice {
   /** The tariff in the local ledger with these rates. Absent if there is none yet. */
   readonly sid?: Sid
   /** [UNIT-1] Absent if the tasks get the cores that they request. */
-  readonly allocated?: HostAllocated
+  readonly allocated?: Allocated
 }
 
 type HostTask = PricedTask & Pick<TaskPrice, 'allocated'>
@@ -125,14 +125,8 @@ export function priceForCall(
 }
 
 /** [PRICE-3] Returns whether the rates depend on the task's size, and are published on demand. */
-export function needsOwnTariff({
-  gpus,
-  allocated,
-}: {
-  readonly gpus: number
-  readonly allocated?: HostAllocated | undefined
-}): boolean {
-  return gpus > 0 || (allocated?.rateFactor ?? 1) > 1
+export function needsOwnTariff({ gpus }: Pick<PricedTask, 'gpus'>): boolean {
+  return gpus > 0
 }
 
 /** Returns the default row. A local rental also needs the dedicated queue, if there is one. */
@@ -149,10 +143,9 @@ export function isDedicated(row: HostPriceRow): row is HostPriceRow & { readonly
 
 function unitPrices(row: PriceRow, task: HostTask): Omit<GpuTerms, 'contract'> {
   const { gpus, allocated } = task
-  const core_hour = clampMicrocredits(row.core_hour * BigInt(allocated?.rateFactor ?? 1))
   // The price of the GPUs is spread over the cores that are metered.
-  const cores = allocated && allocated.rateFactor === undefined ? allocated.cores : task.cores
-  return { gpus, cores, core_hour, gpu_hour: row.gpu_hour }
+  const cores = allocated?.cores ?? task.cores
+  return { gpus, cores, core_hour: row.core_hour, gpu_hour: row.gpu_hour }
 }
 
 /** Returns the list prices behind the rate of a contract with GPUs. */

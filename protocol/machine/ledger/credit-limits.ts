@@ -2,7 +2,7 @@
 // of its current limit. The ledger does not record whether a limit came from the configuration or
 // from an operator.
 
-import { compareBytes, type SiteName } from '../../base/ids.ts'
+import { type SiteName } from '../../base/ids.ts'
 import { zeroMicrocredits, type Microcredits } from '../../base/units.ts'
 import { councilOf } from '../../rules/ledger/tables.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -47,13 +47,6 @@ export function remainingPeers(
 export function isDistrusted(view: Reader, site: SiteName): boolean {
   const sanction = view.get('blocked', site) ?? view.get('ledgerFrozen', site)
   return sanction !== undefined || isRetired(view, site) || needsApproval(view, site)
-}
-
-/** [GOVERN-9] Returns the members in good standing whose version does not know decisions. */
-export function outdatedMembers(view: Pick<Turn['view'], 'get' | 'entries'>): SiteName[] {
-  return Array.from(view.entries('outdated'), ([site]) => site as SiteName)
-    .filter((site) => !view.get('departed', site) && !needsApproval(view, site))
-    .sort(compareBytes)
 }
 
 export function configuredLimit({ self }: Turn, site: SiteName): Microcredits {
@@ -107,4 +100,8 @@ function sourceOf(turn: Turn, site: SiteName): Source {
 
 function grantedTo({ view, self }: Turn, site: SiteName): Microcredits | undefined {
   return view.get('ledgerCredits', `${self.site}>${site}`)?.limit
+}
+
+export function outdatedMembers(view: Pick<Turn['view'], 'entries'>): SiteName[] {
+  return Array.from(view.entries('otherProtocols'), ([site]) => site as SiteName)
 }

@@ -30,7 +30,7 @@ export function noteFinalUsage(
   if (self.usageRecords !== true || !terms) return
   const tranche = view.get('hostTranches', trancheIdOf(hold.sid))
   const { gpus, allocated } = view.get('hostContracts', contractIdOf(hold.contract)) ?? {}
-  const cores = allocated && allocated.rateFactor === undefined ? allocated.cores : terms.cores
+  const cores = allocated?.cores ?? terms.cores
   queueNotice(turn, `usage/${claim.sid}`, {
     kind: 'usage',
     epochMs: now,

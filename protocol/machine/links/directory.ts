@@ -92,14 +92,19 @@ export function pageOf(view: View<CoreTables>, number: number): Page {
   }
 }
 
+/** Returns the sequence number of the site's latest known offer, whatever its protocol number. */
+export function offerSequenceOf(view: View<CoreTables>, site: SiteName): number | undefined {
+  return view.get('offers', site)?.offer.sequence ?? view.get('otherProtocols', site)?.sequence
+}
+
 /** Returns the sequence numbers of the cached offers, sorted by site. */
 export function offerSummary(
   view: View<CoreTables>,
   page: Page,
 ): { site: SiteName; sequence: number }[] {
   return namesOn(view, page).flatMap((site) => {
-    const cached = view.get('offers', site)
-    return cached ? [{ site, sequence: cached.offer.sequence }] : []
+    const sequence = offerSequenceOf(view, site)
+    return sequence === undefined ? [] : [{ site, sequence }]
   })
 }
 

@@ -3,7 +3,7 @@
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { compareBytes, type SiteName } from '../../base/ids.ts'
-import { viaMax, type ClusterOffer } from '../../rules/market/offer.ts'
+import { viaMax, type ClusterOffer, type OfferHeader } from '../../rules/market/offer.ts'
 import type { MemberRecord, MemberRoutes } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 import { rosterOf } from './directory.ts'
@@ -18,7 +18,7 @@ export function offeredRoutes({ view, self }: Turn): Pick<ClusterOffer, 'url' | 
 }
 
 /** Stores the routes of another site's offer. Returns true if they have changed. */
-export function rememberRoutes(turn: Turn, { site, url = '', relay, via }: ClusterOffer): boolean {
+export function rememberRoutes(turn: Turn, { site, url = '', relay, via }: OfferHeader): boolean {
   const wasRelay = turn.view.get('members', site)?.relay === true
   const routes = { url: urlPattern.test(url) ? url : '', relay: relay === 1, via: via ?? [] }
   if (!storeRoutes(turn, site, routes)) return false

@@ -17,7 +17,7 @@ import type { FederationPolicy, GrantFields } from '../../rules/ledger/statement
 import type { QueueCalendar } from '../../rules/market/calendar.ts'
 import type { JobPieces } from '../../rules/market/locality/pieces.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
-import type { StoredOffer } from '../../rules/market/offer.ts'
+import type { ForeignOffer, StoredOffer } from '../../rules/market/offer.ts'
 import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
 import type { HomeFileEvent } from './home-file-events.ts'
@@ -129,7 +129,7 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
   /** A connection requested by the `reach` effect has failed. */
   | { readonly kind: 'peerNotReached'; readonly site: SiteName }
   /** An offer was received by gossip and accepted by the topic's validator. */
-  | { readonly kind: 'offerReceived'; readonly kept: StoredOffer }
+  | { readonly kind: 'offerReceived'; readonly kept: StoredOffer | ForeignOffer }
   /** A call for bids from `from` was received by gossip and accepted by the topic's validator. */
   | { readonly kind: 'callReceived'; readonly from: SiteName; readonly note: string }
   | { readonly kind: 'capacityObserved'; readonly capacity: CapacityRecord }

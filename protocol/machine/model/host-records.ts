@@ -6,14 +6,9 @@ import type { Microcredits } from '../../base/units.ts'
 import type { Peer } from '../../rules/jobs/peers.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
 import type { AsOwner } from '../../rules/jobs/users/as-owner.ts'
+import type { Allocated } from '../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
-import type {
-  CalledSize,
-  ChosenAccount,
-  HostAllocated,
-  InputTree,
-  Ran,
-} from '../../rules/market/contract.ts'
+import type { CalledSize, ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
 import type { LostWork } from '../../rules/market/lost-work.ts'
 
@@ -25,7 +20,7 @@ export interface HostContract {
   readonly memoryMib: number
   readonly walltimeSeconds: number
   /** [UNIT-1] Absent if the tasks get the cores that they request. */
-  readonly allocated?: HostAllocated
+  readonly allocated?: Allocated
   /** GPUs per task; absent if none. */
   readonly gpus?: number
   /** [PRICE-10] The GPU model of the call, if the price depends on it. */

@@ -6,13 +6,14 @@
 import { jobNumberMax } from '../../base/decimal-id.ts'
 import { decode, encode, type Malformed } from '../../base/encoding.ts'
 import { limits } from '../../base/limits.ts'
-import type { Outcome } from '../../base/outcome.ts'
+import { ok, type Outcome } from '../../base/outcome.ts'
 import {
   contractId,
   hash,
   hex,
   integer,
   list,
+  literal,
   oneOf,
   opened,
   openRecord,
@@ -39,6 +40,11 @@ import { renewalsMax } from '../../rules/ledger/membership.ts'
 import { ballotShape } from '../../rules/ledger/motion.ts'
 import { trancheDocumentShape } from '../../rules/market/contract.ts'
 import { stagedShape } from '../../rules/market/locality/staged.ts'
+import {
+  protocolField,
+  protocolNumber,
+  statedProtocol,
+} from '../../rules/market/protocol-number.ts'
 import { commandsOpenMax } from './control-records.ts'
 
 const note = text({ bytesMax: limits.statementBytes })
@@ -65,8 +71,8 @@ export const reportShape = openRecord({
   tasks: list(sentReportShape, { max: limits.tasksPerTranche }),
   /** Present if the progress has changed since the last acknowledgment. */
   staged: optional(stagedShape),
-  /** [ADOPT-6] 1: the host honors `dropped` in an acknowledgment. */
-  drops: optional(integer({ min: 0, max: 1 })),
+  /** [ADOPT-6] The host honors `dropped` in an acknowledgment. A constant, which [VERSION-4] retains. */
+  drops: literal(1),
 })
 
 export const ackShape = openRecord({
@@ -203,11 +209,8 @@ export const messageShape = union('kind', {
     tranche: trancheId(),
     job: text({ bytesMax: jobNoteBytesMax }),
     document: trancheDocumentShape,
-    /**
-     * How often the tranche's task was requeued with its files; 0 for a first run. If absent, the
-     * home accepts neither checkpoints nor file attributes.
-     */
-    restarts: optional(integer({ min: 0, max: limits.taskRestarts })),
+    /** How often the tranche's task was requeued with its files; 0 for a first run. */
+    restarts: integer({ min: 0, max: limits.taskRestarts }),
     /** [RUN-14] The files that a requeued, stopped or lost task returns as its checkpoint. */
     checkpoint: optional(checkpointPatternsShape),
     /** [CHILD-2] 1: the tasks may submit jobs, so the host requests a token for them. */
@@ -342,11 +345,22 @@ export type MessageOf<K extends Message['kind']> = Extract<Message, { kind: K }>
 export type Report = Shaped<typeof reportShape>
 export type Ack = Shaped<typeof ackShape>
 
-export function encodeMessage(message: Message): string {
-  return encode(unshape(message))
+const senderShape = openRecord({ protocol: protocolField })
+
+/** [VERSION-2] Every message states the protocol number of its sender. */
+export function encodeMessage(message: Message, protocol = protocolNumber): string {
+  return encode(unshape({ ...message, protocol }))
 }
 
-export function decodeMessage(encoded: string): Outcome<Message, Malformed> {
+export function decodeMessage(
+  encoded: string,
+): Outcome<{ readonly message: Message; readonly protocol: number }, Malformed> {
   const value = decode(encoded, { bytesMax: limits.messageBytes })
-  return value.ok ? shaped(messageShape, value.value) : value
+  if (!value.ok) return value
+  const sender = shaped(senderShape, value.value)
+  if (!sender.ok) return sender
+  const message = shaped(messageShape, value.value)
+  return message.ok
+    ? ok({ message: message.value, protocol: statedProtocol(sender.value) })
+    : message
 }

@@ -14,11 +14,7 @@ import type { Auction } from './home-records.ts'
 /** The signed calls of one round. */
 export interface Calls {
   readonly call: string
-  /** [SPARE-1] For an interruptible job: the call to sites that have the ability. */
-  readonly interruptibleCall?: string
-  /** [PRICE-10] For a job that requires a GPU model: the call to sites whose offer has `units`. */
-  readonly modelCall?: string
-  /** [OWNER-2] For a job that runs in place: the call to the home, which needs no inputs. */
+  /** The call to the home, which preempts nothing [SPARE-1] and may need no inputs [OWNER-2]. */
   readonly ownCall?: string
 }
 

@@ -60,6 +60,10 @@ import type { UsersTables } from './user-records.ts'
 export interface Self {
   readonly site: SiteName
   readonly federation: FederationId
+  /** [VERSION-1] Defaults to `protocolNumber`. The simulator gives some sites another one. */
+  readonly protocol?: number
+  /** The version of the daemon. */
+  readonly version: string
   readonly signer: LedgerSigner
   /** Cosigns the heads of other logs. */
   readonly witness: Signer
@@ -119,7 +123,7 @@ export interface Self {
   readonly attributes: readonly { readonly name: string; readonly value: string | number }[]
   readonly keepResultsSeconds: number
   /** The size limit for the results of one task, which is published in the offer. */
-  readonly resultsMibMax?: number
+  readonly resultsMibMax: number
   /** If undefined, all tasks run under the daemon's account. */
   readonly accounts?: AccountRules | undefined
   /** If undefined, all jobs have equal priority and the oldest goes first. */
@@ -266,10 +270,7 @@ export interface CoreTables
   outbox: string
   /** By peer: why its statements are refused. */
   troubles: { readonly detail: string; readonly epochMs: number }
-  /**
-   * COMPAT Key 'own' for offers. It also has the counter of job numbers and the start of the epoch, because
-   * released versions reject a database with a table that they do not know.
-   */
+  /** Counters by key: 'own' for offers, the last job number, and the start of the epoch. */
   offerSequence: number
   /** By sid: the signed notes of tariffs, which are sent with bids. */
   tariffNotes: string
@@ -345,6 +346,8 @@ export interface CoreTables
   histories: { readonly cursor: string; readonly isRead: boolean; readonly isAhead: boolean }
   /** Volatile. By site. */
   offers: StoredOffer
+  /** Volatile. By site, for those whose latest message or offer has another protocol number. */
+  otherProtocols: OtherProtocol
   /** Volatile. By site: its module list, and the digest of a list in request [PLATFORM-3]. */
   moduleLists: {
     readonly modules?: ModuleList
@@ -395,6 +398,13 @@ export interface CoreTables
   counters: number
 }
 
+export interface OtherProtocol {
+  readonly protocol: number
+  /** Both are from its latest offer, if one with this number has arrived. */
+  readonly version?: string | undefined
+  readonly sequence?: number
+}
+
 export type LocalCapacity = Pick<
   ClusterOffer,
   | 'cores_total'
@@ -443,6 +453,7 @@ export const coldTables: ReadonlySet<string> = new Set([
 export const volatileTables: ReadonlySet<string> = new Set<keyof CoreTables>([
   'links',
   'offers',
+  'otherProtocols',
   'moduleLists',
   'capacity',
   'calendar',

@@ -15,6 +15,7 @@ import {
   hash,
   hex,
   integer,
+  openRecord,
   optional,
   record,
   shaped,
@@ -36,18 +37,27 @@ import {
 } from '../jobs/needs.ts'
 import type { PlatformMismatch } from '../jobs/platform/site-platform.ts'
 import { valuesNamed, type Attributes, type Requirement } from '../jobs/requirements.ts'
-import { hostGapOf, lacksRecord, outdatedFor } from './host-versions.ts'
+import { noRecordText, recordGapOf } from './host-gaps.ts'
 import { isBuyerOnly, offerResources, type ClusterOffer } from './offer.ts'
 import { bytesPerTaskOf, zoneOf, type PricedTask } from './prices.ts'
+import { protocolField, statedProtocol } from './protocol-number.ts'
 
 /** The latest start that a call may name, in the year 2255. */
 export const startMsMax = 9 * 10 ** 12
 
-export const announcementShape = record({
+/** [VERSION-2] These fields are the same under every protocol number. */
+const headerFields = {
+  protocol: protocolField,
   fed: hash(),
   /** The auction id: 16 hex digits, unique at the home. */
   auction: hex({ bytes: 8 }),
   home: siteName(),
+}
+const headerShape = openRecord(headerFields)
+
+export const announcementShape = openRecord({
+  ...headerFields,
+  protocol: integer({ min: 1, max: 1_000_000 }),
   tasks: integer({ min: 1, max: limits.tasksPerJob }),
   cores: integer({ min: 1, max: 65_536 }),
   memory_mib: integer({ min: 1, max: 2 ** 32 }),
@@ -66,17 +76,20 @@ export const announcementShape = record({
   ),
   /** The allocation that would pay. Default: the home's credit at the host. */
   grant: optional(hash()),
-  /** [RENT-1] All tasks start at this time. Sent only to sites with the ability `rentals`. */
+  /** [RENT-1] All tasks start at this time. It needs the ability `rentals`. */
   start_ms: optional(integer({ min: 1, max: startMsMax })),
-  /** [SPARE-1] The tasks may be interrupted. Sent only to sites with the ability of this name. */
+  /** [SPARE-1] The tasks may be interrupted. */
   interruptible: optional(integer({ min: 1, max: 1 })),
-  /** [PRICE-10] The GPU model that the job requires. Sent only to sites whose offer has `units`. */
+  /** [PRICE-10] The GPU model that the job requires. */
   gpu_model: optional(text({ bytesMax: 64, pattern: /^[A-Za-z0-9_. -]{1,64}$/ })),
   /** How long the home collects bids after sending the call. */
   window_ms: integer({ min: 1, max: 600_000 }),
 })
 
 export type Announcement = Shaped<typeof announcementShape>
+
+/** An authentic call of a home with another protocol number. */
+export type ForeignCall = Shaped<typeof headerShape> & { readonly isForeign: true }
 
 /** Extracts the inputs of a price lookup from a call. */
 export function calledTask(call: Announcement): PricedTask & { readonly home: SiteName } {
@@ -102,11 +115,16 @@ export function sealAnnouncement(announcement: Announcement, signer: Signer): st
  */
 export function readAnnouncement(
   note: string,
-  expected: { federation: FederationId; from: SiteName; verifier: Verifier },
-): Outcome<Announcement, { reason: 'malformed'; detail: string }> {
+  expected: { federation: FederationId; from: SiteName; verifier: Verifier; protocol: number },
+): Outcome<Announcement | ForeignCall, { reason: 'malformed'; detail: string }> {
   const sealed = parseSealed(note, { bytesMax: limits.statementBytes })
   if (!sealed.ok) return sealed
-  const decoded = shaped(announcementShape, sealed.value.body)
+  const header = shaped(headerShape, sealed.value.body)
+  if (!header.ok) return header
+  const decoded =
+    statedProtocol(header.value) === expected.protocol
+      ? shaped(announcementShape, sealed.value.body)
+      : ok({ ...header.value, isForeign: true as const })
   if (!decoded.ok) return decoded
   const isInvalid =
     sealed.value.kind !== 'announce' ||
@@ -201,11 +219,11 @@ export function ineligibilityOf(
   if (offer.cores_per_task_max === 0) {
     return { reason: 'draining', detail: closedText(offer) }
   }
-  const excess = excessOf(job, offer, own)
-  const outdated = excess?.reason === 'ability' && !own && outdatedFor({ ...candidate, job })
-  if (outdated) return { reason: 'ability', detail: `the site ${outdated.predicate}` }
-  if (excess) return excess
-  return unmetRequirement(job, requirement, candidate) ?? unaffordable(budgetLeft, candidate)
+  return (
+    excessOf(job, offer, own) ??
+    unmetRequirement(job, requirement, candidate) ??
+    unaffordable(budgetLeft, candidate)
+  )
 }
 
 /** Returns why a task does not fit the site, even if that is idle. */
@@ -249,9 +267,9 @@ export function unmetRequirement(
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
   }
   const { offer, own, mismatch } = candidate
-  const placement = { job, offer, mismatch }
-  const gap = !own && (mismatch || lacksRecord(placement)) && hostGapOf(placement)
-  if (gap) return { reason: 'requirements', detail: `the site ${gap.predicate}` }
+  if (!own && recordGapOf(job, offer)) {
+    return { reason: 'requirements', detail: `the site ${noRecordText}` }
+  }
   return mismatch && { reason: 'requirements', detail: mismatch.detail }
 }
 

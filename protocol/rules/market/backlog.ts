@@ -6,12 +6,12 @@ import type { ClusterOffer } from './offer.ts'
 const lookaheadSeconds = 120
 
 /**
- * [QUEUE-11] COMPAT Returns the cores that one of several users may have queued at a host. Where other
+ * [QUEUE-11] Returns the cores that one of several users may have queued at a host. Where other
  * workloads fill the cluster, only queued tasks compete with them, so the share is as large as
- * theirs. A released site does not state that figure.
+ * theirs.
  */
 export function backlogCores(
-  { cores_total: total, cores_other: other = total }: ClusterOffer,
+  { cores_total: total, cores_other: other }: ClusterOffer,
   taskSeconds: number,
 ): number {
   return Math.min(total, Math.max(other, Math.floor((total * lookaheadSeconds) / taskSeconds)))

@@ -18,8 +18,8 @@ import {
   integer,
   literal,
   oneOf,
+  openRecord,
   optional,
-  record,
   shaped,
   siteName,
   text,
@@ -59,7 +59,7 @@ const head = { fed: hash(), auction: hex({ bytes: 8 }), host: siteName() }
  */
 const nextStart = { next_ms: optional(integer({ min: 1, max: Number.MAX_SAFE_INTEGER })) }
 export const bidResponseShape = union('kind', {
-  bid: record({
+  bid: openRecord({
     kind: literal('bid'),
     ...head,
     /**
@@ -79,10 +79,10 @@ export const bidResponseShape = union('kind', {
     limit: optional(text({ bytesMax: 512 })),
     /** [SPARE-2] Only in response to an `interruptible` call: the host may interrupt the tasks. */
     notice_s: optional(integer({ min: 1, max: 86_400 })),
-    /** [UNIT-2] Only to a home whose offer has `units`: tasks get more cores than they request. */
+    /** [UNIT-2] Present if the tasks get more cores than they request. */
     allocated: optional(allocatedShape),
   }),
-  refusal: record({
+  refusal: openRecord({
     kind: literal('refusal'),
     ...head,
     reason: oneOf(...refusalReasons),

@@ -109,7 +109,6 @@ export interface ChosenAccount {
   readonly owner: Owner
 }
 
-/** A bid, as the host stores it until it expires or becomes a contract. */
 /** [PRICE-9] The size that a call announced, which its job must not exceed. */
 export interface CalledSize {
   readonly tasks: number
@@ -117,11 +116,7 @@ export interface CalledSize {
   readonly dataBytes: number
 }
 
-export interface HostAllocated extends Allocated {
-  /** [UNIT-4] The home knows only requested cores, so their rate is multiplied by this instead. */
-  readonly rateFactor?: number
-}
-
+/** A bid, as the host stores it until it expires or becomes a contract. */
 export interface OpenBid {
   readonly auction: string
   readonly home: SiteName
@@ -131,7 +126,7 @@ export interface OpenBid {
   readonly memoryMib: number
   readonly walltimeSeconds: number
   /** [UNIT-1] Absent if the tasks get the cores that they request. */
-  readonly allocated?: HostAllocated
+  readonly allocated?: Allocated
   /** GPUs per task; absent if none. */
   readonly gpus?: number
   /** [PRICE-10] The GPU model of the call, if the price depends on it. */

@@ -4,8 +4,10 @@
 //
 // Refusals in order of precedence: malformed [OFFER-1], wrong_federation [OFFER-2], not_newer
 // [OFFER-3], wrong_author [OFFER-4], bad_signature [OFFER-5], expired [OFFER-6]. A known offer is
-// dropped before the cost of verifying its signature is incurred.
+// dropped before the cost of verifying its signature is incurred. Of an offer with another protocol
+// number, only the header is read [VERSION-2].
 
+import { assert } from '../../base/assert.ts'
 import { parseSealed, seal, verifySealed, type Sealed } from '../../base/envelope.ts'
 import type { FederationId, SiteName } from '../../base/ids.ts'
 import { limits } from '../../base/limits.ts'
@@ -23,7 +25,6 @@ import {
   shaped,
   siteName,
   text,
-  union,
   unshape,
   type Shaped,
 } from '../../base/shape.ts'
@@ -40,9 +41,9 @@ import { offeredPlatformShape } from '../jobs/platform/site-platform.ts'
 import type { Attributes } from '../jobs/requirements.ts'
 import type { Rates } from '../ledger/tariff.ts'
 import { unitLimits, unitShape } from './allocation-unit.ts'
+import { factFields, namedAttributes } from './offered-facts.ts'
 import {
   defaultRowName,
-  listOfOffer,
   loadFactorOf,
   priceListShape,
   ratesFor,
@@ -52,15 +53,19 @@ import {
   type PriceList,
   type PriceRow,
 } from './prices.ts'
+import { protocolField, statedProtocol } from './protocol-number.ts'
 import { offeredDataShape } from './site-data.ts'
 
 const count = (): ReturnType<typeof integer> => integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
-const attributeName = text({ bytesMax: 64, pattern: /^[a-z][a-z0-9_]*$/ })
 
 /** [RELAY-5] The number of relays that an offer names. */
 export const viaMax = 2
 
-export const offerShape = openRecord({
+/** [VERSION-2] These fields are the same under every protocol number. */
+const headerFields = {
+  protocol: protocolField,
+  /** The version of the site's daemon. It is only displayed. */
+  version: optional(text({ bytesMax: 64 })),
   fed: hash(),
   site: siteName(),
   /** Increases with every offer of the site, including across restarts. */
@@ -74,15 +79,20 @@ export const offerShape = openRecord({
   url: optional(text({ bytesMax: 1_024 })),
   relay: optional(integer({ min: 0, max: 1 })),
   via: optional(list(siteName(), { max: viaMax })),
+}
+const headerShape = openRecord(headerFields)
+
+export const offerShape = openRecord({
+  ...headerFields,
+  protocol: integer({ min: 1, max: 1_000_000 }),
+  version: text({ bytesMax: 64 }),
   scheduler: text({ bytesMax: 32 }),
   cores_total: count(),
   cores_free: count(),
-  /**
-   * COMPAT(0.4) Cores that run no task, even if they are reserved or a queued task waits for them, and cores
-   * that other workloads than gridnode's use. Both are absent before version 0.4.0.
-   */
-  cores_idle: optional(count()),
-  cores_other: optional(count()),
+  /** Cores that run no task, even if they are reserved or a queued task waits for them. */
+  cores_idle: count(),
+  /** Cores that other workloads than gridnode's use. */
+  cores_other: count(),
   /** [COPY-1] 1: the site accepts siblings of tasks that are queued elsewhere. */
   copies: optional(integer({ min: 0, max: 1 })),
   memory_mib_total: count(),
@@ -108,13 +118,7 @@ export const offerShape = openRecord({
   factor_permille: integer({ min: 1, max: 1_000_000 }),
   /** 1 if the site's bidding program set the factor; absent if it derives from the load. */
   factor_by_program: optional(integer({ min: 0, max: 1 })),
-  attributes: list(
-    union('kind', {
-      text: openRecord({ name: attributeName, value: text({ bytesMax: 256 }) }),
-      number: openRecord({ name: attributeName, value: count() }),
-    }),
-    { max: limits.attributesPerOffer },
-  ),
+  ...factFields,
   /** [GUEST-4] When and on how many cores guest jobs may run. Default: no limit. */
   guests: optional(
     openRecord({
@@ -131,30 +135,25 @@ export const offerShape = openRecord({
       soonest_s: count(),
       ahead_s: count(),
       booked_core_hours_max: optional(count()),
-      /** [ASSIGN-1] 1: the site admits the users to whom machines are assigned. */
-      assignments: optional(count()),
       /** With guest hours: the limits above, as they are when the hours do not reduce them. */
       cores_per_task_max: optional(count()),
       walltime_seconds_max: optional(count()),
     }),
   ),
-  /** [PRICE-5] The complete price list. Older sites omit it and charge the rates above. */
+  /** [PRICE-5] The complete price list. Absent if the offer would otherwise exceed its size limit. */
   prices: optional(priceListShape),
   /** Optional capabilities of the scheduler. Default: none. */
   abilities: optional(knownOf(abilityNames, { max: 64 })),
-  /** [RUN-13] COMPAT(0.3) Size limit for the new and changed files of one task; absent before version 0.3.0. */
-  results_mib_max: optional(count()),
+  /** [RUN-13] Size limit for the new and changed files of one task. */
+  results_mib_max: count(),
   /** [DATA-3] Origins, data sets and cache size. Present with the ability `data`. */
   data: optional(offeredDataShape),
   /** [DATA-12] Every input that was used after this time is still in the cache or the spool. */
   kept_since_ms: optional(count()),
-  /** [PLATFORM-2] COMPAT(0.4) Absent before version 0.4.0. */
+  /** [PLATFORM-2] Absent until the site has detected it, and at a gateway site. */
   platform: optional(offeredPlatformShape),
-  /**
-   * [UNIT-2] COMPAT(0.4) The units in which the site's queues allocate. Even if empty, it shows that the site
-   * reads `allocated` in bids and `gpu_model` in calls. Absent up to version 0.4.0.
-   */
-  units: optional(list(unitShape, { max: 4 * unitLimits.units })),
+  /** [UNIT-2] The units in which the site's queues allocate. */
+  units: list(unitShape, { max: 4 * unitLimits.units }),
   nodes_total: optional(count()),
   gpus_total: optional(count()),
   gpus_free: optional(count()),
@@ -165,6 +164,7 @@ export const offerShape = openRecord({
 })
 
 export type ClusterOffer = Shaped<typeof offerShape>
+export type OfferHeader = Shaped<typeof headerShape>
 
 /** [BUY-1] Returns whether a site only submits jobs. Accepts an offer or the site's settings. */
 export function isBuyerOnly(site: { readonly scheduler: string } | undefined): boolean {
@@ -193,7 +193,7 @@ export function offerResources(offer: ClusterOffer): SiteResources {
     licences: offer.licences ?? [],
     ...(offer.largest && { largest: offer.largest }),
     ...(offer.data && {
-      data: { ...offer.data, arch: offer.attributes.find(({ name }) => name === 'arch')?.value },
+      data: { ...offer.data, arch: offer.machine.arch },
     }),
   }
 }
@@ -206,6 +206,12 @@ export interface StoredOffer {
   readonly expiresEpochMs: number
   /** The offer arrived through other members, and the site has not been linked since. */
   readonly isSecondhand?: boolean
+}
+
+/** An authentic offer of a site with another protocol number. */
+export interface ForeignOffer {
+  readonly offer: OfferHeader
+  readonly isForeign: true
 }
 
 export interface OfferRefusal {
@@ -230,7 +236,9 @@ export interface OfferContext {
   readonly federation: FederationId
   /** Returns the author's statement key, if the author is a member. */
   readonly verifierOf: (site: SiteName) => Verifier | undefined
-  readonly known: (site: SiteName) => StoredOffer | undefined
+  readonly protocol: number
+  /** Returns the sequence number of the site's latest known offer. */
+  readonly knownSequence: (site: SiteName) => number | undefined
   readonly nowEpochMs: number
 }
 
@@ -241,22 +249,21 @@ export interface OfferContext {
 export function considerOffer(
   note: string,
   context: OfferContext,
-): Outcome<StoredOffer, OfferRefusal> {
+): Outcome<StoredOffer | ForeignOffer, OfferRefusal> {
   const sealed = parseSealed(note, { bytesMax: limits.offerBytes })
   if (!sealed.ok) return refuse({ reason: 'malformed', detail: sealed.refusal.detail })
-  const offer = readOffer(sealed.value)
+  const offer = readOffer(sealed.value, context.protocol)
   if (!offer.ok) return offer
-  const { fed, site, sequence, at, valid_seconds } = offer.value
+  const { fed, site, sequence, at, valid_seconds } = offer.value.offer
   if (fed !== context.federation) {
     return refuse({ reason: 'wrong_federation', detail: `the offer belongs to federation ${fed}` })
   }
-  const known = context.known(site)
-  if (known && known.offer.sequence >= sequence) {
+  const known = context.knownSequence(site)
+  if (known !== undefined && known >= sequence) {
     return refuse({
       reason: 'not_newer',
       detail:
-        `offer ${known.offer.sequence} of ${site} is already known; this offer is not newer ` +
-        'and is ignored',
+        `offer ${known} of ${site} is already known; this offer is not newer ` + 'and is ignored',
     })
   }
   const verifier = context.verifierOf(site)
@@ -272,16 +279,26 @@ export function considerOffer(
       detail: `expired at ${expiresByAuthor}; the current time is ${now}`,
     })
   }
+  if ('isForeign' in offer.value) return ok(offer.value)
   const expiresEpochMs = now + valid_seconds * 1000
-  return ok({ offer: offer.value, note, receivedEpochMs: now, expiresEpochMs })
+  return ok({ ...offer.value, note, receivedEpochMs: now, expiresEpochMs })
 }
 
-function readOffer(sealed: Sealed): Outcome<ClusterOffer, OfferRefusal> {
+function readOffer(
+  sealed: Sealed,
+  protocol: number,
+): Outcome<Pick<StoredOffer, 'offer'> | ForeignOffer, OfferRefusal> {
   if (sealed.kind !== 'offer') {
     return refuse({ reason: 'malformed', detail: `expected an offer, got ${sealed.kind}` })
   }
-  const decoded = shaped(offerShape, sealed.body)
-  return decoded.ok ? decoded : refuse({ reason: 'malformed', detail: decoded.refusal.detail })
+  const whole = shaped(offerShape, sealed.body)
+  if (whole.ok && whole.value.protocol === protocol) return ok({ offer: whole.value })
+  const header = shaped(headerShape, sealed.body)
+  if (header.ok && statedProtocol(header.value) !== protocol) {
+    return ok({ offer: header.value, isForeign: true })
+  }
+  assert(!whole.ok, 'a complete offer has a header')
+  return refuse({ reason: 'malformed', detail: whole.refusal.detail })
 }
 
 /** Returns the values that expressions can read: an offer's fields and named attributes. */
@@ -294,11 +311,9 @@ export function offerAttributes(offer: ClusterOffer): Attributes {
 const attributesByOffer = new WeakMap<ClusterOffer, Attributes>()
 
 function deriveAttributes(offer: ClusterOffer): Attributes {
-  const attributes: Record<string, string | number> = {}
-  for (const { name, value } of offer.attributes) attributes[name] = value
   const { libc, distribution, cpu_features, programs } = offer.platform ?? {}
   return {
-    ...attributes,
+    ...namedAttributes(offer),
     ...(libc !== undefined && { libc }),
     ...(distribution !== undefined && { distribution }),
     ...(cpu_features && { cpu_features }),
@@ -319,7 +334,7 @@ function deriveAttributes(offer: ClusterOffer): Attributes {
     rate_core_hour: Number(offer.rate_core_hour),
     rate_gib_hour: Number(offer.rate_gib_hour),
     factor_permille: offer.factor_permille,
-    ...(offer.results_mib_max !== undefined && { results_mib_max: offer.results_mib_max }),
+    results_mib_max: offer.results_mib_max,
     nodes_total: offer.nodes_total ?? 1,
     gpus_total: offer.gpus_total ?? 0,
     gpus_free: offer.gpus_free ?? 0,
@@ -332,24 +347,24 @@ function deriveAttributes(offer: ClusterOffer): Attributes {
   }
 }
 
-/** Returns the site's price list. For an older site this is a single row in which GPUs are free. */
+/** Returns the site's price list. If the offer omits it, the flat rates are the estimate. */
 export function pricesOf(offer: ClusterOffer): PriceList {
   const { rate_task: task, rate_core_hour: core_hour, rate_gib_hour: gib_hour } = offer
-  return offer.prices
-    ? listOfOffer(offer.prices)
-    : {
-        offset_minutes: 0,
-        rows: [
-          {
-            name: defaultRowName,
-            task,
-            core_hour,
-            gib_hour,
-            gpu_hour: zeroMicrocredits,
-            factor_permille_max: offer.factor_permille,
-          },
-        ],
-      }
+  return (
+    offer.prices ?? {
+      offset_minutes: 0,
+      rows: [
+        {
+          name: defaultRowName,
+          task,
+          core_hour,
+          gib_hour,
+          gpu_hour: zeroMicrocredits,
+          factor_permille_max: offer.factor_permille,
+        },
+      ],
+    }
+  )
 }
 
 interface CurrentPrice {

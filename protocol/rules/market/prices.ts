@@ -75,11 +75,8 @@ export const rowShape = openRecord({
   walltime_seconds_max: optional(size()),
   /** [PRICE-9] Minimum size of a job's inputs and sources, divided by its tasks. */
   bytes_min: optional(size()),
-  /**
-   * [PRICE-7] The row applies only if the task's full walltime is within its hours. In an offer,
-   * `seconds_max` is the configured limit, and `walltime_seconds_max` is for older homes.
-   */
-  whole_walltime: optional(openRecord({ seconds_max: optional(size()) })),
+  /** [PRICE-7] If present, the row applies only if the task's full walltime is within its hours. */
+  whole_walltime: optional(openRecord({})),
   task: amount(),
   core_hour: amount(),
   gib_hour: amount(),
@@ -102,15 +99,6 @@ export const priceListShape = openRecord({
   time_zone: optional(text({ bytesMax: 64 })),
   /** The first matching row applies; the last row is the default. */
   rows: list(rowShape, { min: 1, max: priceLimits.rows + 1 }),
-  /**
-   * [PRICE-9] In an offer: the rows with `bytes_min`, which precede `rows`. They have their own key
-   * because older homes would apply them to every job.
-   */
-  bytes_rows: optional(list(rowShape, { max: priceLimits.rows })),
-  /** [PRICE-10] In an offer: the rows with `gpu_model`, which precede those, for the same reason. */
-  model_rows: optional(list(rowShape, { max: priceLimits.rows })),
-  /** [RENT-4] In an offer: the rows with `for`, which precede all others, for the same reason. */
-  for_rows: optional(list(rowShape, { max: priceLimits.rows })),
 })
 
 export type PriceRow = Shaped<typeof rowShape>
@@ -345,70 +333,20 @@ export function priceEnds(list: PriceList, task: PricedTask, nowMs: number): num
 }
 
 const weekMs = 7 * 24 * hourMs
-const walltimeStepMs = 300_000
 
-/**
- * [PRICE-7] [PRICE-8] COMPAT Returns the list to publish in an offer, and how long it is valid. Released
- * homes read only `offset_minutes` and `walltime_seconds_max`, so both have their current values.
- */
+/** [PRICE-8] Returns the list to publish in an offer, and when its UTC offset next changes. */
 export function offeredList(
   list: PriceList,
   nowMs: number,
 ): { readonly list: PriceList; readonly untilMs: number } {
-  const zone = zoneOf(list)
-  const present = offsetAt(zone, nowMs)
-  let { untilMs } = present
-  const rows = list.rows.map((row): PriceRow => {
-    const hours = row.whole_walltime && hoursOf(row)
-    if (!hours) return row
-    const own = row.walltime_seconds_max
-    const whole_walltime = own === undefined ? {} : { seconds_max: own }
-    const opens = opensAt(hours, nowMs, zone)
-    const closes = closesAt(hours, opens, zone)
-    if (closes === undefined) return { ...row, whole_walltime }
-    const lastMs = closes - guestMarginMs - 1
-    const leftMs = Math.max(0, Math.floor((lastMs - opens) / walltimeStepMs) * walltimeStepMs)
-    untilMs = Math.min(untilMs, leftMs === 0 ? closes : lastMs - leftMs + 1)
-    const walltime_seconds_max = Math.min(own ?? Infinity, Math.floor(leftMs / 1_000))
-    return { ...row, whole_walltime, walltime_seconds_max }
-  })
+  const { minutes, untilMs } = offsetAt(zoneOf(list), nowMs)
   const offset_changes = list.offset_changes
     ?.filter(({ at_ms }) => at_ms > nowMs)
     .slice(0, offsetChangesOffered)
-  const for_rows = rows.filter((row) => row.for !== undefined)
-  const model_rows = rows.filter((row) => row.gpu_model !== undefined)
-  const usual = rows.filter((row) => row.for === undefined && row.gpu_model === undefined)
-  const bytes_rows = usual.filter((row) => row.bytes_min !== undefined)
   return {
-    list: {
-      ...list,
-      offset_minutes: present.minutes,
-      ...(offset_changes && { offset_changes }),
-      rows: usual.filter((row) => row.bytes_min === undefined),
-      ...(bytes_rows.length > 0 && { bytes_rows }),
-      ...(model_rows.length > 0 && { model_rows }),
-      ...(for_rows.length > 0 && { for_rows }),
-    },
+    list: { ...list, offset_minutes: minutes, ...(offset_changes && { offset_changes }) },
     untilMs,
   }
-}
-
-/** Reverses `offeredList`: joins the rows, and restores their configured walltime limits. */
-export function listOfOffer({
-  for_rows = [],
-  model_rows = [],
-  bytes_rows = [],
-  ...offered
-}: PriceList): PriceList {
-  const list = { ...offered, rows: [...for_rows, ...model_rows, ...bytes_rows, ...offered.rows] }
-  if (!list.rows.some((row) => row.whole_walltime)) return list
-  const rows = list.rows.map((row): PriceRow => {
-    if (!row.whole_walltime) return row
-    const { walltime_seconds_max: _, ...rest } = row
-    const own = row.whole_walltime.seconds_max
-    return { ...rest, whole_walltime: {}, ...(own !== undefined && { walltime_seconds_max: own }) }
-  })
-  return { ...list, rows }
 }
 
 function areSame(one: PriceRow, other: PriceRow, task: PricedTask): boolean {

@@ -10,7 +10,6 @@ import { parseAllNodeRows } from '../../../node/scheduler/slurm/capacity.ts'
 import { proxyFindings } from '../../../node/scheduler/slurm/proxy-findings.ts'
 import { healthChecks, type HealthCheck } from '../../../protocol/api/health.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
-import type { ClusterOffer } from '../../../protocol/rules/market/offer.ts'
 import type { DataCapacity } from '../../../protocol/rules/market/site-data.ts'
 import { assert, suite } from '../../harness.ts'
 import {
@@ -65,11 +64,6 @@ function lateOffers({ home }: Scene, byMs: number, sites = 2): void {
   for (const [site, kept] of others.slice(0, sites)) {
     home.tables.get('offers')!.set(site, { ...kept, receivedEpochMs: kept.offer.at + byMs })
   }
-}
-
-function changeOffer({ home, host }: Scene, change: Partial<ClusterOffer>): void {
-  const stored = view(home).get('offers', host.name)!
-  home.tables.get('offers')!.set(host.name, { ...stored, offer: { ...stored.offer, ...change } })
 }
 
 function accountsWith(change: object): HealthFacts['self']['accounts'] {
@@ -239,16 +233,13 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
     dispatch(world, host, { kind: 'operatorRequested', request: 'r', asked })
     carry(world)
   },
-  outdated_members({ world, home, host }) {
-    const asked = { verb: 'propose', change: { governors: [home.name] }, recover: true } as const
-    dispatch(world, home, { kind: 'operatorRequested', request: 'r', asked })
-    home.tables.set('outdated', new Map([[host.name, 1]]))
+  outdated_site({ home, host }) {
+    home.tables.set('otherProtocols', new Map([[host.name, { protocol: 1_000, version: '9.0.0' }]]))
   },
-  outdated_hosts(at) {
-    changeOffer(at, { attributes: [{ kind: 'text', name: 'gridnode_version', value: '0.5.0' }] })
+  outdated_hosts({ home, host }) {
+    home.tables.set('otherProtocols', new Map([[host.name, { protocol: 1 }]]))
   },
   unrecorded_hosts(at) {
-    changeOffer(at, { attributes: [{ kind: 'text', name: 'gridnode_version', value: '0.10.0' }] })
     return { self: { ...at.home.self, accounts: accountsWith({ inPlace: true }) } }
   },
   new_members({ home, host }) {

@@ -112,6 +112,7 @@ function selfOf(
   return {
     site,
     federation,
+    version: '1.0.0',
     signer: { site, epoch: 1, statement: statementSigner(site, 1, key) },
     witness: { name: witnessSignerName(site, 1), key },
     scheduler: 'fake',
@@ -141,6 +142,7 @@ function selfOf(
     offers: { validSeconds: 60, heartbeatMs: 10_000 },
     attributes: [],
     keepResultsSeconds: 60,
+    resultsMibMax: 1_024,
     jobsOpenMax: 1_000,
     draining: false,
   }

@@ -373,19 +373,6 @@ t(
 )
 
 t(
-  '[ADOPT-6] if one task was rerun and the host runs an older gridnode version, the whole tranche is lost',
-  () => {
-    const { world, home, host, id, state, record } = withOneReplaced()
-    const report = { tranche: id, revision: 99, phase: 'running', tasks: [] } as const
-    tell(world, host, home, { kind: 'reports', reports: [report] })
-    assert.equal(
-      [state(), record().lostWork?.tasks, record().lostWork?.reason],
-      ['lapsed', 2, 'host_too_old'],
-    )
-  },
-)
-
-t(
   "[ADOPT-6] the host still bills a task that the home abandons before the tranche's lease has expired",
   () => {
     const { world, home, host, id, end } = open()

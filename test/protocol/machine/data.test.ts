@@ -340,8 +340,11 @@ t(
       factor_permille_max: 1_000,
     }
     const [world, home, host] = dataFederation(2, { prices: { offset_minutes: 0, rows: [heavy] } })
-    const { rows, bytes_rows } = view(home).get('offers', host.name)!.offer.prices!
-    assert.equal([rows.map(({ name }) => name), bytes_rows], [['default'], [heavy]])
+    const { rows } = view(home).get('offers', host.name)!.offer.prices!
+    assert.equal(
+      rows.map(({ name }) => name),
+      [heavy.name, 'default'],
+    )
     const data = { common_bytes: 20 * gibibyte, source_bytes: 20 * gibibyte }
     const caps = ['1-2', '1-3'].map((tasks) => {
       const job = dataJob(data, { tasks, array: 1 })

@@ -28,6 +28,7 @@ import { sealAnnouncement } from '../../../protocol/rules/market/announce.ts'
 import type { Bid } from '../../../protocol/rules/market/bid.ts'
 import { termsFor, trancheCommitment } from '../../../protocol/rules/market/contract.ts'
 import { sealOffer } from '../../../protocol/rules/market/offer.ts'
+import { protocolNumber } from '../../../protocol/rules/market/protocol-number.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
 import { genesisOf, identityOf, must } from '../../sim/site/identity.ts'
@@ -74,6 +75,7 @@ function announce(world: World, home: Site, host: Site, change: Call): void {
       memory_mib: 256,
       walltime_seconds: 60,
       inputs_bytes: 0,
+      protocol: protocolNumber,
       window_ms: 1_000,
       ...change,
     },
@@ -359,6 +361,7 @@ function take(world: World, home: Site, host: Site, tasks = 1, onHeld = () => {}
   tell(world, home, host, {
     kind: 'documents',
     job: job.note,
+    restarts: 0,
     contract: of.slice(0, 16) as ContractId,
     tranche: held.slice(0, 16) as TrancheId,
     document: { salt: '00'.repeat(16), tasks: '0' },
@@ -514,7 +517,9 @@ function allIsWell(world: World, host: Site, home: Site, seconds: number): void 
       state: { kind },
     } of homeTranches(home)) {
       if (kind !== 'live') continue
-      const reports = [{ tranche, revision: ++revision, phase: 'running' as const, tasks: [] }]
+      const reports = [
+        { tranche, revision: ++revision, phase: 'running' as const, tasks: [], drops: 1 as const },
+      ]
       tell(world, host, home, { kind: 'reports', reports })
     }
     dispatch(world, home, { kind: 'woken' })
@@ -624,7 +629,7 @@ t(
     const text = (through: number): string =>
       encodeMessage({ kind: 'controlled', tranche, through, refused: [] })
     assert.refused(decodeMessage(text(Number.MAX_SAFE_INTEGER)), 'malformed')
-    const taken = assert.accepted(decodeMessage(text(2 ** 48))) as MessageOf<'controlled'>
+    const taken = assert.accepted(decodeMessage(text(2 ** 48))).message as MessageOf<'controlled'>
     const next = { n: taken.through + 1, verb: 'hold', signal: '', tasks: '0' } as never
     encodeMessage({ kind: 'control', tranche: taken.tranche, orders: [next] })
   },

@@ -165,7 +165,7 @@ export function renewals(of: Site, count: number): string[] {
 
 /** Delivers an arbitrary message from `from` to `to`. */
 export function tell(world: World, from: Site, to: Site, message: Message): Effect[] {
-  const encoded = encodeMessage(message)
+  const encoded = encodeMessage(message, from.self.protocol)
   return dispatch(world, to, { kind: 'messageReceived', from: from.name, encoded })
 }
 
@@ -221,6 +221,7 @@ export function selfOf(
   return {
     site: identity.site,
     federation,
+    version: '1.0.0',
     signer: identity.signer,
     witness: identity.witness,
     scheduler: 'memory',
@@ -250,6 +251,7 @@ export function selfOf(
     offers: { validSeconds: 600, heartbeatMs: 60_000 },
     attributes: [],
     keepResultsSeconds: 86_400,
+    resultsMibMax: 1_024,
     jobsOpenMax: 100,
     draining: false,
     ...change,

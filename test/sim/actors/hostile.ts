@@ -119,7 +119,7 @@ function stepped(victim: Machine, from: SiteName, encoded: string): readonly Wri
 function garbage(victim: Machine, from: SiteName, encoded: string): void {
   const tables = stepped(victim, from, encoded).map(({ table }) => table)
   const decoded = decodeMessage(encoded)
-  if (decoded.ok && isSelfHarm(decoded.value)) return
+  if (decoded.ok && isSelfHarm(decoded.value.message)) return
   if (!decoded.ok) {
     requireThat(
       tables.every((table) => table === 'counters'),
@@ -135,9 +135,10 @@ function garbage(victim: Machine, from: SiteName, encoded: string): void {
 function borrowed(victim: Machine, from: SiteName, heard: Overheard): void {
   const decoded = decodeMessage(heard.encoded)
   if (!decoded.ok || heard.from === from) return
-  const { kind } = decoded.value
+  const { message } = decoded.value
+  const { kind } = message
   if (passedOn.has(kind)) return
-  if (decoded.value.kind === 'statements') return notTaken(victim, from, decoded.value.notes)
+  if (kind === 'statements') return notTaken(victim, from, message.notes)
   const tables = stepped(victim, from, heard.encoded)
     .filter((write) => !isOwnPosition(victim, from, write))
     .map(({ table }) => table)

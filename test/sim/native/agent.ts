@@ -257,7 +257,7 @@ export function startAgent(
         return report(action.update)
       case 'leave':
         return report({
-          leave: { tasks: formatRanges(action.tasks), at_gate: 1, fence: action.fence! },
+          leave: { tasks: formatRanges(action.tasks), fence: action.fence! },
         })
       case 'claim':
         return placeholder.awaitClaim

@@ -288,7 +288,9 @@ function hearing(machines: readonly Machine[], time: VirtualTime): Hearing {
       const self = selfOf(machine, federation)
       const judgement = judgeGossip(draft<CoreTables>(process.loop.tables), self, heard)
       if (judgement.verdict !== 'accept') return
-      if (judgement.event.kind === 'offerReceived') remember(recent, judgement.event.kept)
+      const { event } = judgement
+      if (event.kind === 'offerReceived' && !('isForeign' in event.kept))
+        remember(recent, event.kept)
       return process.loop.push(judgement.event)
     }
     const kept = process.loop.tables.get('offers')?.get(from) as StoredOffer | undefined

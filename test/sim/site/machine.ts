@@ -12,6 +12,7 @@ import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Message } from '../../../protocol/machine/model/messages.ts'
 import type { CoreTables, Self } from '../../../protocol/machine/model/tables.ts'
 import type { UsersRules } from '../../../protocol/rules/jobs/users/allowance.ts'
+import { protocolNumber } from '../../../protocol/rules/market/protocol-number.ts'
 import { peopleOf } from '../actors/allowance-draws.ts'
 import type { Faults } from '../kinds.ts'
 import type { Endpoint, Network } from '../network.ts'
@@ -73,6 +74,7 @@ export interface Machine {
   readonly snapshots: Map<number, string>
   readonly mirror: Map<string, string>
   coreHour: Microcredits
+  protocol: number
   creditLimit: Microcredits
   /** The users' allowances, from the site's config. */
   people: UsersRules | undefined
@@ -154,6 +156,7 @@ export function openMachine(world: Surroundings, at: number): Machine {
     snapshots: new Map(),
     mirror: new Map(),
     coreHour: own.coreHour,
+    protocol: protocolNumber,
     creditLimit: own.creditLimit,
     people: peopleOf(profile, at, { isOpen: false }),
     mark: undefined,
@@ -182,6 +185,8 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
   return {
     site: identity.site,
     federation,
+    version: '1.0.0',
+    protocol: machine.protocol,
     signer: identity.signer,
     witness: identity.witness,
     scheduler: profile.isEmbedded ? 'embedded' : 'simulated',
@@ -219,6 +224,7 @@ export function selfOf(machine: Machine, federation: FederationId): Self {
     attributes: profile.attributes,
     ...(world.profile.sources && { data: { from: ['public'], datasets: [] } }),
     keepResultsSeconds: world.profile.keepResultsSeconds,
+    resultsMibMax: 1_024,
     finishedJobsResident: world.profile.finishedJobsResident,
     jobsOpenMax: world.profile.jobsOpenMax ?? 1_000,
     ...(world.profile.faults.snapshotEveryMs > 0 && { ledgerResident: 1 }),

@@ -184,7 +184,7 @@ function perform(machine: Machine, process: Process, effect: Effect): void {
   const { world, identity } = machine
   switch (effect.kind) {
     case 'send': {
-      const encoded = encodeMessage(effect.message)
+      const encoded = encodeMessage(effect.message, machine.protocol)
       world.sent(machine, effect.to, effect.message)
       world.log(machine, `sends ${effect.to} ${summaryOf(effect.message)}`)
       return world.network.send(identity.site, effect.to, encoded)
@@ -261,7 +261,7 @@ function performLog(machine: Machine, process: Process, effect: LogWork): void {
     (table: string, key: string): unknown =>
       of.disk.get(table, key)
   const tell = (to: SiteName, message: Message | undefined): void => {
-    if (message) world.network.send(identity.site, to, encodeMessage(message))
+    if (message) world.network.send(identity.site, to, encodeMessage(message, machine.protocol))
   }
   switch (effect.kind) {
     case 'sendHead': {

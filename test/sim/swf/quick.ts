@@ -17,6 +17,7 @@ import {
 import { considerAnnouncement, type HostState } from '../../../protocol/rules/market/bid.ts'
 import { capacityInTime } from '../../../protocol/rules/market/deadlines.ts'
 import { loadFactorOf, ratesFor, rowFor } from '../../../protocol/rules/market/prices.ts'
+import { protocolNumber } from '../../../protocol/rules/market/protocol-number.ts'
 import { secondsUntilStart } from '../../../protocol/rules/market/queue-wait.ts'
 import { strategyOf, type Strategy } from '../actors/strategies.ts'
 import { runQueues, type AfterChange, type Queue, type Ran } from './central.ts'
@@ -105,6 +106,7 @@ function callOf(job: TraceJob): Announcement {
     memory_mib: cores,
     walltime_seconds: walltimeSeconds,
     inputs_bytes: 0,
+    protocol: protocolNumber,
     window_ms: 1_000,
   }
 }

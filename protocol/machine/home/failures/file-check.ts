@@ -25,8 +25,7 @@ const briefMsMax = 30_000
 
 export function mayRunInPlace({ view }: Turn, job: JobId): boolean {
   const asOwner = view.get('jobOrders', job)?.changed.as_owner
-  const { native, proxy } = view.get('jobs', job) ?? {}
-  return (native ?? proxy) !== undefined || asOwner?.in_place !== undefined
+  return view.get('jobs', job)?.native !== undefined || asOwner?.in_place !== undefined
 }
 
 /** A success waits for its commit [COMMIT-1]. A failure waits only if a miss could explain it. */
@@ -35,9 +34,9 @@ export function needsCheck(
   task: HomeTask,
   { isDone, hasLookups }: { readonly isDone: boolean; readonly hasLookups: boolean },
 ): boolean {
-  const { native, proxy, isOwnerAbsent, state } = turn.view.get('jobs', task.job) ?? {}
+  const { native, isOwnerAbsent, state } = turn.view.get('jobs', task.job) ?? {}
   const check = checkOf(documentOf(turn, task.job))
-  const waits = (native ?? proxy) ? hasLookups || check !== undefined : check?.waits
+  const waits = native ? hasLookups || check !== undefined : check?.waits
   if (!waits || isOwnerAbsent || task.inPlace || state?.kind !== 'open') return false
   return isDone || (hasLookups && mayRunAgain(turn, task))
 }
@@ -145,7 +144,7 @@ export function repeatsForMiss(turn: Turn, task: HomeTask): boolean {
   const job = turn.view.get('jobs', task.job)!
   const [why, tasks] = [missText(task.host, miss), [[task.task, task.task]] as const]
   count(turn, 'tasks_missed_files')
-  if ((job.native) && !isMissSent) {
+  if (job.native && !isMissSent) {
     returnTask(turn, task, why)
     return true
   }

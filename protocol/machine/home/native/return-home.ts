@@ -47,8 +47,8 @@ export function returnUnplaced(turn: Turn, id: JobId): void {
 /** Returns false if the failure stands. */
 export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Failure): boolean {
   const { native, proxy } = turn.view.get('jobs', task.job) ?? {}
-  if (!(native ?? proxy) || !mayRunAgain(turn, task)) return false
-  if ((native ?? proxy)!.defaulted?.some((one) => one === reason)) {
+  if (!native || !mayRunAgain(turn, task)) return false
+  if (native.defaulted?.some((one) => one === reason)) {
     const { walltime_seconds: seconds, memory_mib: mib } = documentOf(turn, task.job)
     const limit =
       reason === 'walltime'
@@ -62,7 +62,7 @@ export function returnsHome(turn: Turn, task: HomeTask, { reason, detail }: Fail
   if (reason === 'walltime' || reason === 'restarts_exhausted') return false
   const why = `it failed at ${task.host}: ${detail}`
   if (reason !== 'exit_code') returnTask(turn, task, why)
-  else if (!hasFailedEarly(task) || native?.isSignalled || wasSignalled(turn, task)) return false
+  else if (!hasFailedEarly(task) || native.isSignalled || wasSignalled(turn, task)) return false
   else if (proxy) returnTask(turn, task, why)
   else {
     keepTask(turn, task, why)

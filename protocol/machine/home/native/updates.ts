@@ -43,11 +43,11 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
   const refuse = (code: string, detail: string): void =>
     answer(turn, request, { kind: 'refused', code, detail })
   if (job && update.checked) return respondToCheck(turn, event, update.checked)
-  if (job?.proxy && update.stays !== undefined) {
+  if (!job?.native) return refuse('not_found', `job ${event.job} is not in this site's scheduler`)
+  if (job.proxy && update.stays !== undefined) {
     endForwarded(turn, job, update.stays)
     return answer(turn, request, { kind: 'done', detail: 'recorded' })
   }
-  if (!job?.native) return refuse('not_found', `job ${event.job} is not in this site's scheduler`)
   const error = (update.leave ?? update.copy) && whyNoDeparture(turn, job, event)
   if (error !== undefined) return refuse('state', error)
   if (event.isReconsidered && !job.native.snapshots) {

@@ -214,7 +214,7 @@ export function wakeByChanges(turn: Turn): void {
     wakeAt(
       turn,
       host,
-      offer && awaitsWideTask(offer) ? { idleBefore: offer.cores_idle! } : 'capacity',
+      offer && awaitsWideTask(offer) ? { idleBefore: offer.cores_idle } : 'capacity',
     )
   }
   if (hasFunds) changeDispatcher(turn, { fundsVersion: nextVersion(turn) })
@@ -249,11 +249,11 @@ function offerChange(before: ClusterOffer | undefined, after: ClusterOffer): Cha
   if (!hasMore && !hasLess) return undefined
   const isSameWait =
     awaitsWideTask(before) && awaitsWideTask(after) && after.tasks_queued >= before.tasks_queued
-  return isSameWait ? { idleBefore: before.cores_idle! } : 'capacity'
+  return isSameWait ? { idleBefore: before.cores_idle } : 'capacity'
 }
 
 /** Returns whether cores are idle only because a queued task waits for more of them. */
-function awaitsWideTask({ cores_free, cores_idle = 0, tasks_queued }: ClusterOffer): boolean {
+function awaitsWideTask({ cores_free, cores_idle, tasks_queued }: ClusterOffer): boolean {
   return cores_free === 0 && cores_idle > 0 && tasks_queued > 0
 }
 
@@ -267,6 +267,9 @@ function termsOf(offer: ClusterOffer): string {
     offer.nodes_total,
     offer.tariff,
     offer.abilities,
+    offer.version,
+    offer.machine,
+    offer.software,
     offer.attributes,
     offer.licences,
     offer.platform,

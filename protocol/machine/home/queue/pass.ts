@@ -173,11 +173,6 @@ export function pendingRank({ turn, rank, slow }: Pass, job: Job, jobClass: JobC
   return isLast ? { ...ranked, tier: -1 } : ranked
 }
 
-/** COMPAT Returns the cores that run no task. A released site states only those that are not reserved. */
-export function idleCores({ offer }: Host): number {
-  return offer.cores_idle ?? (offer.tasks_queued === 0 ? offer.cores_total : offer.cores_free)
-}
-
 /** Estimates how many tasks the site can start now, beside tasks that take `claimedCores`. */
 export function freeSlotsAt({ offer }: Host, size: TaskSize, claimedCores = 0): number {
   const unreserved = Math.min(
@@ -187,7 +182,7 @@ export function freeSlotsAt({ offer }: Host, size: TaskSize, claimedCores = 0): 
   )
   // [BID-12] Cores that wait for a wide task may be backfilled.
   const mayBackfill = size.gpus === 0 && offer.cores_free < size.cores
-  const backfilled = mayBackfill ? ((offer.cores_idle ?? 0) - claimedCores) / size.cores : 0
+  const backfilled = mayBackfill ? (offer.cores_idle - claimedCores) / size.cores : 0
   return Math.max(0, Math.floor(Math.max(unreserved, backfilled)))
 }
 

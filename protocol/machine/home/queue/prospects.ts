@@ -48,9 +48,7 @@ export function prospectsOf(pass: Pass, contender: Contender, occasion: Occasion
     }
     const refused = (scope: string): boolean =>
       occasion !== 'retry' && hasRefused(state, scope, jobClass)
-    // COMPAT A released site does not state whether it could backfill.
-    const mayBeFree = occasion !== 'parked' && host.offer.cores_idle === undefined
-    const isFree = mayBeFree || (freeSlotsAt(host, jobClass) > 0 && !refused('slot'))
+    const isFree = freeSlotsAt(host, jobClass) > 0 && !refused('slot')
     const { room, isAssured, isOutOfTurn } = queueAccess(pass, contender, host, occasion)
     if (occasion === 'parked' && ((!isFree && room === 0) || refused(jobClass.family))) {
       if (pass.contenders.length + host.calls > 0) skipped.push(site)

@@ -15,7 +15,7 @@ import { isRuledOut } from '../shortlist.ts'
 import { commitTasks, prefersFewTranches } from '../tranches.ts'
 import { queueRoom } from './backlog.ts'
 import { classOf } from './classes.ts'
-import { blockerAt, idleCores, partitionOf, pendingRank, type Pass } from './pass.ts'
+import { blockerAt, partitionOf, pendingRank, type Pass } from './pass.ts'
 import { compareRanks, type Rank } from './priority.ts'
 
 const contractCost = 25
@@ -96,7 +96,7 @@ function yields(pass: Pass, jobClass: JobClass, rank: Rank, contract: HomeContra
     : mayBeClaimed(pass, rank, contract.host)
   if (!isClaimed) return false
   const reservesSlots =
-    host && contract.outstanding < contract.slots && idleCores(host) >= jobClass.cores
+    host && contract.outstanding < contract.slots && host.offer.cores_idle >= jobClass.cores
   if (contract.outstanding === 0 || (reservesSlots && !hasQueuedTasks(pass.turn, contract))) {
     closeContract(pass.turn, contract)
   }
@@ -126,6 +126,6 @@ function mayBeClaimed(pass: Pass, rank: Rank, site: SiteName): boolean {
 function shareOfBacklog(pass: Pass, jobClass: JobClass, contract: HomeContract): number {
   const host = pass.hosts.get(contract.host)
   if (!host || contract.planned !== undefined) return Infinity
-  const { tasks, isDeep } = queueRoom(pass.turn, host.offer, jobClass, idleCores(host))
+  const { tasks, isDeep } = queueRoom(pass.turn, host.offer, jobClass, host.offer.cores_idle)
   return isDeep ? Infinity : tasks
 }

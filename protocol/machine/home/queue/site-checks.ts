@@ -82,7 +82,7 @@ function whyDeclining({ turn, auctionRequest, site }: Subject): Ineligibility | 
 
 function whyNotRentable({ turn, auctionRequest, cached }: Subject): Ineligibility | undefined {
   const { document: job } = auctionRequest
-  return job.rental && cached && whyNoRentals(turn, { job, offer: cached.offer })
+  return job.rental && cached && whyNoRentals(turn, cached.offer)
 }
 
 /** [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer. */

@@ -12,7 +12,6 @@ import {
   unisolatedText,
   type Assignment,
 } from '../../../rules/jobs/users/assignment.ts'
-import { offerAttributes } from '../../../rules/market/offer.ts'
 import type { Job, StoredAssignment } from '../../model/home-records.ts'
 import type { CoreTables } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -110,10 +109,7 @@ function whyHostRefuses(
 ): string | undefined {
   const offer = view.get('offers', host)?.offer
   if (!offer) return `${host} has no current offer; try again later`
-  if (offer.rentals && !offer.rentals.assignments) {
-    return `${host} runs a version that admits only the owner; rent at another site`
-  }
-  const isIsolated = (offerAttributes(offer)['sandbox'] ?? 'none') !== 'none'
+  const isIsolated = (offer.machine.sandbox ?? 'none') !== 'none'
   return isIsolated || assignment.shared_account === 1 ? undefined : unisolatedText(host)
 }
 

@@ -3,17 +3,15 @@
 import type { SiteName } from '../../../base/ids.ts'
 import { formatDuration } from '../../../base/units.ts'
 import type { Ineligibility } from '../../../rules/market/announce.ts'
-import { outdatedFor, type Placement } from '../../../rules/market/host-versions.ts'
+import type { ClusterOffer } from '../../../rules/market/offer.ts'
 import type { Turn } from '../../model/turn.ts'
 
 const clockOffsetMsMax = 5_000
 
-/** COMPAT Returns why the site is not called for any rental. Released sites would reject the call. */
-export function whyNoRentals(turn: Turn, placement: Placement): Ineligibility | undefined {
-  const { offer } = placement
+/** Returns why the site is not called for any rental. */
+export function whyNoRentals(turn: Turn, offer: ClusterOffer): Ineligibility | undefined {
   if (!offer.abilities?.includes('rentals')) {
-    const { predicate = 'does not rent out machines' } = outdatedFor(placement) ?? {}
-    return { reason: 'ability', detail: `the site ${predicate}` }
+    return { reason: 'ability', detail: 'the site does not rent out machines' }
   }
   const detail = whyClockDiffers(turn, offer.site)
   return detail === undefined ? undefined : { reason: 'unreachable', detail }

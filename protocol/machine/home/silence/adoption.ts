@@ -68,9 +68,6 @@ export function onHostReturned(turn: Turn, id: TrancheId, report: Report): void 
   cancelRecalls(turn, tranche, needless)
   loseRuns(turn, id, numbersOf(needless), 'replaced')
   const left = turn.view.get('homeTranches', id)!
-  const isWhole = !left.dropped && tasks.every(({ state }) => state === 'waiting')
-  // [ADOPT-6] Such a host would claim for the tasks that were placed again.
-  if (report.drops !== 1 && !isWhole) return endAdoption(turn, id, 'host_too_old')
   if (left.state.kind === 'lapsed' && needless.length < tasks.length) {
     change(turn, 'homeTranches', id, { adoption: { ...left.adoption!, returnedEpochMs: turn.now } })
     renew(turn, left)

@@ -6,10 +6,10 @@ import {
   allocatedFor,
   unitLimits,
   unitRequestOf,
+  type Allocated,
   type AllocationUnit,
 } from '../../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
-import type { HostAllocated } from '../../../rules/market/contract.ts'
 import type { HostContract } from '../../model/host-records.ts'
 import type { CapacityRecord } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -20,16 +20,10 @@ export function allocatedTo(
   turn: Pick<Turn, 'view' | 'self'>,
   call: Announcement,
   queue: string | undefined,
-): HostAllocated | undefined {
-  const { tasks, needs, start_ms: startMs, home } = call
+): Allocated | undefined {
+  const { tasks, needs, start_ms: startMs } = call
   const request = unitRequestOf(call, { tasks, needs, isRental: startMs !== undefined })
-  const allocated = allocatedFor(request, unitFor(turn, call, queue))
-  const readsUnits = home === turn.self.site || turn.view.get('offers', home)?.offer.units
-  if (!allocated || readsUnits) return allocated
-  // [UNIT-4] Each factor needs a tariff, and tariffs are permanent, so only powers of two are used.
-  let rateFactor = 1
-  while (2 * rateFactor * call.cores * 1_000 <= allocated.millicores) rateFactor *= 2
-  return { ...allocated, millicores: call.cores * 1_000, rateFactor }
+  return allocatedFor(request, unitFor(turn, call, queue))
 }
 
 /** [UNIT-3] Returns the usage of a finished task. `coreMs` is what the scheduler allocated to it. */
@@ -40,7 +34,7 @@ export function usageOfRun(
   const { startedEpochMs: startedMs, endedEpochMs: endedMs } = run
   const requested = meteredUsage({ ...contract, startedMs, endedMs })
   const { allocated } = contract
-  if (!allocated || allocated.rateFactor !== undefined) return requested
+  if (!allocated) return requested
   const elapsedMs = Math.max(0, endedMs - startedMs)
   const expectedMs = Number(mulDivDown(BigInt(elapsedMs), BigInt(allocated.millicores), 1_000n))
   const coreMs = Math.min(run.coreMs ?? expectedMs, elapsedMs * allocated.cores)

@@ -66,7 +66,6 @@ export function onPosition(turn: Turn, from: SiteName, theirs: Position): void {
 
 function sendBallots(turn: Turn, to: SiteName, theirs: Position): void {
   const { view } = turn
-  if (view.get('outdated', to)) return
   const term = currentTerm(view)
   const decided = term.slice(term.findIndex(({ id }) => id === theirs.decision) + 1).map(ballotOf)
   if (decided.length > 0) send(turn, to, { kind: 'ballots', decided })
@@ -103,7 +102,7 @@ function awaitedSponsor({ view, now }: Turn): SiteName | undefined {
   const joining = view.get('joining', 'own')
   if (!joining || now >= joining.untilEpochMs) return undefined
   const { sponsor } = joining
-  return view.get('outdated', sponsor) || view.get('departed', sponsor) ? undefined : sponsor
+  return view.get('departed', sponsor) ? undefined : sponsor
 }
 
 export function onBallots(turn: Turn, from: SiteName, message: MessageOf<'ballots'>): void {

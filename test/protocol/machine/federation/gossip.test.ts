@@ -111,6 +111,7 @@ t('an accepted offer or call for bids produces the matching state machine event'
     return assert.fail('expected an offer')
   }
   const { kept } = known.event
+  if ('isForeign' in kept) return assert.fail('expected this protocol number')
   assert.equal(
     [kept.note, kept.receivedEpochMs, kept.expiresEpochMs],
     [fresh, nowEpochMs, nowEpochMs + 600_000],

@@ -244,16 +244,10 @@ t(
   },
 )
 
-t('[GOVERN-9] the founder repeats decisions; without it, new authorities wait for upgrades', () => {
+t('an authority that a decision names grants allocations without the founder', () => {
   const [world, a, b, c, d] = governed()
-  for (const site of [b, c]) within(world, site, (turn) => turn.view.put('outdated', d.name, 1))
-  decide(world, [b, c], { authorities: names(b) })
-  assert.equal(view(d).get('ledgerPolicy', 'federation')?.authorities, names(b))
   leave(world, a)
   decide(world, [b, c], { authorities: names(b, c) })
-  assert.match(grant(world, b, d), /^done/)
-  assert.match(grant(world, c, d), `have upgraded or are retired: ${d.name}`)
-  pass(world, 121_000)
   assert.match(grant(world, c, d), /^done/)
 })
 

@@ -11,6 +11,7 @@ import type { BidderResponse } from '../../../../protocol/machine/model/events.t
 import type { AnsweredCall, HostContract } from '../../../../protocol/machine/model/host-records.ts'
 import type { Self } from '../../../../protocol/machine/model/tables.ts'
 import type { PriceRow } from '../../../../protocol/rules/market/prices.ts'
+import { protocolNumber } from '../../../../protocol/rules/market/protocol-number.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import {
@@ -356,6 +357,7 @@ t('the bid history retains the last thousand calls for bids, and evicts the olde
     memory_mib: 1,
     walltime_seconds: 60,
     inputs_bytes: 0,
+    protocol: protocolNumber,
     window_ms: 1_000,
   }
   const note = (from: number, to: number, said: typeof open | typeof refused): void => {

@@ -2,6 +2,7 @@
 
 import { sealAnnouncement, type Announcement } from '../../../../protocol/rules/market/announce.ts'
 import { readBidResponse, type BidResponse } from '../../../../protocol/rules/market/bid.ts'
+import { protocolNumber } from '../../../../protocol/rules/market/protocol-number.ts'
 import { assert } from '../../../harness.ts'
 import { verifierFor } from '../../rules/market/notes.ts'
 import { tell, view, type Site, type World } from '../pair.ts'
@@ -52,6 +53,7 @@ export function openResponseTo(
       memory_mib: 1,
       walltime_seconds: 60,
       inputs_bytes: 0,
+      protocol: protocolNumber,
       window_ms: 1_000,
       needs: { abilities: gpus > 0 ? ['gpus'] : [], gpus, licences: [] },
       ...change,

@@ -4,6 +4,7 @@ import type { SiteName } from '../../../../protocol/base/ids.ts'
 import { coresLeft } from '../../../../protocol/machine/host/capacity.ts'
 import { queueSeconds } from '../../../../protocol/machine/host/queue.ts'
 import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
+import { protocolNumber } from '../../../../protocol/rules/market/protocol-number.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import {
@@ -30,6 +31,7 @@ function waitOf(world: World, host: Site, home: SiteName): number {
     memory_mib: 1,
     walltime_seconds: 600,
     inputs_bytes: 0,
+    protocol: protocolNumber,
     window_ms: 1_000,
   }
   return within(world, host, (turn) => queueSeconds(turn, call))

@@ -19,11 +19,10 @@ import {
   submitJob,
   takeAll,
   view,
-  within,
   type Site,
   type World,
 } from '../pair.ts'
-import { bidFor, openResponseTo } from './calls.ts'
+import { openResponseTo } from './calls.ts'
 
 const t = suite('units of allocation at a host')
 const plain = selfOf({} as never, '' as never)
@@ -101,15 +100,6 @@ function run(
   ]
 }
 
-function asReleasedHome([world, home, host]: [World, Site, Site]): [World, Site, Site] {
-  within(world, host, ({ view: tables }) => {
-    const stored = tables.get('offers', home.name)!
-    const { units: _, ...offer } = stored.offer
-    tables.put('offers', home.name, { ...stored, offer })
-  })
-  return [world, home, host]
-}
-
 t('[UNIT-1] a bid has the slots that the allocated cores leave, and reserves those cores', () => {
   const slots = (unit: AllocationUnit, ...calls: readonly number[]): unknown[] => {
     const [world, home, host] = two(unit)
@@ -130,17 +120,6 @@ t('[UNIT-2] [UNIT-3] the credit hold and the charge cover the allocated cores', 
   assert.equal(run(two({ cores: 1, memory_mib_per_core: 16 }), {}), [400, 4, 4])
 })
 
-t(
-  '[UNIT-4] a released home gets no new key, and pays through the rate of its requested cores',
-  () => {
-    const [world, home, host] = asReleasedHome(two({ cores: 1, memory_mib_per_core: 1 }))
-    const bid = bidFor(world, [home, host], { memory_mib: 5 })
-    assert.ok(bid.kind === 'bid' && !('allocated' in bid))
-    assert.equal(view(host).get('ledgerTariffs', bid.tariff)?.core_hour, credits(4 * 3_600))
-    assert.equal(run(asReleasedHome(two(wholeNodes)), {}), [400, 1, 4])
-  },
-)
-
 t('[UNIT-5] a home refills whole nodes, except with its last tasks or an idle contract', () => {
   const allocated = { cores: 4, tasks: 4, millicores: 1_000 }
   const refill = (count: number, waiting: number, outstanding: number): number =>
@@ -157,5 +136,5 @@ t('[PRICE-10] a slice has its own price, and further cores do not multiply that 
   assert.equal(run(two({ cores: 2 }), withModel('1g.10gb')), [400, 2, 4])
   const [, home, host] = two({ cores: 2 })
   const { prices } = view(home).get('offers', host.name)!.offer
-  assert.equal([prices?.rows.length, prices?.model_rows?.length], [1, 1])
+  assert.equal(prices?.rows.length, 2)
 })

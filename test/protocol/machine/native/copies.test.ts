@@ -99,7 +99,7 @@ function scene(
 }
 
 const atGate = { kind: 'queued', isAtGate: true }
-const leave = { leave: { tasks: '0', at_gate: 1 } }
+const leave = { leave: { tasks: '0', fence: 0 } }
 
 t('[NATIVE-13] a copy starts only after the owner has held the task, and alone is paid', () => {
   const s = scene()
@@ -194,7 +194,7 @@ t('[NATIVE-13] a report of a hold does not count after a later withdrawal', () =
 
 t('[NATIVE-4] no task leaves for a free slot, also with an agent of version 0.5.0', () => {
   const s = scene({}, { coresFree: 4 })
-  assert.equal([s.work().copies.isDue, s.work().uncertainSites.length], [false, 4])
+  assert.equal(s.work().copies.isDue, false)
   assert.match(s.stays()!, 'no other site accepts siblings')
   s.upload({ leave: { tasks: '0' } })
   assert.equal([s.live(), s.work().away, s.task().isNative], [[], '', true])
@@ -250,7 +250,7 @@ t('[NATIVE-12] the window of an array holds its last tasks, and grows as they st
     [85, 94],
   ] as const) {
     for (const one of waiting()) s.report(atGate, one)
-    s.update({ leave: { tasks: s.work().copies.atGate, at_gate: 1 } })
+    s.update({ leave: { tasks: s.work().copies.atGate, fence: 0 } })
     assert.equal(s.work().copies.isDue, true)
     s.upload({ copy: {} }, false)
     assert.equal([window()[0], window().at(-1)], [first, last])

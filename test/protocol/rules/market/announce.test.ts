@@ -21,8 +21,8 @@ import {
   sealAnnouncement,
   type Candidate,
 } from '../../../../protocol/rules/market/announce.ts'
-import type { Placement } from '../../../../protocol/rules/market/host-versions.ts'
 import { offerAttributes } from '../../../../protocol/rules/market/offer.ts'
+import { protocolNumber } from '../../../../protocol/rules/market/protocol-number.ts'
 import { sitesToFill } from '../../../../protocol/rules/market/round-width.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
@@ -108,39 +108,6 @@ t('[MISS-6] a released host gets the jobs that need no full record, or that name
   assert.equal(reasonAt({ lookups: 1, full_lookups: 1 }, 'required'), undefined)
   assert.equal(reasonAt({}, 'waits'), undefined)
   assert.equal(reasonAt({}, 'required', [goodOffer().site]), undefined)
-})
-
-t('[ANNOUNCE-21] a reason names the version that a job needs, unless the site has it', () => {
-  const detailAt = (
-    version: string,
-    change: Partial<Placement['job']>,
-    more: Partial<Candidate> = {},
-  ) => {
-    const attributes = [{ kind: 'text', name: 'gridnode_version', value: version }] as const
-    const site = candidate({ offer: goodOffer({ attributes }), ...more })
-    return ineligibilityOf({ ...goodJob, ...change }, undefined, microcredits(100n), site)!.detail
-  }
-  const environment = [{ name: 'GRIDNODE_RECORD_LOOKUPS', value: '1,moved,full,required' }]
-  const unpublished = (code: 'cvmfs' | 'system') =>
-    ({ mismatch: { kind: 'unpublished', detail: 'unknown', cause: { code } } }) as const
-  const lacks = { mismatch: { kind: 'lacks', detail: 'lacks it' } } as const
-  const cases: [older: string, needed: string, Partial<Placement['job']>, Partial<Candidate>?][] = [
-    ['0.5.0', '0.6.0', { environment }],
-    ['0.5.0', '0.6.0', { requirements: '"platform: software=modules" != ""' }, lacks],
-    ['0.4.0', '0.5.0', {}, unpublished('cvmfs')],
-    ['0.3.0', '0.4.0', {}, unpublished('system')],
-    ['0.2.0', '0.3.0', { may_submit: microcredits(1n) }],
-    ['0.1.0', '0.2.0', { gpus: 1 }],
-  ]
-  for (const [older, needed, job, more] of cases) {
-    assert.match(
-      detailAt(older, job, more),
-      `runs gridnode ${older}, and must upgrade to ${needed}`,
-    )
-    assert.ok(!detailAt(needed, job, more).includes('must upgrade'), needed)
-  }
-  assert.match(detailAt('0.10.0', { environment }), 'needs no upgrade, but cannot record')
-  assert.equal(detailAt('0.5.0', {}, lacks), 'lacks it')
 })
 
 const faults: readonly (readonly [string, (of: Case) => void])[] = [
@@ -352,7 +319,12 @@ t('[ANNOUNCE-11] sites are ordered by whether they have free cores, then price, 
 t(
   '[ANNOUNCE-10] a call for bids is rejected if it is altered or not signed by the member that sent it',
   () => {
-    const expected = { federation: fed, from: home.site, verifier: verifierFor(home) }
+    const expected = {
+      federation: fed,
+      from: home.site,
+      verifier: verifierFor(home),
+      protocol: protocolNumber,
+    }
     const { statement: signer } = home.signer
     const good = sealAnnouncement(goodCall(), signer)
     assert.equal(assert.accepted(readAnnouncement(good, expected)), goodCall())
@@ -368,11 +340,12 @@ t(
       sealAnnouncement(goodCall({ home: host.site }), host.signer.statement),
       good.replace('"tasks":3', '"tasks":4'),
       seal('bid', body, signer).note,
-      seal('announce', { ...body, more: 1 }, signer).note,
       signNote(`gridnode/v1/announce\n${json.replace(':', ': ')}\n`, signer),
     ]
     for (const note of lies) assert.refused(readAnnouncement(note, expected), 'malformed')
-    for (const name of Object.keys(body)) {
+    const later = seal('announce', { ...body, more: 1 }, signer).note
+    assert.equal(assert.accepted(readAnnouncement(later, expected)), goodCall())
+    for (const name of Object.keys(body).filter((one) => one !== 'protocol')) {
       const { [name]: _, ...rest } = body
       const { note } = seal('announce', rest, signer)
       assert.refused(readAnnouncement(note, expected), 'malformed')

@@ -15,6 +15,7 @@ import { microcredits } from '../../../../protocol/base/units.ts'
 import type { Announcement } from '../../../../protocol/rules/market/announce.ts'
 import type { Bid } from '../../../../protocol/rules/market/bid.ts'
 import type { ClusterOffer } from '../../../../protocol/rules/market/offer.ts'
+import { protocolNumber } from '../../../../protocol/rules/market/protocol-number.ts'
 import { assert } from '../../../harness.ts'
 import { identityOf, type Identity } from '../../../sim/site/identity.ts'
 
@@ -41,6 +42,8 @@ export function verifierFor(of: Identity): Verifier {
 
 export function goodOffer(change: Partial<ClusterOffer> = {}): ClusterOffer {
   return {
+    protocol: protocolNumber,
+    version: '1.0.0',
     fed,
     site: host.site,
     sequence: 7,
@@ -50,6 +53,8 @@ export function goodOffer(change: Partial<ClusterOffer> = {}): ClusterOffer {
     scheduler: 'memory',
     cores_total: 16,
     cores_free: 4,
+    cores_idle: 4,
+    cores_other: 0,
     memory_mib_total: 16_384,
     memory_mib_free: 4_096,
     tasks_queued: 1,
@@ -63,13 +68,18 @@ export function goodOffer(change: Partial<ClusterOffer> = {}): ClusterOffer {
     rate_core_hour: microcredits(3_600_000n),
     rate_gib_hour: microcredits(5n),
     factor_permille: 1_000,
+    machine: {},
+    software: [],
     attributes: [],
+    results_mib_max: 1_024,
+    units: [],
     ...change,
   }
 }
 
 export function goodCall(change: Partial<Announcement> = {}): Announcement {
   return {
+    protocol: protocolNumber,
     fed,
     auction,
     home: home.site,

@@ -11,11 +11,12 @@ import {
   offerClockSkewMsMax,
   priceAttributes,
   sealOffer,
-  type ClusterOffer,
   type OfferContext,
   type StoredOffer,
 } from '../../../../protocol/rules/market/offer.ts'
+import { namedAttributes, offeredFacts } from '../../../../protocol/rules/market/offered-facts.ts'
 import { smallTask, type PricedTask } from '../../../../protocol/rules/market/prices.ts'
+import { protocolNumber } from '../../../../protocol/rules/market/protocol-number.ts'
 import { assert, suite } from '../../../harness.ts'
 import {
   detailOf,
@@ -34,19 +35,54 @@ import {
 const t = suite('resource offers of sites')
 const signer = host.signer.statement
 
-function kept(offer: ClusterOffer): StoredOffer {
-  return { offer, note: '', receivedEpochMs: nowMs, expiresEpochMs: nowMs + 1 }
-}
-
 function context(change: Partial<OfferContext> = {}): OfferContext {
   return {
     federation: fed,
     verifierOf: (site) => (site === host.site ? verifierFor(host) : undefined),
-    known: () => undefined,
+    protocol: protocolNumber,
+    knownSequence: () => undefined,
     nowEpochMs: nowMs,
     ...change,
   }
 }
+
+function stored(note: string, change: Partial<OfferContext> = {}): StoredOffer {
+  const read = assert.accepted(considerOffer(note, context(change)))
+  return 'isForeign' in read ? assert.fail('expected this protocol number') : read
+}
+
+t('[VERSION-2] of an offer with another number, or with none, only the header is read', () => {
+  const { site, sequence, at, valid_seconds, addresses } = goodOffer()
+  const header = { fed, site, sequence, at, valid_seconds, addresses }
+  for (const stated of [{}, { protocol: protocolNumber + 1, version: '9.0.0' }]) {
+    const body = { ...header, ...stated, cores_total: 'many' }
+    const read = considerOffer(seal('offer', body, signer).note, context())
+    assert.equal(assert.accepted(read), { offer: { ...header, ...stated }, isForeign: true })
+    const forged = seal('offer', body, home.signer.statement).note
+    assert.refused(considerOffer(forged, context()), 'bad_signature')
+  }
+})
+
+t('known attributes travel as fields, and expressions read them under their names', () => {
+  const named = {
+    arch: 'x86_64',
+    open_files_max: 1_024,
+    connectivity_out: 'false',
+    gpu_models: 'a100,h100',
+    no_guests: 'personal site',
+    software_gcc: '12.2',
+    os_version: 12,
+    rack: 'north',
+  }
+  const facts = offeredFacts(new Map(Object.entries(named)))
+  const { offer } = stored(sealOffer(goodOffer(facts), signer))
+  assert.equal(
+    [offer.machine.gpu_models, offer.software, offer.attributes.map(({ name }) => name)],
+    [['a100', 'h100'], [{ name: 'gcc', version: '12.2' }], ['os_version', 'rack']],
+  )
+  assert.equal(namedAttributes(offer), { ...named, gridnode_version: offer.version })
+  assert.equal(offerAttributes(offer)['software_gcc'], '12.2')
+})
 
 t('a valid offer is stored unchanged, and its validity period starts on receipt', () => {
   const attributes = [
@@ -88,9 +124,9 @@ t('[OFFER-1] only the canonical encoding of an offer is accepted', () => {
   for (const note of broken) assert.refused(considerOffer(note, context()), 'malformed')
   // Fields that a later version adds are ignored.
   const later = { ...good, more: 1, abilities: ['gpus', 'telepathy'] }
-  const { offer } = assert.accepted(considerOffer(seal('offer', later, signer).note, context()))
+  const { offer } = stored(seal('offer', later, signer).note)
   assert.equal([offer.abilities, 'more' in offer], [['gpus'], false])
-  for (const name of Object.keys(good)) {
+  for (const name of Object.keys(good).filter((one) => one !== 'protocol')) {
     const { [name]: _, ...rest } = good
     assert.refused(considerOffer(seal('offer', rest, signer).note, context()), 'malformed')
   }
@@ -158,7 +194,7 @@ const faults: readonly (readonly [string, (of: Case) => void])[] = [
   [
     'not_newer',
     (of) => {
-      of.context = { ...of.context, known: () => kept(goodOffer()) }
+      of.context = { ...of.context, knownSequence: () => goodOffer().sequence }
     },
   ],
   [
@@ -242,23 +278,25 @@ t('[OFFER-2] an offer of another federation is rejected, and the federation is n
 })
 
 t('[OFFER-3] only an offer with a higher sequence number replaces the stored one', () => {
-  const known = () => kept(goodOffer({ sequence: 7 }))
+  const knownSequence = () => 7
   for (const [sequence, taken] of [
     [1, false],
     [6, false],
     [7, false],
     [8, true],
   ] as const) {
-    const considered = considerOffer(sealOffer(goodOffer({ sequence }), signer), context({ known }))
+    const considered = considerOffer(
+      sealOffer(goodOffer({ sequence }), signer),
+      context({ knownSequence }),
+    )
     if (taken) assert.accepted(considered)
     else assert.refused(considered, 'not_newer')
   }
 })
 
 t('[OFFER-3] the stored offer of one site does not affect the offers of another', () => {
-  const known: OfferContext['known'] = (site) =>
-    site === home.site ? kept(goodOffer()) : undefined
-  assert.accepted(considerOffer(sealOffer(goodOffer(), signer), context({ known })))
+  const knownSequence = (site: string) => (site === home.site ? goodOffer().sequence : undefined)
+  assert.accepted(considerOffer(sealOffer(goodOffer(), signer), context({ knownSequence })))
 })
 
 t('[OFFER-4] an offer from a non-member is rejected', () => {
@@ -282,12 +320,12 @@ t('[OFFER-6] ten minutes of clock skew are tolerated', () => {
   assert.equal(offerClockSkewMsMax, 600_000)
   const lastMs = nowMs + 600_000 + 600_000
   const note = sealOffer(goodOffer({ at: nowMs, valid_seconds: 600 }), signer)
-  const last = assert.accepted(considerOffer(note, context({ nowEpochMs: lastMs })))
+  const last = stored(note, { nowEpochMs: lastMs })
   assert.equal(last.expiresEpochMs, lastMs + 600_000)
   assert.refused(considerOffer(note, context({ nowEpochMs: lastMs + 1 })), 'expired')
   // An offer from a site whose clock is ahead is still valid only for its validity period.
   const ahead = sealOffer(goodOffer({ at: nowMs + 10 ** 9, valid_seconds: 1 }), signer)
-  assert.equal(assert.accepted(considerOffer(ahead, context())).expiresEpochMs, nowMs + 1_000)
+  assert.equal(stored(ahead).expiresEpochMs, nowMs + 1_000)
 })
 
 t("requirements can use a site's custom attributes, which cannot override built-in ones", () => {
