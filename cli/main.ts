@@ -33,6 +33,7 @@ import {
 import { hasOpenJobs, hasUnreadNotes } from './base/state-directory.ts'
 import { processTerminal, type Terminal } from './base/terminal.ts'
 import { commandTable } from './command-table.ts'
+import { isMigrationDue } from './migrations/due.ts'
 
 /** Runs one command line (without `gridnode` itself). Returns the exit code. */
 export async function runGridnode(args: readonly string[], terminal: Terminal): Promise<number> {
@@ -110,6 +111,8 @@ async function runLoaded(
     return exitCodes.done
   }
   if (resolved.name !== 'compat') requireDirectory(terminal)
+  if (isMigrationDue(terminal))
+    await (await import('./migrations/migrate.ts')).migrateUserState(terminal)
   const chosen = parsed.value('dir')
   const site = await siteFor(resolved, chosen, terminal)
   // These commands report whether the daemon responds.
@@ -117,7 +120,7 @@ async function runLoaded(
   let opened: SiteClient | undefined
   const context: Context = {
     terminal: site.terminal,
-    args: withReleasedSubcommand(parsed, command),
+    args: withInternalSubcommand(parsed, command),
     json: parsed.flag('json'),
     directory: site.directory,
     style: styleFor(terminal.out.colors),
@@ -172,8 +175,8 @@ async function siteFor(
   return needsNoSite ? localSite(chosen, terminal) : selectSite(chosen, terminal)
 }
 
-/** Replaces the standard name of a subcommand with the released name that the command expects. */
-function withReleasedSubcommand(args: Arguments, { renamedSubcommands = {} }: Command): Arguments {
+/** Replaces the standard name of a subcommand with the alias that the command expects. */
+function withInternalSubcommand(args: Arguments, { renamedSubcommands = {} }: Command): Arguments {
   const [first = '', ...rest] = args.words
   if (!Object.hasOwn(renamedSubcommands, first)) return args
   return { ...args, words: [renamedSubcommands[first]!, ...rest] }

@@ -17,7 +17,7 @@ export interface OptionSpec {
   readonly heading?: string
   /** Only `help COMMAND --all`, the manual pages and the reference list the option. */
   readonly isAdvanced?: boolean
-  /** The standard name, if the key in the table is a released name that is now an alias. */
+  /** The standard name, if the key in the table is an alias. */
   readonly shownAs?: string
   readonly aliases?: readonly OptionAlias[]
 }

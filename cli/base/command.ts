@@ -39,7 +39,7 @@ export interface Command {
   /** Error messages for options that a similar command has, by name. */
   readonly rejectedOptions?: Readonly<Record<string, string>>
   readonly stopAtWord?: boolean | 2
-  /** Maps the standard name of a subcommand to its released name, which `run` receives. */
+  /** Maps the standard name of a subcommand to the alias that `run` receives. */
   readonly renamedSubcommands?: Readonly<Record<string, string>>
   readonly examples: readonly (readonly [command: string, what: string])[]
   /** Additional text at the end of the help. A blank line separates paragraphs. */
@@ -79,7 +79,7 @@ export type CommandTable = Readonly<Record<string, CommandEntry>>
 export interface Subcommand {
   /** The top-level command that runs. */
   readonly command: string
-  /** The word is a former name, which the help of the group does not list. */
+  /** The word is an alias that the help of the group does not list. */
   readonly isAlias?: boolean
   /** Default: the summary of `command`. */
   readonly summary?: string

@@ -12,7 +12,6 @@ import {
   existsSync,
   mkdirSync,
   readdirSync,
-  readFileSync,
   renameSync,
   rmdirSync,
   rmSync,
@@ -22,7 +21,7 @@ import {
 import { dirname, join } from 'node:path'
 import { codeOf } from '../../node/system/failure.ts'
 import { exitCodes } from './failure.ts'
-import { holderName, isOwnProcess, livenessOf, type Liveness } from './lock-holder.ts'
+import { holderName, livenessOf, type Liveness } from './lock-holder.ts'
 import { uniqueSuffix } from './shared-files.ts'
 import type { Terminal } from './terminal.ts'
 
@@ -39,7 +38,7 @@ export interface Holder {
 const pollMs = 40
 const renewMs = 2_000
 const leaseMs = 30_000
-const takenCodes = new Set(['ENOTEMPTY', 'EEXIST', 'ENOTDIR', 'ESTALE'])
+const takenCodes = new Set(['ENOTEMPTY', 'EEXIST', 'ESTALE'])
 
 /** For each lock of this process, the function that renews it if that is due. */
 const renewals = new Set<() => void>()
@@ -140,12 +139,8 @@ export function holderOf(path: string): Holder | undefined {
     return { path: join(path, name), version: name, liveness: livenessOf(name) }
   } catch (error) {
     if (isMissing(error)) return undefined
-    if (codeOf(error) !== 'ENOTDIR') throw error
+    throw error
   }
-  // COMPAT(0.4) Up to version 0.4.0, a lock is a file with the pid of a process on any node.
-  const pid = Number(attempt(() => readFileSync(path, 'utf8')))
-  const isAlive = pid !== process.pid && isOwnProcess(pid)
-  return { path, version: String(pid), liveness: isAlive ? 'alive' : 'unknown' }
 }
 
 /** Returns false if the lock was renewed, released or broken in the meantime. */
@@ -154,7 +149,7 @@ function breakLock({ path }: Holder): boolean {
     unlinkSync(path)
     return true
   } catch (error) {
-    if (isMissing(error) || codeOf(error) === 'EISDIR') return false
+    if (isMissing(error)) return false
     throw error
   }
 }

@@ -11,7 +11,6 @@ interface PackageManifest {
   readonly license: string
   readonly files: readonly string[]
   readonly dependencies?: Readonly<Record<string, string>>
-  readonly optionalDependencies?: Readonly<Record<string, string>>
 }
 
 interface Copy {
@@ -27,22 +26,10 @@ export function readManifest(directory: string): PackageManifest {
 }
 
 /** npm may install a dependency inside a package or next to it. */
-export function findPackage(from: string, name: string): string | undefined {
+function findPackage(from: string, name: string): string | undefined {
   const path = join(from, 'node_modules', name)
   if (existsSync(path)) return realpathSync(path)
   return dirname(from) === from ? undefined : findPackage(dirname(from), name)
-}
-
-/** Returns the arguments with which npm downloads the pinned Node of any platform into `prefix`. */
-export function nodeDownload(
-  root: string,
-  { platform, prefix }: { platform: string; prefix: string },
-): string[] {
-  const name = `node-${platform}`
-  // npm installs only the Node of this machine's platform, unless it is forced.
-  const options = ['--force', '--ignore-scripts', '--no-audit', '--loglevel=error']
-  const version = readManifest(root).optionalDependencies?.[name]
-  return ['install', `--prefix=${prefix}`, ...options, `${name}@${version}`]
 }
 
 /**

@@ -30,15 +30,10 @@ export interface SelectedSite {
   readonly remote?: RemoteSite
 }
 
-/**
- * COMPAT Returns the path of the file that describes a remote site, which may not exist. A regular file
- * with the released name takes precedence, because released versions update only that file.
- */
+/** Returns the path of the file that describes a remote site, which may not exist. */
 export function siteFileIn(directory: string): string {
-  // Local commands do not load the module of `releasedSiteFile` and `remoteSiteFile`.
-  const [released, standard] = [join(directory, 'door.toml'), join(directory, 'remote.toml')]
-  if (!existsSync(released)) return standard
-  return existsSync(standard) && lstatSync(released).isSymbolicLink() ? standard : released
+  // Local commands do not load the module of `remoteSiteFile`.
+  return join(directory, 'remote.toml')
 }
 
 export async function selectSite(

@@ -20,11 +20,18 @@ export function prune(directory: string, max: number): string[] {
 }
 
 export function stateDirectory(
-  { env }: Pick<Terminal, 'env'>,
+  terminal: Pick<Terminal, 'env'>,
   name: 'batch' | 'tes' | 'submissions' = 'batch',
 ): string {
-  const { XDG_STATE_HOME: states, HOME: home } = env
-  return join(states || join(home || homedir(), '.local', 'state'), 'gridnode', name)
+  return join(stateRoot(terminal), name)
+}
+
+export function stateRoot({ env }: Pick<Terminal, 'env'>): string {
+  return join(env['XDG_STATE_HOME'] || join(env['HOME'] || homedir(), '.local/state'), 'gridnode')
+}
+
+export function cacheDirectory({ env }: Pick<Terminal, 'env'>): string {
+  return join(env['XDG_CACHE_HOME'] || join(env['HOME'] || homedir(), '.cache'), 'gridnode')
 }
 
 /** [EARLY-2] Returns the directory with the provisional files of a job's running tasks. */

@@ -16,14 +16,17 @@ export interface Table<Value> {
   remove(key: string): void
 }
 
+/** The name of an entry's file is its key after a prefix that identifies the site. */
+export const sitePrefixLength = 17
+
 export function openTable<Value>(
-  { terminal, directory }: Context,
+  { terminal, directory }: Pick<Context, 'terminal' | 'directory'>,
   name: string,
   max = Infinity,
 ): Table<Value> {
   const state = stateDirectory(terminal)
   // Each site has its own entries in these directories, so that an empty one means no work.
-  const prefix = `${sha256Hex(directory).slice(0, 16)}-`
+  const prefix = `${sha256Hex(directory).slice(0, sitePrefixLength - 1)}-`
   const [own, parts] = [join(state, name), join(state, 'parts')]
   let isCreated = false
   const create = (): void => {

@@ -242,7 +242,7 @@ async function runVersion(context: Context): Promise<number> {
   const own = programVersion()
   let node: DaemonInfo | undefined
   try {
-    node = await context.client().call('GET /v1/info')
+    node = await context.client().call('GET /v1/info', { acceptsAnyVersion: true })
   } catch (error) {
     // If the daemon is unreachable, only the client version is printed.
     if (hasCode(error, 'led_elsewhere')) await context.terminal.err.write(`${error.message}\n`)

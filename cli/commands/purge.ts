@@ -61,7 +61,7 @@ async function requireCopied(context: Context, home: JobHome): Promise<void> {
     await finishCopyBack(context, job)
     detail = await home.status()
   }
-  // An older daemon stores no report.
+  // The daemon has no state before the first report.
   const { copyBack } = detail
   if (copyBack ? copyBack.tasksPending > 0 : recordOf()?.whole === false) {
     throw failure(

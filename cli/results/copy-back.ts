@@ -71,7 +71,7 @@ export async function copyBack(
       continue
     }
     try {
-      const release = await records.lockFiles(record.root)
+      const release = await records.lockFiles()
       if (!release) return isBlocked ? 'blocked' : 'busy'
       await copyJobBack(context, records, row, isOutputPath).finally(release)
     } catch (error) {

@@ -47,7 +47,7 @@ export async function applyRun(context: Context, row: BatchRow, task: number): P
   const tree = await keptTree(context, { job, task })
   if (tree.kept.root !== record.root || !statusOf(record.root))
     throw refusal('not_found', `${tree.kept.root} is no longer the job's directory`)
-  const release = await records.lockFiles(record.root)
+  const release = await records.lockFiles()
   if (!release) throw failure('busy', 'another command is copying results back; try again later')
   using held = new DisposableStack()
   held.defer(release)

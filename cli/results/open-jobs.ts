@@ -61,8 +61,8 @@ export function followsOpen(records: Records, job: string): boolean {
 }
 
 /** Reports the loss in the error file of the first missing task, and through the next command. */
-async function closeExpired(records: Records, { job, root }: JobRecord): Promise<void> {
-  const release = await records.lockFiles(root)
+async function closeExpired(records: Records, { job }: JobRecord): Promise<void> {
+  const release = await records.lockFiles()
   if (!release) return
   try {
     const record = records.get(job)

@@ -56,7 +56,7 @@ export interface JobRecord extends Destination, Numbers {
     /** The files that are appended to instead of replaced. */
     readonly append?: { readonly out: boolean; readonly error: boolean }
   }
-  /** The submitter's umask, for the output files. Absent in a record of an earlier version. */
+  /** The submitter's umask, for the output files. Default: that of the process that writes them. */
   readonly umask?: number
   /** The job's dependencies. Their files are copied back first. */
   readonly after?: readonly string[]
@@ -123,8 +123,6 @@ export interface JobRecord extends Destination, Numbers {
   }
   /** [EARLY-1] Set if files return while a task runs. */
   readonly earlyNames?: 'provisional' | 'final'
-  /** COMPAT(0.5) Set by version 0.5.0, which copies them under their final names. */
-  readonly earlyCopies?: object
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The tasks that failed at copy-back. */
@@ -144,7 +142,7 @@ export interface Overdue {
   readonly tasks: readonly number[]
   /** Those after whose cancellation another job was submitted from the same directory. */
   readonly superseded: readonly number[]
-  /** The time of the first cancellation. Absent in a record of an earlier version. */
+  /** The time of the first cancellation. Absent once all tasks are superseded. */
   readonly epochMs?: number
 }
 
@@ -152,7 +150,7 @@ export interface Overdue {
 export interface PendingRescan {
   readonly job: string
   readonly node: string
-  /** COMPAT(0.3) Absent in the records of version 0.3.0 and older, whose jobs start with their original files. */
+  /** Without it, the job starts with the files of its submission. */
   readonly share?: Share
   /** The archives of the job's layers. */
   readonly archives?: readonly ManifestFile[]
@@ -206,10 +204,10 @@ export interface Records {
   /** Locks the resource with this name. Returns undefined after a timeout. */
   lock(name: string): Promise<Release | undefined>
   /**
-   * Locks the user's files for a job with this root. Jobs with different roots exclude each other
-   * too, because they can write to the same paths. Returns undefined after a timeout.
+   * Locks the user's files. Jobs with different roots exclude each other too, because they can
+   * write to the same paths. Returns undefined after a timeout.
    */
-  lockFiles(root: string): Promise<Release | undefined>
+  lockFiles(): Promise<Release | undefined>
 }
 
 /** The result file in which a DRMAA job records how its command ended. It is not copied back. */
@@ -382,17 +380,7 @@ export function openRecords(terminal: Terminal): Records {
     open: () => readdirSync(openDirectory).flatMap((job) => readOpen(job) ?? []),
     openIds: () => readdirSync(openDirectory),
     lock: lockNamed,
-    async lockFiles(root) {
-      using held = new DisposableStack()
-      // COMPAT(0.4) A process of version 0.4.0 or older takes only the lock of the root.
-      for (const name of ['files', root]) {
-        const release = await lockNamed(name)
-        if (!release) return undefined
-        held.defer(release)
-      }
-      const all = held.move()
-      return () => all.dispose()
-    },
+    lockFiles: () => lockNamed('files'),
   }
 }
 
@@ -411,7 +399,7 @@ function removeUnlessKept(receipts: string): void {
 
 /** [EARLY-5] Returns whether the job's files appear under their final names while it runs. */
 export function hasFinalNames(record: JobRecord | undefined): boolean {
-  return record?.earlyNames === 'final' || record?.earlyCopies !== undefined
+  return record?.earlyNames === 'final'
 }
 
 /** Returns the working directory for jobs that request `/`, as programs that need none do. */

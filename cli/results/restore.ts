@@ -66,7 +66,7 @@ export async function restoreFiles(
       : { ...one, root: into, location: join(into, one.path), after: undefined },
   )
   if (entries.length === 0) return []
-  const release = await openRecords(context.terminal).lockFiles(entries[0]!.root)
+  const release = await openRecords(context.terminal).lockFiles()
   if (!release) throw failure('busy', 'another command is copying results back; try again later')
   using held = new DisposableStack()
   held.defer(release)

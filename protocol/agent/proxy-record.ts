@@ -1,7 +1,7 @@
 // Defines what the agent stores about a forwarded job, from the start of its proxy until its end or
 // return, and the state that follows from it.
 //
-// Invariant: all versions since 0.5.0 read and write these fields, so the state itself is not stored.
+// Invariant: the state itself is not stored, so it cannot contradict these fields.
 
 import type { StayCause } from '../rules/jobs/stay-reasons.ts'
 

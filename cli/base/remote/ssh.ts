@@ -9,7 +9,7 @@ import type { Socket } from 'node:net'
 import { dirname, join } from 'node:path'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { RemoteAddress } from '../../../protocol/rules/jobs/users/remote-site.ts'
-import { exitCodes, failure, unreachable, type CommandFailure } from '../failure.ts'
+import { failure, unreachable, type CommandFailure } from '../failure.ts'
 import { printable } from '../output.ts'
 import { configDirectory } from '../site-selection.ts'
 import type { Terminal } from '../terminal.ts'
@@ -196,9 +196,6 @@ function sshFailure({ destination }: SshAddress, status: number | null): Command
       `ssh is not installed, or a login at ${destination} does not find gridnode. Add it to the ` +
         `PATH there, or create a personal site with 'gridnode sites connect ${destination}'.`,
     )
-  }
-  if (status === exitCodes.usage) {
-    return failure('too_old', `gridnode on ${destination} is too old for commands over ssh`)
   }
   return failure(
     status === sshErrorStatus || status === null ? 'ssh' : 'no_pipe',

@@ -70,7 +70,7 @@ async function runPut(context: Context): Promise<number> {
     confirmed = await deliver(context, home, task, delivery)
   } else {
     // A stop file may end the task at once, and its merge must wait for the record.
-    const release = await records.lockFiles(record.root)
+    const release = await records.lockFiles()
     try {
       const [sent, [row]] = [records.listing(home.job), await rowsOf(context, [home.job])]
       confirmed = await deliver(context, home, task, delivery)

@@ -50,7 +50,7 @@ ${flavor === 'own' ? '' : realCommandText(flavor, name)}${throughClient}exec ${c
 
 /** The search is that of `findRealCommand`. gridnode's own tasks have the variables of a job too. */
 function realCommandText(flavor: Flavor, name: string): string {
-  const lacksDaemon = ['node.sock', 'remote.toml', 'door.toml']
+  const lacksDaemon = ['node.sock', 'remote.toml']
     .map((file) => ` && [ ! -e "$gn_site/${file}" ]`)
     .join('')
   const isInJob = `[ -n "$${jobVariables[flavor]}" ]${name === 'srun' ? '' : lacksDaemon}`

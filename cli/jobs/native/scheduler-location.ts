@@ -6,7 +6,7 @@ import type { Context } from '../../base/command.ts'
 import { openTable } from '../../base/state-table.ts'
 import type { Terminal } from '../../base/terminal.ts'
 
-type Place = Pick<Terminal, 'env' | 'cwd'>
+export type Place = Pick<Terminal, 'env' | 'cwd'>
 type Location = Terminal['env']
 
 const locating = new RegExp(
@@ -14,7 +14,6 @@ const locating = new RegExp(
     'LSF_(ENV|SERVER|BIN|LIB)DIR|EGO_\\w+DIR|SGE_(ROOT|CELL|CLUSTER_NAME|QMASTER_PORT|EXECD_PORT)|' +
     'CONDOR_CONFIG|_(condor|CONDOR)_(SCHEDD_(HOST|NAME)|COLLECTOR_HOST)|FLUX_URI)$',
 )
-const plansReadMax = 100
 
 export function storeSchedulerLocation(context: Context): void {
   const [table, location] = [locations(context), locationOf(context.terminal)]
@@ -41,25 +40,14 @@ export function schedulerEnvironment(context: Context, job?: string): Terminal['
 function storedLocation(context: Context, own: string | undefined): Location | undefined {
   const jobs = openTable<{ readonly plan?: Place }>(context, 'native')
   const submission = own === undefined ? undefined : jobs.get(own)?.plan
-  if (submission) return locationOf(submission)
-  const stored = locations(context).get('last')
-  if (stored) return stored
-  // COMPAT(0.5) Version 0.5.0 has stored the environment only with a job that may leave.
-  for (const job of jobs.keys().slice(0, plansReadMax)) {
-    const plan = jobs.get(job)?.plan
-    if (!plan) continue
-    // A placeholder outlasts its plan.
-    locations(context).put('last', locationOf(plan))
-    return locationOf(plan)
-  }
-  return undefined
+  return submission ? locationOf(submission) : locations(context).get('last')
 }
 
 function locations(context: Context) {
   return openTable<Location>(context, 'native-scheduler')
 }
 
-function locationOf({ env, cwd }: Place): Location {
+export function locationOf({ env, cwd }: Place): Location {
   const PATH = env['PATH']?.split(':').map((entry) => resolve(cwd, entry))
   const variables = Object.entries(env).filter(([name]) => locating.test(name))
   return { ...Object.fromEntries(variables), PATH: PATH?.join(':') ?? '' }

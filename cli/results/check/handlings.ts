@@ -1,14 +1,11 @@
 // [HANDLE-3] Stores how each job of this account is handled, for `status`.
 
-import { existsSync } from 'node:fs'
 import { uncheckedNote } from '../../../protocol/handling/handling-text.ts'
 import type { Handling } from '../../../protocol/handling/handling.ts'
 import type { Context } from '../../base/command.ts'
 import { messageOf } from '../../base/failure.ts'
-import { stateDirectory } from '../../base/state-directory.ts'
 import { openTable, readEntry } from '../../base/state-table.ts'
 import { printNote } from '../../submit/notes.ts'
-import { openRecords, type JobRecord } from '../records.ts'
 
 const tableName = 'handlings'
 const jobsMax = 20_000
@@ -42,21 +39,5 @@ export async function noteUnchecked({ terminal }: Context, handling: Handling, p
 }
 
 export function storedHandling(context: Context, job: string): Handling | undefined {
-  const stored = readEntry<Handling>(context, tableName, job)
-  if (stored || !existsSync(stateDirectory(context.terminal))) return stored
-  const record = openRecords(context.terminal).get(job)
-  return record && !record.returnsOnlyRoots ? releasedHandling(record) : undefined
-}
-
-/** COMPAT(0.6) A record shows the handling only of a job that is checked. */
-function releasedHandling({ inPlace, snapshot }: JobRecord): Handling | undefined {
-  if (!snapshot) return undefined
-  const atHome = inPlace ? 'in_place' : snapshot.hasHome ? 'native' : 'copy'
-  return {
-    atHome,
-    asOwner: atHome === 'in_place',
-    stays: [],
-    unchecked: undefined,
-    ifInvalid: atHome === 'copy' || snapshot.runsOnce ? 'fail' : 'run_at_home',
-  }
+  return readEntry<Handling>(context, tableName, job)
 }

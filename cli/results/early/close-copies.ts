@@ -16,7 +16,7 @@ import {
 import type { Task } from '../merge-state.ts'
 import { expiredJobs, type Records } from '../records.ts'
 import { sentEntries } from '../tree-entries.ts'
-import { adoptCopies, keptCopyNotes, removeParts, revealBackups } from './final-names.ts'
+import { adoptCopies, keptCopyNotes, removeParts } from './final-names.ts'
 import { removeProvisional } from './provisional-files.ts'
 
 /**
@@ -37,10 +37,9 @@ export async function closeCopies(
   const state = readEarlyState(terminal, { job, task })
   if (!state) return undefined
   removeParts(state)
-  const notes = [...state.notes, ...revealBackups(state.files, record)]
-  if (state.tranche === merged) return writeEarlyState(terminal, { ...state, notes }).notes
+  if (state.tranche === merged) return state.notes
   await adoptCopies({ context, share: record, job, task, sent: sentEntries(sent, { links: [] }) })
-  notes.push(...keptCopyNotes(state))
+  const notes = [...state.notes, ...keptCopyNotes(state)]
   return writeEarlyState(terminal, { ...state, files: [], directories: [], notes }).notes
 }
 
@@ -62,7 +61,7 @@ export async function closeOutdated(
   const all = [...readEarlyStates(terminal), ...readEarlyStates(terminal, true)]
   for (const outdated of all.filter(isOutdated)) {
     const record = records.get(outdated.job)
-    const release = await records.lockFiles(record?.root ?? '/')
+    const release = await records.lockFiles()
     if (!release) return false
     using held = new DisposableStack()
     held.defer(release)
@@ -70,10 +69,9 @@ export async function closeOutdated(
     if (state?.isProvisional) removeProvisional(terminal, state)
     if (!state || state.isProvisional) continue
     removeParts(state)
-    const notes = [
-      ...revealBackups(state.files, record ?? state),
-      ...(record?.brought.includes(state.task) ? [] : [...state.notes, ...keptCopyNotes(state)]),
-    ]
+    const notes = record?.brought.includes(state.task)
+      ? []
+      : [...state.notes, ...keptCopyNotes(state)]
     const id = shownId(record ?? state)
     for (const one of notes)
       records.addNotes(expiredJobs, `gridnode: job ${id}: ${printable(one)}\n`)

@@ -3,8 +3,7 @@
 //
 // Invariant: no such file is removed or reverted, except by the results of the run that wrote it.
 
-import { renameSync, unlinkSync } from 'node:fs'
-import { conflictCopyNames } from '../../../protocol/rules/jobs/inherit.ts'
+import { unlinkSync } from 'node:fs'
 import { ownUmask } from '../../base/file-modes.ts'
 import { revalidate } from '../../base/shared-files.ts'
 import { attempt, isOwn } from '../../submit/local-paths.ts'
@@ -88,7 +87,7 @@ export async function firstFinal(
     .map((parent) => ({ path: parent, location: localPath(record, parent), mode }))
     .filter((one) => !statusOf(one.location))
     .filter((one) => !own.directories.some((known) => known.path === one.path))
-  const file = { path, location, mode: newFileMode, isKept: true } as const
+  const file = { path, location, mode: newFileMode }
   if (!local) return { file, directories }
   const written = { sizeBytes: local.status.size, digest: fileOf(sent.get(path))!.digest }
   return { file: { ...file, mode: local.status.mode & 0o7777, written }, directories }
@@ -150,17 +149,4 @@ export function keptCopyNotes({ files }: EarlyState): string[] {
     .map(examine)
     .filter(({ file, state }) => file.written && state !== 'missing')
     .map(({ file }) => `${file.location} was written by a run whose results were not applied`)
-}
-
-/**
- * COMPAT(0.5) Version 0.5.0 keeps a replaced file under a hidden name. A local program may still write to it, so
- * it gets a visible name. Returns the messages.
- */
-export function revealBackups(files: readonly EarlyFile[], record: JobRecord | EarlyState) {
-  return files.flatMap(({ location, before }) => {
-    if (!before || !statusOf(before.backup)) return []
-    const name = conflictCopyNames(location, record).find((one) => !statusOf(one)) ?? before.backup
-    renameSync(before.backup, name)
-    return `the version of ${location} from before the run is in ${name}`
-  })
 }

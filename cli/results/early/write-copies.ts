@@ -72,7 +72,7 @@ export async function writeCopies(
 ): Promise<boolean> {
   const { terminal } = context
   const { record, task, tranche } = run
-  const release = await records.lockFiles(record.root)
+  const release = await records.lockFiles()
   if (!release) return false
   using held = new DisposableStack()
   held.defer(release)

@@ -38,15 +38,11 @@ interface Located {
 }
 
 export interface EarlyFile extends Located {
-  /** COMPAT(0.5) Only from version 0.5.0: the sent file that the copy has replaced, and its hidden name. */
-  readonly before?: Version & { readonly backup: string }
   readonly mode: number
   /** Absent until the first write is known to be complete. */
   readonly written?: Version
   /** A write that may be incomplete: a new version, or bytes in base64 that are appended. */
   readonly pending?: Version | { readonly tail: string }
-  /** COMPAT(0.5) Keeps a process of version 0.5.0 from removing the file. */
-  readonly isKept?: true
 }
 
 export interface EarlyKey {
@@ -142,7 +138,7 @@ export function examine({ pending, ...known }: EarlyFile): Examined {
     if (startsWith(written!)) {
       written = versionOfBytes(content.subarray(0, start + (end < 0 ? tail.length : end)))
     }
-  } else if (pending && !equals(written ?? known.before) && startsWith(pending)) written = pending
+  } else if (pending && !equals(written) && startsWith(pending)) written = pending
   const file = { ...known, ...(written && { written }) }
   return { file, state: equals(written) ? 'intact' : 'edited', status, content }
 }
@@ -155,7 +151,7 @@ export function earlyDirectories(terminal: Environment): ReadonlySet<string> {
 
 type Environment = Pick<Terminal, 'env'>
 
-/** COMPAT(0.5) Version 0.5.0 takes every state in `early` for one of copies under their final names. */
+/** A submission reads only the copies under final names. */
 function directoryOf(terminal: Environment, isProvisional: boolean): string {
   return join(stateDirectory(terminal), isProvisional ? 'provisional' : 'early')
 }

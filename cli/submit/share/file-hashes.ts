@@ -14,7 +14,6 @@ import {
   type BigIntStats,
 } from 'node:fs'
 import { mkdir, stat } from 'node:fs/promises'
-import { homedir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { changedEpochMsOf, fileVersion, isQuiet } from '../../../node/packing/file-version.ts'
 import { openUntimed } from '../../../node/packing/untimed-reads.ts'
@@ -25,6 +24,7 @@ import { failure } from '../../base/failure.ts'
 import { lock } from '../../base/lock-file.ts'
 import type { LiveLine } from '../../base/progress.ts'
 import { uniqueSuffix } from '../../base/shared-files.ts'
+import { cacheDirectory } from '../../base/state-directory.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { hashChunks } from '../hash-chunks.ts'
 
@@ -189,11 +189,10 @@ export function noteResult(
   if (isSame) noteLargeFile(terminal, path, stats, hashes)
 }
 
-function cachePath({ env }: Pick<Terminal, 'env'>, key: string): string {
+function cachePath(terminal: Pick<Terminal, 'env'>, key: string): string {
   // Many large files must not evict the entries of directories.
   const kind = key.startsWith(largeFileKey) ? 'file-hashes' : 'hashes'
-  const caches = env['XDG_CACHE_HOME'] || join(env['HOME'] || homedir(), '.cache')
-  return join(caches, 'gridnode', kind, `${sha256Hex(key).slice(0, 32)}.json`)
+  return join(cacheDirectory(terminal), kind, `${sha256Hex(key).slice(0, 32)}.json`)
 }
 
 /** Waits while another command computes the entry. Without the lock, both compute it. */

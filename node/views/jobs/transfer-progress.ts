@@ -1,8 +1,6 @@
-// Reports transfer progress to the watchers of a job, at a limited rate, and measures how fast hosts
-// fetch their inputs.
+// Reports transfer progress to the watchers of a job, at a limited rate.
 
 import type { HomeParts } from '../../home/home-work.ts'
-import { openServedTiming } from '../../home/served-timing.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
@@ -19,7 +17,6 @@ export function progressOf(
 } {
   const served = new Map<string, number>()
   const emit = paced((job, event) => watchers.publish(job, event))
-  const timing = openServedTiming(loop)
   return {
     onServed(contract, bytes) {
       const record = get(loop.tables, 'homeContracts', contract)
@@ -30,7 +27,6 @@ export function progressOf(
       if (!record || !bytesTotal) return
       const bytesDone = Math.min(bytesTotal, (served.get(contract) ?? 0) + bytes)
       served.set(contract, bytesDone)
-      timing.add(contract, { bytes, isComplete: bytesDone >= bytesTotal })
       const { host: site, job } = record
       emit(job, { kind: 'transfer', direction: 'in', site, bytesDone, bytesTotal })
       if (bytesDone >= bytesTotal) served.delete(contract)

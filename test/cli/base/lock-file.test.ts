@@ -112,7 +112,7 @@ t('the lock file of a released version is respected, and recovered', async (ctx)
 
 t('two pid namespaces append each task once, and merge one at a time', async (ctx) => {
   const home = ctx.tmp()
-  const body = (root: string): string => `
+  const body = `
     import { once } from 'node:events'
     import { mkdir, rmdir } from 'node:fs/promises'
     import { appendOutput } from '${cli}/results/append-output.ts'
@@ -123,13 +123,13 @@ t('two pid namespaces append each task once, and merge one at a time', async (ct
     for (let task = 0; task < 24; task++) {
       const append = { record: { job: 'a' }, task, key: '', target: 't.csv' }
       await appendOutput(records, append, (handle) => handle.writeFile(task + '\\n'))
-      const release = await records.lockFiles('${root}')
+      const release = await records.lockFiles()
       await mkdir('merging')
       await terminal.sleep(5)
       await rmdir('merging')
       release()
     }`
-  const nodes = ['/a', '/b'].map((root) => start(ctx, home, body(root), 'namespace'))
+  const nodes = [1, 2].map(() => start(ctx, home, body, 'namespace'))
   for (const { ready } of nodes) await ready
   for (const { child } of nodes) child.stdin.end()
   for (const { ended } of nodes) assert.equal(await ended, { code: 0, err: '' })

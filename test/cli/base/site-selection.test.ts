@@ -45,8 +45,8 @@ t(
     ] as const) {
       const directory = join(home, '.config/gridnode/sites', site)
       mkdirSync(directory, { recursive: true })
-      writeFileSync(join(directory, 'door.toml'), formatRemoteSite({ ...remote, site }))
-      utimesSync(join(directory, 'door.toml'), seconds, seconds)
+      writeFileSync(join(directory, 'remote.toml'), formatRemoteSite({ ...remote, site }))
+      utimesSync(join(directory, 'remote.toml'), seconds, seconds)
     }
     mkdirSync(own)
     assert.equal(await selected(), 'b.example')
@@ -79,7 +79,7 @@ t('a token is never quoted in an error, nor inherited by a job', async (ctx) => 
   assert.equal([...sent.keys()], ['COLOR'])
 })
 
-t('the remote site file door.toml allows comments, line breaks and unknown keys', () => {
+t('the remote site file allows comments, line breaks and unknown keys', () => {
   const text = `site = "a.example" # ours\nkey = "${remote.key}"\nnew = 1\naddresses = [\n  "a:1", # first\n  "ssh://a",\n]\n`
   const value = { site: 'a.example', key: remote.key, addresses: ['a:1', 'ssh://a'] }
   assert.equal(parseRemoteSite(text), { ok: true, value })

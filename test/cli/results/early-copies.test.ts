@@ -11,7 +11,9 @@ import {
   writeSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { migrateUserState } from '../../../cli/migrations/migrate.ts'
 import { deliveredFiles, recordDelivery } from '../../../cli/results/delivered-files.ts'
+import { openRecords } from '../../../cli/results/records.ts'
 import { versionOfBytes, writeEarlyState } from '../../../cli/submit/share/early-copies.ts'
 import { readProgram } from '../../../node/system/program-file.ts'
 import { literalScript } from '../../differential/case.ts'
@@ -211,7 +213,7 @@ t('[EARLY-4] the temporary file of an interrupted copy is removed with its run',
 })
 
 /** Leaves the copies and the state that version 0.5.0 leaves for a running task. */
-async function withReleasedCopies(base: string) {
+async function withMigratedCopies(base: string) {
   const record = { earlyNames: undefined, earlyCopies: { redirections: '' } } as object
   const rig = await openEarlyRig(base, 'echo start >state; echo 0 >old.log', { record })
   const script = 'echo done >state; echo a >>old.log; mkdir d; echo 1 | tee temporary >d/new'
@@ -235,16 +237,19 @@ async function withReleasedCopies(base: string) {
   const directories = [{ path: 'd', location: join(rig.work, 'd'), mode: 0o755 }]
   const state = { job, task: 0, tranche: 'first', files, directories, notes: [] }
   writeEarlyState(rig.context.terminal, state)
+  await migrateUserState(rig.context.terminal)
   return rig
 }
 
 t('[EARLY-3] the results complete the copies that version 0.5.0 has left', async (ctx) => {
-  const rig = await withReleasedCopies(ctx.tmp())
+  const rig = await withMigratedCopies(ctx.tmp())
   await rig.run('echo b >>old.log; rm temporary')
   sh(rig.work, 'echo local >>old.log')
-  const { notes, ...outcome } = await rig.merge()
-  assert.equal({ ...outcome, notes: [] }, { ...clean, replaced: 2 })
-  assert.match(notes.join('\n'), /state from before the run is in \S+state.gridnode-7\n.*old.log/)
+  assert.equal(await rig.merge(), { ...clean, replaced: 2 })
+  assert.match(
+    openRecords(rig.context.terminal).takeNotes(),
+    /state from before the run is in \S+state.gridnode-7\n.*old.log/,
+  )
   assert.equal(
     sh(rig.work, 'for f in $(find . -type f | sort); do echo $f $(stat -c %a $f; cat $f); done'),
     './d/new 644 1\n./old.log 644 0 a local b\n./old.log.gridnode-7 644 0\n./state 644 done\n' +
@@ -253,11 +258,11 @@ t('[EARLY-3] the results complete the copies that version 0.5.0 has left', async
 })
 
 t('[EARLY-4] the copies of version 0.5.0 stay if their run is discarded', async (ctx) => {
-  const rig = await withReleasedCopies(ctx.tmp())
+  const rig = await withMigratedCopies(ctx.tmp())
   rig.endRun()
   await rig.closeOutdated()
   const notes = await rig.discard()
-  assert.equal([await rig.discard(), notes.length], [notes, 6])
+  assert.equal([await rig.discard(), notes.length], [notes, 4])
   assert.match(notes.at(-1)!, /d\/new was written by a run whose results were not applied$/)
   assert.equal(sh(rig.work, 'cat state old.log temporary d/new'), 'done\n0\na\n1\n1\n')
   await rig.restore()

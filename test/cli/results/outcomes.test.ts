@@ -102,7 +102,7 @@ t('waiting for a job includes a long copy by another process', async (ctx) => {
       if ((nowEpochMs += 10_000) > 90_000) release()
     },
   } as unknown as Terminal
-  const release = (await openRecords(terminal).lockFiles(rig.cwd))!
+  const release = (await openRecords(terminal).lockFiles())!
   const call = async (route: string) => {
     if (route !== 'GET /v1/batch') throw failure('not_found', route)
     return [{ job, endedEpochMs: 1, taskRows: [{ task: 0, state: 'done' }] }]

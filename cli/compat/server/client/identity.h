@@ -57,12 +57,9 @@ static bool may_use_server(void) {
   for (int fd = 0; fd < 3; fd++)
     if (SYS(fcntl, fd, F_GETFD) < 0) return false;
   if (*words[SITE] != '/' || length_of(words[SITE]) > PATH_MAX || !mix_file(words[SITE], false)) return false;
-  static const char *const site_files[] = {"/remote.toml", "/door.toml"};
-  for (size_t at = 0; at < COUNT(site_files); at++) {
-    static Path path;
-    put(put(path, words[SITE]), site_files[at]);
-    if (read_text(path) && contains(incoming, "ssh://")) return false;
-  }
+  static Path site_file;
+  put(put(site_file, words[SITE]), "/remote.toml");
+  if (read_text(site_file) && contains(incoming, "ssh://")) return false;
   // This finds a job that has cleared its variables.
   static const char *const job_groups[] = {"/job_", "slurmstepd", "pbs_jobs", "/lsf/", "htcondor"};
   read_text("/proc/self/cgroup");

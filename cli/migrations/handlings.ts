@@ -1,0 +1,43 @@
+// Stores the handling of each checked job of version 0.6.0 and earlier, which only its record shows.
+// Removes the handlings with the reason `old_daemon` of version 0.7.0, which has no successor.
+
+import { rmSync } from 'node:fs'
+import type { Handling } from '../../protocol/handling/handling.ts'
+import { openTable, sitePrefixLength } from '../base/state-table.ts'
+import type { JobRecord } from '../results/records.ts'
+import { namesIn, readRecords, readTable, type Change, type Step } from './step.ts'
+
+const table = 'handlings'
+
+export const handlings: Step = {
+  format: 1,
+  changes(terminal) {
+    const handled = new Set(namesIn(terminal, table).map((name) => name.slice(sitePrefixLength)))
+    const added = ['open', 'whole']
+      .flatMap((directory) => {
+        const jobs = namesIn(terminal, directory).filter((job) => !handled.has(job))
+        return readRecords<JobRecord>(terminal, directory, jobs)
+      })
+      .filter(({ value }) => value.snapshot && !value.returnsOnlyRoots)
+      .map(({ value }): Change => ({
+        paths: [],
+        apply: () =>
+          openTable({ terminal, directory: value.node }, table).put(value.job, handlingOf(value)),
+      }))
+    const withdrawn = readTable<{ readonly unchecked?: string }>(terminal, table)
+      .filter(({ value }) => value.unchecked === 'old_daemon')
+      .map(({ path }): Change => ({ paths: [path], apply: () => rmSync(path, { force: true }) }))
+    return [...added, ...withdrawn]
+  },
+}
+
+function handlingOf({ inPlace, snapshot }: JobRecord): Handling {
+  const atHome = inPlace ? 'in_place' : snapshot?.hasHome ? 'native' : 'copy'
+  return {
+    atHome,
+    asOwner: atHome === 'in_place',
+    stays: [],
+    unchecked: undefined,
+    ifInvalid: atHome === 'copy' || snapshot?.runsOnce ? 'fail' : 'run_at_home',
+  }
+}
