@@ -9,6 +9,7 @@ import type { JobId, SiteName } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
 import { assignmentsOf } from '../../protocol/machine/home/rentals/assignments.ts'
+import { protocolGapOf } from '../../protocol/machine/links/protocols.ts'
 import type { StoredAssignment } from '../../protocol/machine/model/home-records.ts'
 import { readSigned } from '../../protocol/rules/jobs/request.ts'
 import {
@@ -113,6 +114,8 @@ export function openSessionRouter(parts: SessionRouterParts): SessionRouter {
   }
 
   async function forward(stream: Duplex, to: SiteName, first: SessionFrame): Routed {
+    const gap = protocolGapOf({ view: viewOf(loop.tables), self }, to)
+    if (gap) return refused('conflict', gap.detail)
     try {
       const next = await streams.open(to, clock.deadline(connectMs))
       next.write(encodeFrame(first))

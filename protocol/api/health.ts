@@ -51,7 +51,7 @@ export const healthChecks = {
   governance: 'warning',
   motions: 'warning',
   unapproved_members: 'warning',
-  outdated_members: 'warning',
+  outdated_site: 'warning',
   evidence: 'warning',
   results: 'warning',
   backup: 'warning',

@@ -104,7 +104,7 @@ export interface GovernanceView {
     readonly state: 'new' | 'unapproved' | 'excluded'
     readonly sinceEpochMs: number
   }[]
-  /** Members whose version does not know decisions. */
+  /** Members with a lower protocol number than this site's. */
   readonly outdated: readonly string[]
 }
 

@@ -90,7 +90,7 @@ async function listenRemotely(
 ): Promise<Server> {
   const [site, key] = ['a.example', keyPairFromSeed(new Uint8Array(32).fill(7))]
   const defaults = join(directory, siteDefaultsFile)
-  const server = createTlsServer(certificateOf(site, key), (request, response) => {
+  const server = createTlsServer(await certificateOf(site, key), (request, response) => {
     asDaemon(response)
     if (request.url === '/v1/info' && !hasInfo) return void response.end('{"showsAllJobs":true}')
     if (request.url?.includes('/log/lines')) asLogLines(request, response)

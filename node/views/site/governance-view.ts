@@ -3,7 +3,8 @@
 import type { GovernanceView, MotionView, OpenMotion } from '../../../protocol/api/relations.ts'
 import type { SiteName } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { isRetired, outdatedMembers } from '../../../protocol/machine/ledger/credit-limits.ts'
+import { isRetired } from '../../../protocol/machine/ledger/credit-limits.ts'
+import { protocolGaps } from '../../../protocol/machine/links/protocols.ts'
 import type { OpenBallot } from '../../../protocol/machine/model/relation-records.ts'
 import { formerAuthorities } from '../../../protocol/machine/operator/governance/motions.ts'
 import {
@@ -36,7 +37,9 @@ export function governanceView(tables: Tables): GovernanceView {
     ...(council && { decision: decisionView(view, council) }),
     motions: openBallots(view).flatMap((ballot) => openMotion(view, ballot) ?? []),
     newMembers: newMembersOf(tables),
-    outdated: outdatedMembers(view),
+    outdated: protocolGaps({ view, self: openHead(view) }).flatMap(({ site, isNewer }) =>
+      isNewer ? [] : site,
+    ),
   }
 }
 

@@ -11,6 +11,7 @@ import type { Tables, View } from '../../../protocol/base/tables.ts'
 import { formatCredits, formatDuration } from '../../../protocol/base/units.ts'
 import { hasOtherLoad } from '../../../protocol/machine/home/copies/eligibility.ts'
 import { isFrozen } from '../../../protocol/machine/ledger/evidence.ts'
+import { protocolGapOf } from '../../../protocol/machine/links/protocols.ts'
 import { mayBeReachable, type LinkContext } from '../../../protocol/machine/links/reach.ts'
 import { awaitsOurClose, isRecovering } from '../../../protocol/machine/links/readiness.ts'
 import type { CoreTables } from '../../../protocol/machine/model/tables.ts'
@@ -18,6 +19,7 @@ import { chargeFor } from '../../../protocol/rules/ledger/holds.ts'
 import { balanceOf, creditLimit, lastIssued } from '../../../protocol/rules/ledger/ledger.ts'
 import { account, ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import type { StoredOffer } from '../../../protocol/rules/market/offer.ts'
+import { namedAttributes } from '../../../protocol/rules/market/offered-facts.ts'
 import { get, sorted, viewOf } from '../../loop/tables.ts'
 import { clockOffsets } from './clock-offsets.ts'
 import { askedCoreHour, priceRows, rentalFields } from './prices-view.ts'
@@ -32,8 +34,7 @@ export function offerRow(
   const { offer } = stored
   const own = offer.site === self.site
   const { reasons = [] } = (own && view.get('capacity', 'own')) || {}
-  const attributes: Record<string, string | number> = {}
-  for (const { name, value } of offer.attributes) attributes[name] = value
+  const attributes = namedAttributes(offer)
   const { modules: _, ...platform } = offer.platform ?? {}
   for (const [name, value] of Object.entries(platform)) attributes[name] = [value].flat().join(' ')
   return {
@@ -52,7 +53,7 @@ export function offerRow(
     tasksRunning: offer.tasks_running,
     coresPerTaskMax: offer.cores_per_task_max,
     memoryMibPerTaskMax: offer.memory_mib_per_task_max,
-    ...(offer.results_mib_max !== undefined && { resultsMibMax: offer.results_mib_max }),
+    resultsMibMax: offer.results_mib_max,
     walltimeSecondsMax: offer.walltime_seconds_max,
     ...(offer.guests &&
       offer.guests.from_ms > now && {
@@ -144,6 +145,7 @@ export function peerRows(
         problemOf('link', get(tables, 'troubles', site)?.detail) ??
         problemOf('epoch', epochBlocker(view, site)) ??
         problemOf('claim', claims.get(site)) ??
+        problemOf('protocol', protocolGapOf({ view, self }, site)?.detail) ??
         problemOf('clock', clockTrouble(clocks.get(site) ?? -clockAheadMs(site)))
       const acked = get(tables, 'delivery', site)?.acked ?? 0
       const isReachable = mayBeReachable({ view, self, now }, site)

@@ -178,9 +178,11 @@ export const unusableSites = list(
       site: string(),
       reason: code(
         ['outdated', 'no_record'],
-        '`outdated`: it must upgrade. `no_record`: its version could record which files a task uses, but its nodes cannot.',
+        '`outdated`: it has another protocol number, so it or this site must upgrade. `no_record`: its nodes cannot record which files a task uses.',
       ),
-      neededVersion: optional(string('With `outdated`: the first version that has the feature.')),
+      neededVersion: optional(
+        string('With `outdated`: the version of the site with the higher number, if known.'),
+      ),
       detail: string(),
     }),
   ),

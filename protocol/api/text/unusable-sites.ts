@@ -1,6 +1,6 @@
 // Describes the sites that a waiting job cannot use, for `status`, `why` and the console.
 
-import { gapAdvice } from '../../rules/market/host-versions.ts'
+import { gapAdvice } from '../../rules/market/host-gaps.ts'
 import type { JobDetail } from '../jobs.ts'
 
 export const unusableSitesMax = 16
@@ -9,5 +9,5 @@ export const unusableSitesMax = 16
 export function unusableSiteTexts({
   unusableSites = [],
 }: Pick<JobDetail, 'unusableSites'>): string[] {
-  return unusableSites.map((row) => `${row.detail}; ${gapAdvice(row, 'that site')}`)
+  return unusableSites.map((row) => `${row.detail}; ${gapAdvice(row)}`)
 }

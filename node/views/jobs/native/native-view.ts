@@ -36,12 +36,13 @@ import {
   mayRunAgain,
   unfinishedAway,
 } from '../../../../protocol/machine/home/native/native-tasks.ts'
+import { protocolGaps } from '../../../../protocol/machine/links/protocols.ts'
 import { documentNow } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../../protocol/machine/model/turn.ts'
 import { excessOf } from '../../../../protocol/rules/market/announce.ts'
-import { gapAdvice, hostGapOf } from '../../../../protocol/rules/market/host-versions.ts'
+import { gapAdvice, recordGapOf } from '../../../../protocol/rules/market/host-gaps.ts'
 import { isBuyerOnly } from '../../../../protocol/rules/market/offer.ts'
 import { siblingSecondsMax, timeLimitText } from '../../../../protocol/rules/market/sibling-time.ts'
 import { jobDefaults } from '../../../../protocol/scripts/job-document.ts'
@@ -118,8 +119,8 @@ function whyNoCopies(view: View, job: Job): string | undefined {
     const excess = !job.proxy && offer.cores_per_task_max > 0 && excessOf(least, offer, false)
     const seconds = siblingSecondsMax(offer)
     // [ANNOUNCE-21] The owner of a forwarded job may read only its comment in Slurm.
-    const gap = job.proxy && !isBuyerOnly(offer) && hostGapOf({ job: document, offer })
-    if (gap) reason ??= `${site} ${gap.predicate}; ${gapAdvice(gap, 'that site')}`
+    const gap = job.proxy && !isBuyerOnly(offer) && recordGapOf(document, offer)
+    if (gap) reason ??= `${gap.detail}; ${gapAdvice(gap)}`
     else if (offer.copies !== 1)
       reason ??= 'no other site accepts siblings of waiting jobs; submit it with --sites remote'
     else if (least.walltime_seconds > seconds) {
@@ -129,7 +130,7 @@ function whyNoCopies(view: View, job: Job): string | undefined {
     } else if (excess) reason = `it fits no other site (${site}: ${excess.detail}); request less`
     else return undefined
   }
-  return reason
+  return reason ?? protocolGaps({ view, self: { site: home } })[0]?.detail
 }
 
 /** [NATIVE-17] A job that states no limit is registered with the default, and not with its scheduler's. */

@@ -147,7 +147,7 @@ function addQueued(
 ): void {
   const { offer } = site
   const [addCores, addGpus] = [
-    { pool: site.cores, total: offer.cores_total, free: offer.cores_idle ?? offer.cores_free },
+    { pool: site.cores, total: offer.cores_total, free: offer.cores_idle },
     { pool: site.gpus, total: offer.gpus_total ?? 0, free: offer.gpus_free ?? 0 },
   ].map(({ pool, total, free }) => {
     let rest = pool.reduce((left, { units }) => left - units, total)

@@ -39,7 +39,7 @@ export function withShortage(
 function shortageAt(offer: ClusterOffer, document: JobDocument): StartEstimate['shortage'] {
   const resources = [
     ['gpus', document.gpus ?? 0, offer.gpus_free ?? 0, offer.gpus_total ?? 0],
-    ['cores', document.cores, offer.cores_idle ?? offer.cores_free, offer.cores_total],
+    ['cores', document.cores, offer.cores_idle, offer.cores_total],
     ['memory', document.memory_mib, offer.memory_mib_free, offer.memory_mib_total],
   ] as const
   return resources

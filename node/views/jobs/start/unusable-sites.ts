@@ -1,11 +1,11 @@
-// [ANNOUNCE-21] Lists the sites that a waiting job could use if they upgraded, or could record.
+// [ANNOUNCE-21] Lists the sites that a waiting job could use after an upgrade, or if they could record.
 
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
 import { unusableSitesMax } from '../../../../protocol/api/text/unusable-sites.ts'
 import { compareBytes } from '../../../../protocol/base/ids.ts'
 import { leastWalltime } from '../../../../protocol/machine/home/copies/eligibility.ts'
 import { gapsOfHosts } from '../../../../protocol/machine/home/host-gaps.ts'
-import { needsNoGate, snapshotOf } from '../../../../protocol/machine/home/native/copies.ts'
+import { snapshotOf } from '../../../../protocol/machine/home/native/copies.ts'
 import { documentOf } from '../../../../protocol/machine/home/records.ts'
 import type { ConstrainedJob } from '../../../../protocol/machine/model/current-job.ts'
 import type { Job } from '../../../../protocol/machine/model/home-records.ts'
@@ -23,11 +23,9 @@ export function unusableSites(
   // The reason of a job that stays names the sites, if they are its cause.
   if (native?.staysBecause !== undefined) return {}
   const turn = beginTurn(self, viewOf(tables), now)
-  const isSibling = !!native && !needsNoGate(turn, job)
-  const rows = gapsOfHosts(turn, documentAtHosts(turn, job), isSibling)
+  const rows = gapsOfHosts(turn, documentAtHosts(turn, job))
     .toSorted((a, b) => compareBytes(a.site, b.site))
     .slice(0, unusableSitesMax)
-    .map(({ predicate, ...row }) => ({ ...row, detail: `${row.site} ${predicate}` }))
   return rows.length > 0 ? { unusableSites: rows } : {}
 }
 
