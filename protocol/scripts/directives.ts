@@ -319,7 +319,7 @@ function readGrid(script: string): Reading {
   return reading
 }
 
-/** COMPAT(0.3) An indented or lowercase line is a comment to version 0.3.0, and a directive to 0.4.0. */
+/** An indented or lowercase line may be a comment, so it applies only if it is a valid directive. */
 function readNonstandardLine(reading: Reading, text: string, line: number): void {
   const trial = newReading()
   readGridLine(trial, text, line)

@@ -1,13 +1,14 @@
-// Fuzzes the parsers of a home's names for nodes, of a survey's report, and of a job's additions.
+// Fuzzes the parsers of a home's names for nodes, and of a survey's report.
 
 import { additionsIn, probedNode } from '../../node/host/facts/survey.ts'
 import { parseReport } from '../../node/host/probe/script.ts'
 import { gpuTypeOf, gpuTypeWord } from '../../protocol/rules/jobs/platform/gpu-types.ts'
 import { gpuNamed, parseMeaning } from '../../protocol/rules/jobs/platform/hardware-names.ts'
-import { formatAdditions, parseAdditions } from '../../protocol/rules/jobs/platform/home-facts.ts'
+import { additionShape, isValidAddition } from '../../protocol/rules/jobs/platform/home-facts.ts'
 import { parseExpression } from '../../protocol/scripts/node-facts.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
+import { shaped } from '../../protocol/base/shape.ts'
 
 export const factTargets: readonly Target[] = [
   {
@@ -17,7 +18,6 @@ export const factTargets: readonly Target[] = [
       '(haswell|broadwell)&[ib|opa],gpu',
       'NVIDIA A100-SXM4-80GB',
       'skylake sha_ni gpu:v100-32gb',
-      'DISK:scratch:0 OMP_NUM_THREADS:task_cpus:1',
       'scheduler_node n1\ncpu_flags : avx\ngpu_hardware Tesla V100, 16160\nvariable A=b\ndirectory A xfs 0\n',
     ],
     check(input) {
@@ -26,8 +26,10 @@ export const factTargets: readonly Target[] = [
         if (gpu) requireThat(!!gpuTypeOf(gpuTypeWord({ ...gpu, type: 'a' })), 'a GPU can be stated')
       }
       requireThat((parseExpression(input)?.length ?? 0) <= 128, 'the alternatives are bounded')
-      const additions = [...parseAdditions(input), ...(additionsIn([report, report], []) ?? [])]
-      requireThat(/^[\w.+,: -]*$/.test(formatAdditions(additions)), 'additions need no quoting')
+      for (const { name, kind, value } of additionsIn([report, report], []) ?? []) {
+        const one = { name, kind, value }
+        requireThat(shaped(additionShape, one).ok && isValidAddition(one), 'a job can state it')
+      }
     },
   },
 ]

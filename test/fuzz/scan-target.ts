@@ -2,11 +2,12 @@
 
 import { resolve } from 'node:path'
 import { localFiles } from '../../cli/submit/local-files.ts'
-import { redirectionsOf } from '../../protocol/rules/jobs/redirections.ts'
 import { factsWithoutFiles } from '../../protocol/scripts/script-facts.ts'
 import { scanJob } from '../../protocol/scripts/shell/scan-job.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
+import { shaped } from '../../protocol/base/shape.ts'
+import { jobFactFields } from '../../protocol/rules/jobs/job-facts.ts'
 
 const directory = '/nonexistent/ada/job'
 
@@ -35,11 +36,9 @@ export const scanTarget: Target = {
       env,
       files: localFiles(() => false),
     })
-    const stated = factsWithoutFiles({ script, args: [], options: {}, env }).redirections ?? ''
-    requireThat(!/[\0\n]/.test(stated) && stated.length <= 16_384, `a short line: ${stated}`)
-    const environment = [{ name: redirectionsVariable, value: `: complete${script}` }]
-    const mode = redirectionsOf({ script: '>>t', args: [], environment })('t')
-    requireThat(mode !== 'append' || script.includes('>>'), 'only a listed file is appended to')
+    const { redirections } = factsWithoutFiles({ script, args: [], options: {}, env })
+    const field = jobFactFields.redirections.optional
+    requireThat(shaped(field, redirections).ok, 'a job can state the redirections')
     for (const { path, line } of scan.paths) {
       requireThat(path === resolve(path) && line >= 1, `a normalized path and a line: ${path}`)
       requireThat(!/[\0\uFDD0-\uFDD5]/.test(path), `a path without unknown parts: ${path}`)

@@ -5,7 +5,7 @@ import type { Tables } from '../../../protocol/base/tables.ts'
 import type { SpaceCapacity } from '../../../protocol/rules/market/site-data.ts'
 import type { DataCache } from '../../data/interface.ts'
 import { get } from '../../loop/tables.ts'
-import { siteLayersOwner, type ChunkStore } from '../../staging/chunk-store.ts'
+import { type ChunkStore } from '../../staging/chunk-store.ts'
 import type { JobsSpace } from '../../staging/jobs-space.ts'
 import { resultBytesMax } from '../../staging/space/default-limits.ts'
 import { clock } from '../../system/clock.ts'
@@ -117,7 +117,7 @@ export async function releaseOrphans(
     const table = tablesByOwnerKind.get(kind)
     if (kind === 'result' && get(tables, 'jobs', id)?.isPurged)
       await chunks.release(owner, { discard: true })
-    if (!table || owner === siteLayersOwner || get(tables, table, id)) continue
+    if (!table || get(tables, table, id)) continue
     await chunks.release(owner, {
       discard: table === 'jobs',
       // A submission retains its inputs before the job has a record.

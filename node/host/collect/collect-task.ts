@@ -242,7 +242,6 @@ async function baselineOf(
       deleted,
     },
     isCheckpoint,
-    keepsInputs: isCopiedBack && seenAt !== undefined && !isCheckpoint,
   }
 }
 

@@ -74,9 +74,7 @@ export async function readRecord(
     for (let node = 1; node < nodesMax; node++) if (!(await addFile(`lookups.${node}`))) break
     const lacksMarker = !(await has('lookups-intact'))
     if (lacksMarker && (await has('lookups-exhausted'))) lines.add(exhaustedLine)
-    // The recorder of 0.5.0, which a task keeps during an upgrade, writes none of the three.
-    const isReleased = lacksHeader && lacksMarker && !lines.has('full /')
-    if ((lacksHeader || lacksMarker) && !isReleased) add(incompleteLine)
+    if (lacksHeader || lacksMarker) add(incompleteLine)
   } catch {
     add(incompleteLine)
   }

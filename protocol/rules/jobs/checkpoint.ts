@@ -52,7 +52,6 @@ export function checkpointOf(
   patterns: readonly OutputPattern[],
   trees: { readonly inputs: Manifest; readonly saved: Manifest },
 ): { readonly isNew: boolean; readonly manifest: Outcome<Manifest, StageRefusal> } {
-  // COMPAT The copies of links stay in the tree, because released hosts use them instead of the links.
   const { inputs, saved } = trees
   const savedPaths = pathsOf(saved)
   const matched = matchOutputs(savedPaths.length > 0 ? patterns : [], {

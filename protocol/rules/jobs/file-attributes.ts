@@ -1,9 +1,7 @@
-// Stores the times, modes, symbolic links and change set of a tree. Released sites reject a manifest
-// with unknown fields, so these attributes are transferred as an extra file in the tree, which newer
-// sites read and remove from the manifest.
+// Stores the times, modes, symbolic links and change set of a tree. Signed statements fix the format of
+// a manifest, so these attributes are an extra file in the tree, which a reader removes from it.
 //
-// Invariant: attributes apply only to the exact list of files for which they were written. A
-// released host returns the file unchanged among its results, where it is then ignored.
+// Invariant: attributes apply only to the exact list of files for which they were written.
 
 import { sha256Hex } from '../../base/crypto.ts'
 import { decode, encode } from '../../base/encoding.ts'
@@ -40,7 +38,7 @@ export interface FileTime {
 
 export interface DirectoryMode {
   readonly path: string
-  /** COMPAT See `directoryModeOf`. Released clients create the directory with this mode. */
+  /** A mode with which the owner can fill the directory: see `directoryModeOf`. */
   readonly mode: number
   /** The mode that a task left, if it restricts the owner. */
   readonly actualMode?: number

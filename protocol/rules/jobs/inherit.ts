@@ -279,10 +279,7 @@ function noteLinks(
 ): void {
   const [original, before, kept] = [targetsOf(sent), targetsOf(given), targetsOf(left)]
   if (original.size + before.size + kept.size === 0) return
-  // COMPAT A released host returns neither links nor times, so a missing link was not removed.
-  const hasAttributes =
-    left.changes !== undefined || kept.size > 0 || left.files.some((file) => file.modifiedEpochUs)
-  const absentNow = hasAttributes ? [...before.keys()].filter((path) => !kept.has(path)) : []
+  const absentNow = [...before.keys()].filter((path) => !kept.has(path))
   const present = new Set([...left.files.map(({ path }) => path), ...directoriesOf(left)])
   const replaced = matchingPaths(
     outputs,

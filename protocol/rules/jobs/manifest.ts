@@ -39,7 +39,7 @@ export interface Manifest {
   readonly links?: readonly ManifestLink[]
   /** An entry does not imply that the tree has the directory. */
   readonly directoryModes?: readonly DirectoryMode[]
-  /** COMPAT Only in the results of a task. Released hosts do not send it. */
+  /** Only in the results of a task. */
   readonly changes?: ChangeSet
 }
 

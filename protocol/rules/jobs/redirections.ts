@@ -4,7 +4,7 @@
 import { sha256Hex } from '../../base/crypto.ts'
 import { exceedsBytes } from '../../base/encoding.ts'
 import { fileUsesOf } from './data/file-uses.ts'
-import { appendedPaths, isComplete, type Lookup } from './data/lookups.ts'
+import { isComplete, type Lookup } from './data/lookups.ts'
 import { redirectionsMax, type JobFacts } from './job-facts.ts'
 import { absolutePathOf } from './roots.ts'
 
@@ -45,11 +45,7 @@ export function withRecordedAppends(
   lookups: readonly Lookup[],
   seenAt: string,
 ): Redirections {
-  if (!isComplete(lookups)) {
-    const appended = appendedPaths(lookups)
-    return (path) =>
-      stated?.(path) ?? (appended.has(absolutePathOf(seenAt, path)) ? 'recorded' : undefined)
-  }
+  if (!isComplete(lookups)) return (path) => stated?.(path)
   const uses = fileUsesOf(lookups)
   return (path) => {
     const [own, location] = [stated?.(path), absolutePathOf(seenAt, path)]

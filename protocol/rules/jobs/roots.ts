@@ -95,7 +95,7 @@ export function layerFilesPath(layer: Archived): string {
   return `${archivePath(layer)}.files`
 }
 
-/** COMPAT Names that archive. A released host does not find it, and so refuses the job. */
+/** Names the archive of such a layer, which lacks those files. */
 export function restOf({ archive }: Archived): Archived {
   return { archive: `${archive}.rest` }
 }

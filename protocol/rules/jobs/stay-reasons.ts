@@ -4,7 +4,7 @@ export const stayCodes = [
   /** A module, or other software of the site, is not in `data.export_software`. */
   'software_not_exported',
   'software_licensed',
-  /** The daemon cannot pack it. Up to version 0.6.0, this includes `software_restricted`. */
+  /** The daemon cannot pack it. */
   'software_unpacked',
   /** It is not world-readable, or its modulefile tests the user's groups. */
   'software_restricted',

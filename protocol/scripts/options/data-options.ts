@@ -230,8 +230,8 @@ export function splitReadOnly(text: string): {
 }
 
 /**
- * COMPAT Returns whether an input that is not a URL uses `data:`, `{task}` or `,readonly`. If a local file
- * has that very path, the command line sends the file instead, as released versions did.
+ * Returns whether an input that is not a URL uses `data:`, `{task}` or `,readonly`. If a local file
+ * has that very path, the command line sends the file instead.
  */
 export function hasDataSyntax({
   path,

@@ -107,7 +107,7 @@ int main(int argc, char **argv) {
     user.write(
       'job.sh',
       `#!/bin/bash
-#SBATCH -N 2 --ntasks-per-node 2 -t 5 -o out --export=ALL,GRIDNODE_RECORD_LOOKUPS=1
+#SBATCH -N 2 --ntasks-per-node 2 -t 5 -o out
 module load openmpi/4.1; mpicc -o sum sum.c && mpirun ./sum
 [ -s .gridnode/lookups-intact ] && [ -s .gridnode/lookups.1 ] && echo intact
 `,

@@ -107,12 +107,11 @@ function placeOf(ctx: Context, { lines = '', env, startsAnywhere }: Job) {
 }
 
 interface Sent {
-  readonly environment?: readonly { name: string; value?: string | undefined }[] | undefined
+  readonly check?: readonly string[] | undefined
 }
 
-function checkText({ environment }: Sent): string {
-  const value = environment?.find(({ name }) => name === lookupsVariable)?.value
-  return value === undefined ? 'unchecked' : `checked (${value.slice(2)})`
+function checkText({ check }: Sent): string {
+  return check === undefined ? 'unchecked' : `checked (${check.join()})`
 }
 
 function bodyOf(note: string): Record<string, unknown> {

@@ -44,8 +44,8 @@ t('--nodes requests the same layout and processes as the equivalent #SBATCH line
   }
   const pbs = await draft(ctx, '#PBS -l select=2:ncpus=4', '--nodes 3 --ntasks-per-node 2')
   assert.equal(
-    [pbs.cores, pbs.environment.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value],
-    [12, '3x2'],
+    [pbs.cores, pbs.slots],
+    [12, [{ nodes: 3, processes: 2 }]],
   )
 })
 

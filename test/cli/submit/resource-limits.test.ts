@@ -1,6 +1,5 @@
 // Tests the resource limits that `gridnode submit` propagates.
 
-import { processSettingsOf } from '../../../protocol/rules/jobs/process-settings.ts'
 import { assert, suite } from '../../harness.ts'
 import { dataBench, writeFiles } from './data-bench.ts'
 
@@ -10,7 +9,7 @@ t('[VAR-9] the job inherits only the ulimits that --propagate names', async (ctx
   const at = await dataBench(ctx)
   writeFiles(at.cwd, { 'job.sh': '#!/bin/sh\n#SBATCH --propagate=STACK\ntrue\n' })
   await at.command('submit', '--in=job.sh', 'job.sh')
-  const { limits } = processSettingsOf(at.received().document)
+  const limits = at.received().document.process!.limits!
   assert.equal(
     limits.map(({ name }) => name),
     ['STACK'],

@@ -177,11 +177,8 @@ export function formatsPage(): string {
       'records of kind c. Patterns are regular expressions. Task numbers are written as ' +
       'canonical ranges, such as `1-16,20`. Unknown keys are rejected, except in offers and ' +
       'messages, where they are ignored.',
-    '## Job', 'A note of kind `job`, signed by `key` under `<user>/gridnode/user`.',
+    '## Job', 'A note of kind `job`, signed by `key` under `<user>/gridnode/user`. Beside these fields, it has `format`, which is 2.',
     fieldsOf(job.jobDocumentShape),
-    'These variables in `environment` carry further facts. An earlier version merely sets them for the task.',
-    table(['variable', 'since', 'value'],
-      Object.values(carriedFields).map(({ name, since, value }) => [code(name), since, plain(value)])),
     '## Offer', 'A note of kind `offer`, signed by the site\'s statement key.',
     fieldsOf(offer.offerShape),
     '## Call', "A note of kind `announce`, signed by the site's statement key.",

@@ -117,7 +117,7 @@ function outputFiles(dialect: Dialect, array: boolean): string[] {
 function variables(dialect: Dialect): string[] {
   const document = {
     dialect, name: '', user: '', array: 1, cores: 2, memory_mib: 1, gpus: 1,
-    walltime_seconds: 1, environment: [{ name: 'GRIDNODE_IDS', value: '1:1' }],
+    walltime_seconds: 1, environment: [], owner_ids: { uid: 1, gid: 1 },
   } as unknown as JobDocument
   const preface = dialectPreface({ document, job, tasks: [[1, 9]], task: 7, home: '', site: '' })
   // Skip the helper programs that the preface prints.

@@ -55,24 +55,3 @@ t('[MISS-1] a task that is requeued twice has the record of all its runs', async
     row.note,
   )
 })
-
-t(
-  '[MISS-1] a running task without the option `full` shows the record of version 0.5.0',
-  async () => {
-    const place = remotePlace()
-    const env = { ...place.env, GRIDNODE_BATCH_CHECK: 'off' }
-    const script =
-      '#!/bin/sh\n#GRID --env GRIDNODE_RECORD_LOOKUPS=1\n: >new; cat nosuch; sleep 600\n'
-    const { job } = await rowOf(
-      sbatch({ ...place, env }, put(join(place.directory, 'j.sh'), script)),
-    )
-    const entries = async () =>
-      (await home().client.get<TaskLookups>(`/v1/jobs/${job}/lookups`)).entries
-    await eventually(async () => (await entries()).some(({ path }) => path.endsWith('/nosuch')))
-    assert.equal(
-      (await entries()).filter(({ kind }) => kind === 'full' || kind === 'written'),
-      [],
-    )
-    gridnode(place, 'cancel', job)
-  },
-)

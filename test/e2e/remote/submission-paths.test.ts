@@ -136,24 +136,21 @@ const cases: readonly Case[] = [
     name: '[INHERIT-7] every path states the same appends',
     directives: () => '#SBATCH --array=1-3',
     commands: 'O=${O:-t.csv}; cd "$SLURM_SUBMIT_DIR/logs"; echo 1 >>$O; rm -f b; echo 1 >>b',
-    expected: () => ({ redirections: ': complete; >> "logs/t.csv"; > "logs/b"; >> "logs/b"' }),
+    expected: () => ({ redirections: [{ mode: 'append', pattern: 'logs/t.csv' }, { mode: 'overwrite', pattern: 'logs/b' }, { mode: 'append', pattern: 'logs/b' }] }),
   },
 ]
 
 /** Removes the fields that differ by design for every script. */
 function commonPart(job: Job, path: Path): Job {
   // Each path signs with a key of its own, and chooses a nonce.
-  const signing = ['key', 'nonce']
+  // [MISS-8] Only the commands have local files that a task can miss.
+  const signing = ['key', 'nonce', 'check']
   // The batch commands send and return the whole directory, name the output files as the scheduler
   // does, and pass on the user's environment.
-  const ofBatch = ['inputs', 'inputs_bytes', 'outputs', 'seen_at', 'streams', 'environment']
+  const ofBatch = ['inputs', 'inputs_bytes', 'outputs', 'seen_at', 'streams', 'environment', 'process', 'slurm_paths']
   const omitted = path === 'batch' ? [...signing, ...ofBatch] : signing
-  // [MISS-8] Only the commands have local files that a task can miss.
-  const environment = (job['environment'] as readonly { name: string }[]).filter(
-    ({ name }) => name !== 'GRIDNODE_RECORD_LOOKUPS',
-  )
   return Object.fromEntries(
-    Object.entries({ ...job, environment }).filter(([name]) => !omitted.includes(name)),
+    Object.entries(job).filter(([name]) => !omitted.includes(name)),
   )
 }
 
@@ -262,11 +259,8 @@ for (const one of cases) {
         continue
       }
       assert.ok(typeof job !== 'string', `${path}: ${JSON.stringify(job)}`)
-      const variables = job['environment'] as readonly { name: string; value: string }[]
-      const redirections = variables.find(({ name }) => name === 'GRIDNODE_REDIRECTIONS')?.value
-      const fields: Job = { ...job, redirections }
       for (const [name, value] of Object.entries(expected)) {
-        assert.equal([path, name, fields[name]], [path, name, value])
+        assert.equal([path, name, job[name]], [path, name, value])
       }
       if (path in except || typeof jobs.submit === 'string') continue
       assert.equal([path, commonPart(job, path)], [path, commonPart(jobs.submit, path)])

@@ -40,7 +40,7 @@ t("[SHARE-3] one user's pending jobs cannot fill the spool with their inputs", a
     /would leave only 2\d\d(\.\d)? KiB of the spool free, and ada has other unfinished jobs/
   await assert.rejects(submitWith(ada, refused), refusal)
   // [EXPORT-6] Only the daemon's own archives are exempt.
-  const options = { environment: [{ name: siteBytesVariable, value: '9000000' }] }
+  const options = { facts: { site_layers: { positions: [], bytes: 9_000_000 } } }
   const claimed = submit(site, {
     user: ada,
     script: 'true',

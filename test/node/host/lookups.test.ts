@@ -4,14 +4,10 @@ import { execFileSync } from 'node:child_process'
 import { appendFileSync, existsSync, mkdirSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { recorderError, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
-import { earlierLines, peekRecord } from '../../../node/host/lookups/task-record.ts'
+import { earlierLines } from '../../../node/host/lookups/task-record.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { emptyManifest } from '../../../node/staging/stored-tree.ts'
-import {
-  appendedPaths,
-  isComplete,
-  parseLookups,
-} from '../../../protocol/rules/jobs/data/lookups.ts'
+import { isComplete, parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { requireStrace } from '../../reliability/strace.ts'
 import { named, run, start } from './recorded-task.ts'
@@ -341,68 +337,4 @@ t('[MISS-11] the order of inherited entries is not that of the host', async (ctx
   assert.ok(isComplete(await entries()))
   const own = execFileSync('ls', ['-U', 'd/e'], { cwd, encoding: 'utf8' }).trim().split('\n')
   assert.ok(listed.join() !== own.join() && listed.join() !== own.toReversed().join())
-})
-
-t(
-  '[INHERIT-7] a released record shows the files to which a task has only appended',
-  async (ctx) => {
-    const { entries, cwd } = await run(
-      ctx,
-      `add() { for f; do echo 1 >>$f; done; }
-    mkdir d; add only only d/only2 counted; wc -l counted
-    : >emptied; add emptied cut; : >cut; cat checked; add checked
-    rm -f removed; add removed moved; mv moved elsewhere; echo >t; mv t d/renamed; add d/renamed
-    [ -s probed ]; add probed; stat -c %s only
-    python3 -c 'open("both", "a+"); open("reset", "a").truncate(0)'`,
-      { options: '1', files: named('checked') },
-    )
-    assert.equal(
-      [...appendedPaths(await entries())],
-      ['only', 'd/only2', 'counted'].map((name) => `${cwd}/${name}`),
-    )
-  },
-)
-
-t(
-  '[MISS-1] a released record has the kinds of 0.5.0, without the paths of the host',
-  async (ctx) => {
-    const { entries, cwd, task } = await run(
-      ctx,
-      `cat run12.log run.log /etc/nosuch /host/bin/tool; ln s1 other; read n <n; echo 1 >n
-    echo 1 >new; mkdir lock`,
-      {
-        options: '1,moved,/run0.log,/s0',
-        env: { HOME: '/nosuch', GRIDNODE_HOST_PATH: '/host/bin:/usr/bin' },
-        files: named('run12.log run.log s1 n'),
-      },
-    )
-    const all = await entries()
-    assert.equal(
-      all
-        .map(({ kind, path }) => `${kind} ${path.replace(cwd, '.')}`)
-        .filter((line) => !/ \/(selinux|var)/.test(line)),
-      [
-        'home /nosuch/.',
-        'directory .',
-        'read ./run12.log',
-        'read ./s1',
-        'updated ./s1',
-        'updated ./n',
-        'claimed ./lock',
-        'created ./lock',
-      ],
-    )
-    const peeked = await peekRecord(task, { offset: 0, bytesMax: 65_536 })
-    assert.equal(parseLookups(Buffer.from(peeked).toString()), all)
-  },
-)
-
-t('[MISS-1] a released record keeps its limits', async (ctx) => {
-  const script =
-    'for i in {1..300}; do [ -e out/$i ]; done; for i in {1..4000}; do ! [ -e d$i/x ]; done'
-  const all = await (await run(ctx, script, { options: '1' })).lines()
-  assert.equal(
-    [all[256], all.at(-1), all.length < 4_100],
-    ['listed /job/out', 'incomplete /', true],
-  )
 })

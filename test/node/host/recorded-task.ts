@@ -6,10 +6,10 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from
 import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { installRecorder, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
-import { finalRecord } from '../../../node/host/lookups/task-record.ts'
 import type { Workspace } from '../../../node/staging/workspace.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, type Context } from '../../harness.ts'
+import { readRecord, recordBytes } from '../../../node/host/lookups/read-record.ts'
 
 const workspace: Pick<Workspace, 'peek'> = {
   async peek(directory, name, { offset, bytesMax }) {
@@ -21,7 +21,7 @@ const workspace: Pick<Workspace, 'peek'> = {
 }
 
 interface Setup {
-  /** The value of the job's variable. */
+  /** The options that the host gives the recorder. */
   readonly options?: string
   readonly env?: Record<string, string>
   /** `$PWD` in a content stands for the task's directory. */
@@ -36,7 +36,7 @@ export const named = (names: string) =>
 export async function start(
   ctx: Context,
   script: string,
-  { options = '1,full', env, files, within = [] }: Setup = {},
+  { options = '1', env, files, within = [] }: Setup = {},
 ) {
   if (script.includes('python3') && !existsSync('/usr/bin/python3')) ctx.skip('needs Python')
   const top = realpathSync(ctx.tmp())
@@ -49,17 +49,14 @@ export async function start(
   const [program, ...args] = [...within, ...recorderPrefix]
   const child = spawn(program!, [...args, '/bin/bash', '--norc', '-c', script], {
     cwd,
-    env: { PATH: '/usr/bin:/bin', [lookupsVariable]: options, ...env },
+    env: { PATH: '/usr/bin:/bin', GRIDNODE_RECORD_LOOKUPS: options, ...env },
     detached: true,
   })
-  const document = { seen_at: cwd, environment: [{ name: lookupsVariable, value: options }] }
-  const task = { workspace, directory: cwd, document }
   const entries = async (earlier?: string[]) =>
-    parseLookups((await finalRecord(task, earlier)).toString('latin1'))
+    parseLookups(recordBytes(await readRecord(workspace, cwd, earlier)).toString('latin1'))
   return {
     child,
     cwd,
-    task,
     entries,
     out: text(child.stdout),
     err: text(child.stderr),

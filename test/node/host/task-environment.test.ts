@@ -56,10 +56,10 @@ const merged = (isHome: boolean, script = '') =>
 
 t("[SOFT-7] a task with its home's software drops the module system of the host's profile", () => {
   const env = { BASH_ENV: '/host/init', MODULEPATH: '/home/modules' }
-  const own = mapOf({ [homeLoginVariable]: '[["MODULEPATH","/home/modules"]]' })
   const environment = taskEnvironmentOf(
     {
-      environment: encodeVariables({ named: own, inherited: new Map() }),
+      environment: [],
+      home_login: [{ name: 'MODULEPATH', value: '/home/modules' }],
       dialect: 'slurm',
       script: '',
     },
@@ -185,7 +185,8 @@ t("[HOST-14] a task's own commands precede those of modules, also through a link
   const host = { login: new Map(), isHome: false, isSandboxed: false }
   const environment = {
     ...taskEnvironmentOf({ environment: [], script: '' }, host),
-    variables: mapOf({ GRIDNODE_LOGICAL_DIRECTORY: `${cwd}/link`, BASH_ENV: `${cwd}/init` }),
+    logicalDirectory: `${cwd}/link`,
+    variables: mapOf({ BASH_ENV: `${cwd}/init` }),
     additions: { setup: ['PATH=$PWD/.gridnode/bin:$PATH'], directories: new Map() },
     modules: ['mpi'],
   } as unknown as TaskEnvironment

@@ -85,31 +85,3 @@ t('variables that hold secrets are distinguished from ordinary parameters', () =
   assert.ok(looksSecret('DATA_KEY', 'a1'.repeat(16)), 'a random value')
   assert.ok(!looksSecret('SERVER', 'https://db:80/x@y') && !looksSecret('PASS', '2'), 'settings')
 })
-
-t(
-  "in a job of a released gridnode version, variables before SLURM_SUBMIT_DIR are treated as the shell's",
-  () => {
-    const inheritedOf = (names: string, script = ''): string[] => [
-      ...decodeVariables({
-        environment: names.split(' ').map((name) => ({ name, value: '' })),
-        dialect: 'slurm',
-        script,
-      }).inherited.keys(),
-    ]
-    assert.equal(inheritedOf('SLURM_NTASKS PATH A SLURM_SUBMIT_DIR B'), ['PATH', 'A'])
-    assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#SBATCH --export=ALL\n'), ['PATH', 'A'])
-    assert.equal(inheritedOf('PATH A', '#!/bin/sh\n#$ -cwd -V\n'), ['PATH', 'A'])
-    assert.equal(inheritedOf('PATH A'), [])
-  },
-)
-
-t(
-  'a host ignores malformed entries among the variables that are packed into GRIDNODE_MORE_0',
-  () => {
-    const packed = ['[', '{}', '[null,["-i","x"],["a=b","x"],["A","\\u0000"],["B",1]]']
-    for (const value of packed) {
-      const environment = [{ name: 'GRIDNODE_MORE_0', value }]
-      assert.equal(decodeVariables({ environment, script: '' }).named.size, 0)
-    }
-  },
-)

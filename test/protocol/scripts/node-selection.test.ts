@@ -1,9 +1,10 @@
-// Tests the node selections of each dialect, from the directive to the job's requirement.
+// Tests the node selections of each dialect, from the directive to the job's platform.
 
-import { platformOf, withPlatform } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { planSelection } from '../../../protocol/scripts/node-selection.ts'
 import { assert, suite } from '../../harness.ts'
+import { platformFrom } from '../../../protocol/rules/jobs/platform/job-platform.ts'
+import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 
 const t = suite('node selection in directives')
 const read = (lines: string) => readDirectives(`#!/bin/sh\n${lines}\ntrue\n`)
@@ -31,8 +32,8 @@ t(
     ] as const) {
       const parsed = read(directive)
       const nodeSelectors = (parsed.ok && parsed.value.options.nodeSelection) || []
-      const needs = { cpuFeatures: [], programs: [], modules: [], shellModules: [], nodeSelectors }
-      const received = platformOf(withPlatform(undefined, needs) ?? '')?.nodeSelectors ?? []
+      const stated = nodeSelectors.map(({ kind, value }) => ({ kind, value }))
+      const received = platformFrom({ node_selectors: stated })?.node_selectors ?? []
       const words = received.map(({ kind, value }) => `${kind} ${value}`)
       assert.equal(
         parsed.ok && new Set(words),
@@ -44,7 +45,7 @@ t(
 )
 
 t(
-  '[PLATFORM-6] a host discards node constraints that also request resources, a queue or a QOS',
+  '[PLATFORM-6] a job is invalid if its node constraints also request resources, a queue or a QOS',
   () => {
     const words = [
       'qos:high',
@@ -52,12 +53,15 @@ t(
       'complex:excl=true',
       'complex:a=b,q=c',
       'chunk:ncpus=9',
-      'select:a]%20rusage[b=1',
+      'select:a] rusage[b=1',
       'hosts:-U',
     ]
-    for (const word of words) {
-      assert.equal(platformOf(`"platform: nodes=${word}" != ""`)?.nodeSelectors, undefined, word)
+    const isValid = (word: string): boolean => {
+      const [kind, value] = word.split(':')
+      const platform = { node_selectors: [{ kind, value }] }
+      return tasksOf({ tasks: '0', environment: [], platform } as unknown as JobDocument).ok
     }
+    assert.equal([words.filter(isValid), isValid('complex:arch=lx*')], [[], true])
   },
 )
 

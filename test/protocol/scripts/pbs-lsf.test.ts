@@ -364,7 +364,7 @@ t('an LSF array may depend on another array task by task', () => {
 t('a PBS chunk has mpiprocs processes, or one by default, regardless of its cores', () => {
   const slots = (line: string): string | undefined => {
     const read = assert.accepted(readDirectives(`#!/bin/sh\n${line}\n`, { dialect: 'pbs' }))
-    return read.options.runVariables?.find(({ name }) => name === 'GRIDNODE_SLOTS')?.value
+    return read.options.slots?.map(({ nodes, processes }) => `${nodes}x${processes}`).join(' ')
   }
   assert.equal(slots('#PBS -l select=2:ncpus=4'), '2x1')
   assert.equal(slots('#PBS -l select=2:ncpus=4:mpiprocs=4+1:ncpus=8'), '2x4 1x1')

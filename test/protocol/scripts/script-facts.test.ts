@@ -25,9 +25,7 @@ const jobOf = (text: string) => ({
 
 function evidenceOf(text: string, path = 't.csv'): 'append' | 'header' | undefined {
   const job = jobOf(text)
-  const value = factsWithoutFiles(job).redirections
-  const environment = value === undefined ? [] : [{ name: redirectionsVariable, value }]
-  const found = redirectionsOf({ ...job, environment })(path)
+  const found = redirectionsOf(factsWithoutFiles(job))(path)
   return found === 'overwrite' ? undefined : found
 }
 
@@ -224,18 +222,6 @@ t('[INHERIT-7] evidence applies only to the paths that the script names', () => 
   ] as const) {
     assert.equal(evidenceOf(text, path), expected, `${text.slice(0, 80)}: ${path}`)
   }
-})
-
-t('[INHERIT-7] the reader of version 0.4.0 understands the variable', () => {
-  const text = 'echo >>a; [ -f h ] || echo id >h; echo >>h; rm r; echo >>r; echo >>"d/it\'s $N"'
-  // With a space before it, the list is not recognized as complete.
-  const value = ` ${factsWithoutFiles(jobOf(text)).redirections}`
-  const found = redirectionsOf({
-    script: '',
-    args: [],
-    environment: [{ name: redirectionsVariable, value }],
-  })
-  assert.equal(['a', 'h', 'r', "d/it's 1"].map(found), ['append', 'header', 'overwrite', 'append'])
 })
 
 t('[PLATFORM-1] the required modules are those that bash loads', () => {

@@ -20,11 +20,11 @@ export function platformAt(profile: Profile, site: string): OwnPlatform {
 export function drawnPlatform({ platforms, seed }: Profile, index: number): Partial<JobDocument> {
   if (!platforms) return {}
   return {
-    requirements: `"platform: module=${seededRandom(seed, `loads ${index}`).pick(names)}" != ""`,
+    platform: { modules: [seededRandom(seed, `loads ${index}`).pick(names)] },
   }
 }
 
-export function hasModules(profile: Profile, { requirements }: JobDocument, site: string): boolean {
-  const name = names.find((one) => requirements.includes(one))
+export function hasModules(profile: Profile, { platform }: JobDocument, site: string): boolean {
+  const name = platform?.modules?.[0]
   return name === undefined || modulesAt(profile, site).includes(name)
 }

@@ -16,7 +16,7 @@ export type { Outdated }
 
 const jobsMax = 2_000
 /** An append or an overwrite does not depend on what the file contained. */
-const uses: readonly Lookup['kind'][] = ['opened', 'examined', 'claimed', 'read', 'updated']
+const uses: readonly Lookup['kind'][] = ['opened', 'examined', 'claimed']
 
 /** By job id, then by task. */
 export function openOutdated(context: Context): Table<Readonly<Record<number, Outdated>>> {
@@ -44,7 +44,7 @@ export function usedOutdated(view: TaskView): string | undefined {
     const isUsed = uses.includes(kind)
       ? paths.has(real) || wasEdited(real)
       : (kind === 'missing' || kind === 'unwritable') && paths.has(real) && !view.seen.has(real)
-    return isUsed && (kind === 'read' || matters(real)) ? real : undefined
+    return isUsed && matters(real) ? real : undefined
   }
   return entries.map(usedBy).find(Boolean)
 }

@@ -135,7 +135,7 @@ export function dependsOn(
   return (
     // cp(1) and mv(1) examine the file that they replace.
     (uses.has(path, 'examined') && (mayRunInPlace || before !== 'content')) ||
-    uses.has(path, 'opened', 'missing', 'claimed', 'locked', 'updated') ||
+    uses.has(path, 'opened', 'missing', 'claimed', 'locked') ||
     (uses.has(path, 'appended') && !uses.has(path, 'written')) ||
     (before === 'absent' && uses.lists(path) !== 'no')
   )

@@ -2,7 +2,7 @@
 # job, and `scontrol show hostnames` for hosts without Slurm. It follows own-job.sh.
 # shellcheck shell=sh
 
-# Homes up to version 0.5.0 send no paths.
+# Only a job of the batch commands or of overflow has the paths of its home.
 : "${gn_script:=$gn_directory/.gridnode/script}" "${gn_work_directory:=$gn_directory}"
 : "${gn_stdout=}" "${gn_stderr=}"
 

@@ -23,7 +23,7 @@ const pathLengthMax = 4_096
 
 /** A record has the first occurrence of each kind and path, in order. Of a listing, it has the last. */
 export const lookupKinds = [
-  /** `/`: this is a full record, unlike that of 0.5.0. `/space`: it would have `exhausted`. */
+  /** `/`: the record has every kind of use. `/space`: it would have `exhausted`. */
   'full',
   /** `/`: the record has reached a limit, or lacks a process. */
   'incomplete',
@@ -38,7 +38,7 @@ export const lookupKinds = [
 
   /** A path was not found. */
   'missing',
-  /** COMPAT(0.6) The task tried to read, run or move such a file. Absent up to version 0.6.0. */
+  /** The task tried to read, run or move such a file. */
   'needed',
   /** A directory was read: by a program, by a shell, or in Python's search for modules. */
   'listed',
@@ -47,7 +47,7 @@ export const lookupKinds = [
   /** A write failed, or a mode denied it. */
   'unwritable',
   'denied',
-  /** COMPAT(0.6) Such a write was more than a test [HOST-5]. Absent up to version 0.6.0. */
+  /** Such a write was more than a test [HOST-5]. */
   'refused',
   /** `SOURCE//TARGET`: a rename or a link failed, because the paths are on different mounts. */
   'crossed',
@@ -65,7 +65,7 @@ export const lookupKinds = [
   /** [HOST-13] A shell has found that it may write to this path. */
   'permitted',
 
-  // The paths of the following kinds have no links or dots in a full record.
+  // The paths of the following kinds have no links or dots.
   /** The task read, ran, renamed or linked a file whose content it had not replaced before. */
   'opened',
   /** The task queried the status of such a file by its name. */
@@ -82,14 +82,6 @@ export const lookupKinds = [
   'locked',
   /** An entry was removed, renamed with all below it, or replaced by a rename. */
   'deleted',
-
-  // COMPAT(0.5) Only version 0.5.0 has these.
-  /** A file was read, and then rewritten. */
-  'updated',
-  /** A file with a watched name was opened for reading. */
-  'read',
-  /** `/NAME`: a file with the name of an `appended` one was also used in another way. */
-  'rewritten',
 ] as const
 
 export interface Lookup {
@@ -162,17 +154,6 @@ export function asksForLookups(job: JobDocument): boolean {
 export function isComplete(entries: readonly Lookup[]): boolean {
   const has = (wanted: Lookup['kind']): boolean => entries.some(({ kind }) => kind === wanted)
   return has('full') && !has('incomplete')
-}
-
-/** [INHERIT-7] Returns the absolute paths of the files to which the task has only appended. */
-export function appendedPaths(entries: readonly Lookup[]): ReadonlySet<string> {
-  const pathsOf = (wanted: Lookup['kind']): string[] =>
-    entries.flatMap(({ kind, path }) => (kind === wanted ? path : []))
-  if (pathsOf('incomplete').length > 0) return new Set()
-  const rewritten = new Set(pathsOf('rewritten'))
-  return new Set(
-    pathsOf('appended').filter((path) => !rewritten.has(path.slice(path.lastIndexOf('/')))),
-  )
 }
 
 /** Parses lines of a kind and a path with C escapes. Ignores other lines, and an unfinished one. */

@@ -22,8 +22,8 @@ export function withoutVariant(url: string): string {
 }
 
 /**
- * COMPAT Returns the name of the source's secret if nothing else identifies the content, as in the jobs of
- * released clients. The name has a meaning only within its job.
+ * Returns the name of the source's secret if nothing else identifies the content, because a user can
+ * sign any data list. The name has a meaning only within its job.
  */
 export function selectingSecret({ url, sha256, secret }: Source): string | undefined {
   const isIdentified =

@@ -17,7 +17,7 @@ import { gpuTypesOf, hasGpu, offeredGpuTypes } from './gpu-types.ts'
 import { gpusText } from './hardware-names.ts'
 import type { HomeSoftware } from './home-software.ts'
 import { platformNameBytesMax, platformNamesMax, type Platform } from './job-platform.ts'
-import { missingModule, softwareAttribute, type ModuleList } from './module-list.ts'
+import { missingModule, type ModuleList } from './module-list.ts'
 import { compareVersions } from './version-order.ts'
 
 const word = text({ bytesMax: 80 })
@@ -30,7 +30,7 @@ export const offeredPlatformShape = openRecord({
   cpu_features: optional(list(word, { max: 64 })),
   /** The common programs that a login shell finds. */
   programs: optional(list(word, { max: 64 })),
-  /** [PLATFORM-7] COMPAT(0.4) Absent if the site has no repository, or is of version 0.4.0. */
+  /** [PLATFORM-7] Absent if the site has no repository. */
   cvmfs: optional(list(word, { max: repositoriesMax })),
   /** The value of `platform.stack`. */
   stack: optional(word),
@@ -48,7 +48,7 @@ export type OfferedPlatform = Shaped<typeof offeredPlatformShape>
 /** The local platform, as detected and configured. */
 export interface OwnPlatform extends Omit<OfferedPlatform, 'modules'> {
   readonly modules?: ModuleList
-  /** COMPAT One version of some modules, as attributes for expressions and for released homes. */
+  /** One version of some modules, as attributes for expressions. */
   readonly software: readonly { readonly name: string; readonly value: string }[]
 }
 
@@ -63,7 +63,7 @@ export interface SiteFacts {
   readonly accepts?: HomeSoftware | undefined
   /** [ROOT-8] The `datasetWord` of the data sets that it can mount. */
   readonly datasets?: readonly string[] | undefined
-  /** COMPAT `unpublished` at a released site or a gateway; `pending` until its list has arrived. */
+  /** `unpublished` at a gateway; `pending` until its list has arrived. */
   readonly modules: ModuleList | 'none' | 'pending' | 'unpublished'
 }
 
@@ -183,7 +183,7 @@ function ofRepositories(names: readonly string[], { cvmfs }: SiteFacts): Found {
   return cvmfs ? ofList(cvmfs, what, names) : unpublished(`the ${what} ${names[0]}`)
 }
 
-function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
+function ofModules(needs: Platform, { modules }: SiteFacts): Found {
   const names = [...(needs.shell_modules ?? []), ...(needs.modules ?? [])]
   if (names.length === 0) return undefined
   if (modules === 'pending') {
@@ -204,15 +204,6 @@ function ofModules(needs: Platform, { modules, attributes }: SiteFacts): Found {
       : `lacks the module ${missing.name}`,
     missing.name,
   )
-}
-
-/** COMPAT A released site publishes one version of up to 40 modules. */
-function isInAttributes(module: string, attributes: Attributes, needs: Platform): boolean {
-  const [name = '', ...levels] = module.split('/')
-  const version = attributes[softwareAttribute(name)]
-  if (typeof version !== 'string') return false
-  if (needs.full_names) return version === levels.join('/')
-  return levels.length === 0 || `${version}.`.startsWith(`${levels.join('/').replace(/^v/, '')}.`)
 }
 
 function lacks(predicate: string, subject?: string): Found {

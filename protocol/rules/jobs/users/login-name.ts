@@ -1,5 +1,5 @@
 // Derives user names from logins that include a domain, such as `ada@uni.example` (SSSD) and
-// `UNI\ada` (Winbind). User names are sent to other sites, whose released versions accept neither.
+// `UNI\ada` (Winbind). User names are sent to other sites, and a signed job can have neither.
 
 interface DomainLogin {
   readonly domain: string

@@ -30,7 +30,7 @@ export interface OptionAlias {
 interface Definition<Value> {
   /** Default: one value. The values of a `list` accumulate, and a `flag` alone means `true`. */
   readonly kind?: 'list' | 'flag'
-  /** The standard name, if the name in the table is a released name that is now an alias. */
+  /** The standard name, if the name in the table is an alias. */
   readonly shownAs?: string
   readonly aliases?: readonly OptionAlias[]
   /** The option is not accepted in `#GRID` lines. */

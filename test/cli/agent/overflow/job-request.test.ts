@@ -3,7 +3,7 @@
 import {
   sbatchArguments,
   submittersVariables,
-  identityVariables,
+  identityOptions,
   unsendableVariable,
 } from '../../../../cli/agent/overflow/job-request.ts'
 import { parsePartitions } from '../../../../cli/agent/overflow/partitions.ts'
@@ -57,8 +57,9 @@ t('[FORWARD-5] what only this cluster provides keeps a job here', () => {
 
 t('[FORWARD-2] the variables of a PBS script are sent, or keep the job here', () => {
   const env = { PBS_O_WORKDIR: '/w', PBS_JOBID: '7', SLURM_JOB_ID: '7', SLURM_JOBID: '7' }
-  const sent = identityVariables(jobWith({}), env).map(({ name }) => name)
-  assert.equal(sent, ['PBS_O_WORKDIR', 'GRIDNODE_PBS_JOBID', 'SLURM_JOB_NAME'])
+  const { environment, facts } = identityOptions(jobWith({}), env)
+  assert.equal(environment!.map(({ name }) => name), ['PBS_O_WORKDIR', 'SLURM_JOB_NAME'])
+  assert.equal(facts, { pbs_job_id: '7' })
   assert.equal(unsendableVariable('cd $PBS_O_WORKDIR; echo $LSB_JOBID', env), undefined)
   assert.equal(unsendableVariable('mkdir $PBS_JOBID', env), 'PBS_JOBID')
 })

@@ -10,10 +10,10 @@ import { nodeGroupsOf } from '../../../../node/scheduler/slurm/node-kinds.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { offeredGpuTypes } from '../../../../protocol/rules/jobs/platform/gpu-types.ts'
 import { gpuNamed, parseMeaning } from '../../../../protocol/rules/jobs/platform/hardware-names.ts'
-import { platformOf } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { platformMismatch } from '../../../../protocol/rules/jobs/platform/site-platform.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import { assert, suite } from '../../../harness.ts'
+import { type Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 
 const t = suite("the home's names")
 
@@ -192,26 +192,26 @@ t('[FACT-7] a whole node is the most common one that the job selects', (ctx) => 
 t(
   '[FACT-3] [FACT-6] a host needs the memory of the GPU, and must state that it has additions',
   () => {
-    const mismatch = (words: string, more = {}) =>
-      platformMismatch(platformOf(`"platform: ${words}" != ""`)!, {
+    const mismatch = (needs: Platform, more = {}) =>
+      platformMismatch(needs, {
         attributes: { gpu_model: 'a100' },
         modules: 'none',
         ...more,
       })?.detail
-    assert.equal(mismatch('home_gpu=a100:a100:40'), undefined)
-    assert.match(mismatch('home_gpu=a100:a100:80')!, 'lacks the GPU a100 with 80 GB')
-    assert.equal(mismatch('home_gpu=a100:a100:80', { gpus: ['a100:a100:80'] }), undefined)
+    assert.equal(mismatch({ home_gpus: ['a100:a100:40'] }), undefined)
+    assert.match(mismatch({ home_gpus: ['a100:a100:80'] })!, 'lacks the GPU a100 with 80 GB')
+    assert.equal(mismatch({ home_gpus: ['a100:a100:80'] }, { gpus: ['a100:a100:80'] }), undefined)
     const mixed = { attributes: { gpu_models: 't4,a100' }, gpus: ['t4:t4:16', 'a100:a100:40'] }
-    assert.equal(mismatch('home_gpu=any:nvidia:11', mixed), undefined)
-    assert.match(mismatch('home_gpu=any:nvidia:32', mixed)!, 'nvidia with 32 GB')
-    assert.equal(mismatch('home_gpu=any:nvidia:32', { ...mixed, chooses_gpus: 1 }), undefined)
-    assert.match(mismatch('home_gpu=any:amd:16 home_gpu=any:unknown:0')!, 'amd')
+    assert.equal(mismatch({ home_gpus: ['any:nvidia:11'] }, mixed), undefined)
+    assert.match(mismatch({ home_gpus: ['any:nvidia:32'] }, mixed)!, 'nvidia with 32 GB')
+    assert.equal(mismatch({ home_gpus: ['any:nvidia:32'] }, { ...mixed, chooses_gpus: 1 }), undefined)
+    assert.match(mismatch({ home_gpus: ['any:amd:16', 'any:unknown:0'] })!, 'amd')
     assert.equal(
-      mismatch('home_gpu=any:amd:16 home_gpu=any:unknown:0', { attributes: {} }),
+      mismatch({ home_gpus: ['any:amd:16', 'any:unknown:0'] }, { attributes: {} }),
       undefined,
     )
-    assert.match(mismatch('additions=1')!, 'prologs')
-    assert.equal(mismatch('additions=1', { additions: 1 }), undefined)
+    assert.match(mismatch({ additions: 1 })!, 'prologs')
+    assert.equal(mismatch({ additions: 1 }, { additions: 1 }), undefined)
     assert.equal(
       ['NVIDIA H100 80GB HBM3', 'NVIDIA RTX A4000', 'a100_1g.10gb', 'm4000', 'v100l'].map(gpuNamed),
       [

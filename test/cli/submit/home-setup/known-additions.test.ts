@@ -46,10 +46,10 @@ function probed(ctx: Context, prolog: string) {
       dialect: 'slurm',
       inheritsEnvironment: true,
     } as const
-    const { names: provided, variables, needsHost } = provide(site.known ?? [], uses, job)
+    const { names: provided, variables, additions, needsHost } = provide(site.known ?? [], uses, job)
     const obstacle = addedUse(uses, site, { scan, provided, isDefined: () => false })
     if (obstacle) return `stays ${obstacle.cause!.subject}`
-    const shown = variables.filter(({ name }) => needsHost || name !== 'GRIDNODE_ADDITIONS')
+    const shown = [...variables, ...(needsHost ? additions.map(({ name, kind, value }) => ({ name: `host ${name}`, value: `${kind}:${value}` })) : [])]
     return shown.map(({ name, value }) => `${name}=${value}`).join(' ')
   }
   return { plan, write }
@@ -65,7 +65,7 @@ mkdir -p /local/kept /local/full$SLURM_JOB_ID/db
 echo export KEPT=/local/kept
 echo export FULL=/local/full$SLURM_JOB_ID`,
   )
-  assert.equal(plan('cp a $DISK; cp -r $DISK/* .'), 'GRIDNODE_ADDITIONS=DISK:scratch:0')
+  assert.equal(plan('cp a $DISK; cp -r $DISK/* .'), 'host DISK=scratch:0')
   assert.match(plan('cd $DISK; cp -r . $SLURM_SUBMIT_DIR/out'), 'scratch')
   assert.equal(plan('true'), '')
   assert.equal(plan('cd $KEPT'), 'stays KEPT')

@@ -2,7 +2,6 @@
 
 import { isModuleName } from '../../../../cli/submit/software/home-setup/module-login.ts'
 import { withFullName } from '../../../../cli/submit/software/home-setup/pin-modules.ts'
-import { platformOf, withPlatform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import {
   platformMismatch,
@@ -51,11 +50,11 @@ t('[PLATFORM-9] a full name matches no longer version, also at a released site',
     { modules: 'unpublished', attributes: { software_gmx: '2.5' } },
   ]
   for (const site of sites) {
-    const fits = (name: string, more: { hasFullNames?: true }): boolean => {
-      const needs = { cpuFeatures: [], programs: [], shellModules: [], modules: [name], ...more }
-      return platformMismatch(platformOf(withPlatform(undefined, needs)!)!, site) === undefined
+    const fits = (name: string, more: { full_names?: 1 }): boolean => {
+      const needs = { modules: [name], ...more }
+      return platformMismatch(needs, site) === undefined
     }
-    const full = { hasFullNames: true } as const
+    const full = { full_names: 1 } as const
     assert.equal(
       [fits('gmx/2', {}), fits('gmx/2', full), fits('gmx/2.5', full)],
       [true, false, true],

@@ -549,10 +549,9 @@ t(
     const requestOf = async (policy: object, script = 'true') => {
       const bench = await shareBench(ctx, {}, policy)
       assert.equal((await bench.wrap(script)).roots, undefined)
-      const variables = bench.rig.job().body['environment'] as { name: string; value: string }[]
-      return variables.find(({ name }) => name === 'GRIDNODE_RECORD_LOOKUPS')?.value
+      return (bench.rig.job().body['check'] as string[] | undefined)?.join()
     }
-    assert.equal(await requestOf({ checksFiles: true }), '1,home,full')
+    assert.equal(await requestOf({ checksFiles: true }), 'home')
     assert.equal(await requestOf({ checksFiles: true }, 'gdb -batch true'), undefined)
     assert.equal(await requestOf({}), undefined)
   },

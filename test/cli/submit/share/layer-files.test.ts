@@ -12,8 +12,6 @@ import { listLayer } from '../../../../cli/submit/share/list-layer.ts'
 import { openPathRules } from '../../../../cli/submit/share/path-rules.ts'
 import { emptySelection } from '../../../../cli/submit/share/select-files.ts'
 import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
-import { checkVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import { platformOf } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { platformMismatch } from '../../../../protocol/rules/jobs/platform/site-platform.ts'
 import { archivePath } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
@@ -30,10 +28,10 @@ function openUser(ctx: Context) {
   const client = () => ({ call: async () => ({ missing: [], bytesFree: 0 }) })
   const rules = openPathRules(HOME, terminal as unknown as Terminal)
   const request = { path, label: '', isSoftware: false, omitted: [], nested: [], bytesMax: 2 ** 30 }
-  const send = (hasArchiveHosts: boolean | undefined, { options = {}, isDry = false } = {}) => {
-    const draft = { hasArchiveHosts, software: { programs: [] }, selection: emptySelection() }
+  const send = ({ isDry = false } = {}) => {
+    const draft = { software: { programs: [] }, selection: emptySelection() }
     const layers = [listLayer(request, rules)]
-    const planned = { layers, roots: withRoots.roots, share: { root: HOME }, options, draft }
+    const planned = { layers, roots: withRoots.roots, share: { root: HOME }, options: {}, draft }
     const context = { terminal, client } as unknown as Command
     return sendLayers(context, planned as unknown as JobShare, isDry ? undefined : noLine)
   }
@@ -44,10 +42,10 @@ t(
   '[ROOT-7] only a new file remains to be read, and a host refuses a tree without it',
   async (ctx) => {
     const { path, send } = openUser(ctx)
-    await send(false)
+    await send()
     writeFileSync(join(path, 'new'), 'four')
-    assert.equal((await send(false, { isDry: true })).unpackedBytes, 4)
-    const { roots, archives } = await send(false)
+    assert.equal((await send({ isDry: true })).unpackedBytes, 4)
+    const { roots, archives } = await send()
     assert.ok(!archives.some((file) => file.path === archivePath(roots!.layers[0]!)))
     const staging = {
       document: { roots: { ...roots, in_place: [] } },
@@ -62,31 +60,11 @@ t(
 )
 
 t(
-  '[ROOT-7] data is packed only for a released home, or a released host that may run it',
-  async (ctx) => {
-    const { send } = openUser(ctx)
-    const environment = [checkVariable({ home: true, waits: true, required: true, full: true })]
-    const isSplit = async (hasArchiveHosts: boolean | undefined, options = {}) =>
-      (await send(hasArchiveHosts, { options, isDry: true })).options.platform?.hasFileLayers ===
-      true
-    assert.equal([await isSplit(undefined), await isSplit(true)], [false, false])
-    assert.equal([await isSplit(false), await isSplit(true, { environment })], [true, true])
-  },
-)
-
-t(
-  '[ROOT-7] [ROOT-8] a released site, or one with another version of a data set, is excluded',
+  '[ROOT-8] a site with another version of a data set, is excluded',
   () => {
-    const detail = (word: string, datasets?: string[]) =>
-      platformMismatch(platformOf(`"platform: ${word}" != ""`)!, {
-        attributes: {},
-        modules: 'none',
-        datasets,
-      })?.detail
-    for (const word of ['layers=files', 'dataset=nt@2']) {
-      assert.match(detail(word)!, 'needs an upgrade')
-      assert.equal(detail(word, ['nt@2']), undefined)
-    }
-    assert.equal(detail('dataset=nt@2', ['nt@1']), 'the site lacks the data set nt@2')
+    const detail = (datasets: string[]) =>
+      platformMismatch({ datasets: ['nt@2'] }, { attributes: {}, modules: 'none', datasets })?.detail
+    assert.equal(detail(['nt@2']), undefined)
+    assert.equal(detail(['nt@1']), 'the site lacks the data set nt@2')
   },
 )

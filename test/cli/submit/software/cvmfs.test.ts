@@ -1,7 +1,7 @@
 // Tests that a CVMFS repository is required from a host, and how a site finds its repositories.
 
 import { repositoriesOf } from '../../../../node/host/platform/detect-platform.ts'
-import { platformOf } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
+import type { Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { assert, suite } from '../../../harness.ts'
 import { shareBench } from '../share/share-bench.ts'
 
@@ -15,7 +15,7 @@ t('[PLATFORM-7] a job requires its repositories instead of their modules', async
     ['R=/cvmfs; cat $R/b.org/x /cvmfs/$1/y; module load fftw', ['b.org'], ['fftw']],
   ] as const) {
     const { place, err } = await wrap(script)
-    const needs = platformOf(String(rig.job().body['requirements']))
+    const needs = rig.job().body['platform'] as Platform | undefined
     assert.equal([place, err, needs?.cvmfs, needs?.modules], ['anywhere', '', cvmfs, modules])
   }
 })

@@ -213,7 +213,7 @@ t(
         planned as unknown as JobShare,
         shown,
       )
-      return { archives, ...({ roots, environment: options.environment } as Required<LayeredJob>) }
+      return { archives, ...({ roots, ...options.facts } as Required<LayeredJob>) }
     }
     const dry = await send('good/tool')
     assert.equal([dry.archives, site.log, await site.service().packedBytesOf(dry)], [[], [], 0])
@@ -257,7 +257,7 @@ t(
       )
       return mounts.roots!.find((one) => one.path.endsWith('/tool'))!
     }
-    await stage({ ...bad, environment: [] }, 'eve')
+    await stage({ ...bad, site_layers: { positions: [], bytes: 0 } }, 'eve')
     const other = bad.archives[0]!
     await assert.rejects(stage({ ...good, archives: [{ ...other, path }] }, 'eve'), /was replaced/)
     const changes = {
@@ -284,7 +284,7 @@ t('[EXPORT-9] a queued job stays once a path inside its layer is excluded', asyn
     const job = {
       user: 'ada',
       roots: { layers },
-      environment: [{ name: siteLayersVariable, value: '0' }],
+      site_layers: { positions: [0], bytes: 0 },
     }
     return () => site.service().mayLeave(job as unknown as JobDocument)
   }
@@ -308,8 +308,7 @@ t('[EXPORT-9] no layer leaves while data.licensed_modules is unset', async (ctx)
   for (const request of [{}, { path: systemLayerPath, content: 'system' }] as const) {
     const layer = await site.list('tool', request)
     const layers = [{ path: layer.path, archive: archiveIdOf(await site.pack(layer)) }]
-    const environment = [{ name: siteLayersVariable, value: '0' }]
-    jobs.push({ user: 'ada', roots: { layers }, environment })
+    jobs.push({ user: 'ada', roots: { layers }, site_layers: { positions: [0], bytes: 0 } })
   }
   for (const keepsModules of [false, true, false]) {
     Object.assign(site.settings, { keepsModules })

@@ -21,12 +21,11 @@ async function open(ctx: Context) {
   const stage = async (setup: string, document: object = {}) => {
     const home = await openHost(ctx, setup)
     const source = wireTo(home.store)
-    const environment = [{ name: lookupsVariable, value: '1,full' }]
     const task = await host.stage({
       source,
       outputBytesMax: 100 * MiB,
       tranche: { home: 'home.example' },
-      document: { inputs: home.sent.treeHash, environment, ...document },
+      document: { inputs: home.sent.treeHash, check: [], ...document },
     })
     const results = async () => {
       const event = await task.collect()

@@ -124,14 +124,13 @@ t(
 )
 
 t("[VAR-1] SLURM_JOB_UID and SLURM_JOB_GID are the owner's, and never the host's", (ctx) => {
-  const ids = (value: string): unknown[] => {
-    const environment = [{ name: 'GRIDNODE_IDS', value }]
+  const ids = (job: Partial<JobDocument>): unknown[] => {
     const env = { ...hostVariables, SLURM_JOB_UID: '7', SLURM_JOB_GID: '8' }
-    const { variables } = run(ctx, 'slurm', { environment }, env)
+    const { variables } = run(ctx, 'slurm', job, env)
     return [variables['SLURM_JOB_UID'], variables['SLURM_JOB_GID']]
   }
-  assert.equal(ids('9001:100'), ['9001', '100'])
-  assert.equal(ids('9001:$(id -g)'), [undefined, undefined])
+  assert.equal(ids({ owner_ids: { uid: 9_001, gid: 100 } }), ['9001', '100'])
+  assert.equal(ids({}), [undefined, undefined])
 })
 
 t('[VAR-1] SLURM_JOB_GPUS lists the GPU indexes that the host allocated', (ctx) => {
@@ -189,7 +188,7 @@ t('[VAR-3] the node file of PBS Pro and Torque lists each node once per core', (
     .trim()
     .split('\n')
   assert.equal(nodes, ['n1', 'n1', 'n2', 'n2', 'n3', 'n3', 'n3', 'n3'])
-  const own = run(ctx, 'torque', { environment: [{ name: 'GRIDNODE_SLOTS', value: '2x1 1x3' }] })
+  const own = run(ctx, 'torque', { slots: [{ nodes: 2, processes: 1 }, { nodes: 1, processes: 3 }] })
   assert.equal(own.variables['PBS_ARRAYID'], '3')
   assert.equal([own.variables['PBS_NP'], own.variables['PBS_NUM_NODES']], ['5', '3'])
 })
@@ -326,9 +325,8 @@ t('[VAR-13] without a task count, a step with -c divides the cores', (ctx) => {
     const environment = names.map((name) => ({ name, value: '1' }))
     return slurmTask(ctx, script, { cores: 7, environment }).out.replaceAll('\n', ' ')
   }
-  assert.equal(outWith('GRIDNODE_PROCESS'), 'none a b b c ')
-  assert.equal(outWith(), '1 a b b c ')
-  assert.equal(outWith('GRIDNODE_PROCESS', 'SLURM_NTASKS_PER_NODE'), '1 a b c ')
+  assert.equal(outWith(), 'none a b b c ')
+  assert.equal(outWith('SLURM_NTASKS_PER_NODE'), '1 a b c ')
 })
 
 t('[VAR-2] without Slurm, srun expands the symbols of file names', (ctx) => {
@@ -393,7 +391,7 @@ t(
     const bin = ctx.tmp()
     const until = (file: string): string => `until [ -e ${file} ]; do /bin/sleep 0.05; done`
     writeFileSync(join(bin, 'sleep'), `#!/bin/sh\n${until('ready')}\n`, { mode: 0o700 })
-    const run = (value: string): string =>
+    const run = (toScript: number): string =>
       slurmTask(
         ctx,
         `trap 'echo script; : >over' USR1
@@ -403,12 +401,12 @@ wait; wait`,
           walltime_seconds: 61,
           environment: [
             { name: 'SLURM_NTASKS', value: '1' },
-            { name: 'GRIDNODE_SIGNAL', value },
           ],
+          signal: { name: 'USR1', seconds: 60, to_script: toScript },
         },
         bin,
       ).out
-    assert.equal([run('B:USR1@60'), run('USR1@60')], ['script\n', 'step\n'])
+    assert.equal([run(1), run(0)], ['script\n', 'step\n'])
   },
 )
 
@@ -416,8 +414,8 @@ t(
   "[VAR-4] a Grid Engine job gets no warning signal if its walltime is within the warning's lead time",
   (ctx) => {
     const warned = (seconds: number): boolean => {
-      const environment = [{ name: 'GRIDNODE_SIGNAL', value: 'B:USR2@60' }]
-      const { directory } = run(ctx, 'grid_engine', { environment, walltime_seconds: seconds })
+      const signal = { name: 'USR2', seconds: 60, to_script: 1 }
+      const { directory } = run(ctx, 'grid_engine', { signal, walltime_seconds: seconds })
       return readFileSync(join(directory, '.gridnode', 'start'), 'utf8').includes('kill -s USR2')
     }
     assert.equal([warned(60), warned(61)], [false, true])

@@ -442,9 +442,9 @@ t('requests chunks, licenses and arrays in the syntax of OpenPBS', () => {
     large,
     /select=2:ncpus=4:mem=1024mb:ngpus=1:mpiprocs=4\+1:ncpus=8:mem=2048mb:mpiprocs=8 /,
   )
-  const environment = { GRIDNODE_SLOTS: '2x1 1x2' }
+  const slots = [{ nodes: 2, processes: 1 }, { nodes: 1, processes: 2 }]
   assert.match(
-    pbsArguments(submission({ resources, environment }), config).join(' '),
+    pbsArguments(submission({ resources: { ...resources, slots } }), config).join(' '),
     /ngpus=1:mpiprocs=1\+1:ncpus=8:mem=2048mb:mpiprocs=2 /,
   )
   assert.match(large, /-l place=scatter -l walltime=3600 -l matlab=2 -q big -J 0-1 -A grid$/)

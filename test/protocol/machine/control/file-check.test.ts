@@ -5,7 +5,7 @@ import { limits } from '../../../../protocol/base/limits.ts'
 import { rangesValues } from '../../../../protocol/base/ranges.ts'
 import { newParentOutputs } from '../../../../protocol/machine/home/inherited-inputs.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
-import { checkVariable } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { checkField } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite } from '../../../harness.ts'
 import * as pair from '../pair.ts'
 import { ask, remoteJob, request } from './requests.ts'
@@ -24,12 +24,11 @@ function scene(isRerunnable = true, waits = true) {
   } as const
   pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more }) })
   pair.pass(world, 60_000)
-  const environment = [checkVariable({ home: false, waits, required: false })]
   const job = remoteJob({
     tasks: '1-2',
     inherits: 1,
     seen_at: '/work',
-    environment,
+    ...checkField({ waits }),
     ...(!isRerunnable && { rerun: 0 }),
   })
   pair.submitJob(world, home, job)

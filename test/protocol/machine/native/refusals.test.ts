@@ -215,10 +215,9 @@ t('[TRANCHE-10] a forwarded job with a home is not left to Slurm for one mishap'
 
 t('[ANNOUNCE-21] a forwarded job that needs a record names the site that cannot write one', () => {
   const s = scene(1, { gates: 'all' })
-  const environment = [{ name: lookupsVariable, value: '1,moved,full,required' }]
   const proxy = { id: 7, partition: 'grid', defaulted: [], hasHome: true }
   s.submit(
-    { place: 'remote', inputs: '', inputs_bytes: 0, environment },
+    { place: 'remote', inputs: '', inputs_bytes: 0, check: ['moved', 'required'] },
     { native: { id: 7, scheduler: 'slurm' }, proxy },
   )
   const { waitsBecause } = nativeSummary(pair.view(s.home), s.job()).proxy!

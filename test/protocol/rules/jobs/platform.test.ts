@@ -1,16 +1,10 @@
-// Tests the platform term of a requirement, module lists, and the reasons that exclude a site.
+// Tests the platform of a job, module lists, and the reasons that exclude a site.
 
 import { withContainerProgram } from '../../../../protocol/rules/jobs/container-program.ts'
 import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { requiredCpuFeatures } from '../../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { distributionOf } from '../../../../protocol/rules/jobs/platform/distribution.ts'
-import {
-  keepingPlatform,
-  platformOf,
-  withoutPlatform,
-  withPlatform,
-  type Platform,
-} from '../../../../protocol/rules/jobs/platform/job-platform.ts'
+import { type Platform, platformFrom, platformNamesMax } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import {
   missingModule,
   moduleListOf,
@@ -23,41 +17,25 @@ import { compileRequirement } from '../../../../protocol/rules/jobs/requirements
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('platform requirements of jobs')
-const none: Platform = { cpuFeatures: [], programs: [], modules: [], shellModules: [] }
 const listOf = (names: readonly string[], separators = '.') =>
   moduleListOf(
     names.map((name) => ({ name })),
     { separators, loaded: [] },
   ).modules
 
-t(
-  '[PLATFORM-1] platform needs embedded in a requirement expression can be read back, and do not affect its value',
-  () => {
-    const needs = { ...none, libc: '2.28', cpuFeatures: ['avx2|sve'], modules: ['gcc/9', 'R'] }
-    for (const own of [undefined, 'arch == "a" || true']) {
-      const plain = withPlatform(own, needs)!
-      const compiled = compileRequirement(plain)
-      assert.equal(compiled.ok && compiled.value({}), { ok: true, value: true })
-      assert.equal(withoutPlatform(plain), own ?? '')
-      const text = withGpuModel(plain, 'a100')
-      assert.equal(platformOf(text), { ...needs, arch: undefined, distribution: undefined })
-      assert.equal(
-        [requiredGpuModel(text), withoutPlatform(text)],
-        ['a100', withGpuModel(own, 'a100')],
-      )
-      assert.equal(keepingPlatform(withoutPlatform(text), text), text)
-      assert.equal(keepingPlatform('', text), '')
-    }
-    assert.equal(withPlatform(undefined, none), undefined)
-    const many = Array.from({ length: 500 }, (_, at) => `dependency/${at}`)
-    const long = withPlatform(undefined, { ...needs, shellModules: many })!
-    assert.ok(compileRequirement(long).ok)
-    assert.equal(
-      [platformOf(long)!.modules, platformOf(long)!.shellModules.at(-1)],
-      [needs.modules, many.at(-1)],
-    )
-  },
-)
+t('[PLATFORM-1] a platform has every module, or keeps its job at home with the reason', () => {
+  const modules = (count: number) => Array.from({ length: count }, (_, at) => `dependency/${at}`)
+  const site: SiteFacts = { attributes: {}, modules: listOf(modules(platformNamesMax + 1)) }
+  assert.equal(platformFrom({ modules: [], arch: undefined }), undefined)
+  const all = modules(platformNamesMax)
+  assert.equal(platformFrom({ shell_modules: [...all, ...all] }), { shell_modules: all })
+  assert.equal(platformMismatch({ shell_modules: all }, site), undefined)
+  for (const names of [modules(platformNamesMax + 1), ['x'.repeat(257)]]) {
+    const platform = platformFrom({ modules: names, cpu_features: ['avx2'] })!
+    assert.equal(platform, { cpu_features: ['avx2'], oversized: 1 })
+    assert.match(platformMismatch(platform, site)!.detail, 'at most 1000 modules')
+  }
+})
 
 t('[PLATFORM-3] module names match by leading path components and by version prefix', () => {
   const names = ['base2019', 'apps/solver/1.0', 'gcc/9.3.0', 'gcc-tools/2', 'R/4.3-foss', 'x/13']
@@ -92,18 +70,18 @@ t('[PLATFORM-5] a mismatch names what the site has and what the job needs', () =
     programs: ['perl'],
   }
   const current: SiteFacts = { attributes, modules: listOf(['gcc/13']) }
-  const released: SiteFacts = { attributes: { software_gcc: '9.3' }, modules: 'unpublished' }
+  const gateway: SiteFacts = { attributes: {}, modules: 'unpublished' }
   const hint = '; to use it anyway, name it in --sites'
-  const cases: readonly (readonly [SiteFacts, Partial<Platform>, string | undefined])[] = [
+  const cases: readonly (readonly [SiteFacts, Platform, string | undefined])[] = [
     [
       current,
-      { libc: '2.9', cpuFeatures: ['avx2|avx'], programs: ['perl'], modules: ['gcc'] },
+      { libc: '2.9', cpu_features: ['avx2|avx'], programs: ['perl'], modules: ['gcc'] },
       undefined,
     ],
     [current, { arch: 'aarch64' }, "is x86_64, but the job's software is for aarch64"],
     [current, { libc: '2.28' }, "has glibc 2.17, but the job's software needs 2.28"],
     [current, { distribution: 'rhel-8' }, "runs rhel-7, but the job's software needs rhel-8"],
-    [current, { cpuFeatures: ['avx2'] }, 'lacks the CPU feature avx2'],
+    [current, { cpu_features: ['avx2'] }, 'lacks the CPU feature avx2'],
     [current, { programs: ['Rscript'] }, 'lacks the program Rscript'],
     [current, { modules: ['gcc/9'] }, 'lacks the module gcc/9'],
     [
@@ -111,22 +89,21 @@ t('[PLATFORM-5] a mismatch names what the site has and what the job needs', () =
       { libc: '2.28', modules: ['gcc'] },
       'lacks the module gcc',
     ],
-    [released, { modules: ['gcc', 'gcc/9'] }, undefined],
-    [released, { modules: ['gcc/13'] }, `does not publish the module gcc/13${hint}`],
-    [released, { libc: '2.28' }, `does not publish its C library${hint}`],
+    [gateway, { modules: ['gcc/13'] }, `does not publish the module gcc/13${hint}`],
+    [gateway, { libc: '2.28' }, `does not publish its C library${hint}`],
   ]
   for (const [site, needs, reason] of cases) {
     assert.equal(
-      platformMismatch({ ...none, ...needs }, site)?.detail,
+      platformMismatch(needs, site)?.detail,
       reason && `the site ${reason}`,
     )
   }
 })
 
 t('[PLATFORM-4] a CPU feature under OR or NOT is not requested from the scheduler', () => {
-  assert.equal(requiredCpuFeatures('"avx2" in cpu_features && arch != "x"'), ['avx2'])
-  assert.equal(requiredCpuFeatures('"avx2" in cpu_features || arch == "x"'), [])
-  assert.equal(requiredCpuFeatures('!("avx2" in cpu_features)'), [])
+  assert.equal(requiredCpuFeatures({ requirements: '"avx2" in cpu_features && arch != "x"' }), ['avx2'])
+  assert.equal(requiredCpuFeatures({ requirements: '"avx2" in cpu_features || arch == "x"' }), [])
+  assert.equal(requiredCpuFeatures({ requirements: '!("avx2" in cpu_features)' }), [])
 })
 
 t('[PLATFORM-2] os-release maps to a distribution name, and Rocky Linux maps to RHEL', () => {

@@ -15,10 +15,9 @@ for (const [query, isScript] of [
 ] as const) {
   t(`[VAR-12] ${query}`, (ctx) => {
     const home = ctx.tmp()
-    const paths = { command: `${home}/scripts/job.sh`, directory: home, out: '', error: '' }
     const script = `#!/bin/bash\ncat "$(dirname "$(${query})")/par.txt"\n`
-    const env = { GRIDNODE_SLURM_PATHS: JSON.stringify(paths) }
-    const scan = scanIn(home, { '../scripts/par.txt': '' }, script, { env })
+    const slurmCommand = `${home}/scripts/job.sh`
+    const scan = scanIn(home, { '../scripts/par.txt': '' }, script, { slurmCommand })
     assert.equal(summary(home, scan).includes('read ~/scripts/par.txt'), isScript)
   })
 }
