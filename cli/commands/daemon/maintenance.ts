@@ -58,7 +58,9 @@ async function runBackup(context: Context): Promise<number> {
   const [named, ...more] = args.words
   if (named === undefined || more.length > 0) throw usageFailure('expected one new directory')
   const body = { directory: resolve(terminal.cwd, named) }
-  const response = await untilFinished(() => context.client().call('POST /v1/backup', { body }))
+  const response = await untilFinished(() =>
+    context.client().call('POST /v1/backup', { body, acceptsAnyVersion: true }),
+  )
   return printResult(
     context,
     response,
