@@ -39,11 +39,11 @@ export function createCacheShares(userOf: (owner: string) => string): CacheShare
     },
     set(owner, { name, bytes }) {
       const user = find(owner)
-      const names = user.owners.get(owner) ?? new Set()
+      const names = user.owners.getOrInsert(owner, new Set())
       const known = user.entries.get(name) ?? { bytes: 0, owners: 0 }
       user.entries.set(name, { bytes, owners: known.owners + Number(!names.has(name)) })
       user.bytes += bytes - known.bytes
-      user.owners.set(owner, names.add(name))
+      names.add(name)
       users.set(user.id, user)
       byOwner.set(owner, user)
     },

@@ -60,8 +60,7 @@ export function parseAwsFile(text: string, path: string): ReadonlyMap<string, Se
     const [, header] = /^\[([^\]]+)\]/.exec(line) ?? []
     if (header !== undefined) {
       const name = header.replace(/["']/g, '').trim().replace(/\s+/g, ' ')
-      section = sections.get(name) ?? new Map()
-      sections.set(name, section)
+      section = sections.getOrInsert(name, new Map())
       parent = undefined
       continue
     }

@@ -39,7 +39,7 @@ t('a job is shown as running only while a task runs', () => {
     jobWith({ running: 1, queued: 2 }),
     jobWith({ queued: 2, waiting: 7 }),
     jobWith({ done: 2, waiting: 7 }),
-    jobWith({ running: 1 }, { taskRows: [{ state: 'suspended' }] }),
+    jobWith({ running: 1 }, { tasksSuspended: 1 }),
   ]
   assert.equal(jobs.map(shownState), ['running', 'queued', 'pending', 'suspended'])
   const staging = { bytesDone: 2 ** 20, bytesTotal: 2 ** 22 }

@@ -339,6 +339,7 @@ t(
       peersUp: 0,
       peersKnown: 0,
       findings: [finding],
+      holding: [],
     }
     let findings = [finding]
     const { got } = telling(ctx, [], {

@@ -88,7 +88,7 @@ export function Verify(): Rendered {
     run(async (verify) => {
       const { site, pairs } = await call('GET /v1/ledger')
       const { expelled = [], excluded = [] } =
-        (await call('GET /v1/federation')).governance?.decision ?? {}
+        (await call('GET /v1/federation')).governance.decision ?? {}
       const gone = new Set([...expelled.map((one) => one.site), ...excluded])
       setMembers([site, ...pairs.map((pair) => pair.site).filter((other) => !gone.has(other))])
       const reachable = await Promise.all(

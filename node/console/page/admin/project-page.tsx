@@ -155,7 +155,7 @@ function Spending({
   const period = reportPeriod(spending).replace('..', ' to ')
   const spenders = spendersOf(spending)
   const hasRefunds = spenders.some(({ usage }) => usage?.refunded)
-  const jobs = spending.usage?.jobs
+  const { jobs } = spending.usage
   const allJobs = linkTo('reports', { project, period: reportPeriod(spending), by: 'user,job' })
   return (
     <>

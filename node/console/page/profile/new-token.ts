@@ -2,7 +2,7 @@
 // [TOKEN-1] [TOKEN-5]. The site receives only the public key.
 
 import type { SiteAddress } from '../../../../protocol/rules/jobs/users/token.ts'
-import { bytesOf, canonical, sha256 } from '../shared/notes.ts'
+import { canonical, sha256 } from '../shared/notes.ts'
 
 export interface NewToken {
   /** The secret, `gnt1.…`. */
@@ -15,9 +15,7 @@ export async function newToken(address: SiteAddress, user: string): Promise<NewT
   const pair = await crypto.subtle.generateKey('Ed25519', true, ['sign'])
   if (!('privateKey' in pair)) throw new Error('expected a key pair')
   const { d = '' } = await crypto.subtle.exportKey('jwk', pair.privateKey)
-  const seed = Uint8Array.from(atob(d.replaceAll('-', '+').replaceAll('_', '/')), (character) =>
-    character.charCodeAt(0),
-  )
+  const seed = Uint8Array.fromBase64(d, { alphabet: 'base64url' })
   const { site, key, addresses } = address
   const secret = concat(seed, canonical({ site, key, addresses, user }))
   const siteHash = (await sha256(concat(`gridnode/v1/site-key\n${key}`))).subarray(0, 16)
@@ -35,7 +33,7 @@ export async function curlExample({ addresses, key }: SiteAddress): Promise<stri
   const web = addresses.find((address) => address.startsWith('https://'))?.replace(/\/$/, '')
   const [port] = addresses
   if (port === undefined) return undefined
-  const pin = base64(await sha256(Uint8Array.from(bytesOf(`302a300506032b6570032100${key}`))))
+  const pin = (await sha256(Uint8Array.fromHex(`302a300506032b6570032100${key}`))).toBase64()
   const target = web ?? `-k --pinnedpubkey sha256//${pin} https://${port}`
   return `curl -H "Authorization: Bearer $TOKEN" ${target}/v1/jobs`
 }
@@ -48,7 +46,5 @@ function concat(...parts: readonly (string | Uint8Array | ArrayBuffer)[]): Uint8
   )
 }
 
-const base64 = (bytes: Uint8Array): string => btoa(String.fromCharCode(...bytes))
-
 const base64Url = (bytes: Uint8Array): string =>
-  base64(bytes).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')
+  bytes.toBase64({ alphabet: 'base64url', omitPadding: true })

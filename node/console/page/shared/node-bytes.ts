@@ -8,20 +8,14 @@ const piece = 8_192
 class Bytes extends Uint8Array<ArrayBuffer> {
   override toString(encoding = 'utf8'): string {
     if (encoding === 'utf8') return fromUtf8.decode(this)
-    if (encoding === 'hex') {
-      let text = ''
-      for (const byte of this) text += byte.toString(16).padStart(2, '0')
-      return text
-    }
+    if (encoding === 'hex') return this.toHex()
+    if (encoding === 'base64') return this.toBase64()
+    if (encoding === 'base64url') return this.toBase64({ alphabet: encoding, omitPadding: true })
     let latin1 = ''
     for (let at = 0; at < this.length; at += piece) {
       latin1 += String.fromCharCode(...this.subarray(at, at + piece))
     }
-    if (encoding === 'latin1' || encoding === 'binary') return latin1
-    const base64 = btoa(latin1)
-    return encoding === 'base64'
-      ? base64
-      : base64.replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '')
+    return latin1
   }
 
   readUInt32LE(at = 0): number {
@@ -55,22 +49,15 @@ function compare(left: Uint8Array, right: Uint8Array): number {
 
 function bytesFrom(text: string, encoding = 'utf8'): Bytes {
   if (encoding === 'utf8') return new BytesConstructor(utf8.encode(text))
-  if (encoding === 'hex') {
-    return new BytesConstructor((text.match(/../g) ?? []).map((pair) => Number.parseInt(pair, 16)))
-  }
-  const latin1 =
-    encoding === 'latin1' ? text : binary(text.replaceAll('-', '+').replaceAll('_', '/'))
-  const bytes = new BytesConstructor(latin1.length)
-  for (let at = 0; at < latin1.length; at++) bytes[at] = latin1.charCodeAt(at)
-  return bytes
-}
-
-/** Returns '' for invalid base64. The caller detects that by encoding the result again. */
-function binary(base64: string): string {
+  if (encoding === 'latin1')
+    return new BytesConstructor(text.split('').map((one) => one.charCodeAt(0)))
   try {
-    return atob(base64)
+    if (encoding === 'hex') return new BytesConstructor(Uint8Array.fromHex(text))
+    const alphabet = encoding === 'base64url' ? encoding : 'base64'
+    return new BytesConstructor(Uint8Array.fromBase64(text, { alphabet }))
   } catch {
-    return ''
+    // Node.js accepts invalid text too. The caller detects it by encoding the result again.
+    return new BytesConstructor(0)
   }
 }
 

@@ -35,13 +35,13 @@ export async function signedNote(
   const text = `gridnode/v1/${kind}\n${canonical(body)}\n`
   const name = `${user}/gridnode/user`
   const bytes = new TextEncoder().encode(text)
-  const named = [...new TextEncoder().encode(`${name}\n`), 1, ...bytesOf(key.publicKey)]
+  const named = [...new TextEncoder().encode(`${name}\n`), 1, ...Uint8Array.fromHex(key.publicKey)]
   const keyId = await sha256(Uint8Array.from(named))
   const signature = await key.sign(bytes)
   const signed = [...keyId.subarray(0, 4), ...new Uint8Array(signature)]
   return {
-    note: `${text}\n— ${name} ${btoa(String.fromCharCode(...signed))}\n`,
-    id: hex(await sha256(bytes)),
+    note: `${text}\n— ${name} ${Uint8Array.from(signed).toBase64()}\n`,
+    id: (await sha256(bytes)).toHex(),
   }
 }
 
@@ -49,14 +49,6 @@ export async function sha256(bytes: Uint8Array<ArrayBuffer>): Promise<Uint8Array
   return new Uint8Array(await crypto.subtle.digest('SHA-256', bytes))
 }
 
-export function hex(bytes: Uint8Array): string {
-  return [...bytes].map((byte) => byte.toString(16).padStart(2, '0')).join('')
-}
-
 export function randomHex(length: number): string {
-  return hex(crypto.getRandomValues(new Uint8Array(length)))
-}
-
-export function bytesOf(text: string): number[] {
-  return (text.match(/../g) ?? []).map((pair) => Number.parseInt(pair, 16))
+  return crypto.getRandomValues(new Uint8Array(length)).toHex()
 }

@@ -21,7 +21,7 @@ import {
 } from '../../../../protocol/api/route-request.ts'
 import { sessionText } from '../../../../protocol/rules/jobs/users/session-text.ts'
 import { idleSeconds } from './idle.ts'
-import { hex, signedNote, type BrowserKey } from './notes.ts'
+import { signedNote, type BrowserKey } from './notes.ts'
 import { saveUrl } from './save.ts'
 
 export class Refused extends Error {
@@ -131,7 +131,7 @@ async function open(code: string): Promise<SessionResponse> {
   aheadMs = nowEpochMs - Date.now()
   const pair = await finding
   if (!pair) throw new Refused('no_login', '')
-  const key = hex(new Uint8Array(await crypto.subtle.exportKey('raw', pair.publicKey)))
+  const key = new Uint8Array(await crypto.subtle.exportKey('raw', pair.publicKey)).toHex()
   const sign = (bytes: Uint8Array<ArrayBuffer>): Promise<ArrayBuffer> =>
     crypto.subtle.sign('Ed25519', pair.privateKey, bytes)
   ownKeyNow = { publicKey: key, sign }
@@ -139,7 +139,7 @@ async function open(code: string): Promise<SessionResponse> {
   const at = nowEpochMs + crypto.getRandomValues(new Uint8Array(1))[0]!
   const login = { site, key, at, code, about: browserName() }
   const text = new TextEncoder().encode(sessionText(login))
-  const signature = hex(new Uint8Array(await sign(text)))
+  const signature = new Uint8Array(await sign(text)).toHex()
   const { site: _, ...body } = login
   session = await send('POST /v1/session', { body: { ...body, signature } })
   // The next session tries again, and `exec` explains a missing note.
@@ -286,7 +286,7 @@ async function ownKey(create: boolean): Promise<CryptoKeyPair | undefined> {
     .catch(() => {
       throw new Refused(
         'old_browser',
-        'This browser cannot generate Ed25519 keys. Use Chrome 137, Firefox 129, Safari 17 or later.',
+        'This browser cannot generate Ed25519 keys. Use Chrome 140, Firefox 140, Safari 18.2 or later.',
       )
     })) as CryptoKeyPair
   await opened(store.transaction('keys', 'readwrite').objectStore('keys').put(created, 'own'))

@@ -24,7 +24,7 @@ export function Governance({ who }: { who: SessionResponse }): Rendered {
   const { value, error } = useResponse('GET /v1/federation', { everyMs: pollIntervalMs })
   const [ask, outcome] = useActions()
   if (!value) return <Pending title="Governance" error={error} />
-  const { motions = [] } = value.governance ?? {}
+  const { motions } = value.governance
   return (
     <>
       <PageHeader
@@ -48,7 +48,7 @@ export function Governance({ who }: { who: SessionResponse }): Rendered {
 
 function PolicyCard({ federation }: { federation: FederationResponse }): Rendered {
   const { policy, founder, governance } = federation
-  const decision = governance?.decision
+  const { decision } = governance
   return (
     <Card title="Current policy" subtitle={decision && `Decision ${shortId(decision.id)}`}>
       <Details

@@ -2,7 +2,7 @@
 // a file that was read when dropped is not read again on submission or after an interrupted upload.
 
 import { inParallel } from '../../../system/parallel.ts'
-import { hex, sha256 } from '../shared/notes.ts'
+import { sha256 } from '../shared/notes.ts'
 import type { DroppedFile } from './dropped.ts'
 
 /** Must match protocol/base/limits.ts. */
@@ -158,7 +158,7 @@ async function readOne(
     const part = { path, file, start, end: Math.min(sizeBytes, start + chunkBytes) }
     const bytes = whole ?? (await bytesOf(part))
     if (start === 0 && isProgram(bytes)) executable = 1
-    chunks.push({ ...part, hash: hex(await sha256(bytes)) })
+    chunks.push({ ...part, hash: (await sha256(bytes)).toHex() })
   }
   return { sizeBytes, executable, chunks }
 }

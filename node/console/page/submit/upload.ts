@@ -82,7 +82,7 @@ export async function upload(
 export async function whyTooLarge(files: Dropped['files']): Promise<string | undefined> {
   const total = files.reduce((sum, { bytes }) => sum + bytes, 0)
   if (total <= uncheckedBytesMax) return undefined
-  const { spoolBytesMax = Infinity } = await call('GET /v1/info')
+  const { spoolBytesMax } = await call('GET /v1/info')
   return total > spoolBytesMax
     ? `more than this site's limit of ${formatBytes(spoolBytesMax)}`
     : undefined

@@ -14,7 +14,7 @@ export const foundMax = 10_000
 /** Creates a case-insensitive search that caches its matches per block. */
 export function finderOf(term: string): (blocks: readonly Block[]) => readonly Found[] {
   const known = new WeakMap<Block, readonly Found[]>()
-  const pattern = new RegExp(term.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&'), 'gi')
+  const pattern = new RegExp(RegExp.escape(term), 'gi')
   const search = (block: Block): readonly Found[] => {
     const found: Found[] = []
     for (const { index } of block.text.matchAll(pattern)) {

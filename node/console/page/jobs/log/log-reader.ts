@@ -98,7 +98,7 @@ function openReader(
     now = { ...nothing, arrived: now.arrived }
   }
   const take = ({ from, bytes: sent, end }: LogPart): void => {
-    const bytes = bytesOf(sent)
+    const bytes = Uint8Array.fromBase64(sent)
     const isFirst = known < 0
     known = from + bytes.length
     const { text } = now
@@ -159,7 +159,7 @@ function openReader(
     let length = 0
     while (from + length < to) {
       const part = await requestPart({ from: from + length }, stop)
-      const bytes = bytesOf(part.bytes).subarray(0, to - from - length)
+      const bytes = Uint8Array.fromBase64(part.bytes).subarray(0, to - from - length)
       if (part.run !== run || bytes.length === 0) break
       found.set(bytes, length)
       length += bytes.length
@@ -203,8 +203,4 @@ function openReader(
       start()
     },
   }
-}
-
-function bytesOf(sent: string): Uint8Array {
-  return Uint8Array.from(atob(sent), (one) => one.charCodeAt(0))
 }

@@ -25,7 +25,7 @@ export const entriesMax = 1_000
 /** @throws if the response is malformed */
 export function readPeek(response: PeekResponse): Peeked {
   if (response.kind === 'file') {
-    const bytes = Uint8Array.from(atob(response.bytes), (character) => character.charCodeAt(0))
+    const bytes = Uint8Array.fromBase64(response.bytes)
     const text = bytes.includes(0) ? '' : new TextDecoder().decode(bytes).replaceAll('\r\n', '\n')
     return { kind: 'file', text, shownBytes: bytes.length, sizeBytes: response.size }
   }
