@@ -12,6 +12,8 @@ export const anyVersion = '*'
 
 const ownHeaders = [versionHeader, streamErrorHeader, 'x-gridnode-user']
 
+const waitingRoutes = /\/v1\/(batch\/changes|jobs\/\w+\/events)\b/
+
 type Headers = Readonly<Record<string, unknown>>
 
 export interface Versions {
@@ -30,8 +32,8 @@ export function versionRefusal(
   const detail = isOwnProgram ? versionConflict({ program, daemon }) : undefined
   if (detail === undefined) return undefined
   // A program that states no version takes an unknown code for a final rejection of its work, but
-  // keeps that work through an outage. Only its long poll fails for good, which ends the program.
-  const isFinal = program !== undefined || url.includes('/v1/batch/changes')
+  // keeps that work through an outage. Only its waits for jobs fail for good, which ends the program.
+  const isFinal = program !== undefined || waitingRoutes.test(url)
   return { reason: isFinal ? 'other_version' : 'stopping', detail }
 }
 
@@ -41,7 +43,7 @@ export function versionConflict({ program, daemon }: Versions): string | undefin
   if (program === anyVersion || (series !== undefined && series === seriesOf(program)))
     return undefined
   const named = (version: string | undefined): string =>
-    seriesOf(version) === undefined ? 'another version' : `version ${version}`
+    seriesOf(version) === undefined ? 'an older version' : `version ${version}`
   return (
     `this program has ${named(program)} of gridnode, but the daemon has ${named(daemon)}; ` +
     'upgrade the older one and start it again. No job is affected.'

@@ -40,7 +40,8 @@ t('[VERSION-1] the daemon serves its own series and other clients', () => {
   assert.equal(reasonFor({ 'x-gridnode-caller': 'signed', authorization: 'token' }), undefined)
   for (const headers of [{ [streamErrorHeader]: '1' }, { 'x-gridnode-user': 'ada' }]) {
     assert.equal(reasonFor(headers), 'stopping')
-    assert.equal(reasonFor(headers, '/v1/batch/changes?wait=25'), 'other_version')
+    for (const url of ['/v1/batch/changes?wait=25', '/v1/jobs/3f2a/events'])
+      assert.equal(reasonFor(headers, url), 'other_version')
   }
 })
 
@@ -71,7 +72,7 @@ t('[VERSION-1] no response of a daemon that states no version is used', async (c
     const { client } = await openSite(ctx, (_, response) =>
       response.writeHead(status).end(JSON.stringify(body)),
     )
-    await assert.rejects(client.call('GET /v1/info'), /the daemon has another version/)
+    await assert.rejects(client.call('GET /v1/info'), /the daemon has an older version/)
   }
 })
 
