@@ -44,7 +44,12 @@ t('a job is shown as running only while a task runs', () => {
   assert.equal(jobs.map(shownState), ['running', 'queued', 'pending', 'suspended'])
   const staging = { bytesDone: 2 ** 20, bytesTotal: 2 ** 22 }
   assert.equal(reasonText(jobWith({ total: 1, queued: 1 }, { staging })), 'Fetching 1 of 4 MiB')
-  assert.equal(reasonText(jobWith({ done: 9 }, { state: 'done', note: '9 of 9 tasks done' })), '')
+  assert.equal(
+    reasonText(
+      jobWith({ done: 9 }, { state: 'done', note: '9 of 9 tasks done', noteRepeatsCounts: true }),
+    ),
+    '',
+  )
 })
 
 t('if all failed tasks ran out of memory, the first resubmit button offers more memory', () => {
