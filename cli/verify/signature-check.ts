@@ -7,7 +7,7 @@
 // The result is therefore always the same as that of `verify`.
 
 import type { Signed } from '../../protocol/accounting/verify/signature-batch.ts'
-import { checkPublicKey, toHex, verify } from '../../protocol/base/crypto.ts'
+import { checkPublicKey, verify } from '../../protocol/base/crypto.ts'
 
 // The prebuilt addon needs glibc 2.33, which RHEL 8 lacks.
 const sodium = await import('sodium-native').then(
@@ -31,12 +31,6 @@ export function passesFastCheck({ publicKey, message, signature }: Signed): bool
 }
 
 function isSound(publicKey: Uint8Array): boolean {
-  const name = toHex(publicKey)
-  let sound = soundKeys.get(name)
-  if (sound === undefined) {
-    sound = checkPublicKey(publicKey).ok
-    if (soundKeys.size >= keysMax) soundKeys.clear()
-    soundKeys.set(name, sound)
-  }
-  return sound
+  if (soundKeys.size > keysMax) soundKeys.clear()
+  return soundKeys.getOrInsertComputed(publicKey.toHex(), () => checkPublicKey(publicKey).ok)
 }

@@ -185,12 +185,8 @@ export function openDialer(
   function reserveRelayedChannel({ id }: Target): () => void {
     const count = relayedChannels.get(id) ?? 0
     if (count >= bounds.relayedChannelsPerPeer) throw failure('busy', 'too many relayed channels')
-    relayedChannels.set(id, count + 1)
-    return () => {
-      const left = relayedChannels.get(id)! - 1
-      if (left === 0) relayedChannels.delete(id)
-      else relayedChannels.set(id, left)
-    }
+    addCount(relayedChannels, id, 1)
+    return () => addCount(relayedChannels, id, -1)
   }
 
   return {

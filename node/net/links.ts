@@ -116,7 +116,7 @@ function routesOf({ addresses, url, via }: Known): string {
 
 export function openLinks(options: LinksOptions): Links {
   const { bounds, counters, log, members, selfId } = options
-  const incarnation = Buffer.from(entropy.randomBytes(8)).toString('hex')
+  const incarnation = entropy.randomBytes(8).toHex()
   const peers = new Map<string, Peer>()
   let opens = 0
   let stopped = false

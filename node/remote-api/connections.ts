@@ -6,6 +6,7 @@
 // their rate, those that have authenticated before are still served.
 
 import { openRate } from '../net/rate.ts'
+import { addCount } from '../system/add-count.ts'
 import { sourceOf } from '../system/address-source.ts'
 import { BoundedMap } from '../system/bounded-map.ts'
 import { clock } from '../system/clock.ts'
@@ -101,9 +102,7 @@ export function openConnections(bounds: GatewayBounds, onDrop: () => void): Conn
       const user = users.get(connection)
       if (user === undefined) return
       users.delete(connection)
-      const left = countByUser.get(user)! - 1
-      if (left > 0) countByUser.set(user, left)
-      else countByUser.delete(user)
+      addCount(countByUser, user, -1)
     },
     allowAnonymous: ({ address }) => allow(sourceOf(address)),
     authenticate(connection, user) {
@@ -113,7 +112,7 @@ export function openConnections(bounds: GatewayBounds, onDrop: () => void): Conn
       if (count >= bounds.connectionsPerUserMax) return false
       anonymous.delete(connection)
       users.set(connection, user)
-      countByUser.set(user, count + 1)
+      addCount(countByUser, user, 1)
       // Refunds the connection.
       perSource.allow(source, -1)
       knownSources.refresh(source, true)

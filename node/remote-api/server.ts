@@ -66,15 +66,16 @@ export async function startGateway<Node>(options: GatewayOptions<Node>): Promise
         bounds: { requestMs: uploadMs },
       })
     : undefined
-  let cached: { readonly hosts: string; readonly context: SecureContext } | undefined
-  const secureContext = (): SecureContext => {
+  let cached: { readonly hosts: string; readonly context: Promise<SecureContext> } | undefined
+  const secureContext = (): Promise<SecureContext> => {
     const hosts = options.addresses().flatMap((text) => {
       const address = parseRemoteAddress(text)
       return address?.kind === 'tls' ? [address.host] : []
     })
     if (cached?.hosts !== hosts.join()) {
-      const certificate = certificateOf(credentials.site, networkKey, hosts)
-      const context = createSecureContext({ ...certificate, minVersion: 'TLSv1.3' })
+      const context = certificateOf(credentials.site, networkKey, hosts).then((certificate) =>
+        createSecureContext({ ...certificate, minVersion: 'TLSv1.3' }),
+      )
       cached = { hosts: hosts.join(), context }
     }
     return cached.context
@@ -82,30 +83,40 @@ export async function startGateway<Node>(options: GatewayOptions<Node>): Promise
 
   return {
     accept(stream, address) {
+      let socket: TLSSocket | undefined
       const connection: Connection = {
         address,
-        bytesRead: () => (stream instanceof Socket ? stream : socket).bytesRead,
+        bytesRead: () => (stream instanceof Socket ? stream : socket)?.bytesRead ?? 0,
         destroy() {
-          socket.destroy()
+          socket?.destroy()
           stream.destroy()
         },
       }
       if (stream.destroyed || !connections.add(connection)) return void stream.destroy()
       if (stream instanceof Socket) stream.setNoDelay(true).setKeepAlive(true, keepAliveMs)
-      const socket = new TLSSocket(stream, {
-        isServer: true,
-        secureContext: secureContext(),
-        ALPNProtocols: ['http/1.1'],
-      })
-      connectionOf.set(socket, connection)
-      socket.on('error', () => connection.destroy())
-      socket.once('close', () => {
+      const serve = (secureContext: SecureContext): void => {
+        if (stream.destroyed) return connections.remove(connection)
+        const secure = new TLSSocket(stream, {
+          isServer: true,
+          secureContext,
+          ALPNProtocols: ['http/1.1'],
+        })
+        socket = secure
+        connectionOf.set(secure, connection)
+        secure.on('error', () => connection.destroy())
+        secure.once('close', () => {
+          connections.remove(connection)
+          stream.destroy()
+        })
+        if (server) return server.accept(secure)
+        const { reason, detail } = noRemote(credentials.site)
+        secure.once('data', () => secure.end(rawRefusal(reason, detail)))
+      }
+      secureContext().then(serve, (error: unknown) => {
+        options.logger.error('cannot create the certificate of the port', { error })
         connections.remove(connection)
         stream.destroy()
       })
-      if (server) return server.accept(socket)
-      const { reason, detail } = noRemote(credentials.site)
-      socket.once('data', () => socket.end(rawRefusal(reason, detail)))
     },
     counters() {
       const counts = server?.counters() ?? {}

@@ -7,8 +7,6 @@ import { frameHeaderBytes } from '../../protocol/rules/jobs/session-frames.ts'
 
 /** The `command` of a request with `port` that selects reverse forwarding. */
 export const reverseWord = 'reverse'
-/** The first session version that has it. An older host starts the program of [PORT-1] instead. */
-export const reverseVersion = 2
 
 export const channelBounds = {
   perTask: 256,

@@ -67,7 +67,7 @@ function bytesOfDigest(digest: string): Uint8Array {
 }
 
 /** The PKCS #8 prefix of an Ed25519 seed (RFC 8410). */
-const privateKeyPrefix = Buffer.from('302e020100300506032b657004220420', 'hex')
+const privateKeyPrefix = Uint8Array.fromHex('302e020100300506032b657004220420')
 
 /**
  * Imports a private key from its seed alone. A statement preview signs with a dummy seed under the
@@ -84,7 +84,7 @@ export function keyPairFromSeed(seed: Uint8Array): KeyPair {
   // OpenSSL derives the public key in 0.1 ms; @noble needs 50 ms to initialize.
   const imported = importSeed(secretKey)
   const { x = '' } = createPublicKey(imported).export({ format: 'jwk' })
-  const pair = { publicKey: new Uint8Array(Buffer.from(x, 'base64url')), secretKey }
+  const pair = { publicKey: Uint8Array.fromBase64(x, { alphabet: 'base64url' }), secretKey }
   privateKeys.set(pair, imported)
   // The key is a multiple of the base point, so it satisfies rule 1.
   cacheValidKey(toHex(pair.publicKey))
@@ -142,17 +142,17 @@ export function sameBytes(left: Uint8Array, right: Uint8Array): boolean {
 }
 
 export function toHex(bytes: Uint8Array): string {
-  return view(bytes).toString('hex')
+  return bytes.toHex()
 }
 
 /** Decodes an even number of lower-case hexadecimal digits. */
 export function fromHex(text: string): Uint8Array | undefined {
   if (text.length % 2 !== 0 || !/^[0-9a-f]*$/.test(text)) return undefined
-  return new Uint8Array(Buffer.from(text, 'hex'))
+  return Uint8Array.fromHex(text)
 }
 
 export function toBase64(bytes: Uint8Array): string {
-  return view(bytes).toString('base64')
+  return bytes.toBase64()
 }
 
 /** Decodes canonical base64 only: standard alphabet with padding (RFC 4648, section 4). */
@@ -166,10 +166,6 @@ function plain(buffer: Buffer): Uint8Array {
   return new Uint8Array(buffer.buffer, buffer.byteOffset, buffer.byteLength)
 }
 
-function view(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
-}
-
 /** Detects R = (0, 1), the only small-order point that rule 3 permits. */
 function isIdentity(signature: Uint8Array): boolean {
   if (signature[0] !== 1) return false
@@ -180,12 +176,7 @@ function isIdentity(signature: Uint8Array): boolean {
 const privateKeys = new WeakMap<KeyPair, KeyObject>()
 
 function privateKeyOf(key: KeyPair): KeyObject {
-  let found = privateKeys.get(key)
-  if (!found) {
-    found = importSeed(key.secretKey)
-    privateKeys.set(key, found)
-  }
-  return found
+  return privateKeys.getOrInsertComputed(key, () => importSeed(key.secretKey))
 }
 
 /** Four keys per possible site: root, log, statement and witness. A cache miss costs 1 ms. */
@@ -194,17 +185,12 @@ const publicKeysCachedMax = 4 * limits.sitesMax
 const publicKeys = new Map<string, KeyObject | undefined>()
 
 function publicKeyOf(publicKey: Uint8Array): KeyObject | undefined {
-  const x = view(publicKey).toString('base64url')
+  const x = publicKey.toBase64({ alphabet: 'base64url', omitPadding: true })
   const known = publicKeys.has(x)
   const found = known ? publicKeys.get(x) : importPublicKey(publicKey, x)
   publicKeys.delete(x)
   publicKeys.set(x, found)
-  if (publicKeys.size > publicKeysCachedMax) {
-    for (const oldest of publicKeys.keys()) {
-      publicKeys.delete(oldest)
-      break
-    }
-  }
+  if (publicKeys.size > publicKeysCachedMax) publicKeys.delete(publicKeys.keys().next().value!)
   return found
 }
 

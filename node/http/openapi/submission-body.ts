@@ -43,7 +43,7 @@ const signedShape = record({
   job: text(),
   alter: optional(text({ bytesMax: requestBytesMax })),
   secrets: optional(unquotedSecrets),
-  /** [JOB-19] The client shows job numbers, and names output files by them. */
+  /** Has no effect: every job gets a number. */
   numbered: optional(integer({ min: 1, max: 1 })),
   variables: optional(unquotedVariables),
 })

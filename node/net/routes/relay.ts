@@ -7,6 +7,7 @@
 
 import type { Duplex } from 'node:stream'
 import { compareBytes, type SiteName } from '../../../protocol/base/ids.ts'
+import { addCount } from '../../system/add-count.ts'
 import { clock } from '../../system/clock.ts'
 import type { Counters } from '../../system/counters.ts'
 import { codeOf, messageOf } from '../../system/failure.ts'
@@ -60,11 +61,6 @@ export function openRelay(options: RelayOptions): Relay {
   const circuits = new Set<Circuit>()
   /** The number of circuits of each pair, and of each share. */
   const counts = new Map<string, number>()
-  const addTo = (name: string, change: number): void => {
-    const count = (counts.get(name) ?? 0) + change
-    if (count === 0) counts.delete(name)
-    else counts.set(name, count)
-  }
   const meterOf = config?.bytesPerSecond ? openFairRate(config.bytesPerSecond) : undefined
   const copying = {
     lingerMs: bounds.fetchWriteMs,
@@ -100,12 +96,12 @@ export function openRelay(options: RelayOptions): Relay {
       },
       close() {
         if (!circuits.delete(circuit)) return
-        for (const name of [pair, share]) addTo(name, -1)
+        for (const name of [pair, share]) addCount(counts, name, -1)
         closing.abort(failure('aborted', 'the relayed connection is closed'))
         for (const stream of streams) stream.destroy()
       },
     }
-    for (const name of [pair, share]) addTo(name, 1)
+    for (const name of [pair, share]) addCount(counts, name, 1)
     circuits.add(circuit)
     return circuit
   }

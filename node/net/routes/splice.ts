@@ -25,8 +25,7 @@ export function openFairRate(bytesPerSecond: number): (member: string) => Meter 
   const accounts = new Map<string, { usedUntilMs: number; connections: number }>()
   const sending = new Set<{ readonly usedUntilMs: number }>()
   return (member) => {
-    const account = accounts.get(member) ?? { usedUntilMs: -Infinity, connections: 0 }
-    accounts.set(member, account)
+    const account = accounts.getOrInsert(member, { usedUntilMs: -Infinity, connections: 0 })
     account.connections += 1
     return {
       charge(bytes, nowMs) {

@@ -109,11 +109,11 @@ async function errorCode(running: Promise<Ran>): Promise<string> {
   return /"code":"(\w+)"/.exec((await running).err)?.[1] ?? 'none'
 }
 
-/** Like a Mac: an account without the site's files, /proc, native packages or the bundled Node. */
+/** Like a Mac: an account without the site's files, /proc or native packages. */
 function laptop(ctx: Context) {
   const packages = realpathSync(join(import.meta.dirname, '../../../node_modules'))
   const hidden = readdirSync(packages)
-    .filter((name) => /^(classic-level|sodium-native|node-linux-.*)$/.test(name))
+    .filter((name) => /^(classic-level|sodium-native)$/.test(name))
     .map((name) => join(packages, name))
   const bin = publicFolder(ctx)
   writeFileSync(join(bin, 'node'), '')

@@ -355,7 +355,7 @@ t(
   "[GATE-6] one user's stalled requests cannot use up the connections of other users",
   async (ctx) => {
     const { begin, ask, server } = await run(ctx, { connectionsMax: 8 }, false)
-    const as = (user: string): object => ({ 'x-gridnode-user': user })
+    const as = (user: string): object => ({ 'x-gridnode-user': user, 'gridnode-version': '*' })
     const upload = { ...as('ada'), 'content-length': 100 }
     const held = Array.from({ length: 4 }, () =>
       begin('PUT', `/v1/chunks/${'ab'.repeat(32)}`, upload),
@@ -430,28 +430,25 @@ t(
   },
 )
 
-t(
-  'a full chunk is verified, and its client may stall or leave',
-  async (ctx) => {
-    const { ask, begin, server, log } = await run(ctx, { stopMs: 1 })
-    const chunk = Buffer.alloc(limits.chunkBytes, 'content')
-    const target = `/v1/chunks/${sha256Hex(chunk)}`
-    const headers = { 'content-length': chunk.length }
-    const half = async (): Promise<ClientRequest> => {
-      const sent = begin('PUT', target, headers).on('error', () => {})
-      await new Promise((resolve) => sent.write(chunk.subarray(0, chunk.length / 2), resolve))
-      return sent
-    }
-    const [leaving, stalled] = [await half(), await half()]
-    assert.equal((await ask('PUT', target, chunk, headers)).status, 204)
-    assert.match(
-      (await ask('PUT', target, Buffer.alloc(chunk.length), headers)).error,
-      /another hash/,
-    )
-    leaving.destroy()
-    await eventually(() => server.counters()['api_aborted'] === 1)
-    await server.stop()
-    await eventually(() => stalled.destroyed && server.counters()['api_aborted'] === 2)
-    assert.equal([server.counters()['api_refused_malformed'], log], [1, []])
-  },
-)
+t('a full chunk is verified, and its client may stall or leave', async (ctx) => {
+  const { ask, begin, server, log } = await run(ctx, { stopMs: 1 })
+  const chunk = Buffer.alloc(limits.chunkBytes, 'content')
+  const target = `/v1/chunks/${sha256Hex(chunk)}`
+  const headers = { 'content-length': chunk.length }
+  const half = async (): Promise<ClientRequest> => {
+    const sent = begin('PUT', target, headers).on('error', () => {})
+    await new Promise((resolve) => sent.write(chunk.subarray(0, chunk.length / 2), resolve))
+    return sent
+  }
+  const [leaving, stalled] = [await half(), await half()]
+  assert.equal((await ask('PUT', target, chunk, headers)).status, 204)
+  assert.match(
+    (await ask('PUT', target, Buffer.alloc(chunk.length), headers)).error,
+    /another hash/,
+  )
+  leaving.destroy()
+  await eventually(() => server.counters()['api_aborted'] === 1)
+  await server.stop()
+  await eventually(() => stalled.destroyed && server.counters()['api_aborted'] === 2)
+  assert.equal([server.counters()['api_refused_malformed'], log], [1, []])
+})

@@ -132,8 +132,12 @@ t(
   "[GATE-1] the certificate verifies against the site's CA only for the site's current addresses",
   async (ctx) => {
     const { open } = await start(ctx)
-    const verify = (host: string, signer = 'site') =>
-      open('127.0.0.1', { host, ca: authorityOf(site, pairOf(signer)), rejectUnauthorized: true })
+    const verify = async (host: string, signer = 'site') =>
+      open('127.0.0.1', {
+        host,
+        ca: await authorityOf(site, pairOf(signer)),
+        rejectUnauthorized: true,
+      })
     for (const host of ['127.0.0.1', '::1', 'localhost', site]) await verify(host)
     await assert.rejects(verify('head.a.example'), /altnames/)
     advertised = [
@@ -147,6 +151,25 @@ t(
     await assert.rejects(verify(site, 'other'), /unable to verify|signature/)
   },
 )
+
+/** The authority as a user has saved it. */
+const savedAuthority = `-----BEGIN CERTIFICATE-----
+MIIBZzCCARmgAwIBAgIQAZLmhUi0JKHzQqLJw9BRBDAFBgMrZXAwMTEbMBkGA1UE
+CwwSZ3JpZG5vZGUgYXV0aG9yaXR5MRIwEAYDVQQDDAlhLmV4YW1wbGUwIBcNNzAw
+MTAxMDAwMDAwWhgPOTk5OTEyMzEyMzU5NTlaMDExGzAZBgNVBAsMEmdyaWRub2Rl
+IGF1dGhvcml0eTESMBAGA1UEAwwJYS5leGFtcGxlMCowBQYDK2VwAyEAfHR7EbhQ
+Kbq4mKBiTCCNzyAmjM3gUUz99pPa/XRVmXWjRTBDMBIGA1UdEwEB/wQIMAYBAf8C
+AQAwDgYDVR0PAQH/BAQDAgIEMB0GA1UdDgQWBBQ51e5NNmLz2v2Yl7yMegDlhX0J
+AzAFBgMrZXADQQCNNe3Ie8xQKTKCrVsvJH6xL36hvalz2ZzT5VCEEA0NC0BSCSpr
+CQ0qWiYjmlbX5X7a/u6iPG2A4LBnsCUl5xwA
+-----END CERTIFICATE-----
+`
+
+t('[GATE-1] a saved copy of the authority stays valid', async (ctx) => {
+  const { open } = await start(ctx)
+  const socket = await open('127.0.0.1', { host: site, ca: savedAuthority })
+  assert.equal(socket.authorized, true)
+})
 
 t(
   '[GATE-7] a request needs a valid signature or token, and is attributed to the user who owns the key',

@@ -1,5 +1,4 @@
-// Tests that the OpenAPI document is valid and complete, and keeps the guarantees of earlier
-// versions.
+// Tests that the OpenAPI document is valid and complete, and keeps its recorded guarantees.
 
 import { Validator } from '@seriousme/openapi-schema-validator'
 import { endpoints } from '../../../../node/api/endpoints/table.ts'
