@@ -414,7 +414,8 @@ async function onFailure(shared: Shared, failed: Failed): Promise<void> {
  * Handles requests that node:http rejects. No response object exists for them, only the raw socket.
  */
 function onClientError(shared: Shared, error: NodeJS.ErrnoException, socket: Socket): void {
-  if (error.code === 'ECONNRESET' || !socket.writable) {
+  // A client that leaves in the middle of a request has sent nothing malformed.
+  if (error.code === 'ECONNRESET' || error.code === 'HPE_INVALID_EOF_STATE' || !socket.writable) {
     socket.destroy()
     return
   }
