@@ -25,15 +25,18 @@ export interface Style {
 }
 
 export function styleFor(colors: boolean): Style {
-  const paint = (open: number, close: number) => (text: string) =>
-    colors ? `\u001b[${open}m${text}\u001b[${close}m` : text
+  // An import would evaluate every export of the module. The caller has checked the stream.
+  const paint = (format: keyof Style) => (text: string) =>
+    colors
+      ? process.getBuiltinModule('node:util').styleText(format, text, { validateStream: false })
+      : text
   return {
-    bold: paint(1, 22),
-    dim: paint(2, 22),
-    green: paint(32, 39),
-    yellow: paint(33, 39),
-    red: paint(31, 39),
-    cyan: paint(36, 39),
+    bold: paint('bold'),
+    dim: paint('dim'),
+    green: paint('green'),
+    yellow: paint('yellow'),
+    red: paint('red'),
+    cyan: paint('cyan'),
   }
 }
 

@@ -388,7 +388,7 @@ async function hashFile(
   else if (isWhole) cache?.set(source, stats, chunks)
   for (const [index, hash] of chunks.entries()) {
     const [start, bytes] = [index * limits.chunkBytes, chunkLength(file.sizeBytes, index)]
-    if (!locations.has(hash)) locations.set(hash, { kind: 'file', path: source, start, bytes })
+    locations.getOrInsert(hash, { kind: 'file', path: source, start, bytes })
   }
   return { ...file, chunks }
 }

@@ -98,9 +98,7 @@ export function openUploads({
       sweptMs = now()
       sweep(unusedByUser, sweptMs)
     }
-    let unused = unusedByUser.get(user)
-    if (!unused) unusedByUser.set(user, (unused = { chunks: new Map(), bytes: 0 }))
-    return unused
+    return unusedByUser.getOrInsertComputed(user, () => ({ chunks: new Map(), bytes: 0 }))
   }
   const count = (unused: Unused, hash: Hash, bytes: number): void => {
     forget(unused, hash)

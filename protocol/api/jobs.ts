@@ -125,7 +125,7 @@ export interface PeerRow {
     readonly text: string
   }
   readonly admittedBy: string
-  /** Absent if the site has not been linked since startup, or is too old to send its version. */
+  /** Absent if the site has not been linked since startup. */
   readonly version?: string
   /** The last transfer of 8 MiB or more from the peer, and to it, since startup. */
   readonly received?: PeerTransfer

@@ -45,8 +45,8 @@ export interface FixtureNode {
 }
 
 /**
- * Routes have names such as `GET /v1/jobs`. Chunk requests and unknown paths are handled without a
- * route.
+ * Routes have names such as `GET /v1/jobs`. Preflights, chunk requests and unknown paths are handled
+ * without a route.
  */
 export async function fixtureNode(
   ctx: Context,
@@ -144,12 +144,24 @@ async function answer(
   }
   serving.asked.push(asked)
   const route = serving.routes[`${asked.method} ${asked.path}`]
-  const found = route ?? chunkAnswer(asked, serving.chunks)
+  const found = route ?? preflightAnswer(asked) ?? chunkAnswer(asked, serving.chunks)
   const given = typeof found === 'function' ? found(asked) : found
   if ('write' in given) return given.write(response)
   const bytes = 'json' in given ? JSON.stringify(given.json) : given.bytes
   response.writeHead(given.status ?? 200)
   response.end(bytes)
+}
+
+/** Describes a site without roots, queues or notes. */
+function preflightAnswer({ path, text }: Asked): Answer | undefined {
+  if (path === '/v1/preflight/mail') return { json: [] }
+  if (path === '/v1/preflight') {
+    const { job } = JSON.parse(text) as { job: { budget: string } }
+    return { json: { budget: job.budget, notes: [] } }
+  }
+  if (path !== '/v1/preflight/share') return undefined
+  const site = { site: '', scheduler: 'none', homeAccess: 'none', account: '', isOffered: false }
+  return { json: { ...site, noExport: [], exportedSoftware: [] } }
 }
 
 /** Like the real daemon, store a chunk only under its own hash. */

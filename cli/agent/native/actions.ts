@@ -74,12 +74,10 @@ const indexes = new WeakMap<NativeJobs, { open: Set<string>; work: Map<string, N
 
 /** If the scheduler hides jobs from the daemon, a listing has all of a user's, and each is observed. */
 export function indexOf(listed: NativeJobs) {
-  const index = indexes.get(listed) ?? {
+  return indexes.getOrInsertComputed(listed, () => ({
     open: new Set(listed.open),
     work: new Map(listed.work.map((one) => [one.job, one])),
-  }
-  indexes.set(listed, index)
-  return index
+  }))
 }
 
 /** Most rounds need little of this, so files are read on demand. */

@@ -94,8 +94,7 @@ function openHandOvers(context: Context, custody: Custody) {
     let closing = ended.filter((job) => all.get(job)?.acting).length
     let dueEpochMs = Infinity
     for (const job of jobs) {
-      const tracked = all.get(job) ?? { record: {} }
-      all.set(job, tracked)
+      const tracked = all.getOrInsert(job, { record: {} })
       tracked.id ??= (work.get(job) ?? (held.has(job) ? records.held.get(job) : undefined))?.id
       if (!open.has(job) && !tracked.acting && closing >= closingMax) continue
       // This applies once, because the clock may have been set back.

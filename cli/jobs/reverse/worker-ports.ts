@@ -27,7 +27,7 @@ export function openWorkerPorts(
       if (!wanted.has(target) && closers.delete(target)) close()
     }
     for (const [target, listener] of wanted) {
-      if (!closers.has(target)) closers.set(target, listenFor(listener, handlers))
+      closers.getOrInsertComputed(target, () => listenFor(listener, handlers))
     }
   }
 }

@@ -138,7 +138,7 @@ export function treeFileOf(
   hashes.forEach((hash, index) => {
     const start = index * limits.chunkBytes
     const bytes = Math.min(limits.chunkBytes, sizeBytes - start)
-    if (!chunks.has(hash)) chunks.set(hash, { kind: 'file', path, start, bytes })
+    chunks.getOrInsert(hash, { kind: 'file', path, start, bytes })
   })
   const executable = (stats.mode & 0o100n) === 0n ? 0 : 1
   const mode = fileModeOf(Number(stats.mode))

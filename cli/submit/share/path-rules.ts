@@ -59,10 +59,11 @@ function matcherOf(name: string, top: string): Ignores {
   const matchers = new Map<string, Ignores>()
   return (path, isDirectory) => {
     const parent = dirname(path)
-    if (!tops.has(parent)) tops.set(parent, isInside(parent, top) ? top : markedAbove(parent, name))
-    const base = tops.get(parent)
+    const base = tops.getOrInsertComputed(parent, () =>
+      isInside(parent, top) ? top : markedAbove(parent, name),
+    )
     if (base === undefined) return false
-    if (!matchers.has(base)) matchers.set(base, readIgnored(base, name))
-    return matchers.get(base)!(path.slice(base.length + 1), isDirectory)
+    const matches = matchers.getOrInsertComputed(base, () => readIgnored(base, name))
+    return matches(path.slice(base.length + 1), isDirectory)
   }
 }

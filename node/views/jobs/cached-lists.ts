@@ -92,7 +92,7 @@ export function openCachedLists(tables: Tables): CachedLists {
     isSelected: (job: Job) => boolean,
   ): void => {
     const before = new Map<string, Job | undefined>()
-    for (const { id, old } of written.slice(at - first)) if (!before.has(id)) before.set(id, old)
+    for (const { id, old } of written.slice(at - first)) before.getOrInsert(id, old)
     for (const [id, old] of before) {
       if (old) {
         const list = jobs[kindOf(old)]

@@ -60,8 +60,10 @@ function endOf(
   id: JobId,
   { left, nowMs }: { readonly left: number; readonly nowMs: number },
 ): CachedEstimate['end'] {
-  const recent = cache.get(tables) ?? new BoundedMap<JobId, CachedEstimate>(cacheSizeMax)
-  cache.set(tables, recent)
+  const recent = cache.getOrInsertComputed(
+    tables,
+    () => new BoundedMap<JobId, CachedEstimate>(cacheSizeMax),
+  )
   const known = recent.get(id)
   if (known && Math.abs(nowMs - known.atMs) < cacheMs) return known.end
   const leftMs = timeLeft(runsOf(tables, id), { left, nowMs })

@@ -201,8 +201,10 @@ async function declaredOutputs(
   document: JobDocument,
   { tree, task }: { readonly tree: Hash; readonly task: number },
 ): Promise<TaskResults> {
-  const known = caches.get(store) ?? { trees: new Map<string, TaskResults>(), files: 0 }
-  caches.set(store, known)
+  const known = caches.getOrInsertComputed(store, () => ({
+    trees: new Map<string, TaskResults>(),
+    files: 0,
+  }))
   const inputs = returnsChangedFiles(document) ? parseHash(document.inputs) : undefined
   const outTo = document.data?.out_to
   const destination = outTo ? `${outTo.url} ${document.array} ${task}` : ''

@@ -8,7 +8,7 @@ import { creditsText } from '../../../protocol/scripts/options/table/entry.ts'
 import { jobSummary } from './job-view.ts'
 import { asSeen, type Reader } from './visibility.ts'
 
-// Released columns keep their titles and positions, so the zone has a column of its own.
+// Scripts rely on the titles and positions of the columns, so the zone has a column of its own.
 const header = [
   'job',
   'name',

@@ -30,8 +30,7 @@ export function noteTransfer(
   source: Source,
   transfer: Transfer,
 ): void {
-  if (!reported.has(parts.tables)) reported.set(parts.tables, new Map())
-  const jobs = reported.get(parts.tables)!
+  const jobs = reported.getOrInsertComputed(parts.tables, () => new Map())
   const known = jobs.get(job) ?? new Map<Source, Reported>()
   const wasShown = known.delete(source)
   if (isLong(transfer))

@@ -47,7 +47,7 @@ export function spentDays(
   }
   for (const record of records) {
     const { job, name, tasks, failed, amount } = record
-    const row = jobs.get(job) ?? {
+    const row = jobs.getOrInsert(job, {
       job,
       name,
       tasks: 0,
@@ -56,8 +56,7 @@ export function spentDays(
       lost: '',
       money: 0n,
       of: 0n,
-    }
-    jobs.set(job, row)
+    })
     row.tasks += tasks
     row.failed += failed
     row.money += lostBy(record)

@@ -114,7 +114,7 @@ async function publishedTariffs(
   for (const { site, index } of newest) {
     const epochMs = await entryTime(store, index)
     const key = `${site} ${Math.floor(epochMs / stepMs)}`
-    if (epochMs >= fromMs && !found.has(key)) found.set(key, { site, index, epochMs })
+    if (epochMs >= fromMs) found.getOrInsert(key, { site, index, epochMs })
   }
   return [...found.values()].toSorted((a, b) => a.epochMs - b.epochMs)
 }

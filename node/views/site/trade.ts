@@ -67,11 +67,9 @@ export function openTrade({
     if (final === 1) inParts.delete(hold)
     else inParts.set(hold, amount)
     const day = Math.floor(at / dayMs)
-    const sites = days.get(day) ?? new Map<SiteName, Sums>()
-    days.set(day, sites)
+    const sites = days.getOrInsertComputed(day, () => new Map())
     const site = from === own ? to : from
-    const sums = sites.get(site) ?? { site, earned: 0n, spent: 0n }
-    sites.set(site, sums)
+    const sums = sites.getOrInsert(site, { site, earned: 0n, spent: 0n })
     sums[from === own ? 'spent' : 'earned'] += more
   }
 

@@ -72,7 +72,7 @@ export const pricesResponse = named(
     site: string(),
     own: boolean(),
     epochMs: integer(),
-    offsetMinutes: optional(integer('Current offset east of UTC. Absent for an older site.')),
+    offsetMinutes: optional(integer('Current offset east of UTC. Absent without a price list.')),
     timeZone: optional(string('Such as `Europe/Berlin`. Absent if the offset is fixed.')),
     offsetChanges: optional(list(offsetChange, 'Upcoming changes of the offset.')),
     now: object(
@@ -118,7 +118,7 @@ export const offerRow = named(
     tasksRunning: integer(),
     coresPerTaskMax: integer(),
     memoryMibPerTaskMax: integer(),
-    resultsMibMax: optional(integer('Limit for the results of one task. Absent at older sites.')),
+    resultsMibMax: optional(integer('Limit for the results of one task.')),
     walltimeSecondsMax: integer(),
     guestsFromEpochMs: optional(integer('When guest jobs may next run. Absent while they may.')),
     rentals,
@@ -132,7 +132,7 @@ export const offerRow = named(
     rateTask: amount(),
     rateCoreHour: amount(),
     rateGibHour: amount(),
-    rateGpuHour: optional(amount('Absent at older sites, as is `prices`.')),
+    rateGpuHour: optional(amount('Absent without a price list, as is `prices`.')),
     factorPermille: integer('Current factor on the rates, in thousandths. It rises with the load.'),
     askedCoreHour: amount(
       "Current price there for a small task from this site. In this site's own row, the price " +

@@ -40,7 +40,7 @@ function virtualClock() {
   }
 }
 
-function scene(ctx: Context, version: 'current' | '0.5.0' | '0.4.0' = 'current') {
+function scene(ctx: Context) {
   const watchers = openWatchers()
   const parts = { watchers, info: () => ({ startedEpochMs: 7 }) } as never
   const clock = virtualClock()
@@ -49,15 +49,13 @@ function scene(ctx: Context, version: 'current' | '0.5.0' | '0.4.0' = 'current')
   const call = async (_: string, { query, signal }: Request) => {
     state.requests++
     if (state.error) throw state.error
-    if (version === '0.4.0') throw failure('not_found', 'no such route')
-    if (version === '0.5.0' && query['agent']) throw failure('malformed', 'unknown parameter')
     const jobs = query['jobs']?.split(',') as JobId[] | undefined
     assert.ok((jobs?.length ?? 0) <= 1_000)
     const isVisible = (job: string): boolean => job !== 'hidden'
     const request = { jobs, since: query['since'], waitSeconds: 3_600, isVisible }
     const response = await nextChangeOf(parts, request, signal)
     signal.throwIfAborted()
-    return version === '0.5.0' ? { at: response.at } : response
+    return response
   }
   const duty = (name: string, ids: string[]) => {
     const own = { ids, rounds: 0, dueMs: Infinity, once: undefined as (() => void) | undefined }
@@ -138,19 +136,6 @@ t('follows more jobs than a request can name', async (ctx) => {
   change('job0')
   assert.equal(await roundsIn(100), [0, 0])
   assert.equal(await roundsIn(100), [1, 0])
-})
-
-t('works with the daemons of earlier versions', async (ctx) => {
-  const { a, change, roundsIn } = scene(ctx, '0.5.0')
-  await roundsIn(1_000)
-  assert.equal(await roundsIn(60_000), [0, 0])
-  change('mine')
-  assert.equal(await roundsIn(100), [1, 1])
-  a.ids = Array.from({ length: 3_000 }, (_, at) => `job${at}`)
-  assert.ok((await roundsIn(60_000)).every((rounds) => rounds > 50))
-  const oldest = scene(ctx, '0.4.0')
-  assert.ok((await oldest.roundsIn(60_000)).every((rounds) => rounds > 50))
-  assert.equal(oldest.state.requests, 1)
 })
 
 t('repeats a failed round, outlasts an outage, and ends if it is refused', async (ctx) => {

@@ -100,16 +100,6 @@ t('a pid counts only on its node, in its boot and with its start time', async (c
   assert.equal(seconds, { machine: 30, namespace: 30, boot: 0, born: 0 })
 })
 
-t('the lock file of a released version is respected, and recovered', async (ctx) => {
-  const home = ctx.tmp()
-  const seconds = []
-  for (const text of [String(process.ppid), '99999999', '']) {
-    writeFileSync(join(home, 'lock'), text)
-    seconds.push(await secondsToLock(home))
-  }
-  assert.equal(seconds, [undefined, 30, 30])
-})
-
 t('two pid namespaces append each task once, and merge one at a time', async (ctx) => {
   const home = ctx.tmp()
   const body = `

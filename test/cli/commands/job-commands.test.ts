@@ -255,13 +255,6 @@ status('--state takes displayed states in any case, and the states of the API', 
     const sent = asked.findLast(({ path }) => path === '/v1/jobs')!.query
     assert.equal([sent['is'], sent['shown']], [...query])
   }
-  const jobs = [activeJob, { ...activeJob, state: 'waiting' }]
-  const older = ({ query }: Asked) =>
-    query['shown']
-      ? refused(400, 'malformed', 'unknown parameter')
-      : { json: jobs.map((job, at) => ({ ...job, job: `job${at}` })) }
-  const ran = await ask(ctx, { 'GET /v1/jobs': older }, ['status', '--state', 'pending'])
-  assert.equal(ran.out.match(/job\d/g)?.join(), 'job1')
 })
 
 status('an ambiguous name stops a command before it changes any job', async (ctx) => {

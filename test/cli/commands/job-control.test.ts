@@ -2,7 +2,6 @@
 // what they print for users and scripts.
 
 import type { Context as Command } from '../../../cli/base/command.ts'
-import { failure } from '../../../cli/base/failure.ts'
 import { allJobs } from '../../../cli/jobs/job-filter.ts'
 import { parseSealed } from '../../../protocol/base/envelope.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -131,25 +130,16 @@ t("alter sends the changes, and filters select the user's own unfinished jobs", 
   assert.match(nothing.ran.err, 'no changes specified')
 })
 
-t(
-  'all matching jobs are fetched page by page, also from a daemon of an earlier gridnode version',
-  async () => {
-    const all = Array.from({ length: 2_100 }, (_, at) => ({ ...activeJob, job: String(at) }))
-    for (const knowsCursor of [true, false]) {
-      const call = async (
-        _: string,
-        { query }: { query: { skip?: number; before?: string; limit: number } },
-      ) => {
-        const { skip = 0, before, limit } = query
-        if (before && !knowsCursor) throw failure('malformed', 'unknown parameter before')
-        const first = before ? Number(before.split('-')[1]) + 1 : skip
-        return all.slice(first, first + limit)
-      }
-      const found = await allJobs({ client: () => ({ call }) } as unknown as Command, { name: 'x' })
-      assert.equal(
-        found.map(({ job }) => job),
-        all.map(({ job }) => job),
-      )
-    }
-  },
-)
+t('all matching jobs are fetched page by page', async () => {
+  const all = Array.from({ length: 2_100 }, (_, at) => ({ ...activeJob, job: String(at) }))
+  const call = async (_: string, { query }: { query: { before?: string; limit: number } }) => {
+    const { before, limit } = query
+    const first = before ? Number(before.split('-')[1]) + 1 : 0
+    return all.slice(first, first + limit)
+  }
+  const found = await allJobs({ client: () => ({ call }) } as unknown as Command, { name: 'x' })
+  assert.equal(
+    found.map(({ job }) => job),
+    all.map(({ job }) => job),
+  )
+})

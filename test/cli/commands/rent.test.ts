@@ -78,7 +78,7 @@ interface Scene extends RunOptions {
 }
 
 async function rent(ctx: Context, args: string, scene: Scene = {}) {
-  const { quote = table, info = { acceptsRentals: true }, polls = [pending, confirmed] } = scene
+  const { quote = table, info = {}, polls = [pending, confirmed] } = scene
   const bookings = []
   let polled = 0
   const poll = (job: string): Answer => {
@@ -114,7 +114,7 @@ t(
   '[RENT-6] reserves the machines that the user selects from the table of available rentals',
   async (ctx) => {
     const args = '--machines 4 --begin 2030-01-18T18:00 --start-by 2030-01-19T04:00'
-    const info = { acceptsRentals: true, tellsOwners: true }
+    const info = { tellsOwners: true }
     const { code, out, err, bookings, searches } = await rent(ctx, args, { typed: '7\n2\n', info })
     const { id, document, change } = bookings[0]!
     assert.equal(err, `${tableText}Which? [1] expected 1 to 2; press Ctrl-C to abort\nWhich? [1] `)
@@ -280,7 +280,6 @@ t(
         { script: '#!/bin/sh\n#SBATCH -a 1-4\n' },
       ],
       ['missing.sh', 'to run a command, use: rent -- missing.sh'],
-      ['--take 1', '(version 1.0) does not support rentals', { info: {} }],
     ] as const) {
       const { code, err, searches } = await rent(ctx, args, scene)
       assert.match(err, message)

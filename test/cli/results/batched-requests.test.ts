@@ -13,17 +13,15 @@ const tasks = Array.from({ length: 100 }, (_, at) => at)
 type Args = { query: { tasks: number[] }; body: { tasks?: number[]; checked?: { task: number } } }
 
 /** A response has at most 60 trees, and task 3 has no results. */
-function daemon(version: 'current' | '0.6.0' | 'down') {
+function daemon(state: 'up' | 'down') {
   const [routes, committed] = [[] as string[], [] as number[]]
   const treeOf = (task: number) => ({ files: [{ path: 'f', sizeBytes: 1, digest: `d${task}` }] })
   const call = async (route: string, { query, body }: Args) => {
     const name = route.split('/').at(-1)!
     routes.push(name)
-    if (version === 'down') throw failure('busy', 'down')
-    const isNew = name === 'trees' || name === 'commits'
-    if (version === '0.6.0' ? isNew : name === 'tree') throw failure('not_found', '')
-    if (body) return { hasEnded: committed.push(...(body.tasks ?? [body.checked!.task])) === 100 }
-    if (name === 'tree') return treeOf(0)
+    if (state === 'down') throw failure('busy', 'down')
+    if (name === 'tree') throw failure('not_found', '')
+    if (body) return { hasEnded: committed.push(...body.tasks!) === 100 }
     const first = query.tasks.slice(0, 60)
     return {
       tasks: first.map((task) => ({ task, ...(task !== 3 && { tree: treeOf(task) }) })),
@@ -36,7 +34,7 @@ function daemon(version: 'current' | '0.6.0' | 'down') {
 }
 
 t('the tasks that are ready share their requests, also for small files', async () => {
-  const { context, routes, committed } = daemon('current')
+  const { context, routes, committed } = daemon('up')
   const [treeOf, commits] = [openTrees(context, 'job', tasks), openCommits(context, 'job')]
   for (const task of tasks) {
     const file = (await treeOf(task))?.files[0]
@@ -50,7 +48,7 @@ t('the tasks that are ready share their requests, also for small files', async (
 })
 
 t('a tree that has waited for a slow task is fetched again, with few others', async () => {
-  const { context, routes, clock } = daemon('current')
+  const { context, routes, clock } = daemon('up')
   const treeOf = openTrees(context, 'job', [0, 1, 2, 4])
   await treeOf(0)
   clock.ms += 60_000
@@ -58,16 +56,6 @@ t('a tree that has waited for a slow task is fetched again, with few others', as
   assert.equal(routes, ['trees', 'trees'])
   await treeOf(4)
   assert.equal(routes.length, 3)
-})
-
-t('a daemon of version 0.6.0 gets the requests for each task', async () => {
-  const { context, routes, committed } = daemon('0.6.0')
-  const [treeOf, commits] = [openTrees(context, 'job', [1, 2]), openCommits(context, 'job')]
-  for (const task of [1, 2]) assert.ok(await treeOf(task))
-  for (const task of [1, 2]) commits.add(task)
-  await commits.flush()
-  assert.equal(routes, ['trees', 'tree', 'tree', 'commits', 'native', 'native'])
-  assert.equal(committed, [1, 2])
 })
 
 t('a commit is reported while the next task is copied, and a failure is not lost', async () => {

@@ -19,7 +19,7 @@ t('[HOST-17] an absolute target stays as written, unless a job could redirect it
   assert.equal(textOf({ target: '../x', actualTarget }, actualTarget), actualTarget)
 })
 
-t('[HOST-17] an input becomes relative only if the task, not an older host, has changed it', () => {
+t('[HOST-17] an input becomes relative only if the task has changed it', () => {
   assert.equal(textOf({ target: '../x' }, '/p/run/x'), '/p/run/x')
   assert.equal(textOf({ target: '../x', modifiedEpochUs: 1e15 }, '/p/run/x'), '../x')
   assert.equal(textOf({ target: '../y' }, '/p/run/x'), '../y')

@@ -69,7 +69,7 @@ t('without a complete change set, nothing is deleted and the kept paths are name
   assert.equal(
     [...earlier.notes, ...incomplete.notes, sh(rig.work, 'cat raw/a/f')],
     [
-      'not deleted, because a site with an earlier version cannot confirm deletions: raw',
+      'not deleted, because the host has not reported its deletions: raw',
       'not deleted, because the results are incomplete: raw',
       '1\n',
     ],

@@ -73,7 +73,7 @@ function scene(
     exitCode,
   })
   const added = [`${root}/new.dat`, `${home}/tools/new.py`]
-  const outdated = { epochMs, paths: [`${home}/part/sent`, ...added], entries: added, matches: [] }
+  const outdated = { epochMs, paths: [`${home}/part/sent`, ...added], entries: added }
   return {
     home,
     startedAt: (startedEpochMs: number, lines: string, more = {}) =>

@@ -1,5 +1,5 @@
 // Tests how the owner learns of a copy-back's outcome: after conflicts, cancellation and expiry.
-// The daemon is a fixture that stores no reports, like a released one.
+// The daemon is a fixture that stores no reports.
 
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -126,15 +126,6 @@ local(
   },
 )
 
-local(
-  'a daemon too old to support data sets is reported before anything is uploaded',
-  async (ctx) => {
-    const at = await dataBench(ctx, {}, { 'GET /v1/info': () => ({ json: { version: '0.1.0' } }) })
-    assert.match(await at.error('--in=data:genomes'), 'the daemon (version 0.1.0) does not support')
-    assert.equal(at.node.chunks.size, 0)
-  },
-)
-
 local('translates the container directives of sbatch', () => {
   const imageOf = (option: string): string | undefined => {
     const read = readDirectives(script(`#SBATCH ${option}`))

@@ -116,17 +116,3 @@ t("the default profile's key is used only for inputs that need it", async (ctx) 
   writeFiles(at.env.HOME, { '.aws/config': `[default]\ncredential_process = touch ${ran}` })
   assert.equal([(await at.submit('--in=s3://public/a')).err, existsSync(ran)], ['', false])
 })
-
-t('names the feature that a daemon of version 0.3.0 lacks', async (ctx) => {
-  const image = Buffer.concat([Buffer.from('hsqs')], 4_096)
-  image.writeUInt16LE(4, 28)
-  const { origin } = await startScriptedServer(ctx, (_, response) =>
-    response.writeHead(200, { etag: '"1"', 'content-length': image.length }).end(image),
-  )
-  const info = { json: { version: '0.3.0', acceptsData: true } }
-  const at = await dataBench(ctx, { AWS_ENDPOINT_URL: origin }, { 'GET /v1/info': info })
-  writeFiles(at.env.HOME, { '.aws/config': `[default]\n${keyLines}` })
-  assert.match(await at.error(`--image=${origin}/a.sqsh`), /0\.3\.0\) does not support image files/)
-  assert.match(await at.error('--in=s3://lab/a,payer=requester'), 'not support payer=requester')
-  await at.submit('--in=s3://lab/a')
-})

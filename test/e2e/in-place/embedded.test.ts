@@ -165,7 +165,7 @@ t('[OWNER-5] an array runs partly in place, and copy-back deletes nothing', asyn
   assert.equal(read(here, 'input'), 'x\n')
   const task = String(taskRows.find(({ inPlace }) => inPlace)!.task)
   const { given } = await home().client.get<ResultTree>(`/v1/jobs/${job}/tree`, { task })
-  assert.equal(given?.files, [], 'a released command compares the results with nothing')
+  assert.equal(given?.files, [], 'a task in place has got no files')
 })
 
 t("[OWNER-5] a dependent job sees its parents' files, wherever either runs", async () => {

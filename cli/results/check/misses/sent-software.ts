@@ -78,13 +78,12 @@ export function softwareMiss({ kind, path }: Lookup, view: TaskView): Lookup | '
 function isInChangedDirectory(path: string, software: SoftwareSnapshot, view: TaskView): boolean {
   const layer = software.layers.find((one) => sends(one, path))
   if (!layer || isUnder(path, software.probed) || isOptional(path, view)) return false
-  const known = changeTimes.get(view) ?? new Map<string, number>()
-  changeTimes.set(view, known)
+  const known = changeTimes.getOrInsertComputed(view, () => new Map())
   return ancestorsOf(`${path}/`).some((one) => {
     if (!isInside(one, layer.path)) return false
-    if (!known.has(one)) known.set(one, statusOf(one)?.ctimeMs ?? 0)
+    const changedEpochMs = known.getOrInsertComputed(one, () => statusOf(one)?.ctimeMs ?? 0)
     return (
-      known.get(one)! >= layer.listedEpochMs && known.get(one)! < (view.startedEpochMs ?? Infinity)
+      changedEpochMs >= layer.listedEpochMs && changedEpochMs < (view.startedEpochMs ?? Infinity)
     )
   })
 }

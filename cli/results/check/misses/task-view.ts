@@ -61,7 +61,7 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
   const mounted = [record.root, ...(record.directories ?? []), ...layers]
   const byKind = new Map<Lookup['kind'], Set<string>>()
   for (const { kind, path } of entries)
-    byKind.set(kind, (byKind.get(kind) ?? new Set<string>()).add(resolve(path)))
+    byKind.getOrInsertComputed(kind, () => new Set()).add(resolve(path))
   return {
     ...job,
     entries,

@@ -154,9 +154,7 @@ function usesOf(lookups: TaskLookups, job: SentJob): Uses {
     return (path) => (!notices(path) ? 'no' : selects(basename(path)) ? 'selected' : 'noticed')
   }
   const lists: Uses['lists'] = (path) => {
-    const directory = dirname(path)
-    if (!tests.has(directory)) tests.set(directory, testOf(directory))
-    return tests.get(directory)!(path)
+    return tests.getOrInsertComputed(dirname(path), testOf)(path)
   }
   return { ...uses, lists }
 }

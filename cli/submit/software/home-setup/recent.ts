@@ -12,6 +12,6 @@ export function cached<Result>(context: Context, name: string, read: () => Promi
   for (const [old, entry] of recent) {
     if (recent.size >= recentMax || epochMs - entry.epochMs > recentMsMax) recent.delete(old)
   }
-  if (!recent.has(key)) recent.set(key, { epochMs, result: read() })
-  return recent.get(key)!.result as Promise<Result>
+  return recent.getOrInsertComputed(key, () => ({ epochMs, result: read() }))
+    .result as Promise<Result>
 }

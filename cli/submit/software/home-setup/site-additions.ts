@@ -112,7 +112,7 @@ function confirmed(addition: Addition, code: string): KnownAddition | undefined 
   const reading = new RegExp(`\\$\\{?${name}\\b`)
   const keepsOwn = new RegExp(`\\$\\{${name}:?[-=]|(\\[|\\btest) .*${reading.source}`).test(code)
   const literal = new RegExp(
-    `\\b${name}=(\\$\\{${name}:?-)?["']?${value.replaceAll(/[.+]/g, '\\$&')}\\}?(["'\\s;]|\\\\n|$)`,
+    `\\b${name}=(\\$\\{${name}:?-)?["']?${RegExp.escape(value)}\\}?(["'\\s;]|\\\\n|$)`,
   )
   // An indented line may be in a branch.
   const isFixed = (line: string): boolean =>

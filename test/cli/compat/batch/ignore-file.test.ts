@@ -1,5 +1,5 @@
-// Tests `.gridnodeignore` against the real `git check-ignore`, the files that released versions
-// accepted, and the lines that are refused.
+// Tests `.gridnodeignore` against the real `git check-ignore`, its deviations from Git, and
+// the lines that are refused.
 
 import { spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -102,7 +102,7 @@ t('ignores the same paths as git, also with ignore files in subdirectories', (ct
   assert.ok(ignored > 1_000)
 })
 
-t('still ignores the paths that earlier gridnode versions ignored', (ctx) => {
+t('also ignores some paths that Git does not', (ctx) => {
   const text =
     '\ufeffsecret.env\r\n' + '  *.pem\t\r\n\t/big \n  # a note\nrun[1].log\nmy data\nx/y\nlogs/'
   const ignores = readIgnored(rootWith(ctx, text))

@@ -94,7 +94,7 @@ export async function openRig(
       ],
     }),
     'GET /v1/info': () => ({
-      json: { site: 'a.example', acceptsData: true, spoolBytesMax: policy?.spoolBytesMax },
+      json: { site: 'a.example', spoolBytesMax: policy?.spoolBytesMax },
     }),
   }
   const leftBy = (task: string | undefined): Files => [rig.left ?? []].flat()[Number(task)] ?? {}

@@ -14,7 +14,7 @@ const flavors = { squeue: 'slurm', sinfo: 'slurm', qstat: 'posix', bjobs: 'lsf' 
 const idOf = (number: number): string => `a${String(number).padStart(11, '0')}`
 
 /** Job 5 is in the scheduler. Job 6 has left, and job 7 has finished elsewhere. */
-function routesOf(scheduler: string, isReleased: boolean): Routes {
+function routesOf(scheduler: string): Routes {
   const job = (number: number, row: BatchRow, away: string): BatchRow => ({
     ...row,
     job: idOf(number),
@@ -27,7 +27,6 @@ function routesOf(scheduler: string, isReleased: boolean): Routes {
   return {
     'GET /v1/info': { json: { site: 'a.example', scheduler } },
     'GET /v1/batch': ({ query: { beside, recent, also = '', numbers, state } }) => {
-      if (isReleased && beside) return refused(400, 'malformed', 'unknown parameter beside')
       const isListed = ({ job: id, number, native, endedEpochMs }: BatchRow): boolean =>
         numbers
           ? numbers.split(',').includes(String(number))
@@ -38,10 +37,10 @@ function routesOf(scheduler: string, isReleased: boolean): Routes {
   }
 }
 
-async function site(ctx: Context, scheduler: string, isReleased = false, changed: Routes = {}) {
+async function site(ctx: Context, scheduler: string, changed: Routes = {}) {
   if (isRemoteRun) ctx.skip('a remote site has no socket that shows a restart')
   const home = ctx.tmp()
-  const node = await fixtureNode(ctx, { ...routesOf(scheduler, isReleased), ...changed })
+  const node = await fixtureNode(ctx, { ...routesOf(scheduler), ...changed })
   const log = join(home, 'log')
   // Only a listing that is merged has the separator in its format.
   const listing = [5, 6, 7].map((id) => `${id}\x1fjob\x1f${id} PD\n`).join('')
@@ -90,19 +89,16 @@ t('a job at home that has a snapshot needs no second request', async (ctx) => {
   assert.equal([cost, out], [[0, 'info,batch', 1], '5 PD\n6 R\n'])
 })
 
-t('the listing is the same with a daemon of version 0.6.0', async (ctx) => {
-  for (const isReleased of [false, true]) {
-    const { command } = await site(ctx, 'slurm', isReleased)
-    assert.equal((await command('squeue', ...merged)).out, '5 PD\n6 R\n')
-    assert.equal((await command('squeue', ...merged, '-t', 'all')).out, '5 PD\n6 R\n7 CD\n')
-  }
+t('a listing of all states adds the finished jobs', async (ctx) => {
+  const { command } = await site(ctx, 'slurm')
+  assert.equal((await command('squeue', ...merged, '-t', 'all')).out, '5 PD\n6 R\n7 CD\n')
 })
 
 t('a daemon that restarts is asked for its scheduler again', async (ctx) => {
   const { node, command } = await site(ctx, 'slurm')
   await command('squeue')
   await node.stop()
-  await fixtureNode(ctx, routesOf('embedded', false), node.directory)
+  await fixtureNode(ctx, routesOf('embedded'), node.directory)
   const [code, , programs] = (await command('squeue')).cost
   assert.equal([code, programs], [0, 0])
 })

@@ -43,7 +43,7 @@ t('[PLATFORM-9] a path or an option is not passed to the module system', () => {
   assert.equal(words.filter(isModuleName), ['R/4.3-foss', 'gmx@2'])
 })
 
-t('[PLATFORM-9] a full name matches no longer version, also at a released site', () => {
+t('[PLATFORM-9] a full name matches no longer version', () => {
   const { modules } = moduleListOf([{ name: 'gmx/2.5' }], { separators: '.', loaded: [] })
   const sites: SiteFacts[] = [
     { modules, attributes: {} },

@@ -543,19 +543,15 @@ t('sbatch sends a private key only if #GRID --in names the file itself', async (
   assert.equal([files, place], [['~/job/job.sh', '~/job/named.key'], 'anywhere'], err)
 })
 
-t(
-  '[MISS-1] a job in a copy is checked without roots, so it may still use old hosts',
-  async (ctx) => {
-    const requestOf = async (policy: object, script = 'true') => {
-      const bench = await shareBench(ctx, {}, policy)
-      assert.equal((await bench.wrap(script)).roots, undefined)
-      return (bench.rig.job().body['check'] as string[] | undefined)?.join()
-    }
-    assert.equal(await requestOf({ checksFiles: true }), 'home')
-    assert.equal(await requestOf({ checksFiles: true }, 'gdb -batch true'), undefined)
-    assert.equal(await requestOf({}), undefined)
-  },
-)
+t('[MISS-1] a job in a copy is checked without roots', async (ctx) => {
+  const requestOf = async (script: string) => {
+    const bench = await shareBench(ctx, {})
+    assert.equal((await bench.wrap(script)).roots, undefined)
+    return (bench.rig.job().body['check'] as string[] | undefined)?.join()
+  }
+  assert.equal(await requestOf('true'), 'home')
+  assert.equal(await requestOf('gdb -batch true'), undefined)
+})
 
 t('a path may contain the name of the job and of its owner', async (ctx) => {
   const bench = await shareBench(ctx, {

@@ -129,7 +129,7 @@ t('[JOB-20] a word never selects one of two jobs, and a task never its array', a
   assert.equal(await meaning(100_000_002, 'change'), 'malformed')
 })
 
-t('[JOB-20] a short decimal id of a released version finds its job', async () => {
+t('[JOB-20] a short decimal id finds a stored job without a number', async () => {
   const { home, submit, meaning } = scene()
   const { number: _, ...job } = submit()
   const id = '00007654abcd'
