@@ -30,10 +30,9 @@ import {
   selectSite,
   type SelectedSite,
 } from './base/site-selection.ts'
-import { hasOpenJobs, hasUnreadNotes } from './base/state-directory.ts'
+import { hasOpenJobs, hasUnreadNotes, isMigrationDue } from './base/state-directory.ts'
 import { processTerminal, type Terminal } from './base/terminal.ts'
 import { commandTable } from './command-table.ts'
-import { isMigrationDue } from './migrations/due.ts'
 
 /** Runs one command line (without `gridnode` itself). Returns the exit code. */
 export async function runGridnode(args: readonly string[], terminal: Terminal): Promise<number> {

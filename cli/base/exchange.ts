@@ -5,12 +5,14 @@ import type { Duplex } from 'node:stream'
 import { version } from '../../node/system/version.ts'
 import type { ApiError } from '../../protocol/api/jobs.ts'
 import {
+  anyVersion,
   listingCoding,
   type Route,
   streamErrorHeader,
   type StreamError,
+  versionConflict,
+  versionHeader,
 } from '../../protocol/api/route-request.ts'
-import { anyVersion, versionConflict, versionHeader } from '../../protocol/api/version-check.ts'
 import { CommandFailure, exitCodes, failure, unreachable } from './failure.ts'
 
 export interface Call {

@@ -1,8 +1,9 @@
 // Locates and bounds the directories in which commands keep a user's records of jobs.
 
-import { opendirSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { existsSync, opendirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import { join } from 'node:path'
+import { loginsDirectory } from './site-selection.ts'
 import type { Terminal } from './terminal.ts'
 
 /** Removes the oldest entries of a directory that has more than `max`, and returns their names. */
@@ -28,6 +29,19 @@ export function stateDirectory(
 
 export function stateRoot({ env }: Pick<Terminal, 'env'>): string {
   return join(env['XDG_STATE_HOME'] || join(env['HOME'] || homedir(), '.local/state'), 'gridnode')
+}
+
+/** The format of the last step in cli/migrations. */
+export const stateFormat = 1
+
+export function formatFile(terminal: Terminal, format = stateFormat): string {
+  return join(stateRoot(terminal), `format-${format}`)
+}
+
+/** [STATE-1] Every command calls this. */
+export function isMigrationDue(terminal: Terminal): boolean {
+  if (existsSync(formatFile(terminal))) return false
+  return existsSync(stateRoot(terminal)) || existsSync(loginsDirectory(terminal))
 }
 
 export function cacheDirectory({ env }: Pick<Terminal, 'env'>): string {

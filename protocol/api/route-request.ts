@@ -139,3 +139,31 @@ export const streamErrorHeader = 'gridnode-stream-error'
 export interface StreamError {
   readonly streamError: { readonly code: string; readonly message: string }
 }
+
+/** [VERSION-1] Has the program's version in a request, and the daemon's in the response to that request. */
+export const versionHeader = 'gridnode-version'
+
+/** Replaces the program's version in a request that must work during an upgrade. */
+export const anyVersion = '*'
+
+interface Versions {
+  readonly program: string | undefined
+  readonly daemon: string | undefined
+}
+
+/** Returns the message for the user, or undefined if the two work together. */
+export function versionConflict({ program, daemon }: Versions): string | undefined {
+  const series = seriesOf(daemon)
+  if (program === anyVersion || (series !== undefined && series === seriesOf(program)))
+    return undefined
+  const named = (version: string | undefined): string =>
+    seriesOf(version) === undefined ? 'an older version' : `version ${version}`
+  return (
+    `this program has ${named(program)} of gridnode, but the daemon has ${named(daemon)}; ` +
+    'upgrade the older one and start it again. No job is affected.'
+  )
+}
+
+function seriesOf(version: string | undefined): string | undefined {
+  return /^(\d{1,9}\.\d{1,9})\.[\w.+-]{1,40}$/.exec(version ?? '')?.[1]
+}

@@ -2,24 +2,15 @@
 // command server or the overflow service. Both must have the same major and minor version. Any
 // other client of the API, such as a portal, states no version and is always served.
 
-import { streamErrorHeader } from './route-request.ts'
+import { streamErrorHeader, versionConflict, versionHeader } from './route-request.ts'
 
-/** Has the program's version in a request, and the daemon's in the response to that request. */
-export const versionHeader = 'gridnode-version'
-
-/** Replaces the program's version in a request that must work during an upgrade. */
-export const anyVersion = '*'
+export { versionHeader }
 
 const ownHeaders = [versionHeader, streamErrorHeader, 'x-gridnode-user']
 
 const waitingRoutes = /\/v1\/(batch\/changes|jobs\/\w+\/events)\b/
 
 type Headers = Readonly<Record<string, unknown>>
-
-export interface Versions {
-  readonly program: string | undefined
-  readonly daemon: string | undefined
-}
 
 /** Returns undefined if the daemon serves the request. */
 export function versionRefusal(
@@ -35,21 +26,4 @@ export function versionRefusal(
   // keeps that work through an outage. Only its waits for jobs fail for good, which ends the program.
   const isFinal = program !== undefined || waitingRoutes.test(url)
   return { reason: isFinal ? 'other_version' : 'stopping', detail }
-}
-
-/** Returns the message for the user, or undefined if the two work together. */
-export function versionConflict({ program, daemon }: Versions): string | undefined {
-  const series = seriesOf(daemon)
-  if (program === anyVersion || (series !== undefined && series === seriesOf(program)))
-    return undefined
-  const named = (version: string | undefined): string =>
-    seriesOf(version) === undefined ? 'an older version' : `version ${version}`
-  return (
-    `this program has ${named(program)} of gridnode, but the daemon has ${named(daemon)}; ` +
-    'upgrade the older one and start it again. No job is affected.'
-  )
-}
-
-function seriesOf(version: string | undefined): string | undefined {
-  return /^(\d{1,9}\.\d{1,9})\.[\w.+-]{1,40}$/.exec(version ?? '')?.[1]
 }

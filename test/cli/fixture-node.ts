@@ -14,7 +14,7 @@ import { runGridnode } from '../../cli/main.ts'
 import { certificateOf } from '../../node/http/certificate.ts'
 import { version } from '../../node/system/version.ts'
 import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
-import { versionHeader } from '../../protocol/api/version-check.ts'
+import { versionHeader } from '../../protocol/api/route-request.ts'
 import { keyPairFromSeed, toHex } from '../../protocol/base/crypto.ts'
 import { formatRemoteSite, remoteSiteFile } from '../../protocol/rules/jobs/users/remote-site.ts'
 import { siteDefaultsFile } from '../../protocol/scripts/site-defaults.ts'
@@ -93,7 +93,6 @@ async function listenRemotely(
   const server = createTlsServer(await certificateOf(site, key), (request, response) => {
     asDaemon(response)
     if (request.url === '/v1/info' && !hasInfo) return void response.end('{"showsAllJobs":true}')
-    if (request.url?.includes('/log/lines')) asLogLines(request, response)
     if (request.url !== '/v1/defaults') return listener(request, response)
     const text = existsSync(defaults) ? readFileSync(defaults, 'utf8') : ''
     response.end(JSON.stringify({ text }))
@@ -105,7 +104,7 @@ async function listenRemotely(
   return server
 }
 
-/** Lets the fixture of a log respond in the resumable form that remote commands request. */
+/** Lets the fixture of a log respond in the resumable form that commands request. */
 function asLogLines(request: IncomingMessage, response: ServerResponse): void {
   request.url = request.url!.replace('/log/lines', '/log')
   const [write, end] = [response.write.bind(response), response.end.bind(response)]
@@ -131,6 +130,7 @@ async function answer(
   response: ServerResponse,
   serving: Serving,
 ): Promise<void> {
+  if (request.url?.includes('/log/lines')) asLogLines(request, response)
   const parts: Buffer[] = []
   for await (const part of request) parts.push(part as Buffer)
   const url = new URL(request.url ?? '/', 'http://node')
