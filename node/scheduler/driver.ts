@@ -126,10 +126,7 @@ export interface Submission {
   readonly readOnly?: readonly string[]
   /** Requires `seenAt`, and a sandbox or view. A sandbox mounts no originals. */
   readonly roots?: readonly TaskMount[]
-  /**
-   * [STAGE-13] The tasks share the inputs in `files`, and copy them when they start (input-check.ts).
-   * COMPAT(0.6) Tasks with `work` were staged for an overlay, and must not start.
-   */
+  /** [STAGE-13] The tasks share the inputs in `files`, and copy them when they start (input-check.ts). */
   readonly inputTree?: { readonly files: string; readonly work?: string | undefined }
   /** [FILE-3] The tasks may have to copy their linked inputs before they start. */
   readonly hasLargeInputs?: true

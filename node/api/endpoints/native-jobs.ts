@@ -61,7 +61,7 @@ export const nativeJobEndpoints = [
       const parts = { ...node, mustProve: !isTrusted(caller), viewer: viewerOf(caller) }
       const numbers = { number: id, ...(firstTaskNumber !== undefined && { firstTaskNumber }) }
       const forwarded = proxy && {
-        proxy: { id, partition: proxy.partition, defaulted: [], hasHome: proxy.has_home === 1 },
+        proxy: { id, partition: proxy.partition, hasHome: proxy.has_home === 1 },
       }
       const response = await submit(parts, { job }, { native, ...forwarded, ...numbers })
       node.nativeWatch.pollSoon()

@@ -122,8 +122,7 @@ function phaseReader(service: Service): (job: QueuedJob) => string | undefined {
   const reportOf = ({ uid, id }: QueuedJob): Standing['reported'] => {
     const fault = service.agentFaults.get(uid)
     if (fault !== undefined) return { text: fault, isReason: true }
-    if (!users.has(uid)) users.set(uid, readPhases(service.paths.spool, uid))
-    return users.get(uid)![id]
+    return users.getOrInsertComputed(uid, () => readPhases(service.paths.spool, uid))[id]
   }
   return (job) => {
     const isListed = service.listed.has(job.id)

@@ -19,8 +19,7 @@ export function openConsent(service: Service) {
   const known = new Map<string, unknown>()
   let clearedMs = 0
   const remembered = <T>(key: string, read: () => T): T => {
-    if (!known.has(key)) known.set(key, read())
-    return known.get(key) as T
+    return known.getOrInsertComputed(key, read) as T
   }
   const output = (...argv: string[]) => remembered(argv.join(' '), () => command(settings, argv))
 

@@ -111,9 +111,9 @@ export async function hasUsualLimit(
   job: QueuedJob,
   minutes: number | undefined,
 ): Promise<boolean> {
-  const known = homesByCluster.get(cluster) ?? new Map<string, readonly HomePartition[]>()
+  const known = homesByCluster.getOrInsert(cluster, new Map())
   const all = known.get(job.qos) ?? (await readHomePartitions(settings, job))
-  homesByCluster.set(cluster, known.set(job.qos, all))
+  known.set(job.qos, all)
   const own = all.filter(({ name }) => job.partitions.includes(name))
   return (own.length > 0 ? own : all).some(({ minutesUsual }) => minutes === minutesUsual)
 }

@@ -241,7 +241,7 @@ async function readQueue(
   selection: readonly string[],
   states = 'PD,R,S,CG,CF,ST,SE',
 ): Promise<QueuedJob[]> {
-  const separator = `|${Buffer.from(entropy.randomBytes(6)).toString('base64url')}`
+  const separator = `|${entropy.randomBytes(6).toBase64({ alphabet: 'base64url' })}`
   // Users can read the arguments of a process, but not its environment.
   const env = {
     SQUEUE_FORMAT2: queueFormat(separator),

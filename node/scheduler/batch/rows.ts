@@ -21,7 +21,7 @@ export function indexRows(
   }
   for (const row of own.filter(({ positions }) => positions === undefined)) {
     for (let position = 0; position < tasks; position++) {
-      if (!rowsByPosition.has(position)) rowsByPosition.set(position, row)
+      rowsByPosition.getOrInsert(position, row)
     }
   }
   return rowsByPosition

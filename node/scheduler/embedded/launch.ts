@@ -307,7 +307,6 @@ function wrapperOf(launcher: Launcher, { tranche, directory }: Task): string {
 }
 
 function copyCommandOf({ inputTree, hasLargeInputs, account }: Submission): string | undefined {
-  if (inputTree?.work !== undefined) return 'false'
   return inputTree || hasLargeInputs ? copyInputs(accountArguments(account)) : undefined
 }
 

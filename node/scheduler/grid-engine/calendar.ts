@@ -8,7 +8,8 @@ import { neverMs, type NodeResources } from '../../../protocol/rules/market/cale
 import { clock } from '../../system/clock.ts'
 import type { BatchShell, ListedNode, ListedUse } from '../batch/dialect.ts'
 import { unreadable } from '../batch/shell.ts'
-import { blocks, field, isComplete, parseLimit, parseSize, parseTime, resource } from './output.ts'
+import { parseUtcTime } from '../batch/utc-time.ts'
+import { blocks, field, isComplete, parseLimit, parseSize, resource } from './output.ts'
 
 export interface CalendarConfig {
   /** Comma-separated. Default: all queues. */
@@ -166,7 +167,7 @@ function jobUses(
       const requests = valuesOf(job, /<(?:def_)?hard_request name="([^"<]*)"[^<>]*>([^<]*)/g)
       const limits = ['h_rt', 's_rt'].flatMap((name) => [requests.get(name), resource(head, name)])
       const seconds = shortest(limits) ?? shortest([byDefault]) ?? Infinity
-      const endEpochMs = parseTime(field(job, 'JAT_start_time') ?? '') + seconds * 1_000
+      const endEpochMs = parseUtcTime(field(job, 'JAT_start_time')) + seconds * 1_000
       const slots = parseSize(field(job, 'slots') ?? '') ?? 1
       return {
         host,
@@ -190,8 +191,8 @@ function shortest(limits: readonly (string | undefined)[]): number | undefined {
 
 function reservationUses(text: string, config: CalendarConfig): HostUse[] {
   return blocks(text, 'ar_summary').flatMap((block) => {
-    const fromEpochMs = parseTime(field(block, 'start_time') ?? '')
-    const untilEpochMs = parseTime(field(block, 'end_time') ?? '')
+    const fromEpochMs = parseUtcTime(field(block, 'start_time'))
+    const untilEpochMs = parseUtcTime(field(block, 'end_time'))
     if (fromEpochMs === 0 || untilEpochMs === 0) throw unreadable('qrstat', block)
     const requests = valuesOf(block, /<resource name="([^"<]*)" type="([^"<]*)"/g)
     const granted = valuesOf(block, / queue_instance="([^"<]*)" +slots="(\d{1,9})"/g)

@@ -1,13 +1,11 @@
 // Parses the output of Grid Engine commands. Pure. Tested against captured output of version 8.1.9.
-//
-// The commands run with TZ=UTC0, because they print times in the caller's time zone without
-// identifying it.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseIndexes } from '../batch/indexes.ts'
 import { tagOfName } from '../batch/job-script.ts'
 import { queueReasons } from '../batch/queue-reasons.ts'
 import { failureOf } from '../batch/shell.ts'
+import { parseUtcTime } from '../batch/utc-time.ts'
 import { commonNode, type Capacity, type QueueCapacity } from '../capacity.ts'
 import type { SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
@@ -30,7 +28,6 @@ export function parseJobs(text: string, tagOf: TagOf = tagOfName): BatchRow[] | 
     const tasks = field(block, 'tasks')
     const indexes = tasks === undefined ? undefined : parseIndexes(tasks)
     if (!/^\d{1,15}$/.test(jobId) || phase === undefined || indexes === null) return undefined
-    const started = field(block, 'JAT_start_time')
     rows.push({
       tag,
       jobId,
@@ -40,7 +37,7 @@ export function parseJobs(text: string, tagOf: TagOf = tagOfName): BatchRow[] | 
       exitCode: undefined,
       // Array task IDs start at 1.
       positions: indexes?.map((index) => index - 1),
-      startEpochMs: started === undefined ? 0 : parseTime(started),
+      startEpochMs: parseUtcTime(field(block, 'JAT_start_time')),
     })
   }
   return rows
@@ -94,8 +91,8 @@ export function parseAccounting(text: string, tagOf: TagOf = tagOfName): BatchRo
     const index = /^\d{1,8}$/.exec(values.get('taskid') ?? '')?.[0]
     const reason = /^\d+ *: *(.+)$/.exec(values.get('failed') ?? '')?.[1] ?? ''
     const memoryBytesPeak = parseResident(values.get('ru_maxrss') ?? '')
-    const startEpochMs = parseTime(values.get('start_time') ?? '')
-    const endEpochMs = parseTime(values.get('end_time') ?? '')
+    const startEpochMs = parseUtcTime(values.get('start_time'))
+    const endEpochMs = parseUtcTime(values.get('end_time'))
     const phase = phaseOfEnd(failed, exitCode)
     const overMemory = phase === 'walltime' && isOverMemory(values, endEpochMs - startEpochMs)
     rows.push({
@@ -183,20 +180,6 @@ export function parseLimit(text: string): number | undefined {
   return Number(match[1] ?? 0) * 3_600 + Number(match[2] ?? 0) * 60 + Number(match[3])
 }
 
-/**
- * Parses `2026-11-20T18:13:08`, `Fri Nov 20 18:13:08 2026`, `11/20/2026 18:13:08`, or `2026-11-20
- * 18:13:08.123456` (qacct of Cluster Scheduler 9). Returns 0 for other input.
- */
-export function parseTime(text: string): number {
-  const bare = text.trim()
-  const epochMs = /^\d{4}-\d\d-\d\d[T ][\d:.]+$/.test(bare)
-    ? Date.parse(`${bare.replace(' ', 'T')}Z`)
-    : /^(?:\w{3} \w{3} [ \d]\d [\d:]{8} \d{4}|\d\d\/\d\d\/\d{4} [\d:.]+)$/.test(bare)
-      ? Date.parse(`${bare} UTC`)
-      : 0
-  return Number.isFinite(epochMs) && epochMs > 0 ? epochMs : 0
-}
-
 interface HostUsage {
   cores: number
   used: number
@@ -239,13 +222,12 @@ export function parseQueues(text: string, only?: string): Capacity | undefined {
     if (selected?.includes(name) === false) continue
     const free = total === 0 || /[aAC]/.test(state) ? 0 : Math.max(0, total - used - reserved)
     const memoryBytes = total === 0 ? 0 : (parseSize(resource(block, 'mem_total') ?? '') ?? 0)
-    const seen = hosts.get(host) ?? { cores: 0, used: 0, memoryBytes, memoryBytesFree: 0 }
+    const seen = hosts.getOrInsert(host, { cores: 0, used: 0, memoryBytes, memoryBytesFree: 0 })
     seen.cores = Math.max(seen.cores, total)
     seen.memoryBytes = Math.max(seen.memoryBytes, memoryBytes)
     seen.used += total - free
     seen.memoryBytesFree = total === 0 ? 0 : (parseSize(resource(block, 'mem_free') ?? '') ?? 0)
-    hosts.set(host, seen)
-    const queue = queues.get(name) ?? {
+    const queue = queues.getOrInsert(name, {
       name,
       coresTotal: 0,
       coresFree: 0,
@@ -253,14 +235,13 @@ export function parseQueues(text: string, only?: string): Capacity | undefined {
       memoryBytesPerNodeMax: 0,
       coresPerNodeMax: 0,
       nodes: [],
-    }
+    })
     queue.coresTotal += total
     queue.coresFree += free
     queue.walltimeSecondsMax = Math.max(queue.walltimeSecondsMax, walltimeSecondsMax)
     queue.memoryBytesPerNodeMax = Math.max(queue.memoryBytesPerNodeMax, memoryBytes)
     queue.coresPerNodeMax = Math.max(queue.coresPerNodeMax, total)
     queue.nodes = largestNodes([...(queue.nodes ?? []), { cores: total, memoryBytes }])
-    queues.set(name, queue)
   }
   const reasons = queueReasons(
     'Grid Engine',
@@ -334,6 +315,10 @@ export function isComplete(text: string): boolean {
   return /^\s*<\?xml/.test(text) && text.trimEnd().endsWith('</job_info>')
 }
 
+/**
+ * A full XML parser needs ten times the CPU time, which would block the daemon for seconds at each poll
+ * of a long queue.
+ */
 export function blocks(text: string, element: string): string[] {
   return text
     .split(new RegExp(`<${element}(?: [^>]*)?>`))
@@ -349,7 +334,7 @@ export function field(block: string, element: string): string | undefined {
 }
 
 export function resource(block: string, name: string): string | undefined {
-  const match = new RegExp(`<resource name="${name}"[^>]*>([^<]*)<`).exec(block)
+  const match = new RegExp(`<resource name="${RegExp.escape(name)}"[^>]*>([^<]*)<`).exec(block)
   return match ? plain(match[1] ?? '') : undefined
 }
 

@@ -4,6 +4,7 @@
 // commands run in UTC, and usually print no year.
 
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
+import { parseUtcTime } from '../batch/utc-time.ts'
 import { limitsOf, parseBytes } from './output.ts'
 
 export interface LsfJob {
@@ -104,7 +105,7 @@ function requestedEnd(run: readonly { readonly text: string }[], owner: string):
 function timeOf(time: string, year: string | undefined, nowEpochMs: number): number {
   const thisYear = new Date(nowEpochMs).getUTCFullYear()
   const years = year === undefined ? [thisYear + 1, thisYear, thisYear - 1] : [year]
-  const times = years.map((one) => Date.parse(`${time} ${one} UTC`))
+  const times = years.map((one) => parseUtcTime(`${time} ${one}`))
   return times.find((one) => one > 0 && one < nowEpochMs + 86_400_000) ?? 0
 }
 

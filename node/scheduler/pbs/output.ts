@@ -7,6 +7,7 @@ import { isRecord, parseJson } from '../../system/decoding.ts'
 import type { BatchPhase, BatchRow } from '../batch/dialect.ts'
 import { parseIndexes as parseIndexList } from '../batch/indexes.ts'
 import { tagOfName } from '../batch/job-script.ts'
+import { parseUtcTime } from '../batch/utc-time.ts'
 import type { QueueCapacity } from '../capacity.ts'
 import type { SubmitRefusal } from '../driver.ts'
 import { largestNodes } from '../largest.ts'
@@ -137,11 +138,11 @@ function measures(
   const status = textAt(attributes, 'Exit_status')
   return {
     // For a pending subjob, this would be the start time of its array.
-    startEpochMs: isPending ? 0 : parseDate(textAt(attributes, 'stime')),
+    startEpochMs: isPending ? 0 : parseUtcTime(textAt(attributes, 'stime')),
     endEpochMs: ended
-      ? parseDate(textAt(attributes, 'obittime')) ||
+      ? parseUtcTime(textAt(attributes, 'obittime')) ||
         epochMs(textAt(attributes, 'history_timestamp')) ||
-        parseDate(textAt(attributes, 'mtime'))
+        parseUtcTime(textAt(attributes, 'mtime'))
       : 0,
     exitCode: status === undefined ? undefined : exitOf(Number(status)).exitCode,
     reason: /^-[12]$/.test(status ?? '') ? notStarted : (textAt(attributes, 'comment') ?? ''),
@@ -248,20 +249,6 @@ export function exitOf(status: number): {
 /** Parses `0-3,7`, `1-7:2`, or `-` for none. Returns null for other input. */
 export function parseIndexes(text: string): number[] | null {
   return text === '-' || text === '' ? [] : parseIndexList(text.replace(/\s*,\s*/g, ','))
-}
-
-const months = 'Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec'.split(' ')
-
-/**
- * Parses a UTC time in ctime(3) format: `Fri Nov 20 18:02:11 2026`. Returns 0 if it is missing or
- * invalid.
- */
-export function parseDate(text: string | undefined): number {
-  const match = /^\w{3} (\w{3}) +(\d+) (\d+):(\d+):(\d+) (\d{4})$/.exec(text?.trim() ?? '')
-  const month = months.indexOf(match?.[1] ?? '')
-  if (!match || month < 0) return 0
-  const [day = 1, hour = 0, minute = 0, second = 0] = match.slice(2, 6).map(Number)
-  return Date.UTC(Number(match[6]), month, day, hour, minute, second)
 }
 
 /** Converts `3661`, `61:01` or `1:01:01` to seconds. */

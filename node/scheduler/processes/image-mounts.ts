@@ -62,7 +62,6 @@ export function imageMounts(
     mount('/sys', ['--ro-bind-try', '/sys']),
     mount('/tmp', ['--bind', `${task.directory}/.gridnode/tmp`]),
     ...hostFiles.map((name) => mount(`/etc/${name}`, ['--ro-bind-try', `/etc/${name}`], true)),
-    // A task that an earlier version has staged lacks these files, and sees those of the host.
     ...['passwd', 'group'].map((name) =>
       mount(`/etc/${name}`, ['--ro-bind-try', `${task.directory}/.gridnode/${name}`], true),
     ),

@@ -118,8 +118,7 @@ function byNode<Item extends { readonly nodes: readonly string[] }>(
   const found = new Map<string, Item[]>()
   for (const item of items) {
     for (const node of item.nodes) {
-      if (!found.has(node)) found.set(node, [])
-      found.get(node)!.push(item)
+      found.getOrInsert(node, []).push(item)
     }
   }
   return found
@@ -209,13 +208,15 @@ function parseReservation(line: string, nowEpochMs: number): SlurmReservation {
 function periodsOf(first: Period, flags: readonly string[], nowEpochMs: number): Period[] {
   const flag = flags.find((one) => /^(HOURLY|DAILY|WEEKLY|WEEKDAY|WEEKEND)$/.test(one))
   const periods = [first]
-  const next = new Date(first.fromEpochMs)
   if (flag === undefined) return periods
-  while (next.getTime() < nowEpochMs + aheadMs) {
-    if (flag === 'HOURLY') next.setTime(next.getTime() + 3_600_000)
-    else next.setDate(next.getDate() + (flag === 'WEEKLY' ? 7 : 1))
-    if (flag === (next.getDay() % 6 === 0 ? 'WEEKDAY' : 'WEEKEND')) continue
-    const fromEpochMs = next.getTime()
+  const step = flag === 'HOURLY' ? { hours: 1 } : { days: flag === 'WEEKLY' ? 7 : 1 }
+  // `Temporal.Now.timeZoneId()` is invalid if TZ is empty.
+  const zone = Temporal.Now.zonedDateTimeISO()
+  let next = Temporal.Instant.fromEpochMilliseconds(first.fromEpochMs).toZonedDateTimeISO(zone)
+  while (next.epochMilliseconds < nowEpochMs + aheadMs) {
+    next = next.add(step)
+    if (flag === (next.dayOfWeek >= 6 ? 'WEEKDAY' : 'WEEKEND')) continue
+    const fromEpochMs = next.epochMilliseconds
     if (periods.length === periodsMax) return [...periods, { fromEpochMs, untilEpochMs: neverMs }]
     periods.push({
       fromEpochMs,

@@ -65,13 +65,12 @@ export interface NativeJob {
   }
 }
 
-/** [FORWARD-2] COMPAT(0.5) The Slurm job of a forwarded job. Unless version 0.5.0 has sent it, that is native too. */
+/** [FORWARD-2] The Slurm job of a forwarded job, which is a native job too. */
 export interface ProxyJob {
   readonly id: number
   readonly partition: string
-  readonly defaulted: DefaultedLimits
   /** It also waits in a partition of compute nodes. */
-  readonly hasHome?: boolean
+  readonly hasHome: boolean
   /** [FORWARD-5] Set if the job is left to Slurm. */
   readonly returnedBecause?: string
   /** It may be forwarded again, as a new job. */

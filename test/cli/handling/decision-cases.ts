@@ -83,9 +83,6 @@ const copies = {
   homeAccess: 'view',
   account: userInfo().username,
   isOffered: true,
-  checksFiles: true,
-  validatesRuns: true,
-  repeatsSpoiledRuns: true,
   noExport: [],
   exportedSoftware: [],
 }
@@ -138,7 +135,7 @@ export async function quoted(
 function routesAt(policy: object) {
   return {
     'POST /v1/preflight/share': { json: policy },
-    'GET /v1/info': { json: { site: 'a.example', acceptsData: true } },
+    'GET /v1/info': { json: { site: 'a.example' } },
     'GET /v1/offers': { json: [{ site: 'a.example' }, { site: 'b.example' }] },
     'POST /v1/jobs': { json: { job: '0123456789ab', already: false } },
   }
@@ -173,7 +170,7 @@ function commandAt(ctx: Context, place: ReturnType<typeof placeOf>, scheduler: s
   const responses: Record<string, unknown> = {
     'POST /v1/preflight/share': { ...copies, scheduler, account: 'gridjob', inPlace: true },
     'POST /v1/preflight': { budget: '1', notes: [] },
-    'GET /v1/info': { site: 'a.example', acceptsData: true },
+    'GET /v1/info': { site: 'a.example' },
     'GET /v1/offers': [{ site: 'a.example' }, { site: 'b.example' }],
   }
   return {

@@ -36,7 +36,7 @@ function scene(ctx: Context) {
   })
   /** Runs Slurm's job 7 at the host for 30 s, and has its owner check it. */
   const forward = (checked: object = {}, before?: object) => {
-    const proxy = { id: 7, partition: 'grid', defaulted: [] }
+    const proxy = { id: 7, partition: 'grid', hasHome: true }
     send({ kind: 'jobSubmitted', job: signed, number: 7, proxy })
     pair.runAll(world, host, 30_000)
     if (before) send(before)

@@ -155,7 +155,7 @@ export function openOverflow(world: AgentWorld, state: UserState, wake: () => vo
       job,
       number: id,
       native: { id, scheduler: 'slurm' },
-      proxy: { id, partition: 'grid', defaulted: [], hasHome: true },
+      proxy: { id, partition: 'grid', hasHome: true },
     }))((answer) => {
       if (answer.kind !== 'submitted') throw new Error(`not taken: ${JSON.stringify(answer)}`)
       wake()

@@ -91,15 +91,6 @@ const taskOutputShape = record({
 })
 export type TaskOutput = Shaped<typeof taskOutputShape>
 
-/** All are absent if the job keeps its inputs. */
-const snapshotFields = {
-  /** The signed job with its inputs, and its signed constraints. */
-  job: optional(text({ bytesMax: jobNoteBytesMax })),
-  alter: optional(text({ bytesMax: 65_536 })),
-  /** [NATIVE-6] The limits that the script does not set. */
-  defaulted: optional(defaultedLimits),
-}
-
 /** What the owner's agent reports. The fields are independent of each other. */
 export const nativeUpdateShape = record({
   /** [NATIVE-13] These tasks are held in the scheduler, and their copies may start. */
@@ -107,16 +98,17 @@ export const nativeUpdateShape = record({
     record({
       tasks: ranges,
       /** That of the job before the hold. */
-      fence: optional(count),
-      /** COMPAT(0.5) An agent of version 0.5.0 sends these. */
-      ...snapshotFields,
-      at_gate: optional(integer({ min: 1, max: 1 })),
+      fence: count,
     }),
   ),
   /** [NATIVE-12] Asks for copies of up to `tasks_max` pending tasks. It is ignored with `leave`. */
   copy: optional(
     record({
-      ...snapshotFields,
+      /** The signed job with its inputs, and its signed constraints. Absent if the job keeps its inputs. */
+      job: optional(text({ bytesMax: jobNoteBytesMax })),
+      alter: optional(text({ bytesMax: 65_536 })),
+      /** [NATIVE-6] The limits that the script does not set. */
+      defaulted: optional(defaultedLimits),
       tasks_max: optional(count),
       /** When Slurm expects to start a forwarded job. */
       expected_ms: optional(count),

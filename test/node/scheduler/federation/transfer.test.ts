@@ -26,7 +26,7 @@ const name = 'b.example' as SiteName
 const pair = keyPairFromSeed(Buffer.alloc(32, 1))
 const treeHash = 'ab'.repeat(32)
 
-t.before(() => setDefaultCACertificates([authorityOf(name, pair)]))
+t.before(async () => setDefaultCACertificates([await authorityOf(name, pair)]))
 
 type Response = readonly [status: number, body: object]
 
@@ -68,7 +68,7 @@ async function openSite(
     for (const chunk of received) chunks.add(sha256Hex(chunk))
     return [200, {}]
   }
-  const server = createServer(certificateOf(name, pair), (request, response) => {
+  const server = createServer(await certificateOf(name, pair), (request, response) => {
     void buffer(request)
       .then((body) => respond(`${request.method} ${request.url}`, body))
       .then(([status, body]) => response.writeHead(status).end(JSON.stringify(body)))
@@ -142,14 +142,6 @@ t('sends four large chunks at a time', async (ctx) => {
   const files = filesOf(10, 100_000)
   await upload(ctx, clientOf(ctx, [`127.0.0.1:${site.port}`]), files)
   assert.equal([openMax, hasAll(site, files)], [4, true])
-})
-
-t('sends chunks individually to a site that does not support bundles', async (ctx) => {
-  const notFound: Response = [404, { error: { code: 'not_found', message: 'no such path' } }]
-  const site = await openSite(ctx, async (one) => (one === 'PUT /v1/chunks' ? notFound : undefined))
-  const files = filesOf(3, 10)
-  assert.equal(await upload(ctx, clientOf(ctx, [`127.0.0.1:${site.port}`]), files), treeHash)
-  assert.equal([putsOf(site).length, hasAll(site, files)], [1 + 4, true])
 })
 
 t(

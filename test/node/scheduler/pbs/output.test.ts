@@ -12,7 +12,6 @@ import {
 import {
   exitOf,
   parseBytes,
-  parseDate,
   parseId,
   parseIndexes,
   parsePbsJson,
@@ -146,7 +145,6 @@ t('parses the numbers, times, sizes and job ids of PBS', () => {
     16,
     undefined,
   ])
-  assert.equal(parseDate('Sun Nov  1 01:02:03 2026'), Date.UTC(2026, 10, 1, 1, 2, 3))
   assert.equal(
     [0, 255, 271, 265, -29, -27, -1, -28].map((status) => exitOf(status).phase),
     ['exited', 'exited', 'exited', 'exited', 'walltime', 'memory', 'lost', 'lost'],
@@ -442,7 +440,10 @@ t('requests chunks, licenses and arrays in the syntax of OpenPBS', () => {
     large,
     /select=2:ncpus=4:mem=1024mb:ngpus=1:mpiprocs=4\+1:ncpus=8:mem=2048mb:mpiprocs=8 /,
   )
-  const slots = [{ nodes: 2, processes: 1 }, { nodes: 1, processes: 2 }]
+  const slots = [
+    { nodes: 2, processes: 1 },
+    { nodes: 1, processes: 2 },
+  ]
   assert.match(
     pbsArguments(submission({ resources: { ...resources, slots } }), config).join(' '),
     /ngpus=1:mpiprocs=1\+1:ncpus=8:mem=2048mb:mpiprocs=2 /,

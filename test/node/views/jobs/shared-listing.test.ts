@@ -186,7 +186,7 @@ t('a listing beside the scheduler reads no job that is only in the scheduler', a
 
 t('it has the jobs that gridnode adds or hides, and follows those that move', async (ctx) => {
   const { world, put, list } = busySite(ctx, 0)
-  const proxy = { id: 1, partition: 'grid', defaulted: [] }
+  const proxy = { id: 1, partition: 'grid', hasHome: true }
   const jobs: Partial<Job>[] = [
     { ...away, ...endedAt(world.nowMs - placeholderMsMax - 1) },
     { ...away, ...endedAt(world.nowMs) },
