@@ -14,6 +14,7 @@ import type { Terminal } from '../base/terminal.ts'
 import { openRecords } from '../results/records.ts'
 import { earlyCopies } from './early-copies.ts'
 import { handlings } from './handlings.ts'
+import { jobPlans } from './job-plans.ts'
 import { lockFiles } from './lock-files.ts'
 import { schedulerLocations } from './scheduler-locations.ts'
 import { siteFiles } from './site-files.ts'
@@ -26,6 +27,7 @@ export const steps: readonly Step[] = [
   earlyCopies,
   handlings,
   schedulerLocations,
+  jobPlans,
 ]
 
 const lockWaitMs = 5 * minuteMs

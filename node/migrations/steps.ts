@@ -2,10 +2,16 @@
 
 import { configKeyNames } from './config-files.ts'
 import { downgradedConfig } from './downgraded-config.ts'
+import { jobDocuments } from './job-documents.ts'
 import { spoolRecords } from './spool-records.ts'
 import type { ConfigStep, DatabaseStep } from './step.ts'
 import { suspendedRecords } from './suspended-records.ts'
+import { uncheckedSystemLayer } from './system-layer.ts'
 
-export const configSteps: readonly ConfigStep[] = [downgradedConfig, configKeyNames]
+export const configSteps: readonly ConfigStep[] = [
+  downgradedConfig,
+  configKeyNames,
+  uncheckedSystemLayer,
+]
 
-export const databaseSteps: readonly DatabaseStep[] = [suspendedRecords, spoolRecords]
+export const databaseSteps: readonly DatabaseStep[] = [suspendedRecords, jobDocuments, spoolRecords]

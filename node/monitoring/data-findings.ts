@@ -28,13 +28,3 @@ export function checkImages({ tables }: HealthFacts): Found | undefined {
     count: 1,
   }
 }
-
-/** [SYSTEM-11] */
-export function checkSystemLayer({ hasUncheckedSystem }: HealthFacts): Found | undefined {
-  if (!hasUncheckedSystem) return undefined
-  return {
-    text: 'the published system includes files of no package, which may be licensed or contain passwords',
-    todo: 'run: gridnode admin publish-system --preview; then publish it again, or withdraw it',
-    count: 1,
-  }
-}

@@ -40,7 +40,6 @@ export interface HealthFacts {
   readonly poolFaults?: readonly Pick<Finding, 'text' | 'todo'>[]
   /** The configuration predates `accounts.in_place`, and tasks could see the site's files. */
   readonly lacksInPlace?: boolean
-  readonly hasUncheckedSystem?: boolean
   /** Empty if the site runs no tasks. */
   readonly unsetGuestKeys?: GuestQueue['unsetKeys']
   readonly strayJobs?: readonly StrayJobRow[]

@@ -27,7 +27,7 @@ import { checkJobAccounts, inPlaceAdvice, checkPool, checkStrayJobs } from './ac
 import { checkAgents } from './agent-contacts.ts'
 import { checkClockSkew, checkClockStep, checkFutureDates } from './clock-findings.ts'
 import { creditNoteChecks } from './credit-note-findings.ts'
-import { checkData, checkImages, checkSystemLayer } from './data-findings.ts'
+import { checkData, checkImages } from './data-findings.ts'
 import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import { expulsionFinding, governanceChecks } from './governance-findings.ts'
@@ -145,7 +145,6 @@ const checks: Readonly<Checks> = {
 
   data: checkData,
   images: checkImages,
-  system_layer: checkSystemLayer,
   in_place: ({ lacksInPlace }) => (lacksInPlace ? inPlaceAdvice : undefined),
   guest_policy: checkGuestPolicy,
   config_names: checkWrongNames,

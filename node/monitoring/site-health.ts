@@ -12,7 +12,6 @@ import { configStamp } from '../config/files/sources.ts'
 import { settingsOf } from '../config/settings.ts'
 import type { PoolKeeper } from '../host/accounts/pool-keeper.ts'
 import type { SiteProbe } from '../host/probe/site-probe.ts'
-import { hasUncheckedSystem } from '../host/system/published-system.ts'
 import type { Loop } from '../loop/loop.ts'
 import { sorted } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
@@ -149,7 +148,6 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       poolFaults: parts.pool.faults(),
       lacksInPlace:
         accounts.inPlace === undefined && traitsOf(parts.config().scheduler.kind).seesSiteFiles,
-      hasUncheckedSystem: hasUncheckedSystem(directory),
       unsetGuestKeys: isBuyerOnly(self) ? [] : parts.config().guestQueue.unsetKeys,
       strayJobs: parts.pool.strays(),
       sandboxFault: parts.driver.isolation?.sandboxFault,

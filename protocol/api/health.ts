@@ -56,7 +56,6 @@ export const healthChecks = {
   results: 'warning',
   backup: 'warning',
   root_key: 'warning',
-  system_layer: 'warning',
   drained: 'info',
   outdated_hosts: 'info',
   unrecorded_hosts: 'info',

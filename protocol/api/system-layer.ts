@@ -46,9 +46,8 @@ export interface SystemLayer {
   readonly hasMpi: boolean
   /** The first 1,000 paths for each reason. */
   readonly omitted: Readonly<Partial<Record<OmissionReason, readonly string[]>>>
-  /** Both are absent from a layer whose files were not compared with the packages. */
-  readonly chosen?: SystemChoices
-  readonly unchosen?: SystemChoices
+  readonly chosen: SystemChoices
+  readonly unchosen: SystemChoices
   /** Why jobs no longer take it along. */
   readonly suspended?: string
 }

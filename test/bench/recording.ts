@@ -33,7 +33,7 @@ export async function recordingFigures(): Promise<Figure[]> {
       rmSync(join(cwd, '.gridnode'), { recursive: true, force: true })
       await installRecorder(cwd)
       const args = [reaper, String(cores), ...prefixes[way], '/bin/bash', '--norc', '-ec', script]
-      const env = { PATH: '/usr/bin:/bin', LANG: 'C.UTF-8', GRIDNODE_RECORD_LOOKUPS: '1,full' }
+      const env = { PATH: '/usr/bin:/bin', LANG: 'C.UTF-8', GRIDNODE_RECORD_LOOKUPS: '1' }
       const printed = execFileSync('python3', args, { cwd, env, encoding: 'utf8' })
       const record = way === 'plain' ? '' : readFileSync(join(cwd, '.gridnode/lookups'), 'utf8')
       assert.ok(!record.includes('incomplete /'))

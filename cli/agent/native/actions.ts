@@ -96,7 +96,8 @@ export function observe(
         needsPause:
           indexOf(listed).work.get(job)?.array === true &&
           translatingCommands.some((one) => one.scheduler === listed.scheduler && one.pausesArrays),
-        isChanged,
+        // Without its facts, the job would run differently at another site.
+        isChanged: isChanged || !stored.variables.facts,
         get isUntried() {
           const isChecked = stored.env['GRIDNODE_BATCH_CHECK'] !== 'off'
           return isChecked && !knownMisses(context, scriptKey(stored.batch))

@@ -154,11 +154,10 @@ function layerText(layer: SystemLayer | SystemPreview, pathsMax: number): string
     ...sections('chosen', chosen),
     ...sections('not chosen', unchosen),
   ]
-  if (unchosen?.files)
+  if (unchosen.files)
     lines.push(
       'Jobs lack what is not chosen. Check it for passwords and licenses, then use --include NAME.',
     )
-  if (!chosen) lines.push('WARNING: it includes files of no package; publish it again')
   if ('key' in layer && layer.suspended)
     lines.push(`SUSPENDED: ${layer.suspended}; publish it again`)
   return lines.map((line) => `${printable(line)}\n`).join('')

@@ -229,10 +229,12 @@ export function requireKnownFiles(
   const entries = known
     .filter(({ kind, path }) => kind !== 'unwritable' || protectionOf(record, rules, path))
     .flatMap(({ kind, named: path }) =>
-      (kind === 'unwritable' ? ([kind, 'refused'] as const) : [kind]).map((one) => ({
-        kind: one,
-        path,
-      })),
+      (kind === 'unwritable' ? ([kind, 'refused'] as const) : kind === 'read' ? [] : [kind]).map(
+        (one) => ({
+          kind: one,
+          path,
+        }),
+      ),
     )
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []

@@ -9,7 +9,7 @@ import { copyLinkedFunction } from '../../scheduler/processes/input-check.ts'
 import { programBytes, type Provided } from '../../system/c-programs.ts'
 import { readProgram } from '../../system/program-file.ts'
 
-/** The last word is for the script of 0.5.0, which a task has if it was staged before an upgrade. */
+/** record.sh skips the last word. A staged task has its own copy of that script. */
 export const recorderPrefix = ['/bin/sh', `${reservedName}/record`, '--task', '/bin/sh']
 export const recorderScript = `#!/bin/sh\n${copyLinkedFunction}\n${readProgram('./record.sh', import.meta.url)}\n`
 /** Shell code that exits with 1 if the recorder runs, but cannot trace. */

@@ -20,12 +20,12 @@ const packagesIn = (report: string): string =>
 
 /** Returns whether `publishOwnSystem` has packed the layer, and must do so again. */
 export async function needsRenewal(
-  { packages, suspended, chosen }: SystemLayer,
+  { packages, suspended }: SystemLayer,
   signal: AbortSignal,
 ): Promise<boolean> {
   if (!packages.startsWith(ownMachineMark)) return false
   const { stdout } = await run(['sh', '-c', printPackages], { signal, timeoutMs })
-  return suspended !== undefined || !chosen || packages !== packagesIn(stdout)
+  return suspended !== undefined || packages !== packagesIn(stdout)
 }
 
 export async function publishOwnSystem(

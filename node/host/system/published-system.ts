@@ -175,17 +175,6 @@ export function readPreview(directory: string): SystemPreview | undefined {
   return readJson<SystemPreview>(pathIn(directory, previewName))
 }
 
-/** [SYSTEM-11] COMPAT(0.6) Returns whether jobs take along a layer that has all readable files. */
-export function hasUncheckedSystem(directory: string): boolean {
-  try {
-    const layer = readRecord(directory)
-    return !!layer && layer.suspended === undefined && !layer.chosen
-  } catch {
-    // No job takes a layer whose record is unreadable, and `publish-system --show` reports the error.
-    return false
-  }
-}
-
 function readApproved(directory: string): Approved {
   const key = readRecord(directory)?.key
   const stored = key === undefined ? key : readJson<Approved>(pathIn(directory, `${key}.chosen`))

@@ -3,7 +3,7 @@
 // group: own-campuses
 
 import type { SystemLayerResponse } from '../../../protocol/api/system-layer.ts'
-import { assert, eventually, suite } from '../../harness.ts'
+import { assert, suite } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
 import { openSystems, testSystemAt } from './systems.ts'
 
@@ -32,21 +32,13 @@ t('a quote shows programs of another architecture, and commands that a host reje
   assert.match(out, 'sbatch is not allowed')
 })
 
-t(
-  '[SYSTEM-10] [SYSTEM-11] a preview lists the choices, and health warns of an earlier layer',
-  async () => {
-    const before = await layer()
-    const preview = await admin('publish-system --preview')
-    assert.match(preview, /^chosen \(in no package\):\n(  .*\n)*  \/usr\/local\/bin\/release$/m)
-    assert.match(preview, /^not chosen \(in no package\):\n(  .*\n)*  \/usr\/local\/sbin\/power$/m)
-    assert.equal(await layer(), before)
-    const daemon = campus.site('south').user('gridnode')
-    await daemon.run(`sed -i 's/,"chosen":.*/}/' "$GRIDNODE_DIR/system-layer/published.json"`)
-    await eventually(async () =>
-      (await daemon.attempt('gridnode health')).out.includes('includes files of no package'),
-    )
-  },
-)
+t('[SYSTEM-10] a preview lists the choices', async () => {
+  const before = await layer()
+  const preview = await admin('publish-system --preview')
+  assert.match(preview, /^chosen \(in no package\):\n(  .*\n)*  \/usr\/local\/bin\/release$/m)
+  assert.match(preview, /^not chosen \(in no package\):\n(  .*\n)*  \/usr\/local\/sbin\/power$/m)
+  assert.equal(await layer(), before)
+})
 
 t(
   '[SYSTEM-1] [SYSTEM-4] only an administrator withdraws it, and an update suspends it',

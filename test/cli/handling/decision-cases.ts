@@ -184,7 +184,7 @@ async function leaving(context: Command, plan: () => Promise<TravelPlan | undefi
   try {
     const found = await plan()
     if (!found) return 'bypassed'
-    return `may leave, ${checkText((await planJob({ context, plan: found })).options)}`
+    return `may leave, ${checkText((await planJob({ context, plan: found })).options.facts ?? {})}`
   } catch (error) {
     if (!(error instanceof CommandFailure)) throw error
     const text = error.message.split('\n', 1)[0]!.replaceAll(context.terminal.cwd, '.')

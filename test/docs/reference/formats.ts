@@ -28,7 +28,7 @@ import * as offer from '../../../protocol/rules/market/offer.ts'
 import * as prices from '../../../protocol/rules/market/prices.ts'
 import * as siteData from '../../../protocol/rules/market/site-data.ts'
 import { fieldComments } from './field-comments.ts'
-import { code, page, plain, table } from './markdown.ts'
+import { code, page, table } from './markdown.ts'
 
 const modules = {
   'protocol/machine/model/messages.ts': messages,

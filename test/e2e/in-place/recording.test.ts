@@ -6,18 +6,8 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TaskLookups } from '../../../protocol/api/batch.ts'
 import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { assert, eventually, suite } from '../../harness.ts'
-import {
-  copiedBack,
-  gridnode,
-  home,
-  openSites,
-  put,
-  read,
-  remotePlace,
-  rowOf,
-  sbatch,
-} from './two-sites.ts'
+import { assert, suite } from '../../harness.ts'
+import { copiedBack, home, openSites, put, read, remotePlace, sbatch } from './two-sites.ts'
 
 const t = suite('recorded tasks at an embedded site')
 t.before(openSites)

@@ -6,6 +6,8 @@ import { dirname, join } from 'node:path'
 import type { HealthResponse } from '../../../protocol/api/health.ts'
 import type { JobSummary, OfferRow } from '../../../protocol/api/jobs.ts'
 import type { InviteResponse } from '../../../protocol/api/site.ts'
+import { type SiteName } from '../../../protocol/base/ids.ts'
+import { microcredits } from '../../../protocol/base/units.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { freePort } from '../../real/free-ports.ts'
 import { gridnode, gridnodeAs, run, type Ran } from '../command.ts'
@@ -18,7 +20,7 @@ import {
   untilJob,
   whyOf,
 } from '../federation.ts'
-import { logOf } from '../jobs.ts'
+import { logOf, submit as submitSigned, cancel } from '../jobs.ts'
 import { program, siteAt, type Site } from '../site.ts'
 
 const t = suite('gateway sites between federations')
@@ -212,19 +214,26 @@ async function findingOf({ client }: Site, check: string): Promise<string | unde
 }
 
 t('reports why a job cannot be forwarded, or cannot run in the other federation', async () => {
-  const marked = ['-t', '15m', '--env', 'GRIDNODE_GATEWAY_SITE=x.example', '--', 'true']
+  const options = {
+    sites: ['gw.example' as SiteName],
+    memoryMib: 64,
+    walltimeSeconds: 900,
+    budget: microcredits(2_000_000_000n),
+    facts: { gateway: 'x.example' as SiteName },
+  }
+  const marked = await submitSigned(a!.cluster, { script: 'true', options })
   // 18 minutes at 360 cr exceed scheduler.task_budget.
-  const costly = ['-t', '18m', '--', 'true']
-  for (const [words, reason] of [
+  const costly = await submit(a!, '-t', '18m', '--', 'true')
+  for (const [job, reason] of [
     [marked, /already passed through a gateway site/],
     [costly, /in the other federation, the job needs up to 108/],
   ] as const) {
-    const job = await submit(a!, ...words)
     await eventually(async () => reason.test(JSON.stringify(await whyOf(a!.cluster, job))), {
       what: `why shows ${reason}`,
     })
-    await ada(a!, 'cancel', job)
   }
+  await cancel(a!.cluster, marked)
+  await ada(a!, 'cancel', costly)
 })
 
 t(

@@ -153,7 +153,7 @@ t('[HOST-6] an obstructed task is stopped only if it runs again', async (ctx) =>
     await (
       await start(ctx, 'cc main.c && ./a.out; :', { files, options })
     ).code
-  assert.equal([await codeWith('1,full'), await codeWith('1,full,stops')], [0, 'SIGKILL'])
+  assert.equal([await codeWith('1'), await codeWith('1,stops')], [0, 'SIGKILL'])
 })
 
 t(

@@ -69,7 +69,7 @@ async function stage(ctx: Context, { who = 'other', isPlain, prepare }: Setup = 
   const before = cache()
   const view = 'bwrap --dev-bind / / --bind . /srv --bind .gridnode-roots/mnt /mnt --chdir /srv'
   const shell = (script: string, ...args: string[]) => {
-    const env = { PATH: '/usr/bin:/bin', GRIDNODE_RECORD_LOOKUPS: '1,full' }
+    const env = { PATH: '/usr/bin:/bin', GRIDNODE_RECORD_LOOKUPS: '1' }
     const { stdout, status } = spawnSync('sh', ['-c', `exec 2>&1; ${script}`, 'sh', ...args], {
       cwd,
       env,

@@ -7,7 +7,7 @@ import { recorderError, recorderPrefix } from '../../../node/host/lookups/record
 import { earlierLines } from '../../../node/host/lookups/task-record.ts'
 import type { ChunkStore } from '../../../node/staging/chunk-store.ts'
 import { emptyManifest } from '../../../node/staging/stored-tree.ts'
-import { isComplete, parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
+import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { requireStrace } from '../../reliability/strace.ts'
 import { named, run, start } from './recorded-task.ts'

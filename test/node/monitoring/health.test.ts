@@ -313,7 +313,6 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   },
   standby: () => ({ standby: { unseenMs: 120_000, lastMachine: 'head2' } }),
   root_key: ({ world }) => ({ rootKeyEpochMs: world.nowMs - 25 * hourMs }),
-  system_layer: () => ({ hasUncheckedSystem: true }),
   drained({ home }) {
     dispatch({ nowMs: 1, sites: new Map() }, home, {
       kind: 'drainRequested',

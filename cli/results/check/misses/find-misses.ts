@@ -19,7 +19,7 @@ import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
 import { missingLocale } from './missing-locale.ts'
 import { usedOutdated } from './outdated-files.ts'
-import { softwareMiss } from './sent-software.ts'
+import { softwareMiss, type SoftwareMiss } from './sent-software.ts'
 import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './system-files.ts'
 import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
 import {
@@ -36,7 +36,7 @@ import {
 
 export type { SentJob }
 
-export interface Miss extends Lookup {
+export interface Miss extends SoftwareMiss {
   /** False if it counts only because the task has failed. */
   readonly isCertain: boolean
   /** The path of the lookup, which may lead through links, or be the directory of `path`. */
@@ -52,7 +52,7 @@ interface Check extends TaskView {
 }
 
 /** [HOST-12] [HOST-13] Only a run at the home would be better than one with these misses. */
-export const homeOnlyKinds: readonly Lookup['kind'][] = ['attribute', 'permitted']
+export const homeOnlyKinds: readonly string[] = ['attribute', 'permitted']
 
 const missesMax = 8
 /** The exit codes of a shell for a command that it cannot run. */

@@ -13,7 +13,7 @@ import { isSiteSoftware } from './system-files.ts'
 import { ageOf, isIgnored, type TaskView } from './task-view.ts'
 import { weightOf, type Weight } from './weights.ts'
 
-export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
+export const listingKinds: readonly string[] = ['listed', 'globbed', 'imported']
 
 /** Both exceed the number of files that a job can have, so an entry that was not sent is among them. */
 const entriesPerDirectoryMax = 200_000

@@ -33,8 +33,17 @@ const optionalFiles = /\/(spiderT[^/]*|timestamp|system\.txt|glibc-hwcaps|\.(con
 const entriesMax = 200_000
 const changeTimes = new WeakMap<TaskView, Map<string, number>>()
 
+/** `read`: the task may have used a file that changed after it was sent. */
+export interface SoftwareMiss {
+  readonly kind: Lookup['kind'] | 'read'
+  readonly path: string
+}
+
 /** Returns the miss, `none`, or undefined if the other rules decide. */
-export function softwareMiss({ kind, path }: Lookup, view: TaskView): Lookup | 'none' | undefined {
+export function softwareMiss(
+  { kind, path }: Lookup,
+  view: TaskView,
+): SoftwareMiss | 'none' | undefined {
   const { record, rules, seen, startedEpochMs = Infinity } = view
   const { software } = record.snapshot ?? {}
   const isListing = listingKinds.includes(kind)
@@ -104,7 +113,7 @@ function absentEntry(
   listing: Lookup,
   layer: Layer | undefined,
   view: TaskView,
-): Lookup | undefined {
+): SoftwareMiss | undefined {
   const { seen, startedEpochMs = Infinity } = view
   const notices = noticedBy(listing, view)
   for (const { name } of readableEntries(listing.path, entriesMax)) {

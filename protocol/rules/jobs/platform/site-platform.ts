@@ -189,10 +189,7 @@ function ofModules(needs: Platform, { modules }: SiteFacts): Found {
   if (modules === 'pending') {
     return { kind: 'pending', detail: "the site's module list has not arrived yet" }
   }
-  if (modules === 'unpublished') {
-    const unlisted = names.find((name) => !isInAttributes(name, attributes, needs))
-    return unlisted === undefined ? undefined : unpublished(`the module ${unlisted}`)
-  }
+  if (modules === 'unpublished') return unpublished(`the module ${names[0]}`)
   const missing =
     modules === 'none'
       ? { name: names[0]! }

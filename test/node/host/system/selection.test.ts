@@ -3,11 +3,8 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { readPackages } from '../../../../node/host/system/packages.ts'
-import {
-  hasUncheckedSystem,
-  readPreview,
-  withdrawSystem,
-} from '../../../../node/host/system/published-system.ts'
+import { readPreview, withdrawSystem } from '../../../../node/host/system/published-system.ts'
+import { uncheckedSystemLayer } from '../../../../node/migrations/system-layer.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { namesOf, openNode, writeFiles } from './node-rig.ts'
 
@@ -224,11 +221,16 @@ t(
   },
 )
 
-t('[SYSTEM-11] a layer of an earlier version is unchecked until it is replaced', async (ctx) => {
+t('the migration suspends a layer whose files were not compared with the packages', async (ctx) => {
   const node = createNode(ctx)
   const { chosen: _, unchosen: __, text: ___, top: ____, ...earlier } = await node.publish()
   writeFileSync(`${node.site}/system-layer/published.json`, JSON.stringify(earlier))
-  assert.ok(hasUncheckedSystem(node.site))
+  const suspension = (): unknown => {
+    uncheckedSystemLayer({ directory: node.site, keep() {}, report() {} })
+    const record = readFileSync(`${node.site}/system-layer/published.json`, 'utf8')
+    return (JSON.parse(record) as { suspended?: string }).suspended
+  }
+  assert.equal(suspension(), 'it includes files of no package')
   await node.publish()
-  assert.ok(!hasUncheckedSystem(node.site))
+  assert.equal(suspension(), undefined)
 })

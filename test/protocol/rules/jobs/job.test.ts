@@ -57,7 +57,7 @@ const good: JobDocument = {
 
 /** Returns the document's note with some members changed to arbitrary values, signed by Ada. */
 function noteWith(change: Readonly<Record<string, unknown>>, signer = owner): string {
-  const members = { ...(unshape(good) as Readonly<Record<string, Value>>) }
+  const members: Record<string, Value> = { ...(unshape(good) as object), format: 2 }
   for (const [name, value] of Object.entries(change)) {
     if (value === undefined) delete members[name]
     else members[name] = value as Value
@@ -131,17 +131,19 @@ const bounds: {
   environment: [
     [
       [],
-      many(512, (at) => ({ name: `_${at}`, value: '' })),
+      many(20_000, (at) => ({ name: `_${at}`, value: '' })),
       [{ name: 'x'.repeat(256), value: '' }],
-      [{ name: 'a', value: 'x'.repeat(32_768) }],
+      [{ name: 'a', value: 'x'.repeat(130_000) }],
+      [{ name: 'BASH_FUNC_f%%', value: '', inherited: 1 }],
     ],
     [
-      many(513, (at) => ({ name: `_${at}`, value: '' })),
+      many(20_001, (at) => ({ name: `_${at}`, value: '' })),
       [{ name: 'x'.repeat(257), value: '' }],
-      [{ name: 'a', value: 'x'.repeat(32_769) }],
+      [{ name: 'a', value: 'x'.repeat(130_001) }],
       [{ name: '', value: '' }],
-      [{ name: '1a', value: '' }],
-      [{ name: 'a-b', value: '' }],
+      [{ name: '-i', value: '' }],
+      [{ name: 'a b', value: '' }],
+      [{ name: 'a', value: '\0' }],
       [{ name: 'a=b', value: '' }],
       [{ name: 'a' }],
       [{ name: 'a', value: 1 }],

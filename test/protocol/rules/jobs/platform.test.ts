@@ -1,10 +1,14 @@
 // Tests the platform of a job, module lists, and the reasons that exclude a site.
 
 import { withContainerProgram } from '../../../../protocol/rules/jobs/container-program.ts'
-import { requiredGpuModel, withGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
+import { requiredGpuModel } from '../../../../protocol/rules/jobs/gpu-model.ts'
 import { requiredCpuFeatures } from '../../../../protocol/rules/jobs/platform/cpu-features.ts'
 import { distributionOf } from '../../../../protocol/rules/jobs/platform/distribution.ts'
-import { type Platform, platformFrom, platformNamesMax } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
+import {
+  type Platform,
+  platformFrom,
+  platformNamesMax,
+} from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import {
   missingModule,
   moduleListOf,
@@ -93,15 +97,14 @@ t('[PLATFORM-5] a mismatch names what the site has and what the job needs', () =
     [gateway, { libc: '2.28' }, `does not publish its C library${hint}`],
   ]
   for (const [site, needs, reason] of cases) {
-    assert.equal(
-      platformMismatch(needs, site)?.detail,
-      reason && `the site ${reason}`,
-    )
+    assert.equal(platformMismatch(needs, site)?.detail, reason && `the site ${reason}`)
   }
 })
 
 t('[PLATFORM-4] a CPU feature under OR or NOT is not requested from the scheduler', () => {
-  assert.equal(requiredCpuFeatures({ requirements: '"avx2" in cpu_features && arch != "x"' }), ['avx2'])
+  assert.equal(requiredCpuFeatures({ requirements: '"avx2" in cpu_features && arch != "x"' }), [
+    'avx2',
+  ])
   assert.equal(requiredCpuFeatures({ requirements: '"avx2" in cpu_features || arch == "x"' }), [])
   assert.equal(requiredCpuFeatures({ requirements: '!("avx2" in cpu_features)' }), [])
 })
@@ -120,9 +123,8 @@ t('a GPU model in --require remains the last term when other terms are added', (
   const site = { gpu_models: 'v100,a100', arch: 'a', software_apptainer: '1' }
   for (const rest of ['', '(arch == "a" || false) && ', 'arch.contains("a") && ']) {
     const stated = withContainerProgram(`${rest}gpu_model == "a100"`, 'apptainer')
-    const text = withPlatform(stated, { ...none, programs: ['python3'] })!
-    assert.equal([requiredGpuModel(text), withoutPlatform(text)], ['a100', stated])
-    const compiled = compileRequirement(text)
+    assert.equal(requiredGpuModel(stated), 'a100')
+    const compiled = compileRequirement(stated)
     assert.equal(compiled.ok && compiled.value(site), { ok: true, value: true })
   }
 })

@@ -168,7 +168,7 @@ async function offerSystem(run: FirstRun, onNeeded: () => void): Promise<void> {
   // The owner is asked again after a withdrawal.
   rmSync(pathOf(run, 'system-allowed'))
   owner.report('the system is packed, and jobs take it along')
-  const unchosen = (await context.client().call('GET /v1/system')).layer?.unchosen?.files
+  const unchosen = (await context.client().call('GET /v1/system')).layer?.unchosen.files
   if (unchosen)
     owner.report(
       `it lacks ${plural(unchosen, 'file')} from outside the distribution; see 'gridnode admin publish-system --show' there`,
