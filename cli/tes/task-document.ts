@@ -1,16 +1,20 @@
 // Parses the task document of GA4GH TES 1.1, and defines the logs that the server adds to it.
 // Unknown and read-only fields are dropped, because some clients reject them in a response.
 
+import * as v from 'valibot'
 import {
-  list,
+  boolean,
+  custom,
+  expected,
   integer,
-  mismatch,
+  list,
+  mapOf,
+  mapped,
   oneOf,
   openRecord,
   optional,
   shaped,
   text,
-  type Shape,
   type Shaped,
 } from '../../protocol/base/shape.ts'
 import { messageOf, usageFailure } from '../base/failure.ts'
@@ -40,33 +44,17 @@ const shortText = text({ bytesMax: 1_024 })
 /** The kernel limits one argument or variable to 128 KiB. */
 const word = text({ bytesMax: 128 * 1024 - 1, pattern: /^[^\u0000]*$/ })
 
-const boolean: Shape<boolean> = {
-  decode(value, path) {
-    if (typeof value !== 'boolean') throw mismatch(path, 'true or false', value)
-    return value
-  },
-}
+const gigabytes = custom(() =>
+  v.custom<number>(
+    (value) => typeof value === 'number' && value >= 0 && value <= 2 ** 22,
+    expected('a number of gigabytes'),
+  ),
+)
 
-const gigabytes: Shape<number> = {
-  decode(value, path) {
-    if (typeof value === 'number' && value >= 0 && value <= 2 ** 22) return value
-    throw mismatch(path, 'a number of gigabytes', value)
-  },
-}
-
-const strings: Shape<Readonly<Record<string, string>>> = {
-  decode(value, path) {
-    if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-      throw mismatch(path, 'an object', value)
-    }
-    return Object.fromEntries(
-      Object.entries(value).map(([key, one]) => [
-        shortText.decode(key, path),
-        word.decode(one, `${path}.${key}`),
-      ]),
-    )
-  },
-}
+const strings = mapped(
+  mapOf(shortText, word, 'an object'),
+  (entries): Readonly<Record<string, string>> => Object.fromEntries(entries),
+)
 
 const fileFields = {
   name: optional(anyText),
@@ -79,7 +67,7 @@ const inputShape = openRecord({
   ...fileFields,
   url: optional(word),
   content: optional(anyText),
-  streamable: optional(boolean),
+  streamable: optional(boolean()),
 })
 const outputShape = openRecord({ ...fileFields, url: word, path_prefix: optional(word) })
 
@@ -91,7 +79,7 @@ const executorShape = openRecord({
   stdout: optional(word),
   stderr: optional(word),
   env: optional(strings),
-  ignore_error: optional(boolean),
+  ignore_error: optional(boolean()),
 })
 
 const taskShape = openRecord({
@@ -102,12 +90,12 @@ const taskShape = openRecord({
   resources: optional(
     openRecord({
       cpu_cores: optional(integer({ min: 0, max: 65_536 })),
-      preemptible: optional(boolean),
+      preemptible: optional(boolean()),
       ram_gb: optional(gigabytes),
       disk_gb: optional(gigabytes),
       zones: optional(list(shortText, { max: 64 })),
       backend_parameters: optional(strings),
-      backend_parameters_strict: optional(boolean),
+      backend_parameters_strict: optional(boolean()),
     }),
   ),
   executors: list(executorShape, { min: 1, max: 256 }),

@@ -2,9 +2,10 @@
 // rejected as `malformed`, with a message that states what was expected.
 
 import { fromUtf8 } from '../../protocol/base/encoding.ts'
+import { schemaOf } from '../../protocol/base/json-schema.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { ok, type Outcome } from '../../protocol/base/outcome.ts'
-import { shaped, schemaOf, type JsonSchema, type Shape } from '../../protocol/base/shape.ts'
+import { shaped, type JsonSchema, type Shape } from '../../protocol/base/shape.ts'
 import { messageOf } from '../system/failure.ts'
 import { refused, type ApiRefusal } from './refusal.ts'
 

@@ -1,11 +1,11 @@
-// Strict schema validation: a `Shape` decodes an untrusted value into a typed one, or reports the
-// path of the first mismatch.
+// Defines the protocol's limits as valibot schemas: a `Shape` decodes an untrusted value into a
+// typed one, or reports the path of the first mismatch.
 //
 // Invariants: unknown keys are rejected (except in open records), and all keys are required unless
 // optional. Every string, number and list has a limit. The result shares no object with the input.
 // `unshape` is the inverse: for each schema, decoding `unshape(value)` yields `value`.
 
-import { assert } from './assert.ts'
+import * as v from 'valibot'
 import { exceedsBytes, malformed, type Malformed, type Value } from './encoding.ts'
 import {
   parseContractId,
@@ -24,15 +24,13 @@ import { ok, type Outcome } from './outcome.ts'
 import { parseAmount, type Microcredits } from './units.ts'
 
 export interface Shape<T> {
-  /**
-   * Decodes the value, or throws an error for `shaped` to catch. `path` locates it in the document.
-   */
-  readonly decode: (value: unknown, path: string) => T
+  /** Builds the schema at its first use, because a command loads many more shapes than it uses. */
+  readonly schema: () => Schema<T>
   /** Description of the accepted values, for the format reference. */
   readonly takes?: string
-  /** Returns the accepted values as a JSON Schema, for the OpenAPI document. */
-  readonly schema?: () => JsonSchema
 }
+
+type Schema<T> = v.GenericSchema<unknown, T>
 
 export type JsonSchema = { readonly [keyword: string]: unknown }
 
@@ -75,12 +73,26 @@ export interface UnionShape<T> extends Shape<T> {
  * Validates external input. Returns the value, or a refusal with the path and the expected type.
  */
 export function shaped<T>(shape: Shape<T>, value: unknown): Outcome<T, Malformed> {
-  try {
-    return ok(shape.decode(value, ''))
-  } catch (error) {
-    if (!isShapeError(error)) throw error
-    return malformed(error.message)
-  }
+  const read = v.safeParse(shape.schema(), value, firstIssueOnly)
+  if (read.success) return ok(read.output)
+  const [{ path = [], message }] = read.issues
+  const steps = path.map(({ type, key }) =>
+    type === 'array' ? `[${key}]` : `.${String(key).slice(0, 64).toWellFormed()}`,
+  )
+  return malformed(`${steps.join('').replace(/^\./, '') || 'document'}: ${message}`)
+}
+
+const firstIssueOnly = { abortEarly: true }
+
+/** Defines a shape. The metadata of its schema are keywords of JSON Schema. */
+export function custom<T>(build: () => Schema<T>, takes?: string): Shape<T> {
+  let schema: Schema<T> | undefined
+  return { schema: () => (schema ??= build()), ...(takes !== undefined && { takes }) }
+}
+
+/** Returns the message for a schema or a check, which quotes the value. */
+export function expected(what: string): (issue: { readonly input: unknown }) => string {
+  return ({ input }) => `expected ${what}, got ${describeValue(input)}`
 }
 
 /**
@@ -98,6 +110,11 @@ export function unshape(value: unknown): Value {
   return members
 }
 
+const wellFormed = v.check(
+  (value: string) => value.isWellFormed(),
+  'expected well-formed Unicode, got an unpaired surrogate',
+)
+
 /**
  * A well-formed Unicode string of at most `bytesMax` UTF-8 bytes (default: limits.jsonStringBytes)
  * that matches `pattern`, if given. Non-canonical JSON can contain unpaired surrogates.
@@ -106,38 +123,36 @@ export function text(
   options: { readonly bytesMax?: number; readonly pattern?: RegExp } = {},
 ): Shape<string> {
   const { bytesMax = limits.jsonStringBytes, pattern } = options
-  return {
-    takes: `a string of at most ${bytesMax} bytes${pattern ? `, \`${pattern.source}\`` : ''}`,
-    schema: () => ({
-      type: 'string',
-      maxLength: bytesMax,
-      ...(pattern && { pattern: pattern.source }),
-    }),
-    decode(value, path) {
-      if (typeof value !== 'string') throw mismatch(path, 'a string', value)
-      if (exceedsBytes(value, bytesMax)) {
-        throw mismatch(path, `at most ${bytesMax} bytes`, `${Buffer.byteLength(value)} bytes`)
-      }
-      if (!value.isWellFormed())
-        throw mismatch(path, 'well-formed Unicode', 'an unpaired surrogate')
-      if (pattern && value.search(pattern) < 0) throw mismatch(path, `${pattern}`, value)
-      return value
-    },
-  }
+  return custom(
+    () =>
+      v.pipe(
+        v.string(expected('a string')),
+        v.check(
+          (value) => !exceedsBytes(value, bytesMax),
+          ({ input }) =>
+            `expected at most ${bytesMax} bytes, got ${Buffer.byteLength(input)} bytes`,
+        ),
+        wellFormed,
+        v.check((value) => !pattern || value.search(pattern) >= 0, expected(`${pattern}`)),
+        v.metadata({ maxLength: bytesMax, ...(pattern && { pattern: pattern.source }) }),
+      ),
+    `a string of at most ${bytesMax} bytes${pattern ? `, \`${pattern.source}\`` : ''}`,
+  )
 }
 
 export function integer(bounds: { readonly min: number; readonly max: number }): Shape<number> {
   const { min, max } = bounds
-  return {
-    takes: `${min} to ${max}`,
-    schema: () => ({ type: 'integer', minimum: min, maximum: max }),
-    decode(value, path) {
-      const isInteger = Number.isSafeInteger(value) && !Object.is(value, -0)
-      if (isInteger && (value as number) >= min && (value as number) <= max) return value as number
-      throw mismatch(path, `an integer from ${min} to ${max}`, value)
-    },
-  }
+  return custom(() => {
+    const message = expected(`an integer from ${min} to ${max}`)
+    return v.pipe(
+      v.number(message),
+      v.check((n) => Number.isSafeInteger(n) && !Object.is(n, -0) && n >= min && n <= max, message),
+      v.metadata({ type: 'integer', minimum: min, maximum: max }),
+    )
+  }, `${min} to ${max}`)
 }
+
+export const boolean = (): Shape<boolean> => custom(() => v.boolean(expected('true or false')))
 
 /** Microcredits as a decimal string, from 0 to below 2^63. */
 export const amount = (): Shape<Microcredits> =>
@@ -173,40 +188,52 @@ export function knownOf<const T extends string>(
   const known: ReadonlySet<string> = new Set(values)
   const strings = list(text({ bytesMax: 64 }), limit)
   return {
+    ...mapped(strings, (words) => words.filter((word): word is T => known.has(word))),
     takes: `a list of at most ${limit.max}: ${values.join(', ')}; other values are ignored`,
-    decode: (value, path) =>
-      strings.decode(value, path).filter((word): word is T => known.has(word)),
   }
 }
 
-export function literal<const T extends string | number>(expected: T): Shape<T> {
-  return {
-    takes: `\`${expected}\``,
-    decode(value, path) {
-      if (value !== expected) throw mismatch(path, JSON.stringify(expected), value)
-      return expected
-    },
-  }
+export function literal<const T extends string | number>(value: T): Shape<T> {
+  // -0 equals 0, but cannot be encoded.
+  const build = (): Schema<T> =>
+    v.pipe(
+      v.literal(value, expected(JSON.stringify(value))),
+      v.transform(() => value),
+    )
+  return custom(build, `\`${value}\``)
 }
 
 export function list<T>(
-  shape: Shape<T>,
+  item: Shape<T>,
   limit: { readonly max: number; readonly min?: number },
 ): ListShape<T> {
   const { max, min = 0 } = limit
-  return {
-    item: shape,
-    takes: `a list of ${min === 0 ? 'at most' : `${min} to`} ${max}: ${shape.takes ?? 'records'}`,
-    schema: () => ({ type: 'array', items: schemaOf(shape), minItems: min, maxItems: max }),
-    decode(value, path) {
-      if (!Array.isArray(value)) throw mismatch(path, 'a list', value)
-      if (value.length > max) throw mismatch(path, `at most ${max} items`, `${value.length} items`)
-      if (value.length < min) throw mismatch(path, `at least ${min} items`, `${value.length} items`)
-      const items: T[] = []
-      for (const [at, item] of value.entries()) items.push(shape.decode(item, `${path}[${at}]`))
-      return items
-    },
-  }
+  // The length is checked before any item.
+  const build = (): Schema<readonly T[]> =>
+    v.pipe(
+      v.custom<unknown[]>(Array.isArray, expected('a list')),
+      v.maxLength(max, ({ received }) => `expected at most ${max} items, got ${received} items`),
+      v.minLength(min, ({ received }) => `expected at least ${min} items, got ${received} items`),
+      v.array(item.schema()),
+      v.metadata({ minItems: min, maxItems: max }),
+    )
+  const takes = `a list of ${min === 0 ? 'at most' : `${min} to`} ${max}: ${item.takes ?? 'records'}`
+  return { ...custom(build, takes), item }
+}
+
+/** An object with arbitrary keys. Unlike `v.record`, it keeps keys such as `constructor`. */
+export function mapOf<T>(
+  key: Shape<string>,
+  value: Shape<T>,
+  what = 'a record',
+): Shape<ReadonlyMap<string, T>> {
+  return custom(() =>
+    v.pipe(
+      v.custom<Members>(isRecord, expected(what)),
+      v.transform((members): unknown => new Map(Object.entries(members))),
+      v.map(key.schema(), value.schema()),
+    ),
+  )
 }
 
 /** Marks a field of a `record` as optional. An absent key is also absent from the result. */
@@ -229,41 +256,36 @@ export function opened<T>({ fields }: RecordShape<T>): RecordShape<T> {
 }
 
 function recordShape<F extends Fields>(fields: F, isOpen: boolean): RecordShape<FieldsShaped<F>> {
-  const required = Object.entries(fields).flatMap(([key, field]) =>
-    'optional' in field ? [] : [{ key, shape: field }],
-  )
-  const optionals = Object.entries(fields).flatMap(([key, field]) =>
-    'optional' in field ? [{ key, shape: field.optional }] : [],
-  )
-  return {
-    fields,
-    isOpen,
-    schema: () => ({
-      type: 'object',
-      properties: Object.fromEntries(
-        [...required, ...optionals].map(({ key, shape }) => [key, schemaOf(shape)]),
+  const build = (): Schema<unknown> => {
+    const all = Object.entries(fields)
+    const entries = Object.fromEntries([
+      ...all.flatMap(([key, field]) => ('optional' in field ? [] : [[key, field.schema()]])),
+      ...all.flatMap(([key, field]) =>
+        'optional' in field ? [[key, v.exactOptional(field.optional.schema())]] : [],
       ),
-      required: required.map(({ key }) => key),
-      additionalProperties: isOpen,
-    }),
-    decode(value, path) {
-      const members = asMembers(value, path)
-      const result: Record<string, unknown> = {}
-      let count = required.length
-      for (const { key, shape } of required) {
-        if (!Object.hasOwn(members, key)) throw mismatch(join(path, key), 'a value', 'nothing')
-        result[key] = shape.decode(members[key], join(path, key))
-      }
-      for (const { key, shape } of optionals) {
-        if (!Object.hasOwn(members, key)) continue
-        result[key] = shape.decode(members[key], join(path, key))
-        count++
-      }
-      const keys = Object.keys(members)
-      if (!isOpen && keys.length !== count) throw unknownKey(path, keys, fields)
-      return result as FieldsShaped<F>
-    },
+    ]) as v.ObjectEntries
+    // valibot takes a list for an object, and inherited properties for members.
+    const isShadowing = all.some(([key]) => key in Object.prototype)
+    return v.pipe(
+      anyRecord,
+      v.transform((members) =>
+        !isShadowing && Object.getPrototypeOf(members) === Object.prototype
+          ? members
+          : (Object.assign(Object.create(null), members) as Members),
+      ),
+      isOpen ? v.object(entries, keyMessage) : v.strictObject(entries, keyMessage),
+      v.metadata({ additionalProperties: isOpen }),
+    )
   }
+  return { ...custom(build as () => Schema<FieldsShaped<F>>), fields, isOpen }
+}
+
+type Members = { [key: string]: unknown }
+
+const anyRecord = v.custom<Members>(isRecord, expected('a record'))
+
+function keyMessage(issue: { readonly expected: string }): string {
+  return issue.expected === 'never' ? 'unknown key' : 'expected a value, got nothing'
 }
 
 type Variants = { readonly [kind: string]: RecordShape<unknown> }
@@ -276,55 +298,54 @@ export function union<const Tag extends string, const V extends Variants>(
   tag: Tag,
   variants: V,
 ): UnionShape<UnionShaped<Tag, V>> {
-  const shapes = new Map<unknown, Shape<unknown>>()
-  for (const [kind, { fields, isOpen }] of Object.entries(variants)) {
-    shapes.set(kind, recordShape({ [tag]: literal(kind), ...fields }, isOpen))
+  // `v.variant` would try the variants in turn.
+  const build = (): Schema<unknown> => {
+    const shapes = new Map<unknown, Shape<unknown>>()
+    for (const [kind, { fields, isOpen }] of Object.entries(variants)) {
+      shapes.set(kind, recordShape({ [tag]: literal(kind), ...fields }, isOpen))
+    }
+    const kindOf = (value: unknown): unknown =>
+      isRecord(value) && Object.hasOwn(value, tag) ? value[tag] : undefined
+    const message = expected(`one of ${Object.keys(variants).join(', ')}`)
+    const unknownKind = v.pipe(
+      anyRecord,
+      v.transform((members) => ({ [tag]: kindOf(members) ?? 'nothing' })),
+      v.object({ [tag]: v.never(message) }),
+    )
+    return v.lazy((value) => shapes.get(kindOf(value))?.schema() ?? unknownKind)
   }
-  const expected = `one of ${Object.keys(variants).join(', ')}`
-  return {
-    variants,
-    decode(value, path) {
-      const members = asMembers(value, path)
-      const kind = Object.hasOwn(members, tag) ? members[tag] : undefined
-      const shape = shapes.get(kind)
-      if (!shape) throw mismatch(join(path, tag), expected, kind ?? 'nothing')
-      return shape.decode(members, path) as UnionShaped<Tag, V>
-    },
-  }
+  return { ...custom(build as () => Schema<UnionShaped<Tag, V>>), variants }
+}
+
+/** Converts a valid value. */
+export function mapped<T, U>(shape: Shape<T>, convert: (value: T) => U): Shape<U> {
+  return custom(() => v.pipe(shape.schema(), v.transform(convert)), shape.takes)
+}
+
+/** Decodes a value with the shape that `select` returns for it. */
+export function selected<T>(select: (value: unknown) => Shape<T>): Shape<T> {
+  return custom(() => v.lazy((value) => select(value).schema()))
 }
 
 /** Adds a description to the JSON Schema of a shape. */
 export function described<T>(description: string, shape: Shape<T>): Shape<T> {
-  return { ...shape, schema: () => ({ ...schemaOf(shape), description }) }
+  return { ...shape, ...custom(() => v.pipe(shape.schema(), v.description(description))) }
 }
 
-/** Only the shapes that the stable API uses have a JSON Schema. */
-export function schemaOf({ schema, takes }: Shape<unknown>): JsonSchema {
-  assert(schema !== undefined, `no JSON Schema for ${takes}`)
-  return schema()
-}
-
-interface ShapeError extends Error {
-  readonly code: 'ERR_SHAPE'
-}
-
-function isShapeError(error: unknown): error is ShapeError {
-  return error instanceof Error && 'code' in error && error.code === 'ERR_SHAPE'
-}
-
-/** Returns the error that `decode` throws for an invalid value. */
-export function mismatch(path: string, expected: string, actual: unknown): ShapeError {
-  return shapeError(path, `expected ${expected}, got ${describeValue(actual)}`)
-}
-
-function shapeError(path: string, problem: string): ShapeError {
-  const message = `${path === '' ? 'document' : path}: ${problem}`
-  return Object.assign(new Error(message), { code: 'ERR_SHAPE' as const })
-}
-
-function unknownKey(path: string, keys: readonly string[], fields: Fields): ShapeError {
-  const key = keys.find((candidate) => !Object.hasOwn(fields, candidate)) ?? ''
-  return shapeError(join(path, key.slice(0, 64).toWellFormed()), 'unknown key')
+/** A string that `parse` converts. It returns undefined for an invalid one. */
+export function parsed<T>(what: string, parse: (value: string) => T | undefined): Shape<T> {
+  return custom(() => {
+    const message = expected(what)
+    return v.pipe(
+      v.string(message),
+      v.rawTransform(({ dataset, addIssue, NEVER }) => {
+        const result = parse(dataset.value)
+        if (result === undefined) addIssue({ message })
+        return result ?? NEVER
+      }),
+      v.description(what),
+    )
+  }, what)
 }
 
 function describeValue(actual: unknown): string {
@@ -337,25 +358,6 @@ function describeValue(actual: unknown): string {
   return typeof actual === 'object' && actual !== null ? 'a record' : String(actual)
 }
 
-function join(path: string, key: string): string {
-  return path === '' ? key : `${path}.${key}`
-}
-
-function asMembers(value: unknown, path: string): { readonly [key: string]: unknown } {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-    throw mismatch(path, 'a record', value)
-  }
-  return value as { readonly [key: string]: unknown }
-}
-
-function parsed<T>(expected: string, parse: (value: string) => T | undefined): Shape<T> {
-  return {
-    takes: expected,
-    schema: () => ({ type: 'string', description: expected }),
-    decode(value, path) {
-      const result = typeof value === 'string' ? parse(value) : undefined
-      if (result === undefined) throw mismatch(path, expected, value)
-      return result
-    },
-  }
+function isRecord(value: unknown): value is Members {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }

@@ -1,6 +1,6 @@
 // [STAY-1] Describes each cause under which `admin stays` counts jobs, and the step that would remove it.
 
-import { openRecord, optional, text, type Shape } from '../base/shape.ts'
+import { mapped, openRecord, optional, text, type Shape } from '../base/shape.ts'
 import { knownCause, type StayCause, type StayCode } from '../rules/jobs/stay-reasons.ts'
 import { stayRows } from './stay-rows.ts'
 
@@ -145,6 +145,6 @@ const sentShape = openRecord({
 })
 
 export const stayCauseShape: Shape<StayCause> = {
+  ...mapped(sentShape, receivedCause),
   takes: 'a code and an optional subject',
-  decode: (value, path) => receivedCause(sentShape.decode(value, path)),
 }

@@ -2,24 +2,29 @@
 // [API-1], and of a tree of files. The values of the options are parsed later, by the parsers of
 // `gridnode submit`.
 
+import * as v from 'valibot'
 import { fromBase64 } from '../../../protocol/base/crypto.ts'
+import { documented, schemaOf } from '../../../protocol/base/json-schema.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import {
+  boolean,
+  custom,
   described,
+  expected,
   hash,
   integer,
   list,
-  mismatch,
+  mapOf,
+  mapped,
   optional,
+  parsed,
   record,
-  schemaOf,
+  selected,
   text,
-  type Shape,
   type Shaped,
   siteName,
 } from '../../../protocol/base/shape.ts'
 import { chunksPerTreeMax } from '../../../protocol/rules/jobs/manifest.ts'
-import { isRecord } from '../../system/decoding.ts'
 import { optionSchemas } from './script-options.ts'
 
 /** An option as on the command line. */
@@ -35,53 +40,61 @@ const optionName = text({ bytesMax: 40 })
 const optionText = text({ bytesMax: 131_072 })
 const optionTexts = list(optionText, { max: optionsMax })
 
-const options: Shape<readonly GivenOption[]> = {
-  schema: () => ({
+const scalarValue = custom(() =>
+  v.pipe(
+    v.unknown(),
+    v.transform((value) => (typeof value === 'number' ? String(value) : value)),
+    optionText.schema(),
+  ),
+)
+const listedValues = custom(() =>
+  v.pipe(
+    optionTexts.schema(),
+    v.check((values) => values.length > 0, 'expected a value, got an empty list'),
+  ),
+)
+const flagValue = boolean()
+const optionValue = selected<boolean | string | readonly string[]>((value) =>
+  Array.isArray(value) ? listedValues : typeof value === 'boolean' ? flagValue : scalarValue,
+)
+const givenOptions = mapped(
+  mapOf(optionName, optionValue, 'a record such as {"cores": 4}'),
+  (entries): readonly GivenOption[] =>
+    [...entries].flatMap(([name, given]) =>
+      [given].flat().map((one) => ({ name, value: String(one), isFlag: typeof one === 'boolean' })),
+    ),
+)
+const options = documented(
+  custom(() =>
+    v.pipe(
+      givenOptions.schema(),
+      v.check(
+        ({ length }) => length <= optionsMax,
+        `expected at most ${optionsMax} values, got more`,
+      ),
+    ),
+  ),
+  () => ({
     type: 'object',
     properties: optionSchemas(),
     additionalProperties: {
       anyOf: [{ type: 'string' }, { type: 'number' }, { type: 'boolean' }, schemaOf(optionTexts)],
     },
   }),
-  decode(value, path) {
-    if (!isRecord(value)) {
-      throw mismatch(path, 'a record such as {"cores": 4}', value)
-    }
-    const given: GivenOption[] = []
-    for (const [key, member] of Object.entries(value)) {
-      const name = optionName.decode(key, path)
-      const isScalar = typeof member === 'number' || typeof member === 'boolean'
-      const values = Array.isArray(member)
-        ? optionTexts.decode(member, `${path}.${name}`)
-        : [optionText.decode(isScalar ? String(member) : member, `${path}.${name}`)]
-      if (values.length === 0) throw mismatch(`${path}.${name}`, 'a value', 'an empty list')
-      given.push(
-        ...values.map((one) => ({ name, value: one, isFlag: typeof member === 'boolean' })),
-      )
-      if (given.length > optionsMax) throw mismatch(path, `at most ${optionsMax} values`, 'more')
-    }
-    return given
-  },
-}
-
-const boolean: Shape<boolean> = {
-  schema: () => ({ type: 'boolean' }),
-  decode(value, path) {
-    if (typeof value !== 'boolean') throw mismatch(path, 'true or false', value)
-    return value
-  },
-}
+)
 
 /** Line breaks are skipped, because `base64` writes them by default. */
-const base64: Shape<Uint8Array> = {
-  schema: () => ({ type: 'string', contentEncoding: 'base64' }),
-  decode(value, path) {
-    const bytes = typeof value === 'string' ? fromBase64(value.replaceAll(/\r?\n/g, '')) : undefined
-    if (!bytes) throw mismatch(path, 'base64 with padding', value)
-    if (bytes.length <= limits.chunkBytes) return bytes
-    throw mismatch(path, 'at most 4 MiB (upload a larger file as a tree)', `${bytes.length} bytes`)
-  },
-}
+const base64 = custom(() =>
+  v.pipe(
+    parsed('base64 with padding', (value) => fromBase64(value.replaceAll(/\r?\n/g, ''))).schema(),
+    v.check(
+      ({ length }) => length <= limits.chunkBytes,
+      ({ input }) =>
+        `expected at most 4 MiB (upload a larger file as a tree), got ${input.length} bytes`,
+    ),
+    v.metadata({ contentEncoding: 'base64' }),
+  ),
+)
 
 const inputPath = described(
   "The path in the job's directory.",
@@ -91,21 +104,21 @@ const inlineFiles = list(
   record({
     path: inputPath,
     base64: described('The content, at most 4 MiB.', base64),
-    executable: optional(boolean),
+    executable: optional(boolean()),
   }),
   { max: 1_000 },
 )
 const storedTree = record({ tree: described('A `treeHash` from `POST /v1/trees`.', hash()) })
 
-const files: Shape<Shaped<typeof inlineFiles> | Shaped<typeof storedTree>> = {
-  schema: () => ({ anyOf: [schemaOf(inlineFiles), schemaOf(storedTree)] }),
-  decode(value, path) {
-    const isTree = typeof value === 'object' && value !== null && 'tree' in value
-    if (isTree) return storedTree.decode(value, path)
-    if (Array.isArray(value)) return inlineFiles.decode(value, path)
-    throw mismatch(path, 'a list of {"path", "base64"}, or {"tree"}', value)
-  },
-}
+const noFiles = custom(() => v.never(expected('a list of {"path", "base64"}, or {"tree"}')))
+
+const files = documented(
+  selected<Shaped<typeof inlineFiles> | Shaped<typeof storedTree>>((value) => {
+    if (typeof value === 'object' && value !== null && 'tree' in value) return storedTree
+    return Array.isArray(value) ? inlineFiles : noFiles
+  }),
+  () => ({ anyOf: [schemaOf(inlineFiles), schemaOf(storedTree)] }),
+)
 
 export const scriptRequestShape = record({
   script: described(
@@ -149,7 +162,7 @@ export const treeRequestShape = record({
         "The hashes of the file's chunks, in order.",
         list(hash(), { max: chunksPerTreeMax }),
       ),
-      executable: optional(boolean),
+      executable: optional(boolean()),
     }),
     { max: limits.filesPerManifest },
   ),

@@ -18,8 +18,10 @@ import {
   integer,
   list,
   literal,
+  mapped,
   oneOf,
   record,
+  selected,
   siteName,
   text,
   union,
@@ -59,12 +61,8 @@ function listOf<T>(codec: Codec<T>, max: number): Codec<readonly T[]> {
   return { shape: list(codec.shape, { max }), write: (values) => values.map(codec.write) }
 }
 
-const hex32 = hex({ bytes: 32 })
 const bytes32: Codec<Uint8Array> = {
-  shape: {
-    ...hex32,
-    decode: (value, path) => fromHex(hex32.decode(value, path)) ?? new Uint8Array(),
-  },
+  shape: mapped(hex({ bytes: 32 }), (digits) => fromHex(digits)!),
   write: toHex,
 }
 
@@ -81,10 +79,10 @@ function recordOf<T>(fields: Fields<T>): Codec<T> {
   return {
     shape: {
       fields: wire.fields,
-      decode(value, path) {
-        const read = wire.decode(value, path) as { readonly [name: string]: unknown }
-        return Object.fromEntries(all.map(([name]) => [name, read[wireName(name)]])) as T
-      },
+      ...mapped(
+        wire,
+        (read) => Object.fromEntries(all.map(([name]) => [name, read[wireName(name)]])) as T,
+      ),
     },
     write: (value) =>
       Object.fromEntries(all.map(([name, { write }]) => [wireName(name), write(value[name])])),
@@ -106,12 +104,11 @@ function kindsOf<T extends { readonly kind: string }>(kinds: Kinds<T>): Codec<T>
   return {
     shape: {
       variants: Object.fromEntries(all.map(([kind, { shape }]) => [kind, shape])),
-      decode(value, path) {
+      ...selected((value) => {
         const kind =
           typeof value === 'object' && value !== null && 'kind' in value ? value.kind : undefined
-        const codec = codecOf(kind)
-        return codec ? codec.shape.decode(value, path) : (any.decode(value, path) as never)
-      },
+        return codecOf(kind)?.shape ?? (any as Shape<unknown> as Shape<T>)
+      }),
     },
     write(value) {
       const codec = codecOf(value.kind)

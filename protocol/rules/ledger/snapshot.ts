@@ -9,12 +9,13 @@
 // the same records yield the same text. `loadLedger` accepts only that text, and its records
 // round-trip.
 
+import * as v from 'valibot'
 import { toHex } from '../../base/crypto.ts'
 import { decode, encode, malformed, type Malformed } from '../../base/encoding.ts'
 import { compareBytes, type Hash, type Sid } from '../../base/ids.ts'
 import { append, emptyFrontier, root } from '../../base/merkle.ts'
 import { ok, type Outcome } from '../../base/outcome.ts'
-import { list, shaped, type Shape } from '../../base/shape.ts'
+import { custom, list, shaped } from '../../base/shape.ts'
 import type { View } from '../../base/tables.ts'
 import { isContractExpired, isHoldPurged, pairOf } from './retention.ts'
 import { codecs, nameOf, snapshotTables, type SnapshotTable } from './snapshot-records.ts'
@@ -181,13 +182,7 @@ export function openLedgerReader(): LedgerReader {
   }
 }
 
-const lineShape: Shape<readonly unknown[]> = list(
-  { decode: (value: unknown) => value },
-  {
-    min: 3,
-    max: 3,
-  },
-)
+const lineShape = list(custom(v.unknown), { min: 3, max: 3 })
 
 function readLine(line: string): Outcome<LoadedRecord, Malformed> {
   const value = decode(line, { bytesMax: lineBytesMax })

@@ -12,6 +12,8 @@ import {
   jobId,
   list,
   literal,
+  mapOf,
+  mapped,
   oneOf,
   opened,
   openRecord,
@@ -135,6 +137,27 @@ t('members inherited from a prototype are not members', () => {
   assert.equal(assert.accepted(shaped(named, {})), {})
 })
 
+t('keys such as __proto__ are members like any other', () => {
+  const members: unknown = JSON.parse('{"__proto__":"a","constructor":"b"}')
+  assert.equal(
+    assert.refused(shaped(record({}), members), 'malformed').detail,
+    '__proto__: unknown key',
+  )
+  assert.equal(Object.keys(assert.accepted(shaped(openRecord({}), members))), [])
+  assert.equal(
+    [...assert.accepted(shaped(mapOf(text(), text()), members)).keys()],
+    ['__proto__', 'constructor'],
+  )
+})
+
+t('rejects what canonical JSON cannot encode', () => {
+  for (const value of [-0, 2 ** 53, Number.NaN])
+    assert.refused(shaped(integer({ min: 0, max: 2 ** 60 }), value), 'malformed')
+  assert.refused(shaped(text(), '\ud800'), 'malformed')
+  assert.refused(shaped(order, { ...good, note: undefined }), 'malformed')
+  assert.ok(assert.refused(shaped(record({}), { '\ud800': 1 }), 'malformed').detail.isWellFormed())
+})
+
 t('ids and hexadecimal strings have one canonical form', () => {
   const h = 'ab'.repeat(32)
   const cases: readonly (readonly [Shape<unknown>, string, readonly string[]])[] = [
@@ -194,11 +217,9 @@ t('encoding with unshape is the inverse of decoding', async () => {
 })
 
 t('exceptions other than a schema mismatch propagate to the caller', () => {
-  const broken: Shape<string> = {
-    decode: () => {
-      throw new TypeError('a bug')
-    },
-  }
+  const broken = mapped(literal(1), () => {
+    throw new TypeError('a bug')
+  })
   assert.throws(() => shaped(record({ a: broken }), { a: 1 }), /a bug/)
 })
 
