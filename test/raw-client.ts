@@ -1,6 +1,8 @@
 // Sends requests to arbitrary paths, including invalid ones, through the command line's client.
 // Unlike the sources, a test states the type of the response that it expects.
 
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import { openClient, type Client } from '../cli/base/client.ts'
 
 type Query = Readonly<Record<string, string | number | undefined>>
@@ -31,6 +33,13 @@ export function rawClient(typed: Client): RawClient {
     lines: (path, query, signal) => client.lines(`GET ${path}`, { query, signal }),
     bytes: (path, query, signal) => client.bytes(`GET ${path}`, { query, signal }),
   }
+}
+
+/** A client speaks only to a daemon of its own version, so another program needs its own. */
+export function openRawClientOf(program: string, directory: string): RawClient {
+  const path = join(program, '../../test/raw-client.ts')
+  const own = createRequire(import.meta.url)(path) as { openRawClient: typeof openRawClient }
+  return own.openRawClient(directory)
 }
 
 export function openRawClient(directory: string): RawClient {

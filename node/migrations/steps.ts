@@ -2,7 +2,10 @@
 
 import { configKeyNames } from './config-files.ts'
 import { downgradedConfig } from './downgraded-config.ts'
+import { forwardedJobs } from './forwarded-jobs.ts'
 import { jobDocuments } from './job-documents.ts'
+import { overlayTasks } from './overlay-tasks.ts'
+import { retiredTables } from './retired-tables.ts'
 import { spoolRecords } from './spool-records.ts'
 import type { ConfigStep, DatabaseStep } from './step.ts'
 import { suspendedRecords } from './suspended-records.ts'
@@ -12,6 +15,9 @@ export const configSteps: readonly ConfigStep[] = [
   downgradedConfig,
   configKeyNames,
   uncheckedSystemLayer,
+  forwardedJobs,
+  overlayTasks,
+  retiredTables,
 ]
 
 export const databaseSteps: readonly DatabaseStep[] = [suspendedRecords, jobDocuments, spoolRecords]

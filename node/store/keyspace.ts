@@ -9,6 +9,7 @@ import { coldTables, volatileTables, type CoreTables } from '../../protocol/mach
 type Volatile =
   | 'links'
   | 'offers'
+  | 'otherProtocols'
   | 'moduleLists'
   | 'capacity'
   | 'offerState'
@@ -50,7 +51,9 @@ type Volatile =
   | 'localFaults'
   | 'declines'
   | (typeof volatileQueueTables)[number]
-type StoredTable = Exclude<keyof CoreTables, Volatile>
+/** A migration empties these. Until then, their records count in the checksum of the database. */
+type Retired = 'outdated'
+type StoredTable = Exclude<keyof CoreTables, Volatile> | Retired
 
 /** The store's own records: the layout version and the commit marks. */
 export const ownNamespace = 0

@@ -15,6 +15,6 @@ export async function releasedProgram(ctx: Context): Promise<string> {
   const { bundleProgram } = await import(join(sources, 'cli/build/bundle.ts'))
   const built = ctx.tmp()
   await bundleProgram(sources, built)
-  symlinkSync(join(sources, 'node_modules'), join(built, 'node_modules'))
+  for (const name of ['node_modules', 'test']) symlinkSync(join(sources, name), join(built, name))
   return join(built, 'cli/gridnode')
 }

@@ -57,6 +57,7 @@ t('are ignored in every record of an offer', () => {
       { kind: 'number', name: 'disks', value: 2 },
     ],
     licences: [{ name: 'solver', count: 3 }],
+    software: [{ name: 'gcc', version: '12.2' }],
     platform: { libc: '2.28' },
     units: [{ cores: 2, nodes: [{ cores: 4, memory_mib: 512 }] }],
     largest: [{ cores: 4, memory_mib: 512, walltime_seconds: 600 }],
@@ -66,43 +67,6 @@ t('are ignored in every record of an offer', () => {
     prices: {
       offset_minutes: 0,
       offset_changes: [{ at_ms: nowMs + 1, offset_minutes: 60 }],
-      bytes_rows: [
-        {
-          name: 'heavy',
-          task: free,
-          core_hour: free,
-          gib_hour: free,
-          gpu_hour: free,
-          factor_permille_max: 1_000,
-          bytes_min: 1,
-          whole_walltime: {},
-        },
-      ],
-      model_rows: [
-        {
-          name: 'a100',
-          gpu_model: 'a100',
-          task: free,
-          core_hour: free,
-          gib_hour: free,
-          gpu_hour: free,
-          factor_permille_max: 1_000,
-          whole_walltime: {},
-        },
-      ],
-      for_rows: [
-        {
-          name: 'spare',
-          for: 'interruptible',
-          notice_s: 120,
-          task: free,
-          core_hour: free,
-          gib_hour: free,
-          gpu_hour: free,
-          factor_permille_max: 1_000,
-          whole_walltime: {},
-        },
-      ],
       rows: [
         {
           name: 'night',
@@ -127,7 +91,8 @@ t('are ignored in every record of an offer', () => {
   const context = {
     federation: fed,
     verifierOf: () => verifierFor(host),
-    known: () => undefined,
+    protocol: offer.protocol,
+    knownSequence: () => undefined,
     nowEpochMs: nowMs,
   }
   const tried = new Set<string>()
