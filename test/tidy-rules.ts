@@ -38,7 +38,14 @@ const codePatterns: readonly Pattern[] = [
     /(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\b/g,
     'protocol/ is synchronous',
   ),
-  ...pure(/(?<![.\w$])(Date|performance|Temporal)\b/g, 'time comes into protocol/ with the event'),
+  ...pure(
+    /(?<![.\w$])(performance\b|Temporal\b(?!\.(?!Now\b)\w)|Date\.now\b|Date\(\s*\))/g,
+    'time comes into protocol/ with the event',
+  ),
+  // `Date` also reads the machine's time zone. This file uses it only in UTC.
+  ...pure(/(?<![.\w$])Date\b(?!\.now\b|\(\s*\))/g, 'use base/months.ts or Temporal in protocol/', [
+    'protocol/base/months.ts',
+  ]),
   ...pure(
     /(?<![.\w$])(process|globalThis|console|fetch|crypto)\b(?!\s*[:?])/g,
     'protocol/ performs no I/O',
@@ -57,7 +64,7 @@ const codePatterns: readonly Pattern[] = [
     pattern: /\.localeCompare\b|\.toLocale\w+\(|(?<![.\w$])Intl\b/g,
     message: 'order and text must not depend on the locale',
     only: ['protocol/', 'node/'],
-    // Intl is the only access to the time zone database. That file names its locale.
+    // That file resolves the names of time zones, and names its locale.
     not: ['node/config/time-zone.ts'],
   },
   {
@@ -76,6 +83,7 @@ const codePatterns: readonly Pattern[] = [
       [
         /(?<![.\w$])(setTimeout|setInterval|setImmediate)\(/,
         /\bDate\.now\b/,
+        /\bTemporal\.Now\.(?!timeZoneId\b)/,
         /\bnew Date\(\s*\)/,
         /(?<![.\w$])performance\.\w/,
         /\bprocess\.(hrtime|uptime)\b/,

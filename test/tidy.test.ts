@@ -200,6 +200,10 @@ plant('protocol/ is pure', [
   [base, 'type A = Promise<void>', /synchronous/],
   [base, 'setTimeout(f, 1)', /synchronous/],
   [base, 'const now = Date.now()', /time comes into protocol/],
+  [base, 'const now = Temporal.Now.instant()', /time comes into protocol/],
+  [base, 'const { Now } = Temporal', /time comes into protocol/],
+  [base, 'const day = new Date(epochMs).getDate()', /use base\/months/],
+  [base, 'const day = Temporal.PlainDate.from(text)', undefined],
   [base, 'const x = Math.random()', /randomness comes from/],
   [base, "console.log('x')", /performs no I\/O/],
   [base, "const home = process.env['HOME']", /performs no I\/O/],
@@ -226,6 +230,7 @@ plant('protocol code uses no floating point and no implicit ordering', [
 plant('node/ gets time and randomness only from node/system/', [
   [loop, 'setTimeout(f, 1)', /time comes from node\/system\/clock/],
   [loop, 'const a = Date.now()', /time comes from node\/system\/clock/],
+  [loop, 'const a = Temporal.Now.instant()', /time comes from node\/system\/clock/],
   [loop, 'const a = new Date()', /time comes from node\/system\/clock/],
   [loop, 'const a = new Date(epochMs).toISOString()', undefined],
   [loop, 'const a = AbortSignal.timeout(5)', /time comes from node\/system\/clock/],

@@ -21,13 +21,10 @@ export const allTime: NamedPeriod = {
 /** Parses the value of --period. Throws a usage failure if it is invalid. */
 export function parsePeriod(text: string | undefined): NamedPeriod {
   if (text === undefined) return allTime
-  const month = /^([0-9]{4})-([0-9]{2})$/.exec(text)
-  if (month) {
-    const [year, number] = [Number(month[1]), Number(month[2])]
-    if (year >= 1970 && number >= 1 && number <= 12) {
-      const [fromEpochMs, untilEpochMs] = [Date.UTC(year, number - 1, 1), Date.UTC(year, number, 1)]
-      return { name: text, fromEpochMs, untilEpochMs }
-    }
+  const monthEpochMs = parseDay(`${text}-01`)
+  if (monthEpochMs !== undefined) {
+    const next = Temporal.PlainDate.from(`${text}-01`).add({ months: 1 })
+    return { name: text, fromEpochMs: monthEpochMs, untilEpochMs: startOf(next) }
   }
   const [first, last, more] = text.split('..')
   const [fromEpochMs, lastEpochMs] = [parseDay(first), parseDay(last)]
@@ -59,13 +56,18 @@ export function parsePeriodEnd(text: string, nowEpochMs: number): number {
 
 /** Returns the first millisecond of a day, or undefined if the date is invalid. */
 export function parseDay(text: string | undefined): number | undefined {
-  const parts = /^([0-9]{4})-([0-9]{2})-([0-9]{2})$/.exec(text ?? '')
-  if (!parts) return undefined
-  const [year = 0, month = 0, day = 0] = parts.slice(1).map(Number)
-  const epochMs = Date.UTC(year, month - 1, day)
-  return year >= 1970 && new Date(epochMs).toISOString().startsWith(text ?? '')
-    ? epochMs
-    : undefined
+  if (text === undefined || !/^[0-9]{4}-[0-9]{2}-[0-9]{2}$/.test(text) || text < '1970')
+    return undefined
+  try {
+    return startOf(Temporal.PlainDate.from(text))
+  } catch (error) {
+    if (error instanceof RangeError) return undefined
+    throw error
+  }
+}
+
+function startOf(date: Temporal.PlainDate): number {
+  return date.toZonedDateTime('UTC').epochMilliseconds
 }
 
 /** Formats a period as an inclusive range, such as `2026-03-01 to 2026-03-31`. */

@@ -47,8 +47,8 @@ export function configKeys(machine: Machine = anyMachine): readonly ConfigKey[] 
     for (const [section, schema] of Object.entries(schemaFor(kind, machine).entries)) {
       for (const key of keysOf(section, schema.wrapped)) {
         const path = `${section}.${key.name}`
-        if (!keys.has(path)) keys.set(path, key)
-        kindsOf.set(path, [...(kindsOf.get(path) ?? []), kind])
+        keys.getOrInsert(path, key)
+        kindsOf.getOrInsert(path, []).push(kind)
       }
     }
   }

@@ -12,7 +12,7 @@ import { unisolatedUse } from './isolation.ts'
 /** The settings that the administrator configures and can reload while the daemon runs. */
 export type Settings = Omit<
   Self,
-  'site' | 'federation' | 'signer' | 'witness' | 'scheduler' | 'routes'
+  'site' | 'federation' | 'signer' | 'witness' | 'scheduler' | 'routes' | 'version'
 >
 
 export function settingsOf(config: Config): Settings {

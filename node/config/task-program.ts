@@ -33,10 +33,15 @@ export function taskProgramOf({
     basename(dirname(root)) === 'node_modules'
       ? [dirname(root)]
       : own.map((name) => join(root, name))
+  // The Node of conda or Spack loads libraries from its prefix.
+  const isShared = Object.entries(process.config.variables).some(
+    ([name, value]) => name.startsWith('node_shared') && value === true,
+  )
+  const node = [process.execPath, ...(isShared ? [join(process.execPath, '../../lib')] : [])]
   return {
     path: join(root, 'cli', 'gridnode'),
     nodeDirectory: dirname(process.execPath),
-    readOnly: [...paths, process.execPath]
+    readOnly: [...paths, ...node]
       .filter((path) => existsSync(path))
       .map((path) => realpathSync(path)),
   }

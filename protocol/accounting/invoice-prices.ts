@@ -28,8 +28,8 @@ export interface Itemized {
 
 export const priceFormula =
   'credits = (tasks x task price + (core-s x core-hour price + GiB-s x GiB-hour price + GPU-s x ' +
-  'GPU-hour price) / 3600) x load factor + adjustment. A host of version 0.4.0 or earlier ' +
-  'includes the GPUs in the core-hour price.'
+  'GPU-hour price) / 3600) x load factor + adjustment. If a charge records no GPUs, ' +
+  'its core-hour price includes them.'
 
 /** The columns that every format shows. A value is a decimal number, or '' if it is unknown. */
 export const priceColumns: readonly {

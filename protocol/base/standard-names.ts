@@ -1,5 +1,5 @@
-// Maps released reason codes and site attributes to the names that users read and type. Messages
-// between sites, stored records, metrics and JSON keep the released names.
+// Maps reason codes and site attributes to the names that users read and type. Messages
+// between sites, stored records, metrics and JSON use the codes.
 
 export const renamedReasons: ReadonlyMap<string, string> = new Map([
   ['ability', 'missing_feature'],

@@ -81,7 +81,7 @@ async function runLightAudit(
         },
       ),
   })
-  await printResult({ terminal, json }, report, () => lightText(report, terminal.out.tty))
+  await printResult({ terminal, json }, report, () => lightText(report))
   return report.verdict === 'holds' ? 0 : report.verdict === 'broken' ? 1 : 2
 }
 
@@ -91,7 +91,7 @@ const verdictTexts: Readonly<Record<LightReport['verdict'], string>> = {
   unusable: 'cannot verify',
 }
 
-function lightText(report: LightReport, isTerminal: boolean): string {
+function lightText(report: LightReport): string {
   const { site, size, read, compared, underWay, receipts, linked, since, findings } = report
   const from =
     since === undefined
@@ -106,8 +106,6 @@ function lightText(report: LightReport, isTerminal: boolean): string {
         ? 'is consistent with the one that this site cosigned'
         : 'was not compared: this site has not cosigned one'),
     ...findings.map((finding) => `  ${finding}`),
-    // COMPAT(0.3) Scripts that were written for version 0.3.0 search for this line.
-    ...(isTerminal ? [] : [`${site}: ${report.verdict}, ${from}`]),
   ]
   return `${lines.join('\n')}\n`
 }

@@ -9,6 +9,7 @@ import type { Hash } from '../../../protocol/base/ids.ts'
 import { dayMs, parseDurationSeconds, plural } from '../../../protocol/base/units.ts'
 import { formatDocument } from '../../../protocol/rules/audit/documents.ts'
 import { readDigestRecord } from '../../../protocol/rules/ledger/digest.ts'
+import { parseDay } from '../../accounting/period.ts'
 import { printResult, type Context } from '../../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../../base/failure.ts'
 import { itemTable, jsonText } from '../../base/output.ts'
@@ -50,9 +51,7 @@ export async function prune(context: Context): Promise<number> {
   return printResult(
     context,
     response,
-    () =>
-      `pruned the entries below ${response.below}; they remain in the mirrors\n` +
-      'site allocations and shared projects now need hosts with a version after 0.5.0\n',
+    () => `pruned the entries below ${response.below}; they remain in the mirrors\n`,
   )
 }
 
@@ -105,8 +104,8 @@ function digestLines({ day, count, root, records }: DigestResponse): string[] {
 /** Parses a date such as `2025-11-20`, or a number of days since 1970. */
 function dayNumber(arg: string): number {
   if (/^[0-9]{1,6}$/.test(arg)) return Number(arg)
-  const epochMs = /^\d{4}-\d{2}-\d{2}$/.test(arg) ? Date.parse(`${arg}T00:00:00Z`) : Number.NaN
-  if (Number.isSafeInteger(epochMs) && epochMs >= 0) return epochMs / dayMs
+  const epochMs = parseDay(arg)
+  if (epochMs !== undefined) return epochMs / dayMs
   throw usageFailure(`expected a UTC date such as 2025-11-20, got '${arg}'`)
 }
 

@@ -154,7 +154,7 @@ function lostNotes(evidence: Evidence): string[] {
     .map(({ site, holder, sinceEpochMs }) => {
       const { exported, saidUntilEpochMs } = evidence.logs.find((log) => log.site === site)!
       const why = !exported
-        ? `it has no file \`${exportTimeName}\` with its signed time, as in version 0.6.0 and older`
+        ? `it has no file \`${exportTimeName}\` with its signed time`
         : exported.at <= sinceEpochMs
           ? `it is dated ${timeText(exported.at)}, but continues until ${timeText(saidUntilEpochMs)}, so it was backdated or the clock was set back`
           : 'ask whether the site was restored from a backup'

@@ -134,12 +134,12 @@ export function decisionText({ id, motion, votes, votesUnrecorded }: DecisionRep
   )
 }
 
-/** [GOVERN-11] COMPAT Released versions export no head, so its absence is not a violation. */
+/** [GOVERN-11] An export of 0.5.0 or earlier has no head, so its absence is not a violation. */
 export function omissionNotes(sites: readonly SiteName[]): string[] {
   if (sites.length === 0) return []
   return [
     `decisions may be missing for ${sites.join(', ')}: the file \`${decisionsHeadName}\` is absent or ` +
-      'outdated; ask for a new export, unless the site runs 0.5.0 or older',
+      'outdated; ask for a new export',
   ]
 }
 

@@ -345,7 +345,7 @@ t('the configuration requires a total and two valid dates together', () => {
     [section.replace('cr', 'cr a year'), /requires an allocation without a period/],
     [section.replace('2025-12', '2024-12'), /is before the start/],
     [section.replace('12-31', '02-30'), /expected a date/],
-    [section.replace('"2025-12-31"', '2025-02-30'), /expected a date.*2025-02-30/],
+    [section.replace('"2025-12-31"', '2025-02-30'), /invalid date/],
     [section.replace('"2025-12-31"', '2025-12-31 12:00:00'), /expected a date/],
     [`${section}members = ["claim:hpc"]`, /sign_on.groups_claim/],
     [

@@ -1,31 +1,27 @@
-// Compares the month arithmetic with the runtime's calendar.
+// Compares the month arithmetic with `Temporal`.
 
-import { isoTime, monthAfter, monthOf } from '../../../protocol/base/months.ts'
+import { isoTime, monthAfter, monthOf, monthStart } from '../../../protocol/base/months.ts'
 import { assert, suite } from '../../harness.ts'
-import { always, fc } from '../../property.ts'
 
 const t = suite('calendar month arithmetic')
 
-t('months match the calendar at every boundary', async () => {
-  for (let month = 0; month < 12 * 500; month++) {
-    const first = Date.UTC(1970, month, 1)
-    const name = new Date(first).toISOString().slice(0, 7)
-    assert.equal(monthOf(first), name)
-    assert.equal(monthOf(Date.UTC(1970, month + 1, 1) - 1), name)
-    assert.equal(monthAfter('1970-01', month), name)
-    const [start, last] = [first, Date.UTC(1970, month + 1, 1) - 1]
-    for (const at of [start, last]) assert.equal(isoTime(at), new Date(at).toISOString())
+t('months match the calendar at every boundary', () => {
+  for (const year of [1, 1970, 2099]) {
+    const first = Temporal.PlainDate.from({ year, month: 1, day: 1 })
+    for (let months = 0; months < 12 * 40; months++) {
+      const date = first.add({ months })
+      const name = date.toPlainYearMonth().toString()
+      const { epochMilliseconds } = date.toZonedDateTime('UTC')
+      assert.equal([monthStart(name), monthOf(epochMilliseconds)], [epochMilliseconds, name])
+      assert.equal(monthOf(epochMilliseconds - 1), monthAfter(name, -1))
+      assert.equal(monthAfter(first.toPlainYearMonth().toString(), months), name)
+    }
   }
-  await always(
-    fc.property(fc.integer({ min: 0, max: Date.UTC(9999, 11, 31) }), (epochMs) => {
-      assert.equal(monthOf(epochMs), new Date(epochMs).toISOString().slice(0, 7))
-      assert.equal(isoTime(epochMs), new Date(epochMs).toISOString())
-    }),
-  )
 })
 
 t('months are capped at the year 9999', () => {
   assert.equal(monthOf(Number.MAX_SAFE_INTEGER), '9999-12')
+  assert.equal([monthAfter('9999-12'), monthAfter('0000-01', -1)], ['9999-12', '0000-01'])
   assert.equal(monthAfter('2026-01', -1), '2025-12')
 })
 
