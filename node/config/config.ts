@@ -27,7 +27,14 @@ import { buildBilling } from './billing.ts'
 import { buildConsole, consoleIssues, type ConsoleConfig } from './console.ts'
 import { buildData, dataIssues, type DataConfig } from './data.ts'
 import type { FailoverConfig } from './failover.ts'
-import { describe, isTable, type Issues, type ListenAddress, type Machine } from './fields.ts'
+import {
+  describe,
+  isTable,
+  quotingHint,
+  type Issues,
+  type ListenAddress,
+  type Machine,
+} from './fields.ts'
 import { mergeSources, treeText, type ConfigIssue } from './files/merge.ts'
 import { requireProtected } from './files/permissions.ts'
 import {
@@ -263,7 +270,9 @@ function messageFor(issue: v.BaseIssue<unknown>, path: readonly string[]): strin
   const missing = issue.type === 'object' && issue.received === 'undefined'
   if (missing) return `missing; expected ${required[path.join('.')] ?? 'a value'}`
   if (issue.type === 'object') return `expected a section, got ${describe(issue.input)}`
-  return issue.message
+  const last = issue.path?.at(-1)
+  const isNested = last?.type === 'map' && last.origin === 'value' && isTable(last.value)
+  return issue.message + (isNested ? quotingHint : '')
 }
 
 /** Yields every key that no schema defines, with a suggested correction. */

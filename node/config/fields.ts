@@ -77,7 +77,7 @@ function field<T>(
 ): Field<T> {
   return checked(takes, (input) => {
     const value = parse(input)
-    return value === undefined ? refuse(`expected ${expected}, got ${describe(input)}`) : ok(value)
+    return value === undefined ? refuse(expecting(expected)({ input })) : ok(value)
   })
 }
 
@@ -93,6 +93,11 @@ function checked<T>(takes: string, check: (input: unknown) => Outcome<T, string>
     }),
     v.metadata({ takes }),
   )
+}
+
+/** Returns the message for a schema or a check, which quotes the value. */
+function expecting(expected: string): (issue: { readonly input: unknown }) => string {
+  return ({ input }) => `expected ${expected}, got ${describe(input)}`
 }
 
 /** The machine resources from which the embedded executor's defaults are derived. */
@@ -163,8 +168,8 @@ export function textAs<T>(expected: string, parse: (text: string) => T | undefin
 }
 
 export function word<const Word extends string>(...words: readonly Word[]): Field<Word> {
-  const names = words.map((one) => JSON.stringify(one)).join(' or ')
-  return field(names, (input) => words.find((one) => one === input))
+  const takes = words.map((one) => JSON.stringify(one)).join(' or ')
+  return v.pipe(v.picklist(words, expecting(takes)), v.metadata({ takes }))
 }
 
 export function integer(range: { readonly min: number; readonly max: number }): Field<number> {
@@ -283,7 +288,8 @@ export function listenAddress(): Field<ListenAddress | 'off'> {
 }
 
 export function flag(): Field<boolean> {
-  return field('true or false', (input) => (typeof input === 'boolean' ? input : undefined))
+  const takes = 'true or false'
+  return v.pipe(v.boolean(expecting(takes)), v.metadata({ takes }))
 }
 
 /** Command options. Each is passed as one argument. */
@@ -297,12 +303,8 @@ export function words(
   pattern = /^[^\u0000\n]{1,1000}$/,
   countMax = 64,
 ): Field<readonly string[]> {
-  return field(`a list of ${what}`, (input) => {
-    if (!Array.isArray(input) || input.length > countMax) return undefined
-    const list: readonly unknown[] = input
-    const isValid = list.every((one) => typeof one === 'string' && pattern.test(one))
-    return isValid ? (list as readonly string[]) : undefined
-  })
+  const list = v.pipe(v.array(v.pipe(v.string(), v.regex(pattern))), v.maxLength(countMax))
+  return field(`a list of ${what}`, (input) => (v.is(list, input) ? input : undefined))
 }
 
 /** TCP multiaddrs. Listen addresses must be IP addresses; announced ones may also be DNS names. */
@@ -368,42 +370,23 @@ export function siteNames(): Field<readonly SiteName[]> {
 }
 
 /** TOML parses an unquoted `b.example` as the key `example` of the table `b`. */
-const quotingHint = '; a name that contains a dot must be quoted, as in "a.b"'
+export const quotingHint = '; a name that contains a dot must be quoted, as in "a.b"'
 
-function pathItem(input: Record<string, unknown>, key: string): v.IssuePathItem {
-  return { type: 'object', origin: 'value', input, key, value: input[key] }
-}
-
-/** A named section such as `[queue.NAME]`. Each error is attributed to the key that caused it. */
+/** A named section such as `[queue.NAME]`. */
 export function section<const Entries extends v.ObjectEntries>(
   title: string,
-  schema: v.StrictObjectSchema<Entries, undefined>,
-): Field<v.InferOutput<typeof schema>> {
-  return v.pipe(
-    v.unknown(),
-    v.rawTransform(({ dataset, addIssue, NEVER }) => {
-      const input = dataset.value
-      if (!isTable(input)) {
-        addIssue({ message: `expected a section [${title}], got ${describe(input)}` })
-        return NEVER
-      }
-      const read = v.safeParse(schema, input)
-      if (read.success) return read.output
-      const keys = Object.keys(schema.entries)
-      for (const { type, path, message } of read.issues) {
-        const name = String(path?.[0]?.key)
-        const hint = isTable(input[name]) ? quotingHint : ''
-        const what =
-          type === 'strict_object' && !keys.includes(name)
-            ? `unknown key; expected one of ${keys.join(', ')}${hint}`
-            : type === 'strict_object'
-              ? 'missing; this key is required'
-              : message
-        addIssue({ message: what, path: [pathItem(input, name)] })
-      }
-      return NEVER
-    }),
+  { entries }: v.StrictObjectSchema<Entries, undefined>,
+): Field<v.InferOutput<v.StrictObjectSchema<Entries, undefined>>> {
+  const unknownKey = `unknown key; expected one of ${Object.keys(entries).join(', ')}`
+  const schema = v.strictObject(entries, ({ expected, path }) =>
+    expected === 'never'
+      ? unknownKey + (isTable(path?.[0].value) ? quotingHint : '')
+      : 'missing; this key is required',
   )
+  return v.pipe(
+    v.custom<v.InferInput<typeof schema>>(isTable, expecting(`a section [${title}]`)),
+    schema,
+  ) as Field<v.InferOutput<typeof schema>>
 }
 
 /** A table with user-defined keys whose values all have the same type. */
@@ -418,41 +401,15 @@ export function tableOf<T>(
   },
   value: Field<T>,
 ): Field<readonly (readonly [string, T])[]> {
+  const limit = key.limit ?? key.max
+  const name = v.pipe(v.string(), v.check(key.ok, `expected ${key.expected} as the key`))
   return v.pipe(
-    v.unknown(),
-    v.rawTransform(({ dataset, addIssue, NEVER }) => {
-      const input = dataset.value
-      if (!isTable(input)) {
-        addIssue({ message: `expected a table of ${what}, got ${describe(input)}` })
-        return NEVER
-      }
-      const keys = Object.keys(input)
-      if (keys.length > key.max) {
-        const limit = key.limit ?? key.max
-        addIssue({ message: `expected at most ${limit} ${what}, got ${keys.length}` })
-        return NEVER
-      }
-      const entries: [string, T][] = []
-      let failed = false
-      const reportIssue = (
-        name: string,
-        message: string,
-        inner: readonly v.IssuePathItem[],
-      ): void => {
-        failed = true
-        addIssue({ message, path: [pathItem(input, name), ...inner] })
-      }
-      for (const name of keys) {
-        if (!key.ok(name)) reportIssue(name, `expected ${key.expected} as the key`, [])
-        const decoded = v.safeParse(value, input[name])
-        if (decoded.success) entries.push([name, decoded.output])
-        for (const { message, path } of decoded.issues ?? []) {
-          const hint = !path && isTable(input[name]) ? quotingHint : ''
-          reportIssue(name, message + hint, path ?? [])
-        }
-      }
-      return failed ? NEVER : entries
-    }),
+    v.custom<Record<string, unknown>>(isTable, expecting(`a table of ${what}`)),
+    v.maxEntries(key.max, ({ received }) => `expected at most ${limit} ${what}, got ${received}`),
+    // `v.record` would drop keys such as `constructor`.
+    v.transform((table): unknown => new Map(Object.entries(table))),
+    v.map(name, value),
+    v.transform((entries) => [...entries]),
     v.metadata({ takes: `a table of ${what}`, table: true }),
   )
 }
