@@ -12,7 +12,7 @@ import type { DaemonInfo } from '../../protocol/api/jobs.ts'
 import type { ReloadResponse } from '../../protocol/api/site.ts'
 import { assert, eventually, exitOf, type Context } from '../harness.ts'
 import { checkingResponses } from '../node/http/openapi/conformance.ts'
-import { openRawClient, type RawClient } from '../raw-client.ts'
+import { openRawClient, openRawClientOf, type RawClient } from '../raw-client.ts'
 
 export interface Site {
   readonly name: string
@@ -74,7 +74,7 @@ export function siteAt(
   const client =
     own === program
       ? checkingResponses(openRawClient(directory), (one) => violations.add(one))
-      : openRawClient(directory)
+      : openRawClientOf(own, directory)
   ctx.after(() => assert.equal([...violations], [], 'responses that do not match their schema'))
   let current: Launched | undefined
   let log = ''
