@@ -15,9 +15,13 @@ export const configSteps: readonly ConfigStep[] = [
   downgradedConfig,
   configKeyNames,
   uncheckedSystemLayer,
+]
+
+export const databaseSteps: readonly DatabaseStep[] = [
+  suspendedRecords,
+  jobDocuments,
+  spoolRecords,
   forwardedJobs,
   overlayTasks,
   retiredTables,
 ]
-
-export const databaseSteps: readonly DatabaseStep[] = [suspendedRecords, jobDocuments, spoolRecords]
