@@ -16,7 +16,8 @@ export const jobDocuments: DatabaseStep = {
     for (const table of ['jobNotes', 'hostJobs'] as const) {
       await database.rewrite<StoredJob>(table, (stored, key) => {
         const read = readJob(stored.note)
-        if (!read.ok) throw new Error(`cannot read the job in ${table}/${key}: ${read.refusal.detail}`)
+        if (!read.ok)
+          throw new Error(`cannot read the job in ${table}/${key}: ${read.refusal.detail}`)
         const { document } = read.value
         const redirections =
           document.redirections ?? stored.document.redirections ?? scannedRedirections(stored)
@@ -32,7 +33,7 @@ export const jobDocuments: DatabaseStep = {
  */
 function scannedRedirections({ document: { script, args, environment, seen_at } }: StoredJob) {
   const helpers = environment.find(({ name }) => name === 'GRIDNODE_REDIRECTIONS')?.value ?? ''
-  const text = `${script}\n${helpers}`
+  const text = `${script}\n${helpers.replaceAll('>> "', 'echo >> "')}`
   if (![text, ...args].some((one) => />>|\btee /.test(one))) return []
   const job = { script: text, args, options: { environment }, env: {}, seenAt: seen_at }
   return factsWithoutFiles(job).redirections

@@ -127,7 +127,7 @@ export interface Submission {
   /** Requires `seenAt`, and a sandbox or view. A sandbox mounts no originals. */
   readonly roots?: readonly TaskMount[]
   /** [STAGE-13] The tasks share the inputs in `files`, and copy them when they start (input-check.ts). */
-  readonly inputTree?: { readonly files: string; readonly work?: string | undefined }
+  readonly inputTree?: { readonly files: string }
   /** [FILE-3] The tasks may have to copy their linked inputs before they start. */
   readonly hasLargeInputs?: true
   /** The value of HOME, in a sandbox too. Set with `roots`. */

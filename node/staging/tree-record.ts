@@ -10,8 +10,6 @@ import { ignoreAbsent } from '../system/failure.ts'
 export interface SharedTree {
   /** A directory in the data cache, with `filesName`. */
   readonly path: string
-  /** COMPAT(0.6) Present if the tasks were staged for overlays, and so lack their inputs. */
-  readonly work?: string
 }
 
 export const filesName = 'files'

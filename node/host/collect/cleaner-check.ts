@@ -34,16 +34,14 @@ export async function lackedInputs(
 }
 
 /**
- * [STAGE-13] COMPAT(0.6) Returns whether the task has not finished copying its shared tree, and so never started.
- * @throws Failure `cleaned`, and `overlay` if the task was staged by version 0.6.0 for an overlay
+ * [STAGE-13] Returns whether the task has not finished copying its shared tree, and so never started.
+ * @throws Failure `cleaned`
  */
 export async function lackedSharedTree(parts: HostParts, work: Work, task: number) {
   const { workspace, data } = parts
   const tree = inputTreeOf(work) && (await readSharedTree(data.jobsDirectory, work.tranche.id))
   if (!tree) return false
   const directory = workspace.directory(work.tranche.id, task)
-  if (tree.work !== undefined)
-    throw new Failure('overlay', 'the host was upgraded, and no longer reads results from overlays')
   if (!(await isRequested(parts, directory, inputTreeName))) return false
   if (!(await isUnpackedIntact(tree.path))) throw cleaned('input files of the task')
   return true

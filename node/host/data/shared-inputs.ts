@@ -76,7 +76,7 @@ export function openInputSharing(parts: SharingParts): InputSharing {
       const tree = await readSharedTree(jobsDirectory, id)
       const large = await lstat(filesDirectory(jobsDirectory, id)).catch(ignoreAbsent)
       return {
-        ...(tree && { inputTree: { files: join(tree.path, filesName), work: tree.work } }),
+        ...(tree && { inputTree: { files: join(tree.path, filesName) } }),
         ...(large && { hasLargeInputs: true }),
       }
     },

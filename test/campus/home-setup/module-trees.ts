@@ -6,6 +6,9 @@ export const licensedText = 'only-for-the-licensee'
 /** Lists the accounts that have evaluated a modulefile of a user. */
 export const evaluationLog = '/var/log/who-evaluated'
 
+/** Modules of both sites that only set a variable. */
+export const manyModules = Array.from({ length: 200 }, (_, at) => `library-with-a-long-name${at}/1`)
+
 export async function installAtHome(site: CampusSite): Promise<void> {
   install(site, '/apps', 'nwchem/2021.1 nwchem/2022.5 nwchem/2024 lmp/1.0 siesta', '2022.5')
   await installExported(site)
@@ -26,6 +29,8 @@ function install(site: CampusSite, top: string, names: string, nwchemDefault: st
     root.write(`${top}/${name}/bin/${name.split('/')[0]}`, `#!/bin/sh\necho ${name}\n`)
     root.write(`${top}/modulefiles/${name}`, `#%Module\nprepend-path PATH ${top}/${name}/bin\n`)
   }
+  for (const [at, name] of manyModules.entries())
+    root.write(`${top}/modulefiles/${name}`, `#%Module\nappend-path LIBRARIES ${at}\n`)
   root.write(
     `${top}/modulefiles/nwchem/.version`,
     `#%Module\nset ModulesVersion ${nwchemDefault}\n`,

@@ -21,7 +21,7 @@ t('a waiting job keeps its umask, limits, signal and layout', async (ctx) => {
   const tables = ['native', 'forwarding'].map((name) =>
     openTable<NativeRecord>({ terminal, directory: terminal.env.HOME }, name),
   )
-  const plan = { batch: { options }, variables: { environment } }
+  const plan = { batch: { options }, variables: { environment }, env: {}, cwd: '/' }
   for (const table of tables) table.put('a', { plan } as unknown as NativeRecord)
   await migrateUserState(terminal)
   for (const table of tables) {

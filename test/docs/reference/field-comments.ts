@@ -22,7 +22,7 @@ export function fieldComments(path: string): ReadonlyMap<string, string> {
     if (name !== undefined) {
       above = [...above.filter((one) => one.indent < indent), { indent, name }]
       const place = above.map((one) => one.name).join('.')
-      if (comment.trim() !== '') comments.set(place, comment.replace(/COMPAT\S* /, '').trim())
+      if (comment.trim() !== '') comments.set(place, comment.trim())
     }
     comment = ''
   }

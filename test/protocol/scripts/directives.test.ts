@@ -2,6 +2,7 @@
 
 import { limits } from '../../../protocol/base/limits.ts'
 import { rangesSize } from '../../../protocol/base/ranges.ts'
+import { signalText } from '../../../protocol/rules/jobs/process-settings.ts'
 import {
   formatDirectiveError,
   readDirectives,
@@ -354,7 +355,10 @@ slurm(
       'memory is capped at that of the node',
     )
     assert.equal(whole('#SBATCH --mem=0 -c 4'), { cores: 4, memoryMib: 64_000 })
-    assert.equal(whole('#SBATCH --exclusive -N 2', '#SBATCH --mem=0'), { chunks: [two] })
+    assert.equal(whole('#SBATCH --exclusive -N 2', '#SBATCH --mem=0'), {
+      chunks: [two],
+      hasImpliedTasks: true,
+    })
     assert.equal(
       whole('#SBATCH -n 1 --mem=2G', '#SBATCH hetjob', '#SBATCH -N 2 --exclusive --mem=0'),
       { chunks: [{ nodes: 1, cores: 1, memoryMib: 2_048, gpus: 0 }, two] },
@@ -432,9 +436,9 @@ slurm('GPUs per job and GPUs per node determine the number of nodes', () => {
   assert.match(faults(script('#SBATCH --gpus=5 --gpus-per-node=2'))[0]!, 'expected a multiple')
 })
 
-slurm('--signal is passed to the task in an environment variable', () => {
+slurm('--signal requests a signal before the time limit', () => {
   const value = (text: string): unknown =>
-    options(`#SBATCH --signal=${text}`).environment?.[0]?.value
+    signalText(options(`#SBATCH --signal=${text}`).warningSignal!)
   assert.equal(
     [value('B:SIGUSR1@90'), value('usr2'), value('10@300')],
     ['B:USR1@90', 'USR2@60', '10@300'],

@@ -85,3 +85,9 @@ t('variables that hold secrets are distinguished from ordinary parameters', () =
   assert.ok(looksSecret('DATA_KEY', 'a1'.repeat(16)), 'a random value')
   assert.ok(!looksSecret('SERVER', 'https://db:80/x@y') && !looksSecret('PASS', '2'), 'settings')
 })
+
+t('[PLATFORM-1] a job states every module of its shell', () => {
+  const names = Array.from({ length: 200 }, (_, at) => `library-with-a-long-name${at}/1.0%gcc`)
+  const job = describe({ wholeEnvironment: true }, { LOADEDMODULES: names.join(':') })
+  assert.equal(assert.accepted(job).platform, { shell_modules: names })
+})

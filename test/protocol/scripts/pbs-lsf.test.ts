@@ -1,6 +1,7 @@
 // Tests scripts of PBS Pro, Torque, LSF and Grid Engine, including the quirks of their own parsers.
 
 import type { Dialect } from '../../../protocol/rules/jobs/job.ts'
+import { signalText } from '../../../protocol/rules/jobs/process-settings.ts'
 import {
   dialectOf,
   formatDirectiveError,
@@ -283,7 +284,7 @@ t(
       const { options } = assert.accepted(
         readDirectives(`#$ ${line}\n`, { dialect: 'grid_engine' }),
       )
-      return [options.walltimeSeconds, options.environment?.[0]?.value]
+      return [options.walltimeSeconds, options.warningSignal && signalText(options.warningSignal)]
     }
     assert.equal(signal('-l h_rt=1:0:0,s_rt=0:55:0'), [3_600, 'B:USR1@300'])
     assert.equal(signal('-l s_rt=0:55:0'), [3_300, undefined])

@@ -16,7 +16,7 @@ t('[PLATFORM-7] a job requires its repositories instead of their modules', async
   ] as const) {
     const { place, err } = await wrap(script)
     const needs = rig.job().body['platform'] as Platform | undefined
-    assert.equal([place, err, needs?.cvmfs, needs?.modules], ['anywhere', '', cvmfs, modules])
+    assert.equal([place, err, needs?.cvmfs, needs?.modules ?? []], ['anywhere', '', cvmfs, modules])
   }
 })
 

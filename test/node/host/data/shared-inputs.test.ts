@@ -126,16 +126,6 @@ t('[STAGE-13] tranches of one user share a tree, which other accounts cannot use
   assert.equal(globSync(join(spool, 'jobs/*.tree')), [])
 })
 
-t('[STAGE-13] a task that version 0.6.0 has staged for an overlay is placed again', async (ctx) => {
-  const { stage, trees, spool } = await open(ctx)
-  const task = await stage('copy', 'echo >started')
-  const [record] = globSync(join(spool, 'jobs/*.tree/record.json'))
-  writeFileSync(record!, JSON.stringify({ path: join(trees()[0]!, '..'), work: ctx.tmp() }))
-  await task.start()
-  assert.equal((await task.end()).kind, 'taskCollectFailed')
-  assert.ok(!existsSync(join(task.directory, 'started')))
-})
-
 t('[STAGE-13] a tree that a cleaner has damaged gives no results', async (ctx) => {
   const { stage, trees } = await open(ctx)
   const task = await stage('copy', 'echo new >many/new')

@@ -9,6 +9,7 @@ import { limits } from '../../../../protocol/base/limits.ts'
 import { signNote, type Signer } from '../../../../protocol/base/note.ts'
 import { shaped, unshape } from '../../../../protocol/base/shape.ts'
 import { microcredits, microcreditsMax } from '../../../../protocol/base/units.ts'
+import { jobFactFields } from '../../../../protocol/rules/jobs/job-facts.ts'
 import {
   jobDocumentShape,
   jobIdOf,
@@ -303,6 +304,47 @@ const bounds: {
     ['/', '/a b', `/${'x'.repeat(1_023)}`],
     ['', 'a', `/${'x'.repeat(1_024)}`, '/a\0'],
   ],
+  platform: [
+    [{ modules: many(1_000, (at) => `m/${at}`) }],
+    [
+      { modules: many(1_001, (at) => `m/${at}`) },
+      { node_selectors: [{ kind: 'qos', value: 'a' }] },
+    ],
+  ],
+  slots: [[[{ nodes: 2, processes: 4 }]], [[], [{ nodes: "1'", processes: 4 }]]],
+  implied_tasks: [[1], [0]],
+  signal: [
+    [{ name: 'USR1', seconds: 0, to_script: 1 }],
+    [{ name: '$(a)', seconds: 0, to_script: 1 }],
+  ],
+  process: [
+    [{}, { umask: '077', limits: [{ name: 'CORE', value: 'unlimited', quiet: 0 }] }],
+    [{ umask: '8' }, { limits: [{ name: 'CORE', value: '1;a', quiet: 0 }] }],
+  ],
+  gateway: [['gw.example'], ['a b']],
+  redirections: [
+    [[{ mode: 'append', pattern: 'a' }]],
+    [many(257, () => ({ mode: 'append', pattern: 'a' }))],
+  ],
+  check: [[[], ['home', 'stops']], [['other']]],
+  replaceable_inputs: [[['a\nb']], [['\0']]],
+  array_task: [['31_1'], ['31']],
+  pbs_job_id: [['7'], ['\0']],
+  pbs_server: [['head'], ['a\nb']],
+  slurm_paths: [[{ command: '(null)', directory: '/', out: '', error: '' }], [{ command: 'a' }]],
+  additions: [
+    [[{ name: 'A', kind: 'constant', value: '1.5' }]],
+    [[{ name: 'A', kind: 'constant', value: '$(a)' }]],
+  ],
+  site_layers: [[{ positions: [0], bytes: 0 }], [{ positions: [-1], bytes: 0 }]],
+  home_login: [[[{ name: 'A', value: '' }]], [[{ name: '-i', value: '' }]]],
+  module_steps: [
+    [[{ action: 'load', argument: 'a', loads: ['a/1'] }]],
+    [[{ action: 'a\nb', argument: '', loads: [] }]],
+  ],
+  groups: [[['a b']], [[], many(66, String)]],
+  owner_ids: [[{ uid: 0, gid: 2 ** 32 - 1 }], [{ uid: -1, gid: 0 }]],
+  logical_directory: [['/a'], ['/a\0']],
 }
 
 /** The optional fields. */
@@ -327,6 +369,8 @@ const free = new Set([
   'seen_at',
   'roots',
   'inherits',
+  'platform',
+  ...Object.keys(jobFactFields),
 ])
 
 t('[JOB-1] every field accepts values at its bounds and rejects values beyond them', () => {
@@ -342,6 +386,15 @@ t('[JOB-1] every field accepts values at its bounds and rejects values beyond th
       assert.ok(detail.startsWith(field), `${field} is named: ${detail}`)
     }
   }
+})
+
+t("[FACT-3] a job cannot place its scratch directory outside the task's", () => {
+  const additions = [{ name: 'A', kind: 'scratch', value: '..' }]
+  assert.match(refusedAs(noteWith({ additions }), 'malformed'), 'scratch directory')
+})
+
+t('[JOB-1] a job of a later format is rejected', () => {
+  assert.match(refusedAs(noteWith({ format: 3 }), 'malformed'), 'format')
 })
 
 t('[JOB-1] a job with a missing or unknown field is rejected', () => {
