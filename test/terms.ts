@@ -62,7 +62,7 @@ const rules = phrases.map(([pattern, standard]) => ({
 /** Files that quote released messages, are signed bytes or list the phrases. */
 const exempt = [
   'test/terms.ts',
-  'protocol/rules/jobs/legacy-reasons.ts',
+  'node/migrations/market-records.ts',
   'test/vectors/ledger/examples.md',
 ]
 

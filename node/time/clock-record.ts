@@ -15,7 +15,7 @@ import { openSiteClock, type ClockPorts, type ClockRecord } from './site-clock.t
 
 const fileName = 'clock'
 
-/** Returns when a daemon of any version last ran on this database, or when it was created. */
+/** Returns when a daemon last ran on this database, or when it was created. */
 export function recordOf(view: View<CoreTables>): ClockRecord | undefined {
   const site = view.get('ledgerHead', 'head')?.site
   const epochMs = view.get('timers', 'exchange/') ?? (site && directionOf(view, site, everybody).at)

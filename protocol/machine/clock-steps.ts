@@ -1,7 +1,7 @@
 // Adapts the stored records after the site's time was corrected [CLOCK-5] [CLOCK-6].
 
 import type { JobId } from '../base/ids.ts'
-import { dayMs, minuteMs } from '../base/units.ts'
+import { minuteMs } from '../base/units.ts'
 import { changeJob } from './home/records.ts'
 import { promisedUntil } from './home/stall-timeout.ts'
 import type { EventOf } from './model/events.ts'
@@ -32,9 +32,8 @@ const aheadMsMax = 10 * minuteMs
 export function resetFutureTimes(turn: Turn): void {
   const { view, now } = turn
   const isAhead = (epochMs: number): boolean => epochMs > now + aheadMsMax
-  // The first is renewed every few seconds. The second remains if an older version has started since.
-  const [last = 0, day = 0] = [view.get('timers', 'exchange/'), view.get('timers', 'day/own')]
-  if (!isAhead(last) && !isAhead(day - 2 * dayMs)) return
+  // This timer is renewed every few seconds.
+  if (!isAhead(view.get('timers', 'exchange/') ?? 0)) return
   for (const [name, dueMs] of Array.from(view.entries('timers'))) {
     const isDated = dated.has(name.slice(0, name.indexOf('/')))
     if (!isDated && isAhead(dueMs)) view.put('timers', name, now + minuteMs)

@@ -30,7 +30,6 @@ import { onClause } from './home/clause.ts'
 import { onEstimateRequested } from './home/estimate.ts'
 import { onCancelRequested, onJobSubmitted } from './home/jobs.ts'
 import { onHeartbeat } from './home/leases.ts'
-import { onInputsServed } from './home/locality/staging.ts'
 import { onNativeObserved } from './home/native/observation.ts'
 import { onNativeUpdated } from './home/native/updates.ts'
 import { onHeadShown, proveMarked } from './home/proofs.ts'
@@ -322,8 +321,6 @@ function route(turn: Turn, event: Event): void {
       return onInputsMerged(turn, event)
     case 'inputsMergeFailed':
       return onInputsMergeFailed(turn, event)
-    case 'inputsServed':
-      return onInputsServed(turn, event)
     case 'resultTaken':
       return onResultTaken(turn, event)
     case 'resultFailed':

@@ -16,7 +16,7 @@ t('guides and messages teach no alias', () => {
   const command = `(?:['"\`>(]|[ $:;|&] |\\b(?:with|run|use|see) )gridnode (?:help )?`
   const pattern = new RegExp(`${command}(?:${aliases.join('|')})(?![\\w-])|--may(?![\\w-])`, 'i')
   const sources = ['cli', 'node', 'protocol'].flatMap(sourcesBelow)
-  const exempt = /^docs\/(reference\/|CHANGELOG)|^cli\/commands\/explain\.ts$|legacy-reasons/
+  const exempt = /^docs\/(reference\/|CHANGELOG)|^cli\/commands\/explain\.ts$|market-records/
   const found = [...documents(), ...sources].filter((path) => !exempt.test(path)).flatMap((path) =>
     read(path).split('\n')
       .filter((line) => !/^\s*(\/\/|\/?\*+ )/.test(line) && pattern.test(line))

@@ -23,7 +23,7 @@ export const sampleFrames: readonly SessionFrame[] = [
   { kind: 'request', note: 'note\n' },
   { kind: 'start', note: 'note\n', tranche: 'a'.repeat(16) as TrancheId, task: 1, vouches: ['v'] },
   { kind: 'started' },
-  { kind: 'started', version: 1 },
+  { kind: 'started' },
   { kind: 'refused', code: 'busy', detail: 'too many sessions' },
   { kind: 'ack', bytes: 1 },
   { kind: 'ping' },

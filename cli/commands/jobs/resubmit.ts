@@ -8,7 +8,6 @@ import { formatRanges } from '../../../protocol/base/ranges.ts'
 import { plural } from '../../../protocol/base/units.ts'
 import { placeText } from '../../../protocol/rules/jobs/failures.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
-import { taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { underHeading, type Command, type Context } from '../../base/command.ts'
 import { failure, hasCode, usageFailure } from '../../base/failure.ts'
 import { userName } from '../../base/user-key.ts'
@@ -162,7 +161,7 @@ async function warnOfSameLimits(
     walltime: document.walltime_seconds > detail.walltimeSeconds,
   }
   for (const limit of ['memory', 'walltime'] as const) {
-    const count = selection.failed.filter((row) => taskReasonOf(row) === limit).length
+    const count = selection.failed.filter((row) => row.reason === limit).length
     if (count === 0 || isRaised[limit]) continue
     await printNote(
       terminal,

@@ -32,7 +32,6 @@ import { isScheduled, mayRunInPlace, type Handling } from '../../../protocol/han
 import { ceilingsText } from '../../../protocol/rules/jobs/constraints.ts'
 import { inputFacts } from '../../../protocol/rules/jobs/data/input-text.ts'
 import { uploadedText } from '../../../protocol/rules/jobs/data/upload-text.ts'
-import { isCountsNote } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import { outputsText } from '../../../protocol/rules/jobs/output-names.ts'
 import { preemptionText } from '../../../protocol/rules/jobs/preemption-text.ts'
 import { signalOf } from '../../../protocol/rules/jobs/task-reason.ts'
@@ -158,7 +157,7 @@ function detailText(
   // The note of a failed job repeats the counts and the first cause, and says why tasks were cancelled.
   const isRepeated = state === 'failed' && detail.failures?.length && detail.tasks.cancelled === 0
   const returned = returnText(detail)
-  if (returned || (!isCountsNote(detail) && !isRepeated)) {
+  if (returned || (!detail.noteRepeatsCounts && !isRepeated)) {
     const rental = detail.endedEpochMs === undefined ? detail.rental : undefined
     const note = withTimeLeft(printable(inLocalTime(returned ?? detail.note, now)), rental, now)
     lines.push(...wrap(note, width - 2).map((line) => `  ${line}`))

@@ -97,11 +97,9 @@ export async function submitTranche(
     if (submitted.ok) {
       parts.loop.push({ kind: 'trancheSubmitted', tranche: id, localId: submitted.value.localId })
     } else {
-      const { reason, words } = submitted.refusal
-      // COMPAT Released sites match this prefix: see `refusalMeaning`.
-      const detail = `${reason}: ${words}`
-      parts.logger.warn('the scheduler rejected a submission', { tranche: id, detail })
-      parts.loop.push({ kind: 'trancheSubmitRefused', tranche: id, detail })
+      const { reason: refusal, words: detail } = submitted.refusal
+      parts.logger.warn('the scheduler rejected a submission', { tranche: id, refusal, detail })
+      parts.loop.push({ kind: 'trancheSubmitRefused', tranche: id, refusal, detail })
     }
   } catch (error) {
     if (signal.aborted) return

@@ -10,7 +10,7 @@ const ownership = readProgram('./task-sockets.sh', import.meta.url)
 const prefixes = `gn_reply='${portReplyPrefix}' gn_end='${portEndPrefix}'`
 
 const program = `${prefixes}
-port=$1 isolation=$2 version=$3 PATH=/usr/bin:/bin:$PATH sockets=
+port=$1 isolation=$2 PATH=/usr/bin:/bin:$PATH sockets=
 ${ownership}
 ${readProgram('./port.sh', import.meta.url)}`
 
@@ -25,13 +25,8 @@ export function socketsCommand(isolation: 'sandbox' | undefined): readonly strin
   return [...bash, script, 'gridnode-port', isolation ?? 'none']
 }
 
-/** @param version the session version that the user supports [STREAM-3] */
-export function portCommand(
-  port: number,
-  isolation: TaskEntry['isolation'],
-  version: number,
-): readonly string[] {
-  const command = [...bash, program, 'gridnode-port', `${port}`, isolation ?? 'none', `${version}`]
+export function portCommand(port: number, isolation: TaskEntry['isolation']): readonly string[] {
+  const command = [...bash, program, 'gridnode-port', `${port}`, isolation ?? 'none']
   return isolation === 'pod'
     ? ['/bin/sh', '-c', podProgram, 'gridnode-port', `${port}`, ...command]
     : command

@@ -1,7 +1,7 @@
 # Connects the standard streams to a TCP port on which the task listens [PORT-1]. It follows
 # task-sockets.sh, and needs the option `extglob`.
 #
-# Parameters: `port`, `isolation`, `version`, and the line prefixes `gn_reply` and `gn_end`.
+# Parameters: `port`, `isolation`, and the line prefixes `gn_reply` and `gn_end`.
 # shellcheck shell=bash
 
 # `check` finds the addresses at which only the task listens, loopback first. It runs again after
@@ -94,6 +94,6 @@ writer=$!
 trap 'kill "$writer"' EXIT
 summary=$(cat <&7)
 [[ $summary = [0-9]* ]] || exit 1
-[[ $version != 0 && $summary =~ ([0-9]+)\ byte ]] || exit 0
+[[ $summary =~ ([0-9]+)\ byte ]] || exit 0
 printf '\n%s%s\n' "$gn_end" "${BASH_REMATCH[1]}" >&6
 wait "$writer"

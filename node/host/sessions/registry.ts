@@ -1,4 +1,4 @@
-// Starts and tracks the processes that users run in their tasks, for streamed and polled sessions.
+// Starts and tracks the processes that users run in their tasks.
 //
 // Invariants: a process is started only by a request that the job's owner or the task's assignee has
 // signed, and only once [ASK-4]. The number of sessions is bounded [STREAM-2]. No process outlives
@@ -13,11 +13,7 @@ import {
   requestAgeMsMax,
   type Exec,
 } from '../../../protocol/rules/jobs/request.ts'
-import {
-  isWithinShare,
-  requestedVersion,
-  sessionBounds,
-} from '../../../protocol/rules/jobs/session-frames.ts'
+import { isWithinShare, sessionBounds } from '../../../protocol/rules/jobs/session-frames.ts'
 import { readAssignment, unisolatedText } from '../../../protocol/rules/jobs/users/assignment.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
@@ -128,7 +124,7 @@ export function openSessions({
     if (closed.has(name)) return refused('conflict', 'the session has ended')
     if (sessions.has(name)) return refused('conflict', 'the session has already started')
     if (exec.command.length === 0 && exec.port === undefined) {
-      return refused('conflict', 'session not found; it may have timed out')
+      return refused('conflict', 'the request has no command')
     }
     if (request.signedEpochMs < openedMs) {
       return refused('busy', 'the host restarted after the request was sent; try again')
@@ -300,7 +296,7 @@ function spawnIn(
       ? (terminal?.wrap(inside) ?? withPipedOutput(inside, unbufferedVariable))
       : exec.command[0] === reverseWord
         ? reverseCommand(exec.port, entry.isolation)
-        : portCommand(exec.port, entry.isolation, requestedVersion(exec))
+        : portCommand(exec.port, entry.isolation)
   const env = {
     ...environment,
     ...(unbufferedVariable && { [unbufferedVariable]: '1' }),

@@ -10,9 +10,7 @@ import {
   encodeFrame,
   firstPosition,
   parseFrame,
-  requestedVersion,
   sessionBounds,
-  sessionVersion,
   type SessionFrame,
 } from '../../../protocol/rules/jobs/session-frames.ts'
 import { clock } from '../../system/clock.ts'
@@ -45,9 +43,7 @@ export function serveSession(sessions: Sessions, stream: Duplex, request: Sessio
     if (exec.port !== undefined) {
       errors = (errors + Buffer.from(bytes).toString()).slice(-detailCharactersMax)
     }
-    if (requestedVersion(exec) >= 1) output.write('stderr', bytes)
-    // Messages of the scheduler or the shell must not become part of a forwarded connection.
-    else if (exec.port === undefined) output.write('data', bytes)
+    output.write('stderr', bytes)
   }
   void sessions
     .start(verified.value, {
@@ -60,7 +56,7 @@ export function serveSession(sessions: Sessions, stream: Duplex, request: Sessio
       const process = started.value
       if (stream.destroyed) return process.close()
       output.attach(process)
-      send(stream, { kind: 'started', version: sessionVersion })
+      send(stream, { kind: 'started' })
       readInput(stream, { process, output, note: request.note, publicKey: fromHex(key)! })
     })
 }

@@ -18,7 +18,7 @@ import { councilOf, openHead, policyOf, publicKey } from '../../rules/ledger/tab
 import { isRetired } from '../ledger/credit-limits.ts'
 import { onStatementRefused } from '../ledger/evidence-search.ts'
 import { quarantine } from '../links/quarantine.ts'
-import { isWritingSnapshot, whyNoPublicStatements } from '../links/readiness.ts'
+import { whyNoPublicStatements } from '../links/readiness.ts'
 import type { EventOf } from '../model/events.ts'
 import type { MessageOf } from '../model/messages.ts'
 import type { CoreTables } from '../model/tables.ts'
@@ -140,35 +140,9 @@ export function onGrantRequested(turn: Turn, event: EventOf<'grantRequested'>): 
   issue(turn, event.request, { kind: 'grant', ...event.grant })
 }
 
-/**
- * Issues the statements that follow from the latest decision. [GOVERN-9] The founder repeats it as
- * a policy statement, which older versions follow.
- */
+/** Issues the statements that follow from the latest decision. */
 export function followDecisions(turn: Turn): void {
-  const { view, self } = turn
-  const decided = councilOf(view)?.motion
-  if (!decided) return
-  closeExpelled(turn)
-  if (openHead(view).founder !== self.site) return
-  if (whyNoPublicStatements(turn) || isWritingSnapshot(turn)) return
-  const stated = view.get('ledgerPolicy', 'federation')
-  const { witnesses, quorum, authorities } = decided
-  const isSame =
-    stated?.quorum === quorum &&
-    stated.witnesses.join() === witnesses.join() &&
-    stated.authorities.join() === authorities.join()
-  if (isSame) return
-  const issued = issueStatement(view, self.signer, {
-    kind: 'policy',
-    to: everybody,
-    at: signingTime(turn),
-    about: 'federation',
-    version: (stated?.version ?? 0) + 1,
-    witnesses,
-    quorum,
-    authorities,
-  })
-  if (issued.ok) publish(turn, issued.value)
+  if (councilOf(turn.view)) closeExpelled(turn)
 }
 
 function issue(
@@ -196,13 +170,10 @@ function issue(
 
 function publish(turn: Turn, { sid, note }: Pick<ParsedStatement, 'sid' | 'note'>): void {
   const { view } = turn
-  // [GOVERN-9] Older versions expect the founder's policy before the grant in every log.
-  const policy = view.get('charter', view.get('ledgerPolicy', 'federation')?.sid ?? '')
   storeNote(turn, sid, note)
   // Neighbors receive any other missing statements after the next summary [CHARTER-1].
-  const notes = policy && councilOf(view) ? [policy.note, note] : [note]
   for (const [peer] of view.entries('links')) {
-    send(turn, peer as SiteName, { kind: 'charter', notes })
+    send(turn, peer as SiteName, { kind: 'charter', notes: [note] })
   }
 }
 

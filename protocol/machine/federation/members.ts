@@ -310,7 +310,7 @@ export function onInviteRequested(turn: Turn, event: EventOf<'inviteRequested'>)
   answer(turn, request, { kind: 'done', detail: secretHash })
 }
 
-/** [PEER-2] Deleting the record also revokes the invitation for earlier versions of the daemon. */
+/** [PEER-2] */
 export function onInviteRevoked(turn: Turn, event: EventOf<'inviteRevoked'>): void {
   const { secretHash, request } = event
   const usedBy = turn.view.get('invites', secretHash)?.usedBy ?? ''

@@ -115,11 +115,10 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
   view.put('jobs', signed.id, {
     id: signed.id,
     sid: signed.sid,
-    ...((event.number !== undefined || !event.isUnnumbered) &&
-      assignNumbers(turn, {
-        arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
-        given: event,
-      })),
+    ...assignNumbers(turn, {
+      arrayTasks: document.array === 1 ? rangesSize(signed.tasks) : 0,
+      given: event,
+    }),
     ...(event.proxy && { proxy: event.proxy }),
     name: document.name,
     user: document.user,

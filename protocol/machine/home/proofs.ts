@@ -91,8 +91,8 @@ export function onHeadShown(turn: Turn, { size, note }: EventOf<'headShown'>): v
 const ownHeadsMax = 8
 
 /**
- * Returns true if the proof was sent. Uses the head with the most cosignatures, because hosts of
- * earlier versions require the full quorum even when the payer is a witness.
+ * Returns true if the proof was sent. Uses the head with the most cosignatures, because the host
+ * may already follow a policy with a larger quorum.
  */
 function prove(turn: Turn, hold: Sid): boolean {
   const { view, self } = turn

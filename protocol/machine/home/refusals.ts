@@ -4,7 +4,7 @@
 import type { SiteName } from '../../base/ids.ts'
 import { rangesOf, rangesValues, type Ranges } from '../../base/ranges.ts'
 import { minuteMs } from '../../base/units.ts'
-import { isRejection, refusalMeaning } from '../../rules/jobs/run.ts'
+import { refusalMeaning, type TaskRefusal } from '../../rules/market/task-refusal.ts'
 import type { Auction, HomeTranche } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
@@ -30,8 +30,8 @@ export interface Refusal {
 /** The bar after the third mishap. */
 const mishapMsMax = 4 * minuteMs
 
-function refusalOf(reason: string): Refusal {
-  return { reason, isTemporary: refusalMeaning(reason) === 'later' }
+function refusalOf(why: TaskRefusal): Refusal {
+  return { reason: why.detail, isTemporary: refusalMeaning(why) === 'later' }
 }
 
 /**
@@ -97,12 +97,12 @@ export function unstartedTasks(turn: Turn, tranche: HomeTranche, tasks: Ranges):
 }
 
 /** [TRANCHE-10] A host that refuses a copy would refuse the task itself. */
-export function noteRefusedCopy(turn: Turn, tranche: HomeTranche, reason: string): void {
+export function noteRefusedCopy(turn: Turn, tranche: HomeTranche, why: TaskRefusal): void {
   if (!tranche.copy || !hasFallback(turn, tranche)) return
-  barHost(turn, turn.view.get('jobs', tranche.job)!, tranche.host, refusalOf(reason))
+  barHost(turn, turn.view.get('jobs', tranche.job)!, tranche.host, refusalOf(why))
   const { native, races = [] } = turn.view.get('jobs', tranche.job)!
   const isLast = races.every(({ copies }) => copies.every((one) => one.tranche === tranche.id))
-  if (native?.here.length && isLast) returnIfStranded(turn, tranche, refusalOf(reason))
+  if (native?.here.length && isLast) returnIfStranded(turn, tranche, refusalOf(why))
 }
 
 /**
@@ -113,29 +113,29 @@ export function placeRefused(
   turn: Turn,
   tranche: HomeTranche,
   tasks: Ranges,
-  detail: string,
+  why: TaskRefusal,
 ): void {
   const { view } = turn
+  const { detail } = why
   const { host, job: id } = tranche
   const job = view.get('jobs', id)
   const first = tasks[0]?.[0]
   if (!job || first === undefined) return
-  if (fallBack(turn, tranche, tasks, refusalOf(detail))) return
+  if (fallBack(turn, tranche, tasks, refusalOf(why))) return
   // The host cannot currently run what it bid for.
   const contract = view.get('homeContracts', tranche.contract)
   if (contract) closeContract(turn, contract)
+  const isLater = refusalMeaning(why) === 'later'
   if (job.rental) {
-    const message = refusalMeaning(detail) ? detail.slice(detail.indexOf(':') + 1).trim() : detail
-    const failure = { reason: 'taken', detail: `${host} could not reserve: ${message}` } as const
+    const failure = { reason: 'taken', detail: `${host} could not reserve: ${detail}` } as const
     placeAgain(turn, id, tasks, failure.detail)
     // [RENT-16] Another start may be free. The rental falls through at the end of this step.
-    const isTaken = refusalMeaning(detail) === 'later' && !job.rental.confirmed
+    const isTaken = isLater && !job.rental.confirmed
     if (isTaken && view.get('homeTasks', taskKey(id, first))?.state === 'waiting') {
       changeJob(turn, id, { rental: { ...job.rental, failure } })
     }
     return
   }
-  const isLater = refusalMeaning(detail) === 'later'
   const isAttempt =
     !isLater && otherBidders(turn, tranche).every((site) => hasReturnedTasks(turn, job, site))
   if (!isLater) {
@@ -145,7 +145,7 @@ export function placeRefused(
     // A job with no alternative site retries with backoff.
     if (isAttempt) changeJob(turn, id, { idleRounds: attempts })
   }
-  const isFinal = isRejection(detail) && isOnlySite(turn, tranche)
+  const isFinal = why.refusal === 'rejected' && isOnlySite(turn, tranche)
   placeAgain(turn, id, tasks, `${host} did not start the task: ${detail}`, {
     isAttempt,
     ...(isFinal && { failure: 'attempts_exhausted' }),

@@ -5,7 +5,8 @@ import { trancheIdOf, type JobId, type Sid, type SiteName, type TrancheId } from
 import { rangesHave, rangesValues, type Ranges, subtractRanges } from '../../base/ranges.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import { asMultiNode, spansNodes } from '../../rules/jobs/metrics/task-metrics.ts'
-import { nothingRan, verdictOf, type TaskReport, unstartedTask } from '../../rules/jobs/run.ts'
+import { verdictOf, type TaskReport, unstartedTask } from '../../rules/jobs/run.ts'
+import { nothingRan, readVoidReason } from '../../rules/market/task-refusal.ts'
 import type { HomeTask, HomeTranche } from '../model/home-records.ts'
 import type { Ack, MessageOf, Report } from '../model/messages.ts'
 import { taskKey } from '../model/tables.ts'
@@ -248,8 +249,9 @@ export function onVoid(turn: Turn, from: SiteName, hold: Sid, reason: string): v
     recallTasks(turn, tranche, left, `${from} returned the task: ${reason}`)
   else {
     removeOpenTasks(turn, tranche.id, left)
-    noteRefusedCopy(turn, tranche, reason)
-    placeRefused(turn, tranche, subtractRanges(left, tranche.ceded ?? []), reason)
+    const why = readVoidReason(reason)
+    noteRefusedCopy(turn, tranche, why)
+    placeRefused(turn, tranche, subtractRanges(left, tranche.ceded ?? []), why)
   }
   requeueUnfetched(turn, tranche)
   turn.toPlace.add(tranche.job)
@@ -320,7 +322,7 @@ function onReport(turn: Turn, from: SiteName, report: Report): void {
     if (!rangesHave(tranche.ceded ?? [], task.task)) {
       onTaskReport(turn, tranche, task, { isNewest, hasSourceFailure })
     } else if (task.state === 'ended') {
-      if (task.how === 'refused') noteRefusedCopy(turn, tranche, task.detail)
+      if (task.how === 'refused') noteRefusedCopy(turn, tranche, task)
       removeOpenTasks(turn, tranche.id, [[task.task, task.task]])
     } else if (isNewest) noteCededReport(turn, tranche, task)
   }
@@ -383,7 +385,7 @@ function onTaskReport(
     if (isTheirs && contract) closeContract(turn, contract)
     if (report.how === 'refused') {
       if (hasSourceFailure && placeAfterSourceFailure(turn, tranche, report)) return
-      return placeRefused(turn, tranche, one, verdict.detail)
+      return placeRefused(turn, tranche, one, { ...report, detail: verdict.detail })
     }
     const refusal = isSaved ? undefined : failedLaunch(turn, tranche, report, verdict.detail)
     if (refusal && fallBack(turn, tranche, one, refusal)) return

@@ -4,18 +4,20 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import { emptyRanges, rangesHave, rangesSize, rangesValues } from '../../base/ranges.ts'
-import {
-  isOtherSourceFailure,
-  sourceFailureOf,
-  type SourceFailure,
-} from '../../rules/jobs/data/source-failure.ts'
 import type { TaskReport } from '../../rules/jobs/run.ts'
+import { isSourceFailure } from '../../rules/market/task-refusal.ts'
 import type { HomeTask, HomeTranche, Job } from '../model/home-records.ts'
 import { taskKey } from '../model/tables.ts'
 import { change, type Turn } from '../model/turn.ts'
 import { noteReturnedTasks } from './failures/refusers.ts'
 import { changeJob, closeContract, documentOf, openContracts, placeAgain } from './records.ts'
 import { fallBack, otherBidders } from './refusals.ts'
+
+interface SourceFailure {
+  readonly message: string
+  /** Whether every task of the job needs the source. */
+  readonly isCommon: boolean
+}
 
 /** A task may return to the host that failed, if that is the only one with free slots. */
 const failuresMax = 3
@@ -29,11 +31,11 @@ export function reportsSourceFailure(
   { job, open }: HomeTranche,
   reports: readonly TaskReport[],
 ): boolean {
-  const isBlamed = ({ task, state, how, detail }: TaskReport): boolean =>
-    state === 'ended' &&
-    how === 'refused' &&
-    sourceFailureOf(detail) !== undefined &&
-    rangesHave(open, task)
+  const isBlamed = (one: TaskReport): boolean =>
+    one.state === 'ended' &&
+    one.how === 'refused' &&
+    isSourceFailure(one) &&
+    rangesHave(open, one.task)
   return reports.some(isBlamed) && documentOf(turn, job).data !== undefined
 }
 
@@ -41,20 +43,21 @@ export function reportsSourceFailure(
 export function placeAfterSourceFailure(
   turn: Turn,
   tranche: HomeTranche,
-  { task, detail }: TaskReport,
+  report: TaskReport,
 ): boolean {
+  const { task } = report
   const { view } = turn
   const { host, job: id } = tranche
   const job = view.get('jobs', id)
   const known = view.get('homeTasks', taskKey(id, task))
-  const failure = sourceFailureOf(detail)
   if (!job || !known) return false
-  if (!failure) {
-    if (!isOtherSourceFailure(detail)) return false
+  if (!isSourceFailure(report)) {
+    if (report.refusal !== 'source_other') return false
     const why = `${host} could not fetch an input of another task`
     placeAgain(turn, id, [[task, task]], why, { isAttempt: false })
     return true
   }
+  const failure = { message: report.detail, isCommon: report.refusal === 'source' }
   const hosts = [...(known.sourceFailedAt ?? []), host].slice(-failuresMax)
   change(turn, 'homeTasks', taskKey(id, task), { sourceFailedAt: hosts })
   // The source of a single task says nothing about the job's other tasks.

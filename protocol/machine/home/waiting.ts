@@ -344,18 +344,12 @@ function singletonName({ singleton }: Children): string | undefined {
   return singleton
 }
 
-/** Runs at startup. The clock may have been set back, and old records do not name their singletons. */
+/** Runs at startup. The clock may have been set back. */
 export function resumeSingletons(turn: Turn): void {
   for (const [, job] of turn.view.entries('jobs')) {
     const latest = turn.view.get('submissionTimes', nameOf(job)) ?? turn.now
     if (job.submittedEpochMs >= latest)
       turn.view.put('submissionTimes', nameOf(job), job.submittedEpochMs)
-  }
-  for (const [key, { jobs, singleton }] of Array.from(turn.view.entries('children'))) {
-    const slash = key.indexOf('/')
-    const job = slash < 0 || singleton ? undefined : turn.view.get('jobs', jobs.at(-1) ?? '')
-    if (job)
-      change(turn, 'children', key, { singleton: nameOf({ ...job, name: key.slice(slash + 1) }) })
   }
 }
 

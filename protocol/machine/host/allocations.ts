@@ -103,7 +103,7 @@ export function onHoldProof(turn: Turn, from: SiteName, message: MessageOf<'hold
       sid: grant.sid,
       name: grant.name,
       amount: grant.amount,
-      usedMin: check.usedMin ?? 0n,
+      usedMin: check.usedMin,
     },
   })
 }

@@ -28,7 +28,6 @@ import {
 import type { ChosenAccount } from '../../rules/market/contract.ts'
 import { isBuyerOnly } from '../../rules/market/offer.ts'
 import { ownProtocol, statedProtocol, upgradeText } from '../../rules/market/protocol-number.ts'
-import { unknownWaitSeconds } from '../../rules/market/queue-wait.ts'
 import { spaceFor } from '../../rules/market/site-data.ts'
 import { isFrozen } from '../ledger/evidence.ts'
 import { verifierOf } from '../links/directory.ts'
@@ -283,9 +282,7 @@ function bid(
     tariff: tariff.value,
     factor_permille: factorPermille,
     speed_permille: rates.speed_permille,
-    // [BID-16] COMPAT Released homes require a number, and 0.4.0 shows this one as an unknown start.
-    queue_seconds:
-      room.queueSeconds < unknownWaitSeconds ? room.queueSeconds : call.walltime_seconds,
+    queue_seconds: room.queueSeconds,
     valid_seconds: self.market.bidValidSeconds,
     ...(room.nextMs !== undefined && { next_ms: room.nextMs }),
     ...(room.limit !== undefined && { limit: clip(room.limit, 500) }),
@@ -301,7 +298,7 @@ function bid(
     auction: call.auction,
     home: call.home,
     noteHash: sha256Hex(note),
-    bid: { ...response, queue_seconds: room.queueSeconds },
+    bid: response,
     slots: room.slots,
     note,
     cores,
@@ -339,8 +336,7 @@ function bid(
 
 function sendBid(turn: Turn, { home, note, bid }: CoreTables['openBids']): void {
   const tariff = turn.view.get('tariffNotes', bid.tariff) ?? ''
-  const isKnown = bid.queue_seconds < unknownWaitSeconds
-  send(turn, home, { kind: 'answer', note, tariff, wait_known: Number(isKnown) })
+  send(turn, home, { kind: 'answer', note, tariff })
 }
 
 const noScheduler = {

@@ -5,17 +5,16 @@ import { clip } from '../../base/clip.ts'
 import { sha256Hex } from '../../base/crypto.ts'
 import { trancheIdOf, type Hash, type Sid, type SiteName, type TrancheId } from '../../base/ids.ts'
 import { addRanges, rangesHave, rangesValues, subtractRanges } from '../../base/ranges.ts'
-import { sourceFailureOf } from '../../rules/jobs/data/source-failure.ts'
 import {
   chargeable,
   maxUsage,
   meterCommitment,
-  nothingRan,
   type TaskReport,
   type UsageTotal,
 } from '../../rules/jobs/run.ts'
 import { chargeFor } from '../../rules/ledger/holds.ts'
 import type { HoldRecord } from '../../rules/ledger/tables.ts'
+import { isSourceFailure, nothingRan, voidReasonOf } from '../../rules/market/task-refusal.ts'
 import { issue } from '../ledger/delivery.ts'
 import { noteFinalUsage } from '../ledger/notices.ts'
 import { retainDocuments } from '../ledger/retained-documents.ts'
@@ -78,7 +77,7 @@ function claim(turn: Turn, tranche: HostTranche, hold: Sid): void {
     const done = addRanges(tranche.taken, tranche.dropped ?? [])
     const isUnfetched = tasks.some(({ task, tree }) => tree !== '' && !rangesHave(done, task))
     if (tranche.directive === 'go' && isUnfetched) return reportAgainLater(turn, tranche)
-    const why = tasks.some(({ how }) => how === 'refused') ? tranche.detail : ''
+    const why = tasks.some(({ how }) => how === 'refused') ? voidReasonOf(tranche) : ''
     const issued = voidHold(turn, tranche, hold, why || nothingRan)
     return issued ? finishTranche(turn, tranche) : claimLater(turn, tranche)
   }
@@ -101,7 +100,7 @@ function hasUnreportedLoss(turn: Turn, tranche: HostTranche): boolean {
     if (!known || known.revision <= ackedRevision) return false
     if (isRental && known.how === 'stopped') return true
     if (known.setup_failed) return true
-    return known.how === 'lost' || sourceFailureOf(known.detail) !== undefined
+    return known.how === 'lost' || isSourceFailure(known)
   })
 }
 

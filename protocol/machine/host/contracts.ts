@@ -236,6 +236,7 @@ export function acceptTranche(
     takenEpochMs: now,
     tasks: emptyRanges,
     salt: '',
+    restarts: 0,
     phase: 'waiting',
     directive: 'none',
     leaseUntilEpochMs: 0,

@@ -60,7 +60,7 @@ export function whyDataDeclined(
 function whyLargerThanCalled(
   called: CalledSize | undefined,
   { document, tasks }: SignedJob,
-  { inputs, restarts = 0 }: HostTranche,
+  { inputs, restarts }: HostTranche,
 ): string | undefined {
   if (!called) return document.data && 'the call for bids did not announce the data of the job'
   if (called.tasks > rangesSize(tasks)) return 'the job has fewer tasks than its call for bids'

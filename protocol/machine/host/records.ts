@@ -25,7 +25,13 @@ export function heartbeatMs(turn: Turn, contract: ContractId): number {
 /** Returns the part of a task's record that goes into the meter of a claim. */
 export function reportOfTask(task: HostTask): TaskReport {
   const { tranche: _, revision: __, seenEpochMs: ___, expected_ms: _expected, ...sent } = task
-  const { unreturned: _unreturned, upload: _upload, metrics: _metrics, ...known } = sent
+  const {
+    refusal: _refusal,
+    unreturned: _unreturned,
+    upload: _upload,
+    metrics: _metrics,
+    ...known
+  } = sent
   const { node: _node, setup_failed: _setup, at_gate: _gate, spoiled: _spoiled, ...report } = known
   return report
 }

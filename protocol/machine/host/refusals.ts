@@ -9,7 +9,7 @@ import { clip } from '../../base/clip.ts'
 import { limits } from '../../base/limits.ts'
 import { rangesSize } from '../../base/ranges.ts'
 import type { View } from '../../base/tables.ts'
-import { refusalMeaning } from '../../rules/jobs/run.ts'
+import { refusalMeaning, type TaskRefusal } from '../../rules/market/task-refusal.ts'
 import type { HostTranche, SubmitRefusals } from '../model/host-records.ts'
 import type { CoreTables } from '../model/tables.ts'
 import { count, type Turn } from '../model/turn.ts'
@@ -45,10 +45,11 @@ const none: SubmitRefusals = {
 }
 
 /** @param tranche its tasks no longer count as submitted */
-export function noteRefused(turn: Turn, message: string, tranche: HostTranche): void {
+export function noteRefused(turn: Turn, why: TaskRefusal, tranche: HostTranche): void {
+  const message = why.detail
   const { view, now } = turn
   const known = view.get('submitRefusals', 'own') ?? none
-  const meaning = refusalMeaning(message) ?? 'site'
+  const meaning = refusalMeaning(why)
   count(turn, `submissions_refused_${meaning}`)
   const request = requestOf(turn, tranche)
   if (request && meaning !== 'later') testAgain(turn, tranche.home, request.shape)

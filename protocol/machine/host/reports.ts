@@ -27,6 +27,7 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
     const { unreturned, upload, metrics, expected_ms, node, setup_failed, at_gate, spoiled } = known
     tasks.push({
       ...reportOfTask(known),
+      ...(known.refusal && { refusal: known.refusal }),
       ...(unreturned && { unreturned }),
       ...(upload && { upload }),
       ...(metrics && { metrics }),

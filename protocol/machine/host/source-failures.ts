@@ -1,11 +1,11 @@
 // Ends a tranche whose sources cannot be fetched.
 
+import { clip } from '../../base/clip.ts'
 import { rangesHave, rangesValues } from '../../base/ranges.ts'
-import { otherSourceFailed, sourceRefusal } from '../../rules/jobs/data/source-failure.ts'
 import type { EventOf } from '../model/events.ts'
 import { count, type Turn } from '../model/turn.ts'
 import { endTask } from './records.ts'
-import { finishUnstarted } from './tranches.ts'
+import { finishUnstarted, refuseTranche } from './tranches.ts'
 
 /**
  * [DATA-6] Returns the entire tranche to the home. Only the tasks that need a failed source report
@@ -27,9 +27,11 @@ export function onSourcesFailed(turn: Turn, event: EventOf<'trancheSourcesFailed
     if (message === undefined) continue
     endTask(turn, tranche.id, task, {
       how: 'refused',
-      detail: sourceRefusal(message, owner),
+      refusal: owner === undefined ? 'source' : 'source_task',
+      detail: clip(message, 500),
       state: 'ended',
     })
   }
-  finishUnstarted(turn, tranche, otherSourceFailed)
+  const detail = 'a source of the tranche could not be fetched'
+  refuseTranche(turn, tranche, { refusal: 'source_other', detail })
 }

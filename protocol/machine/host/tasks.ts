@@ -6,7 +6,6 @@ import type { TrancheId } from '../../base/ids.ts'
 import { rangesHave, rangesValues, subtractRanges, type Ranges } from '../../base/ranges.ts'
 import { reportedMetrics } from '../../rules/jobs/metrics/task-metrics.ts'
 import { isInterrupted, type TaskReport } from '../../rules/jobs/run.ts'
-import { overflowText } from '../../rules/jobs/unreturned-text.ts'
 import { gatherLocal } from '../ledger/daily.ts'
 import { countGuestTask } from '../ledger/usage-months.ts'
 import type { EventOf, ObservedTask } from '../model/events.ts'
@@ -153,9 +152,7 @@ function cancelLost(turn: Turn, { tranche, status, isRental }: ObservedTask): vo
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
   const { tree, treeBytes: tree_bytes, unreturned, upload, how, spoiled } = event
-  // COMPAT Homes of released versions ignore `unreturned`, and fail the task for a missing output instead.
-  const names = unreturned?.overflow ? [overflowText(unreturned.overflow)] : event.missing
-  const missing = names.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
+  const missing = event.missing.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
   collected(turn, event, {
     tree,
     tree_bytes,

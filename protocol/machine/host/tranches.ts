@@ -20,6 +20,7 @@ import { readJob, type JobDocument } from '../../rules/jobs/job.ts'
 import { unstartedTask, type TaskReport } from '../../rules/jobs/run.ts'
 import { trancheTasks } from '../../rules/market/contract.ts'
 import { parseLossReason } from '../../rules/market/lost-work.ts'
+import type { TaskRefusal } from '../../rules/market/task-refusal.ts'
 import { documentNow } from '../model/current-job.ts'
 import type { EventOf } from '../model/events.ts'
 import type { HostContract, HostTask, HostTranche } from '../model/host-records.ts'
@@ -95,7 +96,6 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     }
     view.put('hostTasks', taskKey(tranche.id, task), fresh)
   }
-  const { restarts } = message
   const asOwner = from === turn.self.site && view.get('homeTranches', tranche.id)?.asOwner
   // [INHERIT-5] Inputs may be added only if the owner's signed job permits it.
   const isUnauthorized = inputs !== undefined && job.value.document.inherits !== 1
@@ -103,7 +103,7 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
     tasks,
     salt,
     ...(inputs && !isUnauthorized && { inputs }),
-    ...(restarts !== undefined && { restarts }),
+    restarts: message.restarts,
     ...(message.checkpoint && { checkpoint: message.checkpoint }),
     ...(message.avoid_nodes && { avoidedNodes: message.avoid_nodes }),
     ...(message.unrecorded === 1 && { isUnrecorded: true }),
@@ -116,21 +116,23 @@ export function onDocuments(turn: Turn, from: SiteName, message: MessageOf<'docu
   const received = view.get('hostTranches', tranche.id)!
   if (!isStored) {
     count(turn, 'documents_too_many')
-    // [RUN-9] With this prefix the tasks keep their attempts.
-    const detail = `full: ${turn.self.site} stores too many scripts and variables for ${from}`
-    return finishUnstarted(turn, received, detail)
+    const detail = `${turn.self.site} stores too many scripts and variables for ${from}`
+    return refuseTranche(turn, received, { refusal: 'full', detail })
   }
   if (isUnauthorized) {
     count(turn, 'documents_wrong_inputs')
     const detail = 'cannot stage inputs other than the signed ones: the job does not set inherits'
     return finishUnstarted(turn, received, detail)
   }
-  const ended =
-    whyExcluded(turn, tranche) ??
-    whyNoGate(turn, received) ??
-    whyDataDeclined(turn, contract, job.value, received)
-  if (ended === undefined) return proceed(turn, tranche.id)
-  finishUnstarted(turn, received, ended)
+  const excluded = whyExcluded(turn, tranche)
+  if (excluded !== undefined) return finishUnstarted(turn, received, excluded)
+  const gateless = whyNoGate(turn, received)
+  if (gateless !== undefined) {
+    return refuseTranche(turn, received, { refusal: 'full', detail: gateless })
+  }
+  const declined = whyDataDeclined(turn, contract, job.value, received)
+  if (declined === undefined) return proceed(turn, tranche.id)
+  finishUnstarted(turn, received, declined)
 }
 
 /**
@@ -323,15 +325,27 @@ export function finishUnstarted(
   tranche: HostTranche,
   detail = '',
   how: TaskReport['how'] = detail === '' ? 'cancelled' : 'refused',
+  code: Pick<TaskReport, 'refusal'> = {},
 ): void {
   for (const task of rangesValues(tranche.tasks)) {
-    endTask(turn, tranche.id, task, { how, detail, state: 'ended' })
+    endTask(turn, tranche.id, task, { how, detail, state: 'ended', ...code })
   }
   const now = turn.view.get('hostTranches', tranche.id) ?? tranche
   releaseSlots(turn, now.contract, now.open, 0)
-  changeTranche(turn, now.id, { open: 0, phase: 'settling', detail, endedEpochMs: turn.now })
+  changeTranche(turn, now.id, {
+    open: 0,
+    phase: 'settling',
+    detail,
+    endedEpochMs: turn.now,
+    ...code,
+  })
   setTimer(turn, `retry/${tranche.id}`, undefined)
   claimIfDue(turn, tranche.id)
+}
+
+export function refuseTranche(turn: Turn, tranche: HostTranche, why: TaskRefusal): void {
+  const { refusal, detail } = why
+  finishUnstarted(turn, tranche, clip(detail, 500), 'refused', refusal && { refusal })
 }
 
 /**
@@ -369,7 +383,7 @@ export function onStagingFailed(turn: Turn, event: EventOf<'trancheStagingFailed
   const { detail } = event
   count(turn, 'staging_failed')
   if (event.permanent || tranche.tries >= stagingTriesMax) {
-    return finishUnstarted(turn, tranche, clip(detail, 500))
+    return refuseTranche(turn, tranche, event)
   }
   retryLater(turn, tranche, detail)
   showStagingFault(turn, tranche, `staging failed and will be retried: ${detail}`)
@@ -405,11 +419,11 @@ export function onSubmitted(turn: Turn, event: EventOf<'trancheSubmitted'>): voi
 export function onSubmitRefused(turn: Turn, event: EventOf<'trancheSubmitRefused'>): void {
   const tranche = turn.view.get('hostTranches', event.tranche)
   if (tranche?.phase !== 'submitting') return
-  const message = clip(event.detail, 500) || 'the scheduler rejected the submission'
-  noteRefusedBooking(turn, tranche, message)
-  finishUnstarted(turn, tranche, message)
+  const why = { ...event, detail: event.detail || 'the scheduler rejected the submission' }
+  noteRefusedBooking(turn, tranche, why)
+  refuseTranche(turn, tranche, why)
   // [RENT-7] A refused reservation does not indicate a misconfigured site.
-  if (!rentedTime(turn, tranche)) noteRefused(turn, message, tranche)
+  if (!rentedTime(turn, tranche)) noteRefused(turn, why, tranche)
 }
 
 /**
@@ -454,7 +468,8 @@ export function resumeTranche(turn: Turn, tranche: HostTranche): void {
  */
 export function returnAfterTakeover(turn: Turn, tranche: HostTranche): void {
   count(turn, 'staging_taken_over')
-  finishUnstarted(turn, tranche, `full: a standby took over ${turn.self.site} during staging`)
+  const detail = `a standby took over ${turn.self.site} during staging`
+  refuseTranche(turn, tranche, { refusal: 'full', detail })
 }
 
 function resumeTasks(turn: Turn, tranche: HostTranche): void {

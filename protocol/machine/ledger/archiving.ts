@@ -1,6 +1,5 @@
 // Moves the finished records of the ledger and of usage accounting to the archive, and deletes them
-// when they expire. Each step handles one batch, and a timer continues until nothing is left. The
-// same steps migrate the database of an earlier version, which has all of them in memory.
+// when they expire. Each step handles one batch, and a timer continues until nothing is left.
 
 import { dayOf } from '../../rules/ledger/digest.ts'
 import { isWritingSnapshot } from '../links/readiness.ts'

@@ -101,7 +101,3 @@ function sourceOf(turn: Turn, site: SiteName): Source {
 function grantedTo({ view, self }: Turn, site: SiteName): Microcredits | undefined {
   return view.get('ledgerCredits', `${self.site}>${site}`)?.limit
 }
-
-export function outdatedMembers(view: Pick<Turn['view'], 'entries'>): SiteName[] {
-  return Array.from(view.entries('otherProtocols'), ([site]) => site as SiteName)
-}

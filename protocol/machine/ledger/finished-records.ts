@@ -93,7 +93,7 @@ function archiveContracts(turn: Turn): boolean {
   const idle: ContractRecord[] = []
   for (const [sid, contract] of view.entries('ledgerContracts')) {
     if (view.countHaving('ledgerHolds', openContractOf, sid) === 0) idle.push(contract)
-    // The database of an earlier version has a month of contracts in memory.
+    // Bounds the step, however many contracts are in memory.
     if (idle.length === 4 * residentMin(turn)) break
   }
   const oldest = idle.sort((a, b) => a.index - b.index).slice(0, residentMin(turn))

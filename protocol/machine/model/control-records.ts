@@ -30,7 +30,7 @@ export interface JobControl {
   readonly sinceEpochMs: number
   /** Message describing what the parked tasks wait for, or why some were cancelled; '' if none. */
   readonly words: string
-  /** Reason code for the parked tasks. Old records have only `words`. */
+  /** Reason code for the parked tasks. */
   readonly wait?: Wait
   /** [RECALL-4] Tasks that are being held at a host in order to be recalled. */
   readonly recalled?: { readonly tasks: Ranges; readonly sinceEpochMs: number }

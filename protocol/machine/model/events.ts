@@ -18,6 +18,7 @@ import type { QueueCalendar } from '../../rules/market/calendar.ts'
 import type { JobPieces } from '../../rules/market/locality/pieces.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
 import type { ForeignOffer, StoredOffer } from '../../rules/market/offer.ts'
+import type { TaskRefusal } from '../../rules/market/task-refusal.ts'
 import type { ConstrainedJob } from './current-job.ts'
 import type { EvidenceSearch, Included } from './effects.ts'
 import type { HomeFileEvent } from './home-file-events.ts'
@@ -173,8 +174,6 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
         'id' | 'scheduler' | 'isTranslated' | 'taskIndices' | 'staysBecause'
       >
       readonly proxy?: ProxyJob
-      /** The tasks must see the long decimal id, because the submitter has printed it. */
-      readonly isUnnumbered?: true
       readonly pieces?: JobPieces
     }
   /** [NATIVE-11] Reserves numbers for the tasks of an array, whose script must contain them. */
@@ -401,6 +400,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly tranche: TrancheId
       /** Set if staging can never succeed: the spool is full, or the manifest is invalid. */
       readonly permanent: boolean
+      /** [RUN-9] The tasks keep their attempts, because the site lacks space for now. */
+      readonly refusal?: 'full'
       readonly detail: string
     }
   /** [DATA-6] Sources cannot be fetched. A failure without `task` affects every task. */
@@ -410,7 +411,7 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly failures: readonly { readonly task?: number; readonly detail: string }[]
     }
   | { readonly kind: 'trancheSubmitted'; readonly tranche: TrancheId; readonly localId: string }
-  | { readonly kind: 'trancheSubmitRefused'; readonly tranche: TrancheId; readonly detail: string }
+  | ({ readonly kind: 'trancheSubmitRefused'; readonly tranche: TrancheId } & TaskRefusal)
   | { readonly kind: 'trancheSubmitFailed'; readonly tranche: TrancheId; readonly detail: string }
   /** [PEERS-1] The address of a rented machine at this host is known, or has changed. */
   | {

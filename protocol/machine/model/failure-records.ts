@@ -1,5 +1,5 @@
 // Defines the records by which a home and a host attribute failed tasks to the job, a node or a
-// site. The tables are volatile, because released versions reject a database with an unknown table.
+// site. The tables are volatile: after a restart, new failures are attributed from the beginning.
 
 import type { ContractId, JobId, SiteName } from '../../base/ids.ts'
 

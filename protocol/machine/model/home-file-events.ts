@@ -29,13 +29,6 @@ export type HomeFileEvent =
       readonly permanent: boolean
       readonly detail: string
     }
-  /** The home has sent this many input bytes to the host of a contract in this time. */
-  | {
-      readonly kind: 'inputsServed'
-      readonly contract: string
-      readonly bytes: number
-      readonly ms: number
-    }
   | {
       readonly kind: 'resultTaken'
       readonly job: JobId

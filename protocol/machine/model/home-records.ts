@@ -26,7 +26,7 @@ import type { CopyMark, Race } from './race-records.ts'
 export interface Job {
   readonly id: JobId
   readonly sid: Sid
-  /** [JOB-19] COMPAT(0.4) The id that users see. Absent in the records of version 0.4.0 and earlier. */
+  /** [JOB-19] The id that users see. A job without one is shown by the decimal form of `id`. */
   readonly number?: number
   /** The first of `total` consecutive numbers for the tasks. Only an array has it. */
   readonly firstTaskNumber?: number
@@ -56,7 +56,7 @@ export interface Job {
   readonly state: JobState
   /** One-line status shown to users. */
   readonly note: string
-  /** The reason code for `note`, if that explains why tasks are pending. Absent in old records. */
+  /** The reason code for `note`, if that explains why tasks are pending. */
   readonly wait?: Wait
   /** When parked tasks last became eligible. Absent if none did. */
   readonly eligibleEpochMs?: number
@@ -152,8 +152,8 @@ export interface Machine {
 export interface ReturnedBy {
   readonly site: SiteName
   readonly epochMs: number
-  /** The reason given by the site; absent in old records. */
-  readonly words?: string
+  /** The reason given by the site. */
+  readonly words: string
   /** Set if it refused them for a reason that is not temporary, and was not barred for that. */
   readonly isRefusal?: true
   /** [TRANCHE-10] For how long after `epochMs` it gets no task of the job. */
@@ -176,6 +176,8 @@ export type AuctionEntry =
       readonly kind: 'refused'
       readonly reason: BidRefusalReason
       readonly detail: string
+      /** [BID-15] The site's scheduler rejects this request, but may accept a larger one. */
+      readonly isRejection?: true
       /** [RENT-1] The refusal's `next_ms`. */
       readonly nextEpochMs?: number
     }
@@ -265,7 +267,7 @@ export interface HomeContract {
   readonly allocated?: Allocated
   /** The price that local users pay for work at the home [ALLOW-4]; absent if it is free. */
   readonly ownPrice?: OwnPrice
-  /** For display, because the ledger evicts the terms. Absent for free work and in old records. */
+  /** For display, because the ledger evicts the terms. Absent for free work, and if unknown. */
   readonly prices?: BidPrices
   /** With `prices`: the usage of the tranches that have been paid. */
   readonly charged?: UsageTotal
@@ -311,8 +313,7 @@ export interface HomeTranche {
   readonly copy?: CopyMark
   /** [RACE-4] The tasks that another tranche has the right to run. They are never paid here. */
   readonly ceded?: Ranges
-  /** Absent in old records. */
-  readonly start?: ExpectedStart
+  readonly start: ExpectedStart
   readonly cap: Microcredits
   /** Tasks that have not finished at the host, according to its reports. */
   readonly open: Ranges
@@ -425,7 +426,7 @@ export interface HomeTask {
   readonly attempts: number
   readonly state: 'queued' | 'running' | 'returning' | 'done' | 'failed' | 'cancelled' | 'waiting'
   readonly detail: string
-  /** Why the task failed. Old records have only `detail`, so read it with `taskReasonOf`. */
+  /** Why the task failed. Absent if no code applies. */
   readonly reason?: TaskReason
   readonly report?: TaskReport
   readonly checkpoint?: Checkpoint

@@ -11,6 +11,7 @@ import type { Announcement } from '../../rules/market/announce.ts'
 import type { CalledSize, ChosenAccount, InputTree, Ran } from '../../rules/market/contract.ts'
 import type { Staged } from '../../rules/market/locality/staged.ts'
 import type { LostWork } from '../../rules/market/lost-work.ts'
+import type { RefusalCode } from '../../rules/market/task-refusal.ts'
 
 export interface HostContract {
   readonly id: ContractId
@@ -83,10 +84,8 @@ export interface HostTranche {
   /** Random salt in the tranche document, so that the document cannot be guessed from its hash. */
   readonly salt: string
   readonly inputs?: InputTree
-  /**
-   * From the `documents` message. If absent, the home accepts no checkpoints or file attributes.
-   */
-  readonly restarts?: number
+  /** [RUN-12] How often its task was requeued with its files. */
+  readonly restarts: number
   /** [RUN-14] The patterns of the job's checkpoint files, from the `documents` message. */
   readonly checkpoint?: readonly string[]
   /** [FAIL-9] The nodes that the home asks to exclude. */
@@ -95,7 +94,7 @@ export interface HostTranche {
   readonly isUnrecorded?: true
   /** [CHILD-2] Set if the tasks may submit jobs. */
   readonly maySubmit?: true
-  /** [JOB-19] Absent if the home has sent none. */
+  /** [JOB-19] Absent for a job that has no number. */
   readonly number?: number
   readonly firstTaskNumber?: number
   /** [OWNER-1] Only for a job of this site. */
@@ -123,6 +122,8 @@ export interface HostTranche {
   readonly endedEpochMs: number
   readonly tries: number
   readonly detail: string
+  /** [RUN-9] Why all its tasks were refused, for the `void`. `detail` has the message. */
+  readonly refusal?: RefusalCode
   /** The latest staging progress, and the revision in which it was recorded. */
   readonly staged?: { readonly progress: Staged; readonly revision: number }
   /** Set while the tranche is staged and waiting for guest cores. */

@@ -11,10 +11,7 @@ export interface RateSample {
   readonly bytesPerMs: number
 }
 
-export interface SiteRates extends ByOrigin<readonly RateSample[]> {
-  /** Set if the site reports its own measurements, so the home does not time what it serves. */
-  readonly isReporting: boolean
-}
+export type SiteRates = ByOrigin<readonly RateSample[]>
 
 export interface LocalityTables {
   /** By job. Absent if the inputs are small. */

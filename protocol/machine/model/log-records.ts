@@ -57,7 +57,7 @@ export interface UsageGroup {
 
 export interface UsageMonth extends UsageGroup, UsageTotal, UsageDetails {
   readonly failed: number
-  /** Absent in old records. A job is counted once, with its first task that ran. */
+  /** Absent if unknown. A job is counted once, with its first task that ran. */
   readonly jobs?: number
   /** Amount accepted in that month, regardless of who pays it. */
   readonly amount: Microcredits
@@ -69,7 +69,7 @@ export interface UsageMonth extends UsageGroup, UsageTotal, UsageDetails {
 export interface JobUsage extends UsageMonth {
   readonly job: JobId
   readonly name: string
-  /** Run times. Absent in old records, and if the month had only payments. */
+  /** Run times. Absent if unknown, and if the month had only payments. */
   readonly ran?: RunTimes
   /** Set if it is included in `spentDays`. */
   readonly summed?: 1
@@ -188,7 +188,7 @@ export interface LogTables {
   jobUsage: JobUsage
   /** Always archived. By job: the keys of its `jobUsage` records that have been archived. */
   jobUsageKeys: readonly string[]
-  /** Always archived, because 0.4.0 lacks the table. Key 'own': the latest, oldest first. */
+  /** Always archived. Key 'own': the latest, oldest first. */
   creditOutcomes: readonly CreditOutcome[]
   /** By `day/user`. */
   spentDays: SpentDay

@@ -146,8 +146,6 @@ export const messageShape = union('kind', {
   answer: openRecord({
     note,
     tariff: text({ bytesMax: limits.statementBytes }),
-    /** [BID-16] COMPAT(0.4) 0: the bid's `queue_seconds` is only a placeholder. Absent up to version 0.4.0. */
-    wait_known: optional(integer({ min: 0, max: 1 })),
   }),
   /** Notifies a losing bidder, so that it frees its reserved slots. */
   auction_closed: openRecord({ auction: hex({ bytes: 8 }) }),

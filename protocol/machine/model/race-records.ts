@@ -48,10 +48,8 @@ export interface Race {
 /** Marks the tranche of a copy until its task has started. */
 export interface CopyMark {
   readonly user: string
-  /** COMPAT(0.5) The size of the inputs that its host had to fetch. Version 0.5.0 reads it after a downgrade. */
-  readonly bytes: number
-  /** COMPAT(0.5) The estimated time to fetch them. Absent up to version 0.5.0. */
-  readonly seconds?: number
+  /** The estimated time for its host to fetch the inputs. */
+  readonly seconds: number
   /** [COPY-3] It may pass its gate. */
   readonly isGranted?: true
 }

@@ -87,8 +87,6 @@ export interface RelationTables {
   ballots: OpenBallot
   /** By site: when it was expelled, until its account is closed. */
   closing: number
-  /** By site: since when its offers show a version that does not know decisions. */
-  outdated: number
   /** Volatile. By site: since when it presents a decision that competes with an adopted one. */
   dissenters: number
   /** Volatile. Key 'own': this site is new, and awaits the decisions of its sponsor. */

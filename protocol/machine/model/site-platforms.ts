@@ -66,9 +66,9 @@ function factsOf(reader: PlatformReader, offer: ClusterOffer): SiteFacts {
   return { ...platform, attributes, modules, accepts, datasets: mountableDatasets(offer) }
 }
 
-/** [ROOT-8] Returns undefined for a site that mounts only archives. */
-export function mountableDatasets({ data }: ClusterOffer): string[] | undefined {
-  return data?.file_layers ? data.datasets.map(datasetWord) : undefined
+/** [ROOT-8] Returns undefined for a site that mounts no layers. */
+export function mountableDatasets({ abilities, data }: ClusterOffer): string[] | undefined {
+  return abilities?.includes('roots') ? data?.datasets.map(datasetWord) : undefined
 }
 
 /** An outdated list is used until the current one arrives. */

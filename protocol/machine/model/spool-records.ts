@@ -23,8 +23,6 @@ export interface OwnerRecord {
   /** The chunks that do not fill a page yet. */
   readonly hashes: readonly Hash[]
   readonly retainedEpochMs: number
-  /** Set if the owner also has files, which versions up to 0.3.0 wrote. */
-  readonly hasFiles?: true
 }
 
 export interface SpoolTotals {
@@ -33,10 +31,10 @@ export interface SpoolTotals {
   /** Number of stored chunks without an owner. */
   readonly unowned: number
   /** Size of the stored chunks that have an owner. */
-  readonly retainedBytes?: number
+  readonly retainedBytes: number
   /** Increases with every change of a chunk record. */
   readonly revision: number
-  /** Whether the owners and chunks that versions up to 0.3.0 left have their records. */
+  /** Whether the chunks that were in the directory before the database have their records. */
   readonly isImported: boolean
   /** The owner at which the search for orphans continues. */
   readonly nextOwner: string

@@ -104,8 +104,8 @@ export interface TrustTables extends RelationTables {
     readonly note: string
     readonly index: number
     readonly size: number
-    /** [GRANT-7] The hold's amount plus the earlier spending at this site. Absent in old records. */
-    readonly usedMin?: bigint
+    /** [GRANT-7] The hold's amount plus the earlier spending at this site. */
+    readonly usedMin: bigint
   }
   /** Key 'own': why this site has stopped issuing statements [RECOVER-1]. */
   quarantine: { readonly peer: SiteName; readonly detail: string; readonly epochMs: number }

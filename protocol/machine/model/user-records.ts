@@ -65,11 +65,8 @@ export interface KnownToken {
   readonly parent?: JobId
   /** [TOKEN-6] For a renewed token: the key with which it was first created. */
   readonly origin?: string
-  /**
-   * Set until the token is revoked or expires. It is 2 for the scope `allocations`, so that 0.3.0
-   * refuses the token instead of treating its scope as `all`.
-   */
-  readonly active?: 1 | 2
+  /** Set until the token is revoked or expires. */
+  readonly active?: 1
   readonly revokedEpochMs?: number
   /** The cost of the token's jobs whose records were purged. */
   readonly purged?: Microcredits

@@ -5,7 +5,7 @@
 
 import type { SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
-import { decimalCredits, formatCredits } from '../../base/units.ts'
+import { formatCredits } from '../../base/units.ts'
 import { proposalsMax } from '../../rules/ledger/accounts.ts'
 import {
   creditNoteFields,
@@ -88,20 +88,11 @@ export function requestCredit(
     payer: 'author',
     ...fields,
   })
-  const { reference } = creditNoteFields({
-    ...charge,
-    amount,
-    text: `${defaultText} ${charge.notes.length + 1}`,
-  })
-  const earlier =
-    charge.grant === ''
-      ? `grants it with: gridnode billing ledger forgive ${home} ${decimalCredits(amount)} --reference '${reference}'`
-      : 'cannot grant it'
   return resultFromLedger(
     issued,
     host,
     `requested a credit note of ${formatCredits(amount)} for job ${job} from ${host}; ` +
-      `'gridnode health' will show the outcome. A host of version 0.4.0 or earlier ${earlier}`,
+      "'gridnode health' will show the outcome",
   )
 }
 

@@ -132,7 +132,7 @@ function closesAtOffset(
 
 /** One day or one range of days, with a time of day. */
 export interface HoursPart {
-  /** COMPAT In the form that released sites parse: no commas, and two digits for the hour. */
+  /** The canonical form, as offers have it: no commas, and two digits for the hour. */
   readonly text: string
   /** One for each day. */
   readonly spans: readonly Span[]

@@ -17,6 +17,7 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
+import { refusalCodes } from '../market/task-refusal.ts'
 import { uploadReportShape } from './data/upload-report.ts'
 import { nodeShape } from './failures.ts'
 import { extraMetricsShape } from './metrics/task-metrics.ts'
@@ -71,12 +72,11 @@ const reportFields = {
 
 export const taskReportShape = record(reportFields)
 
-/**
- * COMPAT A report as the home receives it. The meter of a claim has only the fields of `taskReportShape`,
- * because released verifiers reject others.
- */
+/** A report as the home receives it. The meter of a claim commits only to `taskReportShape`. */
 export const sentReportShape = openRecord({
   ...reportFields,
+  /** [RUN-9] [DATA-6] Why a task ended as `refused`. Absent for any other cause. */
+  refusal: optional(oneOf(...refusalCodes)),
   unreturned: optional(unreturnedShape),
   upload: optional(uploadReportShape),
   /** [RUN-17] When the scheduler expects to start a queued task. */
@@ -88,7 +88,7 @@ export const sentReportShape = openRecord({
   node: optional(nodeShape),
   /** [FAIL-10] 1: the task was lost or refused, because its command could not be started. */
   setup_failed: optional(integer({ min: 0, max: 1 })),
-  /** [HOST-6] Why the run does not count: `recorder`, `space`, or a cause of a later version. */
+  /** [HOST-6] Why the run does not count: `recorder` or `space`. Any other value also voids it. */
   spoiled: optional(text({ bytesMax: 32 })),
 })
 
@@ -107,37 +107,6 @@ export function endsWithCheckpoint(how: TaskReport['how'] | undefined): boolean 
 /** [RUN-12] Checks whether a task has saved files for its next run. */
 export function hasCheckpoint({ how, tree, unreturned }: TaskReport): boolean {
   return endsWithCheckpoint(how) && tree !== '' && !unreturned?.overflow
-}
-
-/** COMPAT The reason of a `void` when no task was refused. Released sites match this exact text. */
-export const nothingRan = 'nothing was run'
-
-/** COMPAT A refusal is `CODE: scheduler message`. Released sites match these codes and the colon. */
-const refusalCodes = {
-  tooLarge: 'never',
-  rejected: 'never',
-  full: 'later',
-  queueUnknown: 'site',
-  refused: 'site',
-} as const
-
-/**
- * [RUN-9] Classifies a scheduler's refusal. `never`: this request is at fault; `later`: a temporary
- * limit; `site`: the site is misconfigured. Returns undefined for any other text.
- */
-export function refusalMeaning(detail: string): 'never' | 'later' | 'site' | undefined {
-  const code = detail.split(':', 1)[0]!
-  return Object.hasOwn(refusalCodes, code)
-    ? refusalCodes[code as keyof typeof refusalCodes]
-    : undefined
-}
-
-/**
- * [RUN-9] Returns whether the scheduler rejects this very request. That says nothing about larger
- * ones, because a site may also have minimums.
- */
-export function isRejection(detail: string): boolean {
-  return detail.split(':', 1)[0] === 'rejected'
 }
 
 export const unstartedTask: Omit<TaskReport, 'task'> = {
@@ -165,7 +134,7 @@ export type Verdict =
 export function verdictOf(report: TaskReport, job?: OutputRequest): Verdict {
   const overflow = report.unreturned?.overflow
   if (overflow && report.how === 'exited' && job && returnsUnrequestedFiles(job)) {
-    // [RUN-13] `missing` only repeats the overflow, of which the owner gets a warning.
+    // [RUN-13] The owner gets a warning. The files that are missing did not fit.
     const { unreturned: _, ...rest } = report
     return verdictOf({ ...rest, missing: [] })
   }
@@ -243,7 +212,7 @@ export interface UsageTotal {
   readonly gib_s: number
 }
 
-/** Usage metrics that are not charged. A field is absent if it is zero or the record is old. */
+/** Usage metrics that are not charged. A field is absent if it is zero or unknown. */
 export interface UsageDetails {
   /** CPU time, and the core-seconds of the tasks for which CPU time was measured. */
   readonly cpu_ms?: number

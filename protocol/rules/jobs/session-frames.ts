@@ -20,7 +20,7 @@ import {
   union,
   type Shaped,
 } from '../../base/shape.ts'
-import { requestBytesMax, type Exec } from './request.ts'
+import { requestBytesMax } from './request.ts'
 import { assignmentNoteShape } from './users/assignment.ts'
 import { vouchesShape } from './users/vouch.ts'
 
@@ -43,14 +43,6 @@ export const sessionBounds = {
  * adds reverse forwarding.
  */
 export const sessionVersion = 2
-
-/**
- * COMPAT Returns the version that the user of a streamed session supports. Released sites reject a request
- * with a new field, so the version is in `before`, which they ignore in a streamed session.
- */
-export function requestedVersion({ before }: Exec): number {
-  return before
-}
 
 /**
  * [STREAM-2] Returns whether a user who holds `own` of the `used` sessions may open another. The
@@ -81,11 +73,7 @@ const controlShape = union('kind', {
     /** [ASSIGN-1] For another user than the owner. `vouches` then lead to the key of this note. */
     assignment: optional(assignmentNoteShape),
   }),
-  /** `version` is the host's; absent means 0. */
-  started: openRecord({
-    kind: literal('started'),
-    version: optional(integer({ min: 0, max: Number.MAX_SAFE_INTEGER })),
-  }),
+  started: openRecord({ kind: literal('started') }),
   refused: openRecord({
     kind: literal('refused'),
     code: text({ bytesMax: 64, pattern: /^[a-z_]+$/ }),

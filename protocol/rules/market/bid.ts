@@ -71,8 +71,8 @@ export const bidResponseShape = union('kind', {
     tariff: hash(),
     factor_permille: integer({ min: 1, max: 1_000_000 }),
     speed_permille: integer({ min: 1, max: 1_000_000 }),
-    /** [BID-11] The estimated wait for a queue slot. See `wait_known` of the message `answer`. */
-    queue_seconds: integer({ min: 0, max: 10 ** 9 }),
+    /** [BID-11] The estimated wait for a queue slot. [BID-16] Absent if the host has no estimate. */
+    queue_seconds: optional(integer({ min: 0, max: 10 ** 9 })),
     valid_seconds: integer({ min: 1, max: 86_400 }),
     ...nextStart,
     /** [RENT-12] Only for a rental: the home's limit, if it is why there are fewer slots. */
@@ -87,6 +87,8 @@ export const bidResponseShape = union('kind', {
     ...head,
     reason: oneOf(...refusalReasons),
     detail: text({ bytesMax: 512 }),
+    /** [BID-15] 1, with `ability`: the scheduler rejects this request, but may accept a larger one. */
+    rejected: optional(integer({ min: 1, max: 1 })),
     ...nextStart,
   }),
 })
@@ -94,11 +96,15 @@ export const bidResponseShape = union('kind', {
 /** Limit on the cores of waiting tasks, as a multiple of the host's total cores. */
 const backlogFactorMax = 16
 
-export type BidResponse = Shaped<typeof bidResponseShape>
-export type Bid = Extract<BidResponse, { kind: 'bid' }>
+type SentResponse = Shaped<typeof bidResponseShape>
+/** A wait without an estimate is `unknownWaitSeconds`, so that it ranks last. */
+export type Bid = Extract<SentResponse, { kind: 'bid' }> & { readonly queue_seconds: number }
+export type BidResponse = Bid | Extract<SentResponse, { kind: 'refusal' }>
 
 export function sealBidResponse(response: BidResponse, signer: Signer): string {
-  return seal(response.kind, unshape(response), signer).note
+  const isUnknown = response.kind === 'bid' && response.queue_seconds >= unknownWaitSeconds
+  const sent = isUnknown ? { ...response, queue_seconds: undefined } : response
+  return seal(response.kind, unshape(sent), signer).note
 }
 
 /** [BID-10] Parses and verifies a response, which is accepted only from the site that signed it. */
@@ -118,7 +124,7 @@ export function readBidResponse(
     !verifySealed(sealed.value, expected.verifier)
   return isInvalid
     ? refuse({ reason: 'malformed', detail: `not a valid bid from ${expected.from}` })
-    : ok(response)
+    : ok(response.kind === 'bid' ? { queue_seconds: unknownWaitSeconds, ...response } : response)
 }
 
 /** The host state that determines a bid. Reserved amounts cover open bids and open contracts. */
@@ -186,11 +192,12 @@ export interface CallRefusal {
   readonly reason: BidRefusalReason
   readonly detail: string
   readonly nextMs?: number
+  readonly rejected?: 1
 }
 
-/** [BID-15] COMPAT Released homes accept no new reason or field, so a prefix marks this refusal. */
+/** [BID-15] */
 export function rejectionRefusal(words: string): CallRefusal {
-  return { reason: 'ability', detail: `rejected: ${words}` }
+  return { reason: 'ability', rejected: 1, detail: `rejected: ${words}` }
 }
 
 /** Returns how many tasks the host bids for, or the first reason to refuse. */

@@ -30,7 +30,7 @@ export interface LostWork {
   readonly epochMs: number
 }
 
-/** Returns `unknown` for the code of a later version. */
+/** Returns `unknown` for any other code. */
 export function parseLossReason(code: string | undefined): LossReason {
   return code !== undefined && Object.hasOwn(reasonTexts, code) ? (code as LossReason) : 'unknown'
 }

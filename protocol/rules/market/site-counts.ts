@@ -40,7 +40,7 @@ function both(one: string, many: string, rest: string): readonly [string, string
   return [`${one} ${rest}`, `${many} ${rest}`]
 }
 
-/** Formats the counts. An unknown reason from a newer version is shown as its code. */
+/** Formats the counts. A reason without a phrase is shown as its code. */
 export function siteCountsText(counts: ReadonlyMap<string, number>): string {
   return [...counts]
     .map(([reason, count]) => {

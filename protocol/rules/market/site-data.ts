@@ -27,14 +27,10 @@ export const offeredDataShape = openRecord({
   /** [IMAGE-7] 1 if the site can fetch an image file from a URL. */
   url_images: optional(integer({ min: 0, max: 1 })),
   /** [MISS-6] 1 if the site records the lookups of tasks. */
-  lookups: optional(integer({ min: 0, max: 1 })),
-  /** [MISS-6] 1 if it can write a full record. */
   full_lookups: optional(integer({ min: 0, max: 1 })),
   /** [SOFT-1] 1 if a task can have its home's modules, or also its home's system. */
   home_modules: optional(integer({ min: 0, max: 1 })),
   home_system: optional(integer({ min: 0, max: 1 })),
-  /** [ROOT-7] [ROOT-8] 1 if a layer may have files beside its archive, or be a data set. */
-  file_layers: optional(integer({ min: 0, max: 1 })),
 })
 type OfferedData = Shaped<typeof offeredDataShape>
 
@@ -101,8 +97,7 @@ export function offeredData(rules: DataRules | undefined, capacity: DataCapacity
     ...(capacity.images === 'gpu' && { gpu_images: 1 }),
     ...(capacity.pullsImages && { pulls_images: 1 }),
     ...(capacity.images !== 'none' && !capacity.pullsImages && { url_images: 1 }),
-    ...(capacity.recordsLookups && { lookups: 1, full_lookups: 1 }),
-    ...(capacity.hasRoots && { file_layers: 1 }),
+    ...(capacity.recordsLookups && { full_lookups: 1 }),
     ...(capacity.hasRoots &&
       capacity.recordsLookups && {
         home_modules: 1,

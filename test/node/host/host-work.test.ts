@@ -20,7 +20,6 @@ import { openCounters } from '../../../node/system/counters.ts'
 import type { Logger } from '../../../node/system/logger.ts'
 import type { ContractId, TrancheId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
-import { refusalMeaning } from '../../../protocol/rules/jobs/run.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { MiB, openSite, plant, wireTo } from '../staging/sites.ts'
 import { snapshot } from '../staging/snapshot.ts'
@@ -193,7 +192,7 @@ t(
     const refusalWith = async (jobsSpace: HostParts['jobsSpace']) => {
       const happened: unknown[] = []
       const parts = {
-        loop: { tables, push: ({ detail = '' }) => happened.push(refusalMeaning(detail)) },
+        loop: { tables, push: ({ refusal }: { refusal?: string }) => happened.push(refusal) },
         driver: {},
         store,
         workspace,
@@ -204,14 +203,14 @@ t(
       await stageTranche(parts, id, ctx.signal)
       return happened
     }
-    assert.equal(await refusalWith(openJobsSpace(spool, { freeBytesMin })), ['refresh', 'later'])
+    assert.equal(await refusalWith(openJobsSpace(spool, { freeBytesMin })), ['refresh', 'full'])
     const jobsSpace = openJobsSpace(spool, { freeBytesMin: 0 })
     assert.equal([await refusalWith(jobsSpace), readdirSync(spool)], [[undefined], []])
 
     // Like an exhausted quota, this fails the write but does not show in the free space.
     mkdirSync(join(spool, '.probe'))
     assert.equal((await jobsSpace.check()).fault, undefined)
-    assert.equal(await refusalWith(jobsSpace), ['refresh', 'later'])
+    assert.equal(await refusalWith(jobsSpace), ['refresh', 'full'])
     assert.match((await jobsSpace.check()).fault ?? '', '(staging.jobs) cannot be written')
     rmdirSync(join(spool, '.probe'))
     assert.equal((await jobsSpace.check()).fault, undefined)

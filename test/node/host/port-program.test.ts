@@ -36,7 +36,7 @@ t(
   async (ctx) => {
     const hasIpv6 = networkInterfaces()['lo']?.some(({ address }) => address === '::1')
     for (const address of ['0.0.0.0', '127.0.0.2', ...(hasIpv6 ? ['::', '::1'] : [])]) {
-      const command = portCommand(await listen(ctx, address), undefined, 1)
+      const command = portCommand(await listen(ctx, address), undefined)
       assert.equal((await connect(command, 2)).stdout, '\ngridnode-port foreign\n', address)
       assert.equal(await connect(command), forwarded, address)
     }
@@ -47,7 +47,7 @@ t(
   '[PORT-1] a TCP half-close is forwarded with Perl or Python, and fails with an error without either',
   async (ctx) => {
     const without = async (...programs: string[]) => {
-      const command = portCommand(await listen(ctx, '127.0.0.1'), undefined, 1)
+      const command = portCommand(await listen(ctx, '127.0.0.1'), undefined)
       const hide = `type() { [[ " ${programs.join(' ')} " != *" $2 "* ]] && builtin type "$@"; }\n`
       return connect(command.map((word) => (word.includes('\n') ? hide + word : word)))
     }

@@ -41,7 +41,7 @@ const options = { graceSeconds: 5, hintPath: '/x/hint', worklifeSeconds: 60 }
  */
 export function generatedPrograms(scratch: string): Record<string, string> {
   const [, , callerSide, , , taskSide] = execArguments('/x/0', undefined)
-  const inPod = portCommand(80, 'pod', 1)
+  const inPod = portCommand(80, 'pod')
   return {
     ...jobScripts(),
     ...prefacePrograms(scratch),

@@ -612,7 +612,7 @@ t(
       hostTranches(host!)
         .map(({ detail }) => detail)
         .join(''),
-      /^full: .* too many scripts/,
+      /too many scripts/,
     )
     setStored(limits.hostJobCharactersPerHome)
     host!.out.length = 0

@@ -196,7 +196,7 @@ t(
   () => {
     const [world, home, host] = federation(2)
     const job = submit(world, home!, reference)
-    const { id: tranche, contract } = hostTranches(host!)[0]!
+    const { id: tranche } = hostTranches(host!)[0]!
     const summary = () => jobSummary(home!.tables, view(home!).get('jobs', job.id)!)
     const report = (staged: Staged): string => {
       dispatch(world, host!, { kind: 'trancheStagingProgressed', tranche, staged })
@@ -205,11 +205,6 @@ t(
     }
     const seconds = (from: Piece['from']) =>
       estimate(world, home!, host!, inputs(piece('new', gigabyte, from)))?.seconds
-    const served = (of: string, ms: number) =>
-      dispatch(world, home!, { kind: 'inputsServed', contract: of, bytes: gigabyte, ms })
-
-    served(contract, 4_000)
-    assert.equal([seconds('home'), seconds('urls')], [4, 50])
     const urls = { bytes_done: 1_229 * mib, bytes_total: 3_174 * mib, ms: 1 }
     assert.match(report({ urls }), /fetching 1\.2 of 3\.1 GiB$/)
     assert.equal(jobDetail(home!.tables, view(home!).get('jobs', job.id)!).transfers, [

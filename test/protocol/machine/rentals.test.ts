@@ -9,6 +9,7 @@ import type { Message } from '../../../protocol/machine/model/messages.ts'
 import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
+import { readVoidReason } from '../../../protocol/rules/market/task-refusal.ts'
 import { assert, suite } from '../../harness.ts'
 import { assignmentOf } from '../../sim/actors/rentals.ts'
 import { jobWith } from '../../sim/actors/users.ts'
@@ -92,7 +93,8 @@ function open(ofHome: Partial<Self> = {}) {
       dispatch(world, host, { kind: 'trancheStaged', tranche })
       if (refusal === undefined) {
         dispatch(world, host, { kind: 'trancheSubmitted', tranche, localId: '1' })
-      } else dispatch(world, host, { kind: 'trancheSubmitRefused', tranche, detail: refusal })
+      } else
+        dispatch(world, host, { kind: 'trancheSubmitRefused', tranche, ...readVoidReason(refusal) })
     }
     carry(world)
   }

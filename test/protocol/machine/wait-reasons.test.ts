@@ -5,7 +5,6 @@ import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { gpuModelAttributes, withGpuModel } from '../../../protocol/rules/jobs/gpu-model.ts'
-import { legacyWaitReason, taskReasonOf } from '../../../protocol/rules/jobs/legacy-reasons.ts'
 import type { Obstacle, WaitReason } from '../../../protocol/rules/jobs/wait-reason.ts'
 import { assert, suite } from '../../harness.ts'
 import { jobWith } from '../../sim/actors/users.ts'
@@ -181,32 +180,3 @@ t('a job summary flags a status message that only repeats the task counts', () =
   pass(world, 1_000)
   assert.equal([child.job().state.kind, repeats(child), repeats(plain)], ['ended', undefined, true])
 })
-
-t(
-  'status messages of released gridnode versions map to reason codes, regardless of names in them',
-  () => {
-    const failed = (detail: string) => taskReasonOf({ state: 'failed', detail })
-    assert.equal(
-      [
-        'killed at its walltime',
-        'killed for using more memory than it asked for',
-        'exit code 3',
-        'promised outputs are not there: memory.csv, walltimes.txt',
-        'gave up after 5 attempts: b.example: killed at its walltime',
-        'no memory of it',
-      ].map(failed),
-      ['walltime', 'memory', 'exit_code', 'missing_output', 'attempts_exhausted', undefined],
-    )
-    assert.equal(
-      [
-        'waits for its begin',
-        'held, and waits for its begin at 2026-12-24 18:00:00Z',
-        'waits for job 3f2a91c0b7d4 to be done',
-        'held: its owner may release it',
-        '2 running, 7 waiting for others of the job, at most 2 at once',
-        'a note for its begin',
-      ].map(legacyWaitReason),
-      ['begin_time', 'begin_time', 'dependency', 'held', 'task_limit', undefined],
-    )
-  },
-)

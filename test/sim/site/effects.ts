@@ -297,13 +297,15 @@ function submit(machine: Machine, process: Process, { id, over }: Named): void {
       process.look()
       if (!scheduler.reachable) return failed('no response: unknown whether it was submitted')
       over()
-      const detail =
-        answer === 'busy' ? 'full: Requested nodes are busy' : 'refused: no such account'
+      const why =
+        answer === 'busy'
+          ? ({ refusal: 'full', detail: 'Requested nodes are busy' } as const)
+          : ({ refusal: 'refused', detail: 'no such account' } as const)
       result(
         machine,
         process,
         answer === 'refused' || answer === 'busy'
-          ? { kind: 'trancheSubmitRefused', tranche: id, detail }
+          ? { kind: 'trancheSubmitRefused', tranche: id, ...why }
           : { kind: 'trancheSubmitted', tranche: id, localId: `local ${id.slice(0, 4)}` },
       )
     })

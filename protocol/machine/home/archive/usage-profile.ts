@@ -1,7 +1,6 @@
 // Accumulates the usage profile of a job from the records of its finished tasks.
 
 import type { JobId } from '../../../base/ids.ts'
-import { taskReasonOf } from '../../../rules/jobs/legacy-reasons.ts'
 import { metricsOf, spansNodes } from '../../../rules/jobs/metrics/task-metrics.ts'
 import {
   newUsageTally,
@@ -42,7 +41,7 @@ export function tallyProfile(
     const elapsedMs = Math.max(0, report.ended_ms - report.started_ms)
     finished.add(metrics, elapsedMs)
     totals.elapsedMsTotal = storable(totals.elapsedMsTotal + elapsedMs)
-    const reason = taskReasonOf(task)
+    const reason = task.state === 'failed' ? task.reason : undefined
     if (reason === 'memory') totals.outOfMemory++
     if (reason === 'walltime') totals.timedOut++
     // The last run of a resumed task did only part of the work.

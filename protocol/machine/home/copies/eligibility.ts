@@ -212,7 +212,7 @@ export function isWithinBounds(
   { hasSlot = false, seconds = 0 }: { hasSlot?: boolean; seconds?: number | undefined } = {},
 ): boolean {
   const own = view.having('homeTranches', userOfCopy, user)
-  const spent = own.reduce((sum, [, { copy }]) => sum + (copy!.seconds ?? 0), 0)
+  const spent = own.reduce((sum, [, { copy }]) => sum + copy!.seconds, 0)
   const isAffordable = !spent || !seconds || spent + seconds <= copyLimits.transferSecondsPerUser
   const left = copyLimits.perSite - view.countWhere('homeTranches', isWaitingCopy)
   return own.length < Math.min(copyLimits.perUser * (hasSlot ? 2 : 1), left) && isAffordable

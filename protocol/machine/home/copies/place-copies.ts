@@ -96,14 +96,14 @@ function placeAt(
     const hasSlot = placed < bid.slots
     if (!race || !(hasSlot || wantsQueueSlot(job, race))) continue
     // The host fetches the inputs once for all tasks.
-    const { bytes = 0, seconds = 0 } = (placed === 0 && bidder.transfer) || {}
+    const { seconds = 0 } = (placed === 0 && bidder.transfer) || {}
     if (!isWorthwhile(turn, job, race, bidder)) continue
     if (!isWithinBounds(turn, job.user, { hasSlot: hasSlot && !!job.native, seconds })) break
     const isFull = race.copies.length >= copyLimits.perTask
     const replaced = isFull ? leastPromising(turn, race) : []
     if (isFull && replaced.length === 0) continue
     contract ??= openContractWith(turn, id, { ...bidder, bid: entry.bid }, { hasOnlyCopies: true })
-    const mark = { user: job.user, bytes, seconds }
+    const mark = { user: job.user, seconds }
     const tranche = contract && commitCopy(turn, contract.id, task, mark)
     if (!tranche) break
     const copy: Copy = { tranche, host: bid.host, taskCap, reserved: zeroMicrocredits }

@@ -30,14 +30,10 @@ export function noteDecline(turn: Turn, tranche: HomeTranche, reason: string): v
   const before = all.find((one) => one.scope === scope)
   if (before && (before.contract === contract || isPaused(turn, before))) return
   const times = (before?.times ?? 0) + 1
-  const isTooOld = isUnexplained && view.get('pruned', 'own') !== undefined
   const excess = allocation === undefined ? times - toleratedMax : times
   const doubledMs = excess > 0 ? minuteMs * 2 ** Math.min(11, excess - 1) : 0
-  const pauseMs = isTooOld || code === 'ledger' ? dayMs : Math.min(dayMs, doubledMs)
-  const cause = isTooOld
-    ? `it runs gridnode 0.5.0 or older, which cannot verify the pruned ledger of ${turn.self.site}; ` +
-      'ask its administrator to upgrade, or use another site'
-    : message.join(': ') || "its daemon's log has the cause"
+  const pauseMs = code === 'ledger' ? dayMs : Math.min(dayMs, doubledMs)
+  const cause = message.join(': ') || "its daemon's log has the cause"
   const detail =
     allocation === undefined
       ? `declined ${times} awards in a row: ${reason}`

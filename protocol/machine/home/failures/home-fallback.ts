@@ -3,7 +3,6 @@
 
 import type { JobId } from '../../../base/ids.ts'
 import { clampMicrocredits } from '../../../base/units.ts'
-import { isRejection } from '../../../rules/jobs/run.ts'
 import type { AuctionEntry, Job } from '../../model/home-records.ts'
 import { auctionKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -29,8 +28,7 @@ export function mayRunAtHome(turn: Turn, job: Job): boolean {
   if (returnOf(job, self.site)?.isRefusal && hasReturnedTasks(turn, job, self.site)) return false
   const response = latestResponse(turn, job)
   const isRefused =
-    response?.kind === 'refused' &&
-    (isRejection(response.detail) || !passingReasons.has(response.reason))
+    response?.kind === 'refused' && (response.isRejection || !passingReasons.has(response.reason))
   if (isRefused) return false
   const own = view.get('offers', self.site)
   // After startup, the site has no offer until its scheduler responds.

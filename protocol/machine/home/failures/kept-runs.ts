@@ -31,8 +31,6 @@ export function keepRun(turn: Turn, task: HomeTask, why: string): void {
 
 /** Returns the last run of a task that has failed at copy-back or was discarded. */
 export function keptRunOf(view: Reads, task: HomeTask): KeptRun | undefined {
-  // An earlier version purges results without removing `discarded`.
-  if (view.get('jobs', task.job)?.isPurged) return undefined
   const isRejected = commitReasons.some((one) => one === task.reason)
   return (isRejected ? runOf(view, task, task.detail) : undefined) ?? task.discarded
 }

@@ -194,7 +194,6 @@ export function convict(turn: Turn, key: string, job: Job, suspect: Streak): Str
     leave(turn, job, site)
   }
   if (contract === '') return streak
-  // Versions up to 0.4.0 ignore the finding, and only close the contract.
   change(turn, 'homeContracts', contract, { open: false })
   const finding = { user: job.user, ...(node !== undefined && { node }), tasks, detail }
   sendBehind(turn, site, { kind: 'contract_closed', contract, finding })

@@ -4,14 +4,13 @@
 import type { SiteName } from '../../../base/ids.ts'
 import type { StagedTransfer } from '../../../rules/market/locality/staged.ts'
 import { rateOf, rateSamplesMax } from '../../../rules/market/locality/transfer.ts'
-import type { EventOf } from '../../model/events.ts'
 import type { HomeTranche } from '../../model/home-records.ts'
 import type { SiteRates } from '../../model/locality-records.ts'
 import type { Report } from '../../model/messages.ts'
 import { change, type Turn } from '../../model/turn.ts'
 import { notePieces } from './site-pieces.ts'
 
-const noRates: SiteRates = { home: [], urls: [], isReporting: false }
+const noRates: SiteRates = { home: [], urls: [] }
 const ofResults = 'results'
 
 /** Handles the newest report of a live tranche. */
@@ -19,7 +18,7 @@ export function noteStaging(turn: Turn, tranche: HomeTranche, report: Report): v
   const { view, now } = turn
   for (const from of ['home', 'urls'] as const) {
     const transfer = report.staged?.[from]
-    if (transfer) noteRate(turn, tranche.host, { from, of: tranche.id, transfer, isReported: true })
+    if (transfer) noteRate(turn, tranche.host, { from, of: tranche.id, transfer })
   }
   noteProgress(turn, tranche, report)
   const pieces = view.get('jobPieces', tranche.job)
@@ -32,14 +31,6 @@ export function noteStaging(turn: Turn, tranche: HomeTranche, report: Report): v
   const merged = view.get('inherited', tranche.job)?.inputs
   if (merged && merged.tree !== tranche.inputs?.tree) return
   notePieces(turn, tranche.host, pieces.common)
-}
-
-/** [PLACE-2] COMPAT Uses the home's own measurement for a released host, which reports none. */
-export function onInputsServed(turn: Turn, { contract, bytes, ms }: EventOf<'inputsServed'>): void {
-  const host = turn.view.get('homeContracts', contract)?.host
-  if (host === undefined || turn.view.get('siteRates', host)?.isReporting) return
-  const transfer = { bytes_done: bytes, bytes_total: bytes, ms }
-  noteRate(turn, host, { from: 'home', of: contract, transfer, isReported: false })
 }
 
 /** [PLACE-2] The rate of results replaces that of inputs until the latter is measured. */
@@ -56,17 +47,15 @@ function noteRate(
     readonly from: 'home' | 'urls'
     readonly of: string
     readonly transfer: StagedTransfer
-    readonly isReported: boolean
   },
 ): void {
-  const { from, of, transfer, isReported } = measured
+  const { from, of, transfer } = measured
   const bytesPerMs = rateOf(transfer)
   if (bytesPerMs === undefined) return
   const known = view.get('siteRates', site) ?? noRates
   const others = known[from].filter((one) => one.of !== of && one.of !== ofResults)
   const samples = [...others, { of, bytesPerMs }]
-  const isReporting = isReported
-  view.put('siteRates', site, { ...known, [from]: samples.slice(-rateSamplesMax), isReporting })
+  view.put('siteRates', site, { ...known, [from]: samples.slice(-rateSamplesMax) })
 }
 
 function noteProgress({ view }: Turn, { id, job }: HomeTranche, { phase, staged }: Report): void {

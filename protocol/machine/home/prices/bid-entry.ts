@@ -1,6 +1,5 @@
 // Converts a bid to an auction entry, with the maximum cost and expected completion time of a task.
 
-import { traitsOf } from '../../../rules/jobs/platform/scheduler-traits.ts'
 import { logPublic } from '../../../rules/ledger/ledger.ts'
 import { completionSeconds } from '../../../rules/market/award.ts'
 import type { Bid, BidResponse } from '../../../rules/market/bid.ts'
@@ -18,8 +17,14 @@ import { taskCapOf } from './task-cap.ts'
 export type BidEntry = Extract<AuctionEntry, { kind: 'bid' }>
 
 export function refusalEntry(refusal: Extract<BidResponse, { kind: 'refusal' }>): AuctionEntry {
-  const { reason, detail, next_ms: next } = refusal
-  return { kind: 'refused', reason, detail, ...(next !== undefined && { nextEpochMs: next }) }
+  const { reason, detail, next_ms: next, rejected } = refusal
+  return {
+    kind: 'refused',
+    reason,
+    detail,
+    ...(rejected && { isRejection: true }),
+    ...(next !== undefined && { nextEpochMs: next }),
+  }
 }
 
 /**
@@ -36,9 +41,9 @@ export function bidEntry(
   message: MessageOf<'answer'>,
 ): BidEntry | undefined {
   const { view, self } = turn
-  const bid = isWaitKnown(turn, signed, message)
-    ? signed
-    : { ...signed, queue_seconds: unknownWaitSeconds }
+  // [BID-16] A host without a free slot cannot start a task at once.
+  const isCredible = signed.queue_seconds > 0 || signed.slots > 0
+  const bid = isCredible ? signed : { ...signed, queue_seconds: unknownWaitSeconds }
   if (bid.notice_s !== undefined && document.interruptible !== 1) return undefined
   const own = bid.host === self.site
   if (!own && !view.get('ledgerTariffs', bid.tariff)) {
@@ -63,14 +68,4 @@ export function bidEntry(
     rank: 0,
     awarded: 0,
   }
-}
-
-/** [BID-16] COMPAT A released host always states a wait, which ignores its GPUs and other workloads. */
-function isWaitKnown({ view }: Turn, bid: Bid, message: MessageOf<'answer'>): boolean {
-  if (bid.queue_seconds === 0) return bid.slots > 0
-  if (message.wait_known !== undefined) return message.wait_known === 1
-  const offer = view.get('offers', bid.host)?.offer
-  return (
-    offer !== undefined && (offer.cores_other === 0 || !traitsOf(offer.scheduler).hasOtherUsers)
-  )
 }

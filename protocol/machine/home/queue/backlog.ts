@@ -101,10 +101,10 @@ function firstRecord(turn: Turn, tranche: HomeTranche): QueuedTranche {
     tasks: 0,
     ...sizeOf(document),
     ...priorityInputsOf(turn, document),
-    awardedEpochMs: start?.awardedEpochMs ?? movedEpochMs,
-    dueEpochMs: Math.max(start?.dueEpochMs ?? 0, movedEpochMs),
+    awardedEpochMs: start.awardedEpochMs,
+    dueEpochMs: Math.max(start.dueEpochMs, movedEpochMs),
     // After a restart or a release, the promise may have been counted already.
-    promisedEpochMs: state.kind === 'awarded' ? start?.promisedEpochMs : undefined,
+    promisedEpochMs: state.kind === 'awarded' ? start.promisedEpochMs : undefined,
     reviseEpochMs: turn.now + settlingMs,
     isChecked: state.kind !== 'awarded',
   }

@@ -44,10 +44,6 @@ type Item = { readonly rank: Rank } & (
 /** Rebuilds the queue from the stored jobs and tranches. */
 export function openQueue(turn: Turn): void {
   const { view } = turn
-  // COMPAT Released versions stored these timers for each pending job.
-  for (const [name] of Array.from(view.entries('timers'))) {
-    if (name.startsWith('round/') || name.startsWith('refill/')) view.remove('timers', name)
-  }
   for (const [, { id }] of view.entries('homeTranches')) trackTranche(turn, id)
   classifyAll(turn)
   wakeAll(turn)

@@ -1,7 +1,6 @@
 // Explains an auction round that placed no tasks, with a job note and a reason code.
 
 import { clip } from '../../../base/clip.ts'
-import { isRejection } from '../../../rules/jobs/run.ts'
 import type { Obstacle, Wait, WaitReason } from '../../../rules/jobs/wait-reason.ts'
 import { siteCountsText } from '../../../rules/market/site-counts.ts'
 import type { Auction, AuctionEntry, Job } from '../../model/home-records.ts'
@@ -96,7 +95,7 @@ export function obstacleWait(obstacle: Obstacle): { readonly note: string; reado
 function firstRejection({ entries }: Auction): string | undefined {
   for (const [site, entry] of Object.entries(entries)) {
     if (entry.kind === 'unfit' && entry.reason === 'declined') return `${site} ${entry.detail}`
-    if (entry.kind === 'refused' && isRejection(entry.detail)) {
+    if (entry.kind === 'refused' && entry.isRejection) {
       return `${site} ${clip(entry.detail, 300)}`
     }
   }
@@ -104,7 +103,7 @@ function firstRejection({ entries }: Auction): string | undefined {
 }
 
 function reasonOf(turn: Turn, job: Job, entry: AuctionEntry): string {
-  if (entry.kind === 'refused' && isRejection(entry.detail)) return 'rejected'
+  if (entry.kind === 'refused' && entry.isRejection) return 'rejected'
   if (entry.kind === 'unfit' || entry.kind === 'refused') return entry.reason
   if (entry.kind !== 'bid') return entry.kind
   const {

@@ -2,7 +2,6 @@
 // the job's class and for the sites that it called.
 
 import type { SiteName } from '../../../base/ids.ts'
-import { isRejection } from '../../../rules/jobs/run.ts'
 import type { Bid } from '../../../rules/market/bid.ts'
 import type { Auction, AuctionEntry, Job } from '../../model/home-records.ts'
 import type { Awaited, JobClass, OpenRound } from '../../model/queue-records.ts'
@@ -122,7 +121,7 @@ function rememberDeclines(
       if (isUnusable) excluded.set(site, entry.kind)
     } else if (entry.kind === 'unfit') {
       if (!isNotShortlisted(entry)) excluded.set(site, entry.reason)
-    } else if (entry.kind === 'refused' && isRejection(entry.detail)) {
+    } else if (entry.kind === 'refused' && entry.isRejection) {
       // [BID-15] The site may accept larger tasks.
       excluded.set(site, entry.reason)
       refusers.push(site)

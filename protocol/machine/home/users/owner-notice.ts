@@ -6,7 +6,6 @@ import { limits } from '../../../base/limits.ts'
 import { parseRanges, rangesValues } from '../../../base/ranges.ts'
 import type { Microcredits } from '../../../base/units.ts'
 import type { NoticeKind } from '../../../rules/jobs/constraints.ts'
-import { taskReasonOf } from '../../../rules/jobs/legacy-reasons.ts'
 import { queueNotice } from '../../ledger/notices.ts'
 import { documentNow } from '../../model/current-job.ts'
 import type { Job } from '../../model/home-records.ts'
@@ -100,7 +99,7 @@ function firstFailure({ view }: Turn, id: JobId, tasks: string): JobNotice['fail
   for (const task of rangesValues(parseRanges(tasks, { last: limits.taskNumberMax }) ?? [])) {
     const record = view.get('homeTasks', taskKey(id, task))
     if (record?.state !== 'failed') continue
-    const reason = taskReasonOf(record)
+    const reason = record.state === 'failed' ? record.reason : undefined
     const exitCode = reason === 'exit_code' ? record.report?.exit_code : undefined
     return {
       task,

@@ -102,7 +102,7 @@ export function addToken(turn: Turn, key: string, token: NewToken): Refusal | un
     token: {
       ...limits,
       budget,
-      active: token.scope === 'allocations' ? 2 : 1,
+      active: 1,
       ...(origin && { origin }),
     },
     ...(vouches && { vouches }),

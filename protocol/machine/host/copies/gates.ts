@@ -7,17 +7,17 @@ import { taskKey } from '../../model/tables.ts'
 import { change, isUp, setTimer, type Turn } from '../../model/turn.ts'
 import { rentedTime } from '../rentals/bookings.ts'
 
-/** [COPY-1] The home may have acted on an earlier offer. The prefix means a temporary refusal [RUN-9]. */
+/** [COPY-1] The home may have acted on an earlier offer. Both reasons are temporary. */
 export function whyNoGate(turn: Turn, tranche: HostTranche): string | undefined {
   if (!tranche.gate) return undefined
   const { site } = turn.self
   const gates = turn.view.get('capacity', 'own')?.gates
   const isAccepted = gates === 'all' || (gates === 'own' && tranche.home === site)
   const isValid = rangesSize(tranche.tasks) === 1 && !rentedTime(turn, tranche)
-  if (!isAccepted || !isValid) return `full: ${site} does not accept this sibling`
+  if (!isAccepted || !isValid) return `${site} does not accept this sibling`
   return fitsInSpool(turn, tranche)
     ? undefined
-    : `full: the user's other waiting siblings fill their share of the spool of ${site}`
+    : `the user's other waiting siblings fill their share of the spool of ${site}`
 }
 
 /** [RACE-6] The inputs of a user's waiting copies take at most half of what others leave. */

@@ -3,8 +3,8 @@
 // number of calls.
 
 import { minuteMs } from '../../../base/units.ts'
-import { refusalMeaning } from '../../../rules/jobs/run.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
+import { refusalMeaning, type TaskRefusal } from '../../../rules/market/task-refusal.ts'
 import type { CalendarRecord } from '../../model/calendar-records.ts'
 import type { EventOf } from '../../model/events.ts'
 import type { HostTranche } from '../../model/host-records.ts'
@@ -75,9 +75,9 @@ export function expireCalendar({ view }: Turn): void {
 }
 
 /** Records a refusal for lack of resources. The calendar is outdated, or does not show the cause. */
-export function noteRefusedBooking(turn: Turn, tranche: HostTranche, message: string): void {
+export function noteRefusedBooking(turn: Turn, tranche: HostTranche, why: TaskRefusal): void {
   const contract = turn.view.get('hostContracts', tranche.contract)
-  if (contract?.startEpochMs === undefined || refusalMeaning(message) !== 'later') return
+  if (contract?.startEpochMs === undefined || refusalMeaning(why) !== 'later') return
   const { home, startEpochMs, walltimeSeconds, cores, memoryMib, gpus = 0 } = contract
   const size = { walltimeSeconds, cores, memoryMib, gpus, machines: machinesOf(contract) }
   const record = calendarOf(turn)

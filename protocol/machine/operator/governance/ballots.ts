@@ -128,7 +128,7 @@ export function onBallots(turn: Turn, from: SiteName, message: MessageOf<'ballot
   })
 }
 
-/** [GOVERN-10] A decision may have arrived first through 0.5.0, which drops the consents. */
+/** [GOVERN-10] A decision is valid without its consents, so the first copy may lack some. */
 function completeDecision(view: View, ballot: Ballot): void {
   const id = motionId(ballot.motion)
   const decision = decisionsOf(view).find((one) => one.id === id)

@@ -87,7 +87,7 @@ export function followRecovery(turn: Turn, motion: Motion): void {
 
 /**
  * Returns the sites whose operators have voted for an open motion. A daemon acts by itself only
- * after a quorum, so until then every note counts, which includes the governors with 0.5.0.
+ * after a quorum, so until then every note counts.
  */
 export function votersOf(view: View, { motion, votes, consents = [] }: OpenBallot): SiteName[] {
   const notes = motion.after !== '' && latestQuorum(view) ? consents : votes

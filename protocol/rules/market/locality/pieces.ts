@@ -39,7 +39,7 @@ export function piecesOf({
   readonly manifest: Pick<Manifest, 'files'>
   readonly dataList?: DataList | undefined
   readonly owner: string
-  /** COMPAT The job's nonce, if a released client may have written the list. */
+  /** The job's nonce. A source that only a secret identifies is shared with no other job. */
   readonly nonce?: string
 }): JobPieces | undefined {
   const tasks = new Map<number, { home: number; urls: number }>()

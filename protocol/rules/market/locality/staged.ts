@@ -1,5 +1,5 @@
 // Defines `staged`, the staging progress of a tranche in its host's reports [PLACE-2]. It is
-// informational: it is in no signed statement, and released homes ignore it.
+// informational: it is in no signed statement.
 
 import { integer, openRecord, optional, type Shaped } from '../../../base/shape.ts'
 

@@ -260,8 +260,8 @@ t(
   () => {
     const [world, pair, host] = two()
     const { id } = book(world, pair, at(18))
-    const detail = 'refused: Requested nodes are busy'
-    dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail })
+    const detail = 'Requested nodes are busy'
+    dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, refusal: 'refused', detail })
     assert.equal([view(host).get('submitRefusals', 'own'), booked(host)], [undefined, 0])
   },
 )
@@ -369,7 +369,12 @@ t('[RENT-16] a refused start is reported as taken, and is not offered again', ()
   const { world, pair, host, bid, read } = withCalendar()
   read([])
   const { id, job } = book(world, pair, at(18))
-  dispatch(world, host, { kind: 'trancheSubmitRefused', tranche: id, detail: 'full: no licenses' })
+  dispatch(world, host, {
+    kind: 'trancheSubmitRefused',
+    tranche: id,
+    refusal: 'full',
+    detail: 'no licenses',
+  })
   carry(world)
   pass(world, 1_000)
   assert.equal(view(pair[0]).get('jobs', job)!.rental!.failure, {

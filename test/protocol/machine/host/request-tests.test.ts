@@ -136,7 +136,12 @@ t('[BID-15] a rejected submission voids the verdict and causes another test', ()
   carry(world)
   const tranche = hostTranches(host)[0]!.id
   dispatch(world, host, { kind: 'trancheStaged', tranche })
-  dispatch(world, host, { kind: 'trancheSubmitRefused', tranche, detail: 'tooLarge: QOSMinNode' })
+  dispatch(world, host, {
+    kind: 'trancheSubmitRefused',
+    tranche,
+    refusal: 'tooLarge',
+    detail: 'QOSMinNode',
+  })
   const after = tests()
   assert.equal(
     after.map(({ test }) => test.key),

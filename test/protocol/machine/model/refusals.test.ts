@@ -8,6 +8,7 @@ import type { Job } from '../../../../protocol/machine/model/home-records.ts'
 import type { HostTranche } from '../../../../protocol/machine/model/host-records.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import { readVoidReason } from '../../../../protocol/rules/market/task-refusal.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import {
@@ -53,7 +54,7 @@ function advance(world: World, host: Site, tranche: HostTranche, scheduler: Sche
       host,
       detail === undefined
         ? { kind: 'trancheSubmitted', tranche: id, localId: '1' }
-        : { kind: 'trancheSubmitRefused', tranche: id, detail },
+        : { kind: 'trancheSubmitRefused', tranche: id, ...readVoidReason(detail) },
     )
   }
   if (phase !== 'running') return

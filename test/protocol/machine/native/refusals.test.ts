@@ -20,11 +20,11 @@ type Refuse = (tranche: HostTranche) => readonly object[]
 
 const staged = ({ id }: HostTranche) => ({ kind: 'trancheStaged', tranche: id })
 const unstaged =
-  (detail: string): Refuse =>
-  ({ id }) => [{ kind: 'trancheStagingFailed', tranche: id, permanent: true, detail }]
+  (detail: string, refusal?: 'full'): Refuse =>
+  ({ id }) => [{ kind: 'trancheStagingFailed', tranche: id, permanent: true, detail, refusal }]
 const unsubmitted =
-  (detail: string): Refuse =>
-  (one) => [staged(one), { kind: 'trancheSubmitRefused', tranche: one.id, detail }]
+  (refusal: string, detail: string): Refuse =>
+  (one) => [staged(one), { kind: 'trancheSubmitRefused', tranche: one.id, refusal, detail }]
 const queued: Refuse = (one) => [
   staged(one),
   { kind: 'trancheSubmitted', tranche: one.id, localId: '1' },
@@ -39,11 +39,11 @@ const unlaunched =
 
 const lasting = {
   staging: unstaged('cannot mount the roots'),
-  account: unsubmitted('refused: no such account'),
-  request: unsubmitted('rejected: ask for 15 minutes'),
+  account: unsubmitted('refused', 'no such account'),
+  request: unsubmitted('rejected', 'ask for 15 minutes'),
   setup: unlaunched('lost', { isSetupFailure: true }),
 }
-const temporary = { space: unstaged('full: no space'), withdrawal: unlaunched('stopped') }
+const temporary = { space: unstaged('no space', 'full'), withdrawal: unlaunched('stopped') }
 
 /** A scheduler that does not respond keeps the home from bidding, however long the job waits. */
 const busy = { coresFree: 0, reachable: false }

@@ -104,8 +104,7 @@ t('[MISS-6] a released host gets the jobs that need no full record, or that name
     const job = { ...goodJob, environment, sites }
     return why(goodCase({ job, candidate: candidate({ offer: { ...goodOffer(), data } }) }))
   }
-  assert.equal(reasonAt({ lookups: 1 }, 'required'), 'requirements')
-  assert.equal(reasonAt({ lookups: 1, full_lookups: 1 }, 'required'), undefined)
+  assert.equal(reasonAt({ full_lookups: 1 }, 'required'), undefined)
   assert.equal(reasonAt({}, 'waits'), undefined)
   assert.equal(reasonAt({}, 'required', [goodOffer().site]), undefined)
 })
