@@ -75,8 +75,7 @@ export async function collectDirectory(
     /^\d+$/.test(task[1])
   const comparison = await compare()
   const changes = comparison?.changes
-  const hasProblems =
-    changes?.complete === false && (baseline?.keepsInputs || changes.deleted.length > 0)
+  const hasProblems = changes?.complete === false && changes.deleted.length > 0
   const globs = patterns.map(({ text }) => text)
   const request = { tranche: task[0], task: Number(task[1]), patterns: globs }
   const tree =

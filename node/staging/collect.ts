@@ -96,8 +96,6 @@ export interface Baseline {
   readonly earlier: ChangeSet
   /** Writes outside the patterns are repeated by the next run, so they are not lost. */
   readonly isCheckpoint?: boolean
-  /** COMPAT An incomplete tree lists all inputs, because released clients delete those that it lacks. */
-  readonly keepsInputs?: boolean
 }
 
 /** How a directory differs from its baseline, before any file has been read. */
@@ -213,13 +211,10 @@ export async function storeCollected(
   missing: readonly string[],
   collection: Collection,
 ): Promise<Collected> {
-  const { store, owner, attributes, baseline, comparison } = collection
+  const { store, owner, attributes, comparison } = collection
   const { restore = (manifest) => manifest } = collection
   for (const problem of comparison?.problems ?? []) builder.problem(problem)
-  const built = builder.finish(
-    comparison?.changes,
-    baseline?.keepsInputs ? baseline.staged : undefined,
-  )
+  const built = builder.finish(comparison?.changes)
   const manifest =
     attributes === true
       ? restore(await withDirectoryModes(root, built.manifest, comparison?.originalModes))

@@ -77,10 +77,9 @@ export interface TreeBuilder {
   problem(problem: Problem): void
   /**
    * @param changes becomes incomplete if there was a problem
-   * @param kept the entries that an incomplete tree has even if they were not found
    * @throws TREE_TOO_LARGE, PATH_REFUSED
    */
-  finish(changes?: ChangeSet, kept?: Manifest): BuiltTree
+  finish(changes?: ChangeSet): BuiltTree
 }
 
 const problemsMax = 1_000
@@ -163,16 +162,6 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       if (files.delete(path) || directories.delete(path)) exceeds(path)
     }
   }
-  const keep = (kept: Manifest): void => {
-    const leaves = new Set([...files.keys(), ...links.keys()])
-    const parents = ancestorsOf([...leaves, ...directories])
-    const isFree = (path: string): boolean =>
-      ![leaves, parents, directories].some((one) => one.has(path)) && !isBelowLink(path, leaves)
-    for (const file of kept.files) if (isFree(file.path)) files.set(file.path, file)
-    for (const link of kept.links ?? []) if (isFree(link.path)) links.set(link.path, link)
-    for (const path of kept.directories) if (isFree(path)) directories.add(path)
-    trim()
-  }
   return {
     problem,
     stored,
@@ -212,11 +201,10 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       else if (!(isInput && isChangedOnly)) links.set(link.path, link)
       return isInput
     },
-    finish(changes, kept) {
+    finish(changes) {
       hasChangeSet = changes !== undefined
       trim()
       const complete = problemCount === 0 && changes?.complete !== false
-      if (kept && !complete) keep(kept)
       const manifest = manifestFrom(files, directories, {
         links: [...links.values()],
         ...(changes && { changes: { ...changes, complete } }),
