@@ -1,4 +1,4 @@
-// Empties the tables that nothing reads. `outdated` listed the members that ran 0.4.0 or older.
+// Empties the tables that nothing reads any longer. They have few records.
 
 import type { DatabaseStep } from './step.ts'
 
@@ -6,7 +6,9 @@ export const retiredTables: DatabaseStep = {
   name: 'retired-tables',
   layout: 6,
   async run(database) {
-    const records = await Array.fromAsync(database.range('outdated', '', '\u{10ffff}'))
-    await database.commit(records.map(([key]) => ({ table: 'outdated', key, value: undefined })))
+    for (const table of ['outdated', 'documentsCount']) {
+      const records = await Array.fromAsync(database.range(table, '', '\u{10ffff}'))
+      await database.commit(records.map(([key]) => ({ table, key, value: undefined })))
+    }
   },
 }

@@ -4,6 +4,7 @@ import { configKeyNames } from './config-files.ts'
 import { downgradedConfig } from './downgraded-config.ts'
 import { forwardedJobs } from './forwarded-jobs.ts'
 import { jobDocuments } from './job-documents.ts'
+import { marketRecords } from './market-records.ts'
 import { overlayTasks } from './overlay-tasks.ts'
 import { retiredTables } from './retired-tables.ts'
 import { spoolRecords } from './spool-records.ts'
@@ -20,6 +21,7 @@ export const configSteps: readonly ConfigStep[] = [
 export const databaseSteps: readonly DatabaseStep[] = [
   suspendedRecords,
   jobDocuments,
+  marketRecords,
   spoolRecords,
   forwardedJobs,
   overlayTasks,

@@ -261,7 +261,7 @@ class Spool implements ChunkStore {
   }
 
   retainedBytes(): number {
-    return this.#parts.index.totals().retainedBytes ?? 0
+    return this.#parts.index.totals().retainedBytes
   }
 
   keptSinceEpochMs(): number {

@@ -52,7 +52,7 @@ type Volatile =
   | 'declines'
   | (typeof volatileQueueTables)[number]
 /** A migration empties these. Until then, their records count in the checksum of the database. */
-type Retired = 'outdated'
+type Retired = 'outdated' | 'documentsCount'
 type StoredTable = Exclude<keyof CoreTables, Volatile> | Retired
 
 /** The store's own records: the layout version and the commit marks. */

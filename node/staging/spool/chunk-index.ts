@@ -54,8 +54,7 @@ export async function openChunkIndex(records: RecordBuffer): Promise<ChunkIndex>
         bytes: totals.bytes + after.sizeBytes - before.sizeBytes,
         chunks: totals.chunks + change(isStored),
         unowned: totals.unowned + change(isUnowned),
-        retainedBytes:
-          (totals.retainedBytes ?? 0) + retainedBytesOf(after) - retainedBytesOf(before),
+        retainedBytes: totals.retainedBytes + retainedBytesOf(after) - retainedBytesOf(before),
         revision: totals.revision + 1,
       }
       records.set('spoolTotals', 'totals', totals)
