@@ -144,7 +144,7 @@ export const priceSections = {
   ),
 }
 
-export const yieldForDefault = `"${guestYieldSecondsDefault / 3_600}h"`
+export const yieldForDefault = `${guestYieldSecondsDefault / 3_600}h`
 
 export const guestsSection = v.object({
   hours: key(
@@ -159,17 +159,17 @@ export const guestsSection = v.object({
     fields.integer({ min: 0, max: 10_000_000 }),
     0,
   ),
-  yield_for: optionalKey(
+  yield_for: key(
     'Time for which a pending guest job yields to local jobs that are submitted after it. It then ' +
       'gets the priority of a local job, if the scheduler permits that.',
     fields.seconds({ min: 1, max: 365 * 86_400 }),
-    { otherwise: `${yieldForDefault}, with a note in health`, example: yieldForDefault },
+    yieldForDefault,
   ),
-  copies: optionalKey(
+  copies: key(
     'Accept siblings: guest jobs that are also queued at other sites. A sibling is cancelled without ' +
       'charge if another starts first, and may occupy its cores for up to a minute before that.',
     fields.flag(),
-    { otherwise: 'true, with a note in health', example: 'true' },
+    true,
   ),
 })
 
@@ -180,16 +180,10 @@ interface GuestsRead extends ZoneRead {
 export interface GuestQueue {
   readonly acceptsCopies: boolean
   readonly yieldSeconds: number
-  /** The keys whose defaults apply. Those are not the behavior of 0.4.0, which lacks the keys. */
-  readonly unsetKeys: readonly ('yield_for' | 'copies')[]
 }
 
 export function buildGuestQueue({ guests }: GuestsRead): GuestQueue {
-  return {
-    acceptsCopies: guests.copies ?? true,
-    yieldSeconds: guests.yield_for ?? guestYieldSecondsDefault,
-    unsetKeys: (['yield_for', 'copies'] as const).filter((name) => guests[name] === undefined),
-  }
+  return { acceptsCopies: guests.copies, yieldSeconds: guests.yield_for }
 }
 
 /** Returns undefined if guest jobs may run at any time on all cores. */

@@ -108,7 +108,7 @@ function newSiteEntries(): Entry[] {
 
 /** A generated config omits these, so that any file may set them: a key may be set only once. */
 const recordedEntries: readonly Entry[] = [
-  ['guests.yield_for', yieldForDefault],
+  ['guests.yield_for', JSON.stringify(yieldForDefault)],
   ['guests.copies', 'true'],
   ['staging.spool_max', '"auto"'],
   ['staging.share_max', '"auto"'],

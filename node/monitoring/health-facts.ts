@@ -5,7 +5,6 @@ import type { ClockStep, Finding, ProbeResponse, UnknownName } from '../../proto
 import type { SiteName } from '../../protocol/base/ids.ts'
 import type { Tables } from '../../protocol/base/tables.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
-import type { GuestQueue } from '../config/prices.ts'
 import type { RouteStatus } from '../net/interface.ts'
 import type { DriverFindings } from '../scheduler/driver.ts'
 import type { Damage } from '../store/damage/damage.ts'
@@ -40,8 +39,6 @@ export interface HealthFacts {
   readonly poolFaults?: readonly Pick<Finding, 'text' | 'todo'>[]
   /** The configuration predates `accounts.in_place`, and tasks could see the site's files. */
   readonly lacksInPlace?: boolean
-  /** Empty if the site runs no tasks. */
-  readonly unsetGuestKeys?: GuestQueue['unsetKeys']
   readonly strayJobs?: readonly StrayJobRow[]
   /** Why tasks have no sandbox although bubblewrap is installed. */
   readonly sandboxFault?: string | undefined

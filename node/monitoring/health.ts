@@ -31,7 +31,6 @@ import { checkData, checkImages } from './data-findings.ts'
 import { checkDamage, checkDisks, checkSpool } from './disk-findings.ts'
 import { checkFailingHosts, checkLocalFailures } from './failure-findings.ts'
 import { expulsionFinding, governanceChecks } from './governance-findings.ts'
-import { checkGuestPolicy } from './guest-findings.ts'
 import type { HealthFacts } from './health-facts.ts'
 import { hostChecks } from './host-findings.ts'
 import { checkPendingNames, checkWrongNames } from './names/findings.ts'
@@ -146,7 +145,6 @@ const checks: Readonly<Checks> = {
   data: checkData,
   images: checkImages,
   in_place: ({ lacksInPlace }) => (lacksInPlace ? inPlaceAdvice : undefined),
-  guest_policy: checkGuestPolicy,
   config_names: checkWrongNames,
   pending_names: checkPendingNames,
 

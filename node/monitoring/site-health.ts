@@ -6,7 +6,6 @@ import { join } from 'node:path'
 import type { HealthResponse, NetworkStatus } from '../../protocol/api/health.ts'
 import type { Self } from '../../protocol/machine/model/tables.ts'
 import { traitsOf } from '../../protocol/rules/jobs/platform/scheduler-traits.ts'
-import { isBuyerOnly } from '../../protocol/rules/market/offer.ts'
 import { configFileName, type Config } from '../config/config.ts'
 import { configStamp } from '../config/files/sources.ts'
 import { settingsOf } from '../config/settings.ts'
@@ -148,7 +147,6 @@ export function openSiteHealth(parts: SiteHealthParts): SiteHealth {
       poolFaults: parts.pool.faults(),
       lacksInPlace:
         accounts.inPlace === undefined && traitsOf(parts.config().scheduler.kind).seesSiteFiles,
-      unsetGuestKeys: isBuyerOnly(self) ? [] : parts.config().guestQueue.unsetKeys,
       strayJobs: parts.pool.strays(),
       sandboxFault: parts.driver.isolation?.sandboxFault,
       preemptionFault: await preemptionFault(parts.config()),

@@ -67,7 +67,6 @@ export const healthChecks = {
   credit_notes: 'info',
   images: 'info',
   in_place: 'info',
-  guest_policy: 'info',
   federation_costs: 'info',
   test_pod: 'info',
 } as const

@@ -97,7 +97,6 @@ const wrongs: Readonly<Record<HealthCheck, (scene: Scene) => Partial<HealthFacts
   scheduler: ({ world }) => ({
     schedulerSilent: { sinceEpochMs: world.nowMs - 60_000, words: 'no response' },
   }),
-  guest_policy: () => ({ unsetGuestKeys: ['copies'] }),
   in_place: () => ({ lacksInPlace: true }),
   probe({ home, world }) {
     const problem = { check: 'gpus', result: 'problem', text: 'sees none', todo: 'fix it' } as const
