@@ -10,7 +10,6 @@ import { codeOf } from '../../node/system/failure.ts'
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import type { SharePolicy } from '../../protocol/api/quotes.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
-import { rerunNonce } from '../../protocol/base/rerun-nonce.ts'
 import { handlingOf, type Handling } from '../../protocol/handling/handling.ts'
 import type { JobFacts, Stay } from '../../protocol/handling/job-facts.ts'
 import { signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -204,7 +203,8 @@ async function draftAtHome(
     args: batch.args,
     inputs: { treeHash: '', sizeBytes: 0 },
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
-    nonce: rerunNonce(freshNonce(), batch.rerunOf),
+    nonce: freshNonce(),
+    rerunOf: batch.rerunOf,
     env: terminal.env,
     dialect,
     after,

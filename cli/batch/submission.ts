@@ -6,7 +6,6 @@ import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import type { PreflightNote } from '../../protocol/api/quotes.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
-import { rerunNonce } from '../../protocol/base/rerun-nonce.ts'
 import { singleQuoted } from '../../protocol/base/shell-word.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../protocol/rules/jobs/job.ts'
 import { overrideJobOptions, type JobOptions } from '../../protocol/scripts/options/job-options.ts'
@@ -167,7 +166,8 @@ async function prepareOnce(
     inputs: snapshot,
     data: snapshot.data,
     user: { name: user.name, publicKeyHex: toHex(user.signer.key.publicKey) },
-    nonce: rerunNonce(freshNonce(), batch.rerunOf),
+    nonce: freshNonce(),
+    rerunOf: batch.rerunOf,
     env: terminal.env,
     dialect: batch.dialect,
     after,

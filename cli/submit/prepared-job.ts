@@ -3,7 +3,6 @@
 
 import { toHex } from '../../protocol/base/crypto.ts'
 import { rangesSize } from '../../protocol/base/ranges.ts'
-import { rerunNonce } from '../../protocol/base/rerun-nonce.ts'
 import { unshape } from '../../protocol/base/shape.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
@@ -164,11 +163,10 @@ export async function checkedJob(
 ): Promise<Preflight & { readonly user: User }> {
   const user = openUser(context.terminal)
   const publicKeyHex = toHex(user.signer.key.publicKey)
-  const draft = prepared.describe(
-    { name: user.name, publicKeyHex },
-    rerunNonce(freshNonce(), prepared.rerunOf),
-    added,
-  )
+  const draft = {
+    ...prepared.describe({ name: user.name, publicKeyHex }, freshNonce(), added),
+    ...(prepared.rerunOf && { rerun_of: prepared.rerunOf }),
+  }
   return { user, ...(await preflight(context, draft, prepared.options)) }
 }
 

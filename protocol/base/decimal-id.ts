@@ -1,8 +1,8 @@
 // Formats and parses the decimal ids that users and scripts see for jobs and array tasks.
 //
 // A job's home gives it a number, and gives an array a block of numbers for its tasks, in the order
-// of their indices [JOB-19]. A job that was stored by version 0.4.0 or earlier has no number. Its
-// decimal id is its hexadecimal id in base 10, which has at most 15 digits and is exact in a double.
+// of their indices [JOB-19]. The decimal id of a job without a number
+// is its hexadecimal id in base 10, which has at most 15 digits and is exact in a double.
 
 import type { JobId } from './ids.ts'
 import { limits } from './limits.ts'

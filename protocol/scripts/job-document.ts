@@ -55,6 +55,7 @@ export interface JobRequest {
   readonly data?: JobData | undefined
   readonly user: { readonly name: string; readonly publicKeyHex: string }
   readonly nonce: string
+  readonly rerunOf?: string | undefined
   readonly env: Readonly<Record<string, string | undefined>>
   /** The scheduler whose environment variables are set at run time. */
   readonly dialect?: Dialect | undefined
@@ -111,6 +112,7 @@ export function jobDocument(request: JobRequest): Outcome<JobDocument, BadJob> {
     requirements: requirementsOf(options, facts),
     platform: request.platform ?? platformFrom(withHomeFacts(platformFor(request, facts), options)),
     ...factsFor(request, facts),
+    rerun_of: request.rerunOf,
     ...(options.rank !== undefined && { rank: options.rank }),
     policy: options.policy ?? jobDefaults.policy,
     budget: options.budget ?? jobDefaults.budget,

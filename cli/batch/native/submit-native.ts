@@ -15,7 +15,6 @@ import { homedir, userInfo } from 'node:os'
 import type { SubmitResponse } from '../../../protocol/api/jobs.ts'
 import { toHex } from '../../../protocol/base/crypto.ts'
 import { limits } from '../../../protocol/base/limits.ts'
-import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { unshape } from '../../../protocol/base/shape.ts'
 import {
   bypassOf,
@@ -249,7 +248,7 @@ async function examine(
   if (isOpen() && clusters !== undefined)
     queue = { ...queue, namesSites: await namesSites(context, clusters) }
   const light = isOpen() ? lightDocument(context, dialect, reading, options) : undefined
-  const document = light && { ...light, nonce: rerunNonce(light.nonce, repeated?.rerunOf) }
+  const document = light && { ...light, ...(repeated?.rerunOf && { rerun_of: repeated.rerunOf }) }
   if (document && hasDaemon)
     queue = { ...queue, needsHomeQueue: await needsHomeQueue(context, document) }
   return { options, document, facts: facts() }

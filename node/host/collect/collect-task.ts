@@ -145,9 +145,9 @@ export async function collectTask(
         signal,
         streams: true,
         outsideOf: document.seen_at,
-        attributes: tranche.restarts !== undefined,
-        seenAt: tranche.restarts === undefined ? undefined : document.seen_at,
-        ...(document.roots && { seenAt: document.seen_at, roots: document.roots }),
+        attributes: true,
+        seenAt: document.seen_at,
+        ...(document.roots && { roots: document.roots }),
         omitsUnchangedRoots:
           document.outputs.includes(rootsDirectory) && !isCheckpoint && !tranche.inputs,
         baseline: await baselineOf(parts, work, { task, isCheckpoint, isVerified }),
@@ -345,7 +345,7 @@ async function withLookups(
   },
   collected: Collected,
 ): Promise<Results> {
-  const [{ document }, { restarts = 0 }] = [work, work.tranche]
+  const [{ document }, { restarts }] = [work, work.tranche]
   if (!checkOf(document)) return collected
   const earlier = restarts
     ? await earlierLines(parts.store, await inputsOf(parts, work), restarts)
@@ -399,7 +399,7 @@ async function requestedEnd(
     document.dialect === 'grid_engine' && code === gridEngineRequeueCode
       ? 'requeued'
       : await workspace.marker(workspace.directory(tranche.id, task), endMarkers)
-  return requested === 'requeued' && !keepsCheckpoints(tranche, document) ? undefined : requested
+  return requested === 'requeued' && !keepsCheckpoints(document) ? undefined : requested
 }
 
 /** Returns the top-level entries that the task created and that are not among its results. */

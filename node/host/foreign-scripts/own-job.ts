@@ -19,7 +19,6 @@ interface OwnJob extends NumberedJob {
   readonly document: JobDocument
   readonly task: number
   readonly site: string
-  /** Number of restarts. Absent if the home does not accept checkpoints. */
   readonly restarts?: number | undefined
 }
 
@@ -153,9 +152,9 @@ export function ownId(own: OwnJob): string {
   return own.document.array === 1 ? shownTaskId(own, own.task) : shownId(own)
 }
 
-function requeueBlocker({ document, restarts }: OwnJob): string {
+function requeueBlocker({ document }: OwnJob): string {
   if (document.rerun === 0) return 'this job was submitted as not rerunnable'
-  return restarts !== undefined && document.inherits === 1
+  return document.inherits === 1
     ? ''
     : 'this job keeps no files between runs, so it cannot be requeued'
 }

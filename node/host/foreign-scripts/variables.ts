@@ -28,7 +28,6 @@ interface TaskFacts extends NumberedJob {
   readonly task: number
   readonly home: string
   readonly site: string
-  /** See own-job.ts. */
   readonly restarts?: number | undefined
 }
 

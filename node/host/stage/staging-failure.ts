@@ -35,12 +35,12 @@ const permanent = new Set([
   'PATH_REFUSED',
 ])
 
-/** [RUN-9] With the prefix `full:` the tasks keep their attempts, so the site must stop bidding for them. */
+/** [RUN-9] With `full` the tasks keep their attempts, so the site must stop bidding for them. */
 export async function stagingFailure(
   parts: Parts,
   { tranche, document }: { readonly tranche: HostTranche; readonly document: JobDocument },
   error: unknown,
-): Promise<{ readonly permanent: boolean; readonly detail: string }> {
+): Promise<{ readonly permanent: boolean; readonly refusal?: 'full'; readonly detail: string }> {
   const { jobsSpace, logger } = parts
   const { id, home, inputs } = tranche
   const [code, detail] = [error instanceof Failure ? codeOf(error) : '', messageOf(error)]
@@ -56,8 +56,8 @@ export async function stagingFailure(
   }
   const { fault } = await jobsSpace.checkWriting()
   if (fault !== undefined || isFirst) parts.refreshCapacity()
-  if (fault !== undefined) return { permanent: true, detail: `full: ${fault}` }
-  if (isFull) return { permanent: true, detail: isFirst ? `full: ${detail}` : detail }
+  if (fault !== undefined) return { permanent: true, refusal: 'full', detail: fault }
+  if (isFull) return { permanent: true, ...(isFirst && { refusal: 'full' }), detail }
   if (code === 'CHUNK_ABSENT' || (code === 'CHUNK_MISSING' && home === parts.site)) {
     const lost = `an input is no longer in the spool of ${home} (${lostChunkCause})`
     return { permanent: true, detail: `${lost}; a new submission uploads it again` }

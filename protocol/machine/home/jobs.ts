@@ -1,7 +1,6 @@
 // Accepts submitted jobs at their home, and cancels them.
 
 import { emptyRanges, rangesSize } from '../../base/ranges.ts'
-import { earlierJobIn } from '../../base/rerun-nonce.ts'
 import { zeroMicrocredits } from '../../base/units.ts'
 import { ownInputBytes } from '../../rules/jobs/platform/home-software.ts'
 import type { CommandDelivery } from '../model/control-records.ts'
@@ -168,7 +167,7 @@ function whyNotOfScheduler({ job, native, proxy }: EventOf<'jobSubmitted'>): str
 /** [JOB-18] */
 function linkRerun(turn: Turn, { id, document }: EventOf<'jobSubmitted'>['job']): void {
   const { view } = turn
-  const earlier = view.get('jobs', earlierJobIn(document.nonce))
+  const earlier = document.rerun_of && view.get('jobs', document.rerun_of)
   if (!earlier || !speaksFor(view, document.key, view.get('jobNotes', earlier.id)!.document.key))
     return
   // The links affect none of the counts that `changeJob` maintains.

@@ -38,10 +38,9 @@ export function reportOfTask(task: HostTask): TaskReport {
 
 /** [RUN-12] Returns whether a requeued task sends its directory to the home for its next run. */
 export function keepsCheckpoints(
-  tranche: Pick<HostTranche, 'restarts'>,
   job: Pick<JobDocument, 'inherits' | 'rerun'> | undefined,
 ): boolean {
-  return tranche.restarts !== undefined && job?.inherits === 1 && job.rerun !== 0
+  return job?.inherits === 1 && job.rerun !== 0
 }
 
 export function isLeaseValid(turn: Turn, tranche: HostTranche): boolean {

@@ -82,7 +82,7 @@ function observe(turn: Turn, seen: ObservedTask): void {
   const ran = !setup && (endedEpochMs > startedEpochMs || how === 'exited' || how === 'memory')
   const contract = view.get('hostContracts', tranche.contract)
   const meter = contract && ran ? usageOfRun(contract, seen.status) : { core_s: 0, gib_s: 0 }
-  const keeps = keepsCheckpoints(tranche, view.get('hostJobs', tranche.contract)?.document)
+  const keeps = keepsCheckpoints(view.get('hostJobs', tranche.contract)?.document)
   // [RUN-14] A scheduler may report no times for a lost task, whose directory still exists.
   const collect =
     isInterrupted(how) && !setup

@@ -34,6 +34,8 @@ export const replaceableBytesMax = 130_000
 export const checkOptions = ['home', 'waits', 'required', 'moved', 'stops'] as const
 
 export const jobFactFields = {
+  /** [JOB-18] The job from which this one is resubmitted. */
+  rerun_of: optional(text({ bytesMax: 12, pattern: /^[0-9a-f]{12}$/ })),
   /** [VAR-3] The processes on each node of a group, in node order. Default: one for each core. */
   slots: optional(
     list(

@@ -3,7 +3,6 @@
 import { jobSummary } from '../../../node/views/jobs/job-view.ts'
 import { openOverview } from '../../../node/views/jobs/overview.ts'
 import type { JobId } from '../../../protocol/base/ids.ts'
-import { rerunNonce } from '../../../protocol/base/rerun-nonce.ts'
 import { taskKey, type Self } from '../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { sampleReport } from '../../fixtures/copy-back-report.ts'
@@ -209,9 +208,9 @@ t("[JOB-18] an archived job lists its last reruns, but no other user's job", () 
   const id = run()
   pair.pass(world, 2_000)
   assert.equal(where(id), 'archived')
-  const nonce = (digit: number): string => rerunNonce(String(digit).repeat(32), id)
-  const reruns = Array.from({ length: 9 }, (_, digit) => run({ nonce: nonce(digit) }))
-  const signed = jobWith({ nonce: nonce(9) })
+  const rerun = (digit: number) => ({ nonce: String(digit).repeat(32), rerun_of: id })
+  const reruns = Array.from({ length: 9 }, (_, digit) => run(rerun(digit)))
+  const signed = jobWith(rerun(9))
   const other = { ...signed, document: { ...signed.document, user: 'eve', key: 'ee'.repeat(32) } }
   pair.dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job: other })
   pair.pass(world, 120_000)

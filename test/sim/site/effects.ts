@@ -417,7 +417,7 @@ function endOfTree(
 ): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned' | 'upload' | 'spoiled'> {
   const tranche = read(process, 'hostTranches', id)
   const document = tranche && read(process, 'hostJobs', tranche.contract)?.document
-  if (!tranche || !keepsCheckpoints(tranche, document)) return {}
+  if (!tranche || !keepsCheckpoints(document)) return {}
   const draw = Number.parseInt(tree.slice(0, 2), 16)
   const overflow = { bytes: 2, bytes_max: 1, files: 1, files_max: 1 }
   const how = read(process, 'hostTasks', taskKey(id, task))?.how

@@ -9,7 +9,6 @@ import type {
 } from '../../../../protocol/api/drafts.ts'
 import type { SubmitResponse } from '../../../../protocol/api/jobs.ts'
 import type { PlanRow, QuoteResponse } from '../../../../protocol/api/quotes.ts'
-import { rerunNonce } from '../../../../protocol/base/rerun-nonce.ts'
 import { signedRequest } from '../jobs/job-requests.ts'
 import { randomHex, signedNote } from '../shared/notes.ts'
 import { call, currentSigner, Refused } from '../shared/session.ts'
@@ -76,7 +75,8 @@ async function signed(
       inputs: treeHash,
       inputs_bytes: sizeBytes,
       ...(data !== undefined && { data }),
-      nonce: rerunNonce(randomHex(16), rerunOf),
+      nonce: randomHex(16),
+      ...(rerunOf !== undefined && { rerun_of: rerunOf }),
     },
     { user, key },
   )

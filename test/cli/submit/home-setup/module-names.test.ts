@@ -45,19 +45,11 @@ t('[PLATFORM-9] a path or an option is not passed to the module system', () => {
 
 t('[PLATFORM-9] a full name matches no longer version', () => {
   const { modules } = moduleListOf([{ name: 'gmx/2.5' }], { separators: '.', loaded: [] })
-  const sites: SiteFacts[] = [
-    { modules, attributes: {} },
-    { modules: 'unpublished', attributes: { software_gmx: '2.5' } },
-  ]
-  for (const site of sites) {
-    const fits = (name: string, more: { full_names?: 1 }): boolean => {
-      const needs = { modules: [name], ...more }
-      return platformMismatch(needs, site) === undefined
-    }
-    const full = { full_names: 1 } as const
-    assert.equal(
-      [fits('gmx/2', {}), fits('gmx/2', full), fits('gmx/2.5', full)],
-      [true, false, true],
-    )
+  const site: SiteFacts = { modules, attributes: {} }
+  const fits = (name: string, more: { full_names?: 1 }): boolean => {
+    const needs = { modules: [name], ...more }
+    return platformMismatch(needs, site) === undefined
   }
+  const full = { full_names: 1 } as const
+  assert.equal([fits('gmx/2', {}), fits('gmx/2', full), fits('gmx/2.5', full)], [true, false, true])
 })

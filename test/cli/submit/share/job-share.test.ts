@@ -1,6 +1,7 @@
 // Tests which files, layers and roots a job gets for the usual layouts of a cluster.
 
 import { rmSync, utimesSync, writeFileSync, truncateSync } from 'node:fs'
+import { type Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { assert, suite } from '../../../harness.ts'
 import { linksSent, sent } from '../../compat/batch/submit-rig.ts'
 import { venv, type Layout } from '../software/software-bench.ts'
@@ -527,7 +528,7 @@ t(
     const { files, layers, place } = await bench.wrap('module use ~/modules; module load a b gcc/9')
     const software = [...files, ...layers].flatMap((path) => /^~\/sw\/(\w)/.exec(path)?.[1] ?? [])
     assert.equal([software.toSorted(), place], [['a', 'b'], 'anywhere'])
-    assert.match(bench.rig.job().body['requirements'] as string, /platform: [^"]*module=gcc\/9"/)
+    assert.equal((bench.rig.job().body['platform'] as Platform).modules, ['gcc/9'])
     assert.match((await bench.wrap('MODULEPATH=~/modules; ml c')).err, 'computes the path of its')
   },
 )

@@ -23,7 +23,7 @@ t('[INHERIT-7] appends are found in helpers and programs, and behind links', asy
   const paths = [rootsDirectory + bench.absolute('@/scratch/out/t.csv'), 'fit.csv', 'old', 't.csv']
   const document = documentOf(bench)
   assert.equal(paths.map(redirectionsOf(document)), ['append', 'append', 'overwrite', undefined])
-  assert.match(document.requirements, 'module=gcc/9')
+  assert.equal(document.platform?.modules, ['gcc/9'])
 })
 
 t('[INHERIT-7] appends are relative to the root of the tree, not to the directory', async (ctx) => {

@@ -1,5 +1,6 @@
 // Tests where a job runs if its home lacks the modules or CVMFS repositories of its script.
 
+import { type Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import { assert, suite } from '../../../harness.ts'
 import { capacity, carry, dispatch, federation, hostTranches, pass, submitJob } from '../pair.ts'
@@ -7,7 +8,7 @@ import { remoteJob } from './requests.ts'
 
 const t = suite('software that the home lacks')
 
-function siteOf(words: string, change: Parameters<typeof remoteJob>[0] = {}): string {
+function siteOf(needs: Platform, change: Parameters<typeof remoteJob>[0] = {}): string {
   const [world, home, host] = federation(2)
   for (const [site, names, cvmfs] of [
     [home!, ['gcc/13'], ['both.org']],
@@ -20,18 +21,17 @@ function siteOf(words: string, change: Parameters<typeof remoteJob>[0] = {}): st
   }
   carry(world)
   pass(world, 60_000)
-  const requirements = `"platform: ${words}" != ""`
-  submitJob(world, home!, remoteJob({ place: 'anywhere', tasks: '1', requirements, ...change }))
+  submitJob(world, home!, remoteJob({ place: 'anywhere', tasks: '1', platform: needs, ...change }))
   pass(world, 5_000)
   return hostTranches(home!).length > 0 ? 'home' : hostTranches(host!).length > 0 ? 'host' : 'none'
 }
 
 t('[PLATFORM-7] [PLATFORM-8] a site with the software is preferred, if it can run the job', () => {
-  assert.equal(siteOf('cvmfs=both.org module=gcc/13'), 'home')
-  assert.equal(siteOf('module=gcc/13 module=fftw/3.3'), 'host')
-  assert.equal(siteOf('cvmfs=stack.org'), 'host')
-  assert.equal(siteOf('module=fftw/3.3 module=nowhere'), 'home')
-  assert.equal(siteOf('module=fftw/3.3 program=julia'), 'home')
-  assert.equal(siteOf('module=fftw/3.3', { budget: 0n as never }), 'home')
-  assert.equal(siteOf('cvmfs=nowhere.org', { place: 'remote' }), 'none')
+  assert.equal(siteOf({ cvmfs: ['both.org'], modules: ['gcc/13'] }), 'home')
+  assert.equal(siteOf({ modules: ['gcc/13', 'fftw/3.3'] }), 'host')
+  assert.equal(siteOf({ cvmfs: ['stack.org'] }), 'host')
+  assert.equal(siteOf({ modules: ['fftw/3.3', 'nowhere'] }), 'home')
+  assert.equal(siteOf({ modules: ['fftw/3.3'], programs: ['julia'] }), 'home')
+  assert.equal(siteOf({ modules: ['fftw/3.3'] }, { budget: 0n as never }), 'home')
+  assert.equal(siteOf({ cvmfs: ['nowhere.org'] }, { place: 'remote' }), 'none')
 })

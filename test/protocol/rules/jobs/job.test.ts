@@ -313,6 +313,7 @@ const bounds: {
   ],
   slots: [[[{ nodes: 2, processes: 4 }]], [[], [{ nodes: "1'", processes: 4 }]]],
   implied_tasks: [[1], [0]],
+  rerun_of: [['0123456789ab'], ['0123']],
   signal: [
     [{ name: 'USR1', seconds: 0, to_script: 1 }],
     [{ name: '$(a)', seconds: 0, to_script: 1 }],
