@@ -45,9 +45,9 @@ function stopAlways(world: World, home: Site, host: Site, job: SignedJob): numbe
   return runs
 }
 
-t('[SPARE-1] the interruptible flag is sent only to sites that support it', () => {
+t('[SPARE-1] the interruptible flag is sent to every site except the home', () => {
   const [world, home, able, other] = federation(3, [{}, seller, {}])
-  const job = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0 })
+  const job = jobWith({ place: 'anywhere', inputs: '', inputs_bytes: 0 })
   const alter = alterOf(home!.name, job, { interruptible: 1 })
   const effects = dispatch(world, home!, { kind: 'jobSubmitted', request: 'r', job, alter })
   const hasKey = ({ name }: Site): boolean[] =>
@@ -56,7 +56,7 @@ t('[SPARE-1] the interruptible flag is sent only to sites that support it', () =
         ? [one.message.note.includes('interruptible')]
         : [],
     )
-  assert.equal([hasKey(able!), hasKey(other!)], [[true], [false]])
+  assert.equal([able!, other!, home!].map(hasKey), [[true], [true], [false]])
 })
 
 t(

@@ -76,12 +76,12 @@ t('[GOSSIP-2] a stale message, or one from an unknown site, is ignored without a
   assert.equal(verdict('announcements', outsider, 'junk'), 'ignore')
 })
 
-t('[GOSSIP-2] a call for bids from a newer gridnode version is ignored without a penalty', () => {
+t('[VERSION-3] a call for bids with another protocol number is forwarded', () => {
   const later = (by: Identity): string => {
-    const body = { ...goodCall({ fed, home: writer.site }), telepathy: 1 }
+    const body = { ...goodCall({ fed, home: writer.site }), protocol: 3, cores: 'many' }
     return seal('announce', unshape(body), by.signer.statement).note
   }
-  assert.equal(verdict('announcements', writer, later(writer)), 'ignore')
+  assert.equal(verdict('announcements', writer, later(writer)), 'accept')
   assert.equal(verdict('announcements', writer, later(other)), 'reject')
   assert.equal(verdict('announcements', other, later(writer)), 'reject')
 })

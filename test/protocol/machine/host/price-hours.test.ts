@@ -1,5 +1,5 @@
 // Tests price rows with hours, between two state machines: a row that must cover the whole
-// walltime, daylight saving time, and how released homes read both in the offer.
+// walltime, daylight saving time, and how homes read both in the offer.
 
 import { pricesResponse } from '../../../../node/views/site/prices-view.ts'
 import { microcredits } from '../../../../protocol/base/units.ts'
@@ -55,11 +55,6 @@ function two(change: Partial<PriceList> = {}): [World, Site, Site] {
 const offerAt = (home: Site, host: Site) => view(home).get('offers', host.name)!.offer
 const taskOf = (walltimeSeconds: number) => ({ ...smallTask, walltimeSeconds })
 
-/** Returns the list as a released home reads it. */
-function released({ offset_minutes, rows }: PriceList): PriceList {
-  return { offset_minutes, rows: rows.map(({ whole_walltime: _, ...row }) => row) }
-}
-
 t('[PRICE-7] a time-of-day price applies only to a task that would end within its hours', () => {
   const [world, home, host] = two()
   const rate = (walltime_seconds: number): bigint | undefined => {
@@ -94,19 +89,6 @@ t('[PRICE-7] a default budget ignores a price whose time window is too short for
     rowsAtAnyTime(pricesOf(offerAt(home, host)), taskOf(seconds)).map(({ name }) => name)
   assert.equal([names(10_000), names(11_000)], [['cheap', 'default'], ['default']])
 })
-
-t(
-  "[PRICE-7] an older gridnode version sees the time left in a price's window as that price's walltime limit",
-  () => {
-    const [world, home, host] = two()
-    const limit = () => released(offerAt(home, host).prices!).rows[0]?.walltime_seconds_max
-    assert.equal(limit(), 10_200)
-    pass(world, sunday(17, 30) - world.nowMs)
-    assert.equal(limit(), 1_500)
-    pass(world, hourMs)
-    assert.equal(limit(), 10_500)
-  },
-)
 
 t(
   "[PRICE-7] a queued task returns to the home if it can no longer finish within its price's time window",

@@ -168,12 +168,8 @@ t(
     assert.match(bid(machines(1, at(16))), /^walltime: guest hours start at sun 17:00.*next 17:00$/)
     assert.match(bid(machines(1, at(22, 1))), /^walltime: guest hours end at sun 23:00/)
 
-    // Released homes read only `rows`, and the current hours must not exclude the site.
+    // The current hours must not exclude the site.
     const { offer } = view(pair[0]).get('offers', host.name)!
-    assert.equal(
-      offer.prices!.rows.map(({ name }) => name),
-      ['default'],
-    )
     assert.equal([offer.cores_per_task_max, offerForRentals(offer).cores_per_task_max], [0, 8])
     const listed = pricesResponse(pair[0].tables, pair[0].name, host.name, world.nowMs)!
     assert.equal(

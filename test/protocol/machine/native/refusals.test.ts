@@ -221,7 +221,7 @@ t('[ANNOUNCE-21] a forwarded job that needs a record names the site that cannot 
     { native: { id: 7, scheduler: 'slurm' }, proxy },
   )
   const { waitsBecause } = nativeSummary(pair.view(s.home), s.job()).proxy!
-  assert.match(waitsBecause!, `${s.hosts[0]!.name} needs no upgrade, but cannot record`)
+  assert.match(waitsBecause!, `${s.hosts[0]!.name} cannot record`)
   const turn = beginTurn(s.home.self, pair.view(s.home), pair.startMs)
   assert.equal(whyNoOtherSite(turn, documentOf(turn, s.job().id)), {
     code: 'host_ability',
