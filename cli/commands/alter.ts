@@ -187,7 +187,7 @@ async function sitesChange(context: Context, typed: string): Promise<JobChange> 
 }
 
 function beginChange({ terminal }: Context, text: string): JobChange {
-  // Unlike at a submission, a date without a time is documented as UTC here.
+  // A date alone is 00:00 UTC here, as docs/reference/jobs/scheduling.md states.
   const read = readDistantTime(/^\d{4}-\d\d-\d\d$/.test(text) ? `${text}T00:00Z` : text)
   if (!read.ok) throw usageFailure(`--begin: ${read.refusal.detail}`)
   return { begin_ms: beginEpochMs(read.value.begin, terminal.nowEpochMs())! }

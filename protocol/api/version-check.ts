@@ -4,8 +4,6 @@
 
 import { streamErrorHeader, versionConflict, versionHeader } from './route-request.ts'
 
-export { versionHeader }
-
 const ownHeaders = [versionHeader, streamErrorHeader, 'x-gridnode-user']
 
 const waitingRoutes = /\/v1\/(batch\/changes|jobs\/\w+\/events)\b/

@@ -13,6 +13,7 @@ import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { parseSealed } from '../../../../protocol/base/envelope.ts'
 import { matchesNamePattern } from '../../../../protocol/base/name-pattern.ts'
+import { listingOrderName } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import {
   attributesName,
   decodeAttributes,
@@ -69,7 +70,7 @@ function digest(text: string): string {
   return sha256Hex(text === '' ? '' : sha256Hex(text))
 }
 
-/** Without `policy`, the daemon is of a version without roots. */
+/** Without `policy`, no site offers roots. */
 export async function openRig(
   ctx: Context,
   { cwd = ctx.tmp(), policy }: { readonly cwd?: string; readonly policy?: SharePolicy } = {},
@@ -248,10 +249,16 @@ export function linksSent(rig: Rig): Manifest['links'] {
     ?.links
 }
 
+/** Returns the user's files in a tree, without those that describe them. */
+export function sentFiles(rig: Rig, tree = String(rig.job().body['inputs'])): Manifest['files'] {
+  const { files } = sentManifest(rig, tree)
+  return files.filter(({ path }) => path !== attributesName && path !== listingOrderName)
+}
+
 /** Returns the paths and contents of the files that were sent. */
-export function sent(rig: Rig, tree = String(rig.job().body['inputs'])): Files {
+export function sent(rig: Rig, tree?: string): Files {
   const { chunks } = rig.node
-  const files = sentManifest(rig, tree).files.filter(({ path }) => path !== attributesName)
+  const files = sentFiles(rig, tree)
   return Object.fromEntries(
     files.map((file) => [
       file.path,

@@ -122,7 +122,7 @@ t('the scheduler answers if the request for the jobs times out', async (ctx) => 
     ['pbs', 'qstat'],
     ['lsf', 'bjobs'],
   ] as const) {
-    const { command } = await site(ctx, scheduler, false, {
+    const { command } = await site(ctx, scheduler, {
       'GET /v1/batch': refused(504, 'timeout', 'no response'),
     })
     const { cost, err } = await command(name)

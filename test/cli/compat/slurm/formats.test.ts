@@ -1,6 +1,7 @@
 // Tests the formats, environment variables, times and host lists of the Slurm commands.
 
 import { instantOf } from '../../../../cli/compat/slurm/times.ts'
+import type { BatchRow } from '../../../../protocol/api/batch.ts'
 import { assert, suite } from '../../../harness.ts'
 import { offerRows } from '../../fixtures.ts'
 import { call, rows } from '../batch/rows.ts'
@@ -93,17 +94,14 @@ t('squeue and sacct print JSON', async (ctx) => {
 })
 
 t('squeue shows why a job is pending with the matching Slurm reason', async (ctx) => {
-  const reason = async (note: string, over: object): Promise<string> => {
-    const route = { 'GET /v1/batch': { json: [{ ...rows[0]!, note, ...over }] } }
+  const reason = async (over: Partial<BatchRow>): Promise<string> => {
+    const route = { 'GET /v1/batch': { json: [{ ...rows[0]!, ...over }] } }
     return (await call(ctx, 'slurm/squeue', ['-h', '-o', '%r'], route)).out.trim()
   }
-  assert.equal(
-    await reason('1 running, 2 waiting for others of the job, at most 1 at once', {}),
-    'JobArrayTaskLimit',
-  )
+  assert.equal(await reason({ wait: { reason: 'array_limit' } }), 'JobArrayTaskLimit')
   const parked = { waiting: '', parked: '0' }
-  assert.equal(await reason('waits for its begin at 2026-06-20 16:30:00Z', parked), 'BeginTime')
-  assert.equal(await reason('waits for job 3f2a', parked), 'Dependency')
+  assert.equal(await reason({ ...parked, parkedWait: { reason: 'begin_time' } }), 'BeginTime')
+  assert.equal(await reason(parked), 'Dependency')
 })
 
 t('scontrol expands and compresses host lists', async (ctx) => {

@@ -32,25 +32,22 @@ const queuedAt = (site: string): Partial<BatchRow> => ({
   taskRows: [{ task: 0, state: 'queued', site, contract: 'c' }],
 })
 
-t(
-  "squeue derives a pending reason from the daemon's reason code, or else from its message",
-  async (ctx) => {
-    assert.equal(
-      (
-        await out(ctx, 'squeue -h -o %r', [
-          { wait: { reason: 'allowance' }, note: 'waits for its begin' },
-          { wait: { reason: 'memory' } },
-          { ...parked, parkedWait: { reason: 'begin_time' }, note: 'reworded' },
-          { ...parked, note: 'waits for its begin at 2026-12-24 18:00:00Z' },
-          { ...queuedAt('b.example'), wait: { reason: 'budget' } },
-        ])
-      )
-        .trim()
-        .split('\n'),
-      ['AssocGrpBillingMinutes', 'PartitionConfig', 'BeginTime', 'BeginTime', 'Resources'],
+t("squeue derives a pending reason from the daemon's reason code", async (ctx) => {
+  assert.equal(
+    (
+      await out(ctx, 'squeue -h -o %r', [
+        { wait: { reason: 'allowance' }, note: 'waits for its begin' },
+        { wait: { reason: 'memory' } },
+        { ...parked, parkedWait: { reason: 'begin_time' }, note: 'reworded' },
+        { ...parked, parkedWait: { reason: 'dependency' }, note: 'waits for its begin' },
+        { ...queuedAt('b.example'), wait: { reason: 'budget' } },
+      ])
     )
-  },
-)
+      .trim()
+      .split('\n'),
+    ['AssocGrpBillingMinutes', 'PartitionConfig', 'BeginTime', 'Dependency', 'Resources'],
+  )
+})
 
 t('squeue --start lists pending jobs by their expected start', async (ctx) => {
   const [soon, later] = [fixtureEpochMs + hour, fixtureEpochMs + 2 * hour]

@@ -14,7 +14,7 @@ import {
   type Roots,
 } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, type Context } from '../../../harness.ts'
-import { openRig, sent, sentManifest } from '../../compat/batch/submit-rig.ts'
+import { openRig, sent, sentFiles } from '../../compat/batch/submit-rig.ts'
 import { run } from '../../fixture-node.ts'
 import { writeFiles } from '../data-bench.ts'
 import type { Layout } from '../software/software-bench.ts'
@@ -98,7 +98,7 @@ export async function shareBench(
     clock,
     /** Returns the tar archive of the last job's first layer. */
     archive(): Buffer {
-      const { files } = sentManifest(rig, String(rig.job().body['inputs']))
+      const files = sentFiles(rig)
       const { chunks } = files.find(({ path }) => isArchivePath(path))!
       return zstdDecompressSync(Buffer.concat(chunks.map((hash) => rig.node.chunks.get(hash)!)))
     },
