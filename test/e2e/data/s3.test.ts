@@ -228,8 +228,8 @@ t('a job uses an identity token for its image and an AWS profile for its input',
     '--each=s3://lab/samples/*/reads.fq,profile=lab,payer=requester',
   ]
   const env = { DOCKER_CONFIG, AWS_CONFIG_FILE, AWS_SECRET_ACCESS_KEY: 'wrong' }
-  const job = await submit('echo $GRIDNODE_INPUT; cat $GRIDNODE_INPUT reads.fq', options, env)
-  assert.equal(await outputOf(job), 's1/reads.fq\nACGTACGT')
+  const job = await submit('echo $GRIDNODE_INPUT; cat $GRIDNODE_INPUT', options, env)
+  assert.equal(await outputOf(job), 's1/reads.fq\nACGT')
   await assertLeaks([])
 })
 

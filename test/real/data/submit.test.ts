@@ -179,49 +179,6 @@ remote(
 )
 
 remote(
-  'an S3 match of --each also has its short name, unless the job needs that name',
-  async (ctx) => {
-    const s3 = await startS3(ctx)
-    await s3.request('PUT', 'lab/run/s1/reads.fq', 'ACGT')
-    const at = await dataBench(ctx, s3.env)
-    writeFiles(at.cwd, { other: '' })
-    const namesFor = async (script: string, ...options: string[]): Promise<string[]> => {
-      const ran = await at.command(
-        'submit',
-        '--each=s3://lab/run/*/reads.fq',
-        ...options,
-        '--',
-        'sh',
-        '-c',
-        script,
-      )
-      assert.equal(ran.code, 0, ran.err)
-      return at.received().list.entries.map(({ path }) => path)
-    }
-    for (const script of [
-      'cat reads.fq',
-      'cat *.fq',
-      'cmp reads.fq $GRIDNODE_INPUT',
-      'cat reads.fq; find . -empty',
-      'cat $(find . -maxdepth 1 -name "*.fq")',
-    ]) {
-      assert.equal(await namesFor(script), ['s1/reads.fq', 'reads.fq'], script)
-    }
-    for (const script of [
-      'cat $GRIDNODE_INPUT',
-      'trim */reads.fq >reads.fq',
-      'cp $GRIDNODE_INPUT .; gzip reads.fq',
-      'find -L . -name reads.fq | xargs cat',
-      'cat $(find "$PWD" -name "*.fq")',
-      'cat **/*.fq',
-    ]) {
-      assert.equal(await namesFor(script), ['s1/reads.fq'], script)
-    }
-    assert.equal(await namesFor('cat reads.fq', '--in=other=reads.fq'), ['s1/reads.fq'])
-  },
-)
-
-remote(
   'expands S3 directories and patterns into inputs, and checks the output bucket',
   async (ctx) => {
     const s3 = await startS3(ctx)
