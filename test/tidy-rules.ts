@@ -83,7 +83,6 @@ const codePatterns: readonly Pattern[] = [
       [
         /(?<![.\w$])(setTimeout|setInterval|setImmediate)\(/,
         /\bDate\.now\b/,
-        /\bTemporal\.Now\.(?!timeZoneId\b)/,
         /\bnew Date\(\s*\)/,
         /(?<![.\w$])performance\.\w/,
         /\bprocess\.(hrtime|uptime)\b/,
@@ -96,6 +95,13 @@ const codePatterns: readonly Pattern[] = [
     message: 'time comes from node/system/clock.ts',
     only: ['node/'],
     not: ['node/system/clock.ts', 'node/console/page/'],
+  },
+  {
+    pattern: /\bTemporal\.Now\.(?!timeZoneId\b)/g,
+    message: 'time comes from node/system/clock.ts',
+    only: ['node/'],
+    // calendar.ts takes only the zone from it.
+    not: ['node/system/clock.ts', 'node/console/page/', 'node/scheduler/slurm/calendar.ts'],
   },
   {
     pattern: /\bfc\.(assert|check|sample|statistics)\b/g,
@@ -115,7 +121,7 @@ const codePatterns: readonly Pattern[] = [
   ].map((pattern) => ({
     pattern,
     message: 'branch on a reason code, not on the text of a message',
-    not: ['protocol/rules/jobs/legacy-reasons.ts', 'test/'],
+    not: ['node/migrations/', 'test/'],
   })),
 ]
 

@@ -151,7 +151,7 @@ plant('each external module may be imported only by its listed importers', [
   [base, "import * as ed from '@noble/ed25519'", /imported only by protocol\/base\/crypto/],
   [base, "import { hash } from 'node:crypto'", /imported only by protocol\/base\/crypto/],
   [base, "import { readFileSync } from 'node:fs'", /protocol\/ may not import/],
-  [base, "import { parse } from 'valibot'", /imported only by node\//],
+  [base, "import { parse } from 'smol-toml'", /imported only by node\//],
   [loop, "import { createHash } from 'node:crypto'", /imported only by protocol\/base\/crypto/],
   [loop, "import { createLibp2p } from 'libp2p'", /imported only by node\/net/],
   [loop, "import type { PeerId } from '@libp2p/interface'", /imported only by node\/net/],
@@ -263,12 +263,12 @@ plant('default exports, any, suppressed checks and unfinished-work notes are rej
   [loop, '// TO' + 'DO: later', /finish it/],
 ])
 
-plant('only legacy-reasons.ts matches the text of a message', [
+plant('only a migration matches the text of a message', [
   [command, 'const a = /memory/.test(task.detail)', /branch on a reason code/],
   [command, "const a = row.note.includes('begin')", /branch on a reason code/],
   [command, "const a = orders.words === 'held'", /branch on a reason code/],
   [command, "const a = task.detail === '' || task.reason === 'memory'", undefined],
-  ['protocol/rules/jobs/legacy-reasons.ts', 'const a = /memory/.test(task.detail)', undefined],
+  ['node/migrations/market-records.ts', 'const a = /memory/.test(task.detail)', undefined],
 ])
 
 const byName = /not on its name/

@@ -32,7 +32,7 @@ export class TomlProblem extends Error {
 
 /** Exceeds the depth of any config key, and limits the recursion. */
 const depthMax = 32
-/** Exceeds the number of sections. Each repetition costs a pass over the text. */
+/** Exceeds the number of sections. Each repetition parses the text again. */
 const repetitionsMax = 64
 
 /** @throws TomlProblem */

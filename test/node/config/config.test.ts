@@ -405,9 +405,9 @@ t(
     const people =
       'members = ["ada@b.example"]\nallocation = "9 cr a month"\nper_user_limit = "2 cr"\n'
     const climate = (lines: string): string => `${smallest}[project.climate]\n${lines}`
-    const { each, allowance } = read(climate(`${people}on_exhaustion = "deprioritize"`)).people!.projects.get(
-      'climate',
-    )!
+    const { each, allowance } = read(
+      climate(`${people}on_exhaustion = "deprioritize"`),
+    ).people!.projects.get('climate')!
     assert.equal([each, allowance?.beyond, allowance?.over], [2_000_000n, 'slow', 900_000n])
     assert.match(
       faults(climate(`${people}on_exhaustion = "warn"`)),

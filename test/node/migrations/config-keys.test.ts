@@ -64,7 +64,7 @@ t('comments, strings, spacing and line ends stay as they are', () => {
     '# [people] gets = "slow" \u{1f600}',
     'console . stay|session_lifetime   =  "1h"  # stay',
     'notify = { run|program = "/run", from = "site" }',
-    '[ people|users ] # people',
+    '[ people|users ] # people', // verbatim
     '#gets = "1 cr a month"',
     'own_work|local_price_factor = 0.5',
     "[person|user.'é.gets']",
@@ -74,7 +74,7 @@ t('comments, strings, spacing and line ends stay as they are', () => {
   ].join('\r\n')
   assert.equal(converted(sample.replaceAll(/\|\w+/g, '')), sample.replaceAll(/\w+\|/g, ''))
   assert.equal(
-    converted(`["people"]\n'beyond' = 'slow'`),
+    converted(`["people"]\n'beyond' = 'slow'`), // verbatim
     '[users]\non_exhaustion = "deprioritize"',
   )
 })
