@@ -136,7 +136,6 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     trancheRemoved: {},
     inputsMerged: { generation: 1, tasks, inputs, past: [], from: [] },
     inputsMergeFailed: { generation: 1, tasks, permanent: true },
-    inputsServed: { bytes: 2 ** 30, ms: 1_000 },
     resultTaken: {},
     resultFailed: {},
   }
