@@ -8,7 +8,7 @@
 import { isIP } from 'node:net'
 import type { Extension, JsonNameParams } from '@peculiar/x509'
 import { publicKeyInfo } from '../../protocol/api/gateway.ts'
-import { sha256Hex, type KeyPair } from '../../protocol/base/crypto.ts'
+import { privateKeyOf, sha256Hex, type KeyPair } from '../../protocol/base/crypto.ts'
 
 /** Every remote command requests the authority. */
 const authorities = new Map<string, Promise<string>>()
@@ -36,7 +36,6 @@ export async function certificateOf(
 ): Promise<{ readonly cert: string; readonly key: string }> {
   const x509 = await loadX509()
   const names = [...new Set([...hosts, site, 'localhost', '127.0.0.1', '::1'])]
-  const pkcs8 = await crypto.subtle.exportKey('pkcs8', await importKey(key))
   return {
     cert: await signed(site, key, commonName(site), [
       new x509.SubjectAlternativeNameExtension(
@@ -44,7 +43,7 @@ export async function certificateOf(
       ),
       new x509.AuthorityKeyIdentifierExtension(keyIdOf(key)),
     ]),
-    key: x509.PemConverter.encode(pkcs8, 'PRIVATE KEY'),
+    key: privateKeyOf(key).export({ type: 'pkcs8', format: 'pem' }),
   }
 }
 
@@ -73,17 +72,9 @@ async function signed(
     notAfter: new Date('9999-12-31T23:59:59Z'),
     extensions,
     publicKey,
-    signingKey: await importKey(key),
+    signingKey: privateKeyOf(key).toCryptoKey('Ed25519', false, ['sign']),
   })
   return `${certificate.toString('pem')}\n`
-}
-
-function importKey({ publicKey, secretKey }: KeyPair) {
-  const options = { alphabet: 'base64url', omitPadding: true } as const
-  const [x, d] = [publicKey.toBase64(options), secretKey.toBase64(options)]
-  return crypto.subtle.importKey('jwk', { kty: 'OKP', crv: 'Ed25519', x, d }, 'Ed25519', true, [
-    'sign',
-  ])
 }
 
 /** Differs from the port's name, or its certificate would count as self-signed. */

@@ -175,7 +175,8 @@ function isIdentity(signature: Uint8Array): boolean {
 
 const privateKeys = new WeakMap<KeyPair, KeyObject>()
 
-function privateKeyOf(key: KeyPair): KeyObject {
+/** Returns the key in the form that TLS and X.509 need. */
+export function privateKeyOf(key: KeyPair): KeyObject {
   return privateKeys.getOrInsertComputed(key, () => importSeed(key.secretKey))
 }
 
