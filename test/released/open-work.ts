@@ -74,7 +74,10 @@ export async function leaveOpenWork(ctx: Context, folder: string, program: strin
         ' ',
       ),
       ...more,
-      ...['--', 'sh', '-c', scriptOf(name)],
+      '--',
+      'sh',
+      '-c',
+      scriptOf(name),
     )
   const start = async (from: Site, to: Site, name: string): Promise<string> => {
     const job = await submit(from, to, name)
