@@ -2,7 +2,7 @@
 // account needs root.
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, existsSync, globSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { chmodSync, existsSync, globSync, readdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { removeTranche } from '../../../../node/host/collect/remove-tranche.ts'
 import { submitTranche } from '../../../../node/host/launch/submit-tranche.ts'
