@@ -78,7 +78,7 @@ t('[VERSION-1] no response of a daemon that states no version is used', async (c
 
 t("[VERSION-1] the agent's loop ends at the first refusal", async (ctx) => {
   const { directory, terminal, client } = await openSite(ctx, laterDaemon)
-  const context = { directory, terminal, client: () => client } as CommandContext
+  const context = { directory, terminal, client: () => client } as unknown as CommandContext
   const duty = { name: 'idle', isNeeded: () => true, jobs: () => [], round: async () => Infinity }
   const failures: unknown[] = []
   const reporter = {

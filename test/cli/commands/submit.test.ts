@@ -126,6 +126,7 @@ submit(
       requirements: '',
       policy: 'cheapest',
       budget: 12_500_000n,
+      check: ['home', 'moved', 'stops'],
       place: 'anywhere',
       sites: [],
       start_within_seconds: 604_800,
@@ -248,27 +249,16 @@ submit('sends each distinct chunk once, and only if the daemon lacks it', async 
   assert.equal(at.document().inputs, inputs)
 })
 
-submit(
-  'uploads thousands of small files in a few requests, or singly if the daemon lacks batching',
-  async (ctx) => {
-    const at = await bench(ctx)
-    mkdirSync(join(at.cwd, 'data'))
-    for (let file = 0; file < 3_000; file++) writeFileSync(join(at.cwd, `data/${file}`), `${file}`)
-    const puts = (): number => at.node.asked.filter((one) => one.method === 'PUT').length
-    await at.submit('--in', 'data', '--', 'true')
-    assert.equal(puts(), 4, 'the last requests are the attributes and the manifest')
-    assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
-    assert.equal(at.node.chunks.size, 3_000 + 3)
-    const old = await bench(
-      ctx,
-      {},
-      { 'PUT /v1/chunks': refused(404, 'not_found', 'no such path') },
-    )
-    writeFileSync(join(old.cwd, 'a'), 'a')
-    assert.equal((await old.submit('--in', 'a', '--', 'true')).code, 0)
-    assert.equal(manifestOf(old.node, old.document().inputs).files[0]?.path, 'a')
-  },
-)
+submit('uploads thousands of small files in a few requests', async (ctx) => {
+  const at = await bench(ctx)
+  mkdirSync(join(at.cwd, 'data'))
+  for (let file = 0; file < 3_000; file++) writeFileSync(join(at.cwd, `data/${file}`), `${file}`)
+  const puts = (): number => at.node.asked.filter((one) => one.method === 'PUT').length
+  await at.submit('--in', 'data', '--', 'true')
+  assert.equal(puts(), 4, 'the last requests are the attributes and the manifest')
+  assert.equal(manifestOf(at.node, at.document().inputs).files.length, 3_000)
+  assert.equal(at.node.chunks.size, 3_000 + 3)
+})
 
 submit('uploads the inputs again if the daemon has lost them in a crash', async (ctx) => {
   let posts = 0

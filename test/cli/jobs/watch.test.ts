@@ -190,7 +190,7 @@ watch('reports the outcome of a cancelled job once', async (ctx) => {
   const tasks = counts({ total: 1, cancelled: 1 })
   const summary = { ...failedJob, job, state: 'cancelled', tasks } as const
   const note = '0 of 1 task done, 1 cancelled'
-  const detail = { ...failedDetail, ...summary, taskRows: [], note }
+  const detail = { ...failedDetail, ...summary, taskRows: [], note, noteRepeatsCounts: true }
   const { directory } = await node(ctx, lines({ kind: 'end', summary }), {
     [`GET /v1/jobs/${job}`]: { json: detail },
   })

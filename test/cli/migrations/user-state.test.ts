@@ -156,7 +156,8 @@ t("[STATE-2] [STATE-4] commands wait for an agent's merge and for each other", a
       // The agent finishes a task after both commands have read the record.
       if (++waits === 10) {
         writeFileSync(path, readFileSync(path, 'utf8').replace('"brought":[]', '"brought":[0]'))
-        release = void release!()
+        release!()
+        release = undefined
       }
       await new Promise(setImmediate)
     },

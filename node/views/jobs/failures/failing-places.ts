@@ -28,7 +28,7 @@ export function failingPlaces(tables: Tables, job: Job): Pick<JobDetail, 'failsA
 }
 
 export function givenBack({ refusedBy = [] }: Job): Pick<JobDetail, 'givenBack'> {
-  const rows = refusedBy.map(({ site, epochMs, words: message = '' }) => ({
+  const rows = refusedBy.map(({ site, epochMs, words: message }) => ({
     site,
     epochMs,
     words: message,

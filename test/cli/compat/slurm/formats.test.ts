@@ -98,7 +98,7 @@ t('squeue shows why a job is pending with the matching Slurm reason', async (ctx
     const route = { 'GET /v1/batch': { json: [{ ...rows[0]!, ...over }] } }
     return (await call(ctx, 'slurm/squeue', ['-h', '-o', '%r'], route)).out.trim()
   }
-  assert.equal(await reason({ wait: { reason: 'array_limit' } }), 'JobArrayTaskLimit')
+  assert.equal(await reason({ wait: { reason: 'task_limit' } }), 'JobArrayTaskLimit')
   const parked = { waiting: '', parked: '0' }
   assert.equal(await reason({ ...parked, parkedWait: { reason: 'begin_time' } }), 'BeginTime')
   assert.equal(await reason(parked), 'Dependency')
