@@ -1,6 +1,7 @@
 // `gridnode job exec` and `gridnode job shell`: start a process in the environment of a running task.
 
 import type { Readable } from 'node:stream'
+import type { Exec } from '../../protocol/rules/jobs/request.ts'
 import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes, usageFailure } from '../base/failure.ts'
@@ -9,7 +10,7 @@ import { freshNonce } from '../base/user-key.ts'
 import { type JobHome } from '../jobs/job-home.ts'
 import { homeByUniqueName } from '../jobs/job-lookup.ts'
 import { selectRunningTask } from '../jobs/select-task.ts'
-import { openSession, type Session, type SessionStart } from '../jobs/session.ts'
+import { openSession, type Session } from '../jobs/session.ts'
 
 const task: OptionTable = {
   task: { kind: 'value', short: 't', value: 'N', help: 'index of the array task' },
@@ -106,7 +107,7 @@ async function runSession(
   options: SessionOptions,
 ): Promise<number> {
   const keyboard = options.forwardsInput ? context.terminal.keyboard : undefined
-  const start: SessionStart = {
+  const start: Exec = {
     session: freshNonce(),
     task: options.task,
     command: [...options.command],

@@ -12,7 +12,6 @@ import {
   firstPosition,
   parseFrame,
   sessionBounds,
-  sessionVersion,
   type SessionFrame,
 } from '../../protocol/rules/jobs/session-frames.ts'
 import type { Context } from '../base/command.ts'
@@ -20,8 +19,6 @@ import { type CommandFailure, failure, unreachable } from '../base/failure.ts'
 import { printable } from '../base/output.ts'
 import { openUser } from '../base/user-key.ts'
 import { signForHome, type JobHome } from './job-home.ts'
-
-export type SessionStart = Omit<Exec, 'input' | 'before' | 'end' | 'leave'>
 
 export interface Session {
   /**
@@ -44,10 +41,9 @@ export async function openSession(
   home: Pick<JobHome, 'job' | 'site'> & {
     readonly detail?: Pick<JobHome['detail'], 'native' | 'proxy'>
   },
-  start: SessionStart,
+  exec: Exec,
   signal: AbortSignal,
 ): Promise<Session> {
-  const exec = { ...start, input: '', before: sessionVersion, end: 0 }
   // The host verifies the request, and knows a job that has left a scheduler by another id.
   const job = (home.detail?.native ?? home.detail?.proxy)?.idAtHosts ?? home.job
   const { note } = await signForHome(context, {

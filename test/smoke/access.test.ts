@@ -188,7 +188,7 @@ function execFields(job: string): Partial<JobRequest> {
   return {
     verb: 'exec',
     job,
-    exec: { session, task: 0, command, ...sizes, input: '', before: 0, end: 1 },
+    exec: { session, task: 0, command, ...sizes },
   }
 }
 

@@ -116,8 +116,6 @@ function withOutput(failure: SchedulerFailure, stderr: string): SchedulerFailure
 export interface Piped {
   /** `onWritten` is called once the bytes have left the daemon's memory, or were discarded. */
   write(bytes: Uint8Array, onWritten?: () => void): void
-  /** Returns the number of input bytes that the process has not read yet. */
-  unreadBytes(): number
   closeInput(): void
   /** `pause` and `resume` apply flow control to the output. */
   pause(): void
@@ -167,7 +165,6 @@ export function spawnPiped(
       if (!over && child.stdin.writable) child.stdin.write(bytes, onWritten)
       else onWritten?.()
     },
-    unreadBytes: () => child.stdin.writableLength,
     closeInput: () => void child.stdin.end(),
     pause: () => both.forEach((stream) => stream.pause()),
     resume: () => both.forEach((stream) => stream.resume()),

@@ -95,26 +95,16 @@ export const changeShape = record({
 })
 export type JobChange = Shaped<typeof changeShape>
 
-/**
- * Runs a process alongside a running task. The first request of a session starts the process; later
- * requests send its input.
- */
+/** Runs a process alongside a running task [STREAM-1]. */
 export const execShape = record({
   session: hex({ bytes: 16 }),
   task: integer({ min: 0, max: limits.taskNumberMax }),
-  /** The command and its arguments; empty after the first request. */
+  /** The command and its arguments; empty to connect to `port`. */
   command: list(text({ bytesMax: 4_096 }), { max: 256 }),
   /** 1: the process runs in a terminal of the given size. */
   terminal: integer({ min: 0, max: 1 }),
   rows: integer({ min: 0, max: 10_000 }),
   columns: integer({ min: 0, max: 10_000 }),
-  /** Input bytes in base64, and the number of bytes sent before them; see `requestedVersion`. */
-  input: text({ bytesMax: 96 * 1024, pattern: /^[A-Za-z0-9+/]*={0,2}$/ }),
-  before: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
-  /** 1: end of input. */
-  end: integer({ min: 0, max: 1 }),
-  /** 1: the user has disconnected, and the process must be terminated. */
-  leave: optional(integer({ min: 0, max: 1 })),
   /** Connects the session to this port of the task instead of running a command [PORT-1] [PORT-4]. */
   port: optional(integer({ min: 1, max: 65_535 })),
 })

@@ -39,12 +39,6 @@ export const sessionBounds = {
 } as const
 
 /**
- * [STREAM-3] Version 1 adds `stderr` frames, and the half-close of a forwarded connection. Version 2
- * adds reverse forwarding.
- */
-export const sessionVersion = 2
-
-/**
  * [STREAM-2] Returns whether a user who holds `own` of the `used` sessions may open another. The
  * share shrinks as the limit approaches, so the last sessions go to users who have none.
  */

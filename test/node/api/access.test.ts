@@ -487,7 +487,7 @@ t(
     } as never)
     const callers = Object.entries({ ...keys, 'an unregistered key': { user: 'eve' } })
     const nonce = '0'.repeat(32)
-    const blank = { session: nonce, terminal: 0, rows: 0, columns: 0, input: '', before: 2, end: 0 }
+    const blank = { session: nonce, terminal: 0, rows: 0, columns: 0 }
     for (const kind of [
       { command: ['sh'] },
       { command: [], port: 8_888 },

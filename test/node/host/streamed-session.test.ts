@@ -23,7 +23,6 @@ import {
   firstPosition,
   parseFrame,
   sessionBounds,
-  sessionVersion,
   type SessionFrame,
 } from '../../../protocol/rules/jobs/session-frames.ts'
 import { signAssignment, type Assignment } from '../../../protocol/rules/jobs/users/assignment.ts'
@@ -39,8 +38,8 @@ let sessionCount = 0
 
 function requestFor(script: string, change: Partial<Exec> = {}, as = { name: 'ada', key }): string {
   const session = (++sessionCount).toString(16).padStart(32, '0')
-  const sizes = { task: 0, terminal: 0, rows: 0, columns: 0, before: sessionVersion, end: 0 }
-  const exec = { session, command: ['sh', '-c', script], input: '', ...sizes, ...change }
+  const sizes = { task: 0, terminal: 0, rows: 0, columns: 0 }
+  const exec = { session, command: ['sh', '-c', script], ...sizes, ...change }
   const user = { user: as.name, key: toHex(as.key.publicKey) }
   return signRequest(
     { verb: 'exec', job, ...user, home, via: home, at: clock.now(), nonce: session, exec },
@@ -156,16 +155,6 @@ t(
 )
 
 t(
-  '[STREAM-3] a client of session protocol version 0 receives standard error on standard output',
-  async (ctx) => {
-    const connect = openHost(ctx)
-    const note = requestFor('echo error >&2', { before: 0 })
-    const session = await startSession(connect(), { note, key }, new AbortController().signal)
-    assert.equal([await text(session.stream), await text(session.errors)], ['error\n', ''])
-  },
-)
-
-t(
   '[STREAM-2] each user can open at most half of the remaining sessions, leaving some for other users',
   async (ctx) => {
     for (const [site, shares] of [
@@ -197,6 +186,51 @@ t(
     }
   },
 )
+
+t('[ASK-4] a request starts one process, also if it is replayed after a restart', async (ctx) => {
+  const start = (connect: () => Duplex, note: string) =>
+    startSession(connect(), { note, key }, new AbortController().signal)
+  const connect = openHost(ctx)
+  const note = requestFor('echo ran')
+  assert.equal(await text((await start(connect, note)).stream), 'ran\n')
+  await assert.rejects(start(connect, note), /has ended|already started/)
+  const signedMs = clock.now()
+  await eventually(() => clock.now() > signedMs)
+  await assert.rejects(start(openHost(ctx), note), /try again/)
+})
+
+t('[ASK-4] a request of another key, or for another task, starts nothing', async (ctx) => {
+  const connect = openHost(ctx)
+  const eve = { name: 'eve', key: keyPairFromSeed(new Uint8Array(32).fill(8)) }
+  for (const note of [requestFor('true', {}, eve), requestFor('true', { task: 1 })]) {
+    assert.equal(await refusalOf(connect(), note, []), 'conflict')
+  }
+})
+
+t('[STREAM-2] a task has at most 32 sessions', async (ctx) => {
+  const connect = openHost(ctx)
+  for (let count = 0; count < sessionBounds.perTask; count++) {
+    await startSession(
+      connect(),
+      { note: requestFor('exec cat'), key },
+      new AbortController().signal,
+    )
+  }
+  assert.equal(await refusalOf(connect(), requestFor('true'), []), 'busy')
+})
+
+t("a session's terminal is resized with the user's terminal", async (ctx) => {
+  const connect = openHost(ctx)
+  const size = { terminal: 1, rows: 20, columns: 70 }
+  const note = requestFor('while stty size; do sleep 0.1; done', size)
+  const session = await startSession(connect(), { note, key }, new AbortController().signal)
+  ctx.after(() => void session.stream.destroy())
+  let seen = ''
+  session.stream.on('data', (bytes: Buffer) => (seen += bytes.toString()))
+  await eventually(() => seen.startsWith('20 70'))
+  session.resize({ rows: 33, columns: 80 })
+  await eventually(() => seen.endsWith('33 80\r\n'))
+})
 
 t('a disconnect terminates a process that reads no input', async (ctx) => {
   const connect = openHost(ctx)
