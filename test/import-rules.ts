@@ -238,6 +238,9 @@ function relativeProblem(path: string, one: Import): string | undefined {
   const [folder = ''] = path.split('/')
   const seen = sides[folder]
   if (seen === undefined) return `${folder} is not a directory of the architecture`
+  // A deployed file that the daemon may not write is converted when it is read.
+  if (path.startsWith('node/config/') && target === 'node/migrations/config-keys.ts')
+    return undefined
   if (dataResolvers.includes(path) && /^node\/(data\/|system\/clock)/.test(target)) return undefined
   if (folder === 'cli' && lazyForCli.includes(target)) {
     return one.dynamic ? undefined : `${target} is loaded with import(), where it is needed`

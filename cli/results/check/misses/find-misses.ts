@@ -4,7 +4,11 @@
 import { basename, dirname, resolve } from 'node:path'
 import type { TaskLookups } from '../../../../protocol/api/batch.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
-import { crossedPaths, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import {
+  crossedPaths,
+  type Lookup,
+  isListing,
+} from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
 import { spoiledTexts } from '../../../../protocol/rules/jobs/data/spoiled-runs.ts'
 import { unloadedDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
@@ -231,9 +235,7 @@ export function missText(
 function adviceFor(miss: Miss, { record, rules }: SentJob): string {
   const { kind, path, named, isCertain, isWritten } = miss
   const move =
-    listingKinds.includes(kind) && dirname(path) !== rules.home
-      ? 'move it out of that directory, or '
-      : ''
+    isListing(kind) && dirname(path) !== rules.home ? 'move it out of that directory, or ' : ''
   const waiver = `; if the job does not need it, ${move}set GRIDNODE_BATCH_CHECK=off`
   if (isIgnored(path, { rules })) return `; .gridnodeignore excludes it${isCertain ? waiver : ''}`
   if (isUnder(path, record.snapshot?.software?.trees ?? []))

@@ -1,7 +1,7 @@
 // [MISS-3] Finds an entry that a directory has here, and that was absent when a task listed it.
 
 import { basename, dirname, extname } from 'node:path'
-import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import { attempt, statusOf } from '../../../submit/local-paths.ts'
 import { ignoreName } from '../../../submit/share/ignore-file.ts'
@@ -13,7 +13,7 @@ import { isSiteSoftware } from './system-files.ts'
 import { ageOf, isIgnored, type TaskView } from './task-view.ts'
 import { weightOf, type Weight } from './weights.ts'
 
-export const listingKinds: readonly string[] = ['listed', 'globbed', 'imported']
+export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
 
 /** Both exceed the number of files that a job can have, so an entry that was not sent is among them. */
 const entriesPerDirectoryMax = 200_000
