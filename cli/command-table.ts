@@ -1,6 +1,6 @@
 // Lists the commands in the order in which the help shows them. A command is loaded only when it
-// runs, which keeps startup fast. A member of a group also runs under its key alone, as it did in
-// released versions, but the help and messages show only the grouped form.
+// runs, which keeps startup fast. A member of a group also runs under its key alone,
+// but the help and messages show only the grouped form.
 
 import { members, type CommandTable } from './base/command.ts'
 import { adminCommands } from './commands/admin-commands.ts'

@@ -13,7 +13,7 @@ export const peers: Command = {
   about:
     'Lists the other sites of the federation, with their connection state and the credit limit ' +
     'in each direction. "up via SITE" means that SITE relays the link. A positive balance is owed to this site. The version is shown as - if ' +
-    'the site is too old to report it or has not connected since the daemon started. Below the ' +
+    'the site has not connected since the daemon started. Below the ' +
     'table are the rate and transport of the last large transfer from and to each site.',
   options: {
     all: {

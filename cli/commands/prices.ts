@@ -17,8 +17,7 @@ export const prices: Command = {
   about:
     'Shows the prices that SITE charges this site or, without SITE, the prices that this site ' +
     'charges others. The first row that matches a task applies. IF FULL is the price factor when ' +
-    'the site is full. Hours are in the local time of the site that charges. A site that runs ' +
-    'an older version has one row, with - for values that it does not report.',
+    'the site is full. Hours are in the local time of the site that charges.',
   options: {},
   examples: [
     ['gridnode sites prices', 'show the prices that other sites pay here'],

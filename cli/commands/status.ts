@@ -5,7 +5,7 @@ import type { QueryOf } from '../../protocol/api/route-request.ts'
 import { jobLabel, shownStates } from '../../protocol/api/shown-state.ts'
 import { numberOption } from '../base/arguments.ts'
 import { wrap, type Command, type Context } from '../base/command.ts'
-import { exitCodes, hasCode, usageFailure } from '../base/failure.ts'
+import { exitCodes, usageFailure } from '../base/failure.ts'
 import { jsonText, printable } from '../base/output.ts'
 import { warnOfQuarantine } from '../base/quarantine.ts'
 import { hasOpenJobs } from '../base/state-directory.ts'
@@ -185,14 +185,8 @@ async function agentText(agent: AgentStatus | undefined): Promise<string> {
   return `${agentLines(agent).join('\n')}\n`
 }
 
-/** An older daemon does not have this route. */
 function assignedRentals({ client }: Context, user: string): Promise<readonly JobSummary[]> {
-  return client()
-    .call('GET /v1/assignments', { query: { user } })
-    .catch((error: unknown) => {
-      if (hasCode(error, 'not_found')) return []
-      throw error
-    })
+  return client().call('GET /v1/assignments', { query: { user } })
 }
 
 async function assignmentsText(context: Context, jobs: readonly JobSummary[]): Promise<string> {
@@ -211,14 +205,9 @@ async function assignmentsText(context: Context, jobs: readonly JobSummary[]): P
   return lines.join('')
 }
 
-/**
- * Checks whether more jobs follow the skipped ones. A version 1 daemon does not support skipping.
- */
+/** Checks whether more jobs follow the skipped ones. */
 async function hasOlder(context: Context, query: QueryOf<'GET /v1/jobs'>): Promise<boolean> {
-  const [next] = await context
-    .client()
-    .call('GET /v1/jobs', { query: { ...query, limit: 1 } })
-    .catch(() => [])
+  const [next] = await context.client().call('GET /v1/jobs', { query: { ...query, limit: 1 } })
   return next !== undefined
 }
 

@@ -2,7 +2,6 @@
 
 import type { Done } from '../../protocol/api/routes.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
-import type { ForgetResponse } from '../../protocol/api/users.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { loginKeyPrefix } from '../../protocol/rules/jobs/users/token.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
@@ -109,12 +108,11 @@ async function printDone(context: Context, done: Done): Promise<number> {
 
 async function removeUser(context: Context, user: string): Promise<number> {
   const { terminal, json, args } = context
-  // An older daemon does not list the open jobs.
-  const done: Partial<ForgetResponse> = await context.client().call('POST /v1/people/forget', {
+  const done = await context.client().call('POST /v1/people/forget', {
     body: { user, ...(args.flag('cancel') && { cancel: 1 }) },
   })
   await printResult(context, done, () => `${done.detail}\n`)
-  const { openJobs = [], openJobsTotal = 0, cancelled } = done
+  const { openJobs, openJobsTotal, cancelled } = done
   if (json || openJobsTotal === 0) return exitCodes.done
   const count = plural(openJobsTotal, 'unfinished job')
   await terminal.out.write(

@@ -144,7 +144,7 @@ async function answer(
   }
   serving.asked.push(asked)
   const route = serving.routes[`${asked.method} ${asked.path}`]
-  const found = route ?? preflightAnswer(asked) ?? chunkAnswer(asked, serving.chunks)
+  const found = route ?? defaultAnswer(asked) ?? chunkAnswer(asked, serving.chunks)
   const given = typeof found === 'function' ? found(asked) : found
   if ('write' in given) return given.write(response)
   const bytes = 'json' in given ? JSON.stringify(given.json) : given.bytes
@@ -152,9 +152,9 @@ async function answer(
   response.end(bytes)
 }
 
-/** Describes a site without roots, queues or notes. */
-function preflightAnswer({ path, text }: Asked): Answer | undefined {
-  if (path === '/v1/preflight/mail') return { json: [] }
+/** Describes a site without roots, queues, rentals or notes. */
+function defaultAnswer({ path, text }: Asked): Answer | undefined {
+  if (path === '/v1/preflight/mail' || path === '/v1/assignments') return { json: [] }
   if (path === '/v1/preflight') {
     const { job } = JSON.parse(text) as { job: { budget: string } }
     return { json: { budget: job.budget, notes: [] } }

@@ -20,8 +20,7 @@ export async function showHistory(context: Context): Promise<number> {
     ...(at !== undefined && { at: epochMsOf(at, context.terminal.nowEpochMs()) }),
   }
   const { history } = await context.client().call('GET /v1/view/guests', { query })
-  if (!history) throw usageFailure('the daemon is too old to record who ran jobs; restart it')
-  const { assignments, jobs, total } = history
+  const { assignments, jobs, total } = history!
   const hidden = total - assignments.length - jobs.length
   const parts = [
     tableOf(

@@ -69,7 +69,7 @@ export const tes: Command = {
     "Paths: the image's own files are read-only. Inputs, outputs and volumes can be in any " +
       'directory except / itself, /gridnode, and system directories such as /usr and /etc. The ' +
       "directory of an output exists at the start, unless it is below another output's. Sites " +
-      'with Kubernetes, or with version 0.3.0 or older, run only tasks whose paths are all in /tmp.',
+      'with Kubernetes run only tasks whose paths are all in /tmp.',
     'Inputs and outputs: a url is an absolute path, or a file, s3, https or http URL. Credentials ' +
       "are those of 'gridnode submit'. Hosts fetch remote inputs themselves, and such inputs are " +
       'read-only. Outputs are stored before a task ends, also after EXECUTOR_ERROR. Remote outputs ' +

@@ -153,9 +153,7 @@ function usesOf(lookups: TaskLookups, job: SentJob): Uses {
     const { selects } = selectionIn(directory, job.record.snapshot?.patterns)
     return (path) => (!notices(path) ? 'no' : selects(basename(path)) ? 'selected' : 'noticed')
   }
-  const lists: Uses['lists'] = (path) => {
-    return tests.getOrInsertComputed(dirname(path), testOf)(path)
-  }
+  const lists: Uses['lists'] = (path) => tests.getOrInsertComputed(dirname(path), testOf)(path)
   return { ...uses, lists }
 }
 

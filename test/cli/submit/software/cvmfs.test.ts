@@ -20,11 +20,6 @@ t('[PLATFORM-7] a job requires its repositories instead of their modules', async
   }
 })
 
-t('a daemon that matches no repositories keeps the job', async (ctx) => {
-  const { wrap } = await shareBench(ctx, {})
-  assert.equal((await wrap('source /cvmfs/stack/init; module load fftw')).place, 'home')
-})
-
 t('a site has the mounted and the configured repositories', () => {
   const settings =
     "CVMFS_REPOSITORIES=old\n#CVMFS_REPOSITORIES=no\nCVMFS_REPOSITORIES='sft,b.org'\n"
