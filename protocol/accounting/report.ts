@@ -30,7 +30,7 @@ export interface ReportSums extends UsageDetails {
 
 export type MonthOfUsage = Readonly<Record<ReportColumn, string>> &
   Omit<ReportSums, 'jobs'> & {
-    /** Number of jobs. Absent in old records. */
+    /** Number of jobs. Absent if the record counts none. */
     readonly jobs?: number
     /** Set in the record of a single job; absent in aggregates. */
     readonly job?: string

@@ -57,7 +57,7 @@ export interface UsageGroup {
 
 export interface UsageMonth extends UsageGroup, UsageTotal, UsageDetails {
   readonly failed: number
-  /** Absent if unknown. A job is counted once, with its first task that ran. */
+  /** Absent if none. A job is counted once, with its first task that ran. */
   readonly jobs?: number
   /** Amount accepted in that month, regardless of who pays it. */
   readonly amount: Microcredits
@@ -203,8 +203,6 @@ export interface LogTables {
   daysSaid: number
   /** By `documentsKey`: when the document lines were stored. */
   documentsKept: number
-  /** Unused, but the databases of earlier versions have a record. */
-  documentsCount: number
   /** Cold. By `documentsKey`: the task reports behind a final claim. */
   documentLines: readonly string[]
 }

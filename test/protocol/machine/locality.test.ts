@@ -216,8 +216,7 @@ t(
       report({ urls: complete, unpacking: 1 }),
       /queued at site-b\.example, unpacking software$/,
     )
-    served(contract, 1_000)
-    assert.equal([seconds('home'), seconds('urls')], [4, 10])
+    assert.equal([seconds('home'), seconds('urls')], [50, 10])
     report({ urls: complete })
     assert.equal(view(home!).get('siteRates', host!.name)?.urls.length, 1)
     runAll(world, host!)
