@@ -163,7 +163,8 @@ function onlyCommand(name: string): Plugin {
       bundler.onResolve({ filter: /^\.\// }, ({ path, kind, resolveDir, importer }) => {
         const isTable = basename(resolveDir) === 'cli' || basename(importer) === 'admin-commands.ts'
         const isCommand = kind === 'dynamic-import' && isTable
-        const isNeeded = path === `./commands/${name}.ts` || path.startsWith('./results/')
+        const isNeeded =
+          path === `./commands/${name}.ts` || /^\.\/(results|migrations)\//.test(path)
         return isCommand && !isNeeded ? { external: true } : undefined
       })
       // Each start reads the whole script, so even unused code slows every sbatch.
