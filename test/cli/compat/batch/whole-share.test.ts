@@ -15,7 +15,7 @@ import { rescanDelayMs, rescanDue } from '../../../../cli/results/rescan.ts'
 import { manifestOf } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { fixtureEpochMs } from '../../fixture-node.ts'
-import { listDirectory, openRig, put, sent, type Rig } from './submit-rig.ts'
+import { listDirectory, openRig, put, sent, sentManifest, type Rig } from './submit-rig.ts'
 
 const t = suite('emulation of a shared directory for batch jobs')
 const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
@@ -75,7 +75,10 @@ t("a file written just after submission is added to the job's inputs by a rescan
     change?: Record<string, unknown>
   }[]
   assert.equal([verb, job, change?.['begin_ms']], ['alter', id, 0])
-  assert.equal(change?.['inputs_bytes'], 206)
+  // The size of the listing order depends on the directory's path.
+  const { files } = sentManifest(rig, String(change?.['inputs']))
+  const order = files.find(({ path }) => path === '.gridnode-order')!
+  assert.equal(change?.['inputs_bytes'], 206 + order.sizeBytes)
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
   assert.equal(await look(2 * rescanDelayMs), 0)
