@@ -121,7 +121,7 @@ t(
     table('handlings').put('other', { unchecked: 'old_daemon' })
     table('native').put('stays', {})
     table('native').put('leaves', {
-      plan: { cwd: '/w', env: { PATH: 'bin', SLURM_CONF: '/c', A: '' } },
+      plan: { variables: { facts: {} }, cwd: '/w', env: { PATH: 'bin', SLURM_CONF: '/c', A: '' } },
     })
     table('native-snapshots').put('leaves', { record: { earlyCopies: {} } })
 

@@ -113,14 +113,14 @@ t("[MISS-3] a listing may lack another job's output that appeared during the wai
 t('[NATIVE-14] a change during the wait counts if the task could have seen it', (ctx) => {
   const { outdatedIn } = scene(ctx, 0)
   for (const [lines, path] of [
-    ['read ~/link/sent', '~/part/sent'],
+    ['claimed ~/link/sent', '~/part/sent'],
     ['opened ~/part/sent', '~/part/sent'],
     ['examined ~/part/sent', '~/part/sent'],
     ['appended ~/part/sent, written ~/job/new.dat', undefined],
     ['missing ~/job/./new.dat', '~/job/new.dat'],
     ['globbed ~/job', '~/job/new.dat'],
     ['imported ~/tools', '~/tools/new.py'],
-    ['imported ~/job, read ~/job/in, globbed ~/tools, listed ~/part', undefined],
+    ['imported ~/job, opened ~/job/in, globbed ~/tools, listed ~/part', undefined],
   ]) {
     assert.equal(outdatedIn(lines!), path, lines)
   }
