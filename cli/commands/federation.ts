@@ -180,10 +180,7 @@ function motionText(motion: MotionView): string {
       return `  expelled     ${site}${stay}\n`
     }),
     excluded.length > 0 ? `  excluded     ${excluded.join(', ')}\n` : '',
-    // A daemon of 0.5.0 lists the sites that relayed a decision.
-    motion.votesUnrecorded === undefined && !('needed' in motion)
-      ? ''
-      : `  votes        ${votesText(motion.votes, motion.votesUnrecorded)}\n`,
+    `  votes        ${votesText(motion.votes, motion.votesUnrecorded)}\n`,
   ].join('')
 }
 

@@ -128,7 +128,7 @@ async function ownJob(context: Context): Promise<JobHome> {
   throw failure('not_owner', `job ${job} belongs to ${detail.user}; only its owner can resubmit it`)
 }
 
-/** Returns undefined for a token, or if an older daemon provides the job only to the web console. */
+/** Returns undefined for a token. */
 async function storedJob(
   { client }: Context,
   id: string,

@@ -256,12 +256,6 @@ function detailText(
   )
   fact('policy', detail.policy)
   if (detail.allowance) fact('allocation', allowanceText(detail.allowance, detail.user))
-  // A home of an older version sends only these totals.
-  if (detail.used && !detail.usage) {
-    const { cpuMs, memoryBytesPeak: peak } = detail.used
-    const memory = peak > 0 ? `; peak memory ${formatBytes(peak)}` : ''
-    fact('used', `${formatDuration(Math.round(cpuMs / 1_000))} of CPU time${memory}`)
-  }
   if (detail.heldTasks !== undefined) fact('held', `tasks ${detail.heldTasks}`)
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)

@@ -11,9 +11,13 @@ import { offerRow, offerRows, peerRows } from '../fixtures.ts'
 const wide = { columns: 80 }
 
 const offers = suite('gridnode sites')
+const noPeers = { 'GET /v1/peers': { json: [] } }
 
 offers('lists the sites within 80 columns, the local site first', async (ctx) => {
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
+  const { directory } = await fixtureNode(ctx, {
+    ...noPeers,
+    'GET /v1/offers': { json: offerRows },
+  })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.equal(ran, {
     code: 0,
@@ -35,7 +39,7 @@ cluster-with-a-long-name.department.university.example       1d  embedded
 
 offers('omits redundant columns before it truncates the name of a site', async (ctx) => {
   const json = [{ ...offerRows.find(({ own }) => own)!, site: 'hpc.physics.example' }]
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json } })
+  const { directory } = await fixtureNode(ctx, { ...noPeers, 'GET /v1/offers': { json } })
   const ran = await run(ctx, ['sites', '--dir', directory], wide)
   assert.match(ran.out, /^hpc\.physics\.example\* .* embedded$/m)
   assert.match((await run(ctx, ['sites', '--dir', directory])).out, /SPEED +CORE-HOUR +NOW/)
@@ -44,7 +48,7 @@ offers('omits redundant columns before it truncates the name of a site', async (
 offers('explains the attributes that are easily misread', async (ctx) => {
   const attributes = { sandbox: 'none', additions: '1' }
   const json = offerRows.map((row) => ({ ...row, scheduler: 'slurm', attributes }))
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json } })
+  const { directory } = await fixtureNode(ctx, { ...noPeers, 'GET /v1/offers': { json } })
   const ran = await run(ctx, ['sites', '--dir', directory, 'a.example'], wide)
   assert.match(ran.out, /sandbox +none \(scheduler.bubblewrap .*\n +additions +1 \(.*prologs/)
 })
@@ -60,7 +64,7 @@ offers('a drain counts the siblings that can still start', async (ctx) => {
 
 offers('marks a drained site', async (ctx) => {
   const drained = offerRows.map((row) => ({ ...row, coresPerTaskMax: 0 }))
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: drained } })
+  const { directory } = await fixtureNode(ctx, { ...noPeers, 'GET /v1/offers': { json: drained } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(ran.out, /a\.example\* +drained +4 /)
 })
@@ -71,14 +75,14 @@ offers('shows the time from which a site accepts guest jobs', async (ctx) => {
     coresPerTaskMax: 0,
     guestsFromEpochMs: fixtureEpochMs + 60_000,
   }))
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: closed } })
+  const { directory } = await fixtureNode(ctx, { ...noPeers, 'GET /v1/offers': { json: closed } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(ran.out, /b\.example +from \d\d:\d\d +128 /)
 })
 
 offers('shows the current price of a loaded site next to its posted price', async (ctx) => {
   const loaded = offerRows.map((row) => ({ ...row, askedCoreHour: '100000' }))
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: loaded } })
+  const { directory } = await fixtureNode(ctx, { ...noPeers, 'GET /v1/offers': { json: loaded } })
   const ran = await run(ctx, ['offers', '--dir', directory], wide)
   assert.match(ran.out, /a\.example\*.* 0\.05 +0\.10\s/)
 })
@@ -99,7 +103,10 @@ offers(
 )
 
 offers('shows one site in full, and lists the known sites if the name is unknown', async (ctx) => {
-  const { directory } = await fixtureNode(ctx, { 'GET /v1/offers': { json: offerRows } })
+  const { directory } = await fixtureNode(ctx, {
+    ...noPeers,
+    'GET /v1/offers': { json: offerRows },
+  })
   const ran = await run(ctx, ['offers', '--dir', directory, 'a.example'], wide)
   assert.equal(ran, {
     code: 0,
@@ -154,6 +161,22 @@ offers('--attributes lists the names that expressions can use, without a daemon'
   assert.match(ran.out, /^cores_free +integer +free cores at the time of the offer$/m)
   assert.ok(ran.out.split('\n').every((line) => line.length <= 80 && !line.includes('…')))
 })
+
+offers(
+  '[VERSION-1] names the sites that have no offer because of their protocol number',
+  async (ctx) => {
+    const text =
+      'c.example must upgrade gridnode: it uses protocol 1, and a.example uses protocol 2'
+    const peer = { ...peerRows[0]!, site: 'c.example', problem: { reason: 'protocol', text } }
+    const { directory } = await fixtureNode(ctx, {
+      'GET /v1/offers': { json: offerRows },
+      'GET /v1/peers': { json: [peer] },
+    })
+    assert.match((await run(ctx, ['sites', '--dir', directory], wide)).out, `\n${text}\n`)
+    const one = await run(ctx, ['sites', '--dir', directory, 'c.example'], wide)
+    assert.match(one.err.replaceAll(/\s+/g, ' '), text)
+  },
+)
 
 const peers = suite('gridnode sites peers')
 

@@ -94,7 +94,7 @@ function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '
         pair.dispatch(world, host, { kind: 'tasksObserved', tasks: observed })
       }
       pair.pass(world, 1_000)
-      return update({ leave: { tasks, fence: 0 } })
+      return update({ leave: { tasks, fence: job().native!.fence ?? 0 } })
     },
     /** Ends a task that has left. */
     endAway(task: number, ended: { how: string; exitCode: number }, ranMs = 60_000) {

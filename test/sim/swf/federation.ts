@@ -191,8 +191,10 @@ export function openFederation(workloads: readonly Site[], options: FederationOp
     startMachine(machine)
     const { settings } = options
     const own = selfOf(machine, machine.federation!)
-    const { site, federation, signer, witness, scheduler } = own
-    const self = settings ? { site, federation, signer, witness, scheduler, ...settings } : own
+    const { site, federation, signer, witness, scheduler, version } = own
+    const self = settings
+      ? { site, federation, signer, witness, scheduler, version, ...settings }
+      : own
     selves.set(machine, self)
     if (settings) machine.process!.loop.configure(self)
   }

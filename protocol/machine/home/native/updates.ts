@@ -127,7 +127,7 @@ function applyNotes(
   view.put('jobOrders', id, { ...control, changed: { ...alter?.change, ...control.changed } })
   if (signed) {
     const { note, document, sid } = signed
-    const { defaulted = [] } = update.copy!
+    const { defaulted = [] } = update.copy ?? {}
     discardSnapshot(turn, id)
     view.put('jobNotes', id, { note, document })
     changeJob(turn, id, { sid, inputBytes: ownInputBytes(document, document.inputs_bytes) })

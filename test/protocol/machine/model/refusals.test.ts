@@ -139,7 +139,7 @@ t('[RUN-9] a rejected job is not repeated at its only site, but may run at anoth
   let submissions = 0
   const ended = run(world, home!, job.id, () => (submissions++, rejected))
   assert.equal([ended.failed, submissions], [4, 1])
-  assert.match(view(home!).get('homeTasks', taskKey(job.id, 1))!.detail, rejected)
+  assert.match(view(home!).get('homeTasks', taskKey(job.id, 1))!.detail, 'ask for 15 minutes')
 
   const [wider, first, strict] = federation(3, [{}, { tariff: cheap }])
   submitJob(wider, first!, job)
@@ -158,7 +158,7 @@ function runOne(world: World, home: Site, walltime: number, refusal?: string): J
 t('[RUN-10] refusals of a request that was never accepted do not close the site', () => {
   const [world, home, host] = federation(2)
   const fault = (): string | undefined => view(host!).get('requestTesting', 'own')?.fault?.words
-  for (const known of ['refused: too short', undefined]) {
+  for (const known of ['too short', undefined]) {
     assert.equal(runOne(world, home!, 300, 'refused: too short').failed, 4)
     assert.equal([within(world, host!, whyAutoDrained), fault()], [undefined, known])
     assert.equal(runOne(world, home!, 900).done, 4)
@@ -175,7 +175,7 @@ t('[RUN-10] a host suspends bidding after three refusals of a known good request
   runOne(world, home!, 600, 'refused: expired account')
   assert.equal(
     [rests(), offered()],
-    ['its scheduler rejected 3 consecutive submissions: refused: expired account', 0],
+    ['its scheduler rejected 3 consecutive submissions: expired account', 0],
   )
   pass(world, 60_000)
   assert.equal([rests(), offered()], [undefined, 8])

@@ -99,7 +99,9 @@ function scene(
 }
 
 const atGate = { kind: 'queued', isAtGate: true }
-const leave = { leave: { tasks: '0', fence: 0 } }
+function leave({ job }: ReturnType<typeof scene>) {
+  return { leave: { tasks: '0', fence: job().native!.fence ?? 0 } }
+}
 
 t('[NATIVE-13] a copy starts only after the owner has held the task, and alone is paid', () => {
   const s = scene()
@@ -109,8 +111,8 @@ t('[NATIVE-13] a copy starts only after the owner has held the task, and alone i
   const winner = s.report(atGate)
   s.observe('held')
   assert.equal([s.work().copies.atGate, s.openedGates()], ['0', 0])
-  s.update(leave)
-  s.update(leave)
+  s.update(leave(s))
+  s.update(leave(s))
   assert.equal([s.live().length, s.openedGates(), s.task().tranche], [1, 1, winner.id])
   assert.equal(s.upload(), 'refused')
   pair.runAll(s.world, s.hostOf(winner))
@@ -137,7 +139,7 @@ t('[NATIVE-13] without the owner, the copies end, none follows, and a late hold 
   s.pass(52)
   assert.equal(s.work().copies.atGate, '')
   s.pass(120)
-  s.update(leave)
+  s.update(leave(s))
   assert.equal([s.live(), s.openedGates(), s.job().round, s.task().isNative], [[], 0, 1, true])
 })
 
@@ -147,7 +149,7 @@ t('[NATIVE-14] outdated copies never start, and are renewed ever more slowly', (
     assert.equal([s.work().copies.isDue, s.upload(), s.live().length], [true, 'done', 2])
     s.report(atGate)
     s.update({ withdraw: 'stale' })
-    s.update(leave)
+    s.update(leave(s))
     s.update({ copy: {} })
     assert.equal([s.live(), s.openedGates(), s.task().isNative], [[], 0, true])
   }
@@ -181,22 +183,23 @@ t('[NATIVE-12] a further round waits for its pause', () => {
 t('[NATIVE-13] a report of a hold does not count after a later withdrawal', () => {
   const s = scene()
   s.upload()
-  const late = { leave: { ...leave.leave, fence: s.work().fence } }
+  const late = leave(s)
   s.update({ withdraw: 'unheld', unheld: '0' })
   s.pass(30)
   s.upload({ copy: {} }, false)
   s.report(atGate)
   s.update(late)
   assert.equal([s.work().copies.atGate, s.openedGates()], ['0', 0])
-  s.update({ leave: { ...leave.leave, fence: s.work().fence } })
+  s.update(leave(s))
   assert.equal(s.openedGates(), 1)
 })
 
-t('[NATIVE-4] no task leaves for a free slot, also with an agent of version 0.5.0', () => {
+t('[NATIVE-4] no task leaves for a free slot', () => {
   const s = scene({}, { coresFree: 4 })
   assert.equal(s.work().copies.isDue, false)
   assert.match(s.stays()!, 'no other site accepts siblings')
-  s.upload({ leave: { tasks: '0' } })
+  s.upload({ copy: {} })
+  s.update(leave(s))
   assert.equal([s.live(), s.work().away, s.task().isNative], [[], '', true])
 })
 
@@ -250,7 +253,7 @@ t('[NATIVE-12] the window of an array holds its last tasks, and grows as they st
     [85, 94],
   ] as const) {
     for (const one of waiting()) s.report(atGate, one)
-    s.update({ leave: { tasks: s.work().copies.atGate, fence: 0 } })
+    s.update({ leave: { tasks: s.work().copies.atGate, fence: s.work().fence } })
     assert.equal(s.work().copies.isDue, true)
     s.upload({ copy: {} }, false)
     assert.equal([window()[0], window().at(-1)], [first, last])
@@ -309,7 +312,7 @@ t('[FORWARD-4] a forwarded job queues at busy sites, and only its own agent sees
   s.upload()
   const winner = s.report(atGate)
   assert.equal([s.live().length, s.openedGates()], [2, 0])
-  s.update(leave)
+  s.update(leave(s))
   pair.runAll(s.world, s.hostOf(winner))
   pair.takeAll(s.world, s.home)
   assert.equal([s.job().done, s.job().spent, s.job().reserved], [1, 2_000n, 0n])
@@ -322,7 +325,7 @@ t('[FORWARD-7] a forwarded job that starts at home, is cancelled or stays, costs
     s.report(atGate)
     if (state === 'stays') s.update({ stays: 'it was changed' })
     else s.observe(state)
-    assert.equal(s.update(leave), 'refused')
+    assert.equal(s.update(leave(s)), 'refused')
     const { cancelled, spent, reserved, native } = s.job()
     assert.equal([s.live(), s.openedGates(), native!.commands], [[], 0, []], state)
     assert.equal([cancelled, spent, reserved], [1, 0n, 0n], state)
@@ -334,7 +337,7 @@ t('[FORWARD-4] only a job without a place at home leaves for a site without gate
     const s = scene({}, {}, proxyOf(hasHome))
     s.upload()
     assert.equal([s.live(), s.work().copies.atGate], [[], hasHome ? '' : '0'])
-    s.update(leave)
+    s.update(leave(s))
     s.pass(5)
     assert.equal([s.live().length, s.job().state.kind], [hasHome ? 0 : 1, 'open'])
   }

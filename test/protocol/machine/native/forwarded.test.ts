@@ -9,13 +9,19 @@ const t = suite('forwarded jobs')
 
 function scene(change = {}) {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
-  const signed = jobWith({ place: 'remote', ...change })
+  const signed = jobWith({ place: 'remote', inputs: '', inputs_bytes: 0, ...change })
   const send = (event: object) => {
     pair.dispatch(world, home, { request: 'r', job: signed.id, ...event } as never)
     pair.carry(world)
   }
-  const proxy = { id: 7, partition: 'grid', defaulted: [] }
-  send({ kind: 'jobSubmitted', job: signed, number: 7, proxy })
+  const proxy = { id: 7, partition: 'grid', hasHome: false }
+  const native = { id: 7, scheduler: 'slurm' }
+  send({ kind: 'jobSubmitted', job: signed, number: 7, native, proxy })
+  send({
+    kind: 'nativeUpdated',
+    update: { copy: {} },
+    signed: jobWith({ place: 'remote', policy: 'soonest' }),
+  })
   return { world, home, host, send, job: () => pair.view(home).get('jobs', signed.id)! }
 }
 
@@ -26,6 +32,7 @@ t('[FORWARD-2] an array, or a job that may run at its home, is refused', () => {
 
 t('[FORWARD-5] a job that missed a file is paid once, and ends as returned', () => {
   const { world, home, host, send, job } = scene()
+  send({ kind: 'nativeUpdated', update: { leave: { tasks: '0', fence: job().native!.fence } } })
   pair.runAll(world, host)
   const { tranche } = pair.view(home).get('homeTasks', taskKey(job().id, 0))!
   send({ kind: 'resultTaken', task: 0, tranche, hasLookups: true })

@@ -102,8 +102,14 @@ function scene(hostCount = 1, hostLoad: Partial<CapacityRecord> = {}) {
       markReady()
       update(report, { signed: sign({ place: 'remote', policy: 'soonest' }) })
     },
-    submitForwarded: () =>
-      submit({ place: 'remote' }, { proxy: { id: 7, partition: 'grid', defaulted: [] } }),
+    submitForwarded(hasHome = false): void {
+      const proxy = { id: 7, partition: 'grid', hasHome }
+      const sites = hasHome ? hosts.map(({ name }) => name) : []
+      const native = { id: 7, scheduler: 'slurm' }
+      submit({ place: 'remote', sites, inputs: '', inputs_bytes: 0 }, { native, proxy })
+      update({ copy: {} }, { signed: sign({ place: 'remote', sites, policy: 'soonest' }) })
+      update({ leave: { tasks: '0', fence: job().native!.fence } })
+    },
     setHome(load: Partial<CapacityRecord>): void {
       homeLoad = load
     },
@@ -145,9 +151,8 @@ for (const [name, refuse] of Object.entries({ ...lasting, ...temporary })) {
     s.submitForwarded()
     s.pass(45_000, s.atHosts(refuse))
     assert.equal([s.job().failed, s.task().attempts, s.contracts()], [0, 0, [1, 1]])
-    // The agent returns a job that stays unplaced.
-    if (name === 'space') assert.equal(s.job().waiting, [[0, 0]])
-    else assert.match(s.job().proxy!.returnedBecause!, 'did not start the task')
+    assert.match(s.job().proxy!.returnedBecause!, 'did not start the task')
+    assert.equal(s.job().proxy!.isTemporary === true, name === 'space')
   })
 
   t(`[TRANCHE-10] a job in the daemon's queue waits for its home: ${name}`, () => {
@@ -200,22 +205,18 @@ t('[TRANCHE-10] a host that loses a task before its start gets it three more tim
   assert.equal([s.job().state.kind, s.task().attempts, s.contracts()], ['open', 0, [4]])
 })
 
-t('[TRANCHE-10] a forwarded job with a home is not left to Slurm for one mishap', () => {
+t('[TRANCHE-10] a forwarded job with a home may be forwarded again after one mishap', () => {
   for (const how of ['lost', 'stopped']) {
     const s = scene()
-    s.submit(
-      { place: 'remote' },
-      { proxy: { id: 7, partition: 'grid', defaulted: [], hasHome: true } },
-    )
+    s.submitForwarded(true)
     s.pass(30_000, s.atHosts(unlaunched(how)))
-    s.pass(2 * minuteMs, () => undefined)
-    assert.equal([s.job().proxy!.returnedBecause, s.job().done], [undefined, 1], how)
+    assert.equal([s.job().proxy!.isTemporary, s.job().failed], [true, 0], how)
   }
 })
 
 t('[ANNOUNCE-21] a forwarded job that needs a record names the site that cannot write one', () => {
   const s = scene(1, { gates: 'all' })
-  const proxy = { id: 7, partition: 'grid', defaulted: [], hasHome: true }
+  const proxy = { id: 7, partition: 'grid', hasHome: true }
   s.submit(
     { place: 'remote', inputs: '', inputs_bytes: 0, check: ['moved', 'required'] },
     { native: { id: 7, scheduler: 'slurm' }, proxy },

@@ -438,13 +438,10 @@ t(
     const { market } = selfOf(home, fed)
     const [world, first, ...others] = federation(4, [{ market: { ...market, shortlistSites: 2 } }])
     submitJob(world, first!, remote())
-    const [b = '', c = '', d = ''] = others.map(({ name }) => name)
-    assert.equal(standings(first!), {
-      [first!.name]: 'placement',
-      [b]: 'bid',
-      [c]: 'bid',
-      [d]: 'not_shortlisted',
-    })
+    const found = standings(first!)
+    assert.equal(found[first!.name], 'placement')
+    // A lot decides between equal sites.
+    assert.equal(others.map(({ name }) => found[name]!).sort(), ['bid', 'bid', 'not_shortlisted'])
   },
 )
 

@@ -15,6 +15,7 @@ import {
   type BidResponse,
   type HostState,
 } from '../../../../protocol/rules/market/bid.ts'
+import { unknownWaitSeconds } from '../../../../protocol/rules/market/queue-wait.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'
 import { must } from '../../../sim/site/identity.ts'
@@ -294,16 +295,25 @@ t('[BID-10] a bid or refusal is accepted only from the site that signed it', () 
       note.replace('"auction":"ab', '"auction":"cd'),
       seal(other, body, signer).note,
       seal('announce', body, signer).note,
-      seal(good.kind, { ...body, more: 1 }, signer).note,
       signNote(`gridnode/v1/${good.kind}\n${json.replace(':', ': ')}\n`, signer),
     ]
     for (const lie of lies) assert.refused(readBidResponse(lie, expected), 'malformed')
-    for (const name of Object.keys(body)) {
+    const later = seal(good.kind, { ...body, more: 1 }, signer).note
+    assert.equal(assert.accepted(readBidResponse(later, expected)), good)
+    for (const name of Object.keys(body).filter((one) => one !== 'queue_seconds')) {
       const { [name]: _, ...rest } = body
       const short = seal(good.kind, rest, signer).note
       assert.refused(readBidResponse(short, expected), 'malformed')
     }
   }
+})
+
+t('[BID-16] a bid omits a wait that is unknown', () => {
+  const expected = { federation: fed, from: host.site, verifier: verifierFor(host) }
+  const bid = goodBid({ queue_seconds: unknownWaitSeconds })
+  const note = sealBidResponse(bid, host.signer.statement)
+  assert.ok(!note.includes('queue_seconds'))
+  assert.equal(assert.accepted(readBidResponse(note, expected)), bid)
 })
 
 t('a home can decode every refusal reason', () => {
