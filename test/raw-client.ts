@@ -27,8 +27,8 @@ export function rawClient(typed: Client): RawClient {
   const client = typed as unknown as Unchecked
   return {
     call: (route, ...args) => typed.call(route, ...args),
-    get: (path, query) => client.call(`GET ${path}`, { query }),
-    post: (path, body) => client.call(`POST ${path}`, { body }),
+    get: (path, query) => client.call(`GET ${path}`, { query, acceptsAnyVersion: true }),
+    post: (path, body) => client.call(`POST ${path}`, { body, acceptsAnyVersion: true }),
     put: (path, body) => client.call(`PUT ${path}`, { body }),
     lines: (path, query, signal) => client.lines(`GET ${path}`, { query, signal }),
     bytes: (path, query, signal) => client.bytes(`GET ${path}`, { query, signal }),

@@ -30,7 +30,7 @@ export function checkFutureDates({ tables, self, now }: HealthFacts): Found | un
   const until = timeText(Math.max(...ahead.map(([, { at }]) => at)))
   return {
     text: `a clock was once ahead, so statements to ${sites.join(', ')} are dated up to ${until}`,
-    todo: 'if these sites run 0.4.0 or earlier, they must upgrade to run jobs here',
+    todo: 'check that the clock is correct now; the dates need no repair',
     count: ahead.length,
   }
 }

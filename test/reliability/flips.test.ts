@@ -53,7 +53,7 @@ async function found(what: string, ...logs: readonly Files[]): Promise<void> {
   const report = await verifyLogs(logs.map((files, at) => memoryFiles(`log-${at}`, files)))
   const named = report.findings.length + report.unusable.length
   if (report.verdict !== 'holds' && named > 0) return
-  // Released versions do not write this file, so these two cases can only be noted.
+  // An export is valid without this file, so these two cases can only be noted.
   if (what === 'decided removed' || what === 'an older decided')
     return assert.match(report.notes.join(), 'decisions may be missing')
   assert.ok(false, `${what} was not noticed`)
