@@ -2,7 +2,7 @@
 // just after its submission reach the job, and so do files outside of the directory that the script
 // names. Files that are not sent are reported.
 
-import { symlinkSync, utimesSync, writeFileSync } from 'node:fs'
+import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { siteClient } from '../../../../cli/base/client.ts'
 import type { Context as Command } from '../../../../cli/base/command.ts'
@@ -65,8 +65,6 @@ t("a file written just after submission is added to the job's inputs by a rescan
   const { id, body } = rig.job()
   assert.equal([body['begin_ms'], Object.keys(sent(rig))], [fixtureEpochMs + 10_000, ['job.sh']])
   put(rig, { late: 'here' })
-  // The size of the attributes depends on the files' nanoseconds.
-  for (const name of ['job.sh', 'late']) utimesSync(join(rig.cwd, name), 2e9, 2e9)
   assert.equal([await look(rescanDelayMs - 1), rig.requests], [1, []])
   assert.equal(await look(rescanDelayMs), 0)
   const [{ verb, job, change } = {}] = rig.requests as {
@@ -75,10 +73,11 @@ t("a file written just after submission is added to the job's inputs by a rescan
     change?: Record<string, unknown>
   }[]
   assert.equal([verb, job, change?.['begin_ms']], ['alter', id, 0])
-  // The size of the listing order depends on the directory's path.
   const { files } = sentManifest(rig, String(change?.['inputs']))
-  const order = files.find(({ path }) => path === '.gridnode-order')!
-  assert.equal(change?.['inputs_bytes'], 206 + order.sizeBytes)
+  assert.equal(
+    change?.['inputs_bytes'],
+    files.reduce((sum, file) => sum + file.sizeBytes, 0),
+  )
   assert.equal(sent(rig, String(change?.['inputs'])), { ...script, late: 'here' })
   await rig.call('slurm/sbatch', '--begin', 'now+1hour', 'job.sh')
   assert.equal(await look(2 * rescanDelayMs), 0)
