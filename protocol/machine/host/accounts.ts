@@ -138,7 +138,7 @@ export function onAccountCleaned(turn: Turn, event: EventOf<'accountCleaned'>): 
 }
 
 /**
- * Records the pool accounts that are in use without an assignment, after an upgrade or a change of
+ * Records the pool accounts that are in use without an assignment, after a change of
  * the pool. They count as clean, because a cleanup would end the tasks that run under them.
  */
 export function adoptAccounts({ view, self, now }: Turn): void {

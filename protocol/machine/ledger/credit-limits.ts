@@ -88,7 +88,7 @@ export function noteSources(turn: Turn): void {
 }
 
 /**
- * A limit from an older version or a restore has no record. It is treated as an operator's unless
+ * A limit from a restore has no record. It is treated as an operator's unless
  * it equals the configured one, so that credit withdrawn manually is not granted again.
  */
 function sourceOf(turn: Turn, site: SiteName): Source {

@@ -139,9 +139,9 @@ t(
 
 t('[RUN-15] the job records each interrupted run whose checkpoint is missing or incomplete', () => {
   const { world, home, host, next, interrupt, save, lost } = open()
-  // A host of a released version does not support the patterns.
-  const { checkpoint: _, ...older } = next()
-  host.tables.get('hostTranches')!.set(older.id, older)
+  // The host ignores the patterns.
+  const { checkpoint: _, ...plain } = next()
+  host.tables.get('hostTranches')!.set(plain.id, plain)
   assert.equal(interrupt('stopped').collects, false)
   carry(world)
   assert.equal([lost(), next().restarts], [[1, 'not_returned', 'none'], 0])

@@ -326,36 +326,33 @@ t(
   },
 )
 
-t(
-  '[PRICE-9] a price with bytes_min applies only to large inputs, and is hidden from older gridnode versions',
-  () => {
-    const free = microcredits(0n)
-    const heavy = {
-      name: 'heavy',
-      bytes_min: 10 * gibibyte,
-      task: microcredits(2_000_000n),
-      core_hour: free,
-      gib_hour: free,
-      gpu_hour: free,
-      factor_permille_max: 1_000,
-    }
-    const [world, home, host] = dataFederation(2, { prices: { offset_minutes: 0, rows: [heavy] } })
-    const { rows } = view(home).get('offers', host.name)!.offer.prices!
-    assert.equal(
-      rows.map(({ name }) => name),
-      [heavy.name, 'default'],
-    )
-    const data = { common_bytes: 20 * gibibyte, source_bytes: 20 * gibibyte }
-    const caps = ['1-2', '1-3'].map((tasks) => {
-      const job = dataJob(data, { tasks, array: 1 })
-      submitJob(world, home, job)
-      const [contract] = view(home).get('jobs', job.id)!.contracts
-      return view(home).get('homeContracts', contract!)!.taskCap
-    })
-    assert.equal([caps[0], caps[1]! < 100_000n], [2_000_000n, true])
-    assert.equal(
-      hostTranches(host).map(({ phase }) => phase),
-      ['staging', 'staging'],
-    )
-  },
-)
+t('[PRICE-9] a price with bytes_min applies only to large inputs', () => {
+  const free = microcredits(0n)
+  const heavy = {
+    name: 'heavy',
+    bytes_min: 10 * gibibyte,
+    task: microcredits(2_000_000n),
+    core_hour: free,
+    gib_hour: free,
+    gpu_hour: free,
+    factor_permille_max: 1_000,
+  }
+  const [world, home, host] = dataFederation(2, { prices: { offset_minutes: 0, rows: [heavy] } })
+  const { rows } = view(home).get('offers', host.name)!.offer.prices!
+  assert.equal(
+    rows.map(({ name }) => name),
+    [heavy.name, 'default'],
+  )
+  const data = { common_bytes: 20 * gibibyte, source_bytes: 20 * gibibyte }
+  const caps = ['1-2', '1-3'].map((tasks) => {
+    const job = dataJob(data, { tasks, array: 1 })
+    submitJob(world, home, job)
+    const [contract] = view(home).get('jobs', job.id)!.contracts
+    return view(home).get('homeContracts', contract!)!.taskCap
+  })
+  assert.equal([caps[0], caps[1]! < 100_000n], [2_000_000n, true])
+  assert.equal(
+    hostTranches(host).map(({ phase }) => phase),
+    ['staging', 'staging'],
+  )
+})

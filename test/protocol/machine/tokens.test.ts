@@ -289,7 +289,7 @@ t(
     const { home, add, submit, login, revoke, wait } = open()
     add(portal)
     add(first, { scope: 'all' })
-    // Released versions accept only the state `good`.
+    // Only the keys of users have the state `good`.
     assert.equal(
       [view(home).get('keys', portal)!.state, isKeyOf(view(home), portal, user)],
       ['removed', false],

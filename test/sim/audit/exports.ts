@@ -45,7 +45,7 @@ export interface Export {
   readonly prunedBelow: number
   readonly snapshots: ReadonlyMap<number, string>
   readonly decisions: readonly CoreTables['decisions'][]
-  /** Undefined for an export as version 0.6.0 wrote it. */
+  /** Undefined for an undated export, which stays verifiable. */
   readonly moment: ExportMoment | undefined
   readonly conditions: readonly string[]
 }

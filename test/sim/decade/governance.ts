@@ -33,7 +33,7 @@ function drawRoles(federation: Federation, { leaver }: Change) {
   return { witnesses, quorum, authorities: [federation.random.pick(candidates)] }
 }
 
-/** Sets a policy without governors, as released versions do. */
+/** Sets a policy without governors. */
 export function setFirstPolicy(federation: Federation): void {
   const policy = drawRoles(federation, {})
   insist(federation, federation.world.machines[0]!, { kind: 'policyRequested', policy })

@@ -114,7 +114,7 @@ export function expel(federation: Federation, machine: Machine): void {
   stop(machine)
   startMachine(machine)
   enroll(federation, { newcomer, sponsor: machine })
-  // Members refuse both sites' connections, but a member of a released version would forward this.
+  // Members refuse both sites' connections, but a member that has missed the expulsion would forward this.
   const { site: _, ...entry } = viewOf(machine).get('members', siteOf(newcomer))!
   const { home: from, host: to } = drawPair(federation)
   federation.world.network.send(

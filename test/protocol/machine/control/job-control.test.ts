@@ -458,7 +458,7 @@ t(
     const change = { inputs: sha256Hex('second'), inputs_bytes: job.document.inputs_bytes }
     const altered = ask(world, home!, job, request({ verb: 'alter', change }))
     assert.match(detail(altered), 'does not set inherits')
-    // An earlier version accepted the change. The host then ends the tasks with a reason.
+    // If a home accepts the change anyway, the host ends the tasks with a reason.
     const orders = home!.tables.get('jobOrders') as Map<string, object>
     orders.set(job.id, { ...orders.get(job.id), changed: change })
     pass(world, 10_000)

@@ -145,15 +145,11 @@ t(
   },
 )
 
-t(
-  '[ACCOUNT-5] after a gridnode upgrade, an account in use keeps its user and needs no cleanup',
-  () => {
-    const [world, home, host] = withPool(2)
-    start(world, home, host, 'ada')
-    // Released versions have no such table.
-    host.tables.delete('poolAccounts')
-    restart(world, host)
-    const { holder, isClean, assignedEpochMs } = view(host).get('poolAccounts', 'g1')!
-    assert.equal([holder, isClean, assignedEpochMs], [{ home: home.name, user: 'ada' }, true, 0])
-  },
-)
+t('[ACCOUNT-5] an account in use without an assignment keeps its user and needs no cleanup', () => {
+  const [world, home, host] = withPool(2)
+  start(world, home, host, 'ada')
+  host.tables.delete('poolAccounts')
+  restart(world, host)
+  const { holder, isClean, assignedEpochMs } = view(host).get('poolAccounts', 'g1')!
+  assert.equal([holder, isClean, assignedEpochMs], [{ home: home.name, user: 'ada' }, true, 0])
+})

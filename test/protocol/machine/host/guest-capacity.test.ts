@@ -224,7 +224,7 @@ t("[GUEST-4] the offer states the guest limits, which do not apply to the site's
   })
   pass(world, 3 * 3_600_000)
   const closed = [offer().cores_per_task_max, offer().cores_free]
-  assert.equal(closed, [0, 0], 'older sites show this as draining')
+  assert.equal(closed, [0, 0])
   submitJob(world, host, jobWith({ cores: 8, walltime_seconds: 80_000, place: 'home' }))
   pass(world, 3_000)
   assert.equal(hostTranches(host).length, 1)

@@ -16,7 +16,6 @@ import {
   federation,
   homeTranches,
   pass,
-  tell,
   view,
   type Site,
 } from '../pair.ts'
@@ -28,13 +27,8 @@ const full = { coresFree: 0, tasksQueued: 3 }
 function clusters() {
   const [world, ...sites] = federation(2)
   const [home, host] = sites as [Site, Site]
-  const scheduler = { waitSeconds: 0, tests: 0, isReleased: false }
-  const deliver = (): void =>
-    carry(world, (message, from) => {
-      if (!scheduler.isReleased || message.kind !== 'answer') return false
-      tell(world, from, home, { kind: 'answer', note: message.note, tariff: message.tariff })
-      return true
-    })
+  const scheduler = { waitSeconds: 0, tests: 0 }
+  const deliver = (): void => carry(world)
   const settle = (): void => {
     deliver()
     for (const effect of host.effects.splice(0)) {
@@ -110,16 +104,13 @@ t('[BID-16] estimates leave budget for new shapes, and expire if they are not re
   assert.equal(bid({ cores: 2 }), [0, 1, 9_000])
 })
 
-t('[BID-16] other jobs make the wait unknown, also if a released host states one', () => {
-  for (const isReleased of [false, true]) {
-    const { host, scheduler, observe, bid, quote, submit } = clusters()
-    scheduler.isReleased = isReleased
-    submit({ place: 'remote', cores: 8 })
-    assert.equal(bid(), [0, 1, 600])
-    observe(host, isReleased ? full : { tasksQueued: 2 })
-    assert.equal(bid(), [0, 1, undefined])
-    assert.equal(quote().plans[0]!.startSeconds, unknownWaitSeconds)
-  }
+t('[BID-16] other jobs make the wait unknown', () => {
+  const { host, observe, bid, quote, submit } = clusters()
+  submit({ place: 'remote', cores: 8 })
+  assert.equal(bid(), [0, 1, 600])
+  observe(host, { tasksQueued: 2 })
+  assert.equal(bid(), [0, 1, undefined])
+  assert.equal(quote().plans[0]!.startSeconds, unknownWaitSeconds)
 })
 
 t('[AWARD-12] an unknown wait ranks after a short one, and before a very long one', () => {

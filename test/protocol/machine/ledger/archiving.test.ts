@@ -162,27 +162,24 @@ t(
   },
 )
 
-t(
-  'records left unarchived by an older gridnode version are archived in batches after startup',
-  () => {
-    const [world, home, host] = pair(1_000)
-    runJobs(world, home, host, 9)
-    const before = linesOf(home)
-    home.self = { ...home.self, ledgerResident: 2 }
-    restart(world, home)
-    assert.equal(stored(home, 'ledgerHolds'), [7, 2])
-    meet(world, home, host)
-    for (let step = 0; step < 20; step++) pass(world, 10)
-    assert.equal(
-      [stored(home, 'ledgerHolds'), stored(home, 'ledgerContracts')],
-      [
-        [3, 6],
-        [3, 6],
-      ],
-    )
-    assert.equal(linesOf(home), before)
-  },
-)
+t('records beyond a lowered limit are archived in batches after startup', () => {
+  const [world, home, host] = pair(1_000)
+  runJobs(world, home, host, 9)
+  const before = linesOf(home)
+  home.self = { ...home.self, ledgerResident: 2 }
+  restart(world, home)
+  assert.equal(stored(home, 'ledgerHolds'), [7, 2])
+  meet(world, home, host)
+  for (let step = 0; step < 20; step++) pass(world, 10)
+  assert.equal(
+    [stored(home, 'ledgerHolds'), stored(home, 'ledgerContracts')],
+    [
+      [3, 6],
+      [3, 6],
+    ],
+  )
+  assert.equal(linesOf(home), before)
+})
 
 t('[DAY-3] the ledger pauses while a snapshot is written, and resumes afterwards', async (ctx) => {
   const [world, home, host] = pair()

@@ -511,11 +511,3 @@ t('[JOB-17] a job restricted to a retired site expires, and a new such job is re
   const [effect] = dispatch(world, home, { kind: 'jobSubmitted', request: 'r', job: next })
   assert.equal(effect?.kind === 'answer' && effect.answer.kind, 'refused')
 })
-
-t('per-job auction timers stored by an older gridnode version are removed at startup', () => {
-  const [world, home] = withFullHost()
-  const { id } = submitted(world, home)
-  within(world, home, ({ view }) => view.put('timers', `round/${id}`, world.nowMs + 60_000))
-  restart(world, home)
-  assert.equal(view(home).get('timers', `round/${id}`), undefined)
-})

@@ -97,13 +97,17 @@ function why(of: Case): string | undefined {
   return ineligibilityOf(of.job, of.requirement, of.budgetLeft, of.candidate)?.reason
 }
 
-t('[MISS-6] a released host gets the jobs that need no full record, or that name it', () => {
-  const reasonAt = (records: object, value: string, sites: JobDocument['sites'] = []) => {
+t('[MISS-6] a host without a recorder gets the jobs that need no record, or that name it', () => {
+  const reasonAt = (
+    records: object,
+    value: 'required' | 'waits',
+    sites: JobDocument['sites'] = [],
+  ) => {
     const data = { from: [], datasets: [], cache_bytes: 0, ...records }
-    const environment = [{ name: 'GRIDNODE_RECORD_LOOKUPS', value: `1,moved,full,${value}` }]
-    const job = { ...goodJob, environment, sites }
+    const job = { ...goodJob, check: ['moved', value] as const, sites }
     return why(goodCase({ job, candidate: candidate({ offer: { ...goodOffer(), data } }) }))
   }
+  assert.equal(reasonAt({}, 'required'), 'requirements')
   assert.equal(reasonAt({ full_lookups: 1 }, 'required'), undefined)
   assert.equal(reasonAt({}, 'waits'), undefined)
   assert.equal(reasonAt({}, 'required', [goodOffer().site]), undefined)
