@@ -14,6 +14,8 @@ import type { LocalImage } from './local-image.ts'
 export interface ResolvedData extends ListedData {
   /** The local inputs that are read-only or belong to one task. */
   readonly local: readonly PlacedInput[]
+  /** This many entries at the end of the list are omitted if their names are in use or exceed a limit. */
+  readonly optionalEntries?: number
   readonly localImage?: LocalImage | undefined
   readonly secrets: readonly Secret[]
   /** Lines for standard error. */
@@ -24,6 +26,10 @@ export interface ResolvedData extends ListedData {
 export function summarizeData(data: ResolvedData, tree: LocalTree): DataSummary {
   const summary = summarizeList(data, tree)
   if (summary.ok) return summary.value
+  if (data.optionalEntries) {
+    const entries = data.list.entries.slice(0, -data.optionalEntries)
+    return summarizeData({ ...data, list: { ...data.list, entries }, optionalEntries: 0 }, tree)
+  }
   const { reason, detail } = summary.refusal
   if (reason === 'bad_list') throw failure('bad_inputs', detail)
   const advice =

@@ -46,6 +46,7 @@ import { openLocalImage } from './local-image.ts'
 import { resolveImageUrl, resolveOutTo, resolveUrl } from './remote-inputs.ts'
 import { checkEntries, type PlacedSource, type Resolver } from './resolver.ts'
 import { resolveS3Pattern } from './s3-inputs.ts'
+import { shortNameEntries } from './short-names.ts'
 
 export interface DataRequest {
   readonly options: JobOptions
@@ -102,6 +103,9 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
   }
   try {
     const each = options.each === undefined ? undefined : await addEach(state, options.each)
+    const { script, args = [] } = request
+    const job = { script, args, outputs: options.outputs ?? [], directory: terminal.cwd }
+    const shortNames = each ? shortNameEntries(state.entries, each, job) : []
     const tasks = options.array
       ? [...rangesValues(options.array.tasks)]
       : each?.map((_, task) => task)
@@ -112,11 +116,12 @@ export async function resolveData(terminal: Terminal, request: DataRequest): Pro
       options.image === undefined ? {} : await imageOf(state, options.image)
     return {
       list: {
-        entries: state.entries,
+        entries: [...state.entries, ...shortNames],
         ...(each && { each }),
         ...(listed && { image: listed }),
         ...(state.readOnly.length > 0 && { read_only: state.readOnly }),
       },
+      optionalEntries: shortNames.length,
       local: state.local,
       ...image,
       outTo,
