@@ -9,43 +9,46 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import pRetry from 'p-retry'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
-import { recordsFile, recordsFormat } from '../overflow/service/state.ts'
-import { overflowPaths, type OverflowSettings } from '../overflow/settings.ts'
-import { outputOf } from '../overflow/setup/slurm-programs.ts'
 import { isRecord, parseJson } from '../system/decoding.ts'
 import { Failure } from '../system/failure.ts'
 import { replaceFile, syncDirectory } from '../system/files.ts'
 
-type Paths = Readonly<Record<'settings' | 'state', string>>
-type Slurm = Pick<OverflowSettings, 'partition' | 'searchPath' | 'slurmConf'> & {
+/** A file, and the state directory of overflow, which has the backups. */
+type Stored = Readonly<Record<'file' | 'state', string>>
+
+interface Slurm {
+  readonly partition: string
   readonly signal: AbortSignal
+  /** Returns the output of a command. @throws if it fails */
+  run(...argv: readonly string[]): Promise<string>
 }
+
 type Row = Record<string, unknown>
 
+const recordsFormat = 1
 const retryMsMax = 10_000
 
-/** Settings from the setup of 0.5.0 lack `autoConstraints`, which meant `off`. Must run as root. */
-export function migrateOverflowSettings(paths: Paths = overflowPaths): void {
-  const text = readIfPresent(paths.settings)
+/** Settings from the setup of 0.5.0 lack `autoConstraints`, which meant `off`. */
+export function convertSettings({ file, state }: Stored): void {
+  const text = readIfPresent(file)
   const stored = parseJson(text ?? '')
   if (!isRecord(stored) || 'autoConstraints' in stored) return
-  backUp(paths, paths.settings, text!)
+  backUp(state, file, text!)
   const settings = { ...stored, autoConstraints: 'off' }
-  replaceFile(paths.settings, `${JSON.stringify(settings, undefined, 2)}\n`, 0o644)
+  replaceFile(file, `${JSON.stringify(settings, undefined, 2)}\n`, 0o644)
 }
 
 /**
- * Requires the service's lock. Waits for slurmctld, which may start after the service, and leaves the
+ * Waits for slurmctld, which may start after the service, and leaves the
  * records unchanged if the signal is aborted first.
  *
  * @throws Failure `later_format`
  */
-export async function migrateOverflowRecords(
+export async function convertRecords(
+  { file, state }: Stored,
   slurm: Slurm,
   log: (line: string) => void,
-  paths: Paths = overflowPaths,
 ): Promise<void> {
-  const file = recordsFile(paths)
   const text = readIfPresent(file)
   const stored = parseJson(text ?? '{}')
   // The service sets a damaged file aside.
@@ -55,7 +58,7 @@ export async function migrateOverflowRecords(
     throw new Failure('later_format', `${what}; upgrade gridnode on this machine`)
   }
   const records = convertedRecords(stored)
-  const backup = text && backUp(paths, file, text)
+  const backup = text && backUp(state, file, text)
   const { signal } = slurm
   try {
     await pRetry(() => removeReservations(slurm, records.proxies), {
@@ -100,14 +103,14 @@ function convertedRecords(stored: Row) {
  * nodes. Its running proxies continue without them.
  */
 async function removeReservations(slurm: Slurm, proxies: readonly Row[]): Promise<void> {
-  const scontrol = (...args: string[]) => outputOf(slurm, 'scontrol', ...args)
+  const scontrol = (...args: string[]) => slurm.run('scontrol', ...args)
   const shown = await scontrol('--all', '--oneliner', 'show', 'reservation')
   for (const name of shown.match(/(?<=^ReservationName=)gridnode-overflow-\S+/gm) ?? []) {
     const partition = await scontrol('--oneliner', 'show', 'partition', slurm.partition)
     const state = { UP: 'DOWN', DRAIN: 'INACTIVE' }[/ State=(\w+)/.exec(partition)?.[1] ?? '']
     if (state) await scontrol('update', `PartitionName=${slurm.partition}`, `State=${state}`)
     const filter = ['--all', '--array', '--states=PD,R', `--reservation=${name}`]
-    const jobs = await outputOf(slurm, 'squeue', '--noheader', '--format=%A %i %t', ...filter)
+    const jobs = await slurm.run('squeue', '--noheader', '--format=%A %i %t', ...filter)
     for (const [, id, job, phase] of jobs.matchAll(/^(\d+) (\S+) (\w+)$/gm)) {
       // A job whose proxy has not started gets its partitions back.
       const { moved, homes } = proxies.find((one) => one['id'] === Number(id)) ?? {}
@@ -124,7 +127,7 @@ function readIfPresent(path: string): string | undefined {
 }
 
 /** Names the copy by its digest, so that it replaces none with other contents. */
-function backUp({ state }: Paths, path: string, text: string): string {
+function backUp(state: string, path: string, text: string): string {
   const directory = join(state, 'backups')
   mkdirSync(state, { recursive: true, mode: 0o755 })
   mkdirSync(directory, { recursive: true, mode: 0o700 })

@@ -119,10 +119,7 @@ export interface Submission {
   readonly seenAt?: string
   /** The value of `abilities.apptainer`. */
   readonly apptainer?: ApptainerMode
-  /**
-   * Real paths that the task's links point into. A sandbox, view or image shows them read-only at
-   * the same paths.
-   */
+  /** Real paths that the task's links point into. A sandbox, view or image shows them read-only. */
   readonly readOnly?: readonly string[]
   /** Requires `seenAt`, and a sandbox or view. A sandbox mounts no originals. */
   readonly roots?: readonly TaskMount[]

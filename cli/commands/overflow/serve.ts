@@ -14,7 +14,7 @@ export async function serve(context: Context): Promise<number> {
   const { terminal } = context
   requireRoot('serve')
   for (const path of Object.values(overflowPaths)) requireTrusted(path)
-  const migration = await import('../../../node/migrations/overflow-state.ts')
+  const migration = await import('../../../node/overflow/migrate.ts')
   migration.migrateOverflowSettings()
   const settings = readSettings()
   if (!settings)

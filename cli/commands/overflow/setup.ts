@@ -65,7 +65,7 @@ export async function setup(context: Context): Promise<number> {
 
 /** The service may not have started since an upgrade. */
 async function migrateSettings(): Promise<void> {
-  const { migrateOverflowSettings } = await import('../../../node/migrations/overflow-state.ts')
+  const { migrateOverflowSettings } = await import('../../../node/overflow/migrate.ts')
   migrateOverflowSettings()
 }
 

@@ -29,7 +29,7 @@ const job = { id: number, restarts: number, place }
 
 export const whyBytesMax = 500
 /** node/migrations/overflow-state.ts converts the records to this format. */
-export const recordsFormat = 1
+const recordsFormat = 1
 
 /** A job that has been moved to the proxy partition. */
 const proxyShape = openRecord({

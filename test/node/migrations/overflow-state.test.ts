@@ -4,10 +4,7 @@
 import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { grantedFields, grantedQueue, readProxy } from '../../../cli/agent/overflow/spool.ts'
-import {
-  migrateOverflowRecords,
-  migrateOverflowSettings,
-} from '../../../node/migrations/overflow-state.ts'
+import { migrateOverflowRecords, migrateOverflowSettings } from '../../../node/overflow/migrate.ts'
 import { openRecords, recordsFile } from '../../../node/overflow/service/state.ts'
 import { overflowPaths, readSettings } from '../../../node/overflow/settings.ts'
 import { codeOf } from '../../../node/system/failure.ts'

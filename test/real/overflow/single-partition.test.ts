@@ -3,7 +3,7 @@
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { migrateOverflowRecords } from '../../../node/migrations/overflow-state.ts'
+import { migrateOverflowRecords } from '../../../node/overflow/migrate.ts'
 import { runLoops } from '../../../node/overflow/service/run.ts'
 import { recordsFile } from '../../../node/overflow/service/state.ts'
 import { assert, eventually, suite } from '../../harness.ts'

@@ -58,7 +58,10 @@ t('[FORWARD-5] what only this cluster provides keeps a job here', () => {
 t('[FORWARD-2] the variables of a PBS script are sent, or keep the job here', () => {
   const env = { PBS_O_WORKDIR: '/w', PBS_JOBID: '7', SLURM_JOB_ID: '7', SLURM_JOBID: '7' }
   const { environment, facts } = identityOptions(jobWith({}), env)
-  assert.equal(environment!.map(({ name }) => name), ['PBS_O_WORKDIR', 'SLURM_JOB_NAME'])
+  assert.equal(
+    environment!.map(({ name }) => name),
+    ['PBS_O_WORKDIR', 'SLURM_JOB_NAME'],
+  )
   assert.equal(facts, { pbs_job_id: '7' })
   assert.equal(unsendableVariable('cd $PBS_O_WORKDIR; echo $LSB_JOBID', env), undefined)
   assert.equal(unsendableVariable('mkdir $PBS_JOBID', env), 'PBS_JOBID')
