@@ -78,7 +78,7 @@ async function runOffers(context: Context): Promise<number> {
   )
 }
 
-/** [VERSION-1] Returns the sites that have no offer because they use another protocol number. */
+/** [PROTOCOL-1] Returns the sites that have no offer because they use another protocol number. */
 async function upgradesOf(context: Context): Promise<{ site: string; text: string }[]> {
   const peers = await context.client().call('GET /v1/peers')
   return peers.flatMap(({ site, problem }) =>

@@ -25,7 +25,7 @@ const options = [
 const resultBytes = 9 * 2 ** 20
 const sentence = 'late.example must upgrade gridnode: it uses protocol 1, and early.example uses'
 
-t('[VERSION-1] [VERSION-4] open work settles in both roles, and new work waits', async (ctx) => {
+t('[PROTOCOL-1] [PROTOCOL-4] open work settles in both roles, and new work waits', async (ctx) => {
   const [folder, cwd, program] = [ctx.tmp(), ctx.tmp(), releaseProgram(ctx)]
   let early = await addSite(ctx, folder, { name: 'early', program, options })
   let late = await addSite(ctx, folder, { name: 'late', program, options, sponsor: early })

@@ -235,16 +235,16 @@ const market = (corpus: Corpus): Target[] => {
     machine: { arch: 'x86_64', gpu_models: ['a100', 'h100'], connectivity_out: 1 },
     software: [{ name: 'gcc', version: '12.2' }],
   })
+  const protocols = [protocolNumber, protocolNumber + 1]
+  const signer = two.signer.statement
   return [
     {
       name: 'offers',
       cost: 4,
-      seeds: () => [
-        ...of('offer'),
-        ...[protocolNumber, protocolNumber + 1].map((protocol) =>
-          sealOffer({ ...dataOffer, protocol }, two.signer.statement),
+      seeds: () =>
+        of('offer').concat(
+          protocols.map((protocol) => sealOffer({ ...dataOffer, protocol }, signer)),
         ),
-      ],
       check(input) {
         const read = considerOffer(input, {
           federation,
@@ -275,12 +275,10 @@ const market = (corpus: Corpus): Target[] => {
     {
       name: 'calls',
       cost: 4,
-      seeds: () => [
-        ...of('announce'),
-        ...[protocolNumber, protocolNumber + 1].map((protocol) =>
-          sealAnnouncement({ ...dataCall, protocol }, two.signer.statement),
+      seeds: () =>
+        of('announce').concat(
+          protocols.map((protocol) => sealAnnouncement({ ...dataCall, protocol }, signer)),
         ),
-      ],
       check: (input) =>
         detailed(readAnnouncement(input, { ...expected, protocol: protocolNumber }), input),
     },

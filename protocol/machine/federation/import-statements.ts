@@ -40,8 +40,7 @@ export function importStatements(
     const last = directionOf(view, from, to)
     if ((e - last.e || n - last.n) <= 0) continue
     const peer = from === site ? to : from
-    const notes = missing.get(peer) ?? { issued: [], received: [] }
-    missing.set(peer, notes)
+    const notes = missing.getOrInsert(peer, { issued: [], received: [] })
     notes[from === site ? 'issued' : 'received'].push(note)
     if ('tariff' in statement) referenced.add(statement.tariff)
     if ('grant' in statement) referenced.add(statement.grant)

@@ -158,7 +158,7 @@ export function openContractWith(
   const { view, self } = turn
   const job = view.get('jobs', id)!
   const local = bid.host === self.site
-  // [VERSION-1] One of the two sites may have upgraded since the bid.
+  // [PROTOCOL-1] One of the two sites may have upgraded since the bid.
   if (outboxFull(turn, bid.host) || view.get('otherProtocols', bid.host)) return undefined
   const own =
     local && taskCap > 0n ? ownPrice(turn, documentOf(turn, id), bid.allocated) : undefined

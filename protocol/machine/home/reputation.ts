@@ -114,8 +114,13 @@ export function dealings(
   for (const [, hold] of holds) {
     const { home, host, state, claimed, accepted } = hold
     if (home !== self.site || host === home || state !== 'done') continue
-    const sum = sums.get(host) ?? { kept: 0n, failed: 0n, tasks: 0, accepted: 0n, refused: 0n }
-    sums.set(host, sum)
+    const sum = sums.getOrInsert(host, {
+      kept: 0n,
+      failed: 0n,
+      tasks: 0,
+      accepted: 0n,
+      refused: 0n,
+    })
     const age = Math.max(0, now - hold.claimedEpochMs)
     const refused = claimed > accepted ? claimed - accepted : 0n
     if (!isForFailures(view, hold)) sum.kept += weighByAge(bounded(accepted), age)

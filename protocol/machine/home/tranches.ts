@@ -403,9 +403,7 @@ export function ackMarked(turn: Turn): void {
     if (!tranche || tranche.state.kind === 'awarded' || !isUp(turn, tranche.host)) continue
     // [ADOPT-3] Any directive would decide the undecided tasks.
     if (tranche.adoption) continue
-    const acks = byHost.get(tranche.host) ?? []
-    acks.push(ackOf(turn, tranche))
-    byHost.set(tranche.host, acks)
+    byHost.getOrInsert(tranche.host, []).push(ackOf(turn, tranche))
   }
   for (const [host, acks] of byHost) {
     for (let at = 0; at < acks.length; at += 256) {

@@ -84,7 +84,7 @@ export function onAnnounce(turn: Turn, from: SiteName, message: MessageOf<'annou
   return isReserved && awaitCalendar(turn, call) ? undefined : respond(turn, call)
 }
 
-/** [VERSION-3] A home of any number can read this refusal, and shows it to the job's owner. */
+/** [PROTOCOL-3] A home of any number can read this refusal, and shows it to the job's owner. */
 function refuseForeignCall(turn: Turn, call: ForeignCall): void {
   const own = { site: turn.self.site, protocol: ownProtocol(turn.self) }
   const detail = upgradeText(own, { site: call.home, protocol: statedProtocol(call) })

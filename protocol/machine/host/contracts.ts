@@ -162,7 +162,7 @@ function whyDeclined(
     return 'bid_expired'
   }
   if (isFrozen(turn.view, hold.from)) return 'frozen'
-  // [VERSION-4] The contract dates from before an upgrade.
+  // [PROTOCOL-4] The contract dates from before an upgrade.
   if (turn.view.get('otherProtocols', hold.from)) return 'contract_closed'
   if (isRetired(turn.view, hold.from) || whyBlocked(turn, hold.from)) return 'credit'
   const headroom = hold.grant === '' ? undefined : authorityHeadroom(turn, hold.grant)

@@ -71,9 +71,7 @@ export function reportMarked(turn: Turn): void {
     setTimer(turn, `report/${id}`, turn.now + resendMs)
     if (!isUp(turn, tranche.home)) continue
     const sent = stampReport(turn, tranche)
-    const reports = byHome.get(tranche.home) ?? []
-    reports.push(reportOf(turn, sent))
-    byHome.set(tranche.home, reports)
+    byHome.getOrInsert(tranche.home, []).push(reportOf(turn, sent))
   }
   for (const [home, reports] of byHome) sendReports(turn, home, reports)
 }

@@ -1,10 +1,9 @@
 // Tracks the members that use another protocol number than this site. No work starts with them
-// [VERSION-1], but open work continues and statements are exchanged [VERSION-4].
+// [PROTOCOL-1], but open work continues and statements are exchanged [PROTOCOL-4].
 
 import { compareBytes, type SiteName } from '../../base/ids.ts'
 import type { View } from '../../base/tables.ts'
 import { ownProtocol, upgradeText } from '../../rules/market/protocol-number.ts'
-import { isCutOff } from '../ledger/credit-limits.ts'
 import type { CoreTables, OtherProtocol, Self } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 
@@ -40,7 +39,9 @@ export function noteProtocol({ view, self }: Turn, site: SiteName, stated: Other
 
 export function protocolGapOf({ view, self }: Reader, site: SiteName): ProtocolGap | undefined {
   const known = view.get('otherProtocols', site)
-  if (!known || isCutOff(view, site)) return undefined
+  // No upgrade lets this site trade with one that it has retired or excluded.
+  const isRetired = view.get('departed', site)?.kind === 'retired'
+  if (!known || isRetired || view.get('arrivals', site)?.state === 'excluded') return undefined
   const own = { site: self.site, protocol: ownProtocol(self) }
   const detail = upgradeText(own, { site, protocol: known.protocol })
   return { ...known, site, isNewer: known.protocol > own.protocol, detail }

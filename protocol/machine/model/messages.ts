@@ -71,7 +71,7 @@ export const reportShape = openRecord({
   tasks: list(sentReportShape, { max: limits.tasksPerTranche }),
   /** Present if the progress has changed since the last acknowledgment. */
   staged: optional(stagedShape),
-  /** [ADOPT-6] The host honors `dropped` in an acknowledgment. A constant, which [VERSION-4] retains. */
+  /** [ADOPT-6] The host honors `dropped` in an acknowledgment. A constant, which [PROTOCOL-4] retains. */
   drops: literal(1),
 })
 
@@ -345,7 +345,7 @@ export type Ack = Shaped<typeof ackShape>
 
 const senderShape = openRecord({ protocol: protocolField })
 
-/** [VERSION-2] Every message states the protocol number of its sender. */
+/** [PROTOCOL-2] Every message states the protocol number of its sender. */
 export function encodeMessage(message: Message, protocol = protocolNumber): string {
   return encode(unshape({ ...message, protocol }))
 }

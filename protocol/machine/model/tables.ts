@@ -60,7 +60,7 @@ import type { UsersTables } from './user-records.ts'
 export interface Self {
   readonly site: SiteName
   readonly federation: FederationId
-  /** [VERSION-1] Defaults to `protocolNumber`. The simulator gives some sites another one. */
+  /** [PROTOCOL-1] Defaults to `protocolNumber`. The simulator gives some sites another one. */
   readonly protocol?: number
   /** The version of the daemon. */
   readonly version: string

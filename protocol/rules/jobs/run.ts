@@ -17,7 +17,6 @@ import {
   type Shaped,
 } from '../../base/shape.ts'
 import { mulDivDown } from '../../base/units.ts'
-import { refusalCodes } from '../market/task-refusal.ts'
 import { uploadReportShape } from './data/upload-report.ts'
 import { nodeShape } from './failures.ts'
 import { extraMetricsShape } from './metrics/task-metrics.ts'
@@ -31,6 +30,25 @@ export const inputsMissingCode = 125
 
 /** [COPY-2] A copy releases its cores if it has no right to run after this time. */
 export const gateSeconds = 60
+
+/** [RUN-9] [DATA-6] Why a host returns a task without starting it. */
+export const refusalCodes = [
+  'tooLarge',
+  /**
+   * The scheduler rejects this very request. That says nothing about larger ones, because a site may
+   * also have minimums.
+   */
+  'rejected',
+  'full',
+  'queueUnknown',
+  'refused',
+  /** A source that every task of the job needs cannot be fetched. */
+  'source',
+  /** A source of this task alone cannot be fetched. */
+  'source_task',
+  /** A source of another task of the tranche cannot be fetched. */
+  'source_other',
+] as const
 
 const count = integer({ min: 0, max: Number.MAX_SAFE_INTEGER })
 

@@ -45,7 +45,7 @@ import { protocolField, statedProtocol } from './protocol-number.ts'
 /** The latest start that a call may name, in the year 2255. */
 export const startMsMax = 9 * 10 ** 12
 
-/** [VERSION-2] These fields are the same under every protocol number. */
+/** [PROTOCOL-2] These fields are the same under every protocol number. */
 const headerFields = {
   protocol: protocolField,
   fed: hash(),

@@ -5,7 +5,7 @@
 // Refusals in order of precedence: malformed [OFFER-1], wrong_federation [OFFER-2], not_newer
 // [OFFER-3], wrong_author [OFFER-4], bad_signature [OFFER-5], expired [OFFER-6]. A known offer is
 // dropped before the cost of verifying its signature is incurred. Of an offer with another protocol
-// number, only the header is read [VERSION-2].
+// number, only the header is read [PROTOCOL-2].
 
 import { assert } from '../../base/assert.ts'
 import { parseSealed, seal, verifySealed, type Sealed } from '../../base/envelope.ts'
@@ -61,7 +61,7 @@ const count = (): ReturnType<typeof integer> => integer({ min: 0, max: Number.MA
 /** [RELAY-5] The number of relays that an offer names. */
 export const viaMax = 2
 
-/** [VERSION-2] These fields are the same under every protocol number. */
+/** [PROTOCOL-2] These fields are the same under every protocol number. */
 const headerFields = {
   protocol: protocolField,
   /** The version of the site's daemon. It is only displayed. */

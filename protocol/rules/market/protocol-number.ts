@@ -1,12 +1,12 @@
-// Defines the protocol number, which decides whether two sites trade [VERSION-1], and says which
+// Defines the protocol number, which decides whether two sites trade [PROTOCOL-1], and says which
 // of two sites must upgrade.
 
 import { integer, optional } from '../../base/shape.ts'
 
-/** Increases when a site can no longer run jobs with one that lacks a change [VERSION-6]. */
+/** Increases when a site can no longer run jobs with one that lacks a change [PROTOCOL-6]. */
 export const protocolNumber = 2
 
-/** [VERSION-2] The key `protocol` of every message, offer and call. */
+/** [PROTOCOL-2] The key `protocol` of every message, offer and call. */
 export const protocolField = optional(integer({ min: 1, max: 1_000_000 }))
 
 export function statedProtocol({ protocol = 1 }: { readonly protocol?: number }): number {

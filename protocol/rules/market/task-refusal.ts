@@ -1,23 +1,7 @@
 // Defines why a host returns tasks without starting them [RUN-9] [DATA-6], and how the `reason` of
 // a `void` statement expresses that.
 
-export const refusalCodes = [
-  'tooLarge',
-  /**
-   * The scheduler rejects this very request. That says nothing about larger ones, because a site may
-   * also have minimums.
-   */
-  'rejected',
-  'full',
-  'queueUnknown',
-  'refused',
-  /** A source that every task of the job needs cannot be fetched. */
-  'source',
-  /** A source of this task alone cannot be fetched. */
-  'source_task',
-  /** A source of another task of the tranche cannot be fetched. */
-  'source_other',
-] as const
+import { refusalCodes } from '../jobs/run.ts'
 
 export type RefusalCode = (typeof refusalCodes)[number]
 

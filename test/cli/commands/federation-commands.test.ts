@@ -163,7 +163,7 @@ offers('--attributes lists the names that expressions can use, without a daemon'
 })
 
 offers(
-  '[VERSION-1] names the sites that have no offer because of their protocol number',
+  '[PROTOCOL-1] names the sites that have no offer because of their protocol number',
   async (ctx) => {
     const text =
       'c.example must upgrade gridnode: it uses protocol 1, and a.example uses protocol 2'

@@ -1,4 +1,4 @@
-// Upgrades the sites to the next protocol number, one by one and without draining [VERSION-4].
+// Upgrades the sites to the next protocol number, one by one and without draining [PROTOCOL-4].
 
 import { seededRandom } from '../random.ts'
 import { crash } from '../site/machine.ts'

@@ -258,8 +258,8 @@ export const mutants: readonly Mutant[] = [
     edits: [
       {
         file: 'protocol/machine/home/silence/adoption.ts',
-        find: 'if (report.drops !== 1 && !isWhole) return',
-        replace: 'return',
+        find: "  if (left.state.kind === 'lapsed' && needless.length < tasks.length) {",
+        replace: "  return endAdoption(turn, id, 'host_gave_up')\n  if (false) {",
       },
     ],
   },

@@ -114,9 +114,7 @@ export function revisableJobs(pass: Pass, classes: readonly JobClass[]): Revisab
     const isBacklog = now < patientUntil(queued) + overdueMs && pending.has(`${user}/${cores}`)
     if (isBacklog && (job.total > 1 || cores > idleCoresMax)) continue
     if (view.get('openRounds', job.id) || runningAuction(turn, job)) continue
-    const known = found.get(job.id) ?? { job, first: queued, tranches: [] }
-    known.tranches.push(queued)
-    found.set(job.id, known)
+    found.getOrInsert(job.id, { job, first: queued, tranches: [] }).tranches.push(queued)
   }
   return [...found.values()]
 }

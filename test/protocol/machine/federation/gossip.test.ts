@@ -76,7 +76,7 @@ t('[GOSSIP-2] a stale message, or one from an unknown site, is ignored without a
   assert.equal(verdict('announcements', outsider, 'junk'), 'ignore')
 })
 
-t('[VERSION-3] a call for bids with another protocol number is forwarded', () => {
+t('[PROTOCOL-3] a call for bids with another protocol number is forwarded', () => {
   const later = (by: Identity): string => {
     const body = { ...goodCall({ fed, home: writer.site }), protocol: 3, cores: 'many' }
     return seal('announce', unshape(body), by.signer.statement).note

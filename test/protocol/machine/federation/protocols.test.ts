@@ -43,7 +43,7 @@ for (const first of ['home', 'host'] as const) {
   const inOrder = (home: Site, host: Site): [Site, Site] =>
     first === 'home' ? [home, host] : [host, home]
 
-  t(`[VERSION-1] a job waits with the reason until both have upgraded, the ${first} first`, () => {
+  t(`[PROTOCOL-1] a job waits with the reason until both have upgraded, the ${first} first`, () => {
     const [world, home, host] = two()
     const [newer, older] = inOrder(home, host)
     upgrade(world, newer, older)
@@ -68,7 +68,7 @@ for (const first of ['home', 'host'] as const) {
   })
 
   t(
-    `[VERSION-4] open tasks finish and are paid, but no more follow, if the ${first} upgrades`,
+    `[PROTOCOL-4] [PROTOCOL-5] open tasks finish and are paid, but no more follow, if the ${first} upgrades`,
     () => {
       const [world, home, host] = two()
       const job = jobWith({ place: 'remote', array: 1, tasks: '1-200' })
@@ -87,16 +87,19 @@ for (const first of ['home', 'host'] as const) {
   )
 }
 
-t('[VERSION-3] a call with another number is refused with the reason, and reserves nothing', () => {
-  const [world, home, host] = two()
-  const call = goodCall({ protocol: 1, fed: home.self.federation, home: home.name })
-  tell(world, home, host, {
-    kind: 'announce',
-    note: sealAnnouncement(call, home.self.signer.statement),
-  })
-  const [answer] = host.out.flatMap(({ message }) => (message.kind === 'answer' ? message : []))
-  assert.match(answer!.note, `"detail":"${home.name} must upgrade gridnode: it uses protocol 1`)
-  assert.match(answer!.note, '"reason":"draining"')
-  carry(world)
-  assert.equal(view(host).count('openBids'), 0)
-})
+t(
+  '[PROTOCOL-3] a call with another number is refused with the reason, and reserves nothing',
+  () => {
+    const [world, home, host] = two()
+    const call = goodCall({ protocol: 1, fed: home.self.federation, home: home.name })
+    tell(world, home, host, {
+      kind: 'announce',
+      note: sealAnnouncement(call, home.self.signer.statement),
+    })
+    const [answer] = host.out.flatMap(({ message }) => (message.kind === 'answer' ? message : []))
+    assert.match(answer!.note, `"detail":"${home.name} must upgrade gridnode: it uses protocol 1`)
+    assert.match(answer!.note, '"reason":"draining"')
+    carry(world)
+    assert.equal(view(host).count('openBids'), 0)
+  },
+)

@@ -148,7 +148,7 @@ t(
 )
 
 t(
-  'a rental must fit within guest hours, and gets a time-of-day price only within its hours',
+  '[RENT-4] a rental must fit within guest hours, and gets a time-of-day price only within its hours',
   () => {
     const rows = [
       row('evening', 1n, { for: 'rentals', hours: ['18:00-20:00'] }),

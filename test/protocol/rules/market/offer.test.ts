@@ -51,7 +51,7 @@ function stored(note: string, change: Partial<OfferContext> = {}): StoredOffer {
   return 'isForeign' in read ? assert.fail('expected this protocol number') : read
 }
 
-t('[VERSION-2] of an offer with another number, or with none, only the header is read', () => {
+t('[PROTOCOL-2] of an offer with another number, or with none, only the header is read', () => {
   const { site, sequence, at, valid_seconds, addresses } = goodOffer()
   const header = { fed, site, sequence, at, valid_seconds, addresses }
   for (const stated of [{}, { protocol: protocolNumber + 1, version: '9.0.0' }]) {
@@ -63,26 +63,29 @@ t('[VERSION-2] of an offer with another number, or with none, only the header is
   }
 })
 
-t('known attributes travel as fields, and expressions read them under their names', () => {
-  const named = {
-    arch: 'x86_64',
-    open_files_max: 1_024,
-    connectivity_out: 'false',
-    gpu_models: 'a100,h100',
-    no_guests: 'personal site',
-    software_gcc: '12.2',
-    os_version: 12,
-    rack: 'north',
-  }
-  const facts = offeredFacts(new Map(Object.entries(named)))
-  const { offer } = stored(sealOffer(goodOffer(facts), signer))
-  assert.equal(
-    [offer.machine.gpu_models, offer.software, offer.attributes.map(({ name }) => name)],
-    [['a100', 'h100'], [{ name: 'gcc', version: '12.2' }], ['os_version', 'rack']],
-  )
-  assert.equal(namedAttributes(offer), { ...named, gridnode_version: offer.version })
-  assert.equal(offerAttributes(offer)['software_gcc'], '12.2')
-})
+t(
+  '[PROTOCOL-6] known attributes travel as fields, and expressions read them under their names',
+  () => {
+    const named = {
+      arch: 'x86_64',
+      open_files_max: 1_024,
+      connectivity_out: 'false',
+      gpu_models: 'a100,h100',
+      no_guests: 'personal site',
+      software_gcc: '12.2',
+      os_version: 12,
+      rack: 'north',
+    }
+    const facts = offeredFacts(new Map(Object.entries(named)))
+    const { offer } = stored(sealOffer(goodOffer(facts), signer))
+    assert.equal(
+      [offer.machine.gpu_models, offer.software, offer.attributes.map(({ name }) => name)],
+      [['a100', 'h100'], [{ name: 'gcc', version: '12.2' }], ['os_version', 'rack']],
+    )
+    assert.equal(namedAttributes(offer), { ...named, gridnode_version: offer.version })
+    assert.equal(offerAttributes(offer)['software_gcc'], '12.2')
+  },
+)
 
 t('a valid offer is stored unchanged, and its validity period starts on receipt', () => {
   const attributes = [
