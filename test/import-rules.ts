@@ -207,6 +207,7 @@ const sides: Readonly<Record<string, readonly string[]>> = {
     'node/packing/',
     'node/overflow/',
     'node/system/parallel.ts',
+    'node/system/version.ts',
     'node/system/bounded-map.ts',
     'node/system/local-zone.ts',
     'node/system/real-program.ts',

@@ -98,8 +98,6 @@ export async function openHostData(parts: HostDataParts): Promise<HostData> {
       removeDataDirectory(jobsDirectory, tranche),
       inputs.remove(tranche),
       removeTree(filesDirectory(jobsDirectory, tranche)),
-      // Versions up to 0.5.0 wrote large inputs there during their transfer.
-      removeTree(join(jobsDirectory, `${tranche}.early`)),
     ])
     await cache.release(tranche)
   }

@@ -1,5 +1,5 @@
 // Defines further names of site attributes in expressions: those of GLUE 2, and the standard names
-// of attributes that sites publish under a released name.
+// of attributes that sites publish under another name.
 
 import { attributeName } from '../../../base/standard-names.ts'
 

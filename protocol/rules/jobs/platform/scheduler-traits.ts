@@ -55,7 +55,7 @@ interface SchedulerTraits {
   readonly needsHome?: true
   /** In `scheduler.arguments`, an option and its value are one word. */
   readonly hasOneWordOptions?: true
-  /** [NATIVE-16] An agent may defer its jobs in a way that an agent of 0.5.0 cannot undo. */
+  /** [NATIVE-16] An agent can defer its jobs. */
   readonly defersJobs?: true
   /** [NATIVE-19] One command holds or releases hundreds of an array's tasks. */
   readonly holdsBlocks?: true

@@ -6,8 +6,6 @@ import { parseSiteName } from '../../../base/ids.ts'
 import { ok, refuse, type Outcome } from '../../../base/outcome.ts'
 
 export const remoteSiteFile = 'remote.toml'
-/** The name under which versions up to 0.3.0 read and write the file. */
-export const releasedSiteFile = 'door.toml'
 export const remoteSiteBytesMax = 16 * 1024
 export const remoteAddressesMax = 16
 

@@ -161,5 +161,5 @@ t('[API-1] an unknown, invalid or unsupported field is rejected instead of ignor
 t('[PLATFORM-6] a script that selects nodes is restricted to its home, with a warning', () => {
   const { document, notes } = accepted({ script: `${sh}#SBATCH -C ib\n` })
   assert.equal([document.place, notes[0]?.code], ['home', 'node_selection'])
-  assert.match(document.requirements, 'nodes=constraint:ib')
+  assert.equal(document.platform, { node_selectors: [{ kind: 'constraint', value: 'ib' }] })
 })
