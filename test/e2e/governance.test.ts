@@ -68,10 +68,9 @@ t(
     await shows(c, 'sites peers --all', /a.example +retired/)
     await reports(a, 'governance', /expel(led)? this site/)
 
+    // Every member refuses the connections of the expelled site, so none learns whom it admits.
+    await shows(other, 'sites peers --all', /a.example +retired/)
     const a2 = await add('a2', a)
-    await shows(c, 'sites federation', /a2.example +a.example +excluded/)
-    await reports(c, 'new_members', /a2.example/)
-    assert.match(c.log(), /a new member has joined.*a2.example/)
     for (const site of [a, a2]) {
       assert.match((await attempt(site, 'audit c.example --json')).err, 'peer_down')
       await site.stop()
@@ -84,7 +83,7 @@ t(
     await allVerify(folder, [other, c])
     const report = await audit(b, c, other)
     assert.match(report, 'expelled a.example')
-    assert.match(report, 'a2.example is excluded')
+    assert.notMatch(await at(c, 'sites peers --all'), 'a2.example')
   },
 )
 
