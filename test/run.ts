@@ -98,7 +98,7 @@ if (isTier && !existsSync(compileCache)) {
     compileCache,
   )
 }
-installReleaseFor(files)
+installReleaseFor(files.map((path) => join(root, path)))
 const shared: Readonly<Record<string, string>> = {
   // Saves a quarter of a second of CPU time for each process.
   NODE_COMPILE_CACHE: compileCache,

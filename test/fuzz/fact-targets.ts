@@ -2,13 +2,13 @@
 
 import { additionsIn, probedNode } from '../../node/host/facts/survey.ts'
 import { parseReport } from '../../node/host/probe/script.ts'
+import { shaped } from '../../protocol/base/shape.ts'
 import { gpuTypeOf, gpuTypeWord } from '../../protocol/rules/jobs/platform/gpu-types.ts'
 import { gpuNamed, parseMeaning } from '../../protocol/rules/jobs/platform/hardware-names.ts'
 import { additionShape, isValidAddition } from '../../protocol/rules/jobs/platform/home-facts.ts'
 import { parseExpression } from '../../protocol/scripts/node-facts.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
-import { shaped } from '../../protocol/base/shape.ts'
 
 export const factTargets: readonly Target[] = [
   {

@@ -2,12 +2,12 @@
 
 import { resolve } from 'node:path'
 import { localFiles } from '../../cli/submit/local-files.ts'
+import { shaped } from '../../protocol/base/shape.ts'
+import { jobFactFields } from '../../protocol/rules/jobs/job-facts.ts'
 import { factsWithoutFiles } from '../../protocol/scripts/script-facts.ts'
 import { scanJob } from '../../protocol/scripts/shell/scan-job.ts'
 import { requireThat } from './require-that.ts'
 import type { Target } from './target.ts'
-import { shaped } from '../../protocol/base/shape.ts'
-import { jobFactFields } from '../../protocol/rules/jobs/job-facts.ts'
 
 const directory = '/nonexistent/ada/job'
 

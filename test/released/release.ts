@@ -21,7 +21,7 @@ export function releaseProgram(ctx: Context): string {
 /** The release downloads its own packages, which a test process cannot do: it has no network. */
 export function installReleaseFor(paths: readonly string[]): void {
   const usesRelease = (path: string): boolean =>
-    path.includes('upgrade') || readFileSync(join(checkout, path), 'utf8').includes('/release.ts')
+    /upgrade[^/]*$/.test(path) || readFileSync(path, 'utf8').includes('/release.ts')
   if (paths.some(usesRelease) && isInHistory()) install()
 }
 

@@ -40,8 +40,6 @@ const rows: readonly Row[] = [
   ['e980d779e', 'drivers', false, 'node/scheduler/pbs/output', 'sums the nodes of a queue'],
   ['9c7d20ecf', 'drivers', true, 'node/scheduler/embedded/driver', 'the clock was behind'],
   ['2b48f13e2', 'drivers', false, 'node/scheduler/slurm/calls', 'obtains the predicted start'],
-  ['070ec2b6d', 'upgrades', false, 'node/host/upgraded-recorder', 'receives a shell'],
-  ['49fd02d1d', 'upgrades', false, 'node/host/upgraded-recorder', 'without its header'],
   ['a76ab21b7', 'upgrades', false, 'protocol/unknown-keys', 'every record of every message'],
 ]
 

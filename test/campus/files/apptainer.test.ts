@@ -106,10 +106,7 @@ async function checkLookups(mode: string): Promise<void> {
     'lookups/misses.sh',
     `#!/bin/bash\nsrun python3 -c "import os; os.path.exists(chr(46) * 2 + chr(47) + '.rank%s-${mode}' % os.getenv('SLURM_PROCID'))"\n`,
   )
-  await atHost(
-    'sbatch -W -t 2 -N 2 -o missed misses.sh',
-    'lookups',
-  )
+  await atHost('sbatch -W -t 2 -N 2 -o missed misses.sh', 'lookups')
   assert.match(home().read('lookups/missed'), `needed ~/.rank1-${mode}, which was not sent`)
 }
 

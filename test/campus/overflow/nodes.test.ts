@@ -286,7 +286,7 @@ t('a job whose proxy cannot start is requeued', async () => {
   await clear()
 })
 
-t('remove waits for forwarded jobs, and keeps all others', async () => {
+t('[PROXY-9] remove waits for forwarded jobs, and keeps all others', async () => {
   const atHome = await submit("-p main,grid -C ib --wrap 'sleep 600'")
   await until(atHome, /^RUNNING main/)
   const job = await forwarded()

@@ -43,10 +43,7 @@ t('--nodes requests the same layout and processes as the equivalent #SBATCH line
     )
   }
   const pbs = await draft(ctx, '#PBS -l select=2:ncpus=4', '--nodes 3 --ntasks-per-node 2')
-  assert.equal(
-    [pbs.cores, pbs.slots],
-    [12, [{ nodes: 3, processes: 2 }]],
-  )
+  assert.equal([pbs.cores, pbs.slots], [12, [{ nodes: 3, processes: 2 }]])
 })
 
 t('--cores adapts the variables in which a Slurm script finds its cores', async (ctx) => {

@@ -136,7 +136,13 @@ const cases: readonly Case[] = [
     name: '[INHERIT-7] every path states the same appends',
     directives: () => '#SBATCH --array=1-3',
     commands: 'O=${O:-t.csv}; cd "$SLURM_SUBMIT_DIR/logs"; echo 1 >>$O; rm -f b; echo 1 >>b',
-    expected: () => ({ redirections: [{ mode: 'append', pattern: 'logs/t.csv' }, { mode: 'overwrite', pattern: 'logs/b' }, { mode: 'append', pattern: 'logs/b' }] }),
+    expected: () => ({
+      redirections: [
+        { mode: 'append', pattern: 'logs/t.csv' },
+        { mode: 'overwrite', pattern: 'logs/b' },
+        { mode: 'append', pattern: 'logs/b' },
+      ],
+    }),
   },
 ]
 
@@ -147,11 +153,18 @@ function commonPart(job: Job, path: Path): Job {
   const signing = ['key', 'nonce', 'check']
   // The batch commands send and return the whole directory, name the output files as the scheduler
   // does, and pass on the user's environment.
-  const ofBatch = ['inputs', 'inputs_bytes', 'outputs', 'seen_at', 'streams', 'environment', 'process', 'slurm_paths']
+  const ofBatch = [
+    'inputs',
+    'inputs_bytes',
+    'outputs',
+    'seen_at',
+    'streams',
+    'environment',
+    'process',
+    'slurm_paths',
+  ]
   const omitted = path === 'batch' ? [...signing, ...ofBatch] : signing
-  return Object.fromEntries(
-    Object.entries(job).filter(([name]) => !omitted.includes(name)),
-  )
+  return Object.fromEntries(Object.entries(job).filter(([name]) => !omitted.includes(name)))
 }
 
 let fixture: Fixture

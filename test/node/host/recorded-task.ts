@@ -5,11 +5,11 @@ import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { text } from 'node:stream/consumers'
+import { readRecord, recordBytes } from '../../../node/host/lookups/read-record.ts'
 import { installRecorder, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
 import type { Workspace } from '../../../node/staging/workspace.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, type Context } from '../../harness.ts'
-import { readRecord, recordBytes } from '../../../node/host/lookups/read-record.ts'
 
 const workspace: Pick<Workspace, 'peek'> = {
   async peek(directory, name, { offset, bytesMax }) {

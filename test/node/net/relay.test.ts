@@ -77,7 +77,7 @@ const closing = (socket: Socket): Promise<unknown> =>
   new Promise((resolve) => socket.once('close', resolve).resume())
 
 t(
-  'sites without a listening port exchange messages and parallel transfers through a relay',
+  '[RELAY-2] sites without a listening port exchange messages and parallel transfers through a relay',
   async (ctx) => {
     const { hub, a, b } = await startTrio(ctx)
     assert.equal([viaOf(a, b), viaOf(b, a), viaOf(a, hub)], [hub.name, hub.name, undefined])

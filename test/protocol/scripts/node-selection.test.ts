@@ -1,10 +1,10 @@
 // Tests the node selections of each dialect, from the directive to the job's platform.
 
+import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { platformFrom } from '../../../protocol/rules/jobs/platform/job-platform.ts'
 import { readDirectives } from '../../../protocol/scripts/directives.ts'
 import { planSelection } from '../../../protocol/scripts/node-selection.ts'
 import { assert, suite } from '../../harness.ts'
-import { platformFrom } from '../../../protocol/rules/jobs/platform/job-platform.ts'
-import { tasksOf, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 
 const t = suite('node selection in directives')
 const read = (lines: string) => readDirectives(`#!/bin/sh\n${lines}\ntrue\n`)

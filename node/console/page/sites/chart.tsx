@@ -139,5 +139,5 @@ function tickText(epochMs: number, spanMs: number): string {
   if (date.slice(11, 16) !== '00:00') return date.slice(11, 16)
   if (spanMs > monthsFromMs) return date.slice(5, 10)
   const at = new Date(epochMs)
-  return `${at.toLocaleDateString('en-US', { weekday: 'short' })} ${at.getDate()}`
+  return `${at.toDateString().slice(0, 3)} ${at.getDate()}`
 }

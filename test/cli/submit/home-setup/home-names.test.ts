@@ -10,10 +10,10 @@ import { nodeGroupsOf } from '../../../../node/scheduler/slurm/node-kinds.ts'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
 import { offeredGpuTypes } from '../../../../protocol/rules/jobs/platform/gpu-types.ts'
 import { gpuNamed, parseMeaning } from '../../../../protocol/rules/jobs/platform/hardware-names.ts'
+import { type Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { platformMismatch } from '../../../../protocol/rules/jobs/platform/site-platform.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import { assert, suite } from '../../../harness.ts'
-import { type Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 
 const t = suite("the home's names")
 
@@ -204,7 +204,10 @@ t(
     const mixed = { attributes: { gpu_models: 't4,a100' }, gpus: ['t4:t4:16', 'a100:a100:40'] }
     assert.equal(mismatch({ home_gpus: ['any:nvidia:11'] }, mixed), undefined)
     assert.match(mismatch({ home_gpus: ['any:nvidia:32'] }, mixed)!, 'nvidia with 32 GB')
-    assert.equal(mismatch({ home_gpus: ['any:nvidia:32'] }, { ...mixed, chooses_gpus: 1 }), undefined)
+    assert.equal(
+      mismatch({ home_gpus: ['any:nvidia:32'] }, { ...mixed, chooses_gpus: 1 }),
+      undefined,
+    )
     assert.match(mismatch({ home_gpus: ['any:amd:16', 'any:unknown:0'] })!, 'amd')
     assert.equal(
       mismatch({ home_gpus: ['any:amd:16', 'any:unknown:0'] }, { attributes: {} }),

@@ -46,10 +46,23 @@ function probed(ctx: Context, prolog: string) {
       dialect: 'slurm',
       inheritsEnvironment: true,
     } as const
-    const { names: provided, variables, additions, needsHost } = provide(site.known ?? [], uses, job)
+    const {
+      names: provided,
+      variables,
+      additions,
+      needsHost,
+    } = provide(site.known ?? [], uses, job)
     const obstacle = addedUse(uses, site, { scan, provided, isDefined: () => false })
     if (obstacle) return `stays ${obstacle.cause!.subject}`
-    const shown = [...variables, ...(needsHost ? additions.map(({ name, kind, value }) => ({ name: `host ${name}`, value: `${kind}:${value}` })) : [])]
+    const shown = [
+      ...variables,
+      ...(needsHost
+        ? additions.map(({ name, kind, value }) => ({
+            name: `host ${name}`,
+            value: `${kind}:${value}`,
+          }))
+        : []),
+    ]
     return shown.map(({ name, value }) => `${name}=${value}`).join(' ')
   }
   return { plan, write }

@@ -59,12 +59,9 @@ t(
   },
 )
 
-t(
-  '[ROOT-8] a site with another version of a data set, is excluded',
-  () => {
-    const detail = (datasets: string[]) =>
-      platformMismatch({ datasets: ['nt@2'] }, { attributes: {}, modules: 'none', datasets })?.detail
-    assert.equal(detail(['nt@2']), undefined)
-    assert.equal(detail(['nt@1']), 'the site lacks the data set nt@2')
-  },
-)
+t('[ROOT-8] a site with another version of a data set, is excluded', () => {
+  const detail = (datasets: string[]) =>
+    platformMismatch({ datasets: ['nt@2'] }, { attributes: {}, modules: 'none', datasets })?.detail
+  assert.equal(detail(['nt@2']), undefined)
+  assert.equal(detail(['nt@1']), 'the site lacks the data set nt@2')
+})

@@ -188,7 +188,12 @@ t('[VAR-3] the node file of PBS Pro and Torque lists each node once per core', (
     .trim()
     .split('\n')
   assert.equal(nodes, ['n1', 'n1', 'n2', 'n2', 'n3', 'n3', 'n3', 'n3'])
-  const own = run(ctx, 'torque', { slots: [{ nodes: 2, processes: 1 }, { nodes: 1, processes: 3 }] })
+  const own = run(ctx, 'torque', {
+    slots: [
+      { nodes: 2, processes: 1 },
+      { nodes: 1, processes: 3 },
+    ],
+  })
   assert.equal(own.variables['PBS_ARRAYID'], '3')
   assert.equal([own.variables['PBS_NP'], own.variables['PBS_NUM_NODES']], ['5', '3'])
 })
@@ -399,9 +404,7 @@ srun -n1 bash -c 'trap "echo step; exit" USR1; : >ready; ${until('over')}' &
 wait; wait`,
         {
           walltime_seconds: 61,
-          environment: [
-            { name: 'SLURM_NTASKS', value: '1' },
-          ],
+          environment: [{ name: 'SLURM_NTASKS', value: '1' }],
           signal: { name: 'USR1', seconds: 60, to_script: toScript },
         },
         bin,
