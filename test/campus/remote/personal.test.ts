@@ -135,7 +135,7 @@ t("[ACCOUNT-1] another user's jobs are refused, even from a site that was invite
   const token = await ada.run('gridnode admin invite')
   await bob.run(`${program} init --scheduler none --listen none --join - guest`, { input: token })
   await bob.run(`${program} start --wait 2>daemon.log`)
-  await eventually(async () => (await bob.run(`gridnode sites`)).includes('alpha'))
+  await eventually(async () => (await bob.run(`${program} sites`)).includes('alpha'))
   const job = (
     await bob.run(`${program} submit -q --sites alpha -- touch ${ada.home}/guest`)
   ).trim()
