@@ -28,23 +28,20 @@ t('[STAGE-11] every collection path lists the deleted inputs', async (ctx) => {
   }
 })
 
-t(
-  '[STAGE-11] an unreturned write makes the tree incomplete, and it keeps the inputs',
-  async (ctx) => {
-    const { run } = await openHost(ctx, inputs)
-    for (const [command, reason] of [
-      ['head -c 2000000 /dev/zero >>top', 'limit'],
-      ["mv raw/a $'a\\r'", 'name'],
-      ["mv raw/a $'\\xe9'", 'name'],
-      ['mv raw/a stdout', 'stream_name'],
-      ['rm top; mkfifo top', 'special'],
-    ]) {
-      const { changes, unreturned, paths } = await run(`${command}; rm -r raw`)
-      assert.equal(changes, { complete: false, deleted: raw }, command)
-      assert.equal([unreturned?.files[0]?.reason, paths], [reason, ['raw/a', 'top']])
-    }
-  },
-)
+t('[STAGE-11] an unreturned write makes the change set incomplete', async (ctx) => {
+  const { run } = await openHost(ctx, inputs)
+  for (const [command, reason, ...returned] of [
+    ['head -c 2000000 /dev/zero >>top', 'limit'],
+    ["mv raw/a $'a\\r'", 'name', 'top'],
+    ["mv raw/a $'\\xe9'", 'name', 'top'],
+    ['mv raw/a stdout', 'stream_name', 'top'],
+    ['rm top; mkfifo top', 'special'],
+  ]) {
+    const { changes, unreturned, paths } = await run(`${command}; rm -r raw`)
+    assert.equal(changes, { complete: false, deleted: raw }, command)
+    assert.equal([unreturned?.files[0]?.reason, paths], [reason, returned])
+  }
+})
 
 t('[HOST-10] every collection path keeps the hard links among small results', async (ctx) => {
   const { run } = await openHost(ctx, inputs)
