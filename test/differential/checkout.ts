@@ -1,6 +1,5 @@
-// Loads the product's modules from the checkout that is tested, which may be of a released version.
+// Loads the product's modules from the checkout that is tested, which may be another one.
 
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type * as Duties from '../../cli/agent/result-duties.ts'
 import type * as Client from '../../cli/base/client.ts'
@@ -24,8 +23,6 @@ interface Modules {
   'cli/results/rescan.ts': typeof Rescan
   'node/host/data/shared-inputs.ts': typeof Sharing
   'node/host/data/large-inputs.ts': typeof Large
-  /** Its place up to version 0.6.0. */
-  'node/host/files/large-inputs.ts': typeof Large
   'node/scheduler/batch/view.ts': typeof View
   'node/scheduler/embedded/driver.ts': typeof Embedded
   'node/site/enroll.ts': typeof Enroll
@@ -33,13 +30,11 @@ interface Modules {
 }
 
 export interface Checkout {
-  has(path: string): boolean
   load<Path extends keyof Modules>(path: Path): Promise<Modules[Path]>
 }
 
 export function openCheckout(directory: string): Checkout {
   return {
-    has: (path) => existsSync(join(directory, path)),
     load: (path) => import(join(directory, path)),
   }
 }

@@ -37,14 +37,10 @@ export async function openLocalSites(options: {
   const enroll = await checkout.load('node/site/enroll.ts')
   const { start } = await checkout.load('node/start.ts')
   const { runGridnode } = await checkout.load('cli/main.ts')
-  if (checkout.has('node/host/data/shared-inputs.ts')) {
-    // The cases then have staged copies, and copies of a shared tree.
-    const { sharingThresholds } = await checkout.load('node/host/data/shared-inputs.ts')
-    for (const threshold of Object.values(sharingThresholds)) threshold.entries = 1
-  }
-  const places = ['node/host/data/large-inputs.ts', 'node/host/files/large-inputs.ts'] as const
-  const place = places.find((one) => checkout.has(one))
-  const large = place ? (await checkout.load(place)).largeThresholds : {}
+  // The cases then have staged copies, and copies of a shared tree.
+  const { sharingThresholds } = await checkout.load('node/host/data/shared-inputs.ts')
+  for (const threshold of Object.values(sharingThresholds)) threshold.entries = 1
+  const { largeThresholds: large } = await checkout.load('node/host/data/large-inputs.ts')
   const defaults = { ...large }
   const linkAll = (isOn: boolean): void =>
     void Object.assign(large, isOn ? { fileBytes: 1, totalBytes: 1 } : defaults)
@@ -70,7 +66,7 @@ export async function openLocalSites(options: {
       memoryBytes: 2 ** 36,
       set: {
         'accounts.shared': 'true',
-        ...(checkout.has('node/host/in-place') && { 'accounts.in_place': String(inPlace) }),
+        'accounts.in_place': String(inPlace),
         'scheduler.sandbox': '"bubblewrap"',
         'scheduler.sandbox_paths': JSON.stringify([host.pipes]),
         'staging.spool_max': `"${2 * resultLimits.bytes}B"`,

@@ -2,7 +2,6 @@
 
 import { join } from 'node:path'
 import { inParallel } from '../../node/system/parallel.ts'
-import { openCheckout } from './checkout.ts'
 import { openShell } from './direct.ts'
 import { failureText, groupOf } from './failure-text.ts'
 import { generateHostCase } from './generate-host.ts'
@@ -45,8 +44,6 @@ export async function runSeeds(options: Options): Promise<boolean> {
   const runs = { linked: 0, copied: 0 }
   let [started, interrupted, shown] = [0, 0, 0]
   const hasTime = (): boolean => started === 0 || performance.now() < endMs
-  // The agent of version 0.5.0 or older cannot be run round by round.
-  const hasDuties = openCheckout(checkout).has('cli/agent/result-duties.ts')
   await interceptWrites()
   await using shell = openShell()
   for (let at = 0; at < seeds.length && hasTime(); at += casesPerSite) {
@@ -55,8 +52,7 @@ export async function runSeeds(options: Options): Promise<boolean> {
     const check = async (seed: number): Promise<void> => {
       if (!hasTime()) return
       started++
-      const generated = generators[kind](seed)
-      const one = hasDuties ? generated : ({ ...generated, mode: 'no agent' } as const)
+      const one = generators[kind](seed)
       const verdict = await checkCase(bench, one)
       outcomes.push(verdict.outcome)
       tasks.all += verdict.endings.length

@@ -7,7 +7,6 @@ import { basename } from 'node:path'
 import { openClient } from '../../cli/base/client.ts'
 import { taskRanges } from '../../cli/jobs/task-rows.ts'
 import type { BatchRow } from '../../protocol/api/batch.ts'
-import { jobNumberMax, jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { rangesHave } from '../../protocol/base/ranges.ts'
 import type { Agent } from './agent.ts'
 import { submittedScript, type Case, type Job } from './case.ts'
@@ -86,9 +85,7 @@ export async function submit(session: Session, job: Job, pause?: Pause): Promise
     ),
   )
   const id = /^\d+$/m.exec(text)![0]
-  // Version 0.4.0 prints a long decimal id, which only its batch commands accept.
-  const named = { id: Number(id) > jobNumberMax ? jobOfDecimal(id)! : id }
-  const detail = await openClient(site.directory).call('GET /v1/jobs/:id', named)
+  const detail = await openClient(site.directory).call('GET /v1/jobs/:id', { id })
   const [row] = await rowsOf(site, [detail.job])
   const submitted: Submitted = { job, id, row: row!, pause, shown: new Map() }
   jobs.set(job.id, submitted)

@@ -199,7 +199,7 @@ t('[FAIL-4] [FAIL-6] a job that is not rerunnable leaves the site, and so does i
   assert.equal(runsOf(world, signed.id).length, 200)
   assert.ok(job.failed > 0 && job.failed <= 30, `${job.failed} failed`)
   assert.equal(job.failsAt![0]!.tasks, job.failed)
-  const rerun = submit(world, { tasks: '1-20', array: 1, nonce: signed.id.padEnd(32, '0') })
+  const rerun = submit(world, { tasks: '1-20', array: 1, rerun_of: signed.id })
   assert.equal(finish(world, rerun).done, 20)
   assert.equal(runsAt(world, rerun, 1), 0)
 })

@@ -199,7 +199,7 @@ export function decisionsOf(view: Pick<Ledger, 'entries'>): Decision[] {
   return Array.from(view.entries('decisions'), ([, one]) => one).sort((a, b) => a.index - b.index)
 }
 
-/** 0.5.0 ignores the consents as invalid votes. Only an open ballot can exceed the limit. */
+/** The consents follow the votes. Only an open ballot can exceed the limit. */
 export function ballotOf({ motion, votes, consents = [] }: Omit<Decision, 'id' | 'index'>): Ballot {
   return { motion, votes: [...votes, ...consents].slice(0, ballotNotesMax).map(({ note }) => note) }
 }

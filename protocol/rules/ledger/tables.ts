@@ -225,7 +225,7 @@ export interface Decision {
   readonly index: number
   readonly motion: Motion
   readonly votes: readonly Vote[]
-  /** The administrators' votes. 0.5.0 neither writes nor reads them. */
+  /** The administrators' votes. */
   readonly consents?: readonly Consent[]
 }
 

@@ -60,7 +60,7 @@ export async function openPbsHome(
         const pid = Number(/^[^p].*\/(?:\w*-){3}(\d+)-/m.exec(names.join('\n'))?.[1])
         return isRunning(pid) ? pid : undefined
       },
-      /** Includes those without the lock: 0.5.0 can start two, and the second then takes over. */
+      /** Includes those without the lock, one of which would take over. */
       killAgents(): void {
         const words = `\0${site.directory}\0--as\0own/bring\0`
         const pids = readdirSync('/proc').filter((pid) => procFile(pid, 'cmdline').includes(words))

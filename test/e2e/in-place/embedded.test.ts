@@ -253,7 +253,7 @@ t('resubmit refuses to repeat a job without the files that it used in place', as
   assert.equal(code, 1)
 })
 
-t('health tells an older site how to switch, and stays OK', async () => {
+t('health tells a site without in_place how to switch, and stays OK', async () => {
   const file = join(home().directory, 'gridnode.toml')
   const before = await home().client.get<HealthResponse>('/v1/health')
   writeFileSync(file, readFileSync(file, 'utf8').replace(/^in_place = true\n/m, ''))

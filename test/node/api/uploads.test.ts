@@ -118,7 +118,7 @@ t(
   '[GATE-3] unsigned uploads belong to all callers of the socket, and to no others',
   async (ctx) => {
     const { uploads, put, putTree } = await open(ctx)
-    const [unsigned, file] = [{ key: '' }, Buffer.from('of a released client')]
+    const [unsigned, file] = [{ key: '' }, Buffer.from('of an unsigned request')]
     const [hash, tree] = [await put(unsigned, file), await putTree(unsigned, file)]
     assert.equal(await uploads.checkInputs({ key: ada.key }, tree), undefined)
     assert.equal(await uploads.missing(eve, [hash]), [hash])

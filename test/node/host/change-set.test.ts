@@ -82,7 +82,7 @@ t('[STAGE-11] the change set covers all runs of a requeued task', async (ctx) =>
   })
   const named = await save('mv raw/a raw/b; mv top scratch', { checkpoint: ['raw'] })
   assert.equal(await resume(named, ':'), { complete: true, deleted: ['raw/a'] })
-  // The checkpoint of a released host has no change set.
+  // This checkpoint has no change set.
   assert.equal(await resume(sent.treeHash, 'rm top'), { complete: false, deleted: ['top'] })
 })
 

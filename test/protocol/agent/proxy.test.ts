@@ -1,4 +1,4 @@
-// Tests the step for a proxy with the records of released versions, and with the faults that the
+// Tests the step for a proxy with every stored record, and with the faults that the
 // simulator has found. The simulator covers the rest.
 
 import { proxyStateOf, type Forwarded } from '../../../protocol/agent/proxy-record.ts'
@@ -65,37 +65,34 @@ function pass(stored: Forwarded | undefined, job: SeenJob, given: Partial<ProxyO
   return { actions, kinds: actions.map(({ kind }) => kind).join(' '), stored: step.record.stored }
 }
 
-t(
-  'every record of a released version is continued, and keeps to the fields of that version',
-  () => {
-    const optional: Partial<Forwarded>[] = [
-      { job: 'j', signal: 'B:USR1@40' },
-      { extendedMinutes: 12 },
-      { emptied: ['stdout'] },
-      { returning: { why: 'it needed a file', isTemporary: false } },
-      { deliveredEpochMs: now - 30_000 },
-      { isDone: true },
-      { isDone: false },
-    ]
-    const released = new Set([awaiting, ...optional].flatMap((one) => Object.keys(one)))
-    const states = new Set<string>()
-    const records = optional.reduce<Forwarded[]>(
-      (all, fields) => all.flatMap((one) => [one, { ...one, ...fields }]),
-      [awaiting],
-    )
-    for (const record of records) {
-      states.add(proxyStateOf(record).kind)
-      for (const state of ['pending', 'running', 'completing', 'ended'] as const)
-        for (const found of [undefined, proxy, { ...proxy, pid: 8 }])
-          for (const run of record.job ? [undefined, null, active, ended] : [undefined]) {
-            const { stored = {} } = pass(record, { ...running, state }, { proxy: found, run })
-            assert.ok(Object.keys(stored).every((key) => released.has(key)))
-          }
-    }
-    assert.equal([released.size, states.size], [13, 5])
-    assert.equal(pass(away, running).stored, away)
-  },
-)
+t('every stored record is continued, and gains no other field', () => {
+  const optional: Partial<Forwarded>[] = [
+    { job: 'j', signal: 'B:USR1@40' },
+    { extendedMinutes: 12 },
+    { emptied: ['stdout'] },
+    { returning: { why: 'it needed a file', isTemporary: false } },
+    { deliveredEpochMs: now - 30_000 },
+    { isDone: true },
+    { isDone: false },
+  ]
+  const fields = new Set([awaiting, ...optional].flatMap((one) => Object.keys(one)))
+  const states = new Set<string>()
+  const records = optional.reduce<Forwarded[]>(
+    (all, fields) => all.flatMap((one) => [one, { ...one, ...fields }]),
+    [awaiting],
+  )
+  for (const record of records) {
+    states.add(proxyStateOf(record).kind)
+    for (const state of ['pending', 'running', 'completing', 'ended'] as const)
+      for (const found of [undefined, proxy, { ...proxy, pid: 8 }])
+        for (const run of record.job ? [undefined, null, active, ended] : [undefined]) {
+          const { stored = {} } = pass(record, { ...running, state }, { proxy: found, run })
+          assert.ok(Object.keys(stored).every((key) => fields.has(key)))
+        }
+  }
+  assert.equal([fields.size, states.size], [13, 5])
+  assert.equal(pass(away, running).stored, away)
+})
 
 t('[FORWARD-8] a proxy is killed if its job is requeued, and exits if its job has ended', () => {
   const completing = { ...running, state: 'completing' } as const

@@ -24,27 +24,24 @@ const describe = (options: JobOptions, env: Readonly<Record<string, string>>) =>
     user: { name: 'ada', publicKeyHex: '0'.repeat(64) },
   })
 
-t(
-  '2,000 variables, long values and shell functions fit the job format of released versions',
-  () => {
-    const env = {
-      ...Object.fromEntries(Array.from({ length: 2_000 }, (_, n) => [`V${n}`, `${n}`])),
-      LONG: 'é😀"\n'.repeat(10_000),
-      'BASH_FUNC_f%%': '() { :; }',
-      'a.b': 'c',
-      LS_STEPS: '9',
-    }
-    const environment = [
-      { name: 'BASH_FUNC_g%%', value: '() { g; }' },
-      { name: 'X', value: '1' },
-    ]
-    const document = assert.accepted(describe({ wholeEnvironment: true, environment }, env))
-    assert.accepted(shaped(jobDocumentShape, unshape(document)))
-    const { named, inherited } = decodeVariables(document)
-    assert.equal(Object.fromEntries(inherited), env)
-    assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', X: '1' })
-  },
-)
+t('2,000 variables, long values and shell functions fit in a job', () => {
+  const env = {
+    ...Object.fromEntries(Array.from({ length: 2_000 }, (_, n) => [`V${n}`, `${n}`])),
+    LONG: 'é😀"\n'.repeat(10_000),
+    'BASH_FUNC_f%%': '() { :; }',
+    'a.b': 'c',
+    LS_STEPS: '9',
+  }
+  const environment = [
+    { name: 'BASH_FUNC_g%%', value: '() { g; }' },
+    { name: 'X', value: '1' },
+  ]
+  const document = assert.accepted(describe({ wholeEnvironment: true, environment }, env))
+  assert.accepted(shaped(jobDocumentShape, unshape(document)))
+  const { named, inherited } = decodeVariables(document)
+  assert.equal(Object.fromEntries(inherited), env)
+  assert.equal(Object.fromEntries(named), { 'BASH_FUNC_g%%': '() { g; }', X: '1' })
+})
 
 t(
   'exporting all variables withholds secrets and oversized values; --env of an oversized value fails',

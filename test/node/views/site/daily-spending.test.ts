@@ -30,7 +30,7 @@ t("counts only the user's jobs, each on the day on which its last task ended", (
       new Map([
         record('a', '2026-03-20T00:00:01Z', { failed: 1, failed_s: 300 }),
         record('b', '2026-03-19T23:59:59Z', { amount: 7n }),
-        // A record of an older version, which did not store the run time of failed tasks.
+        // This record lacks the run time of failed tasks.
         record('c', '2026-02-19T00:00:00Z', { month: '2026-02', failed: 2 }),
         record('c', undefined, { failed: 2, amount: 50n }),
         record('d', '2026-03-20T00:00:01Z', { user: 'eve' }),

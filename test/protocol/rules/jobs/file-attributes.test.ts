@@ -46,7 +46,7 @@ const tree = assert.accepted(
   }),
 )
 
-/** The manifest as a released site reads it, and the content of the attributes file. */
+/** The manifest as it is stored, and the content of the attributes file. */
 function packed(manifest: Manifest): readonly [Manifest, Uint8Array] {
   const [attributes, text, root] = assert.accepted(packTree(manifest)).chunks
   const read = unpackManifest(assert.accepted(unpackRoot(root!.bytes)), text!.bytes)
