@@ -132,7 +132,7 @@ function read(shell: Shell, args: readonly Values[], { input = [unknown] }: Stre
   const parsed = parseArguments(args, '-a -d -n -N -p -t -u')
   const names = parsed.operands.length > 0 ? parsed.operands.flat() : ['REPLY']
   const separators = onlyValue(shell.variables.get('IFS')?.items[0]) ?? ' \t'
-  const between = new RegExp(`[${separators.replace(/[\\\]^-]/g, '\\$&')}]`)
+  const between = new RegExp(`[${RegExp.escape(separators)}]`)
   const rows = (input.length > 0 ? input : [unknown]).map((line) => {
     const fields = line.split(between)
     return /\s/.test(separators) ? fields.filter((field) => field !== '') : fields

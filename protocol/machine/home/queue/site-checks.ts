@@ -86,10 +86,10 @@ function whyNotRentable({ turn, auctionRequest, cached }: Subject): Ineligibilit
 }
 
 /** [PLATFORM-5] A bidder checks neither requirements nor the platform, so they need its offer. */
-function whyUndecidable({ compiled, cached }: Subject): Ineligibility | undefined {
-  if (!compiled || (compiled.ok && cached)) return undefined
-  const detail = compiled.ok ? "the site's offer has not arrived" : compiled.refusal.detail
-  return { reason: 'requirements', detail }
+function whyUndecidable({ auctionRequest, compiled, cached }: Subject): Ineligibility | undefined {
+  if (compiled?.ok === false) return { reason: 'requirements', detail: compiled.refusal.detail }
+  if (cached || !(compiled ?? auctionRequest.document.platform)) return undefined
+  return { reason: 'requirements', detail: "the site's offer has not arrived" }
 }
 
 function whyUnfit(subject: Subject): Ineligibility | undefined {
