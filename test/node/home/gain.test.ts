@@ -16,7 +16,7 @@ const t = suite('the records of the gain')
 
 function scene(ctx: Context) {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
-  const signed = jobWith({ place: 'remote', cores: 2 })
+  const signed = jobWith({ place: 'remote', cores: 2, inputs: '', inputs_bytes: 0 })
   const send = (event: object) => {
     pair.dispatch(world, home, { request: 'r', job: signed.id, ...event } as never)
     pair.carry(world)
@@ -36,8 +36,13 @@ function scene(ctx: Context) {
   })
   /** Runs Slurm's job 7 at the host for 30 s, and has its owner check it. */
   const forward = (checked: object = {}, before?: object) => {
-    const proxy = { id: 7, partition: 'grid', hasHome: true }
-    send({ kind: 'jobSubmitted', job: signed, number: 7, proxy })
+    const proxy = { id: 7, partition: 'grid', hasHome: false }
+    const native = { id: 7, scheduler: 'slurm' }
+    send({ kind: 'jobSubmitted', job: signed, number: 7, native, proxy })
+    const snapshot = jobWith({ place: 'remote', cores: 2, policy: 'soonest' })
+    send({ kind: 'nativeUpdated', update: { copy: {} }, signed: snapshot })
+    const { fence } = pair.view(home).get('jobs', signed.id)!.native!
+    send({ kind: 'nativeUpdated', update: { leave: { tasks: '0', fence } } })
     pair.runAll(world, host, 30_000)
     if (before) send(before)
     const { tranche } = pair.view(home).get('homeTasks', taskKey(signed.id, 0))!

@@ -54,7 +54,7 @@ export function generatedPrograms(scratch: string): Record<string, string> {
     'exec-caller.sh': callerSide!,
     'exec-task.sh': taskSide!,
     'port-pod.sh': inPod[2]!,
-    'port.bash': inPod.at(-5)!,
+    'port.bash': inPod.at(-4)!,
   }
 }
 

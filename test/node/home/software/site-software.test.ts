@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { proposalText } from '../../../../cli/commands/daemon/probe-findings.ts'
 import type { JobShare } from '../../../../cli/submit/plan/job-share.ts'
 import { sendLayers } from '../../../../cli/submit/plan/send-layers.ts'
+import { emptySelection } from '../../../../cli/submit/share/select-files.ts'
 import {
   listedLayerOf,
   settledPolicy,
@@ -201,7 +202,7 @@ t(
     const apps = createTree(ctx, { 'good/tool/x': 'good', 'bad/tool/x': 'bad' })
     const site = await openSite(ctx, apps)
     const send = async (name: string, shown?: typeof line) => {
-      const draft = { software: { programs: [] }, selection: { bytes: 0 } }
+      const draft = { software: { programs: [] }, selection: emptySelection() }
       const planned = {
         layers: [listedLayerOf(await site.list(name))],
         roots: { ...withRoots.roots, in_place: [] },

@@ -12,6 +12,7 @@ import { sendLayers, type SentLayers } from '../../../../cli/submit/plan/send-la
 import { openInspection } from '../../../../cli/submit/secrets/inspect-files.ts'
 import { listLayer } from '../../../../cli/submit/share/list-layer.ts'
 import type { PathRules } from '../../../../cli/submit/share/path-rules.ts'
+import { emptySelection } from '../../../../cli/submit/share/select-files.ts'
 import { openDataCache } from '../../../../node/data/cache.ts'
 import { stageRoots } from '../../../../node/host/data/stage-roots.ts'
 import { contentIdOf, localCacheName } from '../../../../protocol/rules/jobs/data/cache-name.ts'
@@ -67,7 +68,7 @@ function openUser(ctx: Context, aheadMs: number) {
     hooks,
     edit: (script: string) => execFileSync('sh', ['-ec', script], { cwd: path }),
     submit() {
-      const draft = { software: { programs: [] }, selection: { bytes: 0 } }
+      const draft = { software: { programs: [] }, selection: emptySelection() }
       const layers = [listLayer(request, rules)]
       const planned = { layers, roots: withRoots.roots, options: {}, draft }
       return sendLayers(context, planned as unknown as JobShare, line)

@@ -107,7 +107,7 @@ t(
       SLURM_NNODES: '3',
       SLURM_SUBMIT_DIR: directory,
       SLURM_MEM_PER_NODE: '1024',
-      SLURM_NTASKS: '1',
+      SLURM_NTASKS: undefined,
       SLURM_CONF: '/c',
       KEPT: 'kept',
       PBS_OWN: '2',
