@@ -6,6 +6,7 @@
 
 import { archiveKey, type ArchivedTable } from '../../protocol/base/archive.ts'
 import type { Write } from '../../protocol/base/tables.ts'
+import { isCorrupt } from '../store/damage/damage.ts'
 import { currentLayout, setLayout, unknownLayout, type Layout } from '../store/layout.ts'
 import type { OpenedDatabase, Store } from '../store/level.ts'
 import { StoreError } from '../store/store-error.ts'
@@ -96,9 +97,9 @@ function migrating(
 ): MigratingDatabase {
   const commit = async (writes: readonly Write[]): Promise<void> =>
     commitPlaced(await placed(store, writes))
+  const reader = withoutDamagedArchive(store, report)
   return {
-    get: (table, key) => store.get(table, key),
-    range: (table, from, to) => store.range(table, from, to),
+    ...reader,
     commit,
     directory,
     report,
@@ -107,7 +108,7 @@ function migrating(
       let count = 0
       const also = (write: Write): void => void page.push(write)
       for (const read of [resident, archived]) {
-        for await (const [key, record] of read(store, table)) {
+        for await (const [key, record] of read(reader, table)) {
           const value = await (convert as Convert<unknown>)(record, key, also)
           if (value !== record) page.push({ table, key, value })
           count += 1
@@ -118,6 +119,25 @@ function migrating(
       }
       await commit(page)
     },
+  }
+}
+
+/** A site works with a damaged archived record, which stays unreadable and which `health` names. */
+function withoutDamagedArchive(
+  store: Store,
+  report: (message: string) => void,
+): Pick<Store, 'get' | 'range'> {
+  const skip = (key: string): void =>
+    report(`the archived record ${key} is damaged, and is not migrated`)
+  return {
+    get: (table, key) =>
+      store.get(table, key).catch((error: unknown) => {
+        if (table !== 'archive' || !isCorrupt(error)) throw error
+        skip(key)
+        return undefined
+      }),
+    range: (table, from, to) =>
+      store.range(table, from, to, table === 'archive' ? skip : undefined),
   }
 }
 

@@ -70,7 +70,7 @@ export function upgradeDatabase(opened: OpenedDatabase, upgrade: Upgrade): Promi
   })
 }
 
-/** Copies files, not records, so that a damaged record, which the daemon repairs, is no obstacle. */
+/** Copies files, not records, so that a damaged record does not prevent the backup. */
 async function backUp(upgrade: Upgrade, commits: number): Promise<void> {
   const { directory, database, log, signal } = upgrade
   const backups = join(directory, backupsName)

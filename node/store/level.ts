@@ -54,7 +54,12 @@ export interface Store {
   commit(writes: readonly Write[]): Promise<void>
   get(table: string, key: string): Promise<unknown>
   /** Records with from ≤ key < to, in byte order of their keys, from one snapshot. */
-  range(table: string, from: string, to: string): AsyncIterable<readonly [string, unknown]>
+  range(
+    table: string,
+    from: string,
+    to: string,
+    onDamaged?: OnDamaged,
+  ): AsyncIterable<readonly [string, unknown]>
   /** Copies and verifies a consistent snapshot of all records, without blocking commits. */
   copyTo(directory: string): Promise<Copied>
   /** Only with failover: resolves once all commits that have been requested are confirmed. */
@@ -64,6 +69,9 @@ export interface Store {
   readonly inspection?: Inspection
   close(): Promise<void>
 }
+
+/** Gets the key of a damaged record, which is then skipped instead of causing an error. */
+type OnDamaged = (key: string) => void
 
 interface Inspection {
   /** Together they verify the checksums of all records and files. */
@@ -251,9 +259,9 @@ function storeOn(
         throw storeError(error, `reading ${table} in ${directory}`)
       }
     },
-    range(table, from, to) {
+    range(table, from, to, onDamaged) {
       const namespace = namespaceOf(table)
-      return recordsIn(database, storedKey(namespace, from), storedKey(namespace, to))
+      return recordsIn(database, storedKey(namespace, from), storedKey(namespace, to), onDamaged)
     },
     async copyTo(target) {
       try {
@@ -368,10 +376,12 @@ async function* recordsIn(
   database: Level,
   first: string,
   end: string,
+  onDamaged?: OnDamaged,
 ): AsyncIterable<readonly [string, unknown]> {
   try {
     for await (const [key, value] of database.iterator({ gte: first, lt: end })) {
-      yield [innerKey(key), openRecord(key, value)]
+      if (onDamaged && !isSealed(key, value)) onDamaged(innerKey(key))
+      else yield [innerKey(key), openRecord(key, value)]
     }
   } catch (error) {
     throw storeError(error, 'reading the database')

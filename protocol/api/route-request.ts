@@ -159,7 +159,7 @@ export function versionConflict({ program, daemon }: Versions): string | undefin
   const named = (version: string | undefined): string =>
     seriesOf(version) === undefined ? 'an older version' : `version ${version}`
   return (
-    `this program has ${named(program)} of gridnode, but the daemon has ${named(daemon)}; ` +
+    `a program with ${named(program)} of gridnode cannot use a daemon with ${named(daemon)}; ` +
     'upgrade the older one and start it again. No job is affected.'
   )
 }

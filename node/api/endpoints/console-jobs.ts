@@ -210,7 +210,14 @@ export const consoleJobEndpoints = [
         scripted.job,
         caller.via === 'browser'
           ? []
-          : ['seen_at', 'dialect', 'environment', 'signal', ...after.map(() => 'after' as const)],
+          : [
+              'seen_at',
+              'dialect',
+              'environment',
+              'signal',
+              'process',
+              ...after.map(() => 'after' as const),
+            ],
       )
       // A job in place has used files that the site has never stored.
       const needsInputs = inputs ?? job.native ?? latest.as_owner?.in_place

@@ -33,6 +33,7 @@ const omittedFields: readonly (readonly [label: string, field: Field])[] = [
   ['start and sites of the rental', 'rental'],
   ['rerun setting', 'rerun'],
   ['signal before the time limit', 'signal'],
+  ['umask and resource limits', 'process'],
   ['node requests', 'chunks'],
   ['output file names', 'streams'],
   ['working directory', 'seen_at'],

@@ -7,6 +7,7 @@ import { missingContainerProgram } from '../../rules/jobs/container-program.ts'
 import { providedCount } from '../../rules/jobs/data/data-needs.ts'
 import { offeredGpuModels, requiredGpuModel, withGpuModel } from '../../rules/jobs/gpu-model.ts'
 import { checkResourceCombination, checkResources, needsOf } from '../../rules/jobs/needs.ts'
+import { platformLimitText } from '../../rules/jobs/platform/job-platform.ts'
 import { compileRequirement, type Requirement } from '../../rules/jobs/requirements.ts'
 import {
   shortfallOf,
@@ -337,6 +338,15 @@ function unsuitable(
   if (isMet(requirement, candidate)) {
     const { mismatch, offer } = candidate
     if (!mismatch || mismatch.kind === 'pending') return undefined
+    if (document.platform?.oversized && !candidate.own) {
+      const detail = `cannot leave its home: ${platformLimitText}`
+      const advice = 'load fewer modules, or let it run at its home'
+      return miss(
+        'requirements',
+        () => ({ reason: 'requirements', detail, advice }),
+        mismatch.cause,
+      )
+    }
     return miss(
       'requirements',
       (sites) => ({

@@ -58,7 +58,7 @@ t(
     assert.equal(code, 3)
     assert.match(
       err,
-      /^gridnode: this program has version \S+ of gridnode, but the daemon has version 99.0.0; [^\n]+\n$/,
+      /^gridnode: a program with version \S+ of gridnode cannot use a daemon with version 99.0.0; [^\n]+\n$/,
     )
     assert.match((await run(ctx, ['version', '--dir', directory])).out, 'daemon 99.0.0')
   },
@@ -72,7 +72,7 @@ t('[VERSION-1] no response of a daemon that states no version is used', async (c
     const { client } = await openSite(ctx, (_, response) =>
       response.writeHead(status).end(JSON.stringify(body)),
     )
-    await assert.rejects(client.call('GET /v1/info'), /the daemon has an older version/)
+    await assert.rejects(client.call('GET /v1/info'), /a daemon with an older version/)
   }
 })
 
@@ -86,6 +86,6 @@ t("[VERSION-1] the agent's loop ends at the first refusal", async (ctx) => {
     succeeded() {},
     failed: (subject: string) => failures.push(subject),
   }
-  await assert.rejects(runDuties(context, [duty], { reporter }), /the daemon has version 99/)
+  await assert.rejects(runDuties(context, [duty], { reporter }), /a daemon with version 99/)
   assert.equal(failures, [])
 })

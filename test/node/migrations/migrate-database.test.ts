@@ -2,13 +2,15 @@
 
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
+import { Level } from 'level'
 import { migrateDatabase } from '../../../node/migrations/migrate-database.ts'
 import type { DatabaseStep } from '../../../node/migrations/step.ts'
 import { suspendedRecords } from '../../../node/migrations/suspended-records.ts'
 import { openCommitCount } from '../../../node/store/commit-count.ts'
+import { namespaceOf, storedKey } from '../../../node/store/keyspace.ts'
 import { currentLayout, setLayout } from '../../../node/store/layout.ts'
 import { openDatabase, openStore, type Store } from '../../../node/store/level.ts'
-import { all } from '../../../node/store/stored-records.ts'
+import { all, find } from '../../../node/store/stored-records.ts'
 import type { Write } from '../../../protocol/base/tables.ts'
 import { assert, suite } from '../../harness.ts'
 import { migrated, outdatedDatabase } from './migrated.ts'
@@ -145,3 +147,29 @@ t('records that a downgrade has set aside are put back', async (ctx) => {
   assert.equal([await store.get('outbox', 'a/1'), await store.get('timers', 'b')], ['one', 2])
   for (const { table, key } of writes) assert.equal(await store.get(table, key), undefined)
 })
+
+t(
+  'a damaged archived record is named and left alone, and the others are converted',
+  async (ctx) => {
+    const path = await outdatedDatabase(ctx, records)
+    const damaged = storedKey(namespaceOf('archive'), 'timers/400')
+    const raw = new Level(path)
+    await raw.put(damaged, `${await raw.get(damaged)}0`)
+    await raw.close()
+    const messages: string[] = []
+    const reads: DatabaseStep = {
+      name: 'read',
+      layout: 6,
+      run: async (database) => assert.equal(await find(database, 'timers', '400'), undefined),
+    }
+    const { store } = await migrateDatabase(await openDatabase(path, {}), {
+      directory: ctx.tmp(),
+      steps: [reads, ...steps],
+      report: (message) => messages.push(message),
+    })
+    ctx.after(() => store.close())
+    assert.match(messages[0]!, 'timers/400 is damaged')
+    assert.equal(await store.get('archive', 'timers/401'), { one: 401 })
+    await assert.rejects(store.get('archive', 'timers/400'), /damaged/)
+  },
+)

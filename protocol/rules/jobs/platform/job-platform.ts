@@ -62,7 +62,10 @@ interface PlatformOption {
 
 /** For each list of a platform. */
 export const platformNamesMax = 1_000
-export const platformNameBytesMax = 256
+const platformNameBytesMax = 256
+export const platformLimitText =
+  `a job can name at most ${platformNamesMax} modules, programs or repositories, each in at most ` +
+  `${platformNameBytesMax} bytes`
 
 const name = text({ bytesMax: platformNameBytesMax })
 const names = optional(list(name, { min: 1, max: platformNamesMax }))

@@ -16,7 +16,7 @@ import { repositoriesMax } from './cvmfs.ts'
 import { gpuTypesOf, hasGpu, offeredGpuTypes } from './gpu-types.ts'
 import { gpusText } from './hardware-names.ts'
 import type { HomeSoftware } from './home-software.ts'
-import { platformNameBytesMax, platformNamesMax, type Platform } from './job-platform.ts'
+import { type Platform, platformLimitText } from './job-platform.ts'
 import { missingModule, type ModuleList } from './module-list.ts'
 import { compareVersions } from './version-order.ts'
 
@@ -82,11 +82,7 @@ export function platformMismatch(needs: Platform, site: SiteFacts): PlatformMism
   const all = [
     because(
       'software_not_exported',
-      !!needs.oversized &&
-        lacks(
-          `cannot be checked for the job's software: a job can name at most ${platformNamesMax} ` +
-            `modules, programs or repositories, each in at most ${platformNameBytesMax} bytes`,
-        ),
+      !!needs.oversized && lacks(`cannot be checked for the job's software: ${platformLimitText}`),
     ),
     because('no_host', ofList(site.datasets ?? [], 'data set', needs.datasets ?? [])),
     because(

@@ -1,6 +1,6 @@
 // Tests where a job runs if its home lacks the modules or CVMFS repositories of its script.
 
-import { type Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
+import type { Platform } from '../../../../protocol/rules/jobs/platform/job-platform.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import { assert, suite } from '../../../harness.ts'
 import { capacity, carry, dispatch, federation, hostTranches, pass, submitJob } from '../pair.ts'
@@ -34,4 +34,9 @@ t('[PLATFORM-7] [PLATFORM-8] a site with the software is preferred, if it can ru
   assert.equal(siteOf({ modules: ['fftw/3.3'], programs: ['julia'] }), 'home')
   assert.equal(siteOf({ modules: ['fftw/3.3'] }, { budget: 0n as never }), 'home')
   assert.equal(siteOf({ cvmfs: ['nowhere.org'] }, { place: 'remote' }), 'none')
+})
+
+t('[PLATFORM-1] a job whose platform exceeds the limits runs only at its home', () => {
+  assert.equal(siteOf({ oversized: 1 }), 'home')
+  assert.equal(siteOf({ oversized: 1 }, { place: 'remote' }), 'none')
 })
