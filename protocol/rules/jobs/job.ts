@@ -33,6 +33,7 @@ import { grantNamePattern } from '../ledger/statement.ts'
 import { jobDataShape } from './data/job-data.ts'
 import { jobFactFields } from './job-facts.ts'
 import { format1Environment, fromFormat1 } from './job-format-1.ts'
+import { jobFormat } from './job-format.ts'
 import { environmentShape } from './job-variables.ts'
 import { chunkMismatch, chunkShape, licenseShape } from './needs.ts'
 import { isValidAddition } from './platform/home-facts.ts'
@@ -150,9 +151,7 @@ const documentFields = {
 
 export const jobDocumentShape = record(documentFields)
 
-/** A signed job states its format beside its fields. One without it has format 1. */
-const format = 2
-const signedShape = record({ format: literal(format), ...documentFields })
+const signedShape = record({ format: literal(jobFormat), ...documentFields })
 const format1Shape = record({ ...commonFields, environment: format1Environment })
 
 export type JobDocument = Shaped<typeof jobDocumentShape>
@@ -185,7 +184,7 @@ export { userSignerName }
 
 /** Signs a job as its owner. The note is what `submit` sends. */
 export function signJob(document: JobDocument, signer: Signer): { note: string; sid: Sid } {
-  return seal('job', unshape({ ...document, format }), signer)
+  return seal('job', unshape({ ...document, format: jobFormat }), signer)
 }
 
 export function jobIdOf(sid: Sid): JobId {

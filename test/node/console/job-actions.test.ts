@@ -18,6 +18,7 @@ import { fromHex, toHex } from '../../../protocol/base/crypto.ts'
 import { encode } from '../../../protocol/base/encoding.ts'
 import { parseSealed, verifySealed } from '../../../protocol/base/envelope.ts'
 import { shaped } from '../../../protocol/base/shape.ts'
+import { jobFormat } from '../../../protocol/rules/jobs/job-format.ts'
 import { changeShape, signalNames } from '../../../protocol/rules/jobs/request.ts'
 import { unstartedTask, verdictOf } from '../../../protocol/rules/jobs/run.ts'
 import { optionTable } from '../../../protocol/scripts/options/option-table.ts'
@@ -38,7 +39,10 @@ t("a browser's signed requests have the same encoding as those of the command li
   const { note, id } = await signedNote('job', body, { user: 'ada', key: { publicKey, sign } })
   const sealed = parseSealed(note, { bytesMax: 10_000 })
   assert.ok(sealed.ok)
-  assert.equal([sealed.value.kind, sealed.value.sid, sealed.value.body], ['job', id, body])
+  assert.equal(
+    [sealed.value.kind, sealed.value.sid, sealed.value.body],
+    ['job', id, { ...body, format: jobFormat }],
+  )
   const verifier = { name: 'ada/gridnode/user', publicKey: fromHex(publicKey)! }
   assert.ok(verifySealed(sealed.value, verifier))
 })

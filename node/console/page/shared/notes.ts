@@ -2,6 +2,7 @@
 // The signed text is the same as on the command line.
 
 import type { Value } from '../../../../protocol/api/drafts.ts'
+import { jobFormat } from '../../../../protocol/rules/jobs/job-format.ts'
 
 export interface BrowserKey {
   /** In hexadecimal. */
@@ -32,7 +33,8 @@ export async function signedNote(
     readonly key: BrowserKey
   },
 ): Promise<{ readonly note: string; readonly id: string }> {
-  const text = `gridnode/v1/${kind}\n${canonical(body)}\n`
+  const stated = kind === 'job' ? { ...(body as object), format: jobFormat } : body
+  const text = `gridnode/v1/${kind}\n${canonical(stated)}\n`
   const name = `${user}/gridnode/user`
   const bytes = new TextEncoder().encode(text)
   const named = [...new TextEncoder().encode(`${name}\n`), 1, ...Uint8Array.fromHex(key.publicKey)]
