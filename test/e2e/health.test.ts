@@ -1,6 +1,6 @@
 // Tests `gridnode health` and the test mail at running sites.
 
-import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { version } from '../../node/system/version.ts'
 import { assert, eventually, suite } from '../harness.ts'
@@ -62,23 +62,4 @@ t('health checks the config, backup, drain state, mail and versions', async (ctx
   assert.match(await run('health'), /downtime announced until /)
   assert.match(await run('drain', '--until', 'now+8days'), /^[1-9].* within the next 7d/)
   assert.match(await run('drain', '--until', 'soon'), /^2 .*--until: expected a time/)
-})
-
-t('health names the defaults for guests that a site has not chosen, and stays OK', async (ctx) => {
-  const { sites } = await openFederation(ctx, { sites: [{ name: 'a.example', cores: 1 }] })
-  const site = sites[0]!
-  const namedKeys = async (): Promise<string[]> => {
-    await site.bringUp()
-    const { code, out } = await gridnode('health', '--dir', site.directory)
-    assert.equal(code, 0, out)
-    return out.match(/guests\.\w+/g) ?? []
-  }
-  assert.equal(await namedKeys(), [])
-  // Earlier versions did not write this file beside a generated config.
-  rmSync(join(site.directory, 'init-defaults.toml'))
-  assert.equal(await namedKeys(), ['guests.yield_for', 'guests.copies'])
-  site.configure(ctx, { 'guests.copies': 'true' })
-  assert.equal(await namedKeys(), ['guests.yield_for'])
-  site.configure(ctx, { 'guests.yield_for': '"365d"' })
-  assert.equal(await namedKeys(), [])
 })

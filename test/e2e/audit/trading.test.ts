@@ -206,7 +206,10 @@ t(
         named(report).toSorted(),
         last.map(({ site }) => site),
       )
-      assert.ok(report.findings.every(({ rule }) => rule === 'I14'))
+      assert.equal(
+        report.findings.filter(({ rule }) => rule !== 'I14'),
+        [],
+      )
     }
   },
 )
