@@ -206,9 +206,15 @@ t(
         named(report).toSorted(),
         last.map(({ site }) => site),
       )
+      const missing = report.findings.filter(({ rule }) => rule === 'I14')
+      assert.equal(named({ ...report, findings: missing }).length, last.length)
+      // Only a decision has authorized the allocation [LEDGER-11].
+      const others = report.findings.filter(
+        (one) => !missing.includes(one) && one.cause === undefined,
+      )
       assert.equal(
-        report.findings.filter(({ rule }) => rule !== 'I14'),
-        [],
+        new Set(others.map(({ detail }) => detail)),
+        new Set([`${a.name} is not authorized to grant allocations`]),
       )
     }
   },
