@@ -168,7 +168,8 @@ function send(session: Session, command: PortCommand): Promise<PortReply> {
   const { promise, resolve, reject } = Promise.withResolvers<PortReply>()
   let text = Buffer.alloc(0)
   const onReadable = (): void => {
-    text = Buffer.concat([text, (stream.read() as Buffer | null) ?? Buffer.alloc(0)])
+    // Each call returns only one chunk.
+    for (let chunk; (chunk = stream.read() as Buffer | null);) text = Buffer.concat([text, chunk])
     for (let end = text.indexOf('\n'); end >= 0; end = text.indexOf('\n')) {
       const reply = parsePortReply(text.toString('latin1', 0, end))
       text = text.subarray(end + 1)
