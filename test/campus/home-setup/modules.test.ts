@@ -68,18 +68,12 @@ for (const [way, names] of [
   }
 }
 
-together(
-  '[PLATFORM-1] a job with 200 modules leaves with all of them, or stays with the reason',
-  async () => {
-    const load = `module load ${manyModules.join(' ')}`
-    const count = 'module -t list 2>&1 | grep -c library-with'
-    const left = await waysAt(campus, owner, load).overflow('many', job(count))
-    assert.equal([/version:(.*)/.exec(left.files)?.[1], left.isAtHome], ['200', false], left.shown)
-    const stayed = await waysAt(campus, owner).overflow('many-loads', job(`${load}\n${count}`))
-    assert.equal([/version:(.*)/.exec(stayed.files)?.[1], stayed.isAtHome], ['200', true])
-    assert.match(stayed.shown, 'more than 100 module commands')
-  },
-)
+together('[PLATFORM-1] a job with 200 modules leaves with all of them', async () => {
+  const load = `module load ${manyModules.join(' ')}`
+  const count = 'module -t list 2>&1 | grep -c library-with'
+  const left = await waysAt(campus, owner, load).overflow('many', job(count))
+  assert.equal([/version:(.*)/.exec(left.files)?.[1], left.isAtHome], ['200', false], left.shown)
+})
 
 together('[PLATFORM-9] a job stays if the version of a module is not known', async () => {
   await campus.site('slurm').user(owner).run('module load nwchem/2021.1; module save mine')

@@ -1,12 +1,14 @@
 // Tests how full module names are written into a script, and how they match a site's modules.
 
 import { isModuleName } from '../../../../cli/submit/software/home-setup/module-login.ts'
+import { unlistedLoad } from '../../../../cli/submit/software/home-setup/module-versions.ts'
 import { withFullName } from '../../../../cli/submit/software/home-setup/pin-modules.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import {
   platformMismatch,
   type SiteFacts,
 } from '../../../../protocol/rules/jobs/platform/site-platform.ts'
+import { scanWithoutFiles } from '../../../../protocol/scripts/script-facts.ts'
 import { assert, suite } from '../../../harness.ts'
 
 const t = suite('full module names')
@@ -52,4 +54,14 @@ t('[PLATFORM-9] a full name matches no longer version', () => {
   }
   const full = { full_names: 1 } as const
   assert.equal([fits('gmx/2', {}), fits('gmx/2', full), fits('gmx/2.5', full)], [true, false, true])
+})
+
+t('[PLATFORM-1] a script that loads more than 100 modules stays with the reason', () => {
+  const reasonFor = (length: number) => {
+    const script = `module load ${Array.from({ length }, (_, at) => `library${at}/1`).join(' ')}`
+    const scan = scanWithoutFiles({ script, args: [], options: {}, env: {} })
+    return unlistedLoad({ script, scan, lines: [], env: {}, inheritsEnvironment: false })?.text
+  }
+  const reason = 'it has more than 100 module commands'
+  assert.equal([100, 101, 200].map(reasonFor), [undefined, reason, reason])
 })
