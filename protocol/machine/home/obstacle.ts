@@ -16,9 +16,7 @@ import {
   type SizeReason,
 } from '../../rules/jobs/shortfall.ts'
 import type { StayCause } from '../../rules/jobs/stay-reasons.ts'
-import { allocationNamed, slicedProject } from '../../rules/jobs/users/allowance.ts'
 import type { Obstacle, ObstacleReason } from '../../rules/jobs/wait-reason.ts'
-import { balanceOf, creditLimit } from '../../rules/ledger/ledger.ts'
 import type { Candidate } from '../../rules/market/announce.ts'
 import { gapAdvice, recordGapOf } from '../../rules/market/host-gaps.ts'
 import { isBuyerOnly, offerResources, pricesOf } from '../../rules/market/offer.ts'
@@ -28,7 +26,8 @@ import { protocolGaps, type ProtocolGap } from '../links/protocols.ts'
 import type { ConstrainedJob } from '../model/current-job.ts'
 import type { Job } from '../model/home-records.ts'
 import type { Turn } from '../model/turn.ts'
-import { documentOf, grantFor } from './records.ts'
+import { costObstacle } from './cost-obstacle.ts'
+import { documentOf } from './records.ts'
 import { candidateOf, isAllowed } from './shortlist.ts'
 import { allowanceObstacle, fullAllowance } from './users/allowances.ts'
 import { budgetName, tokenLimit } from './users/token-budgets.ts'
@@ -436,75 +435,13 @@ function tooSmall(document: ConstrainedJob, candidate: Candidate): Miss | undefi
   return document.walltime_seconds > site.walltimeSecondsMax ? sized('walltime') : undefined
 }
 
-/** Credit holds of running tasks count as available, because most of a hold is usually released. */
 function unaffordable(
   turn: Turn,
   document: ConstrainedJob,
   job: Job | undefined,
   candidate: Candidate,
 ): Miss | undefined {
-  const spent = job?.spent ?? 0n
-  const {
-    taskCap,
-    offer: { site },
-  } = candidate
-  const miss = (obstacle: Obstacle): Miss => ({
-    reason: obstacle.reason,
-    merit: -taskCap,
-    candidate,
-    explain: () => obstacle,
-  })
-  const needs = `needs up to ${formatCredits(taskCap)} for one task at ${site}`
-  const less = 'request less walltime or fewer cores'
-  const payable = payableAt(turn, document, candidate)
-  if (payable !== undefined && payable < taskCap) {
-    const allocation = allocationNamed(turn.self.people, document)
-    const has = formatCredits(payable > 0n ? payable : 0n)
-    return miss(
-      allocation === undefined
-        ? {
-            reason: 'credit',
-            detail: `${needs}, where this site has ${has} of credit`,
-            advice: `${less}, or ask your administrator to obtain more credit from ${site}`,
-          }
-        : {
-            reason: 'allowance',
-            detail: `${needs}; ${allocation} has ${has}`,
-            advice: `${less}, or ask your administrator for a larger allocation`,
-          },
-    )
-  }
-  const budget = document.budget - spent
-  if (taskCap <= budget) {
-    const obstacle = allowanceObstacle(turn, document, taskCap)
-    return obstacle && miss(obstacle)
-  }
-  const enough = (spent + taskCap + 999_999n) / 1_000_000n
-  const how = job ? `(gridnode job alter ${job.id} --budget ${enough})` : `to ${enough} cr`
-  return miss({
-    reason: 'budget',
-    detail: `${needs}; its budget ${spent > 0n ? 'has only' : 'is'} ${formatCredits(budget)}`,
-    advice: `raise the budget ${how}, or ${less}`,
-  })
-}
-
-/**
- * Returns the maximum that the job could pay a host, or undefined if unlimited or not yet known.
- */
-function payableAt(
-  turn: Turn,
-  document: ConstrainedJob,
-  { offer: { site }, creditLeft, apart }: Candidate,
-): bigint | undefined {
-  const { view, self } = turn
-  if (creditLeft === undefined || apart !== undefined) return undefined
-  const project = slicedProject(self.people, document)
-  if (project !== undefined) return view.get('projects', project)?.most
-  if (document.allocation !== undefined) {
-    const grant = grantFor(turn, document)
-    return grant ? grant.amount - grant.spent : 0n
-  }
-  if (creditLeft === 0n && !view.get('heardPeers', site)) return undefined
-  const withoutHolds = creditLimit(view, site, self.site) + balanceOf(view, self.site, site)
-  return withoutHolds > creditLeft ? withoutHolds : creditLeft
+  const obstacle = costObstacle(turn, document, job, candidate)
+  const merit = -candidate.taskCap
+  return obstacle && { reason: obstacle.reason, merit, candidate, explain: () => obstacle }
 }
