@@ -89,14 +89,7 @@ async function installRelease(): Promise<void> {
   )
 }
 
-t('the first steps set up a site that runs jobs under job accounts', async () => {
-  await setUp(b, member)
-  const status = await b.quietly('root', 'cat /proc/$(cat /run/gridnode.pid)/status')
-  assert.match(status, /^Umask:\s+0077$/m)
-})
-
-t('a backup restores a lost site, and its balance', () => loseAndRestore(b, member))
-
+// The upgrade comes first, because sites with different protocol numbers do not trade.
 t(
   'a site is upgraded from the last gridnode release without interrupting a running job',
   async () => {
@@ -122,6 +115,14 @@ t(
     assert.match(await a.run('ada', `gridnode logs --follow ${job}`), /^began\nended$/m)
   },
 )
+
+t('the first steps set up a site that runs jobs under job accounts', async () => {
+  await setUp(b, member)
+  const status = await b.quietly('root', 'cat /proc/$(cat /run/gridnode.pid)/status')
+  assert.match(status, /^Umask:\s+0077$/m)
+})
+
+t('a backup restores a lost site, and its balance', () => loseAndRestore(b, member))
 
 t(
   "in a site set up as documented, users cannot access its keys, sockets, backups or others' files",
