@@ -74,7 +74,10 @@ t('sites that have their own installation are connected', async () => {
   }
   await connect(['alpha', 'beta'], 'gamma')
   await eventually(() => /gamma: .*scheduler.kind=embedded/.test(laptop.read('connect.log')))
-  assert.match(await peersOf('alpha'), / up\b/, 'a host that is not set up stops no other')
+  // The setup may restart alpha's daemon at this moment.
+  await eventually(async () => / up\b/.test(await peersOf('alpha')), {
+    what: 'a host that is not set up stops no other',
+  })
   await disconnect()
 })
 
