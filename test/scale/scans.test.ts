@@ -25,7 +25,7 @@ const allowed = {
   'a large step of the clock': ['onClockAdvanced', 'resetFutureTimes', 'resetLeases'],
   'restoring a backup': ['endJobs', 'endWork', 'failTasks'],
   "an administrator's command": ['abandonHost', 'eraseUser'],
-  'a dispute or evidence': ['acceptDueOf', 'closeContractsWithAccused'],
+  'a dispute, evidence or a change of protocol': ['acceptDueOf', 'closeBarredContracts'],
   "a reconciliation, or a peer's first contact after startup or a snapshot": [
     'saveOutcomes',
     'issueOverdue',
