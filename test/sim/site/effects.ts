@@ -405,7 +405,8 @@ function collect(
       tree,
       treeBytes: 7,
       missing,
-      ...endOfTree(process, { tranche, task, tree }),
+      // The checks of defects count the runs of a task, so nothing else may repeat it.
+      ...(world.profile.name !== 'defects' && endOfTree(process, { tranche, task, tree })),
     })
   })
 }
