@@ -78,7 +78,10 @@ function checkClaim(host: Machine, hold: HoldRecord): void {
     const { how } = stored(host, 'hostTasks', taskKey(tranche.id, task)) ?? {}
     // So is one that its owner has discarded [MISS-2].
     const isDiscarded = later?.discarded?.tranche === tranche.id
-    return !isReplaced || isDiscarded || how === 'stopped' || how === 'requeued'
+    // And one that has failed at a faulty place [FAIL-4].
+    const hasFailed =
+      rangesHave(tranche.taken, task) && later?.failedAt?.some(({ site }) => site === hold.host)
+    return !isReplaced || isDiscarded || hasFailed || how === 'stopped' || how === 'requeued'
   })
   requireThat(
     hold.used.tasks <= Math.max(before.used.tasks, payable.length),
