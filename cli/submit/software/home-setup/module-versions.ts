@@ -39,15 +39,20 @@ const commandInCode = /["']module +(load|add) /
 const unexported = { code: 'software_not_exported' } as const
 const ownDefaults = ['.modulerc', '.modulerc.lua']
 
-/** Returns the commands with which `moduleVersions` expects the module system to be run. */
+/**
+ * Returns the commands with which `moduleVersions` expects the module system to be run. Past the
+ * limit there are none, because the job stays whatever they load.
+ */
 export function moduleSteps(job: ModuleJob): ModuleSteps {
   const { env, inheritsEnvironment } = job
+  const calls = callsOf(job.scan)
   return {
     maintainers: job.maintainers,
     loaded: inheritsEnvironment ? (env['LOADEDMODULES']?.split(':') ?? []) : [],
-    commands: callsOf(job.scan)
-      .slice(0, commandsMax)
-      .map(({ action, name }) => [loads.test(action) ? 'load' : action, name]),
+    commands: (calls.length > commandsMax ? [] : calls).map(({ action, name }) => [
+      loads.test(action) ? 'load' : action,
+      name,
+    ]),
   }
 }
 
@@ -65,7 +70,7 @@ export function moduleVersions(job: ModuleJob, run: ModuleRun): ModuleVersions {
   let { script } = job
   let obstacle = unlistedLoad(job, calls)
   let isBranched = false
-  for (const [at, call] of calls.slice(0, commandsMax).entries()) {
+  for (const [at, call] of calls.entries()) {
     const { name, line, mayBeOwn } = call
     const [before, after] = [states[at]!, states[at + 1]!]
     const stay = (text: string, advice?: string): void =>

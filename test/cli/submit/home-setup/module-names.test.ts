@@ -1,7 +1,10 @@
 // Tests how full module names are written into a script, and how they match a site's modules.
 
 import { isModuleName } from '../../../../cli/submit/software/home-setup/module-login.ts'
-import { unlistedLoad } from '../../../../cli/submit/software/home-setup/module-versions.ts'
+import {
+  moduleSteps,
+  unlistedLoad,
+} from '../../../../cli/submit/software/home-setup/module-versions.ts'
 import { withFullName } from '../../../../cli/submit/software/home-setup/pin-modules.ts'
 import { moduleListOf } from '../../../../protocol/rules/jobs/platform/module-list.ts'
 import {
@@ -56,12 +59,13 @@ t('[PLATFORM-9] a full name matches no longer version', () => {
   assert.equal([fits('gmx/2', {}), fits('gmx/2', full), fits('gmx/2.5', full)], [true, false, true])
 })
 
-t('[PLATFORM-1] a script that loads more than 100 modules stays with the reason', () => {
-  const reasonFor = (length: number) => {
+t('[PLATFORM-1] a script that loads more than 100 modules stays without loading any', () => {
+  const outcomeFor = (length: number) => {
     const script = `module load ${Array.from({ length }, (_, at) => `library${at}/1`).join(' ')}`
     const scan = scanWithoutFiles({ script, args: [], options: {}, env: {} })
-    return unlistedLoad({ script, scan, lines: [], env: {}, inheritsEnvironment: false })?.text
+    const job = { script, scan, lines: [], env: {}, inheritsEnvironment: false }
+    return [moduleSteps(job).commands.length, unlistedLoad(job)?.text]
   }
-  const reason = 'it has more than 100 module commands'
-  assert.equal([100, 101, 200].map(reasonFor), [undefined, reason, reason])
+  const stays = [0, 'it has more than 100 module commands']
+  assert.equal([100, 101, 200].map(outcomeFor), [[100, undefined], stays, stays])
 })
