@@ -14,7 +14,7 @@ import {
 } from '../../../protocol/base/shape.ts'
 import { remainingPeers } from '../../../protocol/machine/ledger/credit-limits.ts'
 import { alarmText } from '../../../protocol/machine/links/quarantine.ts'
-import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
+import type { CapacityRecord } from '../../../protocol/machine/model/capacity-records.ts'
 import { compileRequirement } from '../../../protocol/rules/jobs/requirements.ts'
 import { ledgerHead } from '../../../protocol/rules/ledger/tables.ts'
 import {

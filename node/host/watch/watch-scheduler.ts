@@ -6,12 +6,12 @@
 
 import { clip } from '../../../protocol/base/clip.ts'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
-import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type {
   CapacityMore,
   CapacityRecord,
   QueueCapacityRecord,
-} from '../../../protocol/machine/model/tables.ts'
+} from '../../../protocol/machine/model/capacity-records.ts'
+import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import { noNestedContainers } from '../../../protocol/rules/jobs/container-program.ts'
 import { gpuModelAttributes } from '../../../protocol/rules/jobs/gpu-model.ts'
 import { abilityNames, type Ability } from '../../../protocol/rules/jobs/needs.ts'

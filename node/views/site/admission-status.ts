@@ -3,7 +3,7 @@
 
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { whyAutoDrained } from '../../../protocol/machine/host/refusals.ts'
-import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
+import type { CapacityRecord } from '../../../protocol/machine/model/capacity-records.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 
 interface NoWork {

@@ -38,15 +38,13 @@ import { noteProtocol } from '../links/protocols.ts'
 import { isQuarantined } from '../links/quarantine.ts'
 import { isMesh } from '../links/reach.ts'
 import { offeredRoutes, rememberRoutes } from '../links/routes.ts'
-import { whyUnisolated } from '../model/isolation.ts'
 import type {
   CapacityRecord,
-  CoreTables,
   LocalCapacity,
-  Pace,
   QueueCapacityRecord,
-  Self,
-} from '../model/tables.ts'
+} from '../model/capacity-records.ts'
+import { whyUnisolated } from '../model/isolation.ts'
+import type { CoreTables, Pace, Self } from '../model/tables.ts'
 import { change, count, setTimer, type Turn } from '../model/turn.ts'
 
 /** [DIRECTORY-3] Minimum interval between two offers of a site: absolute, and per member. */

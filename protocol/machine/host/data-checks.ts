@@ -11,8 +11,9 @@ import { ownInputBytes } from '../../rules/jobs/platform/home-software.ts'
 import type { Announcement } from '../../rules/market/announce.ts'
 import type { CalledSize } from '../../rules/market/contract.ts'
 import { dataAbilities, offeredData, type DataCapacity } from '../../rules/market/site-data.ts'
+import type { CapacityRecord } from '../model/capacity-records.ts'
 import type { HostContract, HostTranche } from '../model/host-records.ts'
-import type { CapacityRecord, Self } from '../model/tables.ts'
+import type { Self } from '../model/tables.ts'
 import type { Turn } from '../model/turn.ts'
 
 /** Applies until the first observation after a restart, so that only the config is checked. */

@@ -7,6 +7,7 @@ import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { applyWrites, draft, type Draft, type Tables } from '../../../protocol/base/tables.ts'
 import { microcredits } from '../../../protocol/base/units.ts'
 import { historyFor } from '../../../protocol/machine/ledger/history.ts'
+import type { CapacityRecord } from '../../../protocol/machine/model/capacity-records.ts'
 import type { Effect } from '../../../protocol/machine/model/effects.ts'
 import type { Event } from '../../../protocol/machine/model/events.ts'
 import type { HomeTranche } from '../../../protocol/machine/model/home-records.ts'
@@ -15,7 +16,6 @@ import { encodeMessage, type Message } from '../../../protocol/machine/model/mes
 import {
   coldTables,
   volatileTables,
-  type CapacityRecord,
   type CoreTables,
   type Self,
 } from '../../../protocol/machine/model/tables.ts'

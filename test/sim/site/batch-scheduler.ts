@@ -9,10 +9,10 @@
 
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { parseRanges, rangesHave, type Ranges } from '../../../protocol/base/ranges.ts'
+import type { CapacityRecord } from '../../../protocol/machine/model/capacity-records.ts'
 import type { ControlCommand } from '../../../protocol/machine/model/control-records.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
 import type { RequestShape } from '../../../protocol/machine/model/request-records.ts'
-import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import type { CalendarNode } from '../../../protocol/rules/market/calendar.ts'
 import { seededRandom } from '../random.ts'
 import type { VirtualTime } from '../virtual-time.ts'

@@ -1,8 +1,8 @@
 // Polls the scheduler as the daemon does. Only changes become events, and an unresponsive scheduler
 // changes no task.
 
+import type { CapacityRecord } from '../../../protocol/machine/model/capacity-records.ts'
 import type { ObservedTask } from '../../../protocol/machine/model/events.ts'
-import type { CapacityRecord } from '../../../protocol/machine/model/tables.ts'
 import { platformAt } from '../actors/platforms.ts'
 import { dataCapacity } from '../actors/sources.ts'
 import { timeAt, type Machine, type Process } from './machine.ts'

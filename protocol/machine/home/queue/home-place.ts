@@ -2,8 +2,8 @@
 // native jobs. They would pass a job that waits in the daemon [QUEUE-14].
 
 import { coresFor } from '../../../rules/market/allocation-unit.ts'
+import type { CapacityRecord } from '../../model/capacity-records.ts'
 import type { HostContract } from '../../model/host-records.ts'
-import type { CapacityRecord } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 import { backlogOf } from './backlog.ts'
 import { changeDispatcher, dispatcherOf } from './parking.ts'

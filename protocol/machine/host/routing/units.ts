@@ -10,8 +10,8 @@ import {
   type AllocationUnit,
 } from '../../../rules/market/allocation-unit.ts'
 import type { Announcement } from '../../../rules/market/announce.ts'
+import type { CapacityRecord } from '../../model/capacity-records.ts'
 import type { HostContract } from '../../model/host-records.ts'
-import type { CapacityRecord } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
 import { unitFor } from './routes.ts'
 

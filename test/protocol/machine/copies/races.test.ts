@@ -2,8 +2,9 @@
 
 import { microcredits } from '../../../../protocol/base/units.ts'
 import { copyLimits, isWithinBounds } from '../../../../protocol/machine/home/copies/eligibility.ts'
+import type { CapacityRecord } from '../../../../protocol/machine/model/capacity-records.ts'
 import type { ObservedTask } from '../../../../protocol/machine/model/events.ts'
-import { taskKey, type CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite } from '../../../harness.ts'
 import { jobWith } from '../../../sim/actors/users.ts'

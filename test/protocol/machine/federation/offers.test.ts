@@ -1,8 +1,8 @@
 // How offers are published: when they are flooded, and which changes are delayed.
 
 import { isForwarded, judgeGossip } from '../../../../protocol/machine/federation/gossip.ts'
+import type { CapacityRecord } from '../../../../protocol/machine/model/capacity-records.ts'
 import type { Effect } from '../../../../protocol/machine/model/effects.ts'
-import type { CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
 import { assert, suite } from '../../../harness.ts'
 import { capacity, federation, dispatch, view, type Site, type World } from '../pair.ts'
 

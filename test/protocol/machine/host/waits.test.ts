@@ -1,9 +1,9 @@
 // Tests the wait that a cluster with other jobs bids, and what a home concludes from it.
 
 import { whyRow } from '../../../../node/views/jobs/start/why-row.ts'
+import type { CapacityRecord } from '../../../../protocol/machine/model/capacity-records.ts'
 import type { ConstrainedJob } from '../../../../protocol/machine/model/current-job.ts'
 import type { Quoted } from '../../../../protocol/machine/model/quote-records.ts'
-import type { CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { unknownWaitSeconds } from '../../../../protocol/rules/market/queue-wait.ts'
 import { assert, suite } from '../../../harness.ts'

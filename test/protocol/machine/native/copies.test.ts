@@ -2,7 +2,8 @@
 
 import { nativeJobsOf, nativeSummary } from '../../../../node/views/jobs/native/native-view.ts'
 import { promptSnapshots } from '../../../../protocol/machine/home/native/copies.ts'
-import { taskKey, type CapacityRecord } from '../../../../protocol/machine/model/tables.ts'
+import type { CapacityRecord } from '../../../../protocol/machine/model/capacity-records.ts'
+import { taskKey } from '../../../../protocol/machine/model/tables.ts'
 import { beginTurn } from '../../../../protocol/machine/model/turn.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { unknownPieces } from '../../../../protocol/rules/market/locality/pieces.ts'
