@@ -98,6 +98,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly software?: SoftwareSnapshot
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
+    /** The job forwards the first task of an array. */
+    readonly isFirstTask?: true
     /** The output files of a forwarded job. */
     readonly outputs?: readonly string[]
     /** [MISS-5] The directories whose other files are sent if a task misses them. */

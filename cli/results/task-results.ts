@@ -90,12 +90,12 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     notes.push('the host has not preserved symbolic links or file times')
   }
   const delivered = deliveredFiles(context.terminal, runOf(row, task))
-  const { uses, supersedes } = review ?? {}
+  const { uses, supersedes, precedesAppends } = review ?? {}
   using plans = new DisposableStack()
   const plan = async () =>
     plans.use(
       await planResults(
-        { ...mergeTaskOf(context, one), uses, supersedes },
+        { ...mergeTaskOf(context, one), uses, supersedes, precedesAppends },
         sent,
         results,
         delivered,

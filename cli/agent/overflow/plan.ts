@@ -200,7 +200,10 @@ export async function planOf(
     signal: warningSignal && signalText(warningSignal),
     defaulted,
     isTask: ArrayTaskID !== '',
-    ...(ArrayTaskID !== '' && { arrayId: job.fields.ArrayJobID }),
+    ...(ArrayTaskID !== '' && {
+      arrayId: job.fields.ArrayJobID,
+      isFirstTask: ArrayTaskID === launch.env['SLURM_ARRAY_TASK_MIN'],
+    }),
     outputs: /%\d*[jJAaN]/.test(STDOUT + STDERR) ? [launch.files.stdout, launch.files.stderr] : [],
   }
   const plan = { batch, env, cwd: directory, variables, umask, beginEpochMs: 0, forwarded }

@@ -37,7 +37,10 @@ export function recorded(tree: ResultTree): ResultTree {
 }
 
 /** `base` has the user's directory `work`, its version `sent`, and a directory for each task. */
-export function openMergeRig(base: string, review: Pick<MergeTask, 'uses' | 'supersedes'> = {}) {
+export function openMergeRig(
+  base: string,
+  review: Pick<MergeTask, 'uses' | 'supersedes' | 'precedesAppends'> = {},
+) {
   const work = join(base, 'work')
   const terminal = {
     env: { HOME: join(base, 'home') },

@@ -10,8 +10,11 @@ import type { Terminal } from '../../../base/terminal.ts'
 import { attempt } from '../../../submit/local-paths.ts'
 import { statusOf } from '../../result-paths.ts'
 
-/** [COMMIT-4] A result for the path was not applied, but later tasks may have inherited it. */
-type Mark = 'rejected'
+/**
+ * `rejected`: [COMMIT-4] a result for the path was not applied, but later tasks may have inherited it.
+ * `appended`: [VALID-6] the run has only appended to the file.
+ */
+type Mark = 'rejected' | 'appended'
 
 export interface CommitLog {
   /** Both refer to the present version of a path, or to its absence. */
