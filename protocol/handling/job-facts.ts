@@ -84,6 +84,8 @@ export interface SlurmFacts {
 export interface ProxyFacts {
   readonly hasPrimaryGroup: boolean
   readonly namesNodes: boolean
+  /** It is an array whose tasks run one at a time, and it also waits for compute nodes. */
+  readonly isSerialAtHome?: boolean
   readonly nodes: number
   /** The nodes that it requests with `--exclusive`, and the limit on those. */
   readonly wholeNodes: number

@@ -32,6 +32,11 @@ export interface StayRow {
 
 const withoutOption = 'submit it without that option'
 const moreProxies = "ask your administrator to run 'gridnode overflow setup'"
+const serialArray = {
+  code: 'coordination',
+  reason: 'its tasks run one at a time',
+  remedy: "raise the array's limit, if the tasks are independent",
+}
 
 export const stayRows: readonly StayRow[] = [
   {
@@ -50,10 +55,8 @@ export const stayRows: readonly StayRow[] = [
       place === 'home' || (sites.length === 1 && sites[0] === site),
   },
   {
-    code: 'coordination',
+    ...serialArray,
     scope: 'queue',
-    reason: 'its tasks run one at a time',
-    remedy: "raise the array's limit, if the tasks are independent",
     applies: ({ options: { array } }) => array?.atOnce === 1 && rangesSize(array.tasks) > 1,
   },
   {
@@ -128,6 +131,8 @@ export const stayRows: readonly StayRow[] = [
     remedy: 'remove --nodelist',
     applies: ({ proxy }) => proxy?.namesNodes,
   },
+  // While a task returns, Slurm would start the next one before it.
+  { ...serialArray, scope: 'proxy', applies: ({ proxy }) => proxy?.isSerialAtHome },
   {
     code: 'proxy_nodes',
     scope: 'proxy',

@@ -63,7 +63,9 @@ export async function previewOverflow(
   const { fields } = start.job
   const nodes = Number(fields.NumNodes)
   const { gid } = userInfo()
+  const hasComputePartition = given.get('partition') !== partition.name
   const stay = proxyStayOf({
+    isSerialAtHome: hasComputePartition && given.get('array')?.endsWith('%1') === true,
     hasPrimaryGroup: process.getgid?.() === gid,
     namesNodes: given.has('nodelist') || given.has('nodefile'),
     nodes,
@@ -78,7 +80,7 @@ export async function previewOverflow(
     id: 0,
     key: '',
     start,
-    hasComputePartition: given.get('partition') !== partition.name,
+    hasComputePartition,
     submittedEpochMs: context.terminal.nowEpochMs(),
   }
   return planOf(planner, candidate, await siteDefaults(context))

@@ -93,9 +93,32 @@ export function barAfterReturn(job: QueuedJob, barred: Bars, now: number): Bar {
   return { arrayId: job.arrayId, until: now + seconds, seconds }
 }
 
-/** [NATIVE-12] Returns how many tasks of an array are listed, after `moved` of them have left. */
-export function windowOf(moved: number): number {
-  return Math.min(copyLimits.tasksPerJob + moved, copyLimits.windowMax)
+/** Returns the lowest index of an array's record. */
+export function firstTaskOf({ tasks }: QueuedJob): number {
+  return Number.parseInt(tasks) || 0
+}
+
+export interface ArrayState {
+  /** Its lowest index, if that is known, and its limit on concurrent tasks, or 0. */
+  readonly first: number | undefined
+  readonly throttle: number
+  /** The numbers of its tasks that have left recently, and of those that run at any site. */
+  readonly moved: number
+  readonly active: number
+  /** The lowest indices of the pending records that cannot leave or have `first`, unless held. */
+  readonly staying: readonly number[]
+}
+
+/**
+ * [NATIVE-12] Returns how many tasks of an array may be listed, up to and including those of a record.
+ * Slurm would start the lower tasks first, so those that stay count toward the limit.
+ */
+export function windowOf(job: QueuedJob, array: ArrayState): number {
+  const { first, throttle, moved, active } = array
+  const before = array.staying.filter((task) => task < firstTaskOf(job))
+  if (first !== undefined && before.includes(first)) return 0
+  const size = firstTaskOf(job) === first ? 1 : copyLimits.tasksPerJob + moved
+  return Math.min(size, copyLimits.windowMax, (throttle || Infinity) - active - before.length)
 }
 
 /**

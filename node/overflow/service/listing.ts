@@ -12,7 +12,14 @@ import { conflictsOf } from '../setup/conflicts.ts'
 import { readSlurmConf } from '../setup/slurm-conf.ts'
 import { wholeNodesMax } from '../slurm-job.ts'
 import { indexName, type ListedJob } from '../spool.ts'
-import { isAtLimit, isAutomatic, isWaiting, mayPassLimit, windowOf } from './candidates.ts'
+import {
+  firstTaskOf,
+  isAtLimit,
+  isAutomatic,
+  isWaiting,
+  mayPassLimit,
+  windowOf,
+} from './candidates.ts'
 import type { openConsent } from './consent.ts'
 import { isAway, showWait } from './moves.ts'
 import { byTurn } from './place.ts'
@@ -26,6 +33,8 @@ interface Published {
   readonly key: string
   readonly bytes: number
   readonly throttle: number
+  /** The lowest index of an array. */
+  readonly first: number | undefined
   /** The requested number. `squeue` shows an estimate. */
   readonly nodes: number
   /** Unless a job states them, it shows the limits of the partition that Slurm has tried last. */
@@ -39,6 +48,7 @@ interface Pass {
   /** By array: the tasks that have left recently, and those that count toward its limit. */
   readonly moved: ReadonlyMap<number, readonly unknown[]>
   readonly active: ReadonlyMap<number, readonly unknown[]>
+  readonly pending: ReadonlyMap<number, readonly QueuedJob[]>
   /** The proxy nodes that are left for exclusive jobs. */
   wholeNodes: number
 }
@@ -77,6 +87,10 @@ export function openListing(service: Service, consent: Pass['consent']): () => P
         wholeNodesMax(settings.nodes.length, cluster.isShared),
       ),
       active: Map.groupBy(active, ({ arrayId }) => arrayId),
+      pending: Map.groupBy(
+        queue.jobs.filter((job) => job.state === 'PENDING' && job.priority > 0 && !active.has(job)),
+        ({ arrayId }) => arrayId,
+      ),
     }
     // [PROXY-7] With a conflict, a job may list the partition without its owner's consent.
     const isOpen =
@@ -147,12 +161,11 @@ async function listUser(
   const taken = new Map<number, number>()
   // After a restart, the first list must have all earlier entries.
   const left = { room, reads: service.isListing ? readsPerPassMax : jobsMax, bytes: bytesMax }
-  // The tasks that have no record of their own fill what the others leave of the window.
-  const isUnsplit = (job: QueuedJob): boolean => job.tasks.includes(',')
   const arrays = Map.groupBy(waiting.slice(0, examinedMax), ({ arrayId }) => arrayId)
   const ordered = [...arrays.values()].flatMap((rows) =>
-    rows.sort((a, b) => +isUnsplit(a) - +isUnsplit(b)),
+    rows.sort((a, b) => firstTaskOf(a) - firstTaskOf(b)),
   )
+  const leaving = new Set(ordered)
   for (const job of ordered) {
     if (left.room <= 0 || left.bytes <= 0) break
     const consent = await pass.consent.of(job)
@@ -174,10 +187,11 @@ async function listUser(
     if (!listing.files.has(job.request)) left.bytes -= file.bytes
     listing.files.set(job.request, file)
     const size = (counts: Pass['moved']): number => counts.get(job.arrayId)?.length ?? 0
-    const window = Math.min(
-      windowOf(size(pass.moved)),
-      (file.throttle || Infinity) - size(pass.active),
-    )
+    const staying = (pass.pending.get(job.arrayId) ?? [])
+      .filter((one) => !leaving.has(one) || firstTaskOf(one) === file.first)
+      .map(firstTaskOf)
+    const [moved, active] = [size(pass.moved), size(pass.active)]
+    const window = windowOf(job, { ...file, moved, active, staying })
     const used = taken.get(job.arrayId) ?? 0
     // A job that can never fit is listed, so that its owner gets the reason.
     const whole =
@@ -191,22 +205,20 @@ async function listUser(
     pass.wholeNodes -= count * whole
     taken.set(job.arrayId, used + count)
     left.room -= count
-    if (isUnsplit(job)) await split(service, job, count)
+    if (job.tasks.includes(',')) await split(service, job, count)
     else listing.jobs.set({ ...job, nodes: file.nodes }, file.key)
   }
   return listing
 }
 
-/** Any update gives a task the job ID that it will run with. The home starts the first tasks next. */
+/** Any update gives a task the job ID that it will run with. */
 async function split(service: Service, { id }: QueuedJob, count: number): Promise<void> {
   const { settings } = service
   const job = await readJob(settings, id)
   if (!job?.tasks.includes(',')) return
   const all = job.tasks.split(',')
   // An update of all tasks would not split them.
-  const size = Math.min(count, all.length - 1)
-  const hasComputePartition = job.partitions.some((name) => name !== settings.partition)
-  const tasks = (hasComputePartition ? all.slice(-size) : all.slice(0, size)).join()
+  const tasks = all.slice(0, Math.min(count, all.length - 1)).join()
   await service.attempt('split an array', () =>
     updateJob(settings, { ...job, tasks }, `Comment=${job.comment}`),
   )
@@ -219,10 +231,15 @@ async function publishSubmission({ service, read }: Pass, job: QueuedJob) {
   const text = JSON.stringify(submission)
   const key = sha256Hex(text).slice(0, 32)
   publish(service, job.uid, key, text)
+  // The variables of the array follow the user's, who may have submitted it from another array.
+  const first = submission.saved?.variables.findLast((one) =>
+    one.startsWith('SLURM_ARRAY_TASK_MIN='),
+  )
   return {
     key,
     bytes: text.length,
     throttle: submission.throttle,
+    first: first === undefined ? undefined : Number(first.split('=')[1]),
     nodes: Number(submission.fields.NumNodes),
   }
 }

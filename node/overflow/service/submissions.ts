@@ -76,7 +76,10 @@ export function openSubmissions(service: Service) {
     const [proxyNode] = definedNodes(settings, conf).values()
     const { Feature } = record.fields
     const isExclusive = sharingOf(service, job) === 'exclusive'
+    const throttle = Number(fieldOf(shown, 'ArrayTaskThrottle')) || 0
+    const hasHome = job.partitions.some((one) => one !== settings.partition)
     const stay = proxyStayOf({
+      isSerialAtHome: throttle === 1 && hasHome,
       hasPrimaryGroup: job.gid === (await readLogin(job.uid))?.gid,
       namesNodes: fieldOf(request, 'ReqNodeList') !== '(null)',
       nodes,
@@ -101,10 +104,10 @@ export function openSubmissions(service: Service) {
       },
       submittedEpochMs: job.submitted * 1_000,
       isMemoryPerCpu,
-      throttle: Number(fieldOf(shown, 'ArrayTaskThrottle')) || 0,
+      throttle,
       cluster: fieldOf(cluster.config, 'ClusterName'),
       qos: job.qos,
-      hasHome: job.partitions.some((one) => one !== settings.partition),
+      hasHome,
       homeQueue: job.partitions.toSorted().find((one) => one !== settings.partition),
       hasUsualLimit: await hasUsualLimit(service, job, record.minutes),
       obstacle: stay?.text,

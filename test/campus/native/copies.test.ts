@@ -114,7 +114,7 @@ t('[NATIVE-13] [NATIVE-14] the host frees first, and jobs see their current file
 
 beforeSlurmFrees(
   t,
-  '[NATIVE-13] the last tasks of an array in Grid Engine start in Slurm',
+  '[NATIVE-13] the tasks of an array in Grid Engine start in Slurm',
   async (home) => {
     const user = await workAt(home, 'sge', 'array')
     user.write(
@@ -123,7 +123,7 @@ beforeSlurmFrees(
     )
     const job = (await user.run('qsub -terse -t 1-2 job.sh')).split('.')[0]!
     const changed = await user.run('qsub -terse job.sh')
-    await copiesAt('slurm', 3)
+    await copiesAt('slurm', 2)
     assert.equal(await user.plain('qstat -s h'), '')
     await user.plain(`qalter -l h_rt=100 ${changed}`)
     await home.empty()

@@ -8,6 +8,7 @@ import {
   isAutomatic,
   isWaiting,
   mayPassLimit,
+  windowOf,
 } from '../../../node/overflow/service/candidates.ts'
 import { extendedLimit } from '../../../node/overflow/service/follow.ts'
 import { parseOffers } from '../../../node/overflow/service/market.ts'
@@ -35,6 +36,16 @@ t(
     assert.equal(listed(queued({ Feature: 'haswell' })), [false, true])
   },
 )
+
+t('[NATIVE-12] the tasks of an array are listed as Slurm would start them', () => {
+  const array = { first: 1, throttle: 0, moved: 0, active: 0, staying: [] }
+  const listed = (tasks: string, change = {}) =>
+    windowOf({ ...queued(), tasks }, { ...array, ...change })
+  assert.equal([listed('1,2,3'), listed('2,3', { staying: [1] }), listed('2,3')], [1, 0, 4])
+  const throttled = { throttle: 3, active: 1 }
+  assert.equal(listed('5,6', throttled), 2)
+  assert.equal(listed('5,6', { ...throttled, staying: [3, 9] }), 1)
+})
 
 t('[ADMIT-1] a job is listed only if its proxy could start, whichever reason Slurm shows', () => {
   const waits = (change: object, now = 1_000, hasOwnLimits = false) =>

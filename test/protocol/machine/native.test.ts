@@ -79,7 +79,10 @@ function scene(self: Partial<Self> = {}, size: Partial<JobDocument> = { tasks: '
       pair.dispatch(world, host, { kind: 'capacityObserved', capacity })
       pair.pass(world, 1_000)
       respond({ kind: 'offerReceived', kept: pair.view(host).get('offers', host.name) })
-      respond({ kind: 'nativeObserved', rows: [{ tasks, state: 'ready' }], isIncomplete: false })
+      // No task leaves before the first one has started.
+      const first = size.array && !tasks.startsWith('1') ? [{ tasks: '1', state: 'running' }] : []
+      const rows = [...first, { tasks, state: 'ready' }]
+      respond({ kind: 'nativeObserved', rows, isIncomplete: false })
       const isFirst = !job().native!.idAtHosts
       const signed = isFirst && {
         signed: jobWith({ policy: 'soonest', ...size, place: 'remote', ...change }),

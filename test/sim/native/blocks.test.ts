@@ -75,7 +75,6 @@ const scenarios: Record<string, Scenario> = {
   'brief tasks': { lengths: 'brief' },
   'tasks of several seconds': { lengths: 'short' },
   'very uneven tasks': { lengths: 'uneven' },
-  // A host starts a block in ascending order, so the last brief tasks follow the first long ones.
   'long tasks behind brief ones': { lengths: 'misleading', stalls: true, riseMax: 1.1 },
   'a home that becomes free': { lengths: 'brief', cores: [64, 4], homeFreeMs: 40_000 },
   'a small home that becomes free': { lengths: 'short', cores: [2, 8], homeFreeMs: 60_000 },
@@ -85,7 +84,7 @@ const scenarios: Record<string, Scenario> = {
     lengths: 'brief',
     homeFreeMs: 60_000,
     others: [
-      { site: 1, submitMs: 25_000 },
+      { site: 1, submitMs: 33_000 },
       { site: 0, submitMs: 5_000 },
     ],
   },

@@ -22,8 +22,8 @@ const lengths = {
   short: (random: Random) => random.between(4_000, 9_000),
   long: (random: Random) => random.between(20_000, 60_000),
   uneven: (random: Random) => (random.bernoulli(50) ? 3 * minuteMs : random.between(200, 1_500)),
-  /** The last tasks leave first, and say nothing about the others. */
-  misleading: (_: Random, share: number) => (share < 0.6 ? minuteMs : 500),
+  /** The first tasks say nothing about the others. */
+  misleading: (_: Random, share: number) => (share < 0.4 ? 500 : minuteMs),
 }
 
 export function arrayOf(random: Random, kind: Lengths, tasks: number) {

@@ -146,9 +146,13 @@ export function wantsCopies(turn: Turn, job: Job, task: number): boolean {
   return !!race && race.copies.length < copyLimits.perTask && isWithinBounds(turn, job.user)
 }
 
-/** [NATIVE-12] The tasks of a larger array spread over the queues, and take half of a user's share. */
-export function wantsQueueSlot({ native, races = [] }: Job, { copies }: Race): boolean {
-  if (rangesSize(native?.ready ?? []) <= copyLimits.tasksPerJob) {
+/**
+ * [NATIVE-12] The tasks of a larger array spread over the queues, and take half of a user's share.
+ * The next one queues everywhere, so that a slow queue does not let the others pass it.
+ */
+export function wantsQueueSlot({ native, races = [] }: Job, { task, copies }: Race): boolean {
+  const ready = native?.ready ?? []
+  if (rangesSize(ready) <= copyLimits.tasksPerJob || task === ready[0]![0]) {
     return copies.length < copyLimits.perTask
   }
   const queued = races.filter((one) => one.copies.length > 0 && one.stage.kind === 'queued')

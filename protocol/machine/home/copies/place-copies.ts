@@ -85,10 +85,13 @@ function placeAt(
   const { bid, taskCap, affordable } = bidder
   let contract: HomeContract | undefined
   let placed = 0
-  // The last tasks would start last.
   const copiesOf = (task: number): number =>
     raceOf(turn.view.get('jobs', id)!, task)?.copies.length ?? 0
-  const ordered = [...rangesValues(tasks)].toReversed().sort((a, b) => copiesOf(a) - copiesOf(b))
+  // Of the tasks that are queued at a host, the last would start last. A scheduler's start in order.
+  const step = turn.view.get('jobs', id)!.native ? 1 : -1
+  const ordered = [...rangesValues(tasks)].sort(
+    (a, b) => copiesOf(a) - copiesOf(b) || step * (a - b),
+  )
   for (const task of ordered) {
     if (placed >= Math.min(affordable, bid.slots + bid.queue_slots)) break
     const job = turn.view.get('jobs', id)!

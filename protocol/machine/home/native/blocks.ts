@@ -6,7 +6,6 @@
 import type { ContractId, JobId, SiteName } from '../../../base/ids.ts'
 import { limits } from '../../../base/limits.ts'
 import {
-  addRanges,
   emptyRanges,
   rangesOf,
   rangesSize,
@@ -30,7 +29,7 @@ import { recallTasksAt } from '../queue/recalled-tasks.ts'
 import { affordable, closeContract, documentOf, openContracts } from '../records.ts'
 import { paceOf } from '../sharing.ts'
 import { commitTasks } from '../tranches.ts'
-import { nativeRaces, snapshotOf } from './copies.ts'
+import { leavingTasks, nativeRaces, snapshotOf } from './copies.ts'
 import { unfinishedAway } from './native-tasks.ts'
 
 /** A task of a block that has not started within this time is recalled. */
@@ -61,7 +60,7 @@ interface Taker {
 /** Keeps the contract of new siblings open if blocks may follow them. Returns whether it has. */
 export function keepForBlocks(turn: Turn, contract: HomeContract): boolean {
   const job = turn.view.get('jobs', contract.job)!
-  const mayFollow = takesBlocks(turn, job, contract) && candidatesOf(job).length > 0
+  const mayFollow = takesBlocks(turn, job, contract) && rangesSize(job.native!.ready) > 1
   if (mayFollow) change(turn, 'homeContracts', contract.id, { blocks: { sinceEpochMs: turn.now } })
   if (mayFollow) turn.toPlace.add(job.id)
   return mayFollow
@@ -73,7 +72,7 @@ export function blockTakers(turn: Turn, job: Job): Taker[] {
   const usable = blockContracts(turn, job).filter(
     (one) => one.ran.tasks > 0 && takesBlocks(turn, job, one),
   )
-  if (usable.length === 0 || candidatesOf(job).length === 0) return []
+  if (usable.length === 0 || candidatesOf(turn, job).length === 0) return []
   const byHost = Map.groupBy(usable, ({ host }) => host)
   // The home may become free, so the last blocks leave it half of the work.
   const share = (rangesSize(job.native.here) + unfinishedAway(job)) / (2 * byHost.size)
@@ -119,8 +118,7 @@ export function nextBlock(turn: Turn, job: Job): Ranges {
     Math.max(...blockContracts(turn, job).map((one) => affordable(turn, one, job))),
     job.native!.copyRounds!.tasksMax! - unfinishedAway(job),
   )
-  const tasks = candidatesOf(job)
-  return size > 0 ? takeRanges(tasks, Math.max(0, rangesSize(tasks) - size)).rest : emptyRanges
+  return takeRanges(candidatesOf(turn, job), Math.max(0, size)).taken
 }
 
 /**
@@ -204,11 +202,11 @@ function takesBlocks(turn: Turn, job: Job, contract: HomeContract): boolean {
   )
 }
 
-/** Siblings keep their places in other queues. The first task shows when the home has cores for the job. */
-function candidatesOf(job: Job): Ranges {
-  const { ready, kept = emptyRanges } = job.native!
+/** Siblings keep their places in other queues. The last task shows when the home has cores for the job. */
+function candidatesOf(turn: Turn, job: Job): Ranges {
+  const tasks = leavingTasks(turn, job)
   const raced = rangesOf(nativeRaces(job).map(({ task }) => task))
-  return subtractRanges(takeRanges(ready, 1).rest, addRanges(kept, raced))
+  return subtractRanges(takeRanges(tasks, Math.max(0, rangesSize(tasks) - 1)).taken, raced)
 }
 
 /** The throughput includes the host's queue, its limits and its overhead, which run times do not. */

@@ -3,6 +3,7 @@
 
 import type { JobId } from '../../../base/ids.ts'
 import {
+  commonRanges,
   emptyRanges,
   rangesOf,
   rangesSize,
@@ -17,7 +18,7 @@ import type { Turn } from '../../model/turn.ts'
 import { acceptsCopies, copyLimits } from '../copies/eligibility.ts'
 import { setRace } from '../copies/races.ts'
 import { dropCopies } from '../copies/right-to-run.ts'
-import { documentOf } from '../records.ts'
+import { documentOf, tasksOf } from '../records.ts'
 import { changeNative } from './native-tasks.ts'
 
 /** Each further snapshot waits twice as long as the one before. */
@@ -42,15 +43,23 @@ export function nativeRaces({ races = [] }: Job): Race[] {
 }
 
 /**
- * Returns the last of the tasks that wait only for resources and may leave. The scheduler starts the
- * first ones next. The window grows with each task that starts elsewhere.
+ * Returns the tasks that wait only for resources and may leave. The first task of an array often
+ * creates what the others add to, and a host may start siblings in any order, so that task leaves alone.
  */
-export function lastReadyTasks({ native }: Job, tasksMax = Infinity): Ranges {
+export function leavingTasks(turn: Turn, { id, native }: Job): Ranges {
   if (!native || native.staysBecause !== undefined || native.commands.length > 0) return emptyRanges
   const free = subtractRanges(native.ready, native.kept ?? emptyRanges)
-  const grown = copyLimits.tasksPerJob + rangesSize(native.away)
-  const window = Math.min(grown, copyLimits.windowMax, tasksMax)
-  return takeRanges(free, Math.max(0, rangesSize(free) - window)).rest
+  if (free.length === 0) return free
+  const [first] = tasksOf(documentOf(turn, id))[0]!
+  const { state, isNative, report } = turn.view.get('homeTasks', taskKey(id, first)) ?? {}
+  const waits = isNative && state === 'queued' && report?.halt !== 'held'
+  return waits ? commonRanges(free, [[first, first]]) : free
+}
+
+/** Returns those that the scheduler would start next. The window grows with each task that starts elsewhere. */
+export function windowOf(turn: Turn, job: Job, tasksMax = Infinity): Ranges {
+  const grown = copyLimits.tasksPerJob + rangesSize(job.native?.away ?? emptyRanges)
+  return takeRanges(leavingTasks(turn, job), Math.min(grown, copyLimits.windowMax, tasksMax)).taken
 }
 
 /** Returns the id of the signed job, if copies may get it. */
@@ -59,8 +68,8 @@ export function snapshotOf({ native }: Job): JobId | undefined {
 }
 
 /** Returns the tasks that the latest round may give copies. */
-export function copiedTasks(job: Job): Ranges {
-  return snapshotOf(job) ? lastReadyTasks(job, job.native!.copyRounds?.tasksMax) : emptyRanges
+export function copiedTasks(turn: Turn, job: Job): Ranges {
+  return snapshotOf(job) ? windowOf(turn, job, job.native!.copyRounds?.tasksMax) : emptyRanges
 }
 
 /** Returns the tasks whose copies will wait at their gates for at least this long. */

@@ -29,10 +29,10 @@ import { blockTakers } from './blocks.ts'
 import {
   copiedTasks,
   hasFixedInputs,
-  lastReadyTasks,
   nativeRaces,
   needsNoGate,
   snapshotOf,
+  windowOf,
 } from './copies.ts'
 import { changeNative, unfinishedAway } from './native-tasks.ts'
 
@@ -76,7 +76,7 @@ export function sitesForCopies(turn: Turn, job: Job): CalledSite[] {
   if (job.waiting.length > 0 || view.get('openRounds', job.id) || runningAuction(turn, job))
     return []
   if (!snapshotOf(job) && hasFixedInputs(turn, job)) return []
-  const races = openRaces(turn, job, lastReadyTasks(job))
+  const races = openRaces(turn, job, windowOf(turn, job))
   const takers = blockTakers(turn, job)
   const wanted = [...view.entries('offers')].flatMap(([, stored]) => {
     const { site, cores_free: coresFree } = stored.offer
@@ -133,7 +133,7 @@ export function callForCopies(turn: Turn, id: JobId, tasksMax: number | undefine
   }
   changeNative(turn, id, { copyRounds, waitsBecause: undefined })
   const job = view.get('jobs', id)!
-  const tasks = rangesSize(copiedTasks(job))
+  const tasks = rangesSize(copiedTasks(turn, job))
   if (tasks === 0) return
   const sites = new Set(called.map(({ site }) => site))
   const reserved = (job.native!.price?.taskCap ?? 0n) + reservedByCopies(turn, nativeRaces(job)[0])

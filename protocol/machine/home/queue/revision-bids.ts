@@ -43,7 +43,7 @@ export function closeRevision(turn: Turn, { id }: Job, key: string): boolean {
   placeCopies(turn, id, key, rangesOf(races.map(({ task }) => task)))
   // [NATIVE-12]
   if (round?.revises?.tranches.length === 0) {
-    placeCopies(turn, id, key, copiedTasks(turn.view.get('jobs', id)!))
+    placeCopies(turn, id, key, copiedTasks(turn, turn.view.get('jobs', id)!))
   }
   const [job, auction] = [turn.view.get('jobs', id)!, turn.view.get('auctions', key)!]
   if (round) rememberCapacity(turn, round, auction)

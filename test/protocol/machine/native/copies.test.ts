@@ -242,16 +242,16 @@ t('[NATIVE-17] only the agent tells the limit of a job that may have stated none
   assert.ok(s.live().length > 0)
 })
 
-t('[NATIVE-12] the window of an array holds its last tasks, and grows as they start', () => {
+t('[NATIVE-12] the window of an array holds only its first task, and grows as tasks start', () => {
   const s = scene({ tasks: '1-100', array: 1 }, { gates: 'all' })
   const waiting = () => s.live().filter(({ copy }) => copy && !copy.isGranted)
   const window = () =>
     [...new Set(waiting().map(({ tasks }) => tasks[0]![0]))].sort((a, b) => a - b)
-  s.upload({ copy: { tasks_max: 1 } })
-  assert.equal([window(), s.work().copies.isDue], [[100], false])
+  s.upload({ copy: {} })
+  assert.equal([window(), s.work().copies.isDue], [[1], false])
   for (const [first, last] of [
-    [95, 99],
-    [85, 94],
+    [2, 6],
+    [7, 16],
   ] as const) {
     for (const one of waiting()) s.report(atGate, one)
     s.update({ leave: { tasks: s.work().copies.atGate, fence: s.work().fence } })
