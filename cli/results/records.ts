@@ -34,6 +34,7 @@ import type { Terminal } from '../base/terminal.ts'
 import { attempt } from '../submit/local-paths.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
 import type { SoftwareSnapshot } from '../submit/software/site-layers/sent-software.ts'
+import type { WithheldVariable } from './check/misses/withheld-variables.ts'
 
 /** The numbers are absent until the daemon has responded to the submission. */
 export interface JobRecord extends Destination, Numbers {
@@ -98,6 +99,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly software?: SoftwareSnapshot
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
+    /** [VAR-14] The submitter's variables that were withheld. */
+    readonly secrets?: readonly WithheldVariable[]
     /** The job forwards the first task of an array. */
     readonly isFirstTask?: true
     /** The output files of a forwarded job. */

@@ -31,7 +31,7 @@ export function unsentVariableLines(
   const named = [...(options.runVariables ?? []), ...(options.environment ?? [])]
   const sent = new Set([...named.map(({ name }) => name), ...(options.inheritedVariables ?? [])])
   const isOfHost = (name: string): boolean =>
-    isSessionVariable(name) || searchPathNames.test(name) || loginNames.test(name)
+    isSessionVariable(name, env[name]) || searchPathNames.test(name) || loginNames.test(name)
   const unsent = [...references.keys()].filter(
     (name) => env[name] && !sent.has(name) && !isOfHost(name),
   )

@@ -108,6 +108,8 @@ export interface PlanFacts {
   readonly isBare?: boolean
   /** A variable that the script uses, and that is withheld. */
   readonly withheldVariable?: string | undefined
+  /** A variable that is too large to send, or whose name is invalid. */
+  readonly unfitVariable?: string | undefined
 }
 
 export interface Stay {

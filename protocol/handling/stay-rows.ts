@@ -296,10 +296,18 @@ export const stayRows: readonly StayRow[] = [
   {
     code: 'unsent_file',
     scope: 'returning',
-    reason: 'it uses a variable that looks like a secret, or is too large',
+    reason: 'it uses a variable that looks like a secret',
     remedy: 'name it in --export, -v or --env',
     applies: ({ plan }) =>
       plan?.withheldVariable && `it uses the variable ${plan.withheldVariable}, which is not sent`,
+  },
+  {
+    code: 'unsent_file',
+    scope: 'returning',
+    reason: 'one of its variables is too large to send',
+    remedy: 'unset that variable, or pass its value in a file',
+    applies: ({ plan }) =>
+      plan?.unfitVariable && `the variable ${plan.unfitVariable} cannot be sent`,
   },
   {
     code: 'debugger',

@@ -8,7 +8,7 @@ import {
   isSessionVariable,
 } from '../rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../rules/jobs/job.ts'
-import { looksSecret } from '../rules/jobs/secret-variables.ts'
+import { isPlainValue, looksSecret } from '../rules/jobs/secret-variables.ts'
 import { hasQuery, urlsOf } from './options/data-options.ts'
 import type { JobOptions } from './options/job-options.ts'
 import { runVariablesOf } from './options/uniform-nodes.ts'
@@ -89,10 +89,11 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || named.has(name)) continue
     if (!isWhole && !options.inheritedVariables?.includes(name)) continue
-    if (isSessionVariable(name)) {
+    if (isSessionVariable(name, value)) {
       const isExpected = isInJob || !isSchedulerVariable(name) || commonSettings.test(name)
       if (!isExpected) withheld.scheduler.push(name)
-    } else if (isUrlSecret(name, value) || looksSecret(name, value)) withheld.secret.push(name)
+    } else if (isUrlSecret(name, value) || (looksSecret(name, value) && !isPlainValue(value)))
+      withheld.secret.push(name)
     else if (!isPossibleVariable(name, value) || name.length + value.length > remaining) {
       withheld.unfit.push(name)
     } else {

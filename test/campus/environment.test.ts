@@ -16,12 +16,12 @@ t.before(async (ctx) => {
 })
 
 const hosts = [
-  ['sge', 'slurm', '/apps', /^\/scratch\/gridjob\d$/],
-  ['slurm', 'sge', '/sw', /^\/lustre\/scratch\/gridjob\d$/],
-  ['sge', 'embedded', '/opt/software', /\/\.gridnode\/tmp$/],
+  ['sge', 'slurm', '/apps'],
+  ['slurm', 'sge', '/sw'],
+  ['sge', 'embedded', '/opt/software'],
 ] as const
 
-for (const [home, id, software, scratch] of hosts) {
+for (const [home, id, software] of hosts) {
   const host = () => campus.site(id)
 
   together(
@@ -36,7 +36,7 @@ for (const [home, id, software, scratch] of hosts) {
 echo "$SCRATCH"
 command -v seqtool; seqtool --version; seqtool-own
 module load python; command -v python
-echo "$TOKENIZER $V600 $limit $root [$HF_TOKEN] [$CUDA_VISIBLE_DEVICES]"
+echo "$TOKENIZER $V600 $limit $root [$(env | grep OKEN=)] [$CUDA_VISIBLE_DEVICES]"
 srun bash -c 'greet $task'
 `,
       )
@@ -61,7 +61,7 @@ srun bash -c 'greet $task'
         ],
         first,
       )
-      assert.match(first, scratch)
+      assert.equal(first, await user.run('echo $SCRATCH'))
       assert.match(err, 'possible secrets are not sent: HF_TOKEN;')
     },
   )

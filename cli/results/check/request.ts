@@ -35,6 +35,7 @@ import { localeUseOf, mayNeedEnglish } from './misses/missing-locale.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
 import { requiredPrograms } from './misses/system-files.ts'
+import type { WithheldVariable } from './misses/withheld-variables.ts'
 import { scriptAcceptsDirectories } from './validation/common-directories.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
@@ -47,6 +48,8 @@ interface Job {
   readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
   readonly isTask?: boolean | undefined
+  /** The variables that it does not get, because they look like secrets. */
+  readonly secrets?: readonly WithheldVariable[]
   /** The time before its files were listed. */
   readonly epochMs: number
 }
@@ -134,6 +137,7 @@ export function withCheck(
       ...snapshot,
       extensible,
       key,
+      ...(job.secrets?.[0] && { secrets: job.secrets }),
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(mayReturn && { hasHome: true }),

@@ -48,7 +48,7 @@ export function startupSettings(scan: Scan, { env, set, isLogin }: JobShell): St
       !scan.references.has(name) ||
       set.has(name) ||
       providedNames.test(name) ||
-      isSessionVariable(name)
+      isSessionVariable(name, value)
     )
       continue
     if (value === undefined || looksSecret(name, value)) missing.push(`the variable ${name}`)

@@ -95,7 +95,10 @@ function variablesIn(output: string): [string, string][] {
     ])
     .filter(
       ([name, value]) =>
-        isPossibleVariable(name, value) && !isSessionVariable(name) && !looksSecret(name, value),
+        isPossibleVariable(name, value) &&
+        name !== 'TERM' &&
+        !isSessionVariable(name) &&
+        !looksSecret(name, value),
     )
 }
 

@@ -1,8 +1,8 @@
 // Combines a job's variables with those of the host. Pure.
 //
 // [VAR-7] In order of precedence: the scheduler's allocation; variables that the user specified;
-// the host's login; the submitter's shell. At the job's home the submitter's shell overrides the
-// login, as under plain `sbatch`. See foreign-scripts/README.md for details.
+// the submitter's shell, as under plain `sbatch`; the host's login. See foreign-scripts/README.md for
+// the variables that locate a site's software.
 
 import { posix } from 'node:path'
 import { type JobFacts } from '../../../protocol/rules/jobs/job-facts.ts'
@@ -44,7 +44,7 @@ export interface TaskEnvironment {
   /** Variables that are set to a temporary directory of the task. */
   readonly scratch: readonly string[]
   readonly additions?: ProvidedAdditions
-  /** Variables that lead to the job's files or scratch directory. A profile must not change them. */
+  /** Variables that the host's profile must not change: they lead to the job's files, or it sets them. */
   readonly planned: readonly string[]
   /** A job account may have no home directory. The task then gets a temporary one. */
   readonly mayLackHome?: true
@@ -98,8 +98,8 @@ const condaNames = /^(_?CONDA_.*|_CE_.*|MAMBA_.*|BASH_FUNC_(_*conda.*|_*mamba.*)
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
 /** Variables that name programs outside the image. */
 const hostOnlyNames = /^(SHELL|JAVA_HOME|R_HOME|CUDA_(HOME|PATH)|CC|CXX|FC)$/
-/** User preferences, for which a login provides only defaults. */
-const preferenceNames = /^(LANG|LANGUAGE|LC_.*|TZ|.*_NUM_THREADS)$/
+/** Only the host's own proxies can be reached there. */
+const proxyNames = /_proxy$/i
 
 /** Returns whether the variable describes the location of a site's software or storage. */
 export function isSiteVariable(name: string): boolean {
@@ -109,8 +109,14 @@ export function isSiteVariable(name: string): boolean {
 }
 
 export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
-  const { named, inherited } = decodeVariables(job)
+  const { named: given, inherited } = decodeVariables(job)
   const hasImage = job.data?.image !== undefined || host.hasDefaultImage === true
+  const isUsers = ([name, value]: readonly [string, string]): boolean =>
+    // The record shows if the task needs the user's scratch directory. The host's would lose its files.
+    (scratchNames.test(name) && job.check !== undefined && !hasImage) ||
+    // Module systems set these for ksh, but they are also common names of parameters.
+    (/^(ENV|FPATH)$/.test(name) && !value.includes(inherited.get('MODULESHOME') ?? '\0'))
+  const named = new Map([...[...inherited].filter(isUsers), ...given])
   const homeLogin = job.home_login?.map(({ name, value }) => [name, value] as const)
   const moduleSteps = !host.isHome && !hasImage && job.module_steps
   const merged = hasImage
@@ -136,6 +142,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     .filter(
       ([name, value]) =>
         (job.roots && named.has(name) && /^(USER|LOGNAME)$/.test(name)) ||
+        (!host.isHome && (host.login.get(name) ?? value) !== value && !moduleNames.test(name)) ||
         (named.has(name) && isAboveJob(job, value)) ||
         (value.startsWith('/') && !installationNames.test(name) && leadsToJob(job, name, value)),
     )
@@ -220,7 +227,8 @@ function atHome(
 
 /** [SOFT-7] The task has the variables that it would have at its home, except for the host's resources. */
 function withHomeSoftware(job: Job, home: Merged, { login }: TaskHost): Merged {
-  const isOfHost = (name: string): boolean => scratchNames.test(name) || /_proxy$|^LSF_/i.test(name)
+  const isOfHost = (name: string): boolean =>
+    scratchNames.test(name) || proxyNames.test(name) || name.startsWith('LSF_')
   const hasConda = hasCondaOf(job, home.values)
   const applies = ([name, value]: readonly [string, string]): boolean => {
     if (leadsToJob(job, name, value)) return true
@@ -268,9 +276,10 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
       if (own.length > 0) values.set(name, [...own, ...hosts].join(':'))
       if (others.length > 0) fallbacks.set(name, others)
       if (name === 'PATH') ownPath = own
-    } else if (leadsToJob(job, name, value) || preferenceNames.test(name)) values.set(name, value)
+    } else if (leadsToJob(job, name, value)) values.set(name, value)
     else if (hasConda && condaNames.test(name)) values.set(name, value)
-    else if (!isSiteVariable(name) && !login.has(name)) values.set(name, value)
+    else if (!isSiteVariable(name) && !(proxyNames.test(name) && login.has(name)))
+      values.set(name, value)
   }
   const loaded = (variables: ReadonlyMap<string, string>): string[] =>
     (variables.get('LOADEDMODULES') ?? '').split(':').filter((name) => /^\w\S*$/.test(name))

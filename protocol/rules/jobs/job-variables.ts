@@ -65,8 +65,12 @@ export function decodeVariables({
   return { named, inherited }
 }
 
-/** Detects variables of a session, machine or scheduler, which are never exported to a task. */
-export function isSessionVariable(name: string): boolean {
+/**
+ * Detects variables of a session, machine or scheduler, which are never exported to a task. Users
+ * give their parameters such names as TEMP too, so these count only if the value is a location.
+ */
+export function isSessionVariable(name: string, value = '/'): boolean {
+  if (/^(TMP|TEMP|MAIL|DISPLAY)$/.test(name)) return /^\/|:\d/.test(value)
   return sessionNames.test(name) || isSchedulerVariable(name)
 }
 
@@ -86,8 +90,8 @@ export function isSlurmLauncherSetting(name: string, value: string | undefined):
 }
 
 const sessionNames = new RegExp(
-  '^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|MAIL|TERM|TMPDIR|' +
-    'TMP|TEMP|HOSTNAME|DISPLAY|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
+  '^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|TMPDIR|' +
+    'HOSTNAME|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
     'NODE_(DISABLE_)?COMPILE_CACHE|(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$',
 )
 

@@ -17,25 +17,32 @@ const harmless = new RegExp(
 /** Suffixes of variables that refer to a secret's location or settings, not the secret itself. */
 const pointer = /_(FILE|PATH|DIR|HELPER|LENGTH)$/
 
-const secretValue = new RegExp(
+const serviceToken = new RegExp(
   [
-    '-----BEGIN [A-Z ]*PRIVATE KEY-----',
-    '://[^/\\s:@]*:[^/\\s@]+@',
     '^(gh[opsur]_|github_pat_|glpat-|hf_|sk-|xox[abps]-|pypi-|gnt1\\.)[\\w-]{20}',
     '^A[KS]IA[A-Z0-9]{16}$',
     '^eyJ[\\w-]+\\.eyJ',
     '^Bearer \\S{16}',
   ].join('|'),
 )
+const secretValue = /-----BEGIN [A-Z ]*PRIVATE KEY-----|:\/\/[^/\s:@]*:[^/\s@]+@/
+
+export function isServiceToken(value: string): boolean {
+  return serviceToken.test(value)
+}
+
+/** Detects Booleans, and numbers that are too short for a PIN or have a fraction. */
+export function isPlainValue(value: string): boolean {
+  return /^([-+]?(\d{1,3}|\d{0,5}\.\d{1,9})(e[-+]?\d{1,3})?|true|false|yes|no|on|off)$/i.test(value)
+}
 
 export function looksSecret(name: string, value: string): boolean {
-  if (secretValue.test(value)) return true
+  if (secretValue.test(value) || isServiceToken(value)) return true
   if (value === '' || name.startsWith('BASH_FUNC_')) return false
   const upper = name.toUpperCase()
   if (pointer.test(upper)) return false
   if (secretWord.test(upper)) return true
-  const isSetting = /^([0-9]{1,3}|true|false|yes|no|on|off)$/i.test(value)
   const isRandom = /^(?=.*[0-9])(?=.*[A-Za-z])[\w+/=-]{24,}$/.test(value)
   if (isRandom && /(^|_)(TOKENS?|KEYS?)(_|$)/.test(upper)) return true
-  return secretEnd.test(upper) && !harmless.test(upper) && !isSetting
+  return secretEnd.test(upper) && !harmless.test(upper) && !isPlainValue(value)
 }

@@ -72,7 +72,9 @@ t('[HANDLE-4] quote agrees with the submission of a batch job', async (ctx) => {
 
 t('[HANDLE-4] quote agrees with overflow', async (ctx) => {
   for (const [name, job] of Object.entries(jobs))
-    if (name !== 'reservation' && name !== 'no agent')
+    // The service keeps a serial array at home before an agent plans it.
+    if (name === 'one task at a time') assert.match(await predicted(ctx, job), /^stays for coord/)
+    else if (name !== 'reservation' && name !== 'no agent')
       assert.equal(await predicted(ctx, job), await forwarded(ctx, job), name)
   const directives = {
     licenses: '-L solver:1',

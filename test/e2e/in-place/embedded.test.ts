@@ -143,6 +143,26 @@ t('[OWNER-5] a secret variable keeps its job at a full home, unless it is named'
   assert.equal(read(here, `slurm-${out.trim()}.out`), 'a.example value\n')
 })
 
+t(
+  '[VAR-14] a job has its parameters elsewhere, and returns if its program needs a secret',
+  async (ctx) => {
+    const release = await occupy(ctx, 2)
+    const program = `import os\nprint(*map(os.getenv, ['GRIDNODE_SITE', 'TEMP', 'ENV', 'OBS_KEY']))\n`
+    const [plain, secret] = [{}, { OBS_KEY: 'leiden' }].map((more) => {
+      const here = newPlace({ 'run.py': program }, { TEMP: '310', ENV: 'prod', ...more })
+      return { here, id: sbatch(here, '--wrap', 'python3 run.py >result') }
+    })
+    await ended(plain!.id)
+    assert.equal(read(plain!.here, 'result'), 'b.example 310 prod None\n')
+    await eventually(() =>
+      gridnode(secret!.here, 'status', secret!.id).includes('lacked the variable OBS_KEY'),
+    )
+    await release()
+    await ended(secret!.id)
+    assert.equal(read(secret!.here, 'result'), 'a.example 310 prod leiden\n')
+  },
+)
+
 t('[OWNER-5] an array runs partly in place, and copy-back deletes nothing', async (ctx) => {
   await occupy(ctx, 1)
   const here = newPlace({ input: 'x\n' })

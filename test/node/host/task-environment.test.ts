@@ -71,14 +71,14 @@ t("[SOFT-7] a task with its home's software drops the module system of the host'
 })
 
 t(
-  "[VAR-7] at another site, the host's login environment overrides the submitter's variables",
+  "[VAR-7] at another site, the host's login provides only the software and what the submitter lacks",
   () => {
     const { variables, defaults, fallbacks, modules } = merged(false)
     assert.equal(Object.fromEntries(variables), {
       PATH: '/scratch/ada/p/.venv/bin:/host/bin:/usr/bin',
       MODULEPATH: '/host/modules',
       SCRATCH: '/host/scratch',
-      WORK: '/host/w',
+      WORK: '/w',
       LICENSE: 'mine',
       OMP_NUM_THREADS: '8',
       SEED: '7',
@@ -131,6 +131,19 @@ t(
   },
 )
 
+t("[VAR-7] a checked task keeps the submitter's scratch directory and parameters", () => {
+  const valuesOf = (values: Record<string, string>) => {
+    const environment = encodeVariables({ named: new Map(), inherited: mapOf(values) })
+    const host = { login, isHome: false, isSandboxed: true }
+    const { variables, scratch } = taskEnvironmentOf({ environment, script: '', check: [] }, host)
+    return [...['SCRATCH', 'ENV', 'FPATH'].map((name) => variables.get(name)), ...scratch]
+  }
+  const own = { SCRATCH: '/scratch/ada', ENV: 'prod', FPATH: '/data/run7.csv' }
+  assert.equal(valuesOf(own), Object.values(own))
+  const ofModules = { ...own, MODULESHOME: '/lmod', FPATH: '/lmod/init/ksh_funcs' }
+  assert.equal(valuesOf(ofModules), ['/scratch/ada', 'prod', undefined])
+})
+
 function outputOf(cwd: string, script: string, environment: TaskEnvironment): string {
   mkdirSync(join(cwd, '.gridnode'), { recursive: true })
   for (const [name, text] of scriptFiles(script, environment))
@@ -160,7 +173,7 @@ t("[VAR-7] variables that lead to the job's files survive a login shell's profil
   }
   for (const shell of ['bash', 'sh']) {
     const values = { SCRATCH: '/scratch/ada', WORK: '/scratch', LICENSE: 'mine' }
-    assert.equal(printed(shell, values), '/scratch/ada host /w\n')
+    assert.equal(printed(shell, values), '/scratch/ada mine /w\n')
     assert.equal(printed(shell, {}), './.gridnode/tmp host /w\n')
   }
   const sourcing = '#!/bin/sh\n. /etc/profile\ncat <<E\n. /etc/profile\nE\n'

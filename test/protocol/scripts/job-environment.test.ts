@@ -63,6 +63,22 @@ t(
   },
 )
 
+t('[VAR-14] a parameter travels although its name is that of a session or a secret', () => {
+  const sentOf = (env: Record<string, string>) =>
+    Object.fromEntries(inheritedVariables({ options: { wholeEnvironment: true }, env }).sent)
+  const parameters = {
+    TEMP: '310',
+    TMP: 'high',
+    TERM: 'kinase',
+    MAIL: 'ada@a.example',
+    DISPLAY: 'off',
+    HIGH_PASS: '0.5',
+    USE_SECRET: 'true',
+  }
+  assert.equal(sentOf(parameters), parameters)
+  assert.equal(sentOf({ TEMP: '/tmp/1', DISPLAY: 'localhost:10.0', DB_PASSWORD: '4711' }), {})
+})
+
 t('variables that hold secrets are distinguished from ordinary parameters', () => {
   const secrets =
     'HF_TOKEN GITHUB_TOKEN WANDB_API_KEY AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID ' +

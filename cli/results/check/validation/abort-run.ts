@@ -60,7 +60,10 @@ export async function runsAgain(context: Context, one: Task, judged: Judged): Pr
   if (verdict.code !== 'unapplied') writeReceipt(records, verdictKey(one), JSON.stringify(verdict))
   const isMiss = verdict.code === 'missed' && review.misses.length > 0
   const mayHelp =
-    isMiss || (!mayRunInPlace && verdict.code !== 'unrecorded' && !review.followsRejected)
+    isMiss ||
+    (!mayRunInPlace &&
+      !['unrecorded', 'withheld'].includes(verdict.code) &&
+      !review.followsRejected)
   const isSent = mayHelp && (await sendAgain(context, one, judged))
   const text = isMiss ? missText(review.misses, review.job, { advises: !isSent }) : verdict.text
   if (isMiss && !isSent)

@@ -9,6 +9,7 @@ export interface Verdict {
   readonly code:
     | 'unrecorded'
     | 'missed'
+    | 'withheld'
     | 'lost_update'
     | 'stale_read'
     | 'foreign_deletion'

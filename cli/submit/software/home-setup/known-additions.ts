@@ -42,7 +42,9 @@ export function provide(known: readonly KnownAddition[], uses: JobUses, job: Add
     const isNamed = uses.variables.has(name)
     const own =
       options.environment?.find((one) => one.name === name)?.value ??
-      (job.inheritsEnvironment && !isSessionVariable(name) ? job.env[name] : undefined)
+      (job.inheritsEnvironment && !isSessionVariable(name, job.env[name])
+        ? job.env[name]
+        : undefined)
     if (own && replaces !== 'always') {
       if (replaces === 'never' && kind !== 'scratch') names.add(name)
     } else if (kind === 'scratch') {
