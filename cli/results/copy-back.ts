@@ -66,7 +66,7 @@ export async function copyBack(
     const record = records.get(row.job)
     if (!record) continue
     if (record.whole || !hasNewResults(record, row)) {
-      // The process that copied the results was killed, or is of a version that does not report.
+      // The process that copied the results was killed before it reported them.
       if (row.copyBack?.tasksPending) await reportToHome(context, record)
       continue
     }

@@ -167,7 +167,7 @@ export async function* resultBytes(
   )
 }
 
-/** Returns nothing for a kept run, or if the daemon runs a version without bundles. */
+/** Returns nothing for a kept run, or after a refusal. The request for each file then reports its cause. */
 async function readBundle(
   { context, job, task, isArray, isKept }: Omit<TaskSource, 'rules'>,
   files: readonly ResultFile[],

@@ -26,7 +26,7 @@ export interface KnownKey {
    * removed: the key is revoked, and its jobs still belong to the user. forgotten: the user was
    * removed, and only operators control the key's jobs [NAME-5].
    *
-   * A token is never `good`, so that a version without tokens refuses it [TOKEN-4]. Use `isActive`.
+   * A token is never `good` [TOKEN-4], so use `isActive`.
    */
   readonly state: 'good' | 'removed' | 'forgotten'
   /** The public key line of an SSH key; absent for a user key. */

@@ -186,8 +186,8 @@ function recordStateOf(one: Task, entries: readonly Lookup[]): Run['record'] {
 }
 
 /**
- * [HOST-8] A task that cannot return to its home would only run again without any record. With an
- * earlier recorder, the cause may have been a full disk.
+ * [HOST-8] A task that cannot return to its home would only run again without any record. The
+ * record must be of the kind that would show a full disk.
  */
 export function acceptsPartialRecord({ record, isUncommitted }: Task, entries: readonly Lookup[]) {
   const { hasHome: mayRunInPlace, runsOnce } = record.snapshot ?? {}

@@ -120,7 +120,7 @@ export function countTokens(turn: Turn): void {
   if (tokens.length === 0) return
   for (const [key, { token, untilEpochMs }] of tokens) {
     addUse(view, key, { ...unused, spent: token?.purged ?? 0n })
-    // A version without tokens may have consumed the timer.
+    // Every token must have the timer of its expiry.
     if (view.get('timers', `key/${key}`) === undefined) setTimer(turn, `key/${key}`, untilEpochMs)
   }
   for (const [, job] of view.entries('jobs')) countTokenJob(turn, undefined, job)

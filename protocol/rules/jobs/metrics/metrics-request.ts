@@ -47,7 +47,6 @@ const sampleShape = openRecord({
 export const metricsResponseShape = union('kind', {
   metrics: openRecord({ tasks: list(sampleShape, { max: metricsTasksMax }) }),
   busy: openRecord({}),
-  /** Also the response of a version that does not know the request. */
   refused: openRecord({}),
 })
 

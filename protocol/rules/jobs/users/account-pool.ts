@@ -12,7 +12,7 @@ export type Holder = Pick<Owner, 'home' | 'user'>
 /** The last assignment of a pool account. */
 export interface Assignment {
   readonly holder: Holder
-  /** 0 if a version that recorded no assignments made it. */
+  /** 0 if the time is unknown. */
   readonly assignedEpochMs: number
   readonly usedEpochMs: number
   /** [ACCOUNT-5] False until the leftovers of earlier holders are removed. */
