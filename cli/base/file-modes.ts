@@ -1,6 +1,6 @@
 // Determines the modes of results.
 
-import { chmodSync, lchownSync, lstatSync, readFileSync } from 'node:fs'
+import { chmodSync, lchownSync, lstatSync, mkdirSync, readFileSync, rmdirSync } from 'node:fs'
 
 let umask: number | undefined
 
@@ -32,6 +32,23 @@ export function resultMode({
 }): number {
   if (mode === undefined) return (executable ? 0o777 : 0o666) & ~ownUmask()
   return mode & 0o777 & ~(ownUmask() & 0o002)
+}
+
+/**
+ * Creates a directory, and returns the permissions that a default ACL has left it. The kernel applies
+ * that ACL in place of the umask, and a host knows nothing of it.
+ */
+export function createUnderAcl(path: string): number {
+  mkdirSync(path, { recursive: true })
+  const mode = lstatSync(path).mode & 0o777
+  return mode === (0o777 & ~ownUmask()) ? 0o777 : mode | 0o700
+}
+
+/** Returns the permissions that a new file may have in a private directory. */
+export function permittedIn(directory: string): number {
+  const permitted = createUnderAcl(`${directory}/acl`)
+  rmdirSync(`${directory}/acl`)
+  return permitted
 }
 
 /** Sets the mode of a result directory, which keeps the setgid bit that it has inherited. */

@@ -16,6 +16,7 @@ import {
   unlinkSync,
   type Stats,
 } from 'node:fs'
+import { dirname } from 'node:path'
 import { setFileTimeSync, setLinkTime } from '../../node/system/file-times.ts'
 import {
   directoryModeOf,
@@ -23,7 +24,15 @@ import {
   fileModeOf,
   isNewer,
 } from '../../protocol/rules/jobs/file-attributes.ts'
-import { ownUmask, resultMode, setDirectoryMode, setGroup, setMode } from '../base/file-modes.ts'
+import {
+  createUnderAcl,
+  ownUmask,
+  permittedIn,
+  resultMode,
+  setDirectoryMode,
+  setGroup,
+  setMode,
+} from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
@@ -52,6 +61,13 @@ import {
 } from './tree-entries.ts'
 import { displacedEntry } from './undo-log.ts'
 
+interface Prepared {
+  /** The downloaded file. */
+  readonly part: string
+  readonly nowEpochUs: number
+  readonly permitted: number
+}
+
 /** The mode of a directory at a host that did not receive its mode. */
 const defaultDirectoryMode = 0o755
 const goneDirectoryText = "the task's mode was not applied, because the path is no directory here"
@@ -73,6 +89,7 @@ export async function applySteps(
   merge.undo.add(displaced.map((path) => displacedEntry(merge, path)))
   const publishers: (readonly [string, () => Promise<void> | void])[] = []
   const parts = new Set<string>()
+  const permissions = new Map<string, number>()
   // Results may lack file times. Equal times ensure that no file is older than its source.
   const nowEpochUs = merge.context.terminal.nowEpochMs() * 1_000
   for (const step of ordered) {
@@ -89,7 +106,11 @@ export async function applySteps(
       }
       const original = merge.local(step.origin ?? step.path)?.status ?? moved.get(step.path)
       if (part && original?.isFile()) setGroup(part, original.gid)
-      publishers.push([step.origin ?? step.path, publisherOf(merge, step, { part, nowEpochUs })])
+      // The directory of the downloads has inherited the default ACL of the file's own.
+      const isNew = part !== '' && !original
+      const permitted = isNew ? permissions.getOrInsertComputed(dirname(part), permittedIn) : 0o777
+      const publish = publisherOf(merge, step, { part, nowEpochUs, permitted })
+      publishers.push([step.origin ?? step.path, publish])
     })
   }
   for (const [path, publish] of publishers) {
@@ -141,9 +162,12 @@ function createDirectories(
     const entry = merge.returned.get(origins[at] ?? '')
     const mode = entry?.kind === 'directory' ? entry.mode : undefined
     const original = moved.get(directory)
-    // A repeated merge does not change an existing directory. One whose mode or group mkdir cannot
+    // A repeated merge does not change an existing directory. One whose mode or group mkdir does not
     // set is therefore completed under a temporary name.
-    if (original?.isDirectory() || (resultMode({ mode, executable: true }) & ownUmask()) !== 0) {
+    if (
+      original?.isDirectory() ||
+      resultMode({ mode, executable: true }) !== (0o777 & ~ownUmask())
+    ) {
       const part = partBeside(merge, location, 'directory')
       if (!status?.isDirectory()) publishDirectory(createDirectory(part, mode, original), location)
       if (statusOf(part)) rmdirSync(part)
@@ -152,12 +176,12 @@ function createDirectories(
 }
 
 function createDirectory(path: string, mode: number | undefined, original?: Stats): string {
-  mkdirSync(path, { recursive: true, mode: resultMode({ mode, executable: true }) })
+  const permitted = createUnderAcl(path)
   if (original?.isDirectory()) {
     setGroup(path, original.gid)
     setMode(path, (original.mode & 0o7777) | 0o700)
   }
-  if (mode !== undefined) setDirectoryMode(path, mode)
+  if (mode !== undefined) setDirectoryMode(path, original ? mode : mode & permitted)
   return path
 }
 
@@ -174,7 +198,7 @@ function publishDirectory(part: string, location: string): void {
 function publisherOf(
   merge: Merge,
   step: Step,
-  { part, nowEpochUs }: { readonly part: string; readonly nowEpochUs: number },
+  { part, nowEpochUs, permitted }: Prepared,
 ): () => Promise<void> | void {
   const { path, origin = path, after } = step
   const location = localPath(merge.share, path)
@@ -191,7 +215,7 @@ function publisherOf(
   const [{ file }, before] = [after, fileOf(merge.sent.get(origin))]
   if (step.action === 'keep') return () => touch(location, file, before)
   const status = merge.local(origin)?.status
-  const mode = modeFor(file, before, status)
+  const mode = modeFor(file, before, status) & permitted
   if (step.action === 'append') return () => step.append(mode)
   setFileTimeSync(part, { modifiedEpochUs: nowEpochUs, ...file })
   setMode(part, mode)

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loadAddon } from '../../../node/system/addon.ts'
 import { assert, suite } from '../../harness.ts'
+import { openMergeRig, sh } from './merge-rig.ts'
 
 const t = suite('extended attributes')
 const weights = import.meta.resolve('../../../cli/results/check/misses/weights.ts')
@@ -21,4 +22,21 @@ t('[HOST-12] any file may have attributes if the addon cannot list them', (ctx) 
   assert.equal(answer('--no-addons'), 'true')
   if (!loadAddon().ok) ctx.skip('needs a C compiler')
   assert.equal(answer(), 'false')
+})
+
+t('a new result has no permission that the default ACL of its directory withholds', async (ctx) => {
+  const rig = openMergeRig(ctx.tmp())
+  rig.send('mkdir project')
+  // The entries of the owner, the group and others: rwx, r-x and none.
+  const acl = '0200000001000700ffffffff04000500ffffffff20000000ffffffff'
+  const set = `os.setxattr("project", "system.posix_acl_default", bytes.fromhex("${acl}"))`
+  sh(rig.work, `python3 -c 'import os; ${set}'`)
+  const script =
+    'umask 022; cd project; mkdir -p a/b; mkdir -m 700 c; touch a/b/new; echo >>new.log'
+  await rig.run(script)
+  await rig.merge()
+  const modes = "find project -printf '%p %m\\n' | sort"
+  const merged = sh(rig.work, modes)
+  assert.equal(merged, sh(rig.work, `rm -r project/*; (${script}); ${modes}`))
+  assert.match(merged, 'project/a/b/new 640')
 })
