@@ -23,7 +23,7 @@ import { digestOf, readHashes } from '../submit/share/file-hashes.ts'
 import { appendOutput, readReceipt, writeReceipt } from './append-output.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
 import type { ResultFile } from './download-results.ts'
-import { isNew, type Merge } from './merge-state.ts'
+import type { Merge } from './merge-state.ts'
 import { statusOf } from './result-paths.ts'
 import { isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
 
@@ -119,47 +119,6 @@ export async function planRewrite(
     setMode(target, mode)
     if (isOwn(local.status)) setFileTimeSync(target, file)
   }
-}
-
-/**
- * [VALID-6] Returns the function that puts the task's version in front of what later tasks have
- * appended to the one that was sent. The file keeps its inode, because they may have it open.
- */
-export async function planPrepend(
-  merge: Merge,
-  { file, before, part, target }: Candidate,
-): Promise<AppendResult | undefined> {
-  const { uses, records, record, task } = merge
-  const local = merge.local(file.path)
-  if (!local?.status.isFile() || !merge.supersedes?.(target, !!before)) return undefined
-  if (!uses || hasDeleted(uses, target) || !isWritable(target)) return undefined
-  const key = { record, task, key: JSON.stringify(['prepends', file.path, file.digest]) }
-  const receipt = readReceipt(records, key)
-  if (receipt === undefined && !merge.precedesAppends?.(target)) return undefined
-  if (receipt === undefined && file.sizeBytes + local.status.size > rewrittenBytesMax)
-    return undefined
-  const [own, present] = [await readFile(part), await readFile(target)]
-  // An interrupted attempt has stored the appended bytes, and may have written all or none of them.
-  const stored = receipt === undefined ? undefined : Buffer.from(receipt, 'base64')
-  if (stored && begins(present, Buffer.concat([own, stored]))) return async () => undefined
-  const tail = present.subarray(before?.sizeBytes)
-  const isAppendix =
-    tail.length > 0 &&
-    (before ? await startsWith(target, before) : isNew(merge, local)) &&
-    // A task that has the same first line has written the file from its start too.
-    !(own.length > 0 && begins(tail, firstLineOf(own)))
-  const appended = isAppendix ? tail : stored
-  if (!appended) return undefined
-  return async (mode) => {
-    writeReceipt(records, key, appended.toString('base64'))
-    requireUnchanged(target, local)
-    writeFileSync(target, Buffer.concat([own, appended]))
-    setMode(target, mode)
-  }
-}
-
-function begins(bytes: Buffer, start: Buffer): boolean {
-  return bytes.subarray(0, start.length).equals(start)
 }
 
 /** A running program cannot be opened for writing. */

@@ -10,7 +10,7 @@ import { isHarmless } from './check/misses/harmless-paths.ts'
 import type { ResultFile, TaskSource } from './download-results.ts'
 import type { JobRecord, Records } from './records.ts'
 import { localPath } from './result-paths.ts'
-import { versionOf, type Entries, type LocalEntry, type LocalTree } from './tree-entries.ts'
+import { versionOf, type Entries, type LocalTree } from './tree-entries.ts'
 import type { UndoLog } from './undo-log.ts'
 
 export interface MergeTask extends TaskSource {
@@ -26,8 +26,6 @@ export interface MergeTask extends TaskSource {
   readonly uses?: FileUses | undefined
   /** [VALID-3] Whether the task's file takes the place of a local change. */
   readonly supersedes?: ((location: string, wasSent: boolean) => boolean) | undefined
-  /** [VALID-6] Whether the task wrote a file before later tasks of its array appended to it. */
-  readonly precedesAppends?: ((location: string) => boolean) | undefined
 }
 
 export interface Task extends Pick<MergeTask, 'receivesOutput' | 'rules' | 'record' | 'crowded'> {
@@ -151,10 +149,4 @@ export function reasonLines({ share }: TaskSource, reasons: ReadonlyMap<string, 
     const more = paths.length - named.length
     return `${reason}: ${named.join(', ')}${more > 0 ? ` and ${more} more` : ''}`
   })
-}
-
-/** Returns whether an entry has appeared since the snapshot. MISS-3 judges one that was left out. */
-export function isNew({ record }: Merge, { status }: Pick<LocalEntry, 'status'>): boolean {
-  const sinceEpochMs = record.snapshot?.epochMs ?? record.submittedEpochMs
-  return ((status.isDirectory() && status.birthtimeMs) || status.ctimeMs) >= sinceEpochMs
 }

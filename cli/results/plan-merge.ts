@@ -13,7 +13,6 @@ import { readReceipt, writeReceipt } from './append-output.ts'
 import {
   planAppend,
   planExtension,
-  planPrepend,
   planRewrite,
   type AppendResult,
   type Candidate,
@@ -80,8 +79,6 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
     requireChangeable(merge, local, { isAppend: true })
     return { ...change, action: 'append', append }
   }
-  const prepend = candidate && (await planPrepend(merge, candidate))
-  if (prepend) return { ...change, action: 'append', append: prepend, isExtension: true }
   // An interrupted attempt may have replaced the file.
   const asides = local && merge.supersedes && readReceipt(merge.records, asideKey(merge, path))
   for (const aside of asides?.split('\n') ?? [])

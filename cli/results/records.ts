@@ -101,8 +101,6 @@ export interface JobRecord extends Destination, Numbers {
     readonly dataLayers?: readonly string[]
     /** [VAR-14] The submitter's variables that were withheld. */
     readonly secrets?: readonly WithheldVariable[]
-    /** The job forwards the first task of an array. */
-    readonly isFirstTask?: true
     /** The output files of a forwarded job. */
     readonly outputs?: readonly string[]
     /** [MISS-5] The directories whose other files are sent if a task misses them. */

@@ -90,12 +90,12 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     notes.push('the host has not preserved symbolic links or file times')
   }
   const delivered = deliveredFiles(context.terminal, runOf(row, task))
-  const { uses, supersedes, precedesAppends } = review ?? {}
+  const { uses, supersedes } = review ?? {}
   using plans = new DisposableStack()
   const plan = async () =>
     plans.use(
       await planResults(
-        { ...mergeTaskOf(context, one), uses, supersedes, precedesAppends },
+        { ...mergeTaskOf(context, one), uses, supersedes },
         sent,
         results,
         delivered,

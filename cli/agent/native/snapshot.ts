@@ -118,14 +118,7 @@ export async function storeSnapshot(
   const omissions = [...(record.omissions ?? []), ...withheldLines(options, plan.env)]
   const { snapshots } = openNativeRecords(context)
   const outputs = plan.forwarded?.outputs.map((path) => resolveLinks(path).real)
-  const checked = record.snapshot &&
-    outputs && {
-      snapshot: {
-        ...record.snapshot,
-        outputs,
-        ...(plan.forwarded?.isFirstTask && { isFirstTask: true as const }),
-      },
-    }
+  const checked = record.snapshot && outputs && { snapshot: { ...record.snapshot, outputs } }
   const snapshot: Snapshot = {
     ...changesSince(snapshots.get(job), files),
     idAtHosts: record.job,

@@ -200,10 +200,7 @@ export async function planOf(
     signal: warningSignal && signalText(warningSignal),
     defaulted,
     isTask: ArrayTaskID !== '',
-    ...(ArrayTaskID !== '' && {
-      arrayId: job.fields.ArrayJobID,
-      isFirstTask: ArrayTaskID === launch.env['SLURM_ARRAY_TASK_MIN'],
-    }),
+    ...(ArrayTaskID !== '' && { arrayId: job.fields.ArrayJobID }),
     outputs: /%\d*[jJAaN]/.test(STDOUT + STDERR) ? [launch.files.stdout, launch.files.stderr] : [],
   }
   const plan = { batch, env, cwd: directory, variables, umask, beginEpochMs: 0, forwarded }

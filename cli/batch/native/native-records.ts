@@ -48,7 +48,6 @@ export interface TravelPlan {
     /** It is a task of an array. */
     readonly isTask: boolean
     readonly arrayId?: string
-    readonly isFirstTask?: boolean
     /** Its output files, if their names have its ID. */
     readonly outputs: readonly string[]
     readonly defaulted: DefaultedLimits

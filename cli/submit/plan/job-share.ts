@@ -268,7 +268,14 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
       cause: { code: 'unsent_file' },
     })
   }
-  addCoordination(draft, options)
+  addCoordination(draft, options, () => {
+    const environment = options.environment!.filter(({ name }) => name !== 'SLURM_ARRAY_TASK_ID')
+    return scanWithStartup(
+      { ...request, options: { ...options, environment } },
+      terminal.env,
+      rules,
+    ).scanned
+  })
   // Any other job is not planned if it has such a reason.
   if (!mayRunInPlace(given.handling))
     for (const { text, cause } of given.handling.stays)

@@ -35,6 +35,17 @@ t('[HANDLE-1] [HANDLE-2] the decisions are the recorded ones', async (ctx) => {
   assert.equal(lines, readFileSync(path, 'utf8').trimEnd().split('\n'))
 })
 
+t('the first task of a forwarded array stays if it starts a file of all tasks', async (ctx) => {
+  const outcome = (file: string) =>
+    forwarded(ctx, {
+      lines: `[ $SLURM_ARRAY_TASK_ID = 1 ] && echo a >${file}; echo b >>${file}`,
+      env: { SLURM_ARRAY_TASK_ID: '1' },
+      fields: { ArrayJobID: '7', ArrayTaskID: '1' },
+    })
+  assert.match(await outcome('table'), /^stays for coordination/)
+  assert.match(await outcome('log.$SLURM_ARRAY_TASK_ID'), /^may leave/)
+})
+
 t('[NATIVE-4] a job stays if it names a reservation, in any spelling', async (ctx) => {
   const stays = async (lines: string) =>
     /reservation at/.test(await queued(ctx, 'slurm', { lines }))

@@ -37,10 +37,7 @@ export function recorded(tree: ResultTree): ResultTree {
 }
 
 /** `base` has the user's directory `work`, its version `sent`, and a directory for each task. */
-export function openMergeRig(
-  base: string,
-  review: Pick<MergeTask, 'uses' | 'supersedes' | 'precedesAppends'> = {},
-) {
+export function openMergeRig(base: string, review: Pick<MergeTask, 'uses' | 'supersedes'> = {}) {
   const work = join(base, 'work')
   const terminal = {
     env: { HOME: join(base, 'home') },

@@ -32,31 +32,3 @@ t('[VALID-3] a local version that was made read-only is not overwritten', async 
   const { conflicts } = await rig.merge()
   assert.equal([sh(rig.work, 'cat table table?*'), conflicts.length], ['local\nresult\n', 1])
 })
-
-async function afterLaterTasks(ctx: Context, sent: string, later: string) {
-  const base = ctx.tmp()
-  const uses = fileUsesOf(parseLookups(`written ${join(base, 'work', 'table')}\n`))
-  const rig = openMergeRig(base, { uses, supersedes: () => true, precedesAppends: () => true })
-  rig.send(sent)
-  sh(rig.work, later)
-  await rig.run('echo header >table; echo 1 >>table')
-  const before = sh(rig.work, 'stat -c %i table')
-  // The second merge stands for one that follows an interruption.
-  await rig.merge()
-  await rig.merge()
-  assert.equal(sh(rig.work, 'stat -c %i table'), before)
-  return sh(rig.work, 'for one in table*; do echo $(cat $one); done').trim()
-}
-
-t("[VALID-6] the table of an array's first task keeps the rows of the later ones", async (ctx) => {
-  for (const sent of ['true', 'touch table', 'echo header >table', 'seq 7 9 >table']) {
-    assert.equal(await afterLaterTasks(ctx, sent, 'seq 2 3 >>table'), 'header 1 2 3', sent)
-  }
-})
-
-t('[VALID-6] a version that another task has written from its start is set aside', async (ctx) => {
-  const rewrite = 'echo header >table; echo 2 >>table'
-  for (const sent of ['true', 'seq 7 9 >table']) {
-    assert.equal(await afterLaterTasks(ctx, sent, rewrite), 'header 1\nheader 2', sent)
-  }
-})

@@ -10,11 +10,8 @@ import type { Terminal } from '../../../base/terminal.ts'
 import { attempt } from '../../../submit/local-paths.ts'
 import { statusOf } from '../../result-paths.ts'
 
-/**
- * `rejected`: [COMMIT-4] a result for the path was not applied, but later tasks may have inherited it.
- * `appended`: [VALID-6] the run has only appended to the file.
- */
-type Mark = 'rejected' | 'appended'
+/** [COMMIT-4] A result for the path was not applied, but later tasks may have inherited it. */
+type Mark = 'rejected'
 
 export interface CommitLog {
   /** Both refer to the present version of a path, or to its absence. */

@@ -26,14 +26,7 @@ import { isUnder } from '../../../submit/share/share-draft.ts'
 import { layoutOf } from '../../../submit/share/share.ts'
 import { resultBytes } from '../../download-results.ts'
 import { isLocked } from '../../files-in-use.ts'
-import {
-  changedPaths,
-  isHarmlessAt,
-  isNew,
-  protectionAt,
-  tryPath,
-  type Merge,
-} from '../../merge-state.ts'
+import { changedPaths, isHarmlessAt, protectionAt, tryPath, type Merge } from '../../merge-state.ts'
 import { hasGivenLines, type Step } from '../../plan-merge.ts'
 import { localPath, statusOf } from '../../result-paths.ts'
 import { fileOf, isAsSent, isSentMode, type Entry, type LocalEntry } from '../../tree-entries.ts'
@@ -213,6 +206,12 @@ function entriesOf(share: Merge['share'], directory: string): string[] {
   return readableEntries(localPath(share, directory), entriesMax).map(({ name }) =>
     directory === '.' ? name : `${directory}/${name}`,
   )
+}
+
+/** An older entry was left out of the snapshot, which MISS-3 judges. */
+function isNew({ record }: Merge, { status }: Pick<LocalEntry, 'status'>): boolean {
+  const sinceEpochMs = record.snapshot?.epochMs ?? record.submittedEpochMs
+  return ((status.isDirectory() && status.birthtimeMs) || status.ctimeMs) >= sinceEpochMs
 }
 
 /** Returns the tree paths that only one side has, in those of the directories that the run has listed. */

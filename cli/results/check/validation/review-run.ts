@@ -35,7 +35,7 @@ import { acceptsDirectories } from './common-directories.ts'
 import { localStateOf } from './local-state.ts'
 import { dependsOn, hasDeleted, verdictOf, type Run, type Uses, type Verdict } from './verdict.ts'
 
-export interface Review extends Pick<MergeTask, 'uses' | 'supersedes' | 'precedesAppends'> {
+export interface Review extends Pick<MergeTask, 'uses' | 'supersedes'> {
   readonly job: SentJob
   readonly misses: readonly Miss[]
   /** Messages about results that exist only at the host, or that could not be made there. */
@@ -84,9 +84,6 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const followsRejected = (record.after ?? []).some(
     (parent) => parent !== '' && (records.get(parent)?.rejectedEpochMs ?? 0) >= eligibleEpochMs,
   )
-  const isFirstTask = row.array
-    ? row.taskRows.every((other) => other.task >= task)
-    : record.snapshot?.isFirstTask === true
   return {
     job,
     misses,
@@ -105,8 +102,6 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
         uses.has(path, 'written') &&
         !dependsOn({ uses, mayRunInPlace }, path, wasSent ? 'content' : 'absent') &&
         (mayRunInPlace || log.has(path)),
-      precedesAppends: (path) =>
-        isFirstTask && (uses.has(path, 'appended') || log.has(path, 'appended')),
     }),
     async verdictOn(merge, steps) {
       if (stage === 'applied') return undefined
@@ -151,8 +146,6 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       )
       const at = (path: string): string => localPath(record, path)
       log.add(applied.map(at))
-      const isAppended = (path: string) => uses.has(path, 'appended') && !uses.has(path, 'written')
-      log.add(applied.map(at).filter(isAppended), 'appended')
       log.add(rejected.map(at), 'rejected')
     },
   }

@@ -16,6 +16,7 @@ t('tasks that coordinate stay at a home that runs them in place', async (ctx) =>
   for (const [script, reason] of [
     ['flock -w 5 items true', 'flock as a lock'],
     ['(flock 9; true) 9>guard', 'flock as a lock'],
+    ['[ $SLURM_ARRAY_TASK_ID = 1 ] && echo a,b >table; echo 1,2 >>table', 'and append to table'],
   ] as const) {
     const { place, err } = await wrap(script, array)
     assert.equal([place, err.includes(reason)], ['home', true], `${script}: ${err}`)
@@ -27,6 +28,8 @@ t('independent tasks may travel', async (ctx) => {
   const { wrap } = await shareBench(ctx, layout, { inPlace: true })
   for (const [script, option] of [
     ['cat step >>log; mkdir -p locks; mkdir blocks || exit 1; mkdir out || true', array],
+    ['[ -f table ] || echo a,b >table; echo 1,2 >>table', array],
+    ['echo a >log.$SLURM_ARRAY_TASK_ID; echo b >>log.$SLURM_ARRAY_TASK_ID', array],
     ['flock /tmp/guard true; mkdir /tmp/lock', array],
   ] as const) {
     const { place, err } = await wrap(script, option)
