@@ -2,6 +2,8 @@
 
 import { readlinkSync } from 'node:fs'
 import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
+import { locationNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
 import type { ScannedWork } from './scan-work.ts'
@@ -18,6 +20,19 @@ export function homeVariables(
     .filter((name) => !work.options.environment?.some((one) => one.name === name))
     .flatMap((name) => (env[name]?.startsWith('/') ? { name, value: env[name] } : []))
   return [...zoneVariables(work, env), ...settings]
+}
+
+/** Returns the locations that would be withheld as those of the session, but that the job refers to. */
+export function referencedVariables(
+  { options, inheritsEnvironment, dialect }: ScannedWork,
+  { references }: Scan,
+  env: Terminal['env'],
+): { name: string; value: string }[] {
+  return (inheritsEnvironment && dialect ? locationNames : [])
+    .filter(
+      (name) => references.has(name) && !options.environment?.some((one) => one.name === name),
+    )
+    .flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] }))
 }
 
 /** Returns `TZ`, unless the job has it already or the zone of this machine has no name. */

@@ -58,7 +58,7 @@ import {
   type SoftwareSnapshot,
 } from '../software/site-layers/sent-software.ts'
 import { listedLayerOf, settledPolicy } from '../software/site-layers/site-layers.ts'
-import { homeVariables, logicalDirectoryOf } from './home-variables.ts'
+import { homeVariables, logicalDirectoryOf, referencedVariables } from './home-variables.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
 import { scanWithStartup, type ScannedWork } from './scan-work.ts'
@@ -327,6 +327,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
     ...(provided?.variables ?? []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasImage ? [] : homeVariables(request, terminal.env)),
+    ...(hasImage ? [] : referencedVariables(request, draft.scan, terminal.env)),
   ]
   const exported =
     added.length > 0 ? { environment: [...(options.environment ?? []), ...added] } : {}

@@ -28,9 +28,11 @@ export function addCoordination(
   const table = isTask
     ? startedFile(scanOfArray())
     : array && rangesSize(array.tasks) > 1 && startedFile(scan)
-  if (mayStay && table && isUnder(resolveLinks(table).real, [...draft.writable])) {
+  if (table && isUnder(resolveLinks(table).real, [...draft.writable])) {
     const text = `its tasks both overwrite and append to ${basename(table)}`
-    keepAtHome(draft, { text, advice: 'start the file before you submit the array', cause })
+    const obstacle = { text, advice: 'start the file before you submit the array', cause }
+    if (mayStay) keepAtHome(draft, obstacle)
+    else draft.warnings.push(obstacle)
   }
   const origin = [...scan.wrappers, ...scan.commands].find((one) => locksCopy(draft, one))
   if (!origin) return

@@ -98,8 +98,9 @@ const condaNames = /^(_?CONDA_.*|_CE_.*|MAMBA_.*|BASH_FUNC_(_*conda.*|_*mamba.*)
 const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
 /** Variables that name programs outside the image. */
 const hostOnlyNames = /^(SHELL|JAVA_HOME|R_HOME|CUDA_(HOME|PATH)|CC|CXX|FC)$/
-/** Only the host's own proxies can be reached there. */
 const proxyNames = /_proxy$/i
+/** The settings of MPI and its transports describe the devices of a node. */
+const fabricNames = /^(UCX|NCCL|FI|(OMPI|PMIX|PRTE)_MCA)_/
 
 /** Returns whether the variable describes the location of a site's software or storage. */
 export function isSiteVariable(name: string): boolean {
@@ -113,7 +114,10 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   const hasImage = job.data?.image !== undefined || host.hasDefaultImage === true
   const isUsers = ([name, value]: readonly [string, string]): boolean =>
     // The record shows if the task needs the user's scratch directory. The host's would lose its files.
-    (scratchNames.test(name) && job.check !== undefined && !hasImage) ||
+    (scratchNames.test(name) &&
+      !name.startsWith('LOCAL_') &&
+      job.check !== undefined &&
+      !hasImage) ||
     // Module systems set these for ksh, but they are also common names of parameters.
     (/^(ENV|FPATH)$/.test(name) && !value.includes(inherited.get('MODULESHOME') ?? '\0'))
   const named = new Map([...[...inherited].filter(isUsers), ...given])
@@ -278,7 +282,10 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
       if (name === 'PATH') ownPath = own
     } else if (leadsToJob(job, name, value)) values.set(name, value)
     else if (hasConda && condaNames.test(name)) values.set(name, value)
-    else if (!isSiteVariable(name) && !(proxyNames.test(name) && login.has(name)))
+    else if (
+      !isSiteVariable(name) &&
+      !(login.has(name) && (proxyNames.test(name) || fabricNames.test(name)))
+    )
       values.set(name, value)
   }
   const loaded = (variables: ReadonlyMap<string, string>): string[] =>

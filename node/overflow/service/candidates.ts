@@ -39,12 +39,17 @@ export function isWaiting(
   now: number,
   ignoresLimits: boolean,
 ): boolean {
-  const isEligible = job.eligible > 0 && job.eligible <= now && job.priority > 0
-  if (job.state !== 'PENDING' || !job.isBatch || !isEligible) return false
-  if (/^(Dependency|JobArrayTaskLimit|Cleaning|Invalid)/.test(job.reason)) return false
+  if (!job.isBatch || !isEligible(job, now)) return false
+  if (/^(JobArrayTaskLimit|Cleaning|Invalid)/.test(job.reason)) return false
   if (isAtLimit(job) && !ignoresLimits) return false
   if (job.partitions.join() === partition) return true
   return job.mark !== 'returned' && (job.isReady || job.eligible + firstCycleSeconds <= now)
+}
+
+/** Slurm lets later jobs pass one that is held, or waits for a dependency or its begin time. */
+export function isEligible({ state, eligible, priority, reason }: QueuedJob, now: number): boolean {
+  const isDue = eligible > 0 && eligible <= now && !reason.startsWith('Dependency')
+  return state === 'PENDING' && priority > 0 && isDue
 }
 
 export function isAtLimit({ reason }: QueuedJob): boolean {
@@ -105,7 +110,7 @@ export interface ArrayState {
   /** The numbers of its tasks that have left recently, and of those that run at any site. */
   readonly moved: number
   readonly active: number
-  /** The lowest indices of the pending records that cannot leave or have `first`, unless held. */
+  /** The lowest indices of the eligible records that cannot leave, or have `first`. */
   readonly staying: readonly number[]
 }
 

@@ -16,6 +16,7 @@ import {
   firstTaskOf,
   isAtLimit,
   isAutomatic,
+  isEligible,
   isWaiting,
   mayPassLimit,
   windowOf,
@@ -88,7 +89,7 @@ export function openListing(service: Service, consent: Pass['consent']): () => P
       ),
       active: Map.groupBy(active, ({ arrayId }) => arrayId),
       pending: Map.groupBy(
-        queue.jobs.filter((job) => job.state === 'PENDING' && job.priority > 0 && !active.has(job)),
+        queue.jobs.filter((job) => isEligible(job, nowSeconds()) && !active.has(job)),
         ({ arrayId }) => arrayId,
       ),
     }

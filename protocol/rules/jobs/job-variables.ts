@@ -35,6 +35,8 @@ export interface JobVariables {
   readonly inherited: ReadonlyMap<string, string>
 }
 
+export const locationNames: readonly string[] = ['TMP', 'TEMP', 'MAIL', 'DISPLAY']
+
 /** [VAR-11] Selects the MPI plugin of srun. */
 export const mpiTypeVariable = 'SLURM_MPI_TYPE'
 
@@ -70,7 +72,7 @@ export function decodeVariables({
  * give their parameters such names as TEMP too, so these count only if the value is a location.
  */
 export function isSessionVariable(name: string, value = '/'): boolean {
-  if (/^(TMP|TEMP|MAIL|DISPLAY)$/.test(name)) return /^\/|:\d/.test(value)
+  if (locationNames.includes(name)) return /^\/|:\d/.test(value)
   return sessionNames.test(name) || isSchedulerVariable(name)
 }
 

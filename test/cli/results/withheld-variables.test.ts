@@ -1,6 +1,6 @@
 // Tests which files count as using a variable that was withheld from a job.
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { mentionedIn, usedVariable } from '../../../cli/results/check/misses/withheld-variables.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
@@ -28,4 +28,19 @@ t("[VAR-14] only a library may mention a service's token, and only opened files 
   const token = { isToken: true }
   assert.equal([found('opened', own, token), found('opened', library)], [own, library])
   assert.equal([found('opened', library, token), found('examined', own)], [undefined, undefined])
+})
+
+t('[VAR-14] the common words of the C library are no variables', () => {
+  const mapped = readFileSync('/proc/self/maps', 'utf8').match(/\/\S+\/(libc\.so|ld-linux)\S+/g)!
+  const uses = fileUsesOf([...new Set(mapped)].map((path) => ({ kind: 'opened', path })))
+  const found = (...names: string[]) =>
+    usedVariable(
+      uses,
+      names.map((name) => ({ name })),
+      { layers: [], home: '/' },
+    )?.name
+  assert.equal(
+    [found('TOKEN', 'PASSWORD', 'SECRET', 'KEY'), found('LOCPATH')],
+    [undefined, 'LOCPATH'],
+  )
 })

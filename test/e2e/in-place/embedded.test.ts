@@ -149,11 +149,15 @@ t(
     const release = await occupy(ctx, 2)
     const program = `import os\nprint(*map(os.getenv, ['GRIDNODE_SITE', 'TEMP', 'ENV', 'OBS_KEY']))\n`
     const [plain, secret] = [{}, { OBS_KEY: 'leiden' }].map((more) => {
-      const here = newPlace({ 'run.py': program }, { TEMP: '310', ENV: 'prod', ...more })
-      return { here, id: sbatch(here, '--wrap', 'python3 run.py >result') }
+      const here = newPlace(
+        { 'run.py': program },
+        { TEMP: '310', ENV: 'prod', TMP: '/absent', ...more },
+      )
+      return { here, id: sbatch(here, '--wrap', 'echo $TMP >tmp; python3 run.py >result') }
     })
     await ended(plain!.id)
     assert.equal(read(plain!.here, 'result'), 'b.example 310 prod None\n')
+    assert.equal(read(plain!.here, 'tmp'), '/absent\n')
     await eventually(() =>
       gridnode(secret!.here, 'status', secret!.id).includes('lacked the variable OBS_KEY'),
     )

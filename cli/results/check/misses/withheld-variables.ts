@@ -17,20 +17,25 @@ export interface WithheldVariable {
 /** A larger file is data, unless it is a program. */
 const textBytesMax = 8 * 2 ** 20
 
-/** Returns the first variable of which a text has the name in any case, or a prefix such as "APP_". */
+/**
+ * Returns the first variable of which a text has the name, or a prefix such as "APP_". The user's source
+ * code may have it in any case, whereas every library has such words as "token".
+ */
 export function mentionedIn(
   text: string,
   variables: readonly WithheldVariable[],
+  isLibrary = false,
 ): string | undefined {
-  // Compiled code has no separators around its strings.
-  const [before, after] = text.includes('\0') ? ['', ''] : ['(?<!\\w)', '(?!\\w)']
+  // In compiled code, a string may be followed by the letter that marks the next one.
+  const isCompiled = text.includes('\0')
+  const [before, after] = isCompiled ? ['(?<![A-Z_])', '(?![A-Z_]{2})'] : ['(?<!\\w)', '(?!\\w)']
   return variables.find(({ name }) => {
     const prefixes = [...name.matchAll(/(?<=\w\w)_/g)].map(({ index }) => name.slice(0, index + 1))
     const patterns = [
       before + RegExp.escape(name) + after,
       ...prefixes.map((prefix) => `["'\\0]${RegExp.escape(prefix)}["'\\0]`),
     ]
-    return new RegExp(patterns.join('|'), 'i').test(text)
+    return new RegExp(patterns.join('|'), isCompiled || isLibrary ? '' : 'i').test(text)
   })?.name
 }
 
@@ -46,14 +51,15 @@ export function usedVariable(
     if (generatedStartupFiles.some((name) => path === `${home}/${name}`)) continue
     const isLibrary = isUnder(path, layers) || systemDirectories.test(path)
     const sought = isLibrary ? others : variables
-    const name = sought.length > 0 && uses.has(path, 'opened') && mentionedIn(textOf(path), sought)
+    const name =
+      sought.length > 0 && uses.has(path, 'opened') && mentionedIn(textOf(path), sought, isLibrary)
     if (name) return { name, path }
   }
   return undefined
 }
 
 export function variableAdvice(name: string): string {
-  return `to send it, name it in --export, -v or --env; if the job does not need it, run 'unset ${name}'`
+  return `if the job does not need it, run 'unset ${name}'; to send it, name it in --export, -v or --env`
 }
 
 function textOf(path: string): string {

@@ -5,6 +5,7 @@ import type { JobId } from '../../../base/ids.ts'
 import {
   commonRanges,
   emptyRanges,
+  rangesHave,
   rangesOf,
   rangesSize,
   subtractRanges,
@@ -51,8 +52,7 @@ export function leavingTasks(turn: Turn, { id, native }: Job): Ranges {
   const free = subtractRanges(native.ready, native.kept ?? emptyRanges)
   if (free.length === 0) return free
   const [first] = tasksOf(documentOf(turn, id))[0]!
-  const { state, isNative, report } = turn.view.get('homeTasks', taskKey(id, first)) ?? {}
-  const waits = isNative && state === 'queued' && report?.halt !== 'held'
+  const waits = rangesHave(native.ready, first)
   return waits ? commonRanges(free, [[first, first]]) : free
 }
 
