@@ -15,6 +15,8 @@ import {
 } from 'node:fs'
 import { dirname } from 'node:path'
 import { entropy } from '../../node/system/entropy.ts'
+import { codeOf } from '../../node/system/failure.ts'
+import { syncDirectory } from '../../node/system/files.ts'
 import { toHex } from '../../protocol/base/crypto.ts'
 
 /** For temporary names. A pid is not unique among login nodes and containers. */
@@ -22,17 +24,30 @@ export function uniqueSuffix(): string {
   return toHex(entropy.randomBytes(8))
 }
 
-/** Replaces a file atomically by way of `part`, which does not remain after a failure. */
+/**
+ * Replaces a file atomically by way of `part`, which does not remain after a failure. Unless it
+ * `isSynced`, a crash of the machine can leave the earlier version, or an empty file.
+ */
 export function replaceThrough(
-  { path, part }: { readonly path: string; readonly part: string },
+  {
+    path,
+    part,
+    isSynced = false,
+  }: { readonly path: string; readonly part: string; readonly isSynced?: boolean },
   content: string | Uint8Array,
 ): void {
   try {
-    writeFileSync(part, content, { mode: 0o600 })
+    writeFileSync(part, content, { mode: 0o600, flush: isSynced })
     renameSync(part, path)
   } catch (error) {
     rmSync(part, { force: true })
     throw error
+  }
+  try {
+    if (isSynced) syncDirectory(dirname(path))
+  } catch (error) {
+    // Some file systems cannot sync a directory.
+    if (!['EINVAL', 'ENOTSUP'].includes(codeOf(error))) throw error
   }
 }
 

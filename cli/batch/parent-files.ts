@@ -3,6 +3,7 @@
 import type { ResolvedDependencies } from '../../protocol/scripts/job-document.ts'
 import type { Context } from '../base/command.ts'
 import { userName } from '../base/user-key.ts'
+import { isSettled } from '../results/lost-records.ts'
 import { rowsOf } from '../results/open-jobs.ts'
 import { hasFinalNames, openRecords } from '../results/records.ts'
 import { ownJobs } from '../submit/start-conditions.ts'
@@ -42,9 +43,7 @@ export async function unfinishedParents(
   const own = (await rowsOf(context, [...new Set(ids)]))
     .filter(({ user }) => user === userName(context.terminal))
     .map((row) => ({ row, record: records.get(row.job) }))
-  const open = own.filter(
-    ({ row, record }) => row.endedEpochMs === undefined || record?.whole === false,
-  )
+  const open = own.filter(({ row, record }) => !isSettled(row, record))
   return {
     all: open.map(({ row }) => row.job),
     away: open.filter(({ record }) => record?.inPlace !== 'always').map(({ row }) => row.job),

@@ -23,7 +23,8 @@ import { printable } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
 import { cursorAt } from '../jobs/job-filter.ts'
 import { taskRanges } from '../jobs/task-rows.ts'
-import { copyBack, isCopiedBack, withRejection } from '../results/copy-back.ts'
+import { asRejected, copyBack, withRejection } from '../results/copy-back.ts'
+import { expectsCopyBack, isCopiedBack, warnOfMissingRecords } from '../results/lost-records.ts'
 import { followsOpen, withOpen } from '../results/open-jobs.ts'
 import { expiredJobs, openRecords, type JobRecord, type Records } from '../results/records.ts'
 import { rescanDue } from '../results/rescan.ts'
@@ -206,13 +207,21 @@ async function linesAfterCopyBack(
   await copyBack(context, records, alone ? rows : await withOpen(context, records, rows))
   if (!agentMayRun(context.terminal)) await rescanDue(context, records)
   const lines = rows
-    .flatMap((row) => linesOf(row, records.get(row.job)))
+    .flatMap((row) => linesOf(context, row, records.get(row.job)))
     // The delay is caused by the rescan and was not requested by the owner.
     .map((line): Line =>
       line.state === 'parked' && records.awaitsRescan(line.row.job)
         ? { ...line, state: 'waiting', wait: { reason: 'auction' } }
         : line,
     )
+  const unrecorded = lines.filter(
+    ({ row, record }) =>
+      !record &&
+      !row.isPurged &&
+      expectsCopyBack(context, row) &&
+      (row.uncommitted ?? row.copyBack?.tasksPending),
+  )
+  await warnOfMissingRecords(context, [...new Set(unrecorded.map(({ row }) => row))])
   // Print after computing the lines, so that a job never shows as finished before its messages.
   const notes = records.takeNotes(jobs && [...jobs, expiredJobs])
   if (notes !== '') await context.terminal.err.write(notes)
@@ -234,7 +243,8 @@ function selectLines(lines: readonly Line[], named: readonly NamedJob[]): readon
   })
 }
 
-function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
+function linesOf(context: Context, row: BatchRow, record: JobRecord | undefined): Line[] {
+  const isExpected = record !== undefined || expectsCopyBack(context, row)
   const base = { row, record, id: shownId(row) }
   const unplaced = (['waiting', 'parked', 'onHold', 'dropped'] as const).flatMap((kind): Line[] =>
     (row[kind] ?? '') === ''
@@ -255,8 +265,10 @@ function linesOf(row: BatchRow, record: JobRecord | undefined): Line[] {
         ],
   )
   const tasks = row.taskRows.map((known): Line => {
-    const task = withRejection(known, record)
-    const state = stateOf(task, isCopiedBack(record, task.task))
+    const isAwaited = isExpected && !isCopiedBack(row, record, known)
+    // [COMMIT-6] Purged results never arrive.
+    const task = isAwaited && row.isPurged ? asRejected(known) : withRejection(known, record)
+    const state = stateOf(task, !isAwaited || row.isPurged === true)
     const failed = state === 'failed' || state === 'walltime' || state === 'memory'
     return {
       ...base,

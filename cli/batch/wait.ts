@@ -2,6 +2,7 @@
 
 import type { Context } from '../base/command.ts'
 import { openFollower } from '../results/follow-streams.ts'
+import { requireRecord } from '../results/lost-records.ts'
 import { openRecords } from '../results/records.ts'
 import { agentMayRun } from '../results/start-agent.ts'
 import { findLines, hasEnded, type Line } from './rows.ts'
@@ -10,7 +11,8 @@ const firstMs = 250
 const lastMs = 5_000
 
 /**
- * Returns the highest exit code of the job's tasks. An unsuccessful task without one counts as 1.
+ * Returns the highest exit code of the tasks of a job that this process has submitted. An
+ * unsuccessful task without one counts as 1.
  */
 export async function waitForJob(
   context: Context,
@@ -27,6 +29,8 @@ export async function waitForJob(
     if (lines.length > 0 && lines.every(hasEnded)) {
       return Math.max(...lines.map(exitOf))
     }
+    const { row, record } = lines[0] ?? {}
+    if (row?.copyBack && !record) await requireRecord(context, openRecords(terminal), row)
     follower?.track([...new Set(lines.map(({ row }) => row))])
     await follower?.poll()
     await terminal.sleep(pauseMs)

@@ -11,7 +11,8 @@ import { rangesHave, type Ranges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
 import { isUnreachable } from '../base/failure.ts'
 import { hasOpenJobs } from '../base/state-directory.ts'
-import { copyBack, isCopiedBack } from './copy-back.ts'
+import { copyBack } from './copy-back.ts'
+import { isCopiedBack } from './lost-records.ts'
 import { followsOpen, rowsOf, withOpen } from './open-jobs.ts'
 import { openRecords } from './records.ts'
 
@@ -33,15 +34,16 @@ export async function copyCancelledBack(
   if (!hasOpenJobs(terminal)) return
   const records = openRecords(terminal)
   const byJob = Map.groupBy(
-    all.filter(({ job }) => records.get(job)?.whole === false),
+    all.filter(({ job }) => records.isOpen(job)),
     ({ job }) => job,
   )
-  const outstanding = ({ job, taskRows }: BatchRow): number[] => {
+  const outstanding = (row: BatchRow): number[] => {
+    const { job, taskRows } = row
     const record = records.get(job)
     return taskRows
+      .filter((task) => !isCopiedBack(row, record, task))
       .map(({ task }) => task)
       .filter((task) => byJob.get(job)?.some(({ tasks }) => !tasks || rangesHave(tasks, task)))
-      .filter((task) => !isCopiedBack(record, task))
   }
   const epochMs = terminal.nowEpochMs()
   const untilEpochMs = epochMs + waitMsMax

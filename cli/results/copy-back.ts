@@ -6,7 +6,7 @@
 // home has the final report before the job's record is closed.
 
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
+import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import type { TaskRow } from '../../protocol/api/jobs.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
@@ -26,6 +26,7 @@ import { openCommits, openTrees } from './batched-requests.ts'
 import { forAnyJob } from './check/misses/job-outputs.ts'
 import { unlessRefused } from './check/validation/abort-run.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
+import { finalStates, lossNote, requireRecord } from './lost-records.ts'
 import type { Task, TaskOutcome } from './merge-state.ts'
 import { rowsOf } from './open-jobs.ts'
 import { openOutputNames, type IsOutputPath } from './output-names.ts'
@@ -41,8 +42,6 @@ import {
 import { localPath, statusOf } from './result-paths.ts'
 import { copyTaskBack, unchanged, withShortfall } from './task-results.ts'
 import { markDiscardedRun, writeStreams, type BatchTask } from './write-streams.ts'
-
-const finalStates = ['done', 'failed', 'cancelled']
 
 /**
  * Copies back the results of all finished tasks. If a copy fails, prints a warning and leaves it
@@ -63,14 +62,16 @@ export async function copyBack(
   }
   const isOutputPath = openOutputNames(records)
   for (const row of rows.toSorted(inEndedOrder)) {
-    const record = records.get(row.job)
-    if (!record) continue
-    if (record.whole || !hasNewResults(record, row)) {
-      // The process that copied the results was killed, or is of a version that does not report.
-      if (row.copyBack?.tasksPending) await reportToHome(context, record)
-      continue
-    }
+    let record = records.get(row.job)
     try {
+      if (!record && records.isOpen(row.job)) record = await requireRecord(context, records, row)
+      if (!record) continue
+      if (record.whole || !hasNewResults(record, row)) {
+        // A process was killed before its report. [COMMIT-6] The first one announces the copy-back.
+        const isDue = row.copyBack ? row.copyBack.tasksPending > 0 : !record.whole && !row.native
+        if (isDue) await reportToHome(context, record)
+        continue
+      }
       const release = await records.lockFiles()
       if (!release) return isBlocked ? 'blocked' : 'busy'
       await copyJobBack(context, records, row, isOutputPath).finally(release)
@@ -79,7 +80,7 @@ export async function copyBack(
       isBlocked = true
       const message = messageOf(error)
       await warn(context, `job ${shownId(row)}: cannot copy results back yet: ${message}`)
-      await reportToHome(context, records.get(row.job) ?? record, message)
+      if (record) await reportToHome(context, records.get(row.job) ?? record, message)
     }
   }
   return isBlocked ? 'blocked' : 'copied'
@@ -91,15 +92,13 @@ function inEndedOrder(a: BatchRow, b: BatchRow): number {
   return endOf(a) - endOf(b) || a.submittedEpochMs - b.submittedEpochMs
 }
 
-/** Returns whether a task's files have been copied back, so that it may be shown as finished. */
-export function isCopiedBack(record: JobRecord | undefined, task: number): boolean {
-  return record === undefined || record.whole || record.brought.includes(task)
-}
-
 /** [COMMIT-4] A row may be older than the copy-back. */
 export function withRejection<Row extends TaskRow>(row: Row, record: JobRecord | undefined): Row {
-  const isRejected = row.state === 'done' && record?.rejected?.includes(row.task)
-  return isRejected ? { ...row, state: 'failed', exitCode: uncommittedExitCode } : row
+  return record?.rejected?.includes(row.task) ? asRejected(row) : row
+}
+
+export function asRejected<Row extends TaskRow>(row: Row): Row {
+  return row.state === 'done' ? { ...row, state: 'failed', exitCode: uncommittedExitCode } : row
 }
 
 function hasNewResults(record: JobRecord, row: BatchRow): boolean {
@@ -118,12 +117,13 @@ async function copyJobBack(
   isOutputPath: IsOutputPath,
 ): Promise<void> {
   // Another process may have copied some tasks while this one waited for the lock.
-  let record = records.get(known.job)
-  if (!record || record.whole) return
+  const stored = records.get(known.job)
+  if (!stored || stored.whole) return
+  const { sent, lost } = sentFiles(records, stored)
+  let record = lost === undefined ? stored : { ...stored, lost }
   const [row = known] = known.uncommitted ? await rowsOf(context, [known.job]) : []
   const uncommitted = taskRanges(row.uncommitted ?? '')
   const rules = openPathRules(record.top ?? record.root, context.terminal)
-  const sent = records.listing(row.job)
   const ended = row.taskRows
     .filter(({ state, task }) => finalStates.includes(state) || rangesHave(uncommitted, task))
     .toSorted((a, b) => (a.endedEpochMs ?? 0) - (b.endedEpochMs ?? 0))
@@ -176,6 +176,20 @@ async function copyJobBack(
   if ((await reportToHome(context, latest)) && latest.whole) records.put(latest)
 }
 
+/** [COMMIT-6] Without the listing, a merge cannot tell a task's changes from the user's. */
+function sentFiles(
+  records: Records,
+  { job, lost }: JobRecord,
+): { readonly sent: TreeListing; readonly lost: string | undefined } {
+  const none = { files: [], directories: [] }
+  try {
+    return { sent: lost === undefined ? records.listing(job) : none, lost }
+  } catch (error) {
+    if (!hasCode(error, 'lost_record')) throw error
+    return { sent: none, lost: messageOf(error) }
+  }
+}
+
 /** Returns the job's new record, or undefined if the task runs again. */
 async function copyOne(
   context: Context,
@@ -191,12 +205,13 @@ async function copyOne(
   const copy =
     inPlace || isDiscarded
       ? copyNothing
-      : overdue && (await isSuperseded(records, one, overdue))
+      : record.lost !== undefined || (overdue && (await isSuperseded(records, one, overdue)))
         ? copyOnlyStreams
         : copyTaskBack
   const early = await closeCopies(context, one, copy === copyTaskBack ? tranche : undefined)
   // [MISS-8] The exit codes of `gridnode submit` are those of its script.
-  const mayFail = one.hasSucceeded && !record.returnsOnlyRoots
+  const isJudged = !record.returnsOnlyRoots || record.lost !== undefined
+  const mayFail = one.hasSucceeded && isJudged
   const outcome = await copyAndNote(records, one, async () => {
     const found = await copy(context, one)
     const isFailed = mayFail && found?.fails !== undefined
@@ -204,7 +219,7 @@ async function copyOne(
   })
   if (!outcome) return undefined
   const fails = mayFail && outcome.fails
-  if (outcome.fails && !record.returnsOnlyRoots) {
+  if (outcome.fails && isJudged) {
     records.keepReceipts(row.job, task)
     // The daemon may refuse this, so the batch commands also read `rejected`.
     const checked = { task, fails: outcome.fails }
@@ -285,14 +300,17 @@ function changedFiles(one: Task, tree: ResultTree): string[] {
   )
 }
 
-/** Leaves the files of a superseded task at the home; see cancelled-jobs.ts. */
+/** Leaves the files at the home, for a lost record or a superseded task (cancelled-jobs.ts). */
 async function copyOnlyStreams(context: Context, one: Task): Promise<TaskOutcome | undefined> {
   const tree = await one.tree()
   if (!tree) return copyTaskBack(context, one)
   await writeStreams(context, one, tree)
+  const { lost } = one.record
   const note =
-    'its changes to files were not copied back, because they arrived after it was cancelled and ' +
-    `another job was submitted from its directory or has changed its files; download them with 'gridnode fetch ${jobLabel(one.row)}'`
+    lost !== undefined
+      ? lossNote(one.row, lost)
+      : 'its changes to files were not copied back, because they arrived after it was cancelled and ' +
+        `another job was submitted from its directory or has changed its files; download them with 'gridnode fetch ${jobLabel(one.row)}'`
   return withShortfall(unchanged([note], changedFiles(one, tree).length))
 }
 

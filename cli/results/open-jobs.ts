@@ -2,7 +2,7 @@
 
 import type { BatchRow } from '../../protocol/api/batch.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
-import { rangesOf, subtractRanges } from '../../protocol/base/ranges.ts'
+import { rangesOf, rangesValues, subtractRanges } from '../../protocol/base/ranges.ts'
 import type { Context } from '../base/command.ts'
 import { printable } from '../base/output.ts'
 import { taskRanges } from '../jobs/task-rows.ts'
@@ -21,16 +21,12 @@ export async function withOpen(
   rows: readonly BatchRow[],
 ): Promise<readonly BatchRow[]> {
   const known = new Set(rows.map(({ job }) => job))
-  const others = records
-    .open()
-    .filter(({ job, node }) => node === context.directory && !known.has(job))
-  const found = [
-    ...rows,
-    ...(await rowsOf(
-      context,
-      others.map(({ job }) => job),
-    )),
-  ]
+  const open = records.open()
+  const others = open.filter(({ job, node }) => node === context.directory && !known.has(job))
+  // [COMMIT-6] A lost record no longer shows which daemon has the job.
+  const recorded = new Set(open.map(({ job }) => job))
+  const lost = records.begunIds().filter((job) => !recorded.has(job) && !known.has(job))
+  const found = [...rows, ...(await rowsOf(context, [...others.map(({ job }) => job), ...lost]))]
   const all = new Set(found.map(({ job }) => job))
   const longAgo = context.terminal.nowEpochMs() - purgedAgeMs
   for (const record of others) {
@@ -55,9 +51,7 @@ export async function rowsOf(context: Context, jobs: readonly string[]): Promise
 /** Returns whether the job depends on jobs that are not yet copied back, which must go first. */
 export function followsOpen(records: Records, job: string): boolean {
   // The parent of a `singleton` dependency is stored as ''.
-  return (records.get(job)?.after ?? []).some(
-    (parent) => parent !== '' && records.get(parent)?.whole === false,
-  )
+  return (records.get(job)?.after ?? []).some((parent) => parent !== '' && records.isOpen(parent))
 }
 
 /** Reports the loss in the error file of the first missing task, and through the next command. */
@@ -68,7 +62,8 @@ async function closeExpired(records: Records, { job }: JobRecord): Promise<void>
     const record = records.get(job)
     if (!record || record.whole) return
     const { naming, brought } = record
-    const task = naming && subtractRanges(taskRanges(naming.tasks), rangesOf(brought))[0]?.[0]
+    const missing = subtractRanges(taskRanges(naming?.tasks ?? ''), rangesOf(brought))
+    const task = missing[0]?.[0]
     const text =
       `gridnode: job ${shownId(record)}: its results were not copied back to ` +
       `${printable(record.directory)}: the job has expired, or never reached its site\n`
@@ -77,7 +72,9 @@ async function closeExpired(records: Records, { job }: JobRecord): Promise<void>
       await appendToErrorFile(records, { record, row, task }, { key: 'expired', text })
     }
     if (!naming || task !== undefined) records.addNotes(expiredJobs, text)
-    records.put({ ...record, whole: true })
+    // [COMMIT-6] A restore can bring the job back, and it must not seem copied back then.
+    const rejected = [...(record.rejected ?? []), ...rangesValues(missing)]
+    records.put({ ...record, ...(rejected.length > 0 && { rejected }), whole: true })
   } finally {
     release()
   }

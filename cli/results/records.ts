@@ -3,7 +3,7 @@
 // directory, so files are copied back with the user's permissions, regardless of which account runs
 // the daemon.
 //
-// Invariants: a record is stored before its job is submitted. The listing is removed once all files
+// Invariants: a record is synced before its job is submitted, and before each report. The listing is removed once all files
 // are copied back. The oldest records are pruned at the limit. Only one process of the user, on
 // any login node, merges results at a time.
 
@@ -19,6 +19,7 @@ import {
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { gunzipSync, gzipSync } from 'node:zlib'
+import { codeOf } from '../../node/system/failure.ts'
 import type { TreeListing } from '../../protocol/api/batch.ts'
 import { sha256Hex } from '../../protocol/base/crypto.ts'
 import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
@@ -28,7 +29,12 @@ import type { ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { failure } from '../base/failure.ts'
 import { confirmLocks, lock, type Release } from '../base/lock-file.ts'
 import { loginNodeId } from '../base/lock-holder.ts'
-import { replaceThrough, revalidate, uniqueSuffix } from '../base/shared-files.ts'
+import {
+  replaceThrough,
+  revalidate,
+  revalidateAbsence,
+  uniqueSuffix,
+} from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
 import { attempt } from '../submit/local-paths.ts'
@@ -123,6 +129,8 @@ export interface JobRecord extends Destination, Numbers {
   }
   /** [EARLY-1] Set if files return while a task runs. */
   readonly earlyNames?: 'provisional' | 'final'
+  /** [COMMIT-6] Names the lost file, without which no further task can be merged. */
+  readonly lost?: string
   /** The tasks that have been copied back. */
   readonly brought: readonly number[]
   /** The tasks that failed at copy-back. */
@@ -170,12 +178,17 @@ export interface PendingRescan {
 export interface Records {
   /** State of append-output.ts. A job's subdirectory is removed together with its record. */
   readonly appendDirectory: string
+  /** Returns undefined if the record is missing or damaged. */
   get(job: string): JobRecord | undefined
+  /** Returns whether the job's copy-back has begun here and is not complete, even if its record is lost. */
+  isOpen(job: string): boolean
+  /** Discards the cached absence of the job's record. The caller has locked the user's files. */
+  revalidate(job: string): void
   /** Stores a record. The first call for a job must include its listing. */
   put(record: JobRecord, listing?: TreeListing): void
   /** Adds the numbers of a submitted job to its record. */
   addNumbers(submitted: Numbers): void
-  /** Returns the directory listing that was sent with the job. */
+  /** Returns the directory listing that was sent with the job. @throws CommandFailure `lost_record` */
   listing(job: string): TreeListing
   remove(job: string): void
   /** Stores how a job's directory is rescanned, and schedules that for now if `isPending`. */
@@ -201,6 +214,8 @@ export interface Records {
   open(): JobRecord[]
   /** Lists the jobs of `open` without reading their records. */
   openIds(): readonly string[]
+  /** Adds the jobs that have only their listing. */
+  begunIds(): readonly string[]
   /** Locks the resource with this name. Returns undefined after a timeout. */
   lock(name: string): Promise<Release | undefined>
   /**
@@ -273,9 +288,9 @@ export function openRecords(terminal: Terminal): Records {
       throw error
     }
   }
-  const write = (path: string, content: string | Buffer): void => {
+  const write = (path: string, content: string | Buffer, isSynced = false): void => {
     confirmLocks()
-    replaceThrough({ path, part: join(partDirectory, uniqueSuffix()) }, content)
+    replaceThrough({ path, part: join(partDirectory, uniqueSuffix()), isSynced }, content)
   }
   const lockNamed = (name: string): Promise<Release | undefined> =>
     lock(join(directory, `lock-${sha256Hex(name).slice(0, 16)}`), terminal, lockWaitMs)
@@ -298,13 +313,25 @@ export function openRecords(terminal: Terminal): Records {
     if (!record || record.number !== undefined) return record
     return { ...record, ...read<Numbers>(join(numberDirectory, job)) }
   }
+  const get = (job: string): JobRecord | undefined =>
+    readOpen(job) ?? read(join(completeDirectory, job))
   return {
     appendDirectory,
-    get: (job) => readOpen(job) ?? read(join(completeDirectory, job)),
+    get,
+    isOpen(job) {
+      const record = get(job)
+      if (record) return !record.whole
+      return [openDirectory, sentDirectory].some((one) => existsSync(join(one, job)))
+    },
+    revalidate(job) {
+      for (const one of [openDirectory, completeDirectory]) revalidateAbsence(join(one, job))
+    },
     put(record, listing) {
       const { job, whole } = record
-      if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)))
-      write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record))
+      // [COMMIT-6] A job that runs in place needs no record for its results.
+      const isSynced = record.inPlace !== 'always'
+      if (listing) write(join(sentDirectory, job), gzipSync(JSON.stringify(listing)), isSynced)
+      write(join(whole ? completeDirectory : openDirectory, job), JSON.stringify(record), isSynced)
       if (!whole) return
       remove(job)
       // Listing the directory every time would make each job cost as much as all before it.
@@ -316,8 +343,7 @@ export function openRecords(terminal: Terminal): Records {
       if (number === undefined || !existsSync(join(openDirectory, job))) return
       write(join(numberDirectory, job), JSON.stringify({ number, firstTaskNumber }))
     },
-    listing: (job) =>
-      JSON.parse(gunzipSync(readFileSync(join(sentDirectory, job))).toString()) as TreeListing,
+    listing: (job) => readListing(join(sentDirectory, job)),
     remove,
     scheduleRescan(rescan, isPending) {
       write(join(scanDirectory, rescan.job), JSON.stringify(rescan))
@@ -379,8 +405,28 @@ export function openRecords(terminal: Terminal): Records {
     },
     open: () => readdirSync(openDirectory).flatMap((job) => readOpen(job) ?? []),
     openIds: () => readdirSync(openDirectory),
+    begunIds: () => [...new Set([openDirectory, sentDirectory].flatMap((one) => readdirSync(one)))],
     lock: lockNamed,
     lockFiles: () => lockNamed('files'),
+  }
+}
+
+export function recordPath(terminal: Terminal, job: string): string {
+  return join(stateDirectory(terminal), 'open', job)
+}
+
+export function lossText(path: string): string {
+  return `its record ${path} is missing or damaged`
+}
+
+function readListing(path: string): TreeListing {
+  revalidateAbsence(path)
+  try {
+    return JSON.parse(gunzipSync(readFileSync(path)).toString()) as TreeListing
+  } catch (error) {
+    // Other errors, such as those of a file server, may pass.
+    if (!['ENOENT', 'Z_BUF_ERROR', 'Z_DATA_ERROR'].includes(codeOf(error))) throw error
+    throw failure('lost_record', lossText(path))
   }
 }
 

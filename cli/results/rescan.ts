@@ -17,6 +17,7 @@ import { credentialLines } from '../submit/plan/share-text.ts'
 import { digestOf } from '../submit/share/file-hashes.ts'
 import { listShare, selectAgain, type Listing } from '../submit/share/list-share.ts'
 import { uploadSnapshot } from '../submit/upload.ts'
+import { isSettled } from './lost-records.ts'
 import { rowsOf } from './open-jobs.ts'
 import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
 
@@ -77,9 +78,9 @@ async function afterParents(
   const epochMs = context.terminal.nowEpochMs()
   if (parents.length > 0 && epochMs >= (parentsDue.get(records) ?? 0)) {
     parentsDue.set(records, epochMs + parentsPollMs)
-    const open = new Set(parents.filter((job) => records.get(job)?.whole === false))
+    const open = new Set(parents.filter((job) => records.isOpen(job)))
     for (const row of await rowsOf(context, parents)) {
-      if (row.endedEpochMs === undefined) open.add(row.job)
+      if (!isSettled(row, records.get(row.job))) open.add(row.job)
     }
     for (const { afterJobs, ...rescan } of rescans) {
       if (afterJobs?.every((job) => !open.has(job))) {

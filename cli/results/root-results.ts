@@ -2,11 +2,13 @@
 
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import { uncommittedExitCode } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Context } from '../base/command.ts'
-import { CommandFailure } from '../base/failure.ts'
+import { CommandFailure, exitCodes } from '../base/failure.ts'
 import type { PreparedJob } from '../submit/prepared-job.ts'
 import { destinationOf } from '../submit/share/share.ts'
 import { copyBack } from './copy-back.ts'
+import { expectsCopyBack, isCopiedBack, warnOfMissingRecords } from './lost-records.ts'
 import { rowsOf, withOpen } from './open-jobs.ts'
 import { openRecords } from './records.ts'
 import { listingOf } from './rescan.ts'
@@ -16,6 +18,9 @@ type ReturningJob = NonNullable<PreparedJob['returning']> & {
   readonly job: string
   readonly document: JobDocument
 }
+
+/** Another machine reports its copy-back just after the job's end. */
+const [reportMsMax, reportPollMs] = [5_000, 250]
 
 /** Stores the job's record, and calls `post` to submit it. */
 export async function withRecord(
@@ -54,20 +59,33 @@ export async function withRecord(
 
 /**
  * Copies back the results of a finished job, and prints what could not be copied. It waits for
- * another process that is copying, and returns false if `timeout` ends that.
+ * another process that is copying, until `timeout`. Returns the exit code 0 if the results are in place.
  */
 export async function finishCopyBack(
   context: Context,
   job: string,
   timeout?: AbortSignal,
-): Promise<boolean> {
-  const records = openRecords(context.terminal)
-  const isBusy = async (): Promise<boolean> => {
-    const rows = await rowsOf(context, records.get(job) ? [job] : [])
+): Promise<number> {
+  const { terminal } = context
+  const records = openRecords(terminal)
+  for (let waitedMs = 0; ;) {
+    const rows = await rowsOf(context, [job])
     const outcome = await copyBack(context, records, await withOpen(context, records, rows))
-    return outcome === 'busy' && records.get(job)?.whole === false
+    const record = records.get(job)
+    const awaited = rows.filter(
+      (row) =>
+        (record ?? expectsCopyBack(context, row)) &&
+        row.taskRows.some((task) => !isCopiedBack(row, record, task)),
+    )
+    const isBusy = outcome === 'busy' && record?.whole === false
+    const isElsewhere = !record && awaited.length > 0 && waitedMs < reportMsMax
+    if (!isBusy && !isElsewhere) {
+      if (!record) await warnOfMissingRecords(context, awaited)
+      await terminal.err.write(records.takeNotes([job]))
+      return awaited.length > 0 || record?.rejected ? uncommittedExitCode : exitCodes.done
+    }
+    if (timeout?.aborted) return exitCodes.timedOut
+    await terminal.sleep(reportPollMs)
+    waitedMs += reportPollMs
   }
-  while (await isBusy()) if (timeout?.aborted) return false
-  await context.terminal.err.write(records.takeNotes([job]))
-  return true
 }

@@ -71,7 +71,7 @@ export interface Observation {
   readonly work: NativeWork | undefined
   /** Absent if the job must stay. */
   readonly plan: Plan | undefined
-  /** The results of the tasks that have left are in place. */
+  /** No copy-back is in progress. [COMMIT-6] `finish` requires evidence that the results are in place. */
   readonly isDelivered: boolean
   /** That of the pending action, once it has ended. */
   readonly outcome?: Outcome | undefined
@@ -103,7 +103,7 @@ export type Outcome =
   | { readonly kind: 'done'; readonly tasks?: Ranges }
   /** Of `compare`: this file has changed. */
   | { readonly kind: 'stale'; readonly path: string; readonly isRepeated?: boolean }
-  /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. Of `release`: not yet. */
+  /** Of `prepare`: no site is worth a snapshot now. A reason that may last is reported. Of `release` and `finish`: not yet. */
   | { readonly kind: 'waits'; readonly reason?: string | undefined }
   /** Of `prepare` and `compare`: the daemon is still listing the site's software. */
   | { readonly kind: 'pending' }

@@ -24,7 +24,7 @@ import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { knownMisses, scriptKey } from '../../results/check/misses/memory.ts'
 import { openOutdated, type Outdated } from '../../results/check/misses/outdated-files.ts'
-import { isCopiedBack } from '../../results/copy-back.ts'
+import { isCopiedBack, requireRecord } from '../../results/lost-records.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
@@ -271,10 +271,10 @@ async function resume(acting: Acting): Promise<Outcome> {
   const { context, job } = acting
   const [row] = await rowsOf(context, [job])
   const away = taskRanges(row?.native?.away ?? '')
-  const record = openRecords(context.terminal).get(job)
+  const record = row && (await requireRecord(context, openRecords(context.terminal), row))
   if (
     !row ||
-    row.taskRows.some(({ task }) => rangesHave(away, task) && !isCopiedBack(record, task))
+    row.taskRows.some((one) => rangesHave(away, one.task) && !isCopiedBack(row, record, one))
   )
     return { kind: 'waits' }
   const unsuccessful = commonRanges(away, unsuccessfulTasks(context, row))
@@ -292,6 +292,8 @@ async function finish(acting: Acting, tasks: Ranges): Promise<Outcome> {
     const [row] = held ? await rowsOf(context, [job]) : []
     // The daemon still lists a job that has become known to it since the last round.
     if (row && row.endedEpochMs === undefined) return { kind: 'failed' }
+    const record = row && (await requireRecord(context, openRecords(context.terminal), row))
+    if (record?.whole === false) return { kind: 'waits' }
     if (row)
       await (
         await acting.placeholder(acting)

@@ -7,6 +7,7 @@ import type { BatchRow } from '../../../protocol/api/batch.ts'
 import type { Context } from '../../base/command.ts'
 import { printable } from '../../base/output.ts'
 import { openOwnerScheduler } from '../../jobs/native/owner-scheduler.ts'
+import { isSettled } from '../../results/lost-records.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { expiredJobs, openRecords } from '../../results/records.ts'
 import { openNativeRecords, type AwaitedParents } from './native-records.ts'
@@ -46,7 +47,7 @@ export async function reviewDependents(context: Context, scheduler: string): Pro
     const next = await review(awaited, {
       nowEpochMs: context.terminal.nowEpochMs(),
       rows,
-      isCopyingBack: (parent) => copies.get(parent)?.whole === false,
+      isCopyingBack: (parent) => !isSettled(rows.get(parent)!, copies.get(parent)),
       async start() {
         const { dialect, shell, signal } = await openOwnerScheduler(context, scheduler)
         return dialect.defer!(shell, target, false, signal)

@@ -10,6 +10,7 @@ import type { Context } from '../../base/command.ts'
 import { failure, isUnreachable } from '../../base/failure.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { withRejection } from '../../results/copy-back.ts'
+import { isCopiedBack } from '../../results/lost-records.ts'
 import { openRecords } from '../../results/records.ts'
 import { ownJobs } from '../../submit/start-conditions.ts'
 import { readId, rowsOfIds } from '../job-ids.ts'
@@ -99,13 +100,11 @@ async function argumentsFor(
 /** The largest MaxJobId of Slurm. */
 const nativeIdMax = 67_108_863
 
-export function unsuccessfulTasks(
-  { terminal }: Context,
-  { job, taskRows, taskIndices = '0' }: BatchRow,
-): Ranges {
+export function unsuccessfulTasks({ terminal }: Context, row: BatchRow): Ranges {
+  const { job, taskRows, taskIndices = '0' } = row
   const record = openRecords(terminal).get(job)
   const done = taskRows
-    .filter((one) => withRejection(one, record).state === 'done')
+    .filter((one) => withRejection(one, record).state === 'done' && isCopiedBack(row, record, one))
     .map(({ task }) => task)
   return subtractRanges(taskRanges(taskIndices), rangesOf(done))
 }

@@ -115,7 +115,7 @@ function waits({ args }: Context): boolean {
 export async function waitOnRequest(
   context: Context,
   submitted: SubmitResponse,
-  copyBack?: (context: Context, job: string) => Promise<unknown>,
+  copyBack?: (context: Context, job: string) => Promise<number>,
 ): Promise<number> {
   const { args, json } = context
   if (!waits(context)) return exitCodes.done
@@ -128,8 +128,8 @@ export async function waitOnRequest(
     isSubmission: true,
     quiet: args.flag('quiet'),
   })
-  await copyBack?.(context, job)
-  return code
+  const copyCode = await copyBack?.(context, job)
+  return code || (copyCode ?? exitCodes.done)
 }
 
 export function printSubmitted(

@@ -2,12 +2,13 @@
 
 import { existsSync } from 'node:fs'
 import { parseDurationSeconds } from '../../../protocol/base/units.ts'
-import { uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts'
 import type { Command, Context } from '../../base/command.ts'
 import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { stateDirectory } from '../../base/state-directory.ts'
 import type { JobHome } from '../../jobs/job-home.ts'
 import { homeByIdOrName } from '../../jobs/job-lookup.ts'
+import { expectsCopyBack, requireRecord, warnOfMissingRecords } from '../../results/lost-records.ts'
+import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
 import { watchJob } from './watch.ts'
 
@@ -33,7 +34,7 @@ export const wait: Command = {
   notes:
     'Exit codes: 0 all jobs succeeded; 2 usage error; 3 the daemon is not running; 124 timeout; ' +
     '130 interrupted. Otherwise, the first unsuccessful job in the list returns the exit code of ' +
-    'its first failed task, or 1.',
+    'its first failed task, 79 if its results are not in place, or 1.',
   run: runWait,
 }
 
@@ -53,6 +54,7 @@ async function runWait(context: Context): Promise<number> {
   let result: number = exitCodes.done
   for (const home of homes) {
     const { job, label, site, detail } = home
+    await checkRecord(context, home, quiet || fetchInto !== undefined)
     // A job may itself exit with the code of a timeout or an interrupt.
     let isAbandoned = false
     const code = await watchJob(context, {
@@ -67,17 +69,33 @@ async function runWait(context: Context): Promise<number> {
     })
     if (isAbandoned) return code
     // The next command of a script expects the files of a batch job in its directory.
-    if (existsSync(stateDirectory(terminal)) && openRecords(terminal).get(job)) {
-      const { finishCopyBack } = await import('../../results/root-results.ts')
-      if (!(await finishCopyBack(context, job, timeout))) {
-        await terminal.err.write(`timed out: the results of job ${label} are not copied back yet\n`)
-        return exitCodes.timedOut
-      }
-      if (openRecords(terminal).get(job)?.rejected) result ||= code || uncommittedExitCode
+    const isAwaited =
+      recordsOf(context)?.get(job) ??
+      (fetchInto === undefined && site === '' && expectsCopyBack(context, await home.status()))
+    const copyBack = isAwaited ? await import('../../results/root-results.ts') : undefined
+    const copyCode = (await copyBack?.finishCopyBack(context, job, timeout)) ?? exitCodes.done
+    if (copyCode === exitCodes.timedOut) {
+      await terminal.err.write(`timed out: the results of job ${label} are not copied back yet\n`)
+      return copyCode
     }
-    result ||= code
+    result ||= code || copyCode
   }
   return result
+}
+
+/** Creates nothing for an account without batch jobs. */
+function recordsOf({ terminal }: Context) {
+  return existsSync(stateDirectory(terminal)) ? openRecords(terminal) : undefined
+}
+
+/** [COMMIT-6] The home waits up to a week for a copy-back, which needs a record. */
+async function checkRecord(context: Context, { job, detail }: JobHome, isQuiet: boolean) {
+  const records = recordsOf(context)
+  if (records?.get(job)) return
+  if (records?.isOpen(job)) {
+    for (const row of await rowsOf(context, [job])) await requireRecord(context, records, row)
+  } else if (!isQuiet && detail.endedEpochMs === undefined && expectsCopyBack(context, detail))
+    await warnOfMissingRecords(context, [detail])
 }
 
 /** As in timeout(1), a number without a unit means seconds. */

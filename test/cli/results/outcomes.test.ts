@@ -80,6 +80,7 @@ t('late results of a cancelled job are merged unless another job has followed', 
 t('expired results are reported once in the error file and by the next command', async (ctx) => {
   const rig = await openRig(ctx)
   await rig.call('slurm/sbatch', '-a', '3-4', '-o', 'o.%a', '--wrap', 'true')
+  const { id } = rig.job()
   // The fixture keeps only its last job.
   await rig.call('slurm/sbatch', '--wrap', 'true')
   const args = ['compat', '--dir', rig.node.directory, '--as', 'slurm/squeue']
@@ -87,6 +88,8 @@ t('expired results are reported once in the error file and by the next command',
   const { err } = await later()
   assert.match(err, /^gridnode: job \d+: its results were not copied back.*expired.*\n$/)
   assert.equal([(await later()).err, read(rig, 'o.3')], ['', err])
+  // [COMMIT-6] A restore can bring the job back.
+  assert.equal(recordsOf(rig).get(id)?.rejected, [3, 4])
 })
 
 t('waiting for a job includes a long copy by another process', async (ctx) => {
@@ -108,6 +111,6 @@ t('waiting for a job includes a long copy by another process', async (ctx) => {
     return [{ job, endedEpochMs: 1, taskRows: [{ task: 0, state: 'done' }] }]
   }
   const context = { terminal, client: () => ({ call }) } as unknown as CommandContext
-  assert.equal(await finishCopyBack(context, job, AbortSignal.abort()), false)
-  assert.equal([await finishCopyBack(context, job), records.get(job)?.whole], [true, true])
+  assert.equal(await finishCopyBack(context, job, AbortSignal.abort()), 124)
+  assert.equal([await finishCopyBack(context, job), records.get(job)?.whole], [0, true])
 })

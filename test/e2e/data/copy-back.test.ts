@@ -1,13 +1,13 @@
-// Tests the state of a copy-back in `status`, and its effect on `job purge` and `cancel`.
+// Tests the state of a copy-back in `status`, its effect on `job purge` and `cancel`, and the loss of its record.
 // group: batch-sites
 
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { ResultTrees } from '../../../protocol/api/batch.ts'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
-import { attempt, place, run, siteFor } from '../batch-place.ts'
+import { attempt, follow, place, run, siteFor } from '../batch-place.ts'
 import type { Federation } from '../federation.ts'
 import { batchSites } from '../shared-sites.ts'
 import { program } from '../site.ts'
@@ -34,6 +34,8 @@ function openDirectory(name: string) {
   return {
     withHelper,
     path,
+    state: (...parts: string[]) => join(own.XDG_STATE_HOME, 'gridnode/batch', ...parts),
+    sacct: (job: string) => attempt(here, ['sacct', '-nXP', '-oState,ExitCode', '-j', job]),
     read: (file: string) => readFileSync(path(file), 'utf8'),
     gridnode: (...args: string[]) => attempt(here, [program, ...args]),
     status: (...args: string[]) => run(here, [program, 'status', ...args]).replaceAll(/\s+/g, ' '),
@@ -58,7 +60,7 @@ t('status shows a pending, a blocked and a finished copy-back, and restarts it',
   writeFileSync(path('.gridnodeignore'), './invalid\n')
   const refused = gridnode('job', 'purge', job)
   assert.equal([refused.code, /not copied back.*--force/.test(refused.err)], [1, true])
-  gridnode('wait', job)
+  assert.equal(gridnode('wait', job).code, 79)
   assert.match(status(job), /cannot be copied back: .*gridnodeignore/)
   rmSync(path('.gridnodeignore'))
 
@@ -129,4 +131,67 @@ t('rows of a cancelled job do not return after the user has removed them', async
   rmSync(path('t.csv'), { force: true })
   gridnode('wait', submit('echo new >>t.csv'), job)
   assert.equal(read('t.csv'), 'new\n')
+})
+
+const damages = {
+  'an empty record': ['open', (file: string) => writeFileSync(file, '')],
+  'a deleted record': ['open', (file: string) => rmSync(file)],
+  'a damaged listing': ['sent', (file: string) => writeFileSync(file, 'x')],
+} as const
+
+for (const [name, [directory, damage]] of Object.entries(damages)) {
+  t(`[COMMIT-6] a job with ${name} fails, and its results can be fetched`, async () => {
+    const { path, state, read, gridnode, sacct, submit } = openDirectory(name.replaceAll(' ', '-'))
+    const job = submit('echo result >res')
+    const file = state(directory, readdirSync(state(directory))[0]!)
+    damage(file)
+    const { out, err } = await eventually(() => {
+      const listed = sacct(job)
+      return /PENDING|RUNNING/.test(listed.out) ? undefined : listed
+    })
+    assert.equal([out, existsSync(path('res'))], ['FAILED|79:0\n', false])
+    for (const part of [file, `'gridnode fetch ${job}'`]) assert.match(err, part)
+    assert.equal([gridnode('wait', job).code, gridnode('fetch', job, 'saved').code], [79, 0])
+    assert.equal(read('saved/res'), 'result\n')
+  })
+}
+
+t('[COMMIT-6] a job is unfinished where nothing shows its copy-back', async () => {
+  const [own, other] = [openDirectory('own'), openDirectory('other')]
+  const job = own.submit('touch result')
+  await own.until(job, hasEnded)
+  const [listed, waited] = [other.sacct(job), other.gridnode('wait', job)]
+  assert.equal([listed.out, waited.code], ['RUNNING|0:0\n', 79])
+  for (const { err } of [listed, waited])
+    for (const part of [other.state('open'), `'gridnode fetch ${job}'`]) assert.match(err, part)
+  assert.equal(other.gridnode('wait', '--fetch=saved', job).code, 0)
+
+  assert.equal([own.gridnode('wait', job).code, existsSync(own.path('result'))], [0, true])
+  // The home's report is enough, as after the record has been pruned.
+  rmSync(own.state('whole'), { recursive: true })
+  for (const { sacct, gridnode } of [own, other])
+    assert.equal(
+      [sacct(job).out, sacct(job).err, gridnode('wait', job).code],
+      ['COMPLETED|0:0\n', '', 0],
+    )
+})
+
+t('[COMMIT-6] sbatch --wait fails if the entire state is deleted', async () => {
+  const { withHelper, state } = openDirectory('deleted')
+  const here = { ...withHelper, env: { ...withHelper.env, GRIDNODE_BATCH_HELPER: 'off' } }
+  const waiting = follow(here, ['sbatch', '--wait', '--wrap', 'echo started; sleep 5'])
+  await eventually(() => readdirSync(here.directory).some((name) => name.endsWith('.out')))
+  rmSync(state(), { recursive: true })
+  const { code, err } = await waiting
+  assert.equal([code, /open\/\w+ is missing.*gridnode fetch/.test(err)], [79, true], err)
+})
+
+t('[COMMIT-6] a dependent job does not succeed without the results of its parent', async () => {
+  const { path, state, sacct, submit, until } = openDirectory('dependent')
+  const parent = submit('echo a >a')
+  const [record] = readdirSync(state('open'))
+  const child = submit('cat a >b', `--dependency=afterok:${parent}`)
+  writeFileSync(state('open', record!), '')
+  await until(child, hasEnded)
+  assert.equal([sacct(child).out, existsSync(path('b'))], ['FAILED|79:0\n', false])
 })
