@@ -23,6 +23,7 @@ export function openTable<Value>(
   { terminal, directory }: Pick<Context, 'terminal' | 'directory'>,
   name: string,
   max = Infinity,
+  { isSynced = false } = {},
 ): Table<Value> {
   const state = stateDirectory(terminal)
   // Each site has its own entries in these directories, so that an empty one means no work.
@@ -53,7 +54,10 @@ export function openTable<Value>(
     put(key, value) {
       create()
       mkdirSync(parts, { recursive: true, mode: 0o700 })
-      replaceThrough({ path: pathOf(key), part: join(parts, uniqueSuffix()) }, serialize(value))
+      replaceThrough(
+        { path: pathOf(key), part: join(parts, uniqueSuffix()), isSynced },
+        serialize(value),
+      )
       // Listing the directory every time would slow down a stream of submissions.
       if (max < Infinity && key.endsWith('00')) prune(own, max)
     },

@@ -19,6 +19,8 @@ export interface Forwarded {
   readonly digest: string
   /** The job's id at the daemon, from the claim on. */
   readonly job?: string | undefined
+  /** [FORWARD-4] How often the hand-over has released its claim. */
+  readonly releases?: number
   /** The value of `--signal` that the host applies. */
   readonly signal?: string | undefined
   /** The longest time limit that the agent has asked for and not withdrawn. */
@@ -26,9 +28,18 @@ export interface Forwarded {
   /** Present if the proxy was replaced: the streams whose files Slurm is known to have emptied. */
   readonly emptied?: readonly OutputStream[] | undefined
   readonly returning?: Return
+  /** [FORWARD-14] It is final, whatever becomes of the job at the daemon. */
+  readonly outcome?: Delivery
   /** When the proxy was given the exit code, and whether it has exited with it. */
   readonly deliveredEpochMs?: number | undefined
   readonly isDone?: boolean
+}
+
+export interface Delivery {
+  readonly code: number
+  /** For the job's comment. If it `isNoted`, also for its error file. */
+  readonly text: string
+  readonly isNoted: boolean
 }
 
 export interface Return {
@@ -47,6 +58,11 @@ export type ProxyState =
   | { readonly kind: 'returning'; readonly job: string | undefined; readonly returning: Return }
   | { readonly kind: 'delivered'; readonly job: string }
   | { readonly kind: 'done'; readonly deliveredEpochMs: number }
+
+/** [FORWARD-4] The proxy begins to wait for another copy. */
+export function released(stored: Forwarded): Forwarded {
+  return { ...stored, job: undefined, releases: (stored.releases ?? 0) + 1 }
+}
 
 export function proxyStateOf(stored: Forwarded | undefined): ProxyState {
   if (!stored) return { kind: 'unknown' }

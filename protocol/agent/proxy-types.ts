@@ -58,7 +58,8 @@ export interface Run extends Pick<
   readonly task: RunTask | undefined
 }
 
-export type Wait = 'copy' | 'phase' | 'timeout' | 'withdrawn' | 'orphaned'
+/** Each release of a claim begins another wait for a copy. */
+export type Wait = `copy ${number}` | 'phase' | 'timeout' | 'withdrawn' | 'orphaned'
 
 /** Only `stored` outlives the agent. Without the rest, the step repeats some actions. */
 export interface Tending {
@@ -86,8 +87,12 @@ export interface ProxyObservation {
   readonly proxy: SeenProxy | undefined
   /** Null if the daemon does not have the stored job, and undefined until it has responded. */
   readonly run: Run | null | undefined
-  /** The run's results are in place, or those of a discarded run have been removed. */
+  /** A record or a report shows that the results are in place, or those of a discarded run are removed. */
   readonly isCopiedBack: boolean
+  /** According to the record of the copy-back. Undefined if that is lost, or not stored yet. */
+  readonly copiedTasks: number | undefined
+  /** Where `stored` is kept. */
+  readonly recordDirectory: string
   /** [EARLY-2] Where the files of the running job are. */
   readonly provisionalDirectory: string | undefined
   /** [ADMIT-3] The service has moved the job, and is not returning it. */
@@ -118,6 +123,8 @@ export type ProxyAction =
   | { readonly kind: 'cancelRun' | 'copyBack'; readonly job: string }
   | { readonly kind: 'withdraw'; readonly job: string; readonly why: string }
   | { readonly kind: 'restoreOutput'; readonly emptied: readonly OutputStream[] }
+  /** [COMMIT-6] Lets the copy-back fail the run if its record is lost. */
+  | { readonly kind: 'replaceRecord' }
   | { readonly kind: 'cancelJob' }
   /** These are requests to the service [ADMIT-14]. */
   | {

@@ -4,44 +4,49 @@
 // A pass begins with a reading of the proxy, and has at most one action of each kind. After each
 // outcome, the step decides from the top again, and skips what the pass has done.
 //
-// Invariants: a proxy gets an exit code only after the results are in place and the delivery is stored.
+// Invariants: a proxy gets the code 0 only after the results are in place and the outcome is stored.
 // A job returns only after that is stored and its run is withdrawn. The proxy of a running job lives
 // until then, so that it restarts an agent that dies. A job is requeued only if it has no proxy. The
 // record of a run is dropped only after that run has been delivered, cancelled or withdrawn.
 
 import { assert, unreachable } from '../base/assert.ts'
 import { hourMs, minuteMs } from '../base/units.ts'
-import { filesNote, limitNote, outcomeText, phaseOf } from './proxy-comments.ts'
-import { proxyStateOf, type Forwarded, type ProxyState, type Return } from './proxy-record.ts'
+import { filesNote, limitNote, phaseOf } from './proxy-comments.ts'
+import { deliver, deliverRun, endLostRun, failUnrecorded, repeatOrFail } from './proxy-outcome.ts'
+import { proxyStateOf, type Forwarded, type ProxyState } from './proxy-record.ts'
+import {
+  beginReturn,
+  comment,
+  endProxy,
+  forget,
+  isRunningOnProxyNodes,
+  killProxy,
+  once,
+  returnOf,
+  stopWaiting,
+  store,
+  storedOf,
+  waitedMs,
+  type Next,
+  type Turn,
+} from './proxy-turn.ts'
 import type {
   NextPass,
   ProxyAction,
   ProxyObservation,
   ProxyOutcome,
   ProxyStep,
-  Run,
   SeenJob,
   SeenProxy,
   Tending,
-  Wait,
 } from './proxy-types.ts'
 
-/** One call of the step. `record` is its own copy. */
-interface Turn {
-  readonly id: number
-  readonly record: { -readonly [Key in keyof Tending]: Tending[Key] }
-  readonly done: NonNullable<Tending['done']>
-  readonly seen: ProxyObservation
-  readonly now: number
-}
-
-/** A live proxy, and the job that Slurm lists as running. */
+/** A live proxy, and the job that Slurm lists as running on a proxy node. */
 interface Attached {
   readonly proxy: SeenProxy
   readonly job: SeenJob
 }
 
-type Next = ProxyStep['next']
 type InState<Kind> = Extract<ProxyState, { kind: Kind }>
 
 /** The intervals of the queries for a job with a proxy, and for one without. */
@@ -53,8 +58,6 @@ const copyMsMax = 60_000
 const saveMsMax = 20_000
 /** An unreachable host confirms no cancellation. */
 export const withdrawalMsMax = 120_000
-/** Slurm checks time limits every 30 s, but OverTimeLimit may postpone that. */
-const timeoutMsMax = 2 * minuteMs
 /** [FORWARD-3] Each comment costs the controller a request, so a short phase gets none. */
 const phaseMsMin = { job: 2_000, task: 20_000 }
 /** [FORWARD-6] An earlier extension would postpone the signal of `--signal`. */
@@ -104,7 +107,7 @@ function decide(turn: Turn): Next {
   const proxy = found?.isAlive ? found : undefined
   if (proxy?.signals.length) record.signalledPid = proxy.pid
   const { job } = record
-  const attached = proxy && job?.state === 'running' ? { proxy, job } : undefined
+  const attached = proxy && isRunningOnProxyNodes(job) ? { proxy, job } : undefined
   const first = observe(turn, proxy) ?? (attached && attach(turn, attached))
   if (first) return first
   const state = proxyStateOf(record.stored)
@@ -130,7 +133,7 @@ function decide(turn: Turn): Next {
 /** Slurm signals a proxy whenever it takes its job away, so a quiet one needs few queries. */
 function observe(turn: Turn, proxy: SeenProxy | undefined): Next | undefined {
   const { job, seenAt } = turn.record
-  const pollMs = proxy && job?.state === 'running' ? attachedPollMs : detachedPollMs
+  const pollMs = proxy && isRunningOnProxyNodes(job) ? attachedPollMs : detachedPollMs
   const at = `${Math.floor(turn.now / pollMs)} ${proxy?.pid} ${proxy?.signals.join() ?? ''}`
   const isPassBegun = Object.keys(turn.done).length > 0
   return at === seenAt || isPassBegun ? undefined : { kind: 'observe', at }
@@ -143,6 +146,7 @@ function attach(turn: Turn, { proxy, job }: Attached): Next | undefined {
   const { pid } = proxy
   const { partition, restarts, minutes, mayRequeue } = job
   if (stored?.pid === pid && stored.restarts === restarts) return undefined
+  if (!stored && proxy.claimant === 'agent') return failUnrecorded(turn)
   if (!done.readDigest) return { kind: 'readDigest' }
   const { digest } = done.readDigest
   if (digest === undefined) return 'soon'
@@ -189,7 +193,7 @@ function awaitCopy(turn: Turn): Next {
   if (!seen.hasLaunch && !done.readLaunch) return { kind: 'readLaunch' }
   const refusal = done.readLaunch?.refusal
   if (refusal !== undefined) return beginReturn(turn, { why: refusal })
-  if (waitedMs(turn, 'copy') < copyMsMax) return 'soon'
+  if (waitedMs(turn, `copy ${storedOf(turn).releases ?? 0}`) < copyMsMax) return 'soon'
   const why = 'no other site had cores for it when its proxy started'
   return beginReturn(turn, { why, isTemporary: true })
 }
@@ -198,12 +202,16 @@ function follow(turn: Turn, { proxy, job }: Attached): Next {
   const { record, seen } = turn
   const { run } = seen
   if (run === undefined) return 'soon'
-  if (run === null)
-    return beginReturn(turn, { why: 'the daemon no longer has its results', isTemporary: false })
+  const { outcome } = storedOf(turn)
+  if (outcome) return deliver(turn, job, outcome)
+  if (run === null) return endLostRun(turn, job)
   const returning = returnOf(run)
-  if (returning) return beginReturn(turn, returning)
+  if (returning) return repeatOrFail(turn, job, returning)
   const isEnded = run.endedEpochMs !== undefined
-  if (isEnded && seen.isCopiedBack) return deliver(turn, job, run)
+  if (isEnded && seen.isCopiedBack) return deliverRun(turn, job, run)
+  const needsRecord = isEnded || run.task?.state === 'returning'
+  if (needsRecord && seen.copiedTasks === undefined && !turn.done.replaceRecord)
+    return { kind: 'replaceRecord' }
   const isRunning = run.task?.state === 'running' || run.task?.state === 'suspended'
   if (isRunning && proxy.signals.length > 0 && !turn.done.signal) return { kind: 'signal' }
   const phase = phaseOf(run) + limitNote(job, storedOf(turn)) + filesNote(seen.provisionalDirectory)
@@ -212,43 +220,6 @@ function follow(turn: Turn, { proxy, job }: Attached): Next {
   const isShown =
     !run.progress && waitedMs(turn, 'phase') >= phaseMsMin[job.isArrayTask ? 'task' : 'job']
   return (isShown ? comment(turn, phase) : undefined) ?? (isEnded ? 'soon' : 'later')
-}
-
-/** [FORWARD-6] Gives the Slurm job the outcome of its run. */
-function deliver(turn: Turn, job: SeenJob, run: Run): Next {
-  const { record, done, now } = turn
-  const { pid, minutes, mayRequeue, emptied, deliveredEpochMs } = storedOf(turn)
-  const { task } = run
-  // [FORWARD-8] A proxy that is being terminated gets no signal for a second requeue.
-  if (record.signalledPid === pid && !done.observe) return { kind: 'observe', at: '' }
-  const isLost = task?.reason === 'attempts_exhausted' && mayRequeue
-  // The owner may have cleared the flag since the job was sent.
-  if (isLost && !done.query) return { kind: 'query' }
-  const mayRunAgain = isLost && done.query?.job?.mayRequeue !== false
-  if (run.state !== 'cancelled' && (mayRunAgain || !record.hasStarted))
-    return beginReturn(turn, { why: task?.detail ?? run.note })
-  if (emptied) return { kind: 'restoreOutput', emptied }
-  // The results may have arrived while this pass showed an earlier phase.
-  if (!done.comment || !record.hasOutcome)
-    return { kind: 'comment', phase: outcomeText(task), isOutcome: true }
-  if (!task || task.state === 'cancelled') return once(turn, { kind: 'cancelJob' }) ?? 'soon'
-  if (task.reason === 'walltime') {
-    // A proxy that has been replaced is younger than the run.
-    const elapsedMinutes = Math.max(1, Math.floor((now - job.startEpochMs) / minuteMs))
-    const limit = Math.min(minutes ?? Infinity, elapsedMinutes)
-    const lowering =
-      record.since?.timeout === undefined
-        ? once(turn, { kind: 'stopExtending' }, { kind: 'lowerLimit', minutes: limit })
-        : undefined
-    if (lowering) return lowering
-    if (waitedMs(turn, 'timeout') < timeoutMsMax) return 'soon'
-  }
-  if (deliveredEpochMs === undefined) store(turn, { deliveredEpochMs: now })
-  record.deliveryStartEpochMs = job.startEpochMs
-  // Dependent jobs must not start without the files.
-  const isComplete = task.state === 'done' && run.isPurged !== true
-  const code = isComplete ? 0 : Math.max(1, task.exitCode ?? 1)
-  return once(turn, { kind: 'end', code }) ?? 'soon'
 }
 
 /** Handles a job that has lost its proxy before it has left. */
@@ -308,8 +279,8 @@ function returnHome(turn: Turn, { job, returning }: InState<'returning'>): Next 
   const { refusal, isStranded } = done.return
   if (refusal !== undefined && !isStranded) {
     if (!done.query) return { kind: 'query' }
-    const state = done.query.job?.state
-    const isAway = state === 'running' ? hasProxy : state === 'pending' && seen.hasGrant
+    const now = done.query.job
+    const isAway = now?.state === 'pending' ? seen.hasGrant : isRunningOnProxyNodes(now) && hasProxy
     if (isAway) return { kind: 'fail', message: `it cannot return yet: ${refusal}` }
   }
   if (refusal === undefined && hasProxy && !done.note) {
@@ -402,10 +373,6 @@ function bootEpochMsOf({ done }: Turn): number {
   return done.readBoot.bootEpochMs
 }
 
-function isRunningOnProxyNodes(job: SeenJob | undefined): job is SeenJob & { state: 'running' } {
-  return job?.state === 'running' && job.isOnProxyNodes
-}
-
 /** A job that is being requeued is completing too, but has one more restart. */
 function hasJobEnded(turn: Turn): boolean {
   const { job } = turn.record
@@ -413,70 +380,19 @@ function hasJobEnded(turn: Turn): boolean {
   return job.state === 'completing' && job.restarts === storedOf(turn).restarts
 }
 
-function returnOf({ proxy }: Run): Return | undefined {
-  const { returnedBecause: why, isTemporary = false } = proxy ?? {}
-  return why === undefined ? undefined : { why, isTemporary }
-}
-
-function beginReturn(turn: Turn, returning: Return): Next {
-  store(turn, { returning })
-  return 'soon'
-}
-
-/** Ends a live proxy without an outcome. */
-function endProxy(turn: Turn): Next | undefined {
-  return turn.seen.proxy?.isAlive ? once(turn, { kind: 'end' }) : undefined
-}
-
-/** [PROXY-5] An exit code would end the job if a crash of the controller undid its requeue. */
-function killProxy(turn: Turn): Next | undefined {
-  return turn.seen.proxy?.isAlive ? once(turn, { kind: 'kill' }) : undefined
-}
-
-/** A proxy needs its directory until it has exited, so the removal may be refused. */
-function forget({ record }: Turn): Next {
-  Object.assign(record, { stored: undefined, seenAt: undefined })
-  return { kind: 'remove' }
-}
-
-function comment(turn: Turn, phase: string): Next | undefined {
-  return once(turn, { kind: 'comment', phase })
-}
-
-/** Returns the first of the actions that the pass has not done. */
-function once({ done }: Turn, ...actions: ProxyAction[]): ProxyAction | undefined {
-  return actions.find(({ kind }) => !done[kind])
-}
-
-function storedOf({ record }: Turn): Forwarded {
-  assert(record.stored, 'a job in this state has a record')
-  return record.stored
-}
-
-function store(turn: Turn, change: Partial<Forwarded>): void {
-  turn.record.stored = { ...storedOf(turn), ...change }
-}
-
-function waitedMs({ record, seen: { activeMs } }: Turn, kind: Wait): number {
-  const sinceMs = record.since?.[kind] ?? activeMs
-  record.since = { ...record.since, [kind]: sinceMs }
-  return activeMs - sinceMs
-}
-
-function stopWaiting({ record }: Turn, kind: Wait): void {
-  record.since = { ...record.since, [kind]: undefined }
-}
-
 function assertInvariants({ record, done, seen }: Turn, before: Forwarded | undefined): void {
   const { stored, pending, job } = record
   const { run } = seen
   const isWithdrawn = run === null || !!done.withdraw || (!!run && !!returnOf(run))
-  if (pending?.kind === 'end' && pending.code !== undefined) {
-    assert(proxyStateOf(stored).kind === 'delivered', 'a delivery is stored before it is made')
+  if (stored?.outcome?.code === 0 && !before?.outcome) {
     const isInPlace = run?.endedEpochMs !== undefined && seen.isCopiedBack && !isWithdrawn
-    assert(isInPlace, 'a proxy gets its exit code after the results are in place')
+    assert(isInPlace, 'a job succeeds after its results are in place')
+  }
+  if (pending?.kind === 'end' && pending.code !== undefined) {
+    const isStored = stored ? proxyStateOf(stored).kind === 'delivered' : pending.code !== 0
+    assert(isStored, 'a delivery is stored before it is made')
   } else if (pending?.kind === 'end' || pending?.kind === 'kill')
-    assert(job?.state !== 'running' || done.return, 'a proxy lives until its job is requeued')
+    assert(!isRunningOnProxyNodes(job) || done.return, 'a proxy lives until its job is requeued')
   if (pending?.kind === 'return' && stored?.job !== undefined)
     assert(stored.returning && isWithdrawn, 'a job returns after its run is withdrawn')
   if (pending?.kind === 'requeue')

@@ -11,7 +11,7 @@ import { rowsOf } from '../../results/open-jobs.ts'
 import type { Duty, Round } from '../duty.ts'
 import { handOverDuty } from '../native/hand-overs.ts'
 import { openChanges } from './changes.ts'
-import { openOwnRecords, showPhase, type Agent, type Tracked } from './forwarded.ts'
+import { openOwnRecords, showPhase, tableName, type Agent, type Tracked } from './forwarded.ts'
 import { proxyCustody } from './proxy-placeholder.ts'
 import { withSharedRequests } from './shared-requests.ts'
 import { openSlurm } from './slurm.ts'
@@ -53,7 +53,7 @@ export async function forwardingDuties(given: Context): Promise<Duty[]> {
     slurm: await openSlurm(context),
     change: openChanges(context, spool),
     records: openOwnRecords(context),
-    table: openTable(context, 'forwarded'),
+    table: openTable(context, tableName, Infinity, { isSynced: true }),
     launches: openTable(context, 'forwarded-launches', launchesMax),
     listed: new Map(),
     tracked: all,

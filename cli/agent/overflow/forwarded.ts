@@ -63,6 +63,8 @@ export interface Tracked {
   phase?: string | undefined
 }
 
+export const tableName = 'forwarded'
+
 /** No other process changes these tables, and each round of the hand-overs reads all their entries. */
 export function openOwnRecords(context: Context): NativeRecords {
   const records = openNativeRecords(context, 'forwarding')

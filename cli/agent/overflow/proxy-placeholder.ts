@@ -1,6 +1,7 @@
 // [FORWARD-4] The placeholder of a forwarded job: its proxy, which starts when a copy is at its gate.
 
 import { sharedRuns } from '../../../node/overflow/shared-runs.ts'
+import { released } from '../../../protocol/agent/proxy-record.ts'
 import type { NativeJobs } from '../../../protocol/api/native/native-jobs.ts'
 import { emptyRanges } from '../../../protocol/base/ranges.ts'
 import { nativeJobs } from '../../jobs/native/owner-scheduler.ts'
@@ -98,7 +99,7 @@ function proxyOf(agent: Agent, acting: Acting): Placeholder {
     async release() {
       const one = agent.tracked.get(id)
       // A proxy that has started waits for the next copy, because a requeue costs the job its turn.
-      if (one?.stored?.job === job) amend(agent, id, { job: undefined })
+      if (one?.stored?.job === job) amend(agent, id, released(one.stored))
       else if (!one?.stored && isGranted()) await agent.change(id, 'back')
     },
     // Slurm counts a proxy toward its array's limit, and takes the outcome from its exit code.

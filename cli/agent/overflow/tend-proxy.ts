@@ -4,6 +4,7 @@
 // Invariant: the record is read before each step, and stored before the step's action.
 
 import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import {
   isOverflowPartition,
   markOf,
@@ -22,16 +23,17 @@ import { proxyStep } from '../../../protocol/agent/proxy.ts'
 import { unreachable } from '../../../protocol/base/assert.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { failure, hasCode, messageOf } from '../../base/failure.ts'
-import { provisionalDirectory } from '../../base/state-directory.ts'
+import { provisionalDirectory, stateDirectory } from '../../base/state-directory.ts'
 import { asDetail, updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
 import { copyCancelledBack } from '../../results/cancelled-jobs.ts'
 import { withRejection } from '../../results/copy-back.ts'
-import { openRecords } from '../../results/records.ts'
+import { isSettled, requireRecord } from '../../results/lost-records.ts'
+import { openRecords, type JobRecord } from '../../results/records.ts'
 import { outputFilesOf } from '../../results/write-streams.ts'
 import { attempt } from '../../submit/local-paths.ts'
 import { noteReturnedRun } from '../native/time-limit.ts'
-import { request, showPhase, store, type Agent, type Tracked } from './forwarded.ts'
+import { request, showPhase, store, tableName, type Agent, type Tracked } from './forwarded.ts'
 import { reportFailure } from './nextflow.ts'
 import { namesNode, removeUnusedFiles } from './output-files.ts'
 import { restoreOutput } from './restore-output.ts'
@@ -81,15 +83,21 @@ function observation(pass: Pass, outcome: ProxyOutcome | undefined): ProxyObserv
   const { agent, one, proxy } = pass
   const { terminal } = agent.context
   const { row, stored } = one
-  const readRecord = () => openRecords(terminal).get(stored?.job ?? '')
+  let cached: JobRecord | undefined
+  const readRecord = () =>
+    stored?.job === undefined ? undefined : (cached ??= openRecords(terminal).get(stored.job))
   const task = row?.taskRows[0]
-  let isCopiedBack: boolean | undefined
   return {
     proxy,
     run: row && { ...row, task: task?.state === 'done' ? withRejection(task, readRecord()) : task },
     get isCopiedBack() {
-      return (isCopiedBack ??= readRecord()?.whole !== false)
+      return !!row && isSettled(row, readRecord())
     },
+    get copiedTasks() {
+      const record = readRecord()
+      return record?.lost === undefined ? record?.brought.length : undefined
+    },
+    recordDirectory: join(stateDirectory(terminal), tableName),
     get provisionalDirectory() {
       const directory = row && provisionalDirectory(terminal, row.job)
       return directory && existsSync(directory) ? directory : undefined
@@ -166,6 +174,9 @@ async function perform(pass: Pass, action: ProxyAction): Promise<ProxyOutcome | 
         one.row!,
         action.emptied.filter((stream) => !one.seen || !namesNode(one.seen, stream)),
       )
+    case 'replaceRecord':
+      await requireRecord(context, openRecords(context.terminal), one.row!)
+      return
     case 'cancelJob':
       return { refusal: await slurm.cancel(one.seen!) }
     case 'comment':

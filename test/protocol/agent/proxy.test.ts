@@ -1,7 +1,7 @@
 // Tests the step for a proxy with every stored record, and with the faults that the
 // simulator has found. The simulator covers the rest.
 
-import { proxyStateOf, type Forwarded } from '../../../protocol/agent/proxy-record.ts'
+import { proxyStateOf, released, type Forwarded } from '../../../protocol/agent/proxy-record.ts'
 import type {
   ProxyAction,
   ProxyObservation,
@@ -49,6 +49,8 @@ function pass(stored: Forwarded | undefined, job: SeenJob, given: Partial<ProxyO
     proxy,
     run: active,
     isCopiedBack: true,
+    copiedTasks: 0,
+    recordDirectory: '/state',
     provisionalDirectory: undefined,
     hasGrant: true,
     hasLaunch: true,
@@ -69,9 +71,10 @@ t('every stored record is continued, and gains no other field', () => {
   const optional: Partial<Forwarded>[] = [
     { job: 'j', signal: 'B:USR1@40' },
     { extendedMinutes: 12 },
-    { emptied: ['stdout'] },
+    { emptied: ['stdout'], releases: 1 },
     { returning: { why: 'it needed a file', isTemporary: false } },
     { deliveredEpochMs: now - 30_000 },
+    { outcome: { code: 7, text: 'ran', isNoted: false } },
     { isDone: true },
     { isDone: false },
   ]
@@ -90,7 +93,7 @@ t('every stored record is continued, and gains no other field', () => {
           assert.ok(Object.keys(stored).every((key) => fields.has(key)))
         }
   }
-  assert.equal([fields.size, states.size], [13, 5])
+  assert.equal([fields.size, states.size], [15, 5])
   assert.equal(pass(away, running).stored, away)
 })
 
@@ -135,7 +138,12 @@ t('[FORWARD-3] the final comment follows a phase that the same pass has shown', 
   for (const activeMs of [0, 60_000]) {
     for (let outcome: ProxyOutcome | undefined; ; outcome = { job: running, digest: 'd' }) {
       const isCopiedBack = phases.length > 0
-      const files = { isCopiedBack, provisionalDirectory: undefined }
+      const files = {
+        isCopiedBack,
+        copiedTasks: 0,
+        recordDirectory: '',
+        provisionalDirectory: undefined,
+      }
       const seen = { proxy, run: ended, hasGrant: true, hasLaunch: true, activeMs, outcome }
       const step = proxyStep(31, record, { ...seen, ...files }, now)
       record = step.record
@@ -164,3 +172,77 @@ t(
     )
   },
 )
+
+const once = { ...away, mayRequeue: false }
+const endOf = ({ actions }: ReturnType<typeof pass>) => actions.find(({ kind }) => kind === 'end')
+const failed = { kind: 'end', code: 79 }
+
+t('[FORWARD-14] a job that may have started returns only if Slurm may requeue it', () => {
+  const unplaced: Run = { ...ended, task: undefined }
+  const returned = (run: Run): Run => ({ ...run, proxy: { id: '31', returnedBecause: 'x' } })
+  const cleared = { ...running, mayRequeue: false }
+  for (const run of [null, returned(ended)]) {
+    assert.equal(endOf(pass(once, running, { run })), failed)
+    assert.equal(endOf(pass(away, cleared, { run })), failed)
+    assert.ok(pass(away, running, { run }).stored?.returning)
+  }
+  for (const run of [unplaced, returned(unplaced)])
+    assert.ok(pass(once, cleared, { run }).stored?.returning)
+})
+
+t('[FORWARD-14] a delivered job keeps its outcome if the daemon loses it', () => {
+  const exited: Run = { ...ended, task: { ...ended.task!, state: 'failed', exitCode: 7 } }
+  for (const [run, code] of [
+    [ended, 0],
+    [exited, 7],
+  ] as const) {
+    const { stored } = pass(away, running, { run })
+    assert.equal(endOf(pass(stored, running, { run: null })), { kind: 'end', code })
+    // Slurm has emptied the output for the next proxy, and nothing can restore it.
+    const next = { ...proxy, pid: 8, empty: ['stdout'] } as const
+    const again = pass(stored, running, { run: null, proxy: next })
+    assert.equal(endOf(again), { kind: 'end', code: code || 79 })
+  }
+})
+
+t(
+  '[FORWARD-14] a lost job runs again only if its record shows that no results are in place',
+  () => {
+    for (const copiedTasks of [1, undefined])
+      assert.equal(endOf(pass(away, running, { run: null, copiedTasks })), failed)
+  },
+)
+
+t('[COMMIT-6] a lost record of the copy-back is replaced, and the proxy waits for that', () => {
+  const seen = { run: ended, isCopiedBack: false, copiedTasks: undefined }
+  assert.equal(pass(away, running, seen).kinds, 'observe replaceRecord')
+})
+
+t('[FORWARD-14] a job that has left fails if the record of its proxy is lost', () => {
+  const result = pass(undefined, running, { run: undefined })
+  assert.equal([endOf(result), result.stored], [failed, undefined])
+  assert.match(JSON.stringify(result.actions), /\/state is missing.*gridnode fetch 31/)
+})
+
+t('[FORWARD-8] the run is withdrawn if the job runs at home while its proxy lives', () => {
+  const result = pass(away, { ...running, isOnProxyNodes: false }, { run: ended })
+  assert.equal([result.actions[1]?.kind, endOf(result)], ['withdraw', { kind: 'end' }])
+})
+
+t('[FORWARD-4] a proxy waits another minute after the hand-over has released its claim', () => {
+  const seen = { proxy, run: undefined, hasGrant: true, hasLaunch: true }
+  const returnsAt = (stored: Forwarded, activeMs: number): boolean => {
+    const before = { stored: awaiting, job: running }
+    const first = { ...seen, activeMs: 0, outcome: { job: running } } as never
+    const { record } = proxyStep(
+      31,
+      { ...before, pending: { kind: 'observe', at: '' } },
+      first,
+      now,
+    )
+    const pending = { kind: 'observe', at: '' } as const
+    const later = { ...seen, activeMs, outcome: { job: running } } as never
+    return !!proxyStep(31, { ...record, stored, pending }, later, now).record.stored?.returning
+  }
+  assert.equal([returnsAt(awaiting, 61_000), returnsAt(released(away), 61_000)], [true, false])
+})

@@ -230,6 +230,8 @@ function daemonOf({ federation, machine }: AgentWorld): Daemon {
       }
     },
     isCopiedBack: (id) => (recordOf(id)?.state.kind ?? 'ended') === 'ended',
+    copiedTasks: () => 0,
+    replaceRecord: () => undefined,
     cancel(id, stays, done) {
       const job = id as JobId
       federation.ask(machine, (request) =>

@@ -1,7 +1,7 @@
 // Simulates the agent's work for the proxy of one Slurm job. The production step decides. Each action
 // takes time, and a request that was sent takes effect even if the agent has crashed.
 
-import { proxyStateOf, type Forwarded } from '../../../../protocol/agent/proxy-record.ts'
+import { proxyStateOf, released, type Forwarded } from '../../../../protocol/agent/proxy-record.ts'
 import type {
   NextPass,
   ProxyAction,
@@ -13,6 +13,7 @@ import type {
 import { proxyStep } from '../../../../protocol/agent/proxy.ts'
 import { unreachable } from '../../../../protocol/base/assert.ts'
 import { minuteMs } from '../../../../protocol/base/units.ts'
+import { uncommittedExitCode } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { requireThat } from '../../checks/oracle.ts'
 import type { Process } from './process.ts'
 import { openService } from './service.ts'
@@ -22,6 +23,9 @@ export interface Daemon {
   /** Returns undefined while the daemon is down. */
   run(job: string): Run | null | undefined
   isCopiedBack(job: string): boolean
+  /** These concern the record of the copy-back. */
+  copiedTasks(job: string): number | undefined
+  replaceRecord(job: string): void
   /** With a reason, the results are discarded. A daemon that is down does not respond. */
   cancel(job: string, why: string | undefined, done: () => void): void
 }
@@ -30,6 +34,8 @@ export interface ForwardingWorld extends SlurmWorld {
   readonly id: number
   readonly process: Process
   readonly daemon: Daemon
+  /** The job's `Requeue` flag. */
+  readonly mayRequeue?: boolean
   /** The decision, which a test may replace with a faulty one. */
   readonly step?: typeof proxyStep | undefined
   /** The job, its proxy or its record has changed. */
@@ -38,6 +44,8 @@ export interface ForwardingWorld extends SlurmWorld {
   barred(): void
   /** [FORWARD-10] A proxy has given up on the agent. */
   proxyReturned?(): void
+  /** [FORWARD-14] The job may fail, because something is lost, or it may not run again. */
+  hasLoss?(): boolean
 }
 
 /** What a crash of the agent loses. */
@@ -66,7 +74,17 @@ const awaitingMinutesMax = 20
 const silenceMs = { extension: 20_000, return: 2 * minuteMs }
 
 export function openForwarding(world: ForwardingWorld) {
-  const { id, time, random, controller, process, daemon, log, step = proxyStep } = world
+  const {
+    id,
+    time,
+    random,
+    controller,
+    process,
+    daemon,
+    log,
+    step = proxyStep,
+    mayRequeue = true,
+  } = world
   const slurm = openSlurmJob(world, () => {
     service.scanSoon()
     if (slurm.proxy?.isAlive && slurm.proxy !== watched) watchAgent((watched = slurm.proxy))
@@ -79,6 +97,7 @@ export function openForwarding(world: ForwardingWorld) {
   let watched: Proxy | undefined
   /** The daemon's job whose outcome the latest proxy was given. */
   let delivered: string | undefined
+  let deliveredCode: number | undefined
 
   const later = (milliseconds: number, then: () => void) =>
     time.after(milliseconds, process.bind(then))
@@ -129,7 +148,9 @@ export function openForwarding(world: ForwardingWorld) {
     const seen = {
       proxy: pass?.found,
       run: memory.run,
-      isCopiedBack: stored?.job === undefined || daemon.isCopiedBack(stored.job),
+      isCopiedBack: !!memory.run && daemon.isCopiedBack(stored!.job!),
+      copiedTasks: stored?.job === undefined ? undefined : daemon.copiedTasks(stored.job),
+      recordDirectory: '',
       provisionalDirectory: undefined,
       hasGrant: service.hasGrant(),
       hasLaunch: memory.hasLaunch === true,
@@ -177,7 +198,7 @@ export function openForwarding(world: ForwardingWorld) {
   }
 
   function seenJob(): SeenJob {
-    return { ...slurm.read(), partition: 'grid-proxy', mayRequeue: true, isArrayTask: false }
+    return { ...slurm.read(), partition: 'grid-proxy', mayRequeue, isArrayTask: false }
   }
 
   function perform(action: ProxyAction, proxy: Proxy | undefined, then: Then): void {
@@ -221,6 +242,9 @@ export function openForwarding(world: ForwardingWorld) {
         if (daemon.run(stored!.job!) === undefined) return then(undefined)
         slurm.hasOutput = true
         return then({})
+      case 'replaceRecord':
+        daemon.replaceRecord(stored!.job!)
+        return then({})
       case 'cancelJob':
         return command(slurm.cancel, then)
       case 'comment':
@@ -244,12 +268,21 @@ export function openForwarding(world: ForwardingWorld) {
   }
 
   function checkDelivery(code: number): void {
-    delivered = stored!.job!
+    const isChanged = delivered !== undefined && delivered === stored?.job && code !== deliveredCode
+    requireThat(
+      !isChanged || !slurm.hasOutput,
+      'FORWARD-14',
+      () => 'a delivered outcome has changed',
+    )
+    ;[delivered, deliveredCode] = [stored?.job, code]
     memory.onDelivery?.()
-    const { task } = daemon.run(delivered) ?? memory.run!
-    requireThat(daemon.isCopiedBack(delivered), 'FORWARD-6', () => 'the results are not in place')
-    requireThat(slurm.hasOutput, 'FORWARD-8', () => 'the output has been emptied')
-    const isRight = (code === 0) === (task?.state === 'done') || task?.reason !== undefined
+    if (code === uncommittedExitCode && world.hasLoss?.()) return
+    requireThat(delivered !== undefined, 'FORWARD-14', () => 'a job fails although nothing is lost')
+    const task = (daemon.run(delivered!) ?? memory.run)?.task
+    requireThat(daemon.isCopiedBack(delivered!), 'FORWARD-6', () => 'the results are not in place')
+    const mayLackOutput = code !== 0 && world.hasLoss?.() === true
+    requireThat(slurm.hasOutput || mayLackOutput, 'FORWARD-8', () => 'the output has been emptied')
+    const isRight = !task || (code === 0) === (task.state === 'done') || task.reason !== undefined
     requireThat(isRight, 'FORWARD-6', () => `a run that is ${task?.state} has the code ${code}`)
   }
 
@@ -278,6 +311,9 @@ export function openForwarding(world: ForwardingWorld) {
       memory.run = run
       wake()
     },
+    loseRecord(): void {
+      stored = undefined
+    },
     /** Follows a crash of the process. */
     restart(): void {
       memory = { tending: {} }
@@ -300,7 +336,7 @@ export function openForwarding(world: ForwardingWorld) {
     },
     /** Returns false if the job has no proxy yet, so that the service must move it back. */
     releaseLocally(job: string): boolean {
-      if (stored?.job === job) store({ ...stored, job: undefined })
+      if (stored?.job === job) store(released(stored))
       return stored !== undefined
     },
   }

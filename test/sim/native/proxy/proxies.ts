@@ -1,5 +1,5 @@
 // `--kind proxy`: forwarded jobs with crashes of the controller, the agent and the proxy, and with
-// requeues, holds and cancellations. Most faults follow within seconds of a change of the job.
+// requeues, holds, cancellations, and lost jobs and records. Most faults follow within seconds of a change of the job.
 //
 // The daemon is a small model, so that a seed takes milliseconds. `--kind hand-over` runs the same
 // proxies with the production daemon.
@@ -8,6 +8,7 @@ import type { Run, RunTask } from '../../../../protocol/agent/proxy-types.ts'
 import { withdrawalMsMax } from '../../../../protocol/agent/proxy.ts'
 import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { hourMs, minuteMs } from '../../../../protocol/base/units.ts'
+import { uncommittedExitCode } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { requireThat } from '../../checks/oracle.ts'
 import { seededRandom, type Random } from '../../random.ts'
 import { virtualTime, type VirtualTime } from '../../virtual-time.ts'
@@ -19,7 +20,7 @@ export interface ProxyOptions extends Pick<ForwardingWorld, 'step'> {
 }
 
 type Fate = (typeof fates)[number]
-type Fault = (typeof faults)[number]
+type Fault = (typeof faults | typeof losses)[number]
 
 /** A job at the daemon. */
 interface Sent {
@@ -27,12 +28,18 @@ interface Sent {
   task: RunTask
   endedEpochMs?: number
   isCopiedBack: boolean
+  /** The daemon no longer has it. */
+  isLost?: boolean
+  /** The record of its copy-back. */
+  record: 'intact' | 'lost' | 'replaced'
   returnedBecause?: string
   /** When the daemon was asked to cancel it. */
   cancelledEpochMs?: number
 }
 
-const jobsPerSeed = 20
+const jobsPerSeed = 28
+/** From this job on, something may be lost, and a job may have `--no-requeue`. */
+const lossyId = 21
 const startEpochMs = 1_750_000_000_000
 const faultsMs = 15 * minuteMs
 const minutes = 3
@@ -46,12 +53,18 @@ const fates = [
   'is lost',
   'unplaced',
 ] as const
+const losses = ['lost job', 'lost record', 'lost proxy record'] as const
 const faults = [
   ...(['controller crash', 'controller crash', 'agent crash', 'agent crash'] as const),
   ...(['agent stall', 'daemon outage', 'proxy crash', 'requeue', 'hold', 'cancel'] as const),
 ] as const
 /** After each, the job may run again although its run was valid, and before the agent has noticed. */
 const causesOfReruns = ['hold', 'undone move', 'second submission', 'return by the proxy'] as const
+const rejected = {
+  state: 'failed',
+  reason: 'results_not_applied',
+  exitCode: uncommittedExitCode,
+} as const
 /** A node registers this long after the controller's start. */
 const registrationMs = 30 * minuteMs
 
@@ -89,6 +102,7 @@ interface World {
   readonly time: VirtualTime
   readonly random: Random
   readonly sent: Sent[]
+  readonly mayRequeue: boolean
   readonly downUntilMs: { controller: number; daemon: number }
   readonly count: (name: string) => void
   readonly log: (text: string) => void
@@ -102,11 +116,13 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
   const time = virtualTime(startEpochMs)
   let faultsLeft = random.pick([0, 1, 2, 3, 4, 6])
   const calmUntilEpochMs = startEpochMs + random.pick([0, 10_000, minuteMs, 3 * minuteMs])
+  const possible = id < lossyId ? faults : [...faults, ...losses, ...losses]
   const world: World = {
     time,
     random,
     count,
     sent: [],
+    mayRequeue: id < lossyId || random.bernoulli(650),
     events: [],
     downUntilMs: { controller: 0, daemon: 0 },
     log: (text) => options.trace?.(`${id} ${(time.now() - startEpochMs) / 1_000} ${text}`),
@@ -114,7 +130,7 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
       const isCalm = time.now() < calmUntilEpochMs || time.now() > startEpochMs + faultsMs
       if (faultsLeft === 0 || isCalm || !random.bernoulli(150)) return
       faultsLeft--
-      time.after(random.int(random.pick([100, 3_000, 30_000])), () => inject(random.pick(faults)))
+      time.after(random.int(random.pick([100, 3_000, 30_000])), () => inject(random.pick(possible)))
     },
   }
   const process = openProcess(time)
@@ -133,6 +149,7 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
     step: options.step,
     controller: { silentMs, bootEpochMs: () => bootEpochMs },
     proxyReturned: () => world.events.push('return by the proxy'),
+    hasLoss: () => hasLoss(world),
     barred: () => void (isBarred = true),
   })
   const { slurm, service } = forwarding
@@ -172,13 +189,16 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
     if (needsController && silentMs() > 0) return
     // The agent cannot tell whether a controller has saved an end that was reported after its restart.
     if (fault === 'controller crash' && time.now() < bootEpochMs + minuteMs) return
+    if (!isPossible(fault, world, forwarding)) return
     world.log(`fault: ${fault}, ${forMs} ms`)
     if (fault === 'controller crash') {
       world.downUntilMs.controller = bootEpochMs = time.now() + forMs
       if (slurm.restore()?.isOnProxyNodes && !slurm.read().isOnProxyNodes)
         world.events.push('undone move')
       time.after(forMs + registrationMs, register)
-    } else if (fault === 'agent crash') {
+    } else if (fault === 'lost job' || fault === 'lost record') daemon.lose(fault)
+    else if (fault === 'agent crash' || fault === 'lost proxy record') {
+      if (fault === 'lost proxy record') forwarding.loseRecord()
       process.crash(forMs)
       isClaiming = false
       forwarding.restart()
@@ -192,7 +212,8 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
       if (!slurm.requeue(fault === 'hold')) return
       // A requeue that crosses the delivery of the outcome may cause another run, as it does at home.
       const permitRerun = (): void => void world.events.push('second submission')
-      if (ending !== undefined || world.sent.at(-1)?.isCopiedBack) permitRerun()
+      if (ending !== undefined || world.sent.at(-1)?.isCopiedBack || forwarding.stored()?.outcome)
+        permitRerun()
       else forwarding.ifPassDelivers(permitRerun)
       if (fault === 'hold' && random.bernoulli(700))
         slurm.whenUp(forMs, () => slurm.read().isHeld && slurm.change({ isHeld: false }))
@@ -212,6 +233,22 @@ function runJob(id: number, random: Random, count: World['count'], options: Prox
   }
   checkEnd(world, forwarding)
   return time.now() - startEpochMs
+}
+
+/** Only the claim of a live proxy shows that its job has left, so no fault follows the loss of its record. */
+function isPossible(fault: Fault, { sent, events }: World, { stored, slurm }: Forwarding): boolean {
+  if (events.includes('lost proxy record')) return false
+  if (!losses.some((one) => one === fault)) return true
+  if (stored()?.job !== String(sent.length - 1)) return false
+  const { isAlive, claimant, signals } = slurm.proxy ?? {}
+  const { state, isOnProxyNodes } = slurm.read()
+  const isAttached = !!isAlive && state === 'running' && isOnProxyNodes && slurm.isSaved()
+  return fault !== 'lost proxy record' || (isAttached && claimant === 'agent' && !signals?.length)
+}
+
+function hasLoss({ sent, events, mayRequeue }: World): boolean {
+  const isReturned = !mayRequeue && sent.at(-1)?.returnedBecause !== undefined
+  return isReturned || losses.some((one) => events.includes(one))
 }
 
 function openHome({ time, random, log }: World, started: () => void) {
@@ -236,7 +273,7 @@ function openHome({ time, random, log }: World, started: () => void) {
   }
 }
 
-function openDaemon(world: World): Daemon & { start(): void } {
+function openDaemon(world: World): Daemon & { start(): void; lose(fault: Fault): void } {
   const { time, random, sent, downUntilMs, log } = world
   const isDown = (): boolean => time.now() < downUntilMs.daemon
 
@@ -245,7 +282,14 @@ function openDaemon(world: World): Daemon & { start(): void } {
     log(`run ${sent.indexOf(one)} ends: ${JSON.stringify(task)}`)
     one.task = { ...one.task, ...task, endedEpochMs: time.now() }
     one.endedEpochMs = time.now()
+    copyBack(one)
+  }
+
+  function copyBack(one: Sent): void {
     time.after(random.int(random.pick([2_000, 60_000])), () => {
+      if (one.isLost || one.record === 'lost' || one.endedEpochMs === undefined) return
+      if (one.record === 'replaced' && one.task.state === 'done' && !one.isCopiedBack)
+        one.task = { ...one.task, ...rejected }
       one.isCopiedBack = true
       world.changed()
     })
@@ -268,6 +312,7 @@ function openDaemon(world: World): Daemon & { start(): void } {
         fate: random.pick(fates),
         task: { state: 'queued', site: 'host' },
         isCopiedBack: false,
+        record: 'intact',
       }
       log(`run ${sent.length} leaves: ${one.fate}`)
       sent.push(one)
@@ -280,9 +325,27 @@ function openDaemon(world: World): Daemon & { start(): void } {
         time.after(one.fate === 'walltime' ? runMs : random.int(runMs), () => finish(one))
       })
     },
+    lose(fault): void {
+      const one = sent.at(-1)!
+      if (fault === 'lost record') return void (one.record = 'lost')
+      one.isLost = true
+      // Its host ends a run that the home does not know.
+      end(one, { state: 'cancelled' })
+    },
+    copiedTasks(job) {
+      const { record, isCopiedBack } = sent[Number(job)]!
+      return record === 'intact' ? Number(isCopiedBack) : undefined
+    },
+    replaceRecord(job): void {
+      const one = sent[Number(job)]!
+      if (one.record !== 'lost') return
+      one.record = 'replaced'
+      copyBack(one)
+    },
     run(job): Run | null | undefined {
       if (isDown()) return undefined
-      const { task, endedEpochMs, returnedBecause } = sent[Number(job)]!
+      const { task, endedEpochMs, returnedBecause, isLost } = sent[Number(job)]!
+      if (isLost) return null
       return {
         state: task.state === 'cancelled' ? 'cancelled' : 'active',
         note: '',
@@ -306,8 +369,9 @@ function openDaemon(world: World): Daemon & { start(): void } {
 }
 
 /** Returns whether a run has had an outcome that counts, so that the job must not run again. */
-function isValid({ fate, task }: Sent): boolean {
-  return ['done', 'fails', 'walltime'].includes(fate) && task.startedEpochMs !== undefined
+function isValid({ mayRequeue }: World, { fate, task, isLost, isCopiedBack }: Sent): boolean {
+  const hasOutcome = ['done', 'fails', 'walltime'].includes(fate) && (!isLost || isCopiedBack)
+  return (hasOutcome || !mayRequeue) && task.startedEpochMs !== undefined
 }
 
 function rerunsMax({ events }: World): number {
@@ -315,7 +379,7 @@ function rerunsMax({ events }: World): number {
 }
 
 function mayRunAgain(world: World): boolean {
-  return world.sent.filter(isValid).length <= rerunsMax(world)
+  return world.sent.filter((one) => isValid(world, one)).length <= rerunsMax(world)
 }
 
 function checkDeparture(world: World): void {
@@ -329,7 +393,8 @@ function checkStartAtHome(world: World): void {
   requireThat(mayRunAgain(world), 'law 2', () => 'the job starts at home after a valid run')
   if (rerunsMax(world) > 0) return
   const isClean = sent.every(
-    ({ task, isCopiedBack, cancelledEpochMs = Infinity, endedEpochMs = Infinity }) =>
+    ({ task, isCopiedBack, isLost, cancelledEpochMs = Infinity, endedEpochMs = Infinity }) =>
+      isLost ||
       task.startedEpochMs === undefined ||
       task.startedEpochMs > cancelledEpochMs - 2_000 ||
       isCopiedBack ||
@@ -338,15 +403,18 @@ function checkStartAtHome(world: World): void {
   requireThat(isClean, 'FORWARD-5', () => 'the job starts at home among the files of its other run')
 }
 
-function checkEnd({ sent, events, count }: World, { slurm, isIdle, delivered }: Forwarding): void {
+function checkEnd(world: World, { slurm, isIdle, delivered }: Forwarding): void {
+  const { sent, events, count } = world
   const { state, isHeld, isOnProxyNodes, ending } = slurm.read()
   requireThat(state === 'ended' || isHeld, 'law 1', () => `the job is still ${state}`)
   requireThat(isIdle(), 'law 5', () => 'the agent still has a record or a directory')
   const last = sent.at(-1)
   const outcome = isHeld ? 'held' : isOnProxyNodes ? ending : 'ran at home'
   count(typeof outcome === 'number' ? `exited with ${outcome}` : String(outcome))
-  if (typeof outcome === 'number') {
-    const expected = { done: 0, fails: 7, walltime: 1 }[last?.fate as 'done']
+  if (outcome === uncommittedExitCode)
+    requireThat(hasLoss(world), 'FORWARD-14', () => 'the job fails although nothing is lost')
+  else if (typeof outcome === 'number') {
+    const expected = { done: 0, fails: 7, walltime: 1, 'is lost': 1 }[last?.fate as 'done']
     const isRight = outcome === expected && delivered() === String(sent.length - 1)
     requireThat(isRight, 'FORWARD-6', () => `exit code ${outcome} for a run that ${last?.fate}`)
     const isLate = last!.fate === 'walltime' && events.length === 0
@@ -357,7 +425,8 @@ function checkEnd({ sent, events, count }: World, { slurm, isIdle, delivered }: 
   } else if (outcome === 'cancelled')
     requireThat(events.includes('cancel'), 'FORWARD-7', () => 'the agent has cancelled the job')
   const isAbandoned = outcome === 'held' || outcome === 'cancelled' || outcome === 'ran at home'
-  const isStopped = !last || last.cancelledEpochMs || last.returnedBecause || delivered()
+  const isStopped =
+    !last || last.isLost || last.cancelledEpochMs || last.returnedBecause || delivered()
   requireThat(
     !isAbandoned || !!isStopped,
     'FORWARD-7',
