@@ -61,7 +61,7 @@ import { listedLayerOf, settledPolicy } from '../software/site-layers/site-layer
 import { homeVariables, logicalDirectoryOf, referencedVariables } from './home-variables.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
-import { scanWithStartup, type ScannedWork } from './scan-work.ts'
+import { scanForAnyTask, scanWithStartup, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor, ownerFacts } from './share-options.ts'
@@ -268,14 +268,7 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
       cause: { code: 'unsent_file' },
     })
   }
-  addCoordination(draft, options, () => {
-    const environment = options.environment!.filter(({ name }) => name !== 'SLURM_ARRAY_TASK_ID')
-    return scanWithStartup(
-      { ...request, options: { ...options, environment } },
-      terminal.env,
-      rules,
-    ).scanned
-  })
+  addCoordination(draft, options, () => scanForAnyTask(request, terminal.env, rules))
   // Any other job is not planned if it has such a reason.
   if (!mayRunInPlace(given.handling))
     for (const { text, cause } of given.handling.stays)

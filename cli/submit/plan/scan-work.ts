@@ -71,6 +71,12 @@ export function scanWithStartup(work: ScannedWork, own: Variables, rules: PathRu
   return { env, startup, texts, scanned: isSame ? first : scanWork(work, env, rules, texts) }
 }
 
+/** Scans a forwarded task of an array as if its index were unknown. */
+export function scanForAnyTask(work: ScannedWork, own: Variables, rules: PathRules): Scan {
+  const environment = work.options.environment!.filter(({ name }) => name !== 'SLURM_ARRAY_TASK_ID')
+  return scanWithStartup({ ...work, options: { ...work.options, environment } }, own, rules).scanned
+}
+
 function jobVariables(
   { directory, options, inheritsEnvironment, user, dialect }: ScannedWork,
   env: Variables,
