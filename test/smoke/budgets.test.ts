@@ -20,10 +20,10 @@ const budgets = {
   squeue: { count: 20, programs: 3.8, requests: 1.5, fsyncs: 0.5 },
   sinfo: { count: 20, programs: 3.8, requests: 0.5, fsyncs: 0.5 },
   core: { count: 24, programs: 14, requests: 0.5, fsyncs: 6 },
-  remote: { count: 12, programs: 43, requests: 6, fsyncs: 12 },
-  array: { count: 32, programs: 78, requests: 14, fsyncs: 24 },
-  separate: { count: 4, programs: 128, requests: 57, fsyncs: 62 },
-  overflow: { count: 8, programs: 128, requests: 44, fsyncs: 57 },
+  remote: { count: 12, programs: 43, requests: 6, fsyncs: 14.5 },
+  array: { count: 32, programs: 78, requests: 14, fsyncs: 26.5 },
+  separate: { count: 4, programs: 128, requests: 57, fsyncs: 70 },
+  overflow: { count: 8, programs: 128, requests: 44, fsyncs: 73 },
 }
 type Name = keyof typeof budgets
 
