@@ -160,7 +160,7 @@ t(
       await submit('-p grid -a 11-19%2'),
     ]
     const all = []
-    for (const name of [...ids, `${array}_200`, `${limited}_12`])
+    for (const name of [...ids, `${array}_1`, `${limited}_11`])
       all.push(readSubmission(spoolOf(), (await listed(name)).key)!)
     assert.equal(
       all.map(({ saved, fields, hasHome }) => [saved?.args, fields.NumNodes, hasHome]),
@@ -179,11 +179,11 @@ t(
         .map(({ task }) => task)
         .toSorted()
         .join()
-    assert.equal(tasks(), ',,11,12,197,198,199,200')
+    assert.equal(tasks(), ',,1,11')
     await forward(`${limited}_11`)
-    await forward(`${array}_200`)
-    await listed(`${array}_195`)
-    assert.equal(tasks(), ',,12,195,196,197,198,199')
+    await forward(`${array}_1`)
+    for (const name of [`${array}_6`, `${limited}_12`]) await listed(name)
+    assert.equal(tasks(), ',,12,2,3,4,5,6')
   },
 )
 
@@ -295,11 +295,14 @@ t('[ADMIT-5] only the limit of a proxy is extended, and only while it is one', a
 })
 
 t('[ADMIT-7] automatic overflow edits no job, and a return stops its array', async (ctx) => {
-  const { submit, forward, sendBack, listed, job, paths, spoolOf } = await openRig(ctx)
+  const { sh, submit, forward, sendBack, listed, job, paths, spoolOf } = await openRig(ctx)
   writeFileSync(enrolledFile(paths.state), JSON.stringify({ users: [], accounts: ['physics'] }))
   for (const options of ['-A law', '--no-requeue', '-w n1', '--exclusive', '-H'])
     await submit(`-A physics ${options}`)
-  const task = `${await submit('-A physics -a 1-9')}_9`
+  const array = await submit('-A physics -a 1-9')
+  // The first task would keep the others at home by itself.
+  await sh(`scontrol hold ${array}_1`)
+  const task = `${array}_2`
   await forward(task)
   await sendBack(task)
   const other = await submit('-A physics')
@@ -383,11 +386,12 @@ t('[ADMIT-14] a job that was edited since it was listed is not moved', async (ct
 })
 
 t('[ADMIT-20] tasks share their commands, and one that has started at home stays', async (ctx) => {
-  const { submit, listed, job, runs, spoolOf, paths } = await openRig(ctx)
-  const array = await submit('-t 5 -p main,grid -a 1-4')
+  const { sh, submit, listed, job, runs, spoolOf, paths } = await openRig(ctx)
+  const array = await submit('-t 5 -p main,grid -a 0-4')
+  await sh(`scontrol hold ${array}_0`)
   const names = [1, 2, 3, 4].map((task) => `${array}_${task}`)
   const ids = await Promise.all(names.map(async (name) => (await listed(name)).id))
-  // The first task starts between the service's query and its update.
+  // Task 1 starts between the service's query and its update.
   const logged = `#!/bin/sh
 PATH=${slurmPath}
 echo "\${0##*/} $*" >>${paths.run}/commands
@@ -652,10 +656,10 @@ t(
     assert.equal((await job(plain)).comment, '')
 
     const array = await submit('-t 5 -p main,grid -a 1-50')
-    await shows(`${array}_[1-46]`, `${yet}it waits for its turn to leave`)
-    await shows(`${array}_50`, `${yet}examining its files`)
-    assert.equal(await request(`${array}_50`, 'stay too large'), '')
-    await shows(`${array}_50`, 'gridnode: it stays at home: too large')
+    await shows(`${array}_[2-50]`, `${yet}it waits for its turn to leave`)
+    await shows(`${array}_1`, `${yet}examining its files`)
+    assert.equal(await request(`${array}_1`, 'stay too large'), '')
+    await shows(`${array}_1`, 'gridnode: it stays at home: too large')
   },
 )
 
