@@ -61,7 +61,7 @@ srun bash -c 'greet $task'
         ],
         first,
       )
-      assert.equal(first, await user.run('echo $SCRATCH'))
+      assert.equal(first, (await user.run('echo $SCRATCH')).trim())
       assert.match(err, 'possible secrets are not sent: HF_TOKEN;')
     },
   )

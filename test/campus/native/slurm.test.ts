@@ -195,7 +195,7 @@ atFullSlurm(t, "[NATIVE-4] an array's limit covers its tasks at all sites", asyn
   await home.empty()
   await user.until(job, ({ tasks }) => tasks.running === 3)
   assert.match(await realState(user, job), 'PENDING JobArrayTaskLimit')
-  await user.run(`gridnode cancel '${job}[5]'`)
+  await user.run(`gridnode cancel '${job}[1]'`)
   await eventually(async () => (await user.plain(`squeue -h -t R -j ${job} | wc -l`)) === '2')
   // A script that is being launched can miss SIGTERM, and would run until KillWait.
   const outputs = `squeue -h -t R -j ${job} -o slurm-%i.out | xargs cat 2>&1; true`

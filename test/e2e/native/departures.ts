@@ -151,14 +151,14 @@ export function departureSuite(
   })
 
   t('[NATIVE-6] [NATIVE-16] the home runs only the task that has returned', async () => {
-    const script = `echo ${index}$GRIDNODE_SITE >>run.${index}; [ ${index}$GRIDNODE_SITE != 1other.example ]`
+    const script = `echo ${index}$GRIDNODE_SITE >>run.${index}; [ ${index}$GRIDNODE_SITE != 2other.example ]`
     const id = await user.submit(script, own.array('1-2'))
     // The scheduler's reason soon replaces the detail that names the other site.
-    await user.until(id, ({ tasks, native }) => tasks.done === 1 && native?.away === '2')
+    await user.until(id, ({ keptRuns, native }) => keptRuns && native?.away === '1')
     await user.drain()
     assert.equal(
       [(await user.ended(id)).state, user.read('run.1'), user.read('run.2')],
-      ['done', '1\n', '2other.example\n'],
+      ['done', '1other.example\n', '2\n'],
     )
   })
 
