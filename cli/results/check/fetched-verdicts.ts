@@ -22,7 +22,7 @@ import { openPathRules } from '../../submit/share/path-rules.ts'
 import { protectionOf } from '../../submit/share/share.ts'
 import { jobsMax, storedJob, storedParents, type Parents, type Stored } from './fetched-jobs.ts'
 import { atOwnPaths } from './fetched-paths.ts'
-import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
+import { eventKinds, findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { isHarmless } from './misses/harmless-paths.ts'
 import { viewOf } from './misses/task-view.ts'
 import { verdictOf, type Verdict } from './validation/verdict.ts'
@@ -244,7 +244,9 @@ async function judgeTask(
   })
   if (!verdict) return unreturnedWrite({ ...lookups, entries }, job) ?? staleOutput(entries, job)
   const [first] = misses
-  const fails = job.failsOnMiss && state === 'done' && first?.isCertain && first.isNeeded
+  const isWrong =
+    misses.some(({ kind }) => eventKinds.includes(kind)) || (first?.isCertain && first.isNeeded)
+  const fails = job.failsOnMiss && state === 'done' && isWrong
   return { reason: verdict.code, detail: `it ${verdict.text}`, ...(fails && { fails }) }
 }
 

@@ -1,9 +1,11 @@
 // Tests batch jobs of an embedded site that need files which their scripts do not name.
 // group: recorder-sites
 
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { assert, eventually, suite } from '../../harness.ts'
-import { attempt } from '../batch-place.ts'
+import { attempt, run } from '../batch-place.ts'
 import { program } from '../site.ts'
 import {
   computed,
@@ -146,6 +148,48 @@ t(
     assert.equal([(await ended(id)).state, read(here, 'used')], ['done', 'weightsweights'])
   },
 )
+
+t(
+  '[HOST-12] [MISS-12] a task that uses an attribute or a socket runs again in place',
+  async (ctx) => {
+    const python = (code: string) => `python3 -c 'import os, socket; ${code}'`
+    const release = await occupy(ctx, 2)
+    const [first, second] = [newPlace({ data: '' }), newPlace()]
+    run(first, ['sh', '-c', python('os.setxattr("data", "user.sum", b"7")')])
+    const server = createServer((socket) => socket.end('7')).listen(join(second.directory, 's'))
+    ctx.after(() => void server.close())
+    await once(server, 'listening')
+    const ids = [
+      [first, 'print(os.getxattr("data", "user.sum", follow_symlinks=False))'] as const,
+      [second, 's = socket.socket(socket.AF_UNIX); s.connect(chr(115)); print(s.recv(1))'] as const,
+    ].map(([here, code]) => sbatch(here, '--wrap', `${python(code)} >out; true`))
+    for (const id of ids)
+      await eventually(async () => (await rowOf(id)).allowedSites?.join() === 'a.example')
+    await release()
+    for (const id of ids) await ended(id)
+    assert.equal([read(first, 'out'), read(second, 'out')], ["b'7'\n", "b'7'\n"])
+  },
+)
+
+t('[VALID-4] a task runs again if another job has removed a directory that it tested', async () => {
+  const here = remotePlace()
+  put(join(here.directory, 'marker/file'), '')
+  const waits = 'trap : USR1; echo waiting; sleep 600 & wait; echo yes >found'
+  const script = `#!/bin/bash\nif [ -d marker ]; then ${waits}; else echo no >found; fi\n`
+  const id = sbatch(here, '-o', 'out', put(join(here.directory, 'job.sh'), script))
+  await eventually(() => read(here, 'out') !== '')
+  await copiedBack(sbatch(here, '--wrap', 'rm -r marker'))
+  run(here, ['scancel', '--full', '--signal=USR1', id])
+  assert.equal([(await copiedBack(id)).state, read(here, 'found')], ['done', 'no\n'])
+})
+
+t('[HOST-20] a task without a home fails if a limit has killed one of its processes', async () => {
+  const here = remotePlace()
+  const wrap = 'ulimit -c 0; prlimit --fsize=1 head -c 9 /dev/zero >part; true'
+  const row = await copiedBack(sbatch(here, '--wrap', wrap))
+  assert.equal([row.state, read(here, 'part')], ['failed', ''])
+  assert.match(attempt(here, ['squeue']).err, 'lost its process head to SIGXFSZ')
+})
 
 /** Submits a script beside the directory `settings`, which it does not name. */
 function besideSettings(line: string) {

@@ -1,26 +1,17 @@
 // Tests that a recorded task behaves as at its home, or that its record shows that it did not.
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, chownSync, copyFileSync, readFileSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync } from 'node:fs'
 import { spoilerOf } from '../../../node/host/collect/spoiled-run.ts'
 import { ownerFiles } from '../../../node/host/environment/account-files.ts'
 import { openWaivers } from '../../../node/host/lookups/waivers.ts'
 import { dayMs } from '../../../protocol/base/units.ts'
-import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { assert, suite, type Context } from '../../harness.ts'
-import { named, run, start } from './recorded-task.ts'
+import { assert, suite } from '../../harness.ts'
+import { compiled, named, run, start, withMounts } from './recorded-task.ts'
 
 const t = suite('the equivalence of a recorded task')
 
-/** Returns a prefix that changes the mounts of the task first. */
-function withMounts(ctx: Context, commands: string): string[] {
-  if (spawnSync('unshare', ['-rm', 'true']).status !== 0) ctx.skip('needs user namespaces')
-  return ['unshare', '-rm', 'sh', '-ec', `${commands}; exec "$@"`, 'sh']
-}
-
 const readOnly = (path: string) => `mount --bind ${path} ${path}; mount -o remount,bind,ro ${path}`
-const compiled = (body: string, headers: string) =>
-  `#define _GNU_SOURCE\n${headers.replaceAll(/\S+ ?/g, (name) => `#include <${name.trim()}.h>\n`)}int main() { ${body} }`
 
 t('[HOST-1] a link and a rename work between two mounts of one file system', async (ctx) => {
   const { out, lines } = await run(
@@ -175,22 +166,6 @@ t(
   },
 )
 
-t(
-  '[HOST-8] io_uring works and leaves the record incomplete, but Node.js does without',
-  async (ctx) => {
-    const source = compiled('char ring[120] = {0}; return syscall(425, 256, ring) < 0;', 'unistd')
-    const ring = await start(ctx, 'cc main.c && ./a.out', { files: { 'main.c': source } })
-    const code = await ring.code
-    const plain = spawnSync(`${ring.cwd}/a.out`).status
-    assert.equal([code, isComplete(await ring.entries())], [plain, plain !== 0])
-    const node = await run(ctx, `${process.execPath} -e 'fs.promises.writeFile("made", "a")'`)
-    assert.equal(
-      [isComplete(await node.entries()), readFileSync(`${node.cwd}/made`, 'utf8')],
-      [true, 'a'],
-    )
-  },
-)
-
 t('[HOST-6] the record tells the host what has spoiled a run', () => {
   const of = (lines: string, limitMs = Infinity) =>
     spoilerOf(Buffer.from(`full /\n${lines}`), limitMs)
@@ -254,7 +229,11 @@ t('[HOST-12] the record has the extended attributes of users that a task uses', 
     `ls -l; cp -a c d; ${call('getxattr("a", "user.x")')}; ${call('setxattr("b", "user.x", b"")')}; true`,
     { files: named('a b c') },
   )
-  assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
+  assert.equal(await lines(/attribute/), [
+    'attribute /job/c/user.',
+    'attribute /job/a',
+    'attribute /job/b',
+  ])
 })
 
 t('[HOST-12] the record has the files that get a setuid or sticky bit', async (ctx) => {

@@ -123,6 +123,7 @@ t("[MISS-1] paths in a task's own container are translated to the task's", async
   await code
   if ((await out) === '') ctx.skip('bubblewrap does not work')
   assert.equal(await lines(), [
+    'examined /job/d',
     'opened /job/a',
     'examined /job/d/b',
     'deleted /job/d/b',

@@ -1,6 +1,6 @@
 // Runs a script under the recorder, and reads its record as the host does.
 
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
@@ -32,6 +32,15 @@ interface Setup {
 
 export const named = (names: string) =>
   Object.fromEntries(names.split(' ').map((name) => [name, '0\n']))
+
+export const compiled = (body: string, headers: string) =>
+  `#define _GNU_SOURCE\n${headers.replaceAll(/\S+ ?/g, (name) => `#include <${name.trim()}.h>\n`)}int main() { ${body} }`
+
+/** Returns a prefix that changes the mounts of the task first. */
+export function withMounts(ctx: Context, commands: string): string[] {
+  if (spawnSync('unshare', ['-rm', 'true']).status !== 0) ctx.skip('needs user namespaces')
+  return ['unshare', '-rm', 'sh', '-ec', `${commands}; exec "$@"`, 'sh']
+}
 
 export async function start(
   ctx: Context,

@@ -56,6 +56,25 @@ for (const machine of machines) {
     assert.equal(run('--task', '/bin/sh', '-c', 'echo ran; exit 3'), [3, 'ran\n'])
   })
 
+  t(
+    `[MISS-12] every system call in the headers for ${machine} has a class and its number`,
+    (ctx) => {
+      if (spawnSync(compiler.command, ['--version']).error) ctx.skip(`needs ${compiler.command}`)
+      const cc = (input: string, ...options: string[]) =>
+        spawnSync(compiler.command, [...options, '-xc', '-'], { input, encoding: 'utf8' })
+      // These two are bounds.
+      const call = /(?<=^#define __NR_)(?!syscalls |arch_specific_syscall )\w+/gm
+      const names = cc('#include <asm/unistd.h>', '-E', '-dM').stdout.match(call) ?? []
+      assert.ok(names.length > 280)
+      const source = [
+        `#include "${join(installationRoot, cPrograms.recorder.source)}"`,
+        ...names.map((name) => `_Static_assert(NR_${name} == __NR_${name}, "${name}");`),
+      ]
+      const { status, stderr } = cc(source.join('\n'), '-fsyntax-only', '-ffreestanding')
+      assert.equal([stderr, status], ['', 0])
+    },
+  )
+
   t(`the client for ${machine} is static, and runs the launcher without a server`, (ctx) => {
     const { headers, run } = build(ctx, 'client')
     assert.notMatch(headers, /INTERP|NEEDED/)

@@ -1,6 +1,7 @@
 // [MISS-3] Determines which of the lookups that a host has recorded would have had another result at
 // the home, as it was when the task started. This runs in the user's own process.
 
+import { constants } from 'node:os'
 import { basename, dirname, resolve } from 'node:path'
 import type { TaskLookups } from '../../../../protocol/api/batch.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
@@ -8,11 +9,13 @@ import {
   crossedPaths,
   type Lookup,
   isListing,
+  numberedParts,
 } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
 import { spoiledTexts } from '../../../../protocol/rules/jobs/data/spoiled-runs.ts'
 import { unloadedDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
+import { signalOf } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { printable } from '../../../base/output.ts'
 import { resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
@@ -57,6 +60,11 @@ interface Check extends TaskView {
 
 /** [HOST-12] [HOST-13] Only a run at the home would be better than one with these misses. */
 export const homeOnlyKinds: readonly string[] = ['attribute', 'permitted']
+
+/** [HOST-3] [HOST-19] The host is at fault, so the same task may succeed at another time or place. */
+export const faultKinds: readonly string[] = ['exhausted', 'faulted']
+/** [MISS-12] [HOST-19] [HOST-20] These make a run invalid, whatever the files at the home are. */
+export const eventKinds: readonly string[] = ['foreign', 'faulted', 'killed']
 
 const missesMax = 8
 /** The exit codes of a shell for a command that it cannot run. */
@@ -127,7 +135,7 @@ function changedDirectories({ pathsOf, seen, rules, mayRunInPlace }: TaskView): 
 
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
   const { record, rules, seen, mayRunInPlace } = check
-  if (kind === 'traced' || kind === 'illegal') return [path, 'always']
+  if (kind === 'traced' || kind === 'illegal' || eventKinds.includes(kind)) return [path, 'always']
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
   if (kind === 'attribute') {
     const listed = basename(path) === userAttributePrefix ? dirname(path) : undefined
@@ -192,6 +200,7 @@ export function missText(
     return `used ${what}, which ${advises ? 'needs GRIDNODE_BATCH_CHECK=off' : 'cannot be recorded'}`
   }
   if (kind === 'exhausted') return spoiledTexts.space
+  if (eventKinds.includes(kind)) return eventText(first!, shown)
   if (kind === 'crossed') {
     const [source, target] = crossedPaths(path).map(shown)
     return `could not link or rename ${source} to ${target}, which is on another file system there`
@@ -229,6 +238,22 @@ export function missText(
     ? `${isCertain ? '' : 'failed, and '}listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
     : `${isCertain ? 'needed' : 'failed, and may have needed'} ${shown(path)}, which was not sent${more}`
   return advises ? what + adviceFor(first!, job) : what
+}
+
+/** Sites run Linux, and a user's own machine may not. */
+function errorName(number: number): string {
+  const known = process.platform === 'linux' ? Object.entries(constants.errno) : []
+  return known.find(([, one]) => one === number)?.[0] ?? `error ${number}`
+}
+
+function eventText({ kind, path }: Miss, shown: (path: string) => string): string {
+  if (kind === 'foreign')
+    return `made the system call ${printable(path.slice(1))}, whose effect cannot be checked`
+  const [number, rest] = numberedParts(path)
+  if (kind === 'faulted')
+    return `could not use ${shown(rest)} because of the host (${errorName(number)})`
+  const signal = signalOf(128 + number) ?? `signal ${number}`
+  return `lost its process ${printable(rest.slice(1))} to ${signal}, which it did not send`
 }
 
 /** Returns how to provide the path or to do without it, or ''. */

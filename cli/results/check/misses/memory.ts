@@ -4,7 +4,7 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { dayMs } from '../../../../protocol/base/units.ts'
 import type { Context } from '../../../base/command.ts'
 import { openTable } from '../../../base/state-table.ts'
-import type { Miss } from './find-misses.ts'
+import { faultKinds, type Miss } from './find-misses.ts'
 
 interface Remembered {
   readonly epochMs: number
@@ -46,8 +46,10 @@ export function rememberMisses(
   verdict?: string,
 ): void {
   const known = remembered(context, key)
-  // A host without space takes no further tasks.
-  const added = found.filter(({ isCertain, kind }) => isCertain && kind !== 'exhausted')
+  // The script's next job would not meet the same fault.
+  const added = found.filter(
+    ({ isCertain, kind }) => isCertain && !faultKinds.includes(kind) && kind !== 'killed',
+  )
   if (known && added.length === 0 && verdict === undefined) return
   const all = new Map([...(known?.misses ?? []), ...added].map((one) => [one.path, one]))
   openTable<Remembered>(context, 'misses', scriptsMax).put(key, {

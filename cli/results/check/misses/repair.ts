@@ -16,7 +16,7 @@ import { uploadSnapshot } from '../../../submit/upload.ts'
 import { openRecords, type JobRecord } from '../../records.ts'
 import { listingOf } from '../../rescan.ts'
 import { addMissed } from './add-missed.ts'
-import type { Miss } from './find-misses.ts'
+import { faultKinds, type Miss } from './find-misses.ts'
 
 export interface Lack {
   /** Empty if the task needs only the present versions of its files. */
@@ -42,8 +42,9 @@ export async function sendMissed(
   record: JobRecord,
   { misses: found, missesWith, repaired, outputs, isSlowed }: Lack,
 ): Promise<TreeListing | undefined> {
-  // [HOST-3] Without a home, the task tries again wherever there is space.
-  const misses = found[0]?.kind === 'exhausted' && !record.snapshot?.hasHome ? [] : found
+  // [HOST-3] [HOST-19] Without a home, the task tries again with the same files.
+  const isFault = found.some(({ kind }) => faultKinds.includes(kind))
+  const misses = isFault && !record.snapshot?.hasHome ? [] : found
   const { terminal } = context
   const { job, root, snapshot } = record
   const records = openRecords(terminal)

@@ -96,7 +96,7 @@ export function weightOfCrossing(both: string, view: TaskView): Weight {
 }
 
 /** The recorder has the same names. */
-export const attributePrograms = /\/(tar|attr|[gs]etfattr|setfacl|chgrp|newgrp)$/
+export const attributePrograms = /\/(tar|setfacl|chgrp|newgrp)$/
 
 /** The recorder appends it to the path of a file whose extended attributes a task has listed. */
 export const userAttributePrefix = 'user.'

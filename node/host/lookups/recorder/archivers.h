@@ -16,7 +16,7 @@ static void read_owner_ids(void) {
 
 // Follows `enter_linked`.
 static void enter_archiver(Thread *thread, const Call *call) {
-  if (!call || !owner_uid || !thread->is_archiver) return;
+  if (!owner_uid || !thread->is_archiver) return;
   if (thread->phase != RUNNING && thread->phase != OBSERVED) return;
   if (call->traits & STATUS) {
     thread->ids_address = ARGUMENT(thread->entry, call->number == __NR_statx ? 4 : call->path);

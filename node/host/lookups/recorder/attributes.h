@@ -4,6 +4,9 @@
 // account-files.ts gives these ids to the owner's supplementary groups. No file has them.
 enum { OWNER_GROUP_FIRST = 0x67726900, OWNER_GROUPS_MAX = 64 };
 
+// Copy-back sets neither bit.
+enum { SPECIAL_BITS = S_ISUID | S_ISVTX };
+
 static int owner_group_count;
 
 static void count_owner_groups(void) {
@@ -37,12 +40,6 @@ static bool is_other_group(const Target *target, __u32 group) {
          group != SYS(getgid, 0);
 }
 
-// The other namespaces belong to the system, and ls queries them for every file.
-static void note_extended_attribute(const Target *target, long name_address) {
-  static Path name;
-  if (read_name(name_address, name) && after(name, "user.")) note(ATTRIBUTED, target->real);
-}
-
 // The list is empty here. Only the home knows whether it has any name with this prefix.
 static void note_attribute_list(const Target *target) {
   static Path path;
@@ -55,7 +52,7 @@ static void note_attribute_list(const Target *target) {
 static bool is_attribute_option(const char *word, bool is_first) {
   const char *name = after(word, "--");
   if (name)
-    return after(name, "listed") || after(name, "after") || after(name, "xattrs") || after(name, "acls") ||
+    return after(name, "listed") || after(name, "after") || after(name, "acls") ||
            (after(name, "newer") && !after(name, "newer-m"));
   if (*word != '-' && !is_first) return false;
   // After a hyphen, the rest of the word is the argument of such an option.
@@ -97,12 +94,12 @@ static bool is_access_time_option(const char *name, const char *word, int *to_fo
   return false;
 }
 
-// These programs use calls at which the filter does not stop, or fail before any. sg links to newgrp.
+// These programs use what no call shows, or find nothing to do at the host. sg links to newgrp.
 static void note_attribute_program(const Target *program, long words_address) {
   static Path word;
   const char *name = base_name(program->real);
   if (program->error || is_contained) return;
-  bool uses = starts_with_any(name, "attr getfattr setfattr setfacl chgrp newgrp tmpwatch tmpreaper ");
+  bool uses = starts_with_any(name, "setfacl chgrp newgrp tmpwatch tmpreaper ");
   bool is_tar = equals(name, "tar");
   // The options of these programs precede a list of files, which may be long.
   int count = is_tar || equals(name, "find") ? 1 << 30 : starts_with_any(name, "stat ls du ") ? 16 : 0;

@@ -1,4 +1,4 @@
-// Determines the lines of the record for each call. Only a call that may change a file, or whose
+// Determines the lines of the record for each call on a path. Only a call that may change a file, or whose
 // result the tracer provides, also stops at its exit.
 
 typedef enum {
@@ -14,6 +14,8 @@ typedef struct Thread {
   int tid, contended_stops;
   Phase phase;
   bool is_transferable, has_source, is_listing_deferred, is_illegal, may_be_rm, is_forced;
+  // See signals.h.
+  int outside_signal;
   // The path that the thread has examined last, how often in a row, and how often before opening it.
   __u64 examined;
   int examinations, examinations_before_open;
@@ -125,11 +127,14 @@ static bool resolve_argument(Thread *thread, const Call *call, int position, Tar
   long address = ARGUMENT(thread->entry, position - 1);
   Subject *subject = &subjects[target == &thread->source];
   subject->position = position;
-  if (address && !read_name(address, name)) return false;
+  *name = 0;
+  if (call->traits & ADDRESS ? !read_socket_name(address, ARGUMENT(thread->entry, position), name)
+                             : address && !read_name(address, name))
+    return false;
   bool allows_empty = call->flags && thread->flags & AT_EMPTY_PATH;
-  if (links && (address ? !*name && allows_empty : allows_empty || call->action == TOUCH))
+  if (links && !*name && (allows_empty || (!address && call->action == TOUCH)))
     identify_open_file(subject, proc_path(caller, "fd/", directory), BY_DESCRIPTOR);
-  if (!address || (!*name && !allows_empty)) return false;
+  if (!*name && !allows_empty) return false;
   bool is_resolved = resolve(target, directory, name, follows, use);
   if (links && *name) identify(subject, target, is_resolved);
   if (is_resolved) count_examinations(thread, name);
@@ -153,29 +158,6 @@ static bool gains_privileges(const Target *program) {
           (is_setgid && status->st_gid != SYS(getegid, 0)) ||
           (SYS(getxattr, program->real, "security.capability") > 0 && SYS(geteuid, 0))) &&
          !has_mount_flag(program->real, MS_NOSUID);
-}
-
-static bool has_epoll_descriptor(void) {
-  static Path target;
-  for (int fd = 0; fd < 1024; fd++)
-    if (read_link(proc_path(caller, "fd/", fd), target) > 0 && equals(target, "anon_inode:[eventpoll]")) return true;
-  return false;
-}
-
-// io_uring bypasses the filter. libuv creates these two rings after an epoll instance at the start
-// of every program, such as Node.js, and works without them.
-static void enter_ring(Thread *thread) {
-  enum { SQPOLL = 2, NO_SQARRAY = 1 << 16 };
-  struct { __u32 entries[2], flags, cpu, idle_ms; } ring = {0};
-  __u32 size = ARGUMENT(thread->entry, 0);
-  read_memory(caller, ARGUMENT(thread->entry, 1), &ring, sizeof ring);
-  __u32 flags = ring.flags & ~NO_SQARRAY;
-  bool is_of_libuv = (size == 256 && !flags) || (size == 64 && flags == SQPOLL && ring.idle_ms == 10);
-  if (is_of_libuv && has_epoll_descriptor()) skip_call(caller, thread->entry, -ENOSYS);
-  else {
-    thread->action = CREATE_RING;
-    thread->phase = CHANGING;
-  }
 }
 
 // [HOST-5] Fortran and SQLite open a file for writing if they can, and then often only read it.
@@ -222,6 +204,36 @@ static void show_change_time(Thread *thread) {
   write_memory(caller, thread->status_address + offset, time, sizeof time);
 }
 
+// The other namespaces belong to the system, and ls queries them for every file. cp sets a mode as an
+// ACL of three entries, and copies the larger ones that a host has given to the task's files.
+static bool names_own_attribute(const Call *call, const Registers *entry) {
+  enum { EMPTY_ACL_BYTES = 4, MODE_ACL_BYTES = 28 };
+  static Path name;
+  if (!read_name(ARGUMENT(*entry, call->flags ?: call->path), name)) return false;
+  if (!after(name, "system.posix_acl_")) return after(name, "user.");
+  bool has_size = call->number == NR_setxattr || call->number == NR_lsetxattr || call->number == NR_fsetxattr;
+  __u32 bytes = has_size ? ARGUMENT(*entry, 3) : 0;
+  // In its structure, the size follows the address of the value.
+  if (call->number == NR_setxattrat) read_argument(ARGUMENT(*entry, 4) + sizeof(long), &bytes, sizeof bytes);
+  return bytes > (equals(name, "system.posix_acl_access") ? MODE_ACL_BYTES : EMPTY_ACL_BYTES) &&
+         SYS(fgetxattr, own_fd, "system.posix_acl_access") < 0;
+}
+
+// [HOST-12] The call may be on a path or on a descriptor.
+static void enter_attributes(Thread *thread, const Call *call) {
+  const Target *target = &thread->target;
+  long next = ARGUMENT(thread->entry, call->path);
+  if (call->action == MKDIR ? next & S_ISVTX : call->action == CHMOD && next & ~target->status.st_mode & SPECIAL_BITS)
+    note(ATTRIBUTED, target->real);
+  if (call->traits & OWNER) {
+    __u32 group = ARGUMENT(thread->entry, call->path + 1);
+    if (is_other_group(target, group)) note(ATTRIBUTED, target->real);
+    if (is_owner_group(group)) substitute(thread, 0, __NR_getpid, 0, 0);
+  }
+  if (call->traits & NAMES) note_attribute_list(target);
+  if (call->traits & NAMED && names_own_attribute(call, &thread->entry)) note(ATTRIBUTED, target->real);
+}
+
 static void enter_path_call(Thread *thread, const Call *call) {
   Target *target = &thread->target;
   Action action = call->action;
@@ -250,9 +262,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   }
   if (!resolve_argument(thread, call, position, target, follows, use)) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
-  // [HOST-12] Copy-back sets neither bit.
-  if (action == CHMOD && !target->error && next & ~target->status.st_mode & (S_ISUID | S_ISVTX))
-    note(ATTRIBUTED, target->real);
+  if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");
@@ -265,14 +275,6 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (target->error) return;
     if (call->traits & STATUS) enter_status(thread, call);
-    if (call->traits & OWNER) {
-      __u32 group = ARGUMENT(thread->entry, call->path + 1);
-      if (is_other_group(target, group)) note(ATTRIBUTED, target->real);
-      if (is_owner_group(group)) substitute(thread, 0, __NR_getpid, 0, 0);
-    }
-    if (call->number == __NR_getxattr || (call->traits & (ATTRIBUTE | AT)) == ATTRIBUTE)
-      note_extended_attribute(target, next);
-    if (call->number == __NR_listxattr) note_attribute_list(target);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);
@@ -287,61 +289,6 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (frees && !target->error) probe_before_freeing(&target->status);
     if (action == OPEN) shared->has_written = true;
   }
-}
-
-// Returns NULL for an unknown call.
-static const Call *enter_call(Thread *thread) {
-  static Path path;
-  const Call *call = calls;
-  while (call->number != (int)thread->entry.words[NUMBER]) {
-    if (++call < calls + COUNT(calls)) continue;
-    set_incomplete();
-    return NULL;
-  }
-  subjects[0].link = subjects[1].link = NULL;
-  long first = ARGUMENT(thread->entry, 0);
-  switch (call->action) {
-  case LIST:
-    enter_listing(thread);
-    break;
-  case LOCK:
-  case RESIZE:
-    if (!path_of_descriptor(first, path) || area_of(as_seen(path)) != ORDINARY) break;
-    note(call->action == LOCK ? LOCKED : WRITTEN, path);
-    // A program may undo a write that has failed. The probe cannot foresee a large allocation.
-    if (call->number == __NR_ftruncate) probe_if_timely();
-    else if (call->number == __NR_fallocate) {
-      thread->action = RESIZE;
-      thread->phase = CHANGING;
-    }
-    break;
-  case TRACE:
-    if (first == PTRACE_TRACEME || first == PTRACE_ATTACH || first == PTRACE_SEIZE)
-      note_obstruction("/");
-    break;
-  // A leak checker starts an untraced thread, in which the filtered calls fail.
-  case CLONE:
-    note_obstruction("/");
-    break;
-  case CREATE_RING:
-    enter_ring(thread);
-    break;
-  case LIST_GROUPS:
-    if (!is_contained) list_groups(thread->entry);
-    break;
-  case CHANGE_ROOT:
-    shared->has_other_roots = true;
-    thread->action = CHANGE_ROOT;
-    thread->phase = CHANGING;
-    break;
-  case SET_TRACER:
-    if ((int)ARGUMENT(thread->entry, 1) == -1) shared->allows_any_tracer = true;
-    thread->is_transferable = false;
-    break;
-  default:
-    if (!is_on_descriptor(call, &thread->entry)) enter_path_call(thread, call);
-  }
-  return call;
 }
 
 // Only mkdir(1) shows whether its caller would accept an existing directory.
@@ -421,8 +368,9 @@ static void note_failed_change(Thread *thread, int error) {
   const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
   Action action = thread->action;
   bool creates = action == OPEN ? thread->flags & O_CREAT : action >= MKDIR && action <= RENAME;
-  if (source && is_absence(source->error)) note_absence(source, true);
-  else if (error == EEXIST || error == ENOTEMPTY) note(EXAMINED, target->real);
+  if (!is_answer(error)) note_fault(error, target->real);
+  else if (source && is_absence(source->error)) note_absence(source, true);
+  else if (error == EEXIST || error == ENOTEMPTY || error == EADDRINUSE) note(EXAMINED, target->real);
   else if (error == EXDEV) {
     if (source) note_crossing(source, target);
   } else if (!creates && is_absence(target->error))
@@ -444,21 +392,4 @@ static long complete_crossing(Thread *thread, Registers registers) {
   return registers.words[RESULT];
 }
 
-static bool has_target(const Thread *thread) { return thread->action != RESIZE && thread->action <= REMOVE; }
-
-static void exit_call(Thread *thread, long result) {
-  if (thread->phase == PERMITTING || thread->phase == INSERTED) repeat_call(thread->tid, thread->entry);
-  else if (thread->phase == SUBSTITUTED) {
-    if (result < 0 && result != -EBADF) set_incomplete();
-    thread->entry.words[RESULT] = result < 0 ? result : thread->result;
-    set_registers(thread->tid, thread->entry);
-  } else if (thread->phase == CHANGING) {
-    if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
-    else if (is_exhaustion(result)) set_exhausted("lookups-space");
-    else if (thread->action == CREATE_RING && result >= 0) set_incomplete();
-    else if (has_target(thread) && result >= 0) note_change(thread);
-    else if (has_target(thread)) note_failed_change(thread, -result);
-  } else if (thread->status_address && !result) show_change_time(thread);
-  thread->status_address = 0;
-  thread->phase = RUNNING;
-}
+static bool has_target(const Thread *thread) { return thread->action >= OPEN && thread->action <= REMOVE; }

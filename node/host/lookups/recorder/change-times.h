@@ -51,7 +51,7 @@ static bool restore_change_time(const char *real, struct stat *status) {
   const char *path = as_seen(real);
   if (!is_ordered(path) || is_in_repository(path)) return false;
   Fact *fact = find_fact(hash_of(0, path));
-  if (fact && fact->marks & (1 << WRITTEN | 1 << APPENDED)) return false;
+  if (fact && fact->marks & (1ull << WRITTEN | 1ull << APPENDED)) return false;
   if (is_link && !(fact && fact->inode)) return false;
   if (is_link) {
     status->st_mtime = fact->inode / SECOND_NS;

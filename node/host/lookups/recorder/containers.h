@@ -15,6 +15,15 @@ static bool is_on_host;
 static Path caller_root;
 static MountTable own_table, caller_table;
 
+// A file in /proc returns about a page for each read. Returns false if the file is too large.
+static bool read_all(const char *path, char *to, long size) {
+  long fd = SYS(openat, AT_FDCWD, path, O_RDONLY), used = 0;
+  for (long piece; (piece = SYS(read, fd, to + used, size - 1 - used)) > 0;) used += piece;
+  SYS(close, fd);
+  to[used] = 0;
+  return used < size - 1;
+}
+
 // Terminates and unescapes the next field of a line, and advances `*at` beyond it.
 static const char *next_field(char **at) {
   char *field = *at, *from = field, *to = field;
@@ -29,11 +38,8 @@ static const char *next_field(char **at) {
 
 // Returns false if the table is too large.
 static bool read_mounts(const char *path, MountTable *table) {
-  long fd = SYS(openat, AT_FDCWD, path, O_RDONLY), capacity = sizeof table->text - 1, used = 0;
-  for (long size; (size = SYS(read, fd, table->text + used, capacity - used)) > 0;) used += size;
-  SYS(close, fd);
-  table->text[used] = table->count = 0;
-  if (used == capacity) return false;
+  table->count = 0;
+  if (!read_all(path, table->text, sizeof table->text)) return false;
   for (char *at = table->text; *at; table->count++) {
     if (table->count == COUNT(table->mounts)) return false;
     next_field(&at);

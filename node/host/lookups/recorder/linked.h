@@ -188,7 +188,7 @@ static void enter_link(Thread *thread, const Call *call) {
 
 // Follows `enter_call`, which has identified the links among the call's paths.
 static void enter_linked(Thread *thread, const Call *call) {
-  if (!call || thread->phase == SUBSTITUTED) return;
+  if (thread->phase == SUBSTITUTED) return;
   if (is_on_descriptor(call, &thread->entry) || call->number == __NR_flock)
     identify_open_file(subjects, proc_path(caller, "fd/", ARGUMENT(thread->entry, 0)), BY_DESCRIPTOR);
   if (call->action == RENAME || call->action == REMOVE) {

@@ -22,6 +22,8 @@
 #include "link-copy.h"
 #include "filter.h"
 #include "calls.h"
+#include "signals.h"
+#include "dispatch.h"
 #include "linked.h"
 #include "archivers.h"
 #include "restarts.h"
@@ -61,17 +63,19 @@ static bool prepare_tracer(const char *mode) {
   home = variable("HOME=");
   real_top = variable("GRIDNODE_VIEW_OF=");
   shared = allocate(sizeof *shared, MAP_SHARED);
+  senders = allocate(sizeof *senders, MAP_SHARED);
   lock_fd = SYS(memfd_create, "lock");
   order_fd = SYS(openat, AT_FDCWD, ".gridnode-order", O_RDONLY);
   // /proc may belong to another PID namespace.
   read_link("/proc/self", path);
-  if (!shared || lock_fd < 0 || (order_fd < 0 && order_fd != -ENOENT) ||
+  if (!shared || !senders || lock_fd < 0 || (order_fd < 0 && order_fd != -ENOENT) ||
       number_of(path) != SYS(getpid, 0) || SYS(getcwd, top, PATH_MAX) < 0 ||
       SYS(newfstatat, AT_FDCWD, ".", &top_status) || SYS(fstat, own_fd, &own_status))
     return false;
   if (links && !watch_readers(!equals(mode, "--step"))) return false;
   SYS(newfstatat, own_fd, "lookups-intact", &staged_status);
   could_gain_privileges = !SYS(prctl, PR_GET_NO_NEW_PRIVS);
+  watch_signals(equals(mode, "--step"));
   if (equals(mode, "--step")) return true;
   watch_space();
   emit(FULL, "/");

@@ -1,7 +1,7 @@
 // Resolves a path as the kernel will for a traced thread. The result of a call that only reads is
 // therefore known at its entry, and the thread need not stop a second time.
 
-enum { LINKS_MAX = 40 };
+enum { LINKS_MAX = 40, AF_UNIX = 1, SOCKET_PATH_MAX = 108 };
 
 typedef struct {
   // 0 if the path exists.
@@ -44,16 +44,30 @@ static bool path_of_descriptor(int fd, char *to) {
 }
 
 // Returns false if the call will fail too, or if the caller's memory is protected.
+static bool read_argument(long address, void *to, long size) {
+  long result = read_memory(caller, address, to, size);
+  if (result < 0 && result != -EFAULT && result != -ESRCH) set_incomplete();
+  return result == size;
+}
+
 static bool read_name(long address, char *to) {
   for (long at = 0; at < PATH_MAX;) {
     // A piece never crosses the end of a page.
-    long size = read_memory(caller, address + at, to + at, 256 - ((address + at) & 255));
-    if (size < 0 && size != -EFAULT && size != -ESRCH) set_incomplete();
-    if (size <= 0) return false;
+    long size = 256 - ((address + at) & 255);
+    if (!read_argument(address + at, to + at, size)) return false;
     for (; size-- && at < PATH_MAX; at++)
       if (!to[at]) return true;
   }
   return false;
+}
+
+// Returns false unless the address is the path of a Unix socket.
+static bool read_socket_name(long address, __u32 size, char *to) {
+  struct { __u16 family; char path[SOCKET_PATH_MAX + 1]; } socket = {0};
+  if (size > sizeof socket.family + SOCKET_PATH_MAX) return false;
+  read_argument(address, &socket, size);
+  put(to, socket.path);
+  return socket.family == AF_UNIX && *to;
 }
 
 // Directories are cached until one is removed or renamed, or a process, such as srun, exits.
@@ -76,6 +90,8 @@ static void note_use(Kind use, const char *path, int mode) {
   if (area_of(seen) == SYSTEM) {
     if (use == EXECUTED || has_mark(SEARCHED, base_name(seen))) note_anywhere(OPENED, seen);
   } else if (S_ISREG(mode) || S_ISLNK(mode)) note(use == EXECUTED ? OPENED : use, path);
+  // A task cannot start without its own directory and those above it.
+  else if (use == EXAMINED && !inside(top, seen) && !equals(seen, "/")) note(EXAMINED, path);
 }
 
 // Returns false if the name leads to nothing that has a path, such as a pipe. Notes the links on
@@ -159,6 +175,22 @@ static void note_failure(Kind kind, const Target *target) {
 
 static bool is_absence(int error) { return error == ENOENT || error == ENOTDIR || error == EACCES; }
 
+// [HOST-19] Returns whether an error follows from a call's arguments and the task's own files.
+static bool is_answer(int error) {
+  static const __u8 answers[] = {
+    ENOENT, ENOTDIR, EISDIR, EEXIST, ENOTEMPTY, EADDRINUSE, ELOOP, ENAMETOOLONG, EACCES, EPERM, EROFS, EXDEV,
+    EBUSY, ETXTBSY, ENXIO, EAGAIN, EDEADLK, EINTR, EINVAL, EBADF, EFAULT, EMFILE, EOPNOTSUPP, ENOSYS,
+  };
+  for (size_t at = 0; at < COUNT(answers); at++)
+    if (error == answers[at]) return true;
+  return !error || (error >= ERESTARTSYS && error <= ERESTART_RESTARTBLOCK);
+}
+
+static void note_fault(int error, const char *real) {
+  const char *seen = as_seen(real);
+  if (area_of(seen) != UNRECORDED) note_numbered(FAULTED, error, seen);
+}
+
 static void note_absence(const Target *target, bool is_needed) {
   note_failure(MISSING, target);
   if (is_needed) note_failure(NEEDED, target);
@@ -170,7 +202,7 @@ static void note_lookup(Kind use, const Target *target) {
   if (!error && use == OPENED && (mode & 0444) != 0444)
     error = -SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_READ);
   if (is_absence(error)) note_absence(target, use != EXAMINED);
-  // After a transient error, the call itself may succeed.
+  else if (!is_answer(error)) note_fault(error, target->real);
   else if (error != ENAMETOOLONG) note_use(use, target->real, error ? S_IFREG : mode);
 }
 

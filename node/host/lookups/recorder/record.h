@@ -6,20 +6,21 @@
 // also works on a full disk.
 
 typedef enum {
-  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, ATTRIBUTED, PERMITTED, MISSING, NEEDED,
-  UNWRITABLE, DENIED, REFUSED, CROSSED,
+  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, CALLED, FAULTED, KILLED, ATTRIBUTED, PERMITTED,
+  MISSING, NEEDED, UNWRITABLE, DENIED, REFUSED, CROSSED,
   LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
-  REPLACED, EXECUTED, SEARCHED, SERVED,
+  REPLACED, EXECUTED, SEARCHED, LOCKABLE, SERVED,
 } Kind;
 
-_Static_assert(SERVED < 32, "a kind is a bit of the marks");
+_Static_assert(SERVED < 64, "a kind is a bit of the marks");
 
 static const char *const kind_names[] = {
-  "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "attribute", "permitted",
-  "missing", "needed", "unwritable", "denied", "refused", "crossed", "listed", "globbed", "imported",
-  "opened", "examined", "locked", "appended", "written", "claimed", "created", "ensured", "deleted",
+  "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "foreign", "faulted", "killed",
+  "attribute", "permitted", "missing", "needed", "unwritable", "denied", "refused", "crossed",
+  "listed", "globbed", "imported", "opened", "examined", "locked",
+  "appended", "written", "claimed", "created", "ensured", "deleted",
 };
 
 enum { BUCKETS = 1 << 16, FACTS_MAX = 1 << 20, NAME_BYTES_MAX = 32 << 20 };
@@ -27,8 +28,8 @@ enum { LOG_BYTES_MAX = 256 << 20, NODES_MAX = 4096, TIME_STEP_MS = 1000 };
 
 // What is known about the path or name with this hash. References are indices, and 0 is none.
 typedef struct {
-  __u64 key;
-  __u32 chain, marks;
+  __u64 key, marks;
+  __u32 chain;
   // For a path, the `generation` in which it was a directory. For a listing, its `writes`.
   __u32 stamp;
   // See listings.h. The `inode` of a path is its change time at the home.
@@ -111,7 +112,7 @@ static bool has_mark(Kind kind, const char *path) {
 // Returns whether the mark is new.
 static bool mark(Kind kind, const char *path) {
   Fact *fact = fact_of(hash_of(0, path));
-  return fact && !(__sync_fetch_and_or(&fact->marks, 1u << kind) >> kind & 1);
+  return fact && !(__sync_fetch_and_or(&fact->marks, 1ull << kind) >> kind & 1);
 }
 
 static void probe_space(void);
@@ -189,9 +190,17 @@ static void note(Kind kind, const char *path) {
   Area area = area_of(path);
   if (area == UNRECORDED || (area == SYSTEM && kind != MISSING)) return;
   if ((kind == OPENED || kind == EXAMINED) && has_mark(REPLACED, path)) return;
+  if (kind == EXAMINED && has_mark(CREATED, path)) return;
   if (kind == MISSING) mark(SEARCHED, base_name(path));
   if (kind == REPLACED) mark(kind, path);
   else note_anywhere(kind, path);
+}
+
+// Notes `/NUMBER/REST`. `rest` starts with a slash.
+static void note_numbered(Kind kind, int number, const char *rest) {
+  static char text[sizeof(Path) + 32];
+  put(put_number(put(text, "/"), number), rest);
+  note_anywhere(kind, text);
 }
 
 static void note_listing(Kind kind, const char *path) {

@@ -3,7 +3,7 @@
 
 #ifdef __x86_64__
 // The kernel turns this result into EINTR if a handler runs, and otherwise repeats the call.
-enum { ERESTARTNOHAND = 514, NR_EPOLL_PWAIT2 = 441 };
+enum { ERESTARTNOHAND = 514 };
 
 // A restart would renew a timeout, whose start the tracer has not seen.
 static bool waits_indefinitely(const Registers *call) {
@@ -15,7 +15,7 @@ static bool waits_indefinitely(const Registers *call) {
     return (int)ARGUMENT(*call, 3) < 0;
   case __NR_rt_sigtimedwait:
     return !ARGUMENT(*call, 2);
-  case NR_EPOLL_PWAIT2:
+  case NR_epoll_pwait2:
   case __NR_semtimedop:
     return !ARGUMENT(*call, 3);
   case __NR_io_getevents:

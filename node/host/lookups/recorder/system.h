@@ -1,6 +1,10 @@
 // Provides system calls, registers and strings without a C library, so that one small static
 // program runs on every distribution. A failed call returns its negated error number.
 
+// The headers of RHEL 8 use size_t without defining it.
+#include <stdbool.h>
+#include <stddef.h>
+
 #include <asm/ptrace.h>
 #include <asm/stat.h>
 #include <asm/statfs.h>
@@ -23,15 +27,9 @@
 #include <linux/uio.h>
 #include <linux/utsname.h>
 #include <linux/wait.h>
-#include <stdbool.h>
-#include <stddef.h>
 
-// The headers of RHEL 8 lack these. They are the same on both architectures.
-enum { NR_IO_URING_SETUP = 425, NR_MOVE_MOUNT = 429, NR_OPENAT2 = 437 };
-enum { NR_FACCESSAT2 = 439, NR_FCHMODAT2 = 452, NR_SETXATTRAT = 463 };
-enum { NR_REMOVEXATTRAT = 466, NR_FILE_SETATTR = 469 };
 enum { MAY_WRITE = 2, MAY_READ = 4, UTIME_OMIT = (1 << 30) - 2 };
-enum { ERESTART_RESTARTBLOCK = 516, OVERFLOW_ID = 65534 };
+enum { ERESTARTSYS = 512, ERESTART_RESTARTBLOCK = 516, OVERFLOW_ID = 65534 };
 
 #define COUNT(array) (sizeof(array) / sizeof *(array))
 #define ADD(place, amount) __atomic_add_fetch(&(place), amount, __ATOMIC_SEQ_CST)

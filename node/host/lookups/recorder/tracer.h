@@ -169,7 +169,9 @@ static void handle_stop(int tid, int status) {
   } else if (signal == (SIGTRAP | 0x80)) handle_exit(thread);
   // Another thread has called execve, and now has this id.
   else if (awaits_exit(thread)) thread->phase = RUNNING;
+  __sync_fetch_and_or(&senders->pids[tid % PIDS_MAX], IS_OWN);
   if (delivered) restart_interrupted(tid);
+  if (thread && delivered) note_delivery(thread, delivered);
   if (thread && delivered == SIGILL)
     thread->is_illegal = read_link(proc_path(tid, "exe", -1), thread->illegal_program) > 0;
   if (links) guard_links(tid, event);
@@ -191,6 +193,7 @@ static void note_interrupted(const Thread *thread) {
 static void handle_death(int tid, int signal, bool has_failed) {
   Thread *thread = *slot_of(tid);
   ADD(shared->generation, 1);
+  note_death(tid, thread, signal);
   if (thread) {
     set_caller(tid);
     decide_listing(thread, NULL);

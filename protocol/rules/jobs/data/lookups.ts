@@ -57,6 +57,12 @@ export const lookupKinds = [
   'traced',
   /** This program died of an illegal instruction. */
   'illegal',
+  /** [MISS-12] `/NAME` or `/NUMBER`: a foreign or unknown system call succeeded. */
+  'foreign',
+  /** [HOST-19] `/ERRNO/PATH`: a call failed with an error that describes the host. */
+  'faulted',
+  /** [HOST-20] `/SIGNAL/NAME`: a process died of a signal that the task did not send. */
+  'killed',
   /**
    * [HOST-12] The task used an attribute of this file that does not travel. Or this program does.
    * `FILE/user.` means that the task listed the extended attributes.
@@ -68,7 +74,7 @@ export const lookupKinds = [
   // The paths of the following kinds have no links or dots.
   /** The task read, ran, renamed or linked a file whose content it had not replaced before. */
   'opened',
-  /** The task queried the status of such a file by its name. */
+  /** The task queried the status of such a file by its name, or of a directory that it had not created. */
   'examined',
   /** A file was opened only for appending. */
   'appended',
@@ -144,6 +150,12 @@ export function isListing(kind: string): boolean {
 export function crossedPaths(path: string): [source: string, target: string] {
   const at = path.indexOf('//')
   return at < 0 ? [path, path] : [path.slice(0, at), path.slice(at + 1)]
+}
+
+/** Splits the path of a `faulted` or `killed` lookup. */
+export function numberedParts(path: string): [number: number, rest: string] {
+  const [, digits = '0', rest = path] = /^\/(\d{1,4})(\/.*)$/s.exec(path) ?? []
+  return [Number(digits), rest]
 }
 
 export function asksForLookups(job: JobDocument): boolean {
