@@ -1,14 +1,17 @@
 // Tests Slurm scripts that start several processes at a Slurm site. srun and mpirun start as many
 // processes, with as many cores, as under plain sbatch, on one node and on several.
 
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { eventKinds } from '../../cli/results/check/misses/find-misses.ts'
 import { jobDocument } from '../../cli/submit/job-request.ts'
 import { optionalResources } from '../../node/host/capacity/optional-resources.ts'
 import { dialectPreface } from '../../node/host/foreign-scripts/variables.ts'
+import { installRecorder, recorderPrefix } from '../../node/host/lookups/recorder.ts'
 import type { Submission } from '../../node/scheduler/driver.ts'
+import { parseLookups } from '../../protocol/rules/jobs/data/lookups.ts'
 import { readDirectives } from '../../protocol/scripts/directives.ts'
-import { assert, suite } from '../harness.ts'
+import { assert, suite, type Context } from '../harness.ts'
 import { readOutput } from './batch-rig.ts'
 import { slurmBin, type SlurmCluster } from './slurm-cluster.ts'
 import { never, open, openCluster, prepare, until, type Rig } from './slurm-rig.ts'
@@ -153,3 +156,32 @@ for (const [at, [options, says]] of (
     },
   )
 }
+
+/** Runs a script under the recorder on two nodes, and returns its output and what would invalidate it. */
+async function recorded(ctx: Context, tag: string, lines: readonly string[]) {
+  const rig = await prepare(ctx, cluster)
+  const driver = await open(ctx, rig)
+  const plain = submissionOf(rig, tag, ['--nodes=2', '--ntasks=2', '--mem=512M'], lines)
+  const { directory } = plain.tasks[0]!
+  await installRecorder(directory)
+  const submission = { ...plain, command: [...recorderPrefix, ...plain.command] }
+  assert.accepted(await driver.submit(submission, never))
+  await until(driver, 'ended')
+  const record = readFileSync(join(directory, '.gridnode/lookups'), 'latin1')
+  const { stdout, stderr } = readOutput(submission, 0)
+  const events = parseLookups(record).filter(({ kind }) =>
+    [...eventKinds, 'incomplete'].includes(kind),
+  )
+  return { output: stdout.trim().split('\n').toSorted(), events, stderr }
+}
+
+t('[HOST-20] a recorded task may end its own steps', async (ctx) => {
+  const waits = (name: string) => `sh -c 'touch ${name}$SLURM_PROCID; sleep 600; :'`
+  const { output, events, stderr } = await recorded(ctx, '0000000000002200', [
+    `srun ${waits('a')} &`,
+    'until [ -e a0 ] && [ -e a1 ]; do sleep 0.1; done; kill $!; wait',
+    `srun --kill-on-bad-exit sh -c 'touch b$SLURM_PROCID; while [ $SLURM_PROCID = 1 ] || [ ! -e b1 ]; do sleep 1; done; exit 3'`,
+    "srun sh -c 'sleep 600 >/dev/null 2>&1 & echo $SLURMD_NODENAME'",
+  ])
+  assert.equal([output, events], [['n1', 'n2'], []], stderr)
+})
