@@ -180,7 +180,8 @@ t('[VALID-4] a task runs again if another job has removed a directory that it te
   await eventually(() => read(here, 'out') !== '')
   await copiedBack(sbatch(here, '--wrap', 'rm -r marker'))
   run(here, ['scancel', '--full', '--signal=USR1', id])
-  assert.equal([(await copiedBack(id)).state, read(here, 'found')], ['done', 'no\n'])
+  const row = await copiedBack(id)
+  assert.equal([row.state, read(here, 'found')], ['done', 'no\n'], row.note)
 })
 
 t('[HOST-20] a task without a home fails if a limit has killed one of its processes', async () => {
