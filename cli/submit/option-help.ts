@@ -113,6 +113,10 @@ const optionHelp: Readonly<Record<OptionName | 'template' | 'dialect', OptionHel
       help: 'maximum cost of the job (default: based on its size)',
     },
     'at-most': { value: 'LIST', help: 'highest acceptable price: core-hour=2,gpu-hour=15' },
+    network: {
+      value: 'USE',
+      help: 'allow: tasks may connect to outside peers; none: such connections fail (default: they stop the task)',
+    },
     interruptible: {
       help: 'accept cheaper capacity that hosts may preempt; a preempted task runs again',
     },

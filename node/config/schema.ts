@@ -334,7 +334,8 @@ export const sections = {
     'Attributes that this site advertises, for use in requirements such as arch == "x86_64". ' +
       'Expressions recognize os, os_version, arch, cpu_model, interconnect and software_NAME. ' +
       'Set sandbox and connectivity_out if the scheduler isolates tasks in ways that the daemon ' +
-      "cannot detect. 'gridnode sites SITE' lists all attributes.",
+      'cannot detect. With connectivity_out = "true", the site accepts jobs with --network=allow. ' +
+      "'gridnode sites SITE' lists all attributes.",
     fields.tableOf(
       'attributes',
       {

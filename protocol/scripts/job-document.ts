@@ -288,6 +288,7 @@ function whenOf({ options, after, beginEpochMs, seenAt, dialect }: JobRequest) {
     ...(beginEpochMs !== undefined && { begin_ms: beginEpochMs }),
     ...(options.priority !== undefined && { priority: options.priority }),
     ...(options.rerun === false && { rerun: 0 }),
+    ...(options.network && { network: options.network }),
   }
 }
 

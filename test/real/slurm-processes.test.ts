@@ -185,3 +185,16 @@ t('[HOST-20] a recorded task may end its own steps', async (ctx) => {
   ])
   assert.equal([output, events], [['n1', 'n2'], []], stderr)
 })
+
+t('[CONNECT-1] the ranks of a recorded task reach each other on two nodes', async (ctx) => {
+  if (!existsSync('/usr/bin/mpicc')) ctx.skip('Open MPI (libopenmpi-dev) is not installed')
+  const { output, events, stderr } = await recorded(ctx, '0000000000002201', [
+    'export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 OMPI_MCA_pml=ob1',
+    'export OMPI_MCA_oob_tcp_if_include=lo OMPI_MCA_btl_tcp_if_include=lo OMPI_MCA_btl=self,tcp',
+    "printf '%s\\n' '#include <mpi.h>' '#include <stdio.h>' 'int main() { int one = 1, sum; MPI_Init(0, 0);' >main.c",
+    `echo 'MPI_Allreduce(&one, &sum, 1, MPI_INT, MPI_SUM, MPI_COMM_WORLD); printf("%d\\\\n", sum); MPI_Finalize(); }' >>main.c`,
+    'mpicc main.c && mpirun ./a.out',
+    'scontrol show config | grep -c ^ClusterName',
+  ])
+  assert.equal([output, events], [['1', '2', '2'], []], stderr)
+})

@@ -4,6 +4,7 @@
 import type { BatchRow, TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
 import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
+import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { Context } from '../../base/command.ts'
 import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
@@ -197,6 +198,8 @@ async function check(
   const key = job?.record.snapshot?.key
   if (key !== undefined && lookups?.entries.length && (isDecided || misses.length === 0))
     rememberMisses(context, key, misses)
+  if (!isDecided && misses.length === 0 && awaitsApproval(lookups))
+    await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
   if (job && slowdown?.hasTimedOut && !misses[0]?.isCertain)
@@ -217,6 +220,12 @@ async function check(
   if (!isSent) await reportStay(context, row.job, missCause(misses, job))
   // The copy-back reports the miss of a task that does not run again.
   return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
+}
+
+/** [CONNECT-4] A record with a gap cannot show that the task has missed nothing. */
+function awaitsApproval({ entries }: Pick<TaskLookups, 'entries'> = { entries: [] }): boolean {
+  const has = (wanted: string): boolean => entries.some(({ kind }) => kind === wanted)
+  return has('connecting') && !has('connected') && isComplete(entries)
 }
 
 /** [MISS-10] A task without a home runs without the recorder, because no site may allow it more time. */

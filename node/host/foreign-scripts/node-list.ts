@@ -13,7 +13,7 @@ if [ -n "$SLURM_JOB_NODELIST" ]; then
   gn_tasks=$SLURM_TASKS_PER_NODE
   gn_nodes=$SLURM_JOB_NODELIST
   case $gn_nodes in *[],]*) gn_nodes=$(PATH=\${GRIDNODE_HOST_PATH:-$PATH}
-    scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null) ;;
+    [ -e .gridnode/lookups-scheduler ] || :; scontrol show hostnames "$SLURM_JOB_NODELIST" 2>/dev/null) ;;
   esac
 elif [ -n "$PBS_NODEFILE" ] && [ -r "$PBS_NODEFILE" ]; then
   gn_nodes=$(awk '!seen[$1]++ { print $1 }' "$PBS_NODEFILE")

@@ -131,6 +131,13 @@ function loadsModules({ platform, data }: JobDocument): boolean {
   return !data?.image && platform?.modules !== undefined
 }
 
+/** [CONNECT-1] [CONNECT-4] A copy at the job's home has the network of a plain run. */
+function networkOptions({ network, check }: JobDocument, isHome: boolean): string[] {
+  if (network === 'none') return ['offline']
+  if (isHome) return ['local', 'open']
+  return network === undefined ? [] : [check?.includes('waits') ? 'gated' : 'open']
+}
+
 /** Returns a task's variables. The job's variables cannot override the GRIDNODE_ ones. */
 function variablesOf(
   { tranche, contract, document, job }: Work,
@@ -146,7 +153,13 @@ function variablesOf(
     }),
     ...(document.roots && { HOME: document.roots.home }),
     // The recorder and record.sh read their options here.
-    ...(document.check && { GRIDNODE_RECORD_LOOKUPS: ['1', ...document.check].join() }),
+    ...(document.check && {
+      GRIDNODE_RECORD_LOOKUPS: [
+        '1',
+        ...document.check,
+        ...networkOptions(document, tranche.home === site),
+      ].join(),
+    }),
     GRIDNODE_JOB_ID: job,
     GRIDNODE_JOB_NUMBER: shownId({ job, number: tranche.number }),
     GRIDNODE_JOB_NAME: document.name,

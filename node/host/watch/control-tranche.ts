@@ -3,6 +3,7 @@
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { limits } from '../../../protocol/base/limits.ts'
 import { parseRanges, rangesValues, type Ranges } from '../../../protocol/base/ranges.ts'
+import { approvalName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
@@ -41,6 +42,12 @@ export async function controlTranche(
   try {
     if (command.verb === 'cancel' || command.verb === 'requeue') {
       await parts.driver.cancel(id, tasks, deadline)
+      return parts.loop.push({ kind: 'commandDone', ...ids, words: '' })
+    }
+    if (command.verb === 'connect') {
+      const { workspace } = parts
+      for (const task of tasks)
+        await workspace.replaceOwnFile(workspace.directory(id, task), approvalName, '')
       return parts.loop.push({ kind: 'commandDone', ...ids, words: '' })
     }
     const action =

@@ -37,6 +37,9 @@ export function watchCapacity(
     loop,
     logger,
     allowsChildren: taskProgramOf(config) !== undefined,
+    // Only its administrator knows whether the nodes of a batch scheduler reach other machines.
+    allowsNetwork:
+      String(config.attributes.get('connectivity_out') ?? driver.isolation?.connected) === 'true',
     acceptsCopies: () => current.config.guestQueue.acceptsCopies,
     space: space.capacity,
     jobsSpace,

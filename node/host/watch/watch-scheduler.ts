@@ -39,6 +39,8 @@ interface WatchOptions extends Polling {
   readonly logger: Logger
   /** [CHILD-1] Whether tasks have a `gridnode` that reaches this site. */
   readonly allowsChildren?: boolean
+  /** [CONNECT-3] */
+  readonly allowsNetwork?: boolean
   /** [COPY-1] Whether other sites may queue copies here. Default: true. */
   acceptsCopies?(): boolean
   space(jobsBytesFree: number): Promise<SpaceCapacity>
@@ -79,7 +81,7 @@ const backoffFactor = 3
 
 /** Returns the capacity other than cores and memory. */
 function extendedCapacity(
-  { driver, allowsChildren = false }: WatchOptions,
+  { driver, allowsChildren = false, allowsNetwork = false }: WatchOptions,
   capacity: Capacity,
 ): { more: CapacityMore } {
   const { abilities } = driver
@@ -90,6 +92,7 @@ function extendedCapacity(
     licences: abilities.licences,
     seen_at: abilities.seenAt,
     children: allowsChildren,
+    network: allowsNetwork,
 
     // These depend on the site's configuration, not on the scheduler.
     accounts: false,

@@ -26,7 +26,8 @@ import {
   uncheckedIn,
 } from './failures/file-check.ts'
 import { deferFailure, noteSuccess } from './failures/outcomes.ts'
-import { repeatsSpoiled } from './failures/spoiled-runs.ts'
+import { hasConnected } from './failures/series.ts'
+import { blockedBy, repeatsSpoiled } from './failures/spoiled-runs.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
@@ -65,8 +66,12 @@ export function finish(turn: Turn, task: HomeTask, verdict = verdictFor(turn, ta
 function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'again' }>): void {
   if (repeatsForMiss(turn, task)) return
   if (verdict.kind !== 'cancelled' && repeatsSpoiled(turn, task)) return
-  if (verdict.kind === 'done' && task.report?.spoiled === 'space') {
-    const detail = missText(task.host, spoiledTexts.space)
+  const flaw =
+    (hasConnected(turn, task) ? task.miss : undefined) ??
+    (verdict.kind === 'cancelled' ? undefined : blockedBy(task)) ??
+    (verdict.kind === 'done' && task.report?.spoiled === 'space' ? spoiledTexts.space : undefined)
+  if (flaw !== undefined) {
+    const detail = missText(task.host, flaw)
     return conclude(turn, task, { kind: 'failed', reason: 'invalid_run', detail })
   }
   const isOpen =

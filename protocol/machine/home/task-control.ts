@@ -15,7 +15,6 @@ import {
   deliveriesMax,
   type CommandDelivery,
   type ControlCommand,
-  type HostVerb,
   type JobControl,
 } from '../model/control-records.ts'
 import type { HomeTranche, Job } from '../model/home-records.ts'
@@ -87,7 +86,7 @@ export function sendControl(
     signal = '',
     tasks,
   }: {
-    readonly verb: HostVerb
+    readonly verb: ControlCommand['verb']
     readonly signal?: ControlCommand['signal']
     readonly tasks: Ranges
   },

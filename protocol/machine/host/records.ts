@@ -30,6 +30,7 @@ export function reportOfTask(task: HostTask): TaskReport {
     unreturned: _unreturned,
     upload: _upload,
     metrics: _metrics,
+    peer: _peer,
     ...known
   } = sent
   const { node: _node, setup_failed: _setup, at_gate: _gate, spoiled: _spoiled, ...report } = known

@@ -34,6 +34,7 @@ export function reportOf(turn: Turn, tranche: HostTranche): Report {
       ...(node !== undefined && { node }),
       ...(setup_failed && { setup_failed }),
       ...(spoiled && { spoiled }),
+      ...(known.peer && { peer: known.peer }),
       ...(expected_ms && known.state === 'queued' && { expected_ms }),
       ...(at_gate && known.state === 'queued' && { at_gate }),
     })

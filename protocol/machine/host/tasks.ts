@@ -151,7 +151,7 @@ function cancelLost(turn: Turn, { tranche, status, isRental }: ObservedTask): vo
 }
 
 export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): void {
-  const { tree, treeBytes: tree_bytes, unreturned, upload, how, spoiled } = event
+  const { tree, treeBytes: tree_bytes, unreturned, upload, how, spoiled, peer } = event
   const missing = event.missing.slice(0, missingMax).map((name) => clip(name, missingBytesMax))
   collected(turn, event, {
     tree,
@@ -161,6 +161,7 @@ export function onTaskCollected(turn: Turn, event: EventOf<'taskCollected'>): vo
     ...(upload && { upload }),
     ...(how && { how }),
     ...(spoiled && { spoiled: spoiled.by }),
+    ...(peer && { peer }),
     ...(spoiled?.isFree && { core_s: 0, gib_s: 0 }),
   })
 }

@@ -68,9 +68,10 @@ export interface CommandDelivery {
 
 export type HostVerb = 'hold' | 'release' | 'suspend' | 'resume' | 'signal' | 'requeue' | 'cancel'
 
-export interface ControlCommand {
+export interface ControlCommand<Verb = HostVerb | 'connect'> {
   readonly n: number
-  readonly verb: HostVerb
+  /** `connect` lets a task make its first connection [CONNECT-4]. */
+  readonly verb: Verb
   /** Signal name without the SIG prefix; '' for other commands. */
   readonly signal: '' | NonNullable<JobRequest['signal']>
   readonly tasks: string

@@ -449,6 +449,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly how?: 'requeued' | 'cancelled'
       /** [HOST-6] The run does not count. [HOST-7] It may be free of charge. */
       readonly spoiled?: { readonly by: Spoiler; readonly isFree: boolean }
+      /** [CONNECT-3] The `peer` of the task's report. */
+      readonly peer?: string
     }
   | {
       readonly kind: 'taskCollectFailed'

@@ -103,7 +103,7 @@ const commandNumberMax = 2 ** 48
 
 export const orderShape = openRecord({
   n: integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
-  verb: oneOf('hold', 'release', 'suspend', 'resume', 'signal', 'requeue', 'cancel'),
+  verb: oneOf('hold', 'release', 'suspend', 'resume', 'signal', 'requeue', 'cancel', 'connect'),
   /** Signal name without the SIG prefix; '' for other commands. */
   signal: oneOf('', ...signalNames),
   tasks: ranges,

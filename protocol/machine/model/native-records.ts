@@ -7,7 +7,7 @@ import type { Ranges } from '../../base/ranges.ts'
 import type { Microcredits } from '../../base/units.ts'
 import type { DefaultedLimits } from '../../rules/jobs/native/native-job.ts'
 import type { Rates } from '../../rules/ledger/tariff.ts'
-import type { ControlCommand } from './control-records.ts'
+import type { ControlCommand, HostVerb } from './control-records.ts'
 
 export interface CopyRounds {
   readonly count: number
@@ -33,7 +33,7 @@ export interface NativeJob {
   /** The tasks that have left for other sites. */
   readonly away: Ranges
   /** [NATIVE-3] The control commands that the owner's agent has not executed yet. */
-  readonly commands: readonly ControlCommand[]
+  readonly commands: readonly ControlCommand<HostVerb>[]
   readonly lastCommand: number
   /** [NATIVE-2] Since when the daemon has not found some of its tasks. */
   readonly unseenEpochMs?: number

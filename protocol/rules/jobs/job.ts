@@ -35,7 +35,7 @@ import { jobFactFields } from './job-facts.ts'
 import { format1Environment, fromFormat1 } from './job-format-1.ts'
 import { jobFormat } from './job-format.ts'
 import { environmentShape } from './job-variables.ts'
-import { chunkMismatch, chunkShape, licenseShape } from './needs.ts'
+import { chunkMismatch, chunkShape, licenseShape, networkUses } from './needs.ts'
 import { isValidAddition } from './platform/home-facts.ts'
 import { platformShape } from './platform/job-platform.ts'
 import { isValidSelector } from './platform/node-selectors.ts'
@@ -121,6 +121,8 @@ const commonFields = {
   project: optional(text({ bytesMax: 63, pattern: projectPattern })),
   /** 0: a task that has started is never rerun. */
   rerun: optional(integer({ min: 0, max: 1 })),
+  /** [CONNECT-3] `allow`: a task may reach outside peers. `none`: its connections to them fail. */
+  network: optional(oneOf(...networkUses)),
   /** The scheduler whose environment variables are set in addition to gridnode's. Default: none. */
   dialect: optional(oneOf(...dialects)),
   /**

@@ -37,8 +37,13 @@ export const abilityNames = [
   'interruptible',
   /** [ROOT-1] A task can see further directories at their original paths. */
   'roots',
+  /** [CONNECT-3] Tasks can reach peers outside the site's nodes. */
+  'network',
 ] as const
 export type Ability = (typeof abilityNames)[number]
+
+export const networkUses = ['allow', 'none'] as const
+export type NetworkUse = (typeof networkUses)[number]
 
 export const chunkShape = record({
   nodes: integer({ min: 1, max: 65_536 }),
@@ -81,6 +86,7 @@ export interface ResourceRequest extends LayeredJob {
   readonly platform?: Platform
   readonly data?: JobData
   readonly may_submit?: bigint
+  readonly network?: NetworkUse
   readonly as_owner?: AsOwner
 }
 
@@ -111,6 +117,7 @@ export function needsOf(job: ResourceRequest, isHome = false): Needs | undefined
   if (isCached) abilities.push('data')
   if (data?.image) abilities.push('image')
   if (job.may_submit) abilities.push('children')
+  if (job.network === 'allow' && !isHome) abilities.push('network')
   if (abilities.length === 0) return undefined
   return {
     abilities,
@@ -174,6 +181,7 @@ const abilityTexts: Readonly<Record<Ability, string>> = {
   accounts: 'run tasks under per-user accounts',
   data: 'stage remote or per-task inputs',
   image: 'run tasks in a container image',
+  network: 'let tasks use the network (--network=allow)',
   children: 'let tasks submit jobs (--may-submit)',
   rentals: 'rent out machines',
   interruptible: 'run interruptible tasks',

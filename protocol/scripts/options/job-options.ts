@@ -10,6 +10,7 @@ import { addRanges, rangesSize, type Ranges } from '../../base/ranges.ts'
 import { parseDurationSeconds, type Microcredits } from '../../base/units.ts'
 import type { Ceilings, NoticeKind } from '../../rules/jobs/constraints.ts'
 import { type JobFacts } from '../../rules/jobs/job-facts.ts'
+import type { NetworkUse } from '../../rules/jobs/needs.ts'
 import type { PlatformOptions } from '../../rules/jobs/platform/job-platform.ts'
 import { type WarningSignal } from '../../rules/jobs/process-settings.ts'
 import { projectPattern } from '../../rules/jobs/users/account-map.ts'
@@ -100,6 +101,7 @@ export interface JobOptions extends PlatformOptions, ShareOptions {
   readonly queue?: string
   readonly project?: string
   readonly rerun?: boolean
+  readonly network?: NetworkUse
   readonly interruptible?: boolean
   /** Paths of the standard streams, as file name patterns in the script's dialect. */
   readonly stdoutPath?: string

@@ -12,7 +12,7 @@ import {
   numberedParts,
 } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { projectInTmp } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
-import { spoiledTexts } from '../../../../protocol/rules/jobs/data/spoiled-runs.ts'
+import { blockedText, spoiledTexts } from '../../../../protocol/rules/jobs/data/spoiled-runs.ts'
 import { unloadedDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import { signalOf } from '../../../../protocol/rules/jobs/task-reason.ts'
@@ -24,6 +24,7 @@ import { isUnder } from '../../../submit/share/share-draft.ts'
 import { accessTimeLookups, accessTimePrograms, accessTimeSuffix } from './access-times.ts'
 import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
+import { listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
 import { usedOutdated } from './outdated-files.ts'
 import { softwareMiss, type SoftwareMiss } from './sent-software.ts'
@@ -63,8 +64,8 @@ export const homeOnlyKinds: readonly string[] = ['attribute', 'permitted']
 
 /** [HOST-3] [HOST-19] The host is at fault, so the same task may succeed at another time or place. */
 export const faultKinds: readonly string[] = ['exhausted', 'faulted']
-/** [MISS-12] [HOST-19] [HOST-20] These make a run invalid, whatever the files at the home are. */
-export const eventKinds: readonly string[] = ['foreign', 'faulted', 'killed']
+/** [MISS-12] [HOST-19] [HOST-20] [CONNECT-1] These make a run invalid, whatever the files at the home are. */
+export const eventKinds: readonly string[] = ['foreign', 'faulted', 'killed', 'blocked']
 
 const missesMax = 8
 /** The exit codes of a shell for a command that it cannot run. */
@@ -136,6 +137,12 @@ function changedDirectories({ pathsOf, seen, rules, mayRunInPlace }: TaskView): 
 function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] | undefined {
   const { record, rules, seen, mayRunInPlace } = check
   if (kind === 'traced' || kind === 'illegal' || eventKinds.includes(kind)) return [path, 'always']
+  // The nodes of a scheduler's own jobs do not have the sockets of this machine.
+  if (kind === 'unanswered')
+    return [
+      path,
+      mayRunInPlace && record.inPlace && listensHere(path.slice(1)) ? 'always' : 'never',
+    ]
   if (kind === 'crossed') return [path, weightOfCrossing(path, check)]
   if (kind === 'attribute') {
     const listed = basename(path) === userAttributePrefix ? dirname(path) : undefined
@@ -200,6 +207,8 @@ export function missText(
     return `used ${what}, which ${advises ? 'needs GRIDNODE_BATCH_CHECK=off' : 'cannot be recorded'}`
   }
   if (kind === 'exhausted') return spoiledTexts.space
+  if (kind === 'unanswered')
+    return `connected to ${printable(path.slice(1))}, which listens only here`
   if (eventKinds.includes(kind)) return eventText(first!, shown)
   if (kind === 'crossed') {
     const [source, target] = crossedPaths(path).map(shown)
@@ -249,6 +258,7 @@ function errorName(number: number): string {
 function eventText({ kind, path }: Miss, shown: (path: string) => string): string {
   if (kind === 'foreign')
     return `made the system call ${printable(path.slice(1))}, whose effect cannot be checked`
+  if (kind === 'blocked') return blockedText(printable(path.slice(1)))
   const [number, rest] = numberedParts(path)
   if (kind === 'faulted')
     return `could not use ${shown(rest)} because of the host (${errorName(number)})`

@@ -11,7 +11,9 @@ import { isSiteSoftware } from './system-files.ts'
 export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
   const isOfHost =
     first &&
-    ['traced', 'exhausted', 'crossed', ...eventKinds, ...homeOnlyKinds].includes(first.kind)
+    ['traced', 'exhausted', 'crossed', 'unanswered', ...eventKinds, ...homeOnlyKinds].includes(
+      first.kind,
+    )
   if (!first || isOfHost || isInside(first.path, unloadedDirectory))
     return { code: 'failed_elsewhere' }
   const { kind, path } = first

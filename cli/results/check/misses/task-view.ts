@@ -21,7 +21,7 @@ export interface Outdated {
 
 export interface SentJob {
   readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'> &
-    Partial<Pick<JobRecord, 'streams' | 'directory' | 'name'>>
+    Partial<Pick<JobRecord, 'streams' | 'directory' | 'name' | 'inPlace'>>
   readonly sent: TreeListing
   readonly startedEpochMs?: number | undefined
   readonly outdated?: Outdated | undefined

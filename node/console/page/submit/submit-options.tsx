@@ -99,6 +99,7 @@ const fieldTexts: Readonly<Record<OptionName, FieldText | null>> = {
   'no-share': null,
   'out-to': null,
   'may-submit': null,
+  network: null,
   hold: null,
 }
 const allFields = entriesOf(fieldTexts).flatMap(([option, text]) =>

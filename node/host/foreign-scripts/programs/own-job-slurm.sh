@@ -87,10 +87,13 @@ command_scontrol() {
     'show hostname' | 'show hostnames') shift 2; hostnames "$@" ;;
     'show conf'*)
       [ -n "$gn_scontrol" ] || fail "this host has no Slurm, whose configuration it could show"
+      [ -e "$gn_own/lookups-scheduler" ] || :
       all=$("$gn_scontrol" "$@") || exit
       printf '%s\n' "$all" |
         awk '$1 == "ClusterName" { $0 = substr($0, 1, index($0, "=") + 1) ENVIRON["SLURM_CLUSTER_NAME"] } 1' ;;
     'show '* | '--version ' | '-V ' | 'version ')
+      # [CONNECT-1] After this lookup, the command may reach the scheduler's daemons.
+      [ -e "$gn_own/lookups-scheduler" ] || :
       [ -z "$gn_scontrol" ] || exec "$gn_scontrol" ${oneliner:+-o} "$@"
       case $2 in hostlist*) printf '%s\n' "$3"; exit ;; esac
       fail "this host has no Slurm: only 'show job', 'show hostnames' and 'show hostlist' work" ;;

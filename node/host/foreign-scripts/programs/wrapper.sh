@@ -16,6 +16,8 @@ echo $$ >>"$gn_seen/.gridnode/steps"
 gn_name=${gn_program##*/} gn_step=$gn_real/.gridnode/step
 # The recorder takes this lookup as a report of processes that it will not see.
 gn_unrecorded() { [ -e "$gn_seen/.gridnode/lookups-bypassed" ]; }
+# [CONNECT-1] After this one, the launcher may reach the scheduler's daemons.
+[ -e "$gn_seen/.gridnode/lookups-scheduler" ] || :
 [ "$gn_seen" != "$gn_real" ] || [ "$gn_name" = srun ] || { gn_unrecorded; exec "$gn_program" "$@"; }
 set -f
 eval "$GRIDNODE_VIEW"

@@ -16,6 +16,10 @@ typedef struct Thread {
   bool is_transferable, has_source, is_listing_deferred, is_illegal, may_be_rm, is_forced;
   // See signals.h.
   int outside_signal;
+  // See connections.h: a new datagram socket that awaits its filter, and the filter that the process had.
+  bool is_of_scheduler;
+  int socket, watch, watch_attempts;
+  long socket_stack;
   // The path that the thread has examined last, how often in a row, and how often before opening it.
   __u64 examined;
   int examinations, examinations_before_open;
@@ -273,6 +277,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   } else if (!changes) {
     if (!is_forced || use != EXAMINED || target->error) note_lookup(use, target);
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
+    if (is_protected(target) && equals(base_name(target->real), "lookups-scheduler")) thread->is_of_scheduler = true;
     if (target->error) return;
     if (call->traits & STATUS) enter_status(thread, call);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&

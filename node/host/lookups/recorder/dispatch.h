@@ -74,7 +74,9 @@ static const Call *enter_call(Thread *thread) {
     break;
   case LOCK:
   case RESIZE:
-    enter_lock_or_resize(thread, call);
+    if (!is_duplication(call, &thread->entry)) enter_lock_or_resize(thread, call);
+    break;
+  case NETWORK:
     break;
   case TRACE:
     if (first == PTRACE_TRACEME || first == PTRACE_ATTACH || first == PTRACE_SEIZE)
@@ -108,8 +110,11 @@ static const Call *enter_call(Thread *thread) {
     }
     break;
   default:
-    if (!is_on_descriptor(call, &thread->entry)) enter_path_call(thread, call);
-    else enter_descriptor_call(thread, call);
+    if (is_on_descriptor(call, &thread->entry)) enter_descriptor_call(thread, call);
+    else {
+      enter_path_call(thread, call);
+      if (thread->is_of_scheduler) __sync_fetch_and_or(&senders->pids[caller % PIDS_MAX], IS_OF_SCHEDULER);
+    }
   }
   return call;
 }

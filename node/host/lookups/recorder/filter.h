@@ -7,7 +7,7 @@ typedef enum { FOREIGN, EFFECT, OBSERVATION, LOCAL, FREE } Class;
 typedef enum {
   REPORT,
   OPEN, OPEN_HOW, CREAT, STAT, ACCESS, EXECUTE, TRUNCATE, CHMOD, TOUCH, MKDIR, MAKE, LINK, RENAME, REMOVE,
-  LIST, LOCK, RESIZE, TRACE, CLONE, CHANGE_ROOT, CONTROL, KILL, CREATE_RING, MAP_RING, LIST_GROUPS,
+  LIST, LOCK, RESIZE, TRACE, CLONE, CHANGE_ROOT, CONTROL, KILL, CREATE_RING, MAP_RING, LIST_GROUPS, NETWORK,
 } Action;
 
 // AT: a descriptor precedes each path. NO_FOLLOW: the call acts on a link itself.
@@ -20,6 +20,8 @@ enum { STATUS = 16, OWNER = 32, ATTRIBUTE = 64 };
 enum { NAMED = 128, NAMES = 256 };
 // A local call stops with the arguments of `add_conditions`, or in a process that has opened a linked input.
 enum { SELECTED = 512, IF_OPENED = 1024 };
+// Or on a datagram socket: on any, or on one with an outside peer. See datagrams.h.
+enum { IF_DATAGRAM = 2048, IF_CONNECTED = 4096 };
 
 typedef struct {
   const char *name;
@@ -58,7 +60,7 @@ static const Call *call_of(unsigned number) {
 enum { PR_IS_RECORDED = 0x67726964 };
 enum { COMPAT_OPEN = 5, X32_BIT = 0x40000000 };
 // The headers of RHEL 8 lack these.
-enum { RING_ENTRIES_OFFSET = 0x10000000, NEW_LISTENER = 8 };
+enum { RING_ENTRIES_OFFSET = 0x10000000, NEW_LISTENER = 8, MSG_FASTOPEN = 0x20000000 };
 
 static struct sock_filter program[512];
 static int program_size;
@@ -100,6 +102,13 @@ static __u32 add_conditions(const Call *call) {
     return stop_if(1, BPF_JSET, SPECIAL_BITS);
   case NR_sendto:
     return stop_if(5, BPF_JGT, 0);
+  // The types of datagram and raw sockets have this bit.
+  case NR_socket:
+    return stop_if(1, BPF_JSET, 2);
+  case NR_sendmsg:
+    return stop_if(2, BPF_JSET, MSG_FASTOPEN);
+  case NR_sendmmsg:
+    return stop_if(3, BPF_JSET, MSG_FASTOPEN);
   case NR_mmap:
     return stop_if(5, BPF_JEQ, RING_ENTRIES_OFFSET);
   case NR_clone:
@@ -189,4 +198,10 @@ static bool is_on_descriptor(const Call *call, const Registers *entry) {
   return call->traits & DESCRIPTOR ||
          (call->traits & STATUS && call->flags && (int)ARGUMENT(*entry, 0) != AT_FDCWD &&
           ARGUMENT(*entry, call->flags - 1) & AT_EMPTY_PATH);
+}
+
+static bool is_duplication(const Call *call, const Registers *entry) {
+  int command = ARGUMENT(*entry, 1);
+  if (call->number == NR_fcntl) return command == F_DUPFD || command == F_DUPFD_CLOEXEC;
+  return call->traits == IF_DATAGRAM;
 }

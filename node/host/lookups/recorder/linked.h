@@ -53,13 +53,9 @@ static void retry(Thread *thread, const Subject *subject, CopyOutcome outcome) {
     insert_call(thread, __NR_nanosleep, address, 0, 0);
 }
 
-// [PRIVATE-3] Returns whether the process already stops at calls on descriptors.
-static bool trace_descriptors(Thread *thread) {
+// Lets the process add `program` to its filters.
+static void insert_filter(Thread *thread) {
   struct { struct sock_fprog header; struct sock_filter code[COUNT(program)]; } filter;
-  unsigned long data = 0;
-  SYS(ptrace, PTRACE_GETEVENTMSG, caller, 0, &data);
-  if (data == DESCRIPTOR_FILTER) return true;
-  build_descriptor_filter();
   long size = sizeof filter.header + program_size * sizeof *program;
   filter.header.len = program_size;
   filter.header.filter = (void *)(stack_address(thread, size) + sizeof filter.header);
@@ -67,6 +63,15 @@ static bool trace_descriptors(Thread *thread) {
   long address = push(thread, &filter, size);
   long flags = SECCOMP_FILTER_FLAG_TSYNC | SECCOMP_FILTER_FLAG_SPEC_ALLOW;
   if (address) insert_call(thread, __NR_seccomp, SECCOMP_SET_MODE_FILTER, flags, address);
+}
+
+// [PRIVATE-3] Returns whether the process already stops at calls on descriptors.
+static bool trace_descriptors(Thread *thread) {
+  unsigned long data = 0;
+  SYS(ptrace, PTRACE_GETEVENTMSG, caller, 0, &data);
+  if (data == DESCRIPTOR_FILTER) return true;
+  build_descriptor_filter();
+  insert_filter(thread);
   return false;
 }
 

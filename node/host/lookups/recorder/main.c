@@ -26,16 +26,23 @@
 #include "dispatch.h"
 #include "linked.h"
 #include "archivers.h"
+#include "peers.h"
+#include "datagrams.h"
+#include "connections.h"
 #include "restarts.h"
 #include "tracer.h"
 #include "mounts.h"
-
-static char **environment;
 
 static const char *variable(const char *prefix) {
   for (char **one = environment; *one; one++)
     if (after(*one, prefix) && length_of(*one) < PATH_MAX) return after(*one, prefix);
   return "";
+}
+
+static bool has_option(const char *option) {
+  for (const char *at = variable("GRIDNODE_RECORD_LOOKUPS="); *at; at++)
+    if (after(at, option)) return true;
+  return false;
 }
 
 static __attribute__((noreturn)) void fail(int code, const char *message) {
@@ -64,11 +71,14 @@ static bool prepare_tracer(const char *mode) {
   real_top = variable("GRIDNODE_VIEW_OF=");
   shared = allocate(sizeof *shared, MAP_SHARED);
   senders = allocate(sizeof *senders, MAP_SHARED);
+  watches = allocate(sizeof *watches, MAP_SHARED);
+  destinations = allocate(sizeof *destinations, MAP_SHARED);
   lock_fd = SYS(memfd_create, "lock");
   order_fd = SYS(openat, AT_FDCWD, ".gridnode-order", O_RDONLY);
   // /proc may belong to another PID namespace.
   read_link("/proc/self", path);
-  if (!shared || !senders || lock_fd < 0 || (order_fd < 0 && order_fd != -ENOENT) ||
+  if (!shared || !senders || !watches || !destinations || lock_fd < 0 ||
+      (order_fd < 0 && order_fd != -ENOENT) ||
       number_of(path) != SYS(getpid, 0) || SYS(getcwd, top, PATH_MAX) < 0 ||
       SYS(newfstatat, AT_FDCWD, ".", &top_status) || SYS(fstat, own_fd, &own_status))
     return false;
@@ -76,7 +86,8 @@ static bool prepare_tracer(const char *mode) {
   SYS(newfstatat, own_fd, "lookups-intact", &staged_status);
   could_gain_privileges = !SYS(prctl, PR_GET_NO_NEW_PRIVS);
   watch_signals(equals(mode, "--step"));
-  if (equals(mode, "--step")) return true;
+  // The other nodes may connect to this one before it listens.
+  if (is_step) return announce_node(), true;
   watch_space();
   emit(FULL, "/");
   emit(FULL, "/space");
@@ -142,7 +153,9 @@ __attribute__((used)) void start(long *stack) {
   if (is_task || SYS(prctl, PR_IS_RECORDED) != -EALREADY) {
     own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     command_pid = SYS(getpid, 0);
-    for (const char *at = variable("GRIDNODE_RECORD_LOOKUPS="); *at; at++) may_stop |= !!after(at, ",stops");
+    may_stop = has_option(",stops");
+    is_at_home = has_option(",local");
+    network = has_option(",offline") ? OFFLINE : has_option(",gated") ? GATED : has_option(",open") ? OPEN_NETWORK : UNDECLARED;
     count_owner_groups();
     read_owner_ids();
     if (!load_links() || (links && !recognizes_links())) copy_before_start();

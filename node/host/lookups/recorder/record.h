@@ -6,19 +6,21 @@
 // also works on a full disk.
 
 typedef enum {
-  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, CALLED, FAULTED, KILLED, ATTRIBUTED, PERMITTED,
+  FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, CALLED, FAULTED, KILLED,
+  BLOCKED, UNANSWERED, CONNECTING, CONNECTED, ATTRIBUTED, PERMITTED,
   MISSING, NEEDED, UNWRITABLE, DENIED, REFUSED, CROSSED,
   LISTED, GLOBBED, IMPORTED, OPENED, EXAMINED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
-  REPLACED, EXECUTED, SEARCHED, LOCKABLE, SERVED,
+  REPLACED, EXECUTED, SEARCHED, LOCKABLE, ANNOUNCED, SERVED,
 } Kind;
 
 _Static_assert(SERVED < 64, "a kind is a bit of the marks");
 
 static const char *const kind_names[] = {
   "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "foreign", "faulted", "killed",
-  "attribute", "permitted", "missing", "needed", "unwritable", "denied", "refused", "crossed",
+  "blocked", "unanswered", "connecting", "connected", "attribute", "permitted",
+  "missing", "needed", "unwritable", "denied", "refused", "crossed",
   "listed", "globbed", "imported", "opened", "examined", "locked",
   "appended", "written", "claimed", "created", "ensured", "deleted",
 };
@@ -57,6 +59,7 @@ static struct stat top_status, own_status;
 static int command_pid;
 // [HOST-6] The task runs again if this run is spoiled.
 static bool may_stop;
+static bool is_at_home;
 
 static void stop_task(void) {
   if (may_stop && !(shared && shared->has_ended)) SYS(kill, command_pid, SIGKILL);

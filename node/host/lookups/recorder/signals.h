@@ -7,6 +7,8 @@ static const __u64 TOGETHER_NS = 5000000000;
 
 // The task has this process or thread. It has sent SIGKILL to it, or to the process group of this id.
 enum { IS_OWN = 1, IS_DOOMED = 2, IS_GROUP_DOOMED = 4 };
+// The process runs a command of the host's scheduler.
+enum { IS_OF_SCHEDULER = 8 };
 
 static struct {
   __u64 signaled_ns, died_ns;
@@ -106,5 +108,5 @@ static void note_death(int tid, const Thread *thread, int signal) {
     if (size > 0) senders->program[size] = 0;
   }
   if (tid == command_pid) decide_death(signal == SIGKILL && !counts);
-  __sync_fetch_and_and(&senders->pids[tid % PIDS_MAX], ~IS_DOOMED);
+  __sync_fetch_and_and(&senders->pids[tid % PIDS_MAX], ~(IS_DOOMED | IS_OF_SCHEDULER));
 }

@@ -122,6 +122,7 @@ static bool handle_entry(Thread *thread) {
   const Call *call = enter_call(thread);
   if (links) enter_linked(thread, call);
   enter_archiver(thread, call);
+  enter_network(thread, call);
   return true;
 }
 
@@ -141,6 +142,7 @@ static void handle_exit(Thread *thread) {
   if (result == -EXDEV) result = complete_crossing(thread, registers);
   if (links) exit_linked(thread, result);
   exit_archiver(thread, result);
+  exit_network(thread, result);
   exit_call(thread, result);
 }
 

@@ -102,6 +102,7 @@ export function endCheck(turn: Turn, job: JobId, checked: Checked): HomeTask | u
   const known = turn.view.get('homeTasks', key)
   if (checked.is_delayed) extendWait(turn, job)
   if (!known || checked.is_delayed) return undefined
+  if (checked.may_connect) return approveConnection(turn, known)
   const miss = acceptsMiss(turn, job, checked) && {
     miss: checked.miss!,
     ...(mayRunAnywhere(known, checked) && { isMissSent: true as const }),
@@ -126,6 +127,12 @@ export function noteOwnerAbsent(turn: Turn, job: JobId, isOwnerAbsent: boolean):
 function runningAt(turn: Turn, { job, task }: HomeTask) {
   const at = tranchesWith(turn, turn.view.get('jobs', job)!, [[task, task]], ['running'])
   return backloggedHost(turn, at) === undefined ? at[0] : undefined
+}
+
+/** [CONNECT-4] The owner's next check repeats an approval that could not be sent. */
+function approveConnection(turn: Turn, task: HomeTask): undefined {
+  const at = task.miss === undefined && runningAt(turn, task)
+  if (at) sendControl(turn, at.tranche, { verb: 'connect', tasks: at.tasks })
 }
 
 function stop(turn: Turn, task: HomeTask): void {

@@ -133,8 +133,17 @@ export function isComparable(streak: Streak, { submittedEpochMs }: Job): boolean
 }
 
 /** [FAIL-4] The children of a failed run would be submitted again. */
-export function isRepeatable(turn: Turn, { job, inPlace }: HomeTask): boolean {
-  return !inPlace && documentOf(turn, job).rerun !== 0 && !childBudgetOf(turn.view, job)
+export function isRepeatable(turn: Turn, task: HomeTask): boolean {
+  const { job, inPlace } = task
+  const isOnce = documentOf(turn, job).rerun === 0 || !!childBudgetOf(turn.view, job)
+  return !inPlace && !isOnce && !hasConnected(turn, task)
+}
+
+/** [CONNECT-3] Without a record, a task that has the network may have used it. */
+export function hasConnected(turn: Turn, { job, report }: HomeTask): boolean {
+  const { network, check } = documentOf(turn, job)
+  if (report?.peer !== undefined) return report.spoiled !== 'network'
+  return network === 'allow' && !check && (report?.started_ms ?? 0) > 0
 }
 
 /** Adds failed tasks to the job's list of places. */

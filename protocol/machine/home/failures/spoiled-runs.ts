@@ -1,7 +1,7 @@
 // [HOST-6] Runs a task again whose run its host has spoiled. This needs no agent of the owner.
 
 import { limits } from '../../../base/limits.ts'
-import { spoiledTexts } from '../../../rules/jobs/data/spoiled-runs.ts'
+import { blockedText, spoiledTexts } from '../../../rules/jobs/data/spoiled-runs.ts'
 import type { HomeTask } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -11,10 +11,17 @@ import { updateWaiting } from '../waiting.ts'
 import { mayRunInPlace, missText, repeatsForMiss } from './file-check.ts'
 import { discardRun } from './kept-runs.ts'
 
+/** [CONNECT-1] Returns why a task was stopped before a connection, as a clause. */
+export function blockedBy({ report }: HomeTask): string | undefined {
+  return report?.spoiled === 'network' ? blockedText(report.peer ?? 'its peer') : undefined
+}
+
 /** Returns false if the task's outcome stands. */
 export function repeatsSpoiled(turn: Turn, task: HomeTask): boolean {
   const { job, host, attempts, report } = task
   const by = report?.spoiled
+  const blocked = blockedBy(task)
+  if (blocked) return mayRunInPlace(turn, job) && repeatsForMiss(turn, { ...task, miss: blocked })
   if ((by !== 'recorder' && by !== 'space') || !mayRunAgain(turn, task)) return false
   if (mayRunInPlace(turn, job)) return repeatsForMiss(turn, { ...task, miss: spoiledTexts[by] })
   // The limit on attempts bounds a host that spoils every run.

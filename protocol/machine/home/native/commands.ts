@@ -11,7 +11,7 @@ import {
 } from '../../../base/ranges.ts'
 import type { NativeUpdate } from '../../../rules/jobs/native/native-job.ts'
 import type { JobRequest } from '../../../rules/jobs/request.ts'
-import type { CommandDelivery, ControlCommand } from '../../model/control-records.ts'
+import type { CommandDelivery, ControlCommand, HostVerb } from '../../model/control-records.ts'
 import type { Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import type { Turn } from '../../model/turn.ts'
@@ -38,7 +38,7 @@ export function queueCommand(
   turn: Turn,
   id: JobId,
   tasks: Ranges,
-  { verb, signal = '' }: Pick<ControlCommand, 'verb'> & Partial<Pick<ControlCommand, 'signal'>>,
+  { verb, signal = '' }: { readonly verb: HostVerb } & Partial<Pick<ControlCommand, 'signal'>>,
 ): CommandDelivery[] {
   const { native, proxy } = turn.view.get('jobs', id) ?? {}
   if (!native || proxy || tasks.length === 0) return []

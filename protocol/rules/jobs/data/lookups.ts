@@ -15,6 +15,8 @@ export const unrecordedName = '.gridnode-unrecorded'
 export const listingOrderName = '.gridnode-order'
 /** [HOST-9] This input directory has compiled locales. `record.sh` has the same name. */
 export const localesName = '.gridnode-locales'
+/** [CONNECT-4] This file in `.gridnode` lets a task connect. The recorder has the same name. */
+export const approvalName = 'record-approved'
 export const listingOrderBytesMax = 16 * 1024 * 1024
 /** These allow several lines for each of the 100,000 files of a tree. */
 export const lookupsBytesMax = 64 * 1024 * 1024
@@ -63,6 +65,13 @@ export const lookupKinds = [
   'faulted',
   /** [HOST-20] `/SIGNAL/NAME`: a process died of a signal that the task did not send. */
   'killed',
+  /** [CONNECT-1] `/PEER`: the task was stopped before it reached this outside peer. */
+  'blocked',
+  /** `/PEER`: a connection to a socket of its node was refused, because the socket was not the task's. */
+  'unanswered',
+  /** [CONNECT-4] `/PEER`: the task waits before its first connection, or has made it. */
+  'connecting',
+  'connected',
   /**
    * [HOST-12] The task used an attribute of this file that does not travel. Or this program does.
    * `FILE/user.` means that the task listed the extended attributes.
@@ -113,6 +122,8 @@ export const checkedShape = record({
   fails: optional(record({ reason: oneOf(...commitReasons), detail: text({ bytesMax: 500 }) })),
   /** 1 if this is no report, and the owner needs more time for the job's tasks. */
   is_delayed: optional(integer({ min: 1, max: 1 })),
+  /** [CONNECT-4] 1 if the running task has missed nothing before its first connection. */
+  may_connect: optional(integer({ min: 1, max: 1 })),
 })
 export type Checked = Shaped<typeof checkedShape>
 

@@ -9,6 +9,7 @@ import {
   type Microcredits,
 } from '../../../base/units.ts'
 import { ceilingsText, concurrentSitesMax, type Ceilings } from '../../../rules/jobs/constraints.ts'
+import { networkUses } from '../../../rules/jobs/needs.ts'
 import { projectKey } from '../../../rules/jobs/users/project-name.ts'
 import { grantNamePattern } from '../../../rules/ledger/statement.ts'
 import {
@@ -82,6 +83,14 @@ export const placementOptions = {
     api: { instead: 'a token cannot create the token of a job' },
     stored: { field: 'may_submit', omitted: 'permission to submit jobs' },
     alter: { change: (may_submit) => ({ may_submit }) },
+  }),
+  network: option('network', {
+    read: (text) => readWord(text, networkUses, (network) => ({ network })),
+    format: String,
+    native: ['travel'],
+    api: 'one',
+    stored: { field: 'network', text: ({ network = '' }) => network },
+    alter: null,
   }),
   'sites-max': option('sitesMax', {
     shownAs: 'max-sites',
