@@ -23,6 +23,12 @@ t(`${cases} generated cases keep the rule`, async (ctx) => {
   )
 })
 
+t('the verdicts do not depend on names', async (ctx) => {
+  const { code, out, err } = await runProgram(ctx, ['--renamed', '--seeds', `${seed}-${seed + 39}`])
+  assert.equal(code, 0, out + err)
+  assert.match(out, /^40 cases: \d+ equal, .* rejected/)
+})
+
 t('a host answers as the home would, or the run does not count', async (ctx) => {
   const { code, out, err } = await runProgram(ctx, [
     '--host',

@@ -20,6 +20,7 @@ const { values } = parseArgs({
     checkout: { type: 'string' },
     basic: { type: 'boolean', default: false },
     host: { type: 'boolean', default: false },
+    renamed: { type: 'boolean', default: false },
     shrink: { type: 'boolean', default: false },
     show: { type: 'string', default: '10' },
     inside: { type: 'string' },
@@ -38,9 +39,10 @@ else {
     seeds: values.seeds.split(',').flatMap(seedsOf),
     minutes: Number(values.minutes),
     kind,
+    renames: values.renamed,
     shrinks: values.shrink,
     shownMax: Number(values.show),
-    command: `node_modules/.bin/node test/differential/main.ts${other}${kind === 'mixed' ? '' : ` --${kind}`} --shrink --seeds`,
+    command: `node_modules/.bin/node test/differential/main.ts${other}${kind === 'mixed' ? '' : ` --${kind}`}${values.renamed ? ' --renamed' : ''} --shrink --seeds`,
   })
   process.exitCode = hasPassed ? 0 : 1
 }

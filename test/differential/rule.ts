@@ -30,6 +30,7 @@ const violationKinds = [
   'false alarm',
   'unreported',
   'not restored',
+  'depends on names',
 ] as const
 
 export interface Violation {
@@ -45,6 +46,7 @@ export interface Verdict extends Pick<
   readonly violations: readonly Violation[]
 }
 
+const renamedRunsMax = 12
 const copySuffix = /\.gridnode-\d[\w-]*/
 
 export async function checkCase(shared: Bench, one: Case): Promise<Verdict> {
@@ -63,6 +65,28 @@ export async function checkCase(shared: Bench, one: Case): Promise<Verdict> {
     }
   } finally {
     removeTree(bench.directory)
+  }
+}
+
+/**
+ * Checks two cases that differ only in their names, and that they get the same verdicts. Tasks finish
+ * in any order, so a difference counts only if it lasts.
+ */
+export async function checkRenamed(
+  bench: Bench,
+  ...cases: readonly [Case, Case]
+): Promise<{ readonly one: Case; readonly verdict: Verdict }> {
+  const seen = [new Set<string>(), new Set<string>()] as const
+  for (let run = 0; ; run++) {
+    const one = cases[run % 2]!
+    const verdict = await checkCase(bench, one)
+    const endings = verdict.endings.map(({ job, kind }) => `${job} ${kind}`).toSorted()
+    seen[run % 2]!.add(`${endings.join(', ')}, ${verdict.repeats} repeated`)
+    if (verdict.outcome === 'failed' || !seen[0].isDisjointFrom(seen[1])) return { one, verdict }
+    if (run + 1 < renamedRunsMax) continue
+    const detail = seen.map((all) => [...all].join(' or ')).join('; renamed: ')
+    const violations = [{ kind: 'depends on names', detail }] as const
+    return { one, verdict: { ...verdict, outcome: 'failed', violations } }
   }
 }
 

@@ -9,7 +9,8 @@ import { generateMixed } from './generate-mixed.ts'
 import { generateCase } from './generate.ts'
 import { interceptWrites } from './interrupt.ts'
 import { openLocalSites } from './local-site.ts'
-import { checkCase, isRejected } from './rule.ts'
+import { renamed } from './rename.ts'
+import { checkCase, checkRenamed, isRejected } from './rule.ts'
 import { shrink } from './shrink.ts'
 
 interface Options {
@@ -19,6 +20,8 @@ interface Options {
   /** No case starts after this time. */
   readonly minutes: number
   readonly kind: keyof typeof generators
+  /** Each case also runs with other names. */
+  readonly renames: boolean
   readonly shrinks: boolean
   /** The number of failures that are printed in full. */
   readonly shownMax: number
@@ -52,8 +55,10 @@ export async function runSeeds(options: Options): Promise<boolean> {
     const check = async (seed: number): Promise<void> => {
       if (!hasTime()) return
       started++
-      const one = generators[kind](seed)
-      const verdict = await checkCase(bench, one)
+      const generated = generators[kind](seed)
+      const { one, verdict } = options.renames
+        ? await checkRenamed(bench, generated, renamed(generated, seed))
+        : { one: generated, verdict: await checkCase(bench, generated) }
       outcomes.push(verdict.outcome)
       tasks.all += verdict.endings.length
       tasks.repeated += verdict.repeats
@@ -61,7 +66,10 @@ export async function runSeeds(options: Options): Promise<boolean> {
       if (verdict.wasInterrupted) interrupted++
       if (verdict.outcome !== 'failed') return
       const found = { seed, one, verdict }
-      const failure = options.shrinks ? await shrink(bench, found) : found
+      const failure =
+        options.shrinks && verdict.violations[0]!.kind !== 'depends on names'
+          ? await shrink(bench, found)
+          : found
       const group = groupOf(failure)
       groups.set(group, [...(groups.get(group) ?? []), seed])
       if (shown++ < options.shownMax) print(failureText(failure, `${options.command} ${seed}`))
