@@ -150,7 +150,6 @@ async function copyJobBack(
             isUncommitted || state === 'done' || commitReasons.some((code) => code === reason),
           receivesOutput: (location) => isOutputPath(location, row, taskRow),
           tree: () => treeOf(task),
-          isLast: () => isLastTask(records, current, row),
         }
         const copied = await copyOne(context, records, one, overdue)
         // A small task needs no request, and the process must serve its timers and other duties.
@@ -236,21 +235,6 @@ async function copyOne(
   records.put(copied)
   if (early) removeEarlyState(context.terminal, { job: row.job, task })
   return copied
-}
-
-function isLastTask(
-  records: Records,
-  { job, root, command, brought, snapshot }: JobRecord,
-  row: BatchRow,
-): boolean {
-  const isSibling = (other: JobRecord): boolean =>
-    other.job !== job &&
-    other.root === root &&
-    !other.after?.includes(job) &&
-    (other.snapshot?.key === snapshot?.key || forAnyJob(other.command) === forAnyJob(command)) &&
-    other.brought.length < rangesSize(taskRanges(other.naming?.tasks ?? '0'))
-  const total = row.tasks.total - rangesSize(taskRanges(row.dropped ?? ''))
-  return brought.length + 1 >= total && !records.open().some(isSibling)
 }
 
 /** A repeated merge can have other messages, so the retry of a note uses the stored outcome. */

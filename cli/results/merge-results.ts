@@ -49,6 +49,24 @@ export async function mergeResults(...args: Parameters<typeof planResults>): Pro
   return await planned.apply()
 }
 
+export function openMerge(task: MergeTask, sent: TreeListing, results: ResultTree): Merge {
+  return {
+    ...task,
+    tree: results,
+    sent: sentEntries(sent, results),
+    returned: entriesOf(results),
+    records: openRecords(task.context.terminal),
+    local: openLocalTree(task.share, task.record.snapshot?.epochMs),
+    undo: openUndoLog(task),
+    wholeDirectories: new Map(),
+    notes: [],
+    remarks: [],
+    refused: new Set(),
+    conflicts: [],
+    unapplied: new Map(),
+  }
+}
+
 /** @param results the task's results, without the standard streams */
 export async function planResults(
   task: MergeTask,
@@ -56,32 +74,23 @@ export async function planResults(
   results: ResultTree,
   delivered: readonly SentFile[] = [],
 ): Promise<PlannedMerge> {
-  const versions = { sent: sentEntries(sent, results), returned: entriesOf(results) }
-  const early = await adoptCopies({ ...task, ...versions })
-  const created = new Set([...early.keys()].filter((path) => !versions.sent.has(path)))
-  const given = new Map([...versions.sent, ...early])
+  const opened = openMerge(task, sent, results)
+  const early = await adoptCopies(opened)
+  const created = new Set([...early.keys()].filter((path) => !opened.sent.has(path)))
+  const given = new Map([...opened.sent, ...early])
   for (const file of delivered) {
     given.set(file.path, { kind: 'file', file })
     created.delete(file.path)
   }
   const added = [...created, ...delivered.map(({ path }) => path)]
   const merge: Merge = {
-    ...task,
+    ...opened,
     tree: withDeleted(
       results,
-      added.filter((path) => !versions.returned.has(path)),
+      added.filter((path) => !opened.returned.has(path)),
     ),
     sent: given,
-    returned: versions.returned,
-    records: openRecords(task.context.terminal),
-    local: openLocalTree(task.share, task.record.snapshot?.epochMs),
     undo: openUndoLog(task, created),
-    wholeDirectories: new Map(),
-    notes: [],
-    remarks: [],
-    refused: new Set(),
-    conflicts: [],
-    unapplied: new Map(),
   }
   revalidate(changedPaths(merge).map((path) => localPath(merge.share, path)))
   const directoryTimes = planDirectoryTimes(merge, results.given ?? sent)

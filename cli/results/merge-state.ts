@@ -25,7 +25,7 @@ export interface MergeTask extends TaskSource {
   /** The task's record, if it is complete. */
   readonly uses?: FileUses | undefined
   /** [VALID-3] Whether the task's file takes the place of a local change. */
-  readonly supersedes?: ((location: string, wasSent: boolean) => boolean) | undefined
+  readonly supersedes?: ((location: string) => boolean) | undefined
 }
 
 export interface Task extends Pick<MergeTask, 'receivesOutput' | 'rules' | 'record' | 'crowded'> {
@@ -39,8 +39,6 @@ export interface Task extends Pick<MergeTask, 'receivesOutput' | 'rules' | 'reco
   readonly isUncommitted: boolean
   /** Returns undefined if the task never ran, or the home has no results of it. */
   tree(): Promise<ResultTree | undefined>
-  /** Returns whether all other tasks of its sweep have been copied back. */
-  isLast(): boolean
 }
 
 export interface Merge extends MergeTask {

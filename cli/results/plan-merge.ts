@@ -90,7 +90,7 @@ async function judge(merge: Merge, change: Change, downloads: Downloads): Promis
       ? { ...change, action: 'keep' }
       : { ...change, action: 'conflict', problem }
   }
-  const supersedes = (): boolean => isFile && merge.supersedes?.(target, !!before) === true
+  const supersedes = (): boolean => isFile && merge.supersedes?.(target) === true
   if (!local && before?.kind === 'file' && after.kind === 'file') {
     // A write after the deletion would not have kept the mode of the old file.
     const { mode } = after.file

@@ -123,8 +123,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly runsOnce?: true
     /** [HOST-18] The script itself has code that reads access times. */
     readonly readsAccessTimes?: true
-    /** [VALID-3] The script itself has code that accepts an existing directory. */
-    readonly acceptsDirectories?: true
+    /** [VALID-3] Set for the tasks of an array. Those of a `serial` one run one at a time. */
+    readonly array?: 'concurrent' | 'serial'
     /** Its runs count only with a complete record. */
     readonly needsRecord?: true
     /** [MISS-10] The part of its time limit that was added for the recorder. */

@@ -10,10 +10,8 @@ import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { findMisses, missText, type SentJob } from '../../results/check/misses/find-misses.ts'
-import { notedOutputTest } from '../../results/check/misses/job-outputs.ts'
 import { rememberMisses } from '../../results/check/misses/memory.ts'
 import { missCause } from '../../results/check/misses/miss-cause.ts'
-import { openOutdated } from '../../results/check/misses/outdated-files.ts'
 import { noteCost } from '../../results/check/misses/recorder-cost.ts'
 import { sendMissed } from '../../results/check/misses/repair.ts'
 import {
@@ -22,8 +20,10 @@ import {
   runningPerJob,
   unlessRefused,
 } from '../../results/check/validation/abort-run.ts'
+import { outdatedStart } from '../../results/check/validation/review-run.ts'
 import { earliest } from '../../results/follow-streams.ts'
 import { openRecords, type JobRecord, type Records } from '../../results/records.ts'
+import { mergeTaskOf } from '../../results/task-results.ts'
 import { markDiscardedRun } from '../../results/write-streams.ts'
 import { withKnownLinks } from '../../submit/local-paths.ts'
 import { openPathRules } from '../../submit/share/path-rules.ts'
@@ -187,37 +187,48 @@ async function check(
   const { row, task, isFinished, isSuspect, failures = 0 } = watch
   const lookups = job && (await lookupsOf(context, watch))
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
-  const start = { startedEpochMs, outdated: lookups && openOutdated(context).get(row.job)?.[task] }
-  const misses = lookups
-    ? withKnownLinks(() =>
-        findMisses(lookups, { ...job, ...start, isOtherOutput: notedOutputTest(context) }),
-      )
-    : []
+  const start = { startedEpochMs }
+  const misses = lookups ? withKnownLinks(() => findMisses(lookups, { ...job, ...start })) : []
+  const one = job && { ...job, row, task, crowded: new Set<string>(), receivesOutput: () => false }
+  const outdated =
+    one &&
+    lookups &&
+    (await outdatedStart(
+      mergeTaskOf(context, one),
+      one,
+      lookups,
+      !isFinished && !awaitsApproval(lookups),
+    ))
+  const isInvalid = misses.length > 0 || outdated !== undefined
   // A running task may be about to create what it has not found, so its miss must last.
-  const isDecided = isFinished || (isSuspect && misses.length > 0)
+  const isDecided = isFinished || (isSuspect && isInvalid)
   const key = job?.record.snapshot?.key
   if (key !== undefined && lookups?.entries.length && (isDecided || misses.length === 0))
     rememberMisses(context, key, misses)
-  if (!isDecided && misses.length === 0 && awaitsApproval(lookups))
+  if (!isDecided && !isInvalid && awaitsApproval(lookups))
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
-  if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
+  if (!isDecided) return isInvalid ? 'suspect' : 'clean'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
   if (job && slowdown?.hasTimedOut && !misses[0]?.isCertain)
     return (await repeatSlowed(context, watch, job.record, slowdown.text)) ? 'repeated' : 'refused'
-  if (!job || !lookups || misses.length === 0) {
+  if (!job || !lookups || !isInvalid) {
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
   }
+  if (misses.length === 0 && job.record.snapshot?.hasHome)
+    return (await requestRerun(context, watch, { text: outdated!.text, isSent: false }))
+      ? 'repeated'
+      : 'refused'
   const inputs = await sendMissed(context, job.record, {
     misses,
     missesWith: (given) => findMisses({ ...lookups, given }, { ...job, ...start }),
-    repaired: job.repairs.get(row.job),
+    repaired: outdated ? undefined : job.repairs.get(row.job),
     outputs: currentOutputs({ ...watch, record: job.record }),
   }).catch(failures < failuresMax ? unlessRefused : () => undefined)
   if (inputs) job.repairs.set(row.job, inputs)
   const isSent = inputs !== undefined
-  const text = missText(misses, job, { advises: !isSent })
-  if (!isSent) await reportStay(context, row.job, missCause(misses, job))
+  const text = misses[0] ? missText(misses, job, { advises: !isSent }) : outdated!.text
+  if (!isSent && misses[0]) await reportStay(context, row.job, missCause(misses, job))
   // The copy-back reports the miss of a task that does not run again.
   return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
 }

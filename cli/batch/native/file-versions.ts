@@ -96,8 +96,7 @@ export function compareFiles(
     paths.find((path) => !isTolerated(path) && !ignores?.(path, named.certain.has(path))) ??
     paths[toleratedMax]
   if (stale !== undefined) return { kind: 'stale', path: stale }
-  const entries = paths.filter((path) => old.has(path) !== current.has(path) && !outputs.has(path))
-  return { kind: 'usable', changes: { paths, entries } }
+  return { kind: 'usable', changes: { paths } }
 }
 
 /** A selection lists a directory only while it is empty, but its first entry does not remove it. */

@@ -233,13 +233,14 @@ async function judgeTask(
   // The results go to a directory of their own, so they can lose no update.
   const verdict = verdictOf({
     record: isComplete(entries) ? 'complete' : state === 'done' ? lacking : 'waived',
-    uses: { ...fileUsesOf(entries), lists: () => 'no' },
-    mayRunInPlace: false,
+    uses: { ...fileUsesOf(entries), listedAt: () => -1 },
+    firstWriteAt: 0,
+    eligibleEpochMs: 0,
+    startedEpochMs: undefined,
     miss: misses.length > 0 ? missText(misses, job) : undefined,
     written: [],
     deleted: [],
     divergences: [],
-    unlisted: [],
     contended: [],
   })
   if (!verdict) return unreturnedWrite({ ...lookups, entries }, job) ?? staleOutput(entries, job)

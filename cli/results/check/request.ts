@@ -36,7 +36,6 @@ import { addedSecondsFor } from './misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
 import { requiredPrograms } from './misses/system-files.ts'
 import type { WithheldVariable } from './misses/withheld-variables.ts'
-import { scriptAcceptsDirectories } from './validation/common-directories.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -142,7 +141,7 @@ export function withCheck(
       ...(isPartial && { isPartial }),
       ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
-      ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
+      ...(!isSingle && { array: options.array?.atOnce === 1 ? 'serial' : 'concurrent' }),
       ...(readsAccessTimes(job.script) && { readsAccessTimes: true }),
       ...(needsRecord && { needsRecord }),
     },

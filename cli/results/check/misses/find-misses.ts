@@ -26,10 +26,9 @@ import { isHarmless } from './harmless-paths.ts'
 import { listingKinds, openListings } from './listings.ts'
 import { listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
-import { usedOutdated } from './outdated-files.ts'
 import { softwareMiss, type SoftwareMiss } from './sent-software.ts'
 import { isCommandOfHost, isLackOfSystem, isSiteSoftware, nodeFiles } from './system-files.ts'
-import { ageOf, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
+import { wasAvailable, isIgnored, viewOf, type SentJob, type TaskView } from './task-view.ts'
 import {
   attributePrograms,
   mayHaveUserAttributes,
@@ -76,8 +75,6 @@ const temporaryDirectories = /^(\/var)?\/tmp(\/|$)/
 export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const { exitCode } = lookups
   const view = viewOf(lookups, job)
-  const changed = usedOutdated(view)
-  if (changed) return [{ kind: 'read', path: changed, named: changed, isCertain: true }]
   const check = { ...view, absentEntry: openListings(view) }
   const counts = (weight: Weight): boolean =>
     weight === 'always' ||
@@ -178,7 +175,7 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
     const isRefused = check.pathsOf('refused').has(resolve(path))
     return [real, weightOfWrite(real, check, { isRefused })]
   }
-  if (!ageOf(real, check)) return undefined
+  if (!wasAvailable(real, check)) return undefined
   // The task has removed it, unless a link that leads to it was not sent.
   const unsent = seen.has(real) ? links.find((one) => !seen.has(one.path))?.path : real
   // A task that creates a directory would otherwise have resumed from its contents, if it has any.

@@ -10,7 +10,7 @@ import { isUnder } from '../../../submit/share/share-draft.ts'
 import { outputTest } from './job-outputs.ts'
 import { selectionIn } from './script-patterns.ts'
 import { isSiteSoftware } from './system-files.ts'
-import { ageOf, isIgnored, type TaskView } from './task-view.ts'
+import { wasAvailable, isIgnored, type TaskView } from './task-view.ts'
 import { weightOf, type Weight } from './weights.ts'
 
 export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
@@ -72,19 +72,15 @@ export function openListings(
     const notices = noticedBy(listing, view)
     const { selects } = selectionIn(directory, patterns)
 
-    const isUnselectedOutput = (path: string): boolean =>
-      !selects(basename(path)) && !!view.isOtherOutput?.(path)
-
     const weightOfEntry = (path: string): Weight => {
       const name = basename(path)
       // A name that is not UTF-8 is never sent, and its decoded form names no file.
       const isUndecodable = name.includes('\ufffd') && !statusOf(path)
-      const age = isUndecodable ? 'snapshot' : ageOf(path, view)
-      if (!age || (age === 'queued' && (isOutput(path) || isUnselectedOutput(path)))) return 'never'
+      if (!isUndecodable && !wasAvailable(path, view)) return 'never'
       // A layer has its other entries. Without a home, `--in` may have chosen those of a directory.
       const isChosen =
         isLayer || (isWhole && !mayRunInPlace && !attempt(() => rules.isResult(path)))
-      if (isChosen && age === 'snapshot' && !isExcluded(path) && !isUndecodable) return 'never'
+      if (isChosen && !isExcluded(path) && !isUndecodable) return 'never'
       const weight = weightOf(path, view)
       if (weight !== 'always') return weight === 'never' ? weight : 'not_found'
       // The scan has followed the imports, and the other modules are rarely optional.

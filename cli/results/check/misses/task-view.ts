@@ -4,29 +4,18 @@ import { lstatSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import type { TaskLookups, TreeListing } from '../../../../protocol/api/batch.ts'
 import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import { absolutePathOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
+import { absolutePathOf, isInside, treePathOf } from '../../../../protocol/rules/jobs/roots.ts'
 import { attempt, statusOf, withDirectoriesAbove } from '../../../submit/local-paths.ts'
 import type { PathRules } from '../../../submit/share/path-rules.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { layoutOf } from '../../../submit/share/share.ts'
 import type { JobRecord } from '../../records.ts'
-
-/** [NATIVE-14] The changes since the snapshot, when a task left. All paths are absolute. */
-export interface Outdated {
-  /** The time of the comparison. */
-  readonly epochMs: number
-  readonly paths: readonly string[]
-  /** Those that were added or removed, except the standard output and error of jobs. */
-  readonly entries: readonly string[]
-}
 
 export interface SentJob {
   readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'> &
     Partial<Pick<JobRecord, 'streams' | 'directory' | 'name' | 'inPlace'>>
   readonly sent: TreeListing
   readonly startedEpochMs?: number | undefined
-  readonly outdated?: Outdated | undefined
-  /** Recognizes the standard output and error of the user's jobs that have other names. */
-  readonly isOtherOutput?: (path: string) => boolean
   readonly rules: PathRules
 }
 
@@ -95,26 +84,17 @@ function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): read
 }
 
 /**
- * Returns whether a path existed before the `snapshot`, or appeared while the task was `queued` and
- * should have reached it. A job without a home and without parents runs on its files as submitted.
+ * Returns whether a path exists and could have been sent. The verdict judges what has appeared among
+ * the job's own files since the snapshot [VALID-4].
  */
-export function ageOf(path: string, view: TaskView): 'snapshot' | 'queued' | undefined {
-  const { record, rules, startedEpochMs = 0, outdated, mayRunInPlace } = view
+export function wasAvailable(path: string, { record, rules }: TaskView): boolean {
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
-  if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return undefined
+  if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return false
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
-  if (createdMs < (record.snapshot?.epochMs ?? Infinity)) return 'snapshot'
-  const untilMs = Math.max(
-    mayRunInPlace || record.after ? startedEpochMs : 0,
-    outdated?.epochMs ?? 0,
+  return (
+    createdMs < (record.snapshot?.epochMs ?? Infinity) ||
+    treePathOf(layoutOf(record), path) === undefined
   )
-  return createdMs < untilMs && !isCommon(path, view) ? 'queued' : undefined
-}
-
-/** The first job of a sweep creates the directory and the table for all results. Any of them would. */
-export function isCommon(path: string, { record, pathsOf }: TaskView): boolean {
-  if (pathsOf('created').has(path)) return !pathsOf('claimed').has(path)
-  return !pathsOf('opened').has(path) && !!record.snapshot?.appended?.includes(path)
 }
 
 /** An invalid ignore file, which may be in any directory, must not stop the checks of all jobs. */

@@ -10,7 +10,7 @@ import { isUnder } from '../../../submit/share/share-draft.ts'
 import { accessTimePrograms } from './access-times.ts'
 import { isContainer, isHarmless, isUpkeep } from './harmless-paths.ts'
 import { isSiteSoftware } from './system-files.ts'
-import { ageOf, type TaskView } from './task-view.ts'
+import { wasAvailable, type TaskView } from './task-view.ts'
 
 /** When the path counts: `always`, if the task `failed`, if a command was `not_found`, or `never`. */
 export type Weight = 'always' | 'failed' | 'not_found' | 'never'
@@ -73,7 +73,7 @@ export function weightOfWrite(
   const layer = layers.findLast((one) => isInside(path, one))
   if (layer !== undefined)
     return isRefused && !isUpkeep(path.slice(layer.length)) ? 'always' : 'failed'
-  const mayBeTest = !isRefused && (seen.has(parent) || !ageOf(parent, view))
+  const mayBeTest = !isRefused && (seen.has(parent) || !wasAvailable(parent, view))
   const isSetting = !mayRunInPlace && path.includes('/.')
   return mayBeTest || isSetting || weightOf(parent, view) !== 'always' ? 'failed' : 'always'
 }

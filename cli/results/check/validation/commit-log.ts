@@ -10,8 +10,11 @@ import type { Terminal } from '../../../base/terminal.ts'
 import { attempt } from '../../../submit/local-paths.ts'
 import { statusOf } from '../../result-paths.ts'
 
-/** [COMMIT-4] A result for the path was not applied, but later tasks may have inherited it. */
-type Mark = 'rejected'
+/**
+ * `rejected`: a result for the path was not applied, but later tasks may have inherited it [COMMIT-4].
+ * `task KEY`: it is the result of a task of this script's array.
+ */
+type Mark = 'rejected' | `task ${string}`
 
 export interface CommitLog {
   /** Both refer to the present version of a path, or to its absence. */

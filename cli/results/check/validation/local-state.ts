@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises'
 import { basename, dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
+import type { TreeListing } from '../../../../protocol/api/batch.ts'
 import {
   directoryModeOf,
   epochUsOf,
@@ -21,21 +22,42 @@ import {
   treePathOf,
 } from '../../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../../base/shared-files.ts'
+import { attempt } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { layoutOf } from '../../../submit/share/share.ts'
 import { resultBytes } from '../../download-results.ts'
 import { isLocked } from '../../files-in-use.ts'
-import { changedPaths, isHarmlessAt, protectionAt, tryPath, type Merge } from '../../merge-state.ts'
+import { changedPaths, isHarmlessAt, tryPath, type Merge } from '../../merge-state.ts'
 import { hasGivenLines, type Step } from '../../plan-merge.ts'
 import { localPath, statusOf } from '../../result-paths.ts'
-import { fileOf, isAsSent, isSentMode, type Entry, type LocalEntry } from '../../tree-entries.ts'
+import {
+  fileOf,
+  isAsSent,
+  isSame,
+  isSentMode,
+  sentEntries,
+  versionOf,
+  type Entry,
+  type LocalEntry,
+} from '../../tree-entries.ts'
 import { isContainer } from '../misses/harmless-paths.ts'
-import { outputTest } from '../misses/job-outputs.ts'
+import { listingKinds } from '../misses/listings.ts'
+import type { Outdated } from '../misses/outdated-files.ts'
 import type { CommitLog } from './commit-log.ts'
-import { hasDeleted, type Divergence, type Run, type Uses } from './verdict.ts'
+import { changeKinds, hasDeleted, type Divergence, type Run, type Uses } from './verdict.ts'
 
-type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'unlisted' | 'contended'>
+type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'contended' | 'firstWriteAt'>
+
+interface Sources {
+  readonly uses: Uses
+  readonly log: CommitLog
+  /** The job's inputs, without the files of its parents. */
+  readonly snapshot: TreeListing
+  readonly outdated: Outdated | undefined
+  /** Recognizes the standard output and error of jobs. */
+  readonly isOutput: (location: string) => boolean
+}
 
 const entriesMax = 200_000
 /** Conflict copies, partial downloads and generated inputs. */
@@ -44,9 +66,9 @@ const ownEntries = /\.gridnode[^/]*$/
 export async function localStateOf(
   merge: Merge,
   steps: readonly Step[],
-  { uses, log }: { readonly uses: Uses; readonly log: CommitLog },
+  { uses, log, snapshot, outdated, isOutput }: Sources,
 ): Promise<LocalState> {
-  const { share, sent, returned, tree, outputFiles } = merge
+  const { share, sent, returned, tree, outputFiles, record } = merge
   const at = (path: string): string => localPath(share, path)
   const counts = (path: string): boolean =>
     !isHarmlessAt(merge, path) &&
@@ -85,48 +107,91 @@ export async function localStateOf(
   const layout = layoutOf(share)
   const used = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(counts)
   revalidate(used.map(at))
+  const unlisted = unlistedIn(merge, uses, new Set(['.', ...used])).filter(
+    (path) => counts(path) && !isOutput(at(path)),
+  )
+  const filled = new Set(written.map((path) => dirname(path)))
+  const read = new Set(
+    used.flatMap((path) => (uses.has(at(path), 'opened') && fileOf(sent.get(path))?.digest) || []),
+  )
+  const changedEarly = new Set(outdated?.paths)
+  const submitted = tree.given ? sentEntries(snapshot, tree) : sent
+  const epochMsOf = (path: string): number => {
+    // A parent's result may not have arrived at the home.
+    if (versionOf(submitted.get(path)) !== versionOf(sent.get(path))) return Infinity
+    return changedEarly.has(at(path))
+      ? outdated!.epochMs
+      : changeTimeOf(at(path), merge.local(path))
+  }
+  const { array, key } = record.snapshot ?? {}
+  const authorOf = (location: string): Divergence['author'] => {
+    if (array === 'concurrent' && log.has(location, `task ${key}`)) return 'task'
+    return log.has(location) || (tree.given && log.has(location, 'rejected')) ? 'run' : 'other'
+  }
   const [divergences, contended] = [[] as Divergence[], [] as string[]]
-  for (const path of new Set([...changed, ...parents, ...swept, ...used])) {
+  for (const path of new Set([...changed, ...parents, ...swept, ...used, ...unlisted])) {
     // The merge reports a result that cannot be accessed.
     await tryPath(new Map(), path, async () => {
-      const [own, local, given] = [ownChange(path), merge.local(path), sent.get(path)]
+      const [own, local, location] = [ownChange(path), merge.local(path), at(path)]
       if (
         local &&
         own !== 'append' &&
-        uses.has(at(path), 'locked') &&
+        uses.has(location, 'locked') &&
         isLocked(merge, local.status, 'exclusive')
       )
-        contended.push(at(path))
+        contended.push(location)
+      // `ls -l` and `find` examine every entry.
+      if (
+        own === 'nothing' &&
+        local &&
+        !uses.has(location, 'opened', 'missing') &&
+        isOutput(location)
+      )
+        return
       if (!hasMovedOldMode(merge, path, uses) && !(await hasDiverged(merge, path, own))) return
-      // No other run in a copy would get such a path either.
-      if (!given && !merge.record.snapshot?.hasHome && protectionAt(merge, path)) return
-      const before = !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content'
+      const [given, after] = [sent.get(path), returned.get(path)]
+      const file = fileOf(after)
+      const isEqual = own === 'write' && (await isSame(local, after))
       divergences.push({
-        path: at(path),
+        path: location,
+        before: !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content',
         own,
-        before,
-        hasOtherMode: hasOtherMode(returned.get(path), local),
-        epochMs: local?.status.ctimeMs,
+        isMarker: own === 'directory' ? !filled.has(path) : !file?.sizeBytes,
+        isCopy: !!file && read.has(file.digest),
+        now: !local ? 'absent' : isEqual ? 'equal' : 'other',
+        hasOtherMode: hasOtherMode(after, local),
+        epochMs: epochMsOf(path),
         // Most runs need not read the log.
-        get isCommitted() {
-          return log.has(at(path)) || (!!tree.given && log.has(at(path), 'rejected'))
+        get author() {
+          return authorOf(location)
         },
       })
     })
   }
+  // Either job would have created a common directory.
+  const common = new Set(
+    divergences.flatMap(({ path, before }) =>
+      before === 'absent' && uses.has(path, 'created') ? path : [],
+    ),
+  )
+  const firstWriteAt = used
+    .map(at)
+    .filter((location) => !common.has(location))
+    .flatMap((location) => changeKinds.map((kind) => uses.positionOf(location, kind)))
+    .reduce((first, one) => (one < 0 ? first : Math.min(first, one)), Infinity)
   return {
-    written: written.map(at),
+    written: written.filter((path) => returned.get(path)?.kind !== 'directory').map(at),
     deleted: [...deleted].filter((path) => !ownEntries.test(path)).map(at),
     divergences,
     contended,
-    unlisted: unlistedIn(merge, uses, new Set(changed.size > 0 ? ['.', ...used] : []))
-      .filter((path) => counts(path) && !changed.has(path))
-      .map((path) => {
-        // Copy-back sets the modification time of a directory to the task's.
-        const status = statusOf(at(path))
-        return { path: at(path), epochMs: status?.isDirectory() ? status.ctimeMs : status?.mtimeMs }
-      }),
+    firstWriteAt,
   }
+}
+
+/** A directory changes with its entries, and so it has the latest time at which one can have gone. */
+function changeTimeOf(location: string, local: LocalEntry | undefined): number {
+  if (!local) return attempt(() => statusOf(dirname(location)))?.ctimeMs ?? Infinity
+  return (local.status.isDirectory() && local.status.birthtimeMs) || local.status.ctimeMs
 }
 
 async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): Promise<boolean> {
@@ -209,28 +274,24 @@ function entriesOf(share: Merge['share'], directory: string): string[] {
 }
 
 /** An older entry was left out of the snapshot, which MISS-3 judges. */
-function isNew({ record }: Merge, { status }: Pick<LocalEntry, 'status'>): boolean {
-  const sinceEpochMs = record.snapshot?.epochMs ?? record.submittedEpochMs
-  return ((status.isDirectory() && status.birthtimeMs) || status.ctimeMs) >= sinceEpochMs
+function isNew({ record }: Merge, local: LocalEntry): boolean {
+  return (
+    changeTimeOf(local.location, local) >= (record.snapshot?.epochMs ?? record.submittedEpochMs)
+  )
 }
 
 /** Returns the tree paths that only one side has, in those of the directories that the run has listed. */
-function unlistedIn(merge: Merge, uses: Uses, directories: ReadonlySet<string>): string[] {
-  const { share, sent } = merge
+function unlistedIn(
+  { share, sent }: Merge,
+  uses: Uses,
+  directories: ReadonlySet<string>,
+): string[] {
   const listed = new Set(
-    [...directories].filter((one) =>
-      uses.has(localPath(share, one), 'listed', 'globbed', 'imported'),
-    ),
+    [...directories].filter((one) => uses.has(localPath(share, one), ...listingKinds)),
   )
   const present = new Set([...listed].flatMap((one) => entriesOf(share, one)))
-  const added = [...present].filter((path) => {
-    const location = localPath(share, path)
-    const status = sent.has(path) || uses.lists(location) === 'no' ? undefined : statusOf(location)
-    return status && isNew(merge, { status })
-  })
-  const removed = [...sent.keys()].filter((path) => listed.has(dirname(path)) && !present.has(path))
-  const isOutput = outputTest(merge.record)
-  return [...added, ...removed].filter(
-    (path) => !ownEntries.test(path) && !isOutput(localPath(share, path)),
+  const given = new Set([...sent.keys()].filter((path) => listed.has(dirname(path))))
+  return [...present.symmetricDifference(given)].filter(
+    (path) => !ownEntries.test(path) && uses.listedAt(localPath(share, path)) >= 0,
   )
 }

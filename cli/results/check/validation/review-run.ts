@@ -2,7 +2,7 @@
 //
 // Invariant: a receipt marks a merge that has begun, because its own changes would invalidate its run.
 
-import { basename, dirname, relative } from 'node:path'
+import { dirname, relative } from 'node:path'
 import type { ResultTree, TaskLookups } from '../../../../protocol/api/batch.ts'
 import { fileUsesOf, type FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
 import { isComplete, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -11,6 +11,7 @@ import type { Context } from '../../../base/command.ts'
 import { attempt, isOwn, resolveLinks } from '../../../submit/local-paths.ts'
 import { layoutOf } from '../../../submit/share/share.ts'
 import { lockedReceipt, writeReceipt } from '../../append-output.ts'
+import { openMerge } from '../../merge-results.ts'
 import { changedPaths, type Merge, type MergeTask, type Task } from '../../merge-state.ts'
 import type { Step } from '../../plan-merge.ts'
 import { openRecords } from '../../records.ts'
@@ -24,16 +25,21 @@ import {
   type SentJob,
 } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
-import { notedOutputTest } from '../misses/job-outputs.ts'
+import { notedOutputTest, outputTest } from '../misses/job-outputs.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
-import { selectionIn } from '../misses/script-patterns.ts'
 import { viewOf, type TaskView } from '../misses/task-view.ts'
 import { usedVariable, variableAdvice } from '../misses/withheld-variables.ts'
-import { openCommitLog } from './commit-log.ts'
-import { acceptsDirectories } from './common-directories.ts'
+import { openCommitLog, type CommitLog } from './commit-log.ts'
 import { localStateOf } from './local-state.ts'
-import { dependsOn, hasDeleted, verdictOf, type Run, type Uses, type Verdict } from './verdict.ts'
+import {
+  hasDeleted,
+  verdictAtStart,
+  verdictOf,
+  type Run,
+  type Uses,
+  type Verdict,
+} from './verdict.ts'
 
 export interface Review extends Pick<MergeTask, 'uses' | 'supersedes'> {
   readonly job: SentJob
@@ -59,12 +65,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const stage = lockedReceipt(records, key)
   const entries = lookups?.entries ?? []
   const mayRunInPlace = record.snapshot?.hasHome === true
-  const job = {
-    ...one,
-    startedEpochMs,
-    outdated: openOutdated(context).get(row.job)?.[task],
-    isOtherOutput: notedOutputTest(context),
-  }
+  const job = { ...one, startedEpochMs }
   const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
   const outputs = outputFilesOf(one)
     .map(({ target }) => resolveLinks(target).real)
@@ -78,8 +79,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const misses = found.filter(({ kind, path }) =>
     homeOnlyKinds.includes(kind) ? one.isUncommitted : !outputs.includes(path),
   )
-  const shown = (path: string): string =>
-    (isInside(path, record.directory) && relative(record.directory, path)) || path
+  const shown = shownIn(record)
   const eligibleEpochMs = row.eligibleEpochMs ?? row.submittedEpochMs
   const followsRejected = (record.after ?? []).some(
     (parent) => parent !== '' && (records.get(parent)?.rejectedEpochMs ?? 0) >= eligibleEpochMs,
@@ -97,11 +97,9 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
     ],
     ...(isComplete(entries) && {
       uses,
-      supersedes: (path, wasSent) =>
-        one.hasSucceeded &&
-        uses.has(path, 'written') &&
-        !dependsOn({ uses, mayRunInPlace }, path, wasSent ? 'content' : 'absent') &&
-        (mayRunInPlace || log.has(path)),
+      // The verdict rejects a run whose file depends on the one that it replaces.
+      supersedes: (path) =>
+        one.hasSucceeded && uses.has(path, 'written') && (mayRunInPlace || log.has(path)),
     }),
     async verdictOn(merge, steps) {
       if (stage === 'applied') return undefined
@@ -115,20 +113,12 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
         // The next job of the script may have other variables.
         return { code: 'withheld', text, isTransient: true }
       }
-      const state = await localStateOf(merge, steps, { uses, log })
+      const state = await runOf(merge, steps, { ...one, uses, log })
       const run: Run = {
         ...state,
-        uses,
-        mayRunInPlace,
-        directory: record.directory,
-        acceptsDirectories:
-          state.divergences.some(({ own }) => own === 'directory') &&
-          acceptsDirectories(merge, uses),
         record: recordStateOf(one, entries),
         miss: misses[0]?.isCertain ? missText(misses, job) : undefined,
-        ...(state.unlisted.length > 0 &&
-          (stage || !(mayRunInPlace || one.isLast())) && { unlisted: [] }),
-        ...(stage && { divergences: state.divergences.filter(({ isCommitted }) => isCommitted) }),
+        ...(stage && { divergences: state.divergences.filter(({ author }) => author !== 'other') }),
       }
       const verdict = verdictOf(run, shown)
       // A task that has failed promises nothing, and the next one needs its checkpoint.
@@ -146,28 +136,79 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       )
       const at = (path: string): string => localPath(record, path)
       log.add(applied.map(at))
+      if (record.snapshot?.array) log.add(applied.map(at), `task ${record.snapshot.key}`)
       log.add(rejected.map(at), 'rejected')
     },
   }
 }
 
+/** [VALID-4] Returns why a task that is running, or has failed, has started with outdated files. */
+export async function outdatedStart(
+  task: MergeTask,
+  { row, sent }: Pick<Task, 'row' | 'sent'>,
+  lookups: TaskLookups,
+  mayContinue: boolean,
+): Promise<Verdict | undefined> {
+  const { given } = lookups
+  const nothing = { files: [], directories: [], links: [], ...(given && { given }) }
+  const [uses, log] = [usesOf(lookups, { ...task, sent }), openCommitLog(task.context.terminal)]
+  const merge = openMerge(task, given ?? sent, nothing)
+  const run = await runOf(merge, [], { row, sent, uses, log })
+  return verdictAtStart(
+    { ...run, record: 'waived', miss: undefined },
+    mayContinue,
+    shownIn(task.record),
+  )
+}
+
+async function runOf(
+  merge: Merge,
+  steps: readonly Step[],
+  { row, sent, uses, log }: Pick<Task, 'row' | 'sent'> & { uses: Uses; log: CommitLog },
+): Promise<Omit<Run, 'record' | 'miss'>> {
+  const { context, record, task } = merge
+  const { hasHome, array } = record.snapshot ?? {}
+  const { startedEpochMs = 0 } = row.taskRows.find((other) => other.task === task)!
+  const [isOwnOutput, isOtherOutput] = [outputTest(record), notedOutputTest(context)]
+  const state = await localStateOf(merge, steps, {
+    uses,
+    log,
+    snapshot: sent,
+    outdated: openOutdated(context).get(row.job)?.[task],
+    isOutput: (location) => isOwnOutput(location) || isOtherOutput(location),
+  })
+  return {
+    ...state,
+    uses,
+    eligibleEpochMs:
+      array === 'serial' ? startedEpochMs : (row.eligibleEpochMs ?? row.submittedEpochMs),
+    startedEpochMs: hasHome ? startedEpochMs : undefined,
+  }
+}
+
+function shownIn({ directory }: Task['record']): (path: string) => string {
+  return (path) => (isInside(path, directory) && relative(directory, path)) || path
+}
+
 function usesOf(lookups: TaskLookups, job: SentJob): Uses {
   const uses = fileUsesOf(lookups.entries.map(withRealPath))
-  const tests = new Map<string, Uses['lists']>()
+  const tests = new Map<string, Uses['listedAt']>()
   let view: TaskView | undefined
-  const testOf = (directory: string): Uses['lists'] => {
-    const kind = listingKinds.find((one) => uses.has(directory, one))
-    if (!kind) return () => 'no'
-    const notices = noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job)))
-    const { selects } = selectionIn(directory, job.record.snapshot?.patterns)
-    return (path) => (!notices(path) ? 'no' : selects(basename(path)) ? 'selected' : 'noticed')
+  const testOf = (directory: string): Uses['listedAt'] => {
+    const listings = listingKinds
+      .filter((kind) => uses.has(directory, kind))
+      .map((kind) => ({
+        at: uses.positionOf(directory, kind),
+        notices: noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job))),
+      }))
+    return (path) => Math.max(-1, ...listings.map(({ at, notices }) => (notices(path) ? at : -1)))
   }
-  const lists: Uses['lists'] = (path) => tests.getOrInsertComputed(dirname(path), testOf)(path)
-  return { ...uses, lists }
+  return { ...uses, listedAt: (path) => tests.getOrInsertComputed(dirname(path), testOf)(path) }
 }
 
 function withRealPath(lookup: Lookup): Lookup {
-  return lookup.kind === 'missing' ? { ...lookup, path: resolveLinks(lookup.path).real } : lookup
+  const isAsNamed = lookup.kind === 'missing' || lookup.kind === 'unwritable'
+  return isAsNamed ? { ...lookup, path: resolveLinks(lookup.path).real } : lookup
 }
 
 /** A task that was killed may have no end to its record, and its exit code is not 0 in any case. */

@@ -1,7 +1,8 @@
 // [VALID-1] Decides whether a run in a copy of the files counts, from its record, its changes and the
 // present state at its home. This file accesses no files. All paths are absolute.
+//
+// Invariant: the verdict depends on the order of events, and never on what a file is called.
 
-import { basename, dirname, extname } from 'node:path'
 import type { FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
 import { ancestorsOf } from '../../../../protocol/rules/jobs/roots.ts'
 
@@ -21,52 +22,57 @@ export interface Verdict {
 }
 
 export interface Uses extends FileUses {
-  /** Whether the run has listed the directory of a path and would have noticed it, or has a pattern for it. */
-  lists(path: string): 'no' | 'noticed' | 'selected'
+  /** Returns the position of the last listing that would have shown this path, or -1. */
+  listedAt(path: string): number
 }
 
-export interface LocalChange {
+/** A path that the run has used or listed, and that is no longer as the run received it. */
+export interface Divergence {
   readonly path: string
-  /** Absent for a deletion. */
-  readonly epochMs?: number | undefined
-}
-
-/** A path that the run has used, and that is no longer as the run received it. */
-export interface Divergence extends LocalChange {
-  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory, or through this link. */
-  readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion' | 'entries'
   /** What the run has found there. */
   readonly before: 'absent' | 'empty' | 'content'
+  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory, or through this link. */
+  readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion' | 'entries'
+  /** The run's entry is empty, so it tells other programs only that it exists. */
+  readonly isMarker?: boolean
+  /** The run's file has the content of an input that it has read. */
+  readonly isCopy?: boolean
+  /** What the home has there. `equal`: the same bytes as the run has left. */
+  readonly now: 'absent' | 'equal' | 'other'
   /** The file has another mode than the run's. A write keeps the mode, but `rm` and `cp -p` do not. */
   readonly hasOtherMode?: boolean
-  /** The local state is the result of another run. */
-  readonly isCommitted: boolean
+  /** The change was not later than this. */
+  readonly epochMs: number
+  /** `task`: another task of the run's array. `run`: any other run in a copy. `other`: the owner, or a job in place. */
+  readonly author: 'task' | 'run' | 'other'
 }
 
 export interface Run {
   /** `waived`: the job does not need a complete record, and has none. */
   readonly record: 'complete' | 'incomplete' | 'absent' | 'waived'
   readonly uses: Uses
-  /** A doubt then costs one run at the home. Otherwise the reruns would invalidate each other again. */
-  readonly mayRunInPlace: boolean
-  /** Where its script started. */
-  readonly directory?: string
-  /** Its source code shows that it accepts a directory that already exists. */
-  readonly acceptsDirectories?: boolean
   /** [MISS-3] As a clause. */
   readonly miss: string | undefined
-  /** The new and changed entries, and the deleted ones. */
+  /** The new and changed files and links, and the deleted entries. */
   readonly written: readonly string[]
   readonly deleted: readonly string[]
   readonly divergences: readonly Divergence[]
-  /** The entries that others have added to, or removed from, the directories that it has listed. */
-  readonly unlisted: readonly LocalChange[]
   /** The files that it has locked, and that a local program has locked now. */
   readonly contended: readonly string[]
+  /** The position of its first change or lock that another job could have seen. */
+  readonly firstWriteAt: number
+  /** From this time on, its scheduler could have started it. */
+  readonly eligibleEpochMs: number
+  /** Absent if the job is to run on its files as they were when it became eligible. */
+  readonly startedEpochMs: number | undefined
 }
 
+type Shown = (path: string) => string
+
+export const changeKinds = ['written', 'appended', 'created', 'deleted', 'locked'] as const
+
 /** Returns undefined if the run is valid. */
-export function verdictOf(run: Run, shown = (path: string) => path): Verdict | undefined {
+export function verdictOf(run: Run, shown: Shown = (path) => path): Verdict | undefined {
   const { record, uses, miss, divergences } = run
   if (miss !== undefined) return { code: 'missed', text: miss }
   if (record === 'absent')
@@ -84,133 +90,101 @@ export function verdictOf(run: Run, shown = (path: string) => path): Verdict | u
   const [locked] = run.contended
   if (locked) return { code: 'lost_update', text: `locked ${shown(locked)}, as has a program here` }
 
-  const filled = new Set(run.written.map((path) => dirname(path)))
-  const collides = divergences.some(({ own }) => own === 'write')
-  const lost =
-    divergences.find((one) => one.own !== 'directory' && isLostUpdate(run, one)) ??
-    divergences.find(({ own, path }) => {
-      if (own !== 'directory') return false
-      // Programs ignore the failure of mkdir(2) for a common directory, and obey it for a claim.
-      const mayBeClaim = dependsOn(run, path, 'absent') || !uses.has(path, 'ensured')
-      const isAccepted = !run.mayRunInPlace || run.acceptsDirectories || uses.has(path, 'ensured')
-      const isCommon = filled.has(path) && !collides && isAccepted
-      return uses.has(path, 'claimed') || (record === 'complete' && mayBeClaim && !isCommon)
-    })
+  const lost = divergences.find(lostUpdateTest(run))
   if (lost) {
     const [path, isNew] = [shown(lost.path), lost.before === 'absent']
     const text = `${isNew ? 'created' : 'changed'} ${path}, as did another job or program in the meantime`
     const isTransient = isNew && lost.own !== 'write' && !uses.has(lost.path, 'claimed')
     return { code: 'lost_update', text, ...(isTransient && { isTransient }) }
   }
-
-  const series = new Set(run.written.map(seriesOf))
-  const peers = new Set(
-    divergences.length > 0 ? run.written.flatMap((one) => peerNamesOf(one, run)) : [],
-  )
-  const stale = divergences.find(({ path, own, before, isCommitted, epochMs = Infinity }) => {
-    if (own !== 'nothing') return false
-    if (before === 'absent') {
-      const soughtAt = uses.positionOf(path, 'missing')
-      // A second run would find the owner's stop file at its start, and do nothing.
-      const isPeer =
-        series.has(seriesOf(path)) || peerNamesOf(path, run).some((one) => peers.has(one))
-      return soughtAt >= 0 && (isCommitted || isPeer || epochMs < uses.epochMsAt(soughtAt))
-    }
-    const readAt = uses.positionOf(path, 'opened', 'examined')
-    // [VALID-4] A later edit by the owner follows the run, but another job may have depended on the run.
-    const wasDue = epochMs < uses.epochMsAt(readAt) || series.has(seriesOf(path))
-    return readAt >= 0 && (isCommitted || (run.mayRunInPlace && wasDue))
-  })
-  const unseen = stale?.path ?? unlistedPeer(run, series)
-  if (unseen === undefined) return undefined
-  const text = `did not see the change that another job or program made to ${shown(unseen)}`
-  return { code: 'stale_read', text }
+  const stale = divergences.find((one) => one.own === 'nothing' && isStale(run, one))
+  if (!stale) return undefined
+  const text = `did not see the change that another job or program made to ${shown(stale.path)}`
+  return { code: 'stale_read', text, ...(stale.author === 'other' && { isTransient: true }) }
 }
 
-/** Returns whether what the run has left at a path may depend on what it found there. */
-export function dependsOn(
-  { uses, mayRunInPlace }: Pick<Run, 'uses' | 'mayRunInPlace'>,
-  path: string,
-  before: Divergence['before'],
-): boolean {
-  return (
-    // cp(1) and mv(1) examine the file that they replace.
-    (uses.has(path, 'examined') && (mayRunInPlace || before !== 'content')) ||
-    uses.has(path, 'opened', 'missing', 'claimed', 'locked') ||
-    (uses.has(path, 'appended') && !uses.has(path, 'written')) ||
-    (before === 'absent' && uses.lists(path) !== 'no')
+/**
+ * [VALID-4] Judges a run without its results, by what had changed when it started.
+ *
+ * @param mayContinue the task may yet write a path that it has only tested
+ */
+export function verdictAtStart(run: Run, mayContinue: boolean, shown?: Shown): Verdict | undefined {
+  const { uses, startedEpochMs, eligibleEpochMs } = run
+  const needsResults = ({ path, before }: Divergence): boolean =>
+    (before === 'absent' || !uses.has(path, 'opened')) &&
+    (uses.has(path, ...changeKinds) || (mayContinue && uses.has(path, 'missing', 'examined')))
+  const divergences = run.divergences.filter(
+    (one) => one.epochMs < (startedEpochMs ?? eligibleEpochMs) && !needsResults(one),
   )
+  return verdictOf({ ...run, divergences, record: 'waived', contended: [] }, shown)
 }
 
 export function hasDeleted(uses: FileUses, path: string): boolean {
   return [path, ...ancestorsOf(path)].some((one) => uses.has(one, 'deleted'))
 }
 
-/** [VALID-3] */
-function isLostUpdate({ uses, mayRunInPlace }: Run, divergence: Divergence): boolean {
-  const { path, own, before, epochMs, hasOtherMode } = divergence
-  if (own === 'write' && hasOtherMode && uses.has(path, 'deleted', 'examined')) return true
-  if (own === 'header' || own === 'entries') return own === 'entries'
-  if (own === 'append') {
-    if (mayRunInPlace && uses.has(path, 'examined', 'locked')) return true
-    return before !== 'content' && uses.has(path, 'missing', 'examined')
-  }
-  if (own === 'nothing') return uses.has(path, 'claimed')
-  const isGone = epochMs === undefined
-  if (dependsOn({ uses, mayRunInPlace }, path, before) || (isGone && uses.has(path, 'examined')))
-    return true
-  // The deletion of a file can claim it.
-  const isCleanup =
-    isGone && uses.has(path, 'ensured') && !uses.has(path, 'written') && uses.lists(path) === 'no'
-  return own === 'deletion' && hasDeleted(uses, path) && !isCleanup
+/** [VALID-4] [VALID-5] Returns whether the run should have seen a change to a path that it left alone. */
+function isStale(run: Run, { path, before, now, epochMs, author }: Divergence): boolean {
+  const { uses, firstWriteAt, eligibleEpochMs, startedEpochMs } = run
+  const precedes = (position: number): boolean =>
+    epochMs <
+    (startedEpochMs === undefined
+      ? eligibleEpochMs
+      : Math.max(startedEpochMs, uses.epochMsAt(position)))
+  if (before === 'absent' && uses.has(path, 'missing', 'unwritable')) return true
+  const readAt = uses.positionOf(path, 'opened', 'examined')
+  // Users edit a program while it runs, but another job may have depended on this run.
+  if (readAt >= 0 && (author !== 'other' || precedes(readAt))) return true
+  const listedAt = before === 'absent' || now === 'absent' ? uses.listedAt(path) : -1
+  if (listedAt < 0) return false
+  if (listedAt > firstWriteAt) return true
+  // The scheduler could have started both runs together.
+  const isConcurrent = author === 'task' || (author === 'run' && epochMs >= eligibleEpochMs)
+  return !isConcurrent && precedes(listedAt)
 }
 
-/** [VALID-5] Tasks that list each other's results must see them. A search for inputs need not. */
-function unlistedPeer(
-  { uses, written, deleted, unlisted, directory }: Run,
-  series: ReadonlySet<string>,
-): string | undefined {
-  if (unlisted.length === 0) return undefined
-  const changed = new Set([...written, ...deleted])
-  const firstChanges = new Map<string, number>()
-  for (const path of changed) {
-    const at = uses.positionOf(path, 'written', 'appended', 'created', 'deleted')
-    for (const kind of kindsOf(path))
-      firstChanges.set(kind, Math.min(at, firstChanges.get(kind) ?? at))
-  }
-  const searched = new Set(
-    uses.paths.flatMap((path) => {
-      const isInput = !changed.has(path) && !series.has(seriesOf(path))
-      const listedAt = uses.positionOf(dirname(path), 'listed', 'globbed', 'imported')
-      return isInput && uses.positionOf(path, 'opened') > listedAt ? dirname(path) : []
-    }),
+/** [VALID-3] Returns a test of whether what the run has left at a path may depend on what it found there. */
+function lostUpdateTest(run: Run): (divergence: Divergence) => boolean {
+  const { uses, record, divergences, written } = run
+  const common = new Set(divergences.map(({ path }) => path))
+  const hasOwnResult = written.some((path) => !common.has(path))
+  const colliding = new Set(
+    divergences.flatMap(({ path, own, now }) =>
+      own === 'write' && now === 'other' ? ancestorsOf(path) : [],
+    ),
   )
-  return unlisted.find(({ path, epochMs = 0 }) => {
-    const [parent, listing] = [dirname(path), uses.lists(path)]
-    const changedAt = Math.min(...kindsOf(path).map((kind) => firstChanges.get(kind) ?? Infinity))
-    if (listing === 'no' || changedAt === Infinity) return false
-    const listedAt = uses.positionOf(parent, 'listed', 'globbed', 'imported')
-    // Many scripts begin with `ls`, and would not have seen a later entry at their home either.
-    const wasEarly =
-      parent === directory && listedAt < changedAt && uses.epochMsAt(listedAt) < epochMs
-    return listing === 'selected' || !(wasEarly || searched.has(parent))
-  })?.path
-}
-
-function seriesOf(path: string): string {
-  return path.replaceAll(/\d+/g, '0')
-}
-
-/** Markers of other jobs have the same name in another directory, or a similar one in the same. */
-function peerNamesOf(path: string, { directory }: Run): string[] {
-  const parent = dirname(path)
-  const kinds = kindsOf(path).filter((kind) => kind !== '*' || parent !== directory)
-  return [basename(path), ...kinds.map((kind) => `${parent}/${kind}`)]
-}
-
-/** Results of one kind share their stem or their extension. */
-function kindsOf(path: string): string[] {
-  const name = seriesOf(basename(path))
-  const extension = extname(name)
-  return [`${basename(name, extension)}.*`, `*${extension}`]
+  return ({ path, before, own, now, isMarker, isCopy, hasOtherMode, author }) => {
+    const has = (...kinds: Parameters<Uses['positionOf']>[1][]): boolean => uses.has(path, ...kinds)
+    const wasSought = has('missing') || (before === 'absent' && uses.listedAt(path) >= 0)
+    switch (own) {
+      case 'nothing':
+        return has('claimed')
+      case 'header':
+        return false
+      case 'entries':
+        return true
+      case 'append':
+        return has('examined', 'missing')
+      case 'directory': {
+        // Programs ignore the failure of mkdir(2) for a common directory, and obey it for a claim.
+        const mayBeClaim = record === 'complete' && (wasSought || !has('ensured'))
+        return has('claimed') || (mayBeClaim && (!!isMarker || colliding.has(path)))
+      }
+      case 'deletion': {
+        // The deletion of a file can claim it.
+        const isCleanup = now === 'absent' && has('ensured') && !has('written')
+        const wasSeen = has('opened', 'examined', 'claimed', 'locked') || uses.listedAt(path) >= 0
+        return wasSeen || wasSought || (hasDeleted(uses, path) && !isCleanup)
+      }
+    }
+    // cp(1) creates a file exclusively, but not to claim it.
+    if (has('locked') || (has('claimed') && !(now === 'equal' && isCopy && !isMarker))) return true
+    if (hasOtherMode && has('deleted', 'examined')) return true
+    if (before !== 'absent' && has('opened')) return true
+    if (now === 'equal') return !!isMarker && wasSought
+    if (has('examined') || (has('appended') && !has('written'))) return true
+    if (!wasSought && !has('opened')) return false
+    // Tasks that start together all find the file absent. One that has no other result has chosen a free name.
+    return !(author === 'task' && before === 'absent' && hasOwnResult && !has('opened'))
+  }
 }

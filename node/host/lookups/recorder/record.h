@@ -185,7 +185,7 @@ static const char *as_seen(const char *path) {
 static void note_anywhere(Kind kind, const char *path) {
   if (!mark(kind, path)) return;
   emit(kind, path);
-  if (kind >= APPENDED) ADD(shared->writes, 1);
+  if (kind >= LOCKED) ADD(shared->writes, 1);
 }
 
 static void note(Kind kind, const char *path) {

@@ -3,7 +3,6 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { programAcceptsDirectories } from '../../../../cli/results/check/validation/common-directories.ts'
 import { readConstants } from '../../../../node/packing/elf-constants.ts'
 import { elfSample } from '../../../cli/submit/software/elf-sample.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
@@ -42,17 +41,6 @@ t("finds the user's files outside the job's directory that a program names", (ct
   assert.equal(
     summary(home, scanIn(home, files, 'srun ./model')).filter((one) => one.startsWith('read ~')),
     ['read ~/data/lengths.txt?', 'read ~/mesh/grid.bin?', 'read ~/series?', 'read ~/tables?'],
-  )
-})
-
-t('[VALID-3] a program that uses the file system library of C++ accepts a directory', (ctx) => {
-  const symbols = [
-    '_ZNSt10filesystem18create_directoriesERKNS_4pathE',
-    '_ZNSt10filesystem16create_directoryERKNS_4pathE',
-  ]
-  assert.equal(
-    symbols.map((symbol) => programAcceptsDirectories(compile(ctx, [symbol]))),
-    [true, false],
   )
 })
 
