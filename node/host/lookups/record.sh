@@ -23,6 +23,8 @@ fi
 case $gn_mode,$GRIDNODE_RECORD_LOOKUPS, in --task,*,moved,*) gn_mode=--moved-task ;; esac
 # git would otherwise stop at the mount point of the job's directory, without a lookup.
 export GIT_DISCOVERY_ACROSS_FILESYSTEM="${GIT_DISCOVERY_ACROSS_FILESYSTEM:-1}"
+# [HOST-2] git would otherwise rewrite its index with the inode numbers and owners of the copies.
+export GIT_CONFIG_PARAMETERS="'core.checkstat=minimal' 'core.trustctime=false'${GIT_CONFIG_PARAMETERS:+ $GIT_CONFIG_PARAMETERS}"
 # bash examines this directory of the host at its start, which would count as a lookup of the job.
 unset OLDPWD
 exec .gridnode/recorder "$gn_mode" "$@"
