@@ -55,8 +55,8 @@ interface Sources {
   /** The job's inputs, without the files of its parents. */
   readonly snapshot: TreeListing
   readonly outdated: Outdated | undefined
-  /** Recognizes the standard output and error of jobs. */
-  readonly isOutput: (location: string) => boolean
+  /** Recognizes the standard output and error of jobs that could have started after the run. */
+  readonly isConcurrentOutput: (location: string) => boolean
 }
 
 const entriesMax = 200_000
@@ -66,7 +66,7 @@ const ownEntries = /\.gridnode[^/]*$/
 export async function localStateOf(
   merge: Merge,
   steps: readonly Step[],
-  { uses, log, snapshot, outdated, isOutput }: Sources,
+  { uses, log, snapshot, outdated, isConcurrentOutput }: Sources,
 ): Promise<LocalState> {
   const { share, sent, returned, tree, outputFiles, record } = merge
   const at = (path: string): string => localPath(share, path)
@@ -108,7 +108,7 @@ export async function localStateOf(
   const used = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(counts)
   revalidate(used.map(at))
   const unlisted = unlistedIn(merge, uses, new Set(['.', ...used])).filter(
-    (path) => counts(path) && !isOutput(at(path)),
+    (path) => counts(path) && !isConcurrentOutput(at(path)),
   )
   const filled = new Set(written.map((path) => dirname(path)))
   const read = new Set(
@@ -143,9 +143,8 @@ export async function localStateOf(
       // `ls -l` and `find` examine every entry.
       if (
         own === 'nothing' &&
-        local &&
         !uses.has(location, 'opened', 'missing') &&
-        isOutput(location)
+        isConcurrentOutput(location)
       )
         return
       if (!hasMovedOldMode(merge, path, uses) && !(await hasDiverged(merge, path, own))) return

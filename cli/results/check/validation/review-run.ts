@@ -170,18 +170,19 @@ async function runOf(
   const { hasHome, array } = record.snapshot ?? {}
   const { startedEpochMs = 0 } = row.taskRows.find((other) => other.task === task)!
   const [isOwnOutput, isOtherOutput] = [outputTest(record), notedOutputTest(context)]
-  const state = await localStateOf(merge, steps, {
-    uses,
-    log,
-    snapshot: sent,
-    outdated: openOutdated(context).get(row.job)?.[task],
-    isOutput: (location) => isOwnOutput(location) || isOtherOutput(location),
-  })
+  const eligibleEpochMs =
+    array === 'serial' ? startedEpochMs : (row.eligibleEpochMs ?? row.submittedEpochMs)
+  const isConcurrentOutput = (location: string): boolean => {
+    const status = (isOwnOutput(location) || isOtherOutput(location)) && statusOf(location)
+    if (!status) return false
+    return array === 'concurrent' || (status.birthtimeMs || status.ctimeMs) >= eligibleEpochMs
+  }
+  const outdated = openOutdated(context).get(row.job)?.[task]
+  const sources = { uses, log, snapshot: sent, outdated, isConcurrentOutput }
   return {
-    ...state,
+    ...(await localStateOf(merge, steps, sources)),
     uses,
-    eligibleEpochMs:
-      array === 'serial' ? startedEpochMs : (row.eligibleEpochMs ?? row.submittedEpochMs),
+    eligibleEpochMs,
     startedEpochMs: hasHome ? startedEpochMs : undefined,
   }
 }
