@@ -27,7 +27,10 @@ else {
 
 function restartInNamespace(): number {
   // The checkout is read-only in the namespace.
-  for (const name of ['recorder', 'addon'] as const) programFile(name)
+  for (const name of ['recorder', 'addon'] as const) {
+    const built = programFile(name)
+    if (!built.ok) throw new Error(built.refusal.detail)
+  }
   const cache = resolve(process.env['NODE_COMPILE_CACHE'] ?? join(checkout, '.cache/differential'))
   mkdirSync(cache, { recursive: true })
   const directory = ['/srv', '/mnt', '/media'].find(
