@@ -1,4 +1,4 @@
-// Makes raw system calls and prints their answers, without the fields that may differ between sites.
+// Makes raw system calls and prints their results, without the fields that may differ between sites.
 //
 //   calls list                    prints the call, name and kind of each case
 //   calls run DIRECTORY NAME...   runs each case in DIRECTORY/NAME

@@ -1,4 +1,4 @@
-// Tests that each system call has the answer and the effect of a direct run, or that its run is invalid.
+// Tests that each system call has the result and the effect of a direct run, or that its run is invalid.
 
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -23,7 +23,7 @@ export interface Bench {
   readonly program: string
 }
 
-/** By case: the lines of its answers, and one line for each entry that it has left. */
+/** By case: the lines that it has printed, and one line for each entry that it has left. */
 export type Results = ReadonlyMap<string, readonly string[]>
 
 export interface Remote {
@@ -74,7 +74,10 @@ export async function runAtHost(
   const text = await command(
     ...'compat --as slurm/sbatch -- --parsable -o.output-%a'.split(' '),
     // A job with a begin time gets a snapshot even if its home is idle.
-    ...['--begin=now', `--job-name=${basename(home.path)}`, `--array=1-${tasks.length}`, 'job.sh'],
+    '--begin=now',
+    `--job-name=${basename(home.path)}`,
+    `--array=1-${tasks.length}`,
+    'job.sh',
   )
   const id = /^\d+$/m.exec(text)![0]
   const client = openClient(site.directory)
@@ -89,13 +92,16 @@ export async function runAtHost(
         ({ task, state }) =>
           ['done', 'failed'].includes(state) || rangesHave(taskRanges(unchecked), task),
       ))
-  let [row, since]: [BatchRow?, string?] = []
+  const nextChange = async (since: string | undefined): Promise<string> =>
+    (await client.call('GET /v1/batch/changes', { query: { jobs: job, since, wait: waitSeconds } }))
+      .at
+  let row: BatchRow | undefined
+  let since: string | undefined
   // The first invalid run would keep the tasks at home that have not left yet.
   for (const endMs = performance.now() + waitMsMax; row?.endedEpochMs === undefined;) {
     if (performance.now() > endMs) throw new Error(`the job hangs: ${JSON.stringify(row)}`)
     await agent.rescan()
-    const query = { jobs: job, since, wait: waitSeconds }
-    since = (await client.call('GET /v1/batch/changes', { query })).at
+    since = await nextChange(since)
     ;[row] = await client.call('GET /v1/batch', { query: { jobs: job, state: 'all' } })
     if (hasRun(row!)) await agent.round()
   }
@@ -127,7 +133,7 @@ async function openHome(bench: Bench, state: State, names: readonly string[]) {
   copyFileSync(bench.program, join(directory, 'calls'))
   if (state.ignored) writeFileSync(join(directory, '.gridnodeignore'), state.ignored)
   await bench.shell.run(directory, [`./calls stamp ${casesDirectory}`])
-  /** The two homes have different change times, so an answer names the entry whose time it is. */
+  /** The two homes have different change times, so a result only says whether it has one of its own home. */
   const changeTimes = new Set<string>()
   const read = (name: string): string => readFileSync(join(directory, name), 'latin1')
   return {
