@@ -94,7 +94,7 @@ export async function planRewrite(
   const { uses, records, record, task } = merge
   const local = merge.local(file.path)
   if (!local?.status.isFile() || local.status.nlink > 1) return undefined
-  if (!uses?.has(target, 'written') || hasDeleted(uses, target)) return undefined
+  if (!uses?.has(target, 'written', 'appended') || hasDeleted(uses, target)) return undefined
   if (
     Math.max(file.sizeBytes, aside ? local.status.size : 0) > rewrittenBytesMax ||
     !isWritable(target)

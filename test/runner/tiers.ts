@@ -27,7 +27,7 @@ export const areas: readonly Area[] = [
   area('full', 1_100, 'e2e/ wan/'),
   area('full', 200, 'browser/'),
   area('gate', 450, 'smoke/'),
-  area('full', 400, 'differential/ reliability/ fuzz/ verifiers/ scale/'),
+  area('full', 550, 'differential/ reliability/ fuzz/ verifiers/ scale/'),
   area('gate', 300, 'sim/'),
   units,
   area('quick', 250, 'protocol/ attacks/ e2e/walk.'),

@@ -22,7 +22,7 @@ import type { Share } from './share.ts'
 export function listingOrder(share: Share, selection: Selection, rules: PathRules): string {
   const { covered = [], orderedLayers = [], directories = [] } = share
   const tops = [share.root, ...directories, ...orderedLayers]
-  const times = changeTimes(selection) + fileSystems(tops)
+  const times = changeTimes(selection, tops) + fileSystems(tops)
   if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('') + times
   const inLayers = orderedLayers.flatMap((path) => {
     const nested = covered.filter((one) => one !== path && isInside(one, path))
@@ -52,8 +52,18 @@ export function listingOrder(share: Share, selection: Selection, rules: PathRule
 }
 
 /** The recorder takes the modification time for the other files. It must not read these as names. */
-function changeTimes({ files, links }: Selection): string {
-  const ofFiles = [...files]
+function changeTimes({ files, links, directories }: Selection, tops: readonly string[]): string {
+  const ofDirectories = [
+    ...withDirectoriesAbove([...files.keys(), ...links.keys(), ...directories]),
+  ]
+    .filter(
+      (path) => !files.has(path) && !links.has(path) && tops.some((top) => isInside(path, top)),
+    )
+    .flatMap((path) => {
+      const status = attempt(() => lstatSync(path, { bigint: true }))
+      return status ? [[path, status] as const] : []
+    })
+  const ofFiles = [...files, ...ofDirectories]
     .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
     .map(([path, { ctimeNs }]) => [path, ctimeNs] as const)
   const ofLinks = [...links.keys()].flatMap((path) => {

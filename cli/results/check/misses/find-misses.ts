@@ -89,7 +89,10 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const misses = new Map<string, Miss>()
   const locale = view.mayRunInPlace && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
-  for (const lookup of [...view.entries, ...changedDirectories(view), ...accessTimeLookups(view)]) {
+  // A task that has created and removed a file would have met the one that is here.
+  const removed = [...view.pathsOf('deleted')].map((path): Lookup => ({ kind: 'missing', path }))
+  const derived = [...removed, ...changedDirectories(view), ...accessTimeLookups(view)]
+  for (const lookup of [...view.entries, ...derived]) {
     const lack = softwareMiss(lookup, view)
     if (lack && lack !== 'none')
       misses.set(lack.path, { ...lack, named: lookup.path, isCertain: true })

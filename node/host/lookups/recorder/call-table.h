@@ -69,6 +69,7 @@ X86(rmdir, 84, EFFECT, REMOVE, NO_FOLLOW, 1)
 // Attributes.
 BOTH(fchmodat, 268, 53, EFFECT, CHMOD, AT, 2)
 BOTH(fchmodat2, 452, 452, EFFECT, CHMOD, AT, 2, 4)
+BOTH(fchmod, 91, 52, EFFECT, CHMOD, DESCRIPTOR, 1)
 X86(chmod, 90, EFFECT, CHMOD, 0, 1)
 BOTH(utimensat, 280, 88, EFFECT, TOUCH, AT, 2, 4)
 X86(futimesat, 261, EFFECT, TOUCH, AT, 2)
@@ -89,12 +90,12 @@ BOTH(removexattrat, 466, 466, EFFECT, STAT, ATTRIBUTE | NAMED | AT, 2, 3)
 BOTH(file_setattr, 469, 469, EFFECT, STAT, ATTRIBUTE | AT, 2, 5)
 
 // The paths of the task's own containers.
-BOTH(mount, 165, 40, EFFECT, CHANGE_ROOT)
-BOTH(umount2, 166, 39, EFFECT, CHANGE_ROOT)
-BOTH(move_mount, 429, 429, EFFECT, CHANGE_ROOT)
+BOTH(mount, 165, 40, EFFECT, CHANGE_ROOT, 0, 2)
+BOTH(umount2, 166, 39, EFFECT, CHANGE_ROOT, 0, 1)
+BOTH(move_mount, 429, 429, EFFECT, CHANGE_ROOT, AT, 4)
 BOTH(setns, 308, 268, EFFECT, CHANGE_ROOT)
-BOTH(chroot, 161, 51, EFFECT, CHANGE_ROOT)
-BOTH(pivot_root, 155, 41, EFFECT, CHANGE_ROOT)
+BOTH(chroot, 161, 51, EFFECT, CHANGE_ROOT, 0, 1)
+BOTH(pivot_root, 155, 41, EFFECT, CHANGE_ROOT, 0, 1)
 
 // The peers that belong to the task.
 BOTH(listen, 50, 201, EFFECT, NETWORK)
@@ -105,7 +106,7 @@ BOTH(io_uring_setup, 425, 425, EFFECT, CREATE_RING)
 
 // Local, except with the arguments that filter.h selects.
 BOTH(fcntl, 72, 25, LOCAL, LOCK, SELECTED)
-BOTH(fchmod, 91, 52, LOCAL, CHMOD, SELECTED | DESCRIPTOR | IF_OPENED, 1)
+BOTH(ioctl, 16, 29, LOCAL, STAT, SELECTED | ATTRIBUTE | DESCRIPTOR, 1)
 BOTH(sendto, 44, 206, LOCAL, STAT, SELECTED | IF_CONNECTED | ADDRESS, 5)
 BOTH(socket, 41, 198, LOCAL, NETWORK, SELECTED)
 BOTH(sendmsg, 46, 211, LOCAL, NETWORK, SELECTED | IF_DATAGRAM)
@@ -123,7 +124,6 @@ BOTH(pidfd_send_signal, 424, 424, LOCAL, KILL, SELECTED)
 
 // Local, except on a linked input.
 BOTH(fstat, 5, 80, LOCAL, STAT, STATUS | DESCRIPTOR | IF_OPENED, 1)
-BOTH(ioctl, 16, 29, LOCAL, STAT, ATTRIBUTE | DESCRIPTOR | IF_OPENED, 1)
 
 // Local, except on a datagram socket.
 BOTH(dup, 32, 23, LOCAL, NETWORK, IF_DATAGRAM)

@@ -188,6 +188,7 @@ static void enter_status(Thread *thread, const Call *call) {
   struct stat *status = &thread->target.status;
   bool is_new = call->number == __NR_statx;
   if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME) && !S_ISLNK(status->st_mode)) return;
+  if (S_ISDIR(status->st_mode) && status_of(thread->target.real, status, true)) return;
   if (subjects->link || !restore_change_time(thread->target.real, status)) return;
   long address = ARGUMENT(thread->entry, is_new ? 4 : call->path);
   if (is_new || is_contained) {
@@ -229,6 +230,12 @@ static void enter_attributes(Thread *thread, const Call *call) {
   long next = ARGUMENT(thread->entry, call->path);
   if (call->action == MKDIR ? next & S_ISVTX : call->action == CHMOD && next & ~target->status.st_mode & SPECIAL_BITS)
     note(ATTRIBUTED, target->real);
+  // These changes do not stop at their exit. A read-only copy may also have the new mode already.
+  if ((call->traits & (OWNER | ATTRIBUTE) || call->action == CHMOD || call->action == TOUCH) &&
+      SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS)
+    note_refusal(thread, UNWRITABLE, false);
+  // Flags such as those of chattr.
+  if ((call->traits & (ATTRIBUTE | NAMED)) == ATTRIBUTE) note(ATTRIBUTED, target->real);
   if (call->traits & OWNER) {
     __u32 group = ARGUMENT(thread->entry, call->path + 1);
     if (is_other_group(target, group)) note(ATTRIBUTED, target->real);
@@ -246,9 +253,11 @@ static void enter_path_call(Thread *thread, const Call *call) {
   bool follows = call->traits & NO_FOLLOW ? flags & AT_SYMLINK_FOLLOW : !(flags & AT_SYMLINK_NOFOLLOW);
   bool changes = action >= TRUNCATE;
   Kind use = action == EXECUTE ? EXECUTED : EXAMINED;
+  enum { IN_ROOT = 0x10 };
+  struct { long flags, mode, resolve; } how = {0};
   if (action <= CREAT) {
     flags = action == CREAT ? O_WRONLY | O_CREAT | O_TRUNC : next;
-    if (action == OPEN_HOW) read_memory(caller, next, &flags, sizeof flags);
+    if (action == OPEN_HOW) read_memory(caller, next, &how, sizeof how), flags = how.flags;
     if (!(flags & O_CREAT)) flags &= ~O_EXCL;
     action = OPEN;
     follows = !(flags & (O_NOFOLLOW | O_EXCL));
@@ -264,7 +273,10 @@ static void enter_path_call(Thread *thread, const Call *call) {
     position += call->traits & AT ? 2 : 1;
     follows = false;
   }
-  if (!resolve_argument(thread, call, position, target, follows, use)) return;
+  is_rooted = how.resolve & IN_ROOT;
+  bool is_resolved = resolve_argument(thread, call, position, target, follows, use);
+  is_rooted = false;
+  if (!is_resolved) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
   if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
   bool is_forced = is_forced_removal(thread);
@@ -373,6 +385,7 @@ static void note_failed_change(Thread *thread, int error) {
   const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
   Action action = thread->action;
   bool creates = action == OPEN ? thread->flags & O_CREAT : action >= MKDIR && action <= RENAME;
+  if (error == ENOTDIR || (action == RENAME && thread->flags & RENAME_EXCHANGE)) creates = false;
   if (!is_answer(error)) note_fault(error, target->real);
   else if (source && is_absence(source->error)) note_absence(source, true);
   else if (error == EEXIST || error == ENOTEMPTY || error == EADDRINUSE) note(EXAMINED, target->real);

@@ -44,7 +44,8 @@ static bool is_in_repository(const char *path) {
 // link, the list has the modification time, which does not travel otherwise.
 static bool restore_change_time(const char *real, struct stat *status) {
   bool is_link = S_ISLNK(status->st_mode);
-  if (order_fd < 0 || !(is_link || S_ISREG(status->st_mode)) || status->st_ctime > staged_status.st_mtime ||
+  if (order_fd < 0 || !(is_link || S_ISREG(status->st_mode) || S_ISDIR(status->st_mode)) ||
+      status->st_ctime > staged_status.st_mtime ||
       (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec > staged_status.st_mtime_nsec))
     return false;
   load_change_times();

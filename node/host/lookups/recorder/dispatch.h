@@ -8,6 +8,8 @@ static void await_result(Thread *thread, Action action) {
 static void enter_lock_or_resize(Thread *thread, const Call *call) {
   char *path = thread->target.real;
   if (!path_of_descriptor(ARGUMENT(thread->entry, 0), path) || area_of(as_seen(path)) != ORDINARY) return;
+  bool keeps_content = call->number == NR_fallocate || (call->number == NR_ftruncate && ARGUMENT(thread->entry, 1));
+  if (keeps_content && has_mark(APPENDED, as_seen(path))) note(OPENED, path);
   note(call->action == LOCK ? LOCKED : WRITTEN, path);
   // A program may undo a write that has failed. The probe cannot foresee a large allocation.
   if (call->number == NR_ftruncate) probe_if_timely();
@@ -48,6 +50,12 @@ static void enter_descriptor_call(Thread *thread, const Call *call) {
   if (call->traits & STATUS || (call->traits & NAMED && !names_own_attribute(call, &thread->entry))) return;
   if (resolve(&thread->target, ARGUMENT(thread->entry, 0), "", false, EXAMINED) && !thread->target.error)
     enter_attributes(thread, call);
+}
+
+static void note_mount_path(Thread *thread, const Call *call, int position) {
+  if (position && resolve_argument(thread, call, position, &thread->target, true, EXAMINED))
+    note_lookup(EXAMINED, &thread->target);
+  subjects->link = NULL;
 }
 
 static void note_foreign(const Thread *thread) {
@@ -98,6 +106,8 @@ static const Call *enter_call(Thread *thread) {
   case CHANGE_ROOT:
     shared->has_other_roots = true;
     await_result(thread, CHANGE_ROOT);
+    note_mount_path(thread, call, call->path);
+    if (call->number == NR_mount && ARGUMENT(thread->entry, 3) & MS_BIND) note_mount_path(thread, call, 1);
     break;
   case KILL:
     expect_kill(call, first);
@@ -112,6 +122,8 @@ static const Call *enter_call(Thread *thread) {
   default:
     if (is_on_descriptor(call, &thread->entry)) enter_descriptor_call(thread, call);
     else {
+      // This is how libraries implement futimens.
+      if (call->action == TOUCH && call->traits & AT && !second) enter_descriptor_call(thread, call);
       enter_path_call(thread, call);
       if (thread->is_of_scheduler) __sync_fetch_and_or(&senders->pids[caller % PIDS_MAX], IS_OF_SCHEDULER);
     }

@@ -98,8 +98,9 @@ static __u32 add_conditions(const Call *call) {
   case NR_fcntl:
     for (size_t at = 0; at < COUNT(locks); at++) stop_if(1, BPF_JEQ, locks[at]);
     return SECCOMP_RET_ALLOW;
-  case NR_fchmod:
-    return stop_if(1, BPF_JSET, SPECIAL_BITS);
+  case NR_ioctl:
+    stop_if(1, BPF_JEQ, FS_IOC_SETFLAGS);
+    return stop_if(1, BPF_JEQ, FS_IOC_FSSETXATTR);
   case NR_sendto:
     return stop_if(5, BPF_JGT, 0);
   // The types of datagram and raw sockets have this bit.
@@ -180,13 +181,8 @@ static void build_descriptor_filter(void) {
   add_statement(BPF_JMP | BPF_JEQ, ARCHITECTURE);
   LOAD(nr);
   for (const Call *call = calls; call < calls + COUNT(calls); call++)
-    if (call->number != __NR_ioctl &&
-        (call->action == OPEN || call->action == OPEN_HOW || call->traits & (IF_OPENED | STATUS)))
+    if (call->action == OPEN || call->action == OPEN_HOW || call->traits & (IF_OPENED | STATUS))
       add_statement(BPF_JMP | BPF_JEQ, call->number);
-  program[program_size++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, __NR_ioctl, 0, 3);
-  LOAD(args[1]);
-  add_statement(BPF_JMP | BPF_JEQ, FS_IOC_SETFLAGS);
-  add_statement(BPF_JMP | BPF_JEQ, FS_IOC_FSSETXATTR);
   program[1].jf = program_size - 2;
   for (int at = 0; at < program_size; at++)
     if (BPF_CLASS(program[at].code) == BPF_JMP && !program[at].jf) program[at].jt = program_size - at;

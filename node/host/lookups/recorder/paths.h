@@ -94,19 +94,23 @@ static void note_use(Kind use, const char *path, int mode) {
   else if (use == EXAMINED && !inside(top, seen) && !equals(seen, "/")) note(EXAMINED, path);
 }
 
+// The call treats its directory as the root, as openat2 can.
+static bool is_rooted;
+
 // Returns false if the name leads to nothing that has a path, such as a pipe. Notes the links on
 // the way: the last ones with `use`.
 static bool resolve(Target *target, int directory, const char *name, bool follows, Kind use) {
   static Path remaining, link;
   char *real = target->real, *end = real;
   *target->proc_link = 0;
-  if (*name != '/') {
+  if (*name != '/' || is_rooted) {
     if (!path_of_descriptor(directory, real)) return false;
     if (real[1]) end += length_of(real);
   }
+  char *root = is_rooted ? end : real;
   *end = 0;
   put(put(put(target->given, real), *name && *name != '/' ? "/" : ""), name);
-  target->is_redirected = false;
+  target->is_redirected = is_rooted;
   target->status.st_mode = S_IFDIR;
   target->error = !*name && *real ? status_of(real, &target->status, true) : 0;
   for (int links = 0; !target->error;) {
@@ -117,7 +121,7 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
     *end = 0;
     if (equals(parent, "/.") || equals(parent, "/..")) {
       if (parent[2])
-        while (parent > real && *--parent != '/') continue;
+        while (parent > root && *--parent != '/') continue;
       *(end = parent) = 0;
       continue;
     }
@@ -142,7 +146,7 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
       put(link + length_of(link), name);
       put(remaining, link);
       name = remaining;
-      *(end = *name == '/' ? real : parent) = 0;
+      *(end = *name == '/' ? root : parent) = 0;
       target->status.st_mode = S_IFDIR;
     } else if (*name && !S_ISDIR(target->status.st_mode)) {
       note(EXAMINED, real);
