@@ -142,7 +142,9 @@ function split(task: readonly CallCase[]): CallCase[][] {
   return [...Map.groupBy(task, (_, at) => Math.floor(at / size)).values()]
 }
 
-function differenceOf(direct: readonly string[], remote: readonly string[]): string | undefined {
+function differenceOf(direct: readonly string[], all: readonly string[]): string | undefined {
+  // Copy-back keeps the version that a task has overwritten unseen.
+  const remote = all.filter((line) => !/^\S+\.gridnode-\d+ /.test(line))
   if (direct.join('\n') === remote.join('\n')) return undefined
   return [
     'another result',

@@ -50,6 +50,8 @@ export const states: readonly State[] = [
   {
     name: 'changed',
     valid: [],
+    // The offsets of appended lines may differ.
+    sample: /^(?!lseek-append)/,
     create: writeProgram,
     change: writeOld,
   },

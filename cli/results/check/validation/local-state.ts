@@ -116,9 +116,11 @@ export async function localStateOf(
   )
   const changedEarly = new Set(outdated?.paths)
   const submitted = tree.given ? sentEntries(snapshot, tree) : sent
+  const isInherited = (path: string): boolean =>
+    versionOf(submitted.get(path)) !== versionOf(sent.get(path))
   const epochMsOf = (path: string): number => {
     // A parent's result may not have arrived at the home.
-    if (versionOf(submitted.get(path)) !== versionOf(sent.get(path))) return Infinity
+    if (isInherited(path)) return Infinity
     return changedEarly.has(at(path))
       ? outdated!.epochMs
       : changeTimeOf(at(path), merge.local(path))
@@ -147,14 +149,18 @@ export async function localStateOf(
         isConcurrentOutput(location)
       )
         return
-      if (!hasMovedOldMode(merge, path, uses) && !(await hasDiverged(merge, path, own))) return
       const [given, after] = [sent.get(path), returned.get(path)]
+      const hasNewMode = hasOtherMode(given, local) && !isInherited(path)
+      // The merge keeps a new mode, unless that would have denied the write.
+      const isDenied = hasNewMode && own !== 'nothing' && !(local!.status.mode & 0o200)
+      const isChanged = (hasNewMode && own === 'nothing') || hasMovedOldMode(merge, path, uses)
+      if (!isDenied && !isChanged && !(await hasDiverged(merge, path, own))) return
       const file = fileOf(after)
       const isEqual = own === 'write' && (await isSame(local, after))
       divergences.push({
         path: location,
         before: !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content',
-        own,
+        own: isDenied ? 'entries' : own,
         isMarker: own === 'directory' ? !filled.has(path) : !file?.sizeBytes,
         isCopy: !!file && read.has(file.digest),
         now: !local ? 'absent' : isEqual ? 'equal' : 'other',

@@ -31,7 +31,7 @@ export interface Divergence {
   readonly path: string
   /** What the run has found there. */
   readonly before: 'absent' | 'empty' | 'content'
-  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory, or through this link. */
+  /** What the run has left there. `header`: it appended, after a header if the file was missing. `entries`: it wrote in this directory, through this link, or to a file that is now read-only. */
   readonly own: 'nothing' | 'append' | 'header' | 'write' | 'directory' | 'deletion' | 'entries'
   /** The run's entry is empty, so it tells other programs only that it exists. */
   readonly isMarker?: boolean
