@@ -81,7 +81,8 @@ export async function listShare(
   cache.save()
   const generated = new Map<string, string | Buffer>([...share.generated, ...localeFiles(share)])
   const order =
-    share.orderedLayers && listingOrder(share, selection, selectorOf(share, terminal).rules)
+    share.orderedLayers &&
+    listingOrder(share, selection, { ...selectorOf(share, terminal), terminal })
   // The file is also sent without entries, because the job may inherit some.
   if (order !== undefined) generated.set(`${share.root}/${listingOrderName}`, order)
   for (const [path, text] of generated) {

@@ -1,35 +1,76 @@
-// [MISS-11] Describes the order in which the home lists the directories that a job is sent, and the
-// change times of their files [HOST-2]. Jobs may select their work by either.
+// [MISS-11] Describes how the home lists the directories that a job is sent, and the change times of
+// their files [HOST-2]. Jobs may select their work by either.
 //
-// Invariant: only the names of entries that are sent appear in it.
+// Invariant: the name of an entry that is not sent appears only if `namingTest` accepts its directory.
 
-import { lstatSync, opendirSync } from 'node:fs'
+import { lstatSync, opendirSync, type Dirent } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
+import { bytecodeCache } from '../../../node/packing/file-version.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { listingOrderBytesMax } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { isBelowLink } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
+import type { Terminal } from '../../base/terminal.ts'
 import { attempt, statusOf, withDirectoriesAbove } from '../local-paths.ts'
-import { listLayer } from './list-layer.ts'
+import { withArrayOutputs } from './array-outputs.ts'
+import { listLayer, type ListedLayer } from './list-layer.ts'
 import type { PathRules } from './path-rules.ts'
-import type { Selection } from './select-files.ts'
+import { partPrefix, type Selection } from './select-files.ts'
+import { isUnder, type Draft } from './share-draft.ts'
 import type { Share } from './share.ts'
 
+const orderedNamesMax = 100_000
+/** The record of each task repeats those of the directories that it lists. */
+const unsentNamesMax = 20_000
+/** The values of `d_type`. */
+const entryTypes = [
+  ['isFile', 8],
+  ['isDirectory', 4],
+  ['isSymbolicLink', 10],
+  ['isFIFO', 1],
+  ['isSocket', 12],
+  ['isCharacterDevice', 2],
+  ['isBlockDevice', 6],
+] as const
+
 /**
- * Returns strings that end with NUL: the path of each directory, followed by its names. An empty
- * name means that the order is unknown.
+ * Returns the share of a checked job, whose tasks get the listings of the home.
+ *
+ * @param isSingle no other task divides its work with this one
+ * @param inherits its tasks get files that are not here yet
  */
-export function listingOrder(share: Share, selection: Selection, rules: PathRules): string {
-  const { covered = [], orderedLayers = [], directories = [] } = share
+export function withListings(
+  { share, draft, layers }: { share: Share; draft: Draft; layers: readonly ListedLayer[] },
+  { directory, isSingle, inherits }: { directory: string; isSingle: boolean; inherits: boolean },
+): Share {
+  // Listing these again would delay the start of every job.
+  const isTooLong = ({ dataset, names }: ListedLayer): boolean =>
+    isSingle && (dataset !== undefined || names.length > orderedNamesMax)
+  return {
+    ...share,
+    orderedLayers: layers.flatMap((one) => (one.isSoftware || isTooLong(one) ? [] : one.path)),
+    naming: { directory, storage: [...draft.storage] },
+    ...(isSingle && { mayLackOrder: true }),
+    ...(inherits && { hasHostOrder: true }),
+  }
+}
+
+/** Returns the content of `.gridnode-order`, whose format the recorder's listings.h describes. */
+export function listingOrder(
+  share: Share,
+  selection: Selection,
+  { rules, terminal }: { readonly rules: PathRules; readonly terminal: Terminal },
+): string {
+  const { covered = [], orderedLayers = [], directories = [], hasHostOrder } = share
   const tops = [share.root, ...directories, ...orderedLayers]
-  const times = changeTimes(selection) + fileSystems(tops)
-  if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('') + times
   const inLayers = orderedLayers.flatMap((path) => {
     const nested = covered.filter((one) => one !== path && isInside(one, path))
     const request = { path, label: '', isSoftware: false, omitted: [], nested, bytesMax: Infinity }
     return listLayer(request, rules)?.names.map((name) => join(dirname(path), name)) ?? []
   })
   const sent = withDirectoriesAbove([
+    share.root,
     ...selection.files.keys(),
     ...selection.directories,
     ...selection.links.keys(),
@@ -37,22 +78,99 @@ export function listingOrder(share: Share, selection: Selection, rules: PathRule
     ...covered,
     ...inLayers,
   ])
-  let bytes = 0
-  const orders = [...Map.groupBy(sent, (path) => dirname(path))]
-    .filter(([directory]) => tops.some((top) => isInside(directory, top)))
-    .toSorted(([a], [b]) => compareBytes(a, b))
+  const byDirectory = Map.groupBy(sent, (path) => dirname(path))
+  const leaves = inLayers.filter((path) => !byDirectory.has(path) && isRealDirectory(path))
+  for (const path of [share.root, ...selection.directories, ...leaves])
+    byDirectory.getOrInsert(path, [])
+
+  const mayName = namingTest(share, selection, rules)
+  const isOfSibling = withArrayOutputs(() => false, terminal)
+  // Caches may differ, and the tasks of an array may start before each other.
+  const isShown = (path: string): boolean =>
+    !isUnder(path, share.excluded) &&
+    !bytecodeCache.test(path) &&
+    !basename(path).startsWith(partPrefix) &&
+    !path.includes('\ufffd') &&
+    !isOfSibling(path, false)
+  let [bytes, unsentLeft] = [0, unsentNamesMax]
+  const wordsOf = (directory: string, paths: readonly string[]): string[] => {
+    const own = new Set(hasHostOrder ? [] : paths.map((path) => basename(path)))
+    const isNamed = mayName(directory)
+    if (own.size < 2 && !(isNamed && unsentLeft > 0)) return [...own]
+    const words = hasHostOrder ? ['..'] : []
+    for (const entry of inOrder(directory)) {
+      const path = `${directory}/${entry.name}`
+      if (own.delete(entry.name)) words.push(entry.name)
+      else if (isNamed && !sent.has(path) && isShown(path) && unsentLeft-- > 0)
+        words.push(`${typeOf(entry)}/${entry.name}`)
+      if (own.size === 0 && !(isNamed && unsentLeft > 0)) break
+    }
+    return words
+  }
+  // Jobs mostly list their own directory, so a large one elsewhere must not use up the limits.
+  const rankOf = (path: string): number =>
+    path === share.naming?.directory ? 0 : ancestorsOf(path).length
+  const orders = [...byDirectory]
+    .filter(([directory]) => isUnder(directory, tops))
+    .toSorted(([a], [b]) => rankOf(a) - rankOf(b) || compareBytes(a, b))
     .map(([directory, paths]) => {
-      const names = paths.map((path) => basename(path))
-      const text = (names.length > 1 ? inOrder(directory, new Set(names)) : names).join('\0')
-      bytes += Buffer.byteLength(directory + text)
-      if (bytes < listingOrderBytesMax) return `${directory}\0${text}\0`
-      return share.mayLackOrder ? '' : `${directory}\0\0`
+      const path = forTask(share, directory)
+      const text = [path, ...wordsOf(directory, paths), ''].join('\0')
+      bytes += Buffer.byteLength(text)
+      if (bytes < listingOrderBytesMax) return text
+      return share.mayLackOrder || hasHostOrder ? '' : `${path}\0\0`
     })
-  return orders.join('') + times
+  return orders.join('') + changeTimes(share, selection) + fileSystems(share, tops)
+}
+
+/**
+ * Returns a test of whether the other names of a directory may leave. It must be part of the job's
+ * work: neither on the way to that, nor a place for unrelated files.
+ */
+function namingTest(
+  { naming, parts, covered = [], orderedLayers = [], excluded }: Share,
+  { files, links }: Selection,
+  rules: PathRules,
+): (directory: string) => boolean {
+  if (!naming) return () => false
+  const isStorage = (path: string): boolean =>
+    [naming.directory, rules.home].some((one) => isInside(one, path)) ||
+    dirname(path) === '/' ||
+    naming.storage.includes(path)
+  const shared = new Set([naming.directory, ...parts.map(({ path }) => path), ...orderedLayers])
+  const withFiles = new Set(Array.from(files.keys(), (path) => dirname(path)))
+  const unlisted = covered.filter((path) => !orderedLayers.includes(path))
+  const isShared = (path: string): boolean =>
+    withFiles.has(path) ||
+    shared.has(path) ||
+    ancestorsOf(path).some(
+      (one) => shared.has(one) && (one === naming.directory || !isStorage(one)),
+    )
+  return (path) =>
+    !isUnder(path, excluded) &&
+    (path === naming.directory ||
+      (isShared(path) &&
+        !isStorage(path) &&
+        !isUnder(path, unlisted) &&
+        !isBelowLink(`${path}/`, links) &&
+        !rules.privacyOf(path)))
+}
+
+/** A task may have its directory at another path. */
+function forTask({ root }: Share, path: string): string {
+  return isInside(path, root) ? `/.${path.slice(root.length)}` : path
+}
+
+function typeOf(entry: Dirent): number {
+  return entryTypes.find(([is]) => entry[is]())?.[1] ?? 0
+}
+
+function isRealDirectory(path: string): boolean {
+  return attempt(() => lstatSync(path).isDirectory()) ?? false
 }
 
 /** The recorder takes the modification time for the other files. It must not read these as names. */
-function changeTimes({ files, links }: Selection): string {
+function changeTimes(share: Share, { files, links }: Selection): string {
   const ofFiles = [...files]
     .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
     .map(([path, { ctimeNs }]) => [path, ctimeNs] as const)
@@ -64,28 +182,26 @@ function changeTimes({ files, links }: Selection): string {
   return Array.from(
     Map.groupBy(changed, ([path]) => dirname(path)),
     ([directory, entries]) =>
-      `/${directory}\0${entries.map(([path, timeNs]) => `${timeNs}/${basename(path)}\0`).join('')}`,
+      `/${forTask(share, directory)}\0${entries.map(([path, timeNs]) => `${timeNs}/${basename(path)}\0`).join('')}`,
   ).join('')
 }
 
 /** [HOST-1] Numbers the file systems of the directories, unless they all share one. */
-function fileSystems(tops: readonly string[]): string {
+function fileSystems(share: Share, tops: readonly string[]): string {
   const devices = tops.map((top) => statusOf(top)?.dev)
   const known = [...new Set(devices)].filter((one) => one !== undefined)
   if (known.length < 2) return ''
-  return tops.map((top, at) => `/${top}\0${known.indexOf(devices[at]!) + 1}/.\0`).join('')
+  return tops
+    .map((top, at) => `/${forTask(share, top)}\0${known.indexOf(devices[at]!) + 1}/.\0`)
+    .join('')
 }
 
 /** `readdirSync` would sort the names. */
-function inOrder(path: string, wanted: ReadonlySet<string>): string[] {
+function* inOrder(path: string): Generator<Dirent> {
   try {
     using directory = opendirSync(path, { bufferSize: 1_024 })
-    const names: string[] = []
-    for (let entry = directory.readSync(); entry; entry = directory.readSync())
-      if (wanted.has(entry.name)) names.push(entry.name)
-    return names
+    for (let entry = directory.readSync(); entry; entry = directory.readSync()) yield entry
   } catch (error) {
-    if (['ENOENT', 'ENOTDIR', 'EACCES'].includes(codeOf(error))) return []
-    throw error
+    if (!['ENOENT', 'ENOTDIR', 'EACCES'].includes(codeOf(error))) throw error
   }
 }

@@ -36,6 +36,8 @@ export interface Share extends Destination {
   readonly generated: readonly (readonly [path: string, text: string])[]
   /** [MISS-11] Set if tasks get the order of the sent directories: the layers that it includes. */
   readonly orderedLayers?: readonly string[]
+  /** Set if they also get the names that are not sent: the job's directory, and those such as SCRATCH. */
+  readonly naming?: { readonly directory: string; readonly storage: readonly string[] }
   /** No other task divides its work with this one, so a directory beyond the limit is omitted. */
   readonly mayLackOrder?: true
   /** [HOST-9] The compiled locales that travel with the job. */

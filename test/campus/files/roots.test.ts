@@ -217,7 +217,7 @@ t(
       79,
     )
     assert.match(err, /too large to send, except for the files that the job names: results\n/)
-    assert.match(out, /^2\n3\ngridnode: .* because it listed ~\/large\/results, /)
+    assert.match(out, /^2\n3\ngridnode: .* because it needed ~\/large\/results\/[ab]\.bam, /)
     await work.run(/gridnode job apply \d+/.exec(out)![0])
     await work.run('cmp results/in results/plots/copy; test -e results/a.bam')
     // The job account of the home cannot read the user's files either.

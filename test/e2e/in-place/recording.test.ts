@@ -12,12 +12,11 @@ import { copiedBack, home, openSites, put, read, remotePlace, sbatch } from './t
 const t = suite('recorded tasks at an embedded site')
 t.before(openSites)
 
-t("[MISS-11] the tasks of an array get the home's order of the sent entries", async () => {
+t("[MISS-11] the tasks of an array get the home's listing", async () => {
   const here = remotePlace()
   const data = join(here.directory, 'data')
   for (const name of 'qwertzuiop') put(join(data, name), name)
-  put(join(here.directory, 'unsent'), '')
-  put(join(here.directory, '.gridnodeignore'), 'unsent\n')
+  put(join(here.directory, '.gridnodeignore'), 'r\n')
   const listing = execFileSync('ls', ['-U', data], { encoding: 'utf8' })
   // Both sites have one file system, so the test also compares what the host has received.
   const script = "ls -U data; tr '\\0' '\\n' <.gridnode-order >&2"
@@ -27,8 +26,7 @@ t("[MISS-11] the tasks of an array get the home's order of the sent entries", as
     ['done', listing, listing],
     row.note,
   )
-  assert.match(read(here, 'err1'), `${data}\n${listing}`)
-  assert.ok(!read(here, 'err1').includes('unsent'))
+  assert.match(read(here, 'err1'), `/./data\n${listing.replace('r', '8/r')}`)
   assert.ok(!existsSync(join(here.directory, '.gridnode-order')))
 })
 

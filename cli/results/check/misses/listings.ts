@@ -1,116 +1,98 @@
-// [MISS-3] Finds an entry that a directory has here, and that was absent when a task listed it.
+// [MISS-3] Compares a task's listings with the entries that the home had at the snapshot, and finds the
+// uses of an unsent entry that no failed lookup shows.
 
-import { basename, dirname, extname } from 'node:path'
-import { type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
+import { lstatSync } from 'node:fs'
+import { dirname } from 'node:path'
+import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { attempt, statusOf } from '../../../submit/local-paths.ts'
-import { ignoreName } from '../../../submit/share/ignore-file.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
-import { outputTest } from './job-outputs.ts'
-import { selectionIn } from './script-patterns.ts'
+import { isHarmless } from './harmless-paths.ts'
+import { ownOutputTest } from './job-outputs.ts'
 import { isSiteSoftware } from './system-files.ts'
 import { ageOf, isIgnored, type TaskView } from './task-view.ts'
-import { weightOf, type Weight } from './weights.ts'
 
 export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
 
-/** Both exceed the number of files that a job can have, so an entry that was not sent is among them. */
+/** Both exceed the number of names that a job can have, so an entry that it lacks is among them. */
 const entriesPerDirectoryMax = 200_000
 const entriesMax = 1_000_000
 
-/** Returns a test of whether the reader of a directory, given by its real path, looks at an entry. */
-export function noticedBy(
-  { kind, path: directory }: Lookup,
-  view: TaskView,
-): (path: string) => boolean {
-  const { patterns } = view.record.snapshot ?? {}
-  // Another program may have made the same calls as Python, but hardly for the directory of a script.
-  if (kind === 'imported' && hasModules(directory, view))
-    return (path) =>
-      /\/\w+(\.pyc?|(\.[\w-]+)?\.so)$/.test(path) ||
-      (/\/\w+$/.test(path) && !!statusOf(`${path}/__init__.py`))
-  if (kind !== 'globbed') return () => true
-  const { isExplained, selects } = selectionIn(directory, patterns)
-  return (path) => selects(basename(path)) || (!isExplained && !basename(path).startsWith('.'))
+/** Returns a test of whether the reader of a directory looks at an entry. */
+export function noticedBy({ kind }: Pick<Lookup, 'kind'>): (path: string) => boolean {
+  if (kind !== 'imported') return () => true
+  return (path) =>
+    /\/\w+(\.pyc?|(\.[\w-]+)?\.so)$/.test(path) ||
+    (/\/\w+$/.test(path) && !!statusOf(`${path}/__init__.py`))
 }
 
-function hasModules(directory: string, { scriptDirectories, record }: TaskView): boolean {
-  const { searched = [] } = record.snapshot ?? {}
-  return (
-    scriptDirectories.has(directory) ||
-    directory === record.directory ||
-    searched.includes(directory)
-  )
-}
-
-/** Returns a function that finds the absent entry with the most weight. */
-export function openListings(
-  view: TaskView,
-): (listing: Lookup) => readonly [string, Weight] | undefined {
-  const { record, rules, layers, seen, mayRunInPlace, scriptDirectories } = view
-  const { whole = [], dataLayers = [], patterns } = record.snapshot ?? {}
-  const isOutput = outputTest(record)
-  // Only a program that copies or archives a whole directory reads its ignore file.
-  const copied = [...view.pathsOf('opened')].flatMap((path) =>
-    basename(path) === ignoreName ? dirname(path) : [],
-  )
-  const isExcluded = (path: string): boolean =>
-    isIgnored(path, view) || rules.privacyOf(path) !== undefined
-  const readKinds = new Set(
-    [...view.pathsOf('opened')].map((path) => dirname(path) + extname(path)),
-  )
+/** Returns a function that finds an entry which the listing of a real path has lacked. */
+export function openListings(view: TaskView): (listing: Lookup) => string | undefined {
+  const { record, layers, pathsOf } = view
+  const isUnsent = unsentTest(view)
   let entriesLeft = entriesMax
-
   return (listing) => {
-    const { kind, path: directory } = listing
-    const [isWhole, isLayer] = [isUnder(directory, whole), isUnder(directory, layers)]
-    if (isLayer && !isUnder(directory, dataLayers)) return undefined
-    // The host has its own entries in such directories as /home, /scratch and /opt/modulefiles.
-    const isOfHost = isInside(dirname(rules.home), directory) || dirname(directory) === '/'
-    if (!isWhole && (isOfHost || isSiteSoftware(directory, view))) return undefined
-    const notices = noticedBy(listing, view)
-    const { selects } = selectionIn(directory, patterns)
-
-    const isUnselectedOutput = (path: string): boolean =>
-      !selects(basename(path)) && !!view.isOtherOutput?.(path)
-
-    const weightOfEntry = (path: string): Weight => {
-      const name = basename(path)
-      // A name that is not UTF-8 is never sent, and its decoded form names no file.
-      const isUndecodable = name.includes('\ufffd') && !statusOf(path)
-      const age = isUndecodable ? 'snapshot' : ageOf(path, view)
-      if (!age || (age === 'queued' && (isOutput(path) || isUnselectedOutput(path)))) return 'never'
-      // A layer has its other entries. Without a home, `--in` may have chosen those of a directory.
-      const isChosen =
-        isLayer || (isWhole && !mayRunInPlace && !attempt(() => rules.isResult(path)))
-      if (isChosen && age === 'snapshot' && !isExcluded(path) && !isUndecodable) return 'never'
-      const weight = weightOf(path, view)
-      if (weight !== 'always') return weight === 'never' ? weight : 'not_found'
-      // The scan has followed the imports, and the other modules are rarely optional.
-      if (kind === 'imported' && hasModules(directory, view))
-        return mayRunInPlace && isWhole ? 'always' : 'failed'
-      const isOwnOutput = isOutput(path) && (isWhole || hasModules(directory, view))
-      if (isOwnOutput && !isExcluded(path)) return 'never'
-      if (selects(name) || isUnder(directory, copied)) return 'always'
-      if (name === '.git' || isOwnOutput) return 'never'
-      // `ls` and Python's libraries list the job's directory in passing, and such a job would always fail.
-      const isPassing = scriptDirectories.has(directory)
-        ? name.startsWith('.') || isWhole || isExcluded(path)
-        : name.startsWith('.') && !isIgnored(path, view)
-      const isLikeInput = extname(name) !== '' && readKinds.has(directory + extname(name))
-      return !mayRunInPlace && isPassing && !isLikeInput ? 'never' : 'always'
-    }
-
+    const { path: directory } = listing
+    // The versions of software are compared as a whole, or may differ.
+    const isSoftware = isUnder(directory, layers)
+      ? !isUnder(directory, record.snapshot?.dataLayers ?? [])
+      : !isUnder(directory, record.directories ?? []) && isSiteSoftware(directory, view)
+    if (isSoftware) return undefined
     const entries = readableEntries(directory, Math.min(entriesPerDirectoryMax, entriesLeft))
     entriesLeft -= entries.length
-    let weaker: readonly [string, Weight] | undefined
-    for (const { name } of entries) {
-      const path = `${directory}/${name}`
-      const weight = seen.has(path) || !notices(path) ? 'never' : weightOfEntry(path)
-      if (weight === 'always') return [path, weight]
-      if (weight !== 'never') weaker ??= [path, weight]
-    }
-    return weaker
+    const notices = noticedBy(listing)
+    return entries
+      .map(({ name }) => `${directory}/${name}`)
+      .find((path) => !pathsOf('unsent').has(path) && notices(path) && isUnsent(path))
+  }
+}
+
+/** Returns the unsent entries that the task has used. */
+export function usedUnsent(view: TaskView): string[] {
+  const { entries, record, layers, seen, pathsOf } = view
+  const isUnsent = unsentTest(view)
+  const isCopy = (path: string): boolean =>
+    isUnder(path, [record.root, ...(record.directories ?? [])]) && !isUnder(path, layers)
+  const visited = new Set<string>()
+  const unsentIn = (directory: string): string[] => {
+    if (visited.has(directory)) return []
+    visited.add(directory)
+    return readableEntries(directory, entriesPerDirectoryMax).flatMap((entry) => {
+      const path = `${directory}/${entry.name}`
+      return isUnsent(path) ? path : entry.isDirectory() && seen.has(path) ? unsentIn(path) : []
+    })
+  }
+  const has = (path: string, ...kinds: Lookup['kind'][]): boolean =>
+    kinds.some((kind) => pathsOf(kind).has(path))
+
+  // No plain run lists an entry and then fails to find it, whatever the entry is.
+  const vanished = [...pathsOf('unsent')].filter(
+    (path) => has(path, 'missing') && has(dirname(path), 'listed', 'globbed') && !seen.has(path),
+  )
+  // A call that creates a file may fail if it exists, or keep its content.
+  const replaced = new Set<string>()
+  const created = entries.flatMap(({ kind, path }) => {
+    if (kind === 'written') replaced.add(path)
+    const depends = kind === 'claimed' || (kind === 'opened' && has(path, 'written', 'appended'))
+    return depends && !replaced.has(path) && isCopy(path) && isUnsent(path) ? path : []
+  })
+  // A directory cannot be removed with such an entry, and would take it along to a new name.
+  const left = [...pathsOf('deleted')]
+    .filter((path) => isCopy(path) && attempt(() => lstatSync(path).isDirectory()))
+    .flatMap(unsentIn)
+  return [...vanished, ...created, ...left]
+}
+
+/** Tests whether the home had an entry at the snapshot, and the task did not get it. */
+function unsentTest(view: TaskView): (path: string) => boolean {
+  const { record, rules, layers, seen } = view
+  const isOwnOutput = ownOutputTest(record)
+  return (path) => {
+    if (seen.has(path) || isHarmless(path, rules.home)) return false
+    // A name that is not UTF-8 is never sent, and its decoded form names no file.
+    if (path.includes('\ufffd') && !statusOf(path)) return true
+    // A layer has all its other entries.
+    if (isUnder(path, layers) && !isIgnored(path, view) && !rules.privacyOf(path)) return false
+    return ageOf(path, view) === 'snapshot' && !isOwnOutput(path)
   }
 }

@@ -23,7 +23,8 @@ export function fileUsesOf(entries: readonly Lookup[]): FileUses {
   )
   return {
     epochMsAt: (position) => times[position] ?? 0,
-    paths: [...byPath.keys()],
+    // A task that has only seen a name has not used the path.
+    paths: [...new Set(entries.flatMap(({ kind, path }) => (kind === 'unsent' ? [] : path)))],
     positionOf,
     has: (path, ...kinds) => positionOf(path, ...kinds) >= 0,
   }
