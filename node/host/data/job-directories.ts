@@ -44,6 +44,7 @@ import {
 } from '../files/staged-files.ts'
 import { dialectPreface, hasPreface } from '../foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from '../in-place/start.ts'
+import { logPaths, logPathsName } from '../lookups/log-paths.ts'
 import { recorderFiles } from '../lookups/recorder.ts'
 import { systemFiles } from '../system/entry-program.ts'
 import { isDataTarget } from './data-directory.ts'
@@ -278,14 +279,14 @@ async function createSmall(
     ...(account ? [temporaryName] : []),
     ...(document.seen_at === undefined ? [] : [realProgramsName]),
   ]
-  const prefaceOf = prefaces(plan)
+  const filesOf = taskFiles(plan)
   const left: number[] = []
   for (let at = 0; at < tasks.length; at += smallBatchSize) {
     signal.throwIfAborted()
-    const batch = tasks.slice(at, at + smallBatchSize).map((task) => {
-      const preface = prefaceOf(task)
-      return { task, files: preface === undefined ? [] : [own(prefaceName, preface)] }
-    })
+    const batch = tasks.slice(at, at + smallBatchSize).map((task) => ({
+      task,
+      files: Array.from(filesOf(task), ([name, text]) => own(name, text)),
+    }))
     left.push(
       ...(await workspace.placeSmall({
         tranche: tranche.id,
@@ -333,12 +334,8 @@ async function createOne(
     signal,
     plan.cached,
   )
-  for (const [name, text] of scriptsOf(plan)) {
+  for (const [name, text] of [...scriptsOf(plan), ...taskFiles(plan)(task)]) {
     await writeOwnFile(directory, name, text)
-  }
-  const preface = prefaces(plan)(task)
-  if (preface !== undefined) {
-    await writeOwnFile(directory, prefaceName, preface)
   }
   if (document.seen_at !== undefined) {
     await mkdir(join(directory, realProgramsName), { recursive: true })
@@ -372,24 +369,22 @@ function scriptsOf(plan: DirectoryPlan): Map<string, string | Buffer> {
 }
 
 /**
- * Returns a function that generates a task's preface, which sets the dialect's variables and runs
- * the script.
+ * Returns a function that generates a task's own files for `.gridnode`. Its preface sets the
+ * dialect's variables and runs the script.
  */
-function prefaces({
-  document,
-  job,
-  tranche,
-  site,
-}: DirectoryPlan): (task: number) => string | undefined {
-  if (!hasPreface(document)) return () => undefined
+function taskFiles(plan: DirectoryPlan): (task: number) => ReadonlyMap<string, string> {
+  const { document, job, tranche, site, environment } = plan
+  if (!hasPreface(document)) return () => new Map()
   const tasks: Ranges = parseRanges(document.tasks, { last: limits.taskNumberMax }) ?? []
   const { home, restarts, number, firstTaskNumber } = tranche
   const numbers = { job, number, firstTaskNumber, taskIndices: document.tasks }
   const inPlace = tranche.asOwner?.in_place
   return (task) => {
     const facts = { ...numbers, document, tasks, task, home, site, restarts }
-    const preface = dialectPreface(facts)
-    return inPlace ? `#!/bin/sh\n${inPlaceSetup(facts, inPlace)}\n${preface}` : preface
+    const setup = inPlace ? `#!/bin/sh\n${inPlaceSetup(facts, inPlace)}\n` : ''
+    const files = new Map([[prefaceName, setup + dialectPreface(facts)]])
+    const logs = environment.recordsLookups && logPaths(facts)
+    return logs ? files.set(logPathsName, logs) : files
   }
 }
 

@@ -10,7 +10,7 @@ import { emptyManifest } from '../../../node/staging/stored-tree.ts'
 import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { requireStrace } from '../../reliability/strace.ts'
-import { named, run, start } from './recorded-task.ts'
+import { named, run, start, withMounts } from './recorded-task.ts'
 
 const t = suite('the recorder of lookups')
 
@@ -328,6 +328,57 @@ t(
     assert.ok(!isComplete(await (await run(ctx, 'ls d', { files })).entries()))
   },
 )
+
+t(
+  '[MISS-11] a listing has the names that were not sent, until the task removes one',
+  async (ctx) => {
+    const order = ['/.', 'b', '4/data', 'a', '8/old', '/./d', '10/link', ''].join('\0')
+    const { out, lines } = await run(
+      ctx,
+      `ls -AU; python3 -c 'import os; print([one.is_symlink() for one in os.scandir("d")])'
+    : >old; ls -U | grep -c old; rm old; echo *; [ -d data ] || echo absent`,
+      { files: { ...named('a b d/e'), '.gridnode-order': order } },
+    )
+    assert.equal(await out, 'b\ndata\na\nold\nd\n[True, False]\n1\na b d data\nabsent\n')
+    assert.equal(await lines(/unsent|incomplete/), [
+      'unsent /job/data',
+      'unsent /job/old',
+      'unsent /job/d/link',
+    ])
+  },
+)
+
+t('[MISS-11] an inherited entry has the position of one that was not sent', async (ctx) => {
+  const names = Array.from({ length: 20 }, (_, at) => `f${at}`)
+  const listings = []
+  // The order depends on the path of the directory.
+  const within = withMounts(ctx, 'mount --bind . /mnt; cd /mnt')
+  for (const count of [3, 17]) {
+    const unsent = names.slice(count).map((name) => `8/${name}`)
+    const order = ['/.', '..', ...unsent, ''].join('\0')
+    const files = { ...named(names.slice(0, count).join(' ')), '.gridnode-order': order }
+    listings.push(await (await run(ctx, 'ls -U', { files, within })).out)
+  }
+  assert.equal(listings[0], listings[1])
+  assert.equal(listings[0]!.trim().split('\n').toSorted(), names.toSorted())
+})
+
+t('[MISS-13] a task lists and reads its output files, and cannot move them', async (ctx) => {
+  const files = {
+    ...named('logs/a.log'),
+    '.gridnode-order': '',
+    '.gridnode/record-logs': '$PWD/link/run.log\0$PWD/err\0',
+    '.gridnode/stdout': 'output\n',
+    '.gridnode/stderr': 'error\n',
+  }
+  const { out, lines } = await run(
+    ctx,
+    'cat logs/*.log; stat -c "%n %s" link/run.log e*; mv err moved || :',
+    { files, within: ['sh', '-c', 'ln -s logs link; exec "$@"', 'sh'] },
+  )
+  assert.equal(await out, '0\noutput\nlink/run.log 7\nerr 6\n')
+  assert.equal(await lines(/streamed|needed/), ['streamed /job/logs/run.log', 'needed /job/err'])
+})
 
 t('[MISS-11] the order of inherited entries is not that of the host', async (ctx) => {
   const names = Array.from({ length: 200 }, (_, at) => `f${at}`)

@@ -1,5 +1,6 @@
 // Serves getdents for the task's directory, without gridnode's entries, and for the directories in
-// `.gridnode-order`, in the order that they have at the job's home.
+// `.gridnode-order`, in the order that they have at the job's home, and with the entries that were
+// not sent. The record has the names of those, so that the home knows what the task has seen.
 //
 // The entries of such a directory form a list of facts that only grows: first those of the home,
 // and then new ones. Reading from the start marks those that exist. The offset of the caller's
@@ -37,11 +38,40 @@ static Fact *entry_of(Fact *directory, const char *name) {
   return entry;
 }
 
+// `/.` stands for the task's directory, whose path a moved task does not know in advance.
+static char *put_directory(char *to, const char *word) {
+  const char *rest = inside(word, "/.");
+  return put(put(to, rest ? top : ""), rest ?: word);
+}
+
+// Lists an entry that the host does not have. Its `stamp` is the fact of its path.
+static void set_virtual(Fact *entry, const char *path, int type) {
+  if (!entry) return;
+  entry->stamp = index_of(fact_of(hash_of(0, path)));
+  entry->type = type;
+  entry->inode = index_of(entry);
+}
+
+// A word such as `8/big.h5` has the type of an entry that was not sent. After `..`, the names have
+// no order.
+static bool load_name(Fact *directory, const char *path, const char *word) {
+  static Path unsent;
+  const char *name = base_name(word);
+  Fact *entry = *name ? entry_of(directory, name) : NULL;
+  if (!entry) return false;
+  if (equals(word, "..")) directory->stamp = index_of(entry);
+  if (name == word) return true;
+  put(put(put(unsent, path), "/"), name);
+  note_anywhere(UNSENT, unsent);
+  set_virtual(entry, unsent, number_of(word));
+  return true;
+}
+
 // The file has strings that end with NUL: each directory's absolute path, followed by its names, or
 // by an empty one if they are unknown. Without a directory, this only notes where the names of each
 // start, as its `inode`.
-static bool load_order(Fact *directory) {
-  static Path word;
+static bool load_order(Fact *directory, const char *path) {
+  static Path word, absolute;
   long size, length = 0, offset = directory ? directory->inode : 0;
   while ((size = SYS(pread64, order_fd, entry_buffer, sizeof entry_buffer, offset)) > 0) {
     for (long at = 0; at < size; at++, offset++) {
@@ -50,9 +80,10 @@ static bool load_order(Fact *directory) {
       length = 0;
       if (*word == '/') {
         if (directory) return true;
-        Fact *found = fact_of(hash_of(SERVED, word));
+        put_directory(absolute, word);
+        Fact *found = fact_of(hash_of(SERVED, absolute));
         if (found) found->inode = offset + 1;
-      } else if (directory && !(*word && entry_of(directory, word))) return false;
+      } else if (directory && !load_name(directory, path, word)) return false;
     }
   }
   return size == 0 && length == 0;
@@ -72,7 +103,7 @@ static bool is_ordered(const char *path) {
 }
 
 static void load_directories(void) {
-  if (order_fd >= 0 && !shared->has_order && !load_order(NULL)) set_incomplete();
+  if (order_fd >= 0 && !shared->has_order && !load_order(NULL, NULL)) set_incomplete();
   shared->has_order = true;
 }
 
@@ -80,11 +111,12 @@ static void load_directories(void) {
 static Fact *directory_of(const char *path, bool is_top) {
   load_directories();
   if (!is_top && !is_ordered(path)) return NULL;
-  Fact *directory = fact_of(hash_of(SERVED, is_top ? top : path));
+  if (is_top) path = top;
+  Fact *directory = fact_of(hash_of(SERVED, path));
   if (!directory || directory->next) return directory;
   entry_of(directory, ".");
   entry_of(directory, "..");
-  if (directory->inode && !load_order(directory)) set_incomplete();
+  if (directory->inode && !load_order(directory, path)) set_incomplete();
   return directory;
 }
 
@@ -116,7 +148,7 @@ static void sort_after(Fact *directory, Fact *known) {
 static bool scan_directory(Fact *directory, int callers_fd, const struct stat *status) {
   int fd = SYS(openat, AT_FDCWD, proc_path(caller, "fd/", callers_fd), O_RDONLY | O_DIRECTORY);
   bool is_top = is_same_file(status, &top_status), is_whole = true;
-  __u32 known = directory->last;
+  __u32 known = !directory->scan && directory->stamp ? directory->stamp : directory->last;
   long size;
   while ((size = SYS(getdents64, fd, entry_buffer, sizeof entry_buffer)) > 0) {
     DirectoryEntry *found;
@@ -137,6 +169,20 @@ static bool scan_directory(Fact *directory, int callers_fd, const struct stat *s
   return true;
 }
 
+// They come last, so that the other entries have the same positions in all tasks of an array.
+static void add_logs(Fact *directory, const char *path) {
+  enum { REGULAR_TYPE = 8 };
+  for (size_t at = 0; at < COUNT(log_paths); at++) {
+    const char *name = log_in(path, at);
+    if (name) set_virtual(entry_of(directory, name), log_paths[at], REGULAR_TYPE);
+  }
+}
+
+// The task can remove a virtual entry once it has replaced it.
+static bool is_present(const Fact *directory, const Fact *entry) {
+  return entry->scan >= directory->scan || (entry->stamp && !(shared->facts[entry->stamp].marks >> DELETED & 1));
+}
+
 // Copies the entries after `*offset` to the caller, advances it, and returns the call's result.
 static long copy_entries(const Fact *directory, const Registers *call, long *offset) {
   size_t capacity = (__u32)ARGUMENT(*call, 2), used = 0;
@@ -144,7 +190,7 @@ static long copy_entries(const Fact *directory, const Registers *call, long *off
   __u32 at = (*offset ? &shared->facts[*offset] : directory)->next;
   for (; at; at = shared->facts[at].next) {
     const Fact *entry = &shared->facts[at];
-    if (entry->scan < directory->scan) continue;
+    if (!is_present(directory, entry)) continue;
     const char *name = shared->names + entry->name;
     size_t size = (offsetof(DirectoryEntry, name) + length_of(name) + 8) & ~7ul;
     if (used + size > capacity) break;
@@ -183,6 +229,7 @@ static bool serve_listing(const char *path, const Registers *call, long *result,
     *offset = number_of(info + length_of("pos:\t"));
     if (*offset == 0) {
       is_served = directory && scan_directory(directory, fd, &status);
+      if (is_served && directory->scan == 1) add_logs(directory, is_top ? top : as_seen(path));
       if (directory && !is_served && status.st_nlink) set_incomplete();
       inode->parent = is_served ? index_of(directory) : 0;
     } else if (inode->parent && *offset > 0 && *offset < FACTS_MAX)
