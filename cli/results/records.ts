@@ -97,8 +97,7 @@ export interface JobRecord extends Destination, Numbers {
     readonly searched: readonly string[]
     /** The programs of this system that the script runs in any case. */
     readonly programs?: readonly string[]
-    /** The script's patterns, and the files that it only appends to. See script-patterns.ts. */
-    readonly patterns?: readonly string[]
+    /** The files that the script only appends to. */
     readonly appended?: readonly string[]
     /** Whether the script's commands depend on the locale. `text`: only for text that is not ASCII. */
     readonly localeUse?: 'always' | 'text' | 'never'

@@ -10,7 +10,6 @@ import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { findMisses, missText, type SentJob } from '../../results/check/misses/find-misses.ts'
-import { notedOutputTest } from '../../results/check/misses/job-outputs.ts'
 import { rememberMisses } from '../../results/check/misses/memory.ts'
 import { missCause } from '../../results/check/misses/miss-cause.ts'
 import { openOutdated } from '../../results/check/misses/outdated-files.ts'
@@ -188,11 +187,7 @@ async function check(
   const lookups = job && (await lookupsOf(context, watch))
   const { startedEpochMs } = row.taskRows.find((one) => one.task === task)!
   const start = { startedEpochMs, outdated: lookups && openOutdated(context).get(row.job)?.[task] }
-  const misses = lookups
-    ? withKnownLinks(() =>
-        findMisses(lookups, { ...job, ...start, isOtherOutput: notedOutputTest(context) }),
-      )
-    : []
+  const misses = lookups ? withKnownLinks(() => findMisses(lookups, { ...job, ...start })) : []
   // A running task may be about to create what it has not found, so its miss must last.
   const isDecided = isFinished || (isSuspect && misses.length > 0)
   const key = job?.record.snapshot?.key

@@ -25,7 +25,7 @@ import {
 } from '../../batch/native/native-records.ts'
 import { prepareBatch, type PreparedBatch } from '../../batch/submission.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
-import { defaultOutputs, forAnyJob, noteOutputs } from '../../results/check/misses/job-outputs.ts'
+import { defaultOutputs, forAnyJob } from '../../results/check/misses/job-outputs.ts'
 import { openOutdated } from '../../results/check/misses/outdated-files.ts'
 import { rowsOf } from '../../results/open-jobs.ts'
 import { openRecords } from '../../results/records.ts'
@@ -130,7 +130,6 @@ export async function storeSnapshot(
     files,
   }
   snapshots.put(job, snapshot)
-  noteOutputs(context, record)
   const alter = await signedConstraints(context, { job, user, constraints, isSilent: true })
   const unstated = plan.forwarded?.defaulted ?? defaultedLimits(options)
   const { isShortened = unstated.includes('walltime') } = plan

@@ -7,6 +7,7 @@ import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { isGeneratedInput } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { isArchivePath, isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { piecesOf } from '../../../protocol/rules/market/locality/pieces.ts'
@@ -97,7 +98,8 @@ export async function submitPrepared(
   if (check && !isSilent) await noteUnchecked(context, check.handling, 'note')
   if (choice) await settleChoice(context, response.job, { ...request, choice })
   const files = snapshot.manifest.files.filter(
-    ({ path }) => path !== dataListPath && !isRootPath(path) && !isArchivePath(path),
+    ({ path }) =>
+      path !== dataListPath && !isGeneratedInput(path) && !isRootPath(path) && !isArchivePath(path),
   )
   const sent = { files: files.length, sizeBytes: totalBytes(files), bytes: sentBytes, choice }
   await printSubmitted(context, response, { ...document, ...signed }, sent)

@@ -226,7 +226,9 @@ async function judgeTask(
   const recorded = atOwnPaths(lookups.entries, job)
   const needed = new Set(recorded.flatMap(({ kind, path }) => (kind === 'needed' ? path : [])))
   const isTestOfOutput = ({ kind, path }: Lookup): boolean =>
-    kind === 'missing' && !needed.has(path) && job.written.includes(resolve(path))
+    (kind === 'missing' || kind === 'claimed') &&
+    !needed.has(path) &&
+    job.written.includes(resolve(path))
   const entries = recorded.filter((one) => !isTestOfOutput(one))
   const misses = findMisses({ ...lookups, entries }, job)
   const lacking = entries.length > 0 ? 'incomplete' : 'absent'

@@ -16,6 +16,7 @@ import { resolveLinks } from '../../submit/local-paths.ts'
 import { planJobShare, type JobShare, type ShareRequest } from '../../submit/plan/job-share.ts'
 import { isStorage } from '../../submit/plan/plan-share.ts'
 import { homeOnlyCommands, obstacleText } from '../../submit/plan/share-text.ts'
+import { withListings } from '../../submit/share/listing-order.ts'
 import { sentLocales } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import {
@@ -33,7 +34,7 @@ import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
 import { missCause } from './misses/miss-cause.ts'
 import { localeUseOf, mayNeedEnglish } from './misses/missing-locale.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
-import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
+import { appendedFilesOf } from './misses/script-patterns.ts'
 import { requiredPrograms } from './misses/system-files.ts'
 import type { WithheldVariable } from './misses/withheld-variables.ts'
 import { scriptAcceptsDirectories } from './validation/common-directories.ts'
@@ -54,7 +55,6 @@ interface Job {
   readonly epochMs: number
 }
 
-const orderedNamesMax = 100_000
 /** These attach to other processes, which they cannot do under the recorder. */
 const tracers =
   /^((cuda-|roc)?gdb(-oneapi|server)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|[pg]stack|gcore)$/
@@ -98,21 +98,15 @@ export function withCheck(
   // The plan was checked against `data.no_export` before these additions.
   const covered = new Set([...draft.covered, ...planned.share.excluded])
   const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
-  const isSingle = !draft.isArray && !job.isTask
-  // Listing these again would delay the start of every job.
-  const isTooLong = ({ dataset, names }: JobShare['layers'][number]): boolean =>
-    isSingle && (dataset !== undefined || names.length > orderedNamesMax)
-  const orderedLayers = planned.layers.flatMap((one) =>
-    one.isSoftware || isTooLong(one) ? [] : one.path,
-  )
   const share = {
-    ...planned.share,
+    ...withListings(planned, {
+      directory: resolveLinks(job.directory).real,
+      isSingle: !draft.isArray && !job.isTask,
+      inherits: !mayReturn && !!options.dependencies,
+    }),
     parts: [...planned.share.parts, ...added],
-    orderedLayers,
-    ...(isSingle && { mayLackOrder: true as const }),
     // A job that can return does so if it turns out to need English.
     ...sentLocales(context.terminal.env, !mayReturn && mayNeedEnglish(draft.scan)),
-    ...(!mayReturn && options.dependencies && { hasHostOrder: true as const }),
   }
   const isChosen = draft.hasDeclaredInputs && !mayReturn
   const snapshot = snapshotOf(context, { ...planned, share }, { epochMs, isChosen })
@@ -202,7 +196,6 @@ export function snapshotOf(
     ...(software && { software }),
     ...localeUseOf(draft.scan),
     programs: requiredPrograms(draft),
-    patterns: patternsOf(draft.scan),
     appended: appendedFilesOf(draft.scan),
     readOnly: draft.listed.flatMap(({ path, isReadOnly }) => (isReadOnly ? path : [])),
     dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),

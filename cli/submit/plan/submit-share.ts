@@ -28,6 +28,7 @@ import { packSnapshot, sentPaths } from '../inputs.ts'
 import { taskDirectory, type Work } from '../job-script.ts'
 import { resolveLinks, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { listShare } from '../share/list-share.ts'
+import { withListings } from '../share/listing-order.ts'
 import { isUnder } from '../share/share-draft.ts'
 import { sharePolicy } from '../share/share-settings.ts'
 import { factsAtHome } from './home-facts.ts'
@@ -69,7 +70,17 @@ export async function planSubmitShare(
   const handling = handlingOf(facts)
   const asOwner = handling.asOwner ? { uid: userInfo().uid } : undefined
   const planned = await planFiles(context, work, { ...inputs, policy, handling, asOwner })
-  return { ...planned, facts, asOwner }
+  const { draft } = planned
+  // With `--in`, the user has chosen what a listing shows.
+  const isChosen = handling.unchecked !== undefined || inputNames(inputs).length > 0
+  if (isChosen || (work.source === undefined && draft.selection.files.size === 0))
+    return { ...planned, facts, asOwner }
+  const listed = {
+    directory: draft.top,
+    isSingle: !draft.isArray,
+    inherits: !!options.dependencies,
+  }
+  return { ...planned, share: withListings(planned, listed), facts, asOwner }
 }
 
 async function planFiles(context: Context, work: Work, inputs: SubmitInputs): Promise<JobShare> {

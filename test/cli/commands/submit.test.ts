@@ -102,8 +102,9 @@ submit(
       ran.err,
       /^note: line 2: #SBATCH --nice is ignored: each site sets its own scheduling policy/,
     )
-    const { key, nonce, script: text, ...rest } = document
-    assert.equal([key.length, nonce.length], [64, 32])
+    // The only input is the listing of the directory.
+    const { key, nonce, inputs, script: text, ...rest } = document
+    assert.equal([key.length, nonce.length, inputs.length], [64, 32, 64])
     assert.match(text, /^#!\/bin\/sh\n#SBATCH/)
     assert.equal(rest, {
       name: 'from-slurm',
@@ -120,8 +121,7 @@ submit(
       cores: 4,
       memory_mib: 4_096,
       walltime_seconds: 5_400,
-      inputs: '',
-      inputs_bytes: 0,
+      inputs_bytes: 14,
       outputs: ['counts/*.txt'],
       requirements: '',
       policy: 'cheapest',

@@ -4,9 +4,8 @@ import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { findMisses, missText } from '../../../cli/results/check/misses/find-misses.ts'
-import { notedOutputTest, noteOutputs } from '../../../cli/results/check/misses/job-outputs.ts'
 import { localeUseOf } from '../../../cli/results/check/misses/missing-locale.ts'
-import { appendedFilesOf, patternsOf } from '../../../cli/results/check/misses/script-patterns.ts'
+import { appendedFilesOf } from '../../../cli/results/check/misses/script-patterns.ts'
 import { requiredPrograms } from '../../../cli/results/check/misses/system-files.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
@@ -51,7 +50,6 @@ function scene(
       scan,
       software: { systemPrograms: ['sort', 'tr', 'free'] },
     } as never),
-    patterns: patternsOf(scan),
     appended: appendedFilesOf(scan),
     dataLayers: [`${home}/ref`],
     ...(hasHome && { hasHome: true as const }),
@@ -96,20 +94,6 @@ function scene(
   }
 }
 
-t("[MISS-3] a listing may lack another job's output that appeared during the wait", (ctx) => {
-  const state = ctx.tmp()
-  const context = { terminal: { env: { XDG_STATE_HOME: state } }, directory: '/site' } as never
-  const listed = (script: string, out: string) => {
-    const { startedAt, home } = scene(ctx, 0, { hasHome: true, script })
-    noteOutputs(context, { root: `${home}/part`, streams: { out } } as never)
-    return startedAt(Infinity, 'listed ~/part', { isOtherOutput: notedOutputTest(context) })
-  }
-  assert.equal(
-    [listed('ls', 'other'), listed('ls', 'third'), listed('cat ~/part/o*', 'other')],
-    [undefined, '~/part/other', '~/part/other'],
-  )
-})
-
 t('[NATIVE-14] a change during the wait counts if the task could have seen it', (ctx) => {
   const { outdatedIn } = scene(ctx, 0)
   for (const [lines, path] of [
@@ -120,7 +104,7 @@ t('[NATIVE-14] a change during the wait counts if the task could have seen it', 
     ['missing ~/job/./new.dat', '~/job/new.dat'],
     ['globbed ~/job', '~/job/new.dat'],
     ['imported ~/tools', '~/tools/new.py'],
-    ['imported ~/job, opened ~/job/in, globbed ~/tools, listed ~/part', undefined],
+    ['imported ~/job, opened ~/job/in, listed ~/part', undefined],
   ]) {
     assert.equal(outdatedIn(lines!), path, lines)
   }
@@ -141,7 +125,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['created ~/data, listed ~/data', '~/data/x.csv'],
     ['unwritable ~/data/new', '~/data/new'],
     ['denied ~/job/../data/new', '~/data/new'],
-    ['imported ~/part', '~/part/other'],
+    ['imported ~/tools', '~/tools/helper.py'],
     ['traced /', '/'],
     ['missing ~/data, exhausted /', '/'],
     ['unwritable ~/env/envs/index, refused ~/env/envs/index', '~/env/envs/index'],
@@ -162,10 +146,10 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
 t('[MISS-3] a path does not count if it is absent, was sent, or is known to be harmless', (ctx) => {
   const { misses } = scene(ctx)
   for (const lines of [
-    'missing ~/nosuch, missing /etc/passwd, missing /tmp, listed /, listed /home',
+    'missing ~/nosuch, missing /etc/passwd, missing /tmp, listed /',
     'missing ~/job/in, missing ~/job/./in, missing ~/part/sent',
     'missing ~/empty, created ~/empty',
-    'listed ~/job, listed ~/only, listed ~/env/envs',
+    'imported ~/job, imported ~/part, listed ~/env/envs',
     'missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
     `missing ~/.cache/snakemake, missing ~/${sources}, missing ~/${sources}/runtime-cache`,
     'unwritable ~/env/__pycache__, unwritable ~/nosuch/x, denied ~/job/moved',
@@ -182,7 +166,6 @@ t('[MISS-3] some paths count only if the task has failed', (ctx) => {
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
     ['missing ~/.gitconfig', '~/.gitconfig'],
-    ['imported ~/tools', '~/tools/helper.py'],
     ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
     [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
     ['unwritable ~/data/new, created ~/data', '~/data/new'],
@@ -267,21 +250,6 @@ t('[MISS-3] the advice is an entry that sends the path, or there is none', (ctx)
   }
 })
 
-t('[MISS-3] a shell misses only the entries that its patterns select', (ctx) => {
-  for (const [script, lines, path] of [
-    ['cat *.csv', 'globbed ~/job', ''],
-    ['cat *.csv; echo *.h5', 'globbed ~/job', '~/job/big.h5'],
-    ['cat *.csv "$(where)"/*.h5', 'globbed ~/job', '~/job/big.h5'],
-    ['cat */*.h5', 'globbed ~/job/exp', '~/job/exp/last.h5'],
-    ['cat ~/link/s*', 'globbed ~/part', ''],
-    ['cat ~/only/*', 'globbed ~/only', ''],
-    ['cat ~/only/.h*', 'globbed ~/only', '~/only/.hidden'],
-  ] as const) {
-    for (const hasHome of [true, false])
-      assert.equal(scene(ctx, Infinity, { hasHome, script }).misses(lines)[0], path, script)
-  }
-})
-
 t('[MISS-3] the system, the settings and all entries count only for a job with a home', (ctx) => {
   const [withHome, without] = [scene(ctx, Infinity, { hasHome: true }), scene(ctx)]
   for (const [lines, path] of [
@@ -290,15 +258,13 @@ t('[MISS-3] the system, the settings and all entries count only for a job with a
     ['missing /usr/bin/nosuch, missing /etc/passwd, missing /proc/cpuinfo, missing /usr/lib', ''],
     ['missing ~/.gitconfig', '~/.gitconfig'],
     ['missing ~/.local/lib/p', '~/.local/lib/p'],
-    ['listed ~/job', '~/job/big.h5'],
     ['imported ~/job', ''],
     ['missing ~/bin/tool, opened /usr/bin/tool', '~/bin/tool'],
-    ['listed ~/ref', '~/ref/.netrc'],
     ['unwritable ~/ref/a.index', '~/ref/a.index'],
   ] as const) {
     assert.equal([withHome.misses(lines)[0], without.misses(lines)[0]], [path, ''], lines)
   }
-  const archived = without.notes('listed ~/job, opened ~/job/.gridnodeignore')
+  const archived = without.notes('listed ~/job/exp')
   assert.match(
     archived[0]!,
     /\.gridnodeignore excludes it; .*move it out .*GRIDNODE_BATCH_CHECK=off$/,
@@ -330,7 +296,6 @@ t('[NATIVE-14] with a home, what appeared or changed before the start counts', (
   for (const [lines, path] of [
     ['opened ~/job/in', '~/job/in'],
     ['missing ~/data/x.csv', '~/data/x.csv'],
-    ['listed ~/job/exp', '~/job/exp/last.h5'],
     ['missing ~/data, created ~/data, claimed ~/data', '~/data'],
     ['missing ~/data, created ~/data, missing ~/part/other, appended ~/job/in', undefined],
   ] as const) {

@@ -67,7 +67,7 @@ t(
 t('[MISS-5] new inputs lack the discarded output, and a dependent job loses no file', async () => {
   const here = remotePlace()
   const { script } = withCheckpoint(here)
-  const second = `echo first; ${script}; grep -q epoch resumed || sleep 200; ls >listing`
+  const second = `echo first; ${script}; grep -q epoch resumed || sleep 200; cat log-2 >seen`
   const wrap = `if [ $SLURM_ARRAY_TASK_ID = 1 ]; then echo 1 >result; else ${second}; fi`
   const parent = sbatch(here, '-a', '1-2', '-o', 'log-%a', '--wrap', wrap)
   await eventually(() => read(here, 'result') !== '')
@@ -75,7 +75,7 @@ t('[MISS-5] new inputs lack the discarded output, and a dependent job loses no f
   const child = sbatch(here, `--dependency=afterok:${parent}`, '--wrap', 'cat result table >copy')
   await copiedBack(child)
   assert.equal([read(here, 'copy'), read(here, 'log-2')], ['1\ntable', 'first\n'])
-  assert.ok(!read(here, 'listing').includes('log-2'), read(here, 'listing'))
+  assert.equal(read(here, 'seen'), 'first\n')
 })
 
 t(

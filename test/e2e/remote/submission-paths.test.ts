@@ -149,20 +149,11 @@ const cases: readonly Case[] = [
 /** Removes the fields that differ by design for every script. */
 function commonPart(job: Job, path: Path): Job {
   // Each path signs with a key of its own, and chooses a nonce.
-  // [MISS-8] Only the commands have local files that a task can miss.
-  const signing = ['key', 'nonce', 'check']
+  // [MISS-8] Only the commands have local files that a task can miss, or list [MISS-11].
+  const signing = ['key', 'nonce', 'check', 'inputs', 'inputs_bytes']
   // The batch commands send and return the whole directory, name the output files as the scheduler
   // does, and pass on the user's environment.
-  const ofBatch = [
-    'inputs',
-    'inputs_bytes',
-    'outputs',
-    'seen_at',
-    'streams',
-    'environment',
-    'process',
-    'slurm_paths',
-  ]
+  const ofBatch = ['outputs', 'seen_at', 'streams', 'environment', 'process', 'slurm_paths']
   const omitted = path === 'batch' ? [...signing, ...ofBatch] : signing
   return Object.fromEntries(Object.entries(job).filter(([name]) => !omitted.includes(name)))
 }

@@ -23,7 +23,7 @@ import { localeDirectory } from '../../../submit/share/sent-locale.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { accessTimeLookups, accessTimePrograms, accessTimeSuffix } from './access-times.ts'
 import { isHarmless } from './harmless-paths.ts'
-import { listingKinds, openListings } from './listings.ts'
+import { listingKinds, openListings, usedUnsent } from './listings.ts'
 import { listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
 import { usedOutdated } from './outdated-files.ts'
@@ -89,6 +89,8 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const misses = new Map<string, Miss>()
   const locale = view.mayRunInPlace && missingLocale(view)
   if (locale) misses.set(locale, { kind: 'missing', path: locale, named: locale, isCertain: true })
+  for (const path of usedUnsent(view))
+    misses.set(path, { kind: 'missing', path, named: path, isCertain: true })
   for (const lookup of [...view.entries, ...changedDirectories(view), ...accessTimeLookups(view)]) {
     const lack = softwareMiss(lookup, view)
     if (lack && lack !== 'none')
@@ -170,7 +172,8 @@ function judge({ kind, path }: Lookup, check: Check): readonly [string, Weight] 
     return isLack ? [resolve(path), 'always'] : undefined
   }
   if (systemDirectories.test(real)) return undefined
-  if (isListing) return check.absentEntry({ kind, path: real })
+  const absent = isListing ? check.absentEntry({ kind, path: real }) : undefined
+  if (isListing) return absent === undefined ? undefined : [absent, 'always']
   if (kind !== 'missing') {
     // A copy has the modes of the home, or those that the task has set.
     const isCopy = seen.has(path) || (kind === 'denied' && isInside(real, record.root))

@@ -35,10 +35,7 @@ export function usedOutdated(view: TaskView): string | undefined {
     const real =
       kind === 'opened' || kind === 'examined' || paths.size === 0 ? path : resolveLinks(path).real
     if (listingKinds.includes(kind))
-      return byDirectory
-        .get(real)
-        ?.filter(matters)
-        .find(noticedBy({ kind, path: real }, view))
+      return byDirectory.get(real)?.filter(matters).find(noticedBy({ kind }))
     // `ls -l` and `find` examine every entry.
     if (kind === 'examined' && isOutput(real)) return undefined
     const isUsed = uses.includes(kind)

@@ -115,7 +115,7 @@ function absentEntry(
   view: TaskView,
 ): SoftwareMiss | undefined {
   const { seen, startedEpochMs = Infinity } = view
-  const notices = noticedBy(listing, view)
+  const notices = noticedBy(listing)
   for (const { name } of readableEntries(listing.path, entriesMax)) {
     const path = `${listing.path}/${name}`
     const status = !seen.has(path) && !isOptional(path, view) && notices(path) && statusOf(path)

@@ -1,7 +1,7 @@
 // [MISS-3] Describes what a task had when it started and what it did, for the rules of this directory.
 
 import { lstatSync } from 'node:fs'
-import { basename, dirname, resolve } from 'node:path'
+import { basename, resolve } from 'node:path'
 import type { TaskLookups, TreeListing } from '../../../../protocol/api/batch.ts'
 import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { absolutePathOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
@@ -25,8 +25,6 @@ export interface SentJob {
   readonly sent: TreeListing
   readonly startedEpochMs?: number | undefined
   readonly outdated?: Outdated | undefined
-  /** Recognizes the standard output and error of the user's jobs that have other names. */
-  readonly isOtherOutput?: (path: string) => boolean
   readonly rules: PathRules
 }
 
@@ -38,8 +36,6 @@ export interface TaskView extends SentJob {
   readonly layers: readonly string[]
   /** The paths that the task had when it started, except those in layers. */
   readonly seen: ReadonlySet<string>
-  /** The job's directory, and those from which it has a Python file. */
-  readonly scriptDirectories: ReadonlySet<string>
   /** The names of the files that it has read or run, in any directory. */
   readonly openedNames: ReadonlySet<string>
   /** Returns the normalized paths of the entries of one kind. */
@@ -69,11 +65,6 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
     mayRunInPlace: record.snapshot?.hasHome === true,
     layers,
     seen: withDirectoriesAbove([...own, ...mounted, ...(record.snapshot?.links ?? [])]),
-    scriptDirectories: new Set([
-      record.root,
-      record.directory ?? record.root,
-      ...own.filter((one) => one.endsWith('.py')).map((one) => dirname(one)),
-    ]),
     openedNames: new Set(Array.from(byKind.get('opened') ?? [], (path) => basename(path))),
     pathsOf: (kind) => byKind.get(kind) ?? new Set(),
   }

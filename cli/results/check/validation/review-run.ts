@@ -2,7 +2,7 @@
 //
 // Invariant: a receipt marks a merge that has begun, because its own changes would invalidate its run.
 
-import { basename, dirname, relative } from 'node:path'
+import { dirname, relative } from 'node:path'
 import type { ResultTree, TaskLookups } from '../../../../protocol/api/batch.ts'
 import { fileUsesOf, type FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
 import { isComplete, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -24,11 +24,8 @@ import {
   type SentJob,
 } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
-import { notedOutputTest } from '../misses/job-outputs.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
-import { selectionIn } from '../misses/script-patterns.ts'
-import { viewOf, type TaskView } from '../misses/task-view.ts'
 import { usedVariable, variableAdvice } from '../misses/withheld-variables.ts'
 import { openCommitLog } from './commit-log.ts'
 import { acceptsDirectories } from './common-directories.ts'
@@ -63,16 +60,15 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
     ...one,
     startedEpochMs,
     outdated: openOutdated(context).get(row.job)?.[task],
-    isOtherOutput: notedOutputTest(context),
   }
-  const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
-  const outputs = outputFilesOf(one)
-    .map(({ target }) => resolveLinks(target).real)
-    .filter((path) => !uses.has(path, 'written'))
-    .filter(
-      (path) =>
-        uses.has(path, 'opened') || (uses.has(path, 'missing') && !uses.has(path, 'appended')),
-    )
+  const uses = usesOf(lookups ?? { entries, exitCode: 0 })
+  const outputs = outputFilesOf(one).flatMap(({ target, appends }) => {
+    const path = resolveLinks(target).real
+    // [MISS-13] A file to which the job appends has more than the output of this run.
+    const hasRead = uses.has(path, 'opened') || (appends && uses.has(path, 'streamed'))
+    const hasLacked = uses.has(path, 'missing') && !uses.has(path, 'appended')
+    return !uses.has(path, 'written') && (hasRead || hasLacked) ? path : []
+  })
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
   // A task whose outcome is decided can no longer return.
   const misses = found.filter(({ kind, path }) =>
@@ -151,16 +147,14 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   }
 }
 
-function usesOf(lookups: TaskLookups, job: SentJob): Uses {
+function usesOf(lookups: TaskLookups): Uses {
   const uses = fileUsesOf(lookups.entries.map(withRealPath))
   const tests = new Map<string, Uses['lists']>()
-  let view: TaskView | undefined
   const testOf = (directory: string): Uses['lists'] => {
     const kind = listingKinds.find((one) => uses.has(directory, one))
     if (!kind) return () => 'no'
-    const notices = noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job)))
-    const { selects } = selectionIn(directory, job.record.snapshot?.patterns)
-    return (path) => (!notices(path) ? 'no' : selects(basename(path)) ? 'selected' : 'noticed')
+    const notices = noticedBy({ kind })
+    return (path) => (notices(path) ? 'noticed' : 'no')
   }
   const lists: Uses['lists'] = (path) => tests.getOrInsertComputed(dirname(path), testOf)(path)
   return { ...uses, lists }

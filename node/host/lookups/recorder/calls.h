@@ -27,6 +27,8 @@ typedef struct Thread {
   // The status that the call returns needs the home's change time.
   long status_address;
   bool has_tested;
+  // See logs.h.
+  bool is_redirected;
   // See archivers.h.
   bool is_archiver;
   int filter_attempts;
@@ -274,6 +276,10 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (gains_privileges(target)) note_obstruction(target->real);
     note_attribute_program(target, next);
     note_execution(target);
+  } else if (!changes && call->action != OPEN_HOW && !(call->traits & ADDRESS) &&
+             redirect_to_log(target, thread->entry, position - 1, use)) {
+    thread->is_redirected = true;
+    thread->phase = OBSERVED;
   } else if (!changes) {
     if (!is_forced || use != EXAMINED || target->error) note_lookup(use, target);
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();

@@ -14,7 +14,7 @@ static void read_change_times(void) {
       if (length == PATH_MAX) return;
       if ((word[length++] = entry_buffer[at])) continue;
       length = 0;
-      if (*word == '/') name = word[1] == '/' ? put(put(path, word + 1), "/") : NULL;
+      if (*word == '/') name = word[1] == '/' ? put(put_directory(path, word + 1), "/") : NULL;
       else if (name) {
         put(name, base_name(word));
         Fact *fact = fact_of(hash_of(0, path));

@@ -139,7 +139,11 @@ static void exit_call(Thread *thread, long result) {
     thread->entry.words[RESULT] = result < 0 ? result : thread->result;
     set_registers(thread->tid, thread->entry);
   } else if (thread->phase == CHANGING) note_result(thread, result);
-  else if (thread->status_address && !result) show_change_time(thread);
+  else if (thread->is_redirected) {
+    thread->entry.words[RESULT] = result;
+    set_registers(thread->tid, thread->entry);
+  } else if (thread->status_address && !result) show_change_time(thread);
+  thread->is_redirected = false;
   thread->status_address = 0;
   thread->phase = RUNNING;
 }

@@ -2,9 +2,6 @@
 //
 // Invariant: no call that would change the shared inode reaches the kernel.
 
-// The stack of a goroutine has only a small reserve below its pointer.
-enum { RED_ZONE_BYTES = 128, PUSHED_BYTES_MAX = 384 };
-
 static void observe_exit(Thread *thread) {
   if (thread->phase == RUNNING) thread->phase = OBSERVED;
 }

@@ -13,6 +13,7 @@
 #include "record.h"
 #include "space.h"
 #include "paths.h"
+#include "logs.h"
 #include "listings.h"
 #include "change-times.h"
 #include "crossings.h"

@@ -46,6 +46,10 @@ export const lookupKinds = [
   'listed',
   'globbed',
   'imported',
+  /** [MISS-11] Its listings have shown this entry, of which only the name was sent. */
+  'unsent',
+  /** [MISS-13] The task has opened its own output file, and got what it had written in this run. */
+  'streamed',
   /** A write failed, or a mode denied it. */
   'unwritable',
   'denied',
