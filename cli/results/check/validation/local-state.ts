@@ -154,12 +154,14 @@ export async function localStateOf(
       // The merge keeps a new mode, unless that would have denied the write.
       const isDenied = hasNewMode && own !== 'nothing' && !(local!.status.mode & 0o200)
       const isChanged = (hasNewMode && own === 'nothing') || hasMovedOldMode(merge, path, uses)
-      if (!isDenied && !isChanged && !(await hasDiverged(merge, path, own))) return
+      // Its listings have shown the name, and any other use is a miss.
+      const isUnsent = !given && own === 'nothing' && uses.has(location, 'unsent')
+      if (isUnsent ? local : !isDenied && !isChanged && !(await hasDiverged(merge, path, own))) return
       const file = fileOf(after)
       const isEqual = own === 'write' && (await isSame(local, after))
       divergences.push({
         path: location,
-        before: !given ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content',
+        before: !given && !isUnsent ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content',
         own: isDenied ? 'entries' : own,
         isMarker: own === 'directory' ? !filled.has(path) : !file?.sizeBytes,
         isCopy: !!file && read.has(file.digest),

@@ -25,10 +25,9 @@ import {
   type SentJob,
 } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
-import { notedOutputTest, outputTest } from '../misses/job-outputs.ts'
+import { outputTest } from '../misses/job-outputs.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
-import { viewOf, type TaskView } from '../misses/task-view.ts'
 import { usedVariable, variableAdvice } from '../misses/withheld-variables.ts'
 import { openCommitLog, type CommitLog } from './commit-log.ts'
 import { localStateOf } from './local-state.ts'
@@ -66,14 +65,14 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   const entries = lookups?.entries ?? []
   const mayRunInPlace = record.snapshot?.hasHome === true
   const job = { ...one, startedEpochMs }
-  const uses = usesOf(lookups ?? { entries, exitCode: 0 }, job)
-  const outputs = outputFilesOf(one)
-    .map(({ target }) => resolveLinks(target).real)
-    .filter((path) => !uses.has(path, 'written'))
-    .filter(
-      (path) =>
-        uses.has(path, 'opened') || (uses.has(path, 'missing') && !uses.has(path, 'appended')),
-    )
+  const uses = usesOf(lookups ?? { entries, exitCode: 0 })
+  const outputs = outputFilesOf(one).flatMap(({ target, appends }) => {
+    const path = resolveLinks(target).real
+    // [MISS-13] A file to which the job appends has more than the output of this run.
+    const hasRead = uses.has(path, 'opened') || (appends && uses.has(path, 'streamed'))
+    const hasLacked = uses.has(path, 'missing') && !uses.has(path, 'appended')
+    return !uses.has(path, 'written') && (hasRead || hasLacked) ? path : []
+  })
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
   // A task whose outcome is decided can no longer return.
   const misses = found.filter(({ kind, path }) =>
@@ -151,7 +150,7 @@ export async function outdatedStart(
 ): Promise<Verdict | undefined> {
   const { given } = lookups
   const nothing = { files: [], directories: [], links: [], ...(given && { given }) }
-  const [uses, log] = [usesOf(lookups, { ...task, sent }), openCommitLog(task.context.terminal)]
+  const [uses, log] = [usesOf(lookups), openCommitLog(task.context.terminal)]
   const merge = openMerge(task, given ?? sent, nothing)
   const run = await runOf(merge, [], { row, sent, uses, log })
   return verdictAtStart(
@@ -169,11 +168,11 @@ async function runOf(
   const { context, record, task } = merge
   const { hasHome, array } = record.snapshot ?? {}
   const { startedEpochMs = 0 } = row.taskRows.find((other) => other.task === task)!
-  const [isOwnOutput, isOtherOutput] = [outputTest(record), notedOutputTest(context)]
+  const isOutput = outputTest(record)
   const eligibleEpochMs =
     array === 'serial' ? startedEpochMs : (row.eligibleEpochMs ?? row.submittedEpochMs)
   const isConcurrentOutput = (location: string): boolean => {
-    const status = (isOwnOutput(location) || isOtherOutput(location)) && statusOf(location)
+    const status = isOutput(location) && statusOf(location)
     if (!status) return false
     return array === 'concurrent' || (status.birthtimeMs || status.ctimeMs) >= eligibleEpochMs
   }
@@ -191,16 +190,15 @@ function shownIn({ directory }: Task['record']): (path: string) => string {
   return (path) => (isInside(path, directory) && relative(directory, path)) || path
 }
 
-function usesOf(lookups: TaskLookups, job: SentJob): Uses {
+function usesOf(lookups: TaskLookups): Uses {
   const uses = fileUsesOf(lookups.entries.map(withRealPath))
   const tests = new Map<string, Uses['listedAt']>()
-  let view: TaskView | undefined
   const testOf = (directory: string): Uses['listedAt'] => {
     const listings = listingKinds
       .filter((kind) => uses.has(directory, kind))
       .map((kind) => ({
         at: uses.positionOf(directory, kind),
-        notices: noticedBy({ kind, path: directory }, (view ??= viewOf(lookups, job))),
+        notices: noticedBy({ kind }),
       }))
     return (path) => Math.max(-1, ...listings.map(({ at, notices }) => (notices(path) ? at : -1)))
   }
