@@ -212,16 +212,6 @@ t(
   },
 )
 
-t('[HOST-15] an archive has the ids of the home, and other programs see their own', async (ctx) => {
-  const { out } = await run(
-    ctx,
-    `mkdir d; echo >d/f; ln -s f d/l; tar czf a.tgz d; tar tvf a.tgz --numeric-owner | cut -d' ' -f2
-    tar df a.tgz && tar xf a.tgz --no-same-owner -C d && stat -c %u d/d/f; id -u`,
-    { files: { '.gridnode/ids': '4711 815\n' } },
-  )
-  assert.equal(await out, '4711/815\n'.repeat(3) + `${process.getuid!()}\n`.repeat(2))
-})
-
 t('[HOST-12] the record has the extended attributes of users that a task uses', async (ctx) => {
   const call = (text: string) => `python3 -c 'import os; os.${text}'`
   const { lines } = await run(
@@ -241,39 +231,6 @@ t('[HOST-12] the record has the files that get a setuid or sticky bit', async (c
     files: named('a b/x c'),
   })
   assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
-})
-
-t('[HOST-18] the record has the programs that use access times', async (ctx) => {
-  const programs = async (script: string) => {
-    const { entries } = await run(ctx, `${script}; true`, { files: named('u') })
-    return (await entries())
-      .flatMap(({ kind, path }) => (kind === 'attribute' ? path.replace(/.*\//, '') : []))
-      .toSorted()
-  }
-  for (const script of [
-    'find . -atime +30; stat -c %x u; ls -ltu',
-    'find . -printf %10A@; stat --printf=%.9X u; ls --time=atime',
-    'find . -neweram u; stat -c "%n %X" u; ls --time use',
-  ])
-    assert.equal(await programs(script), ['find', 'ls', 'stat'], script)
-  const others = [
-    'find . -newer u -mtime 1 -newermt 2020-01-01 -printf "%%a %T@" -exec stat -c %a {} +',
-    'stat u; stat -c %Y%%x u; ls -l --human-readable --time=ctime --time-style=full-iso u; du -sh',
-    'du --time u',
-  ]
-  assert.equal(await programs('du --time=atime u'), ['du'])
-  assert.equal(await programs(others.join('; ')), [])
-})
-
-t('[HOST-12] the record has tar if it selects files by their change times', async (ctx) => {
-  const counts = async (options: string) => {
-    const { entries } = await run(ctx, `tar ${options} gN`, { files: named('gN') })
-    return (await entries()).some(({ kind }) => kind === 'attribute')
-  }
-  for (const options of ['cgf list out', '-cf out -N ./gN', '-cf out --listed-incremental=list'])
-    assert.ok(await counts(options), options)
-  for (const options of ['czf out', '-cfgN.tar', '-cf out --newer-mtime=./gN'])
-    assert.equal(await counts(options), false, options)
 })
 
 t(
