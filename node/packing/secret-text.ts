@@ -11,13 +11,14 @@ export type Secret = 'private_key' | 'token'
 export type FileRole = 'login' | 'key' | 'settings' | 'other'
 
 /** Increment this when a rule finds more, so that files in the cache are inspected again. */
-export const rulesVersion = 1
+export const rulesVersion = 2
 
 const codeNames =
   /\.(py[ix]?|[cm]?[jt]sx?|[ch](pp|c|h)?|cu|f\d*|go|rs|java|rb|p[lm]|r|jl|m|lua|map|md|rst|tex|html?|ipynb|pyc)$/i
 const loginNames =
-  /(^|[._-])(env|envrc|renviron|secrets?|credentials?|creds|passwords?)([._~-]|$)|(^|[._-])token([.~]|$)|^(stored_tokens|kaggle\.json|rclone\.conf)/i
-const loginPaths = /\/(\.?(secrets?|credentials)\/[^/]+|\.(git(\/modules\/.+)?|dvc)\/config[^/]*)$/
+  /(^|[._-])(env|envrc|renviron|secrets?|credentials?|creds|passwords?)([._~-]|$)|(^|[._-])token([.~]|$)|^(stored_tokens|kaggle\.json|rclone\.conf|\.gitconfig)/i
+const loginPaths =
+  /\/(\.?(secrets?|credentials)\/[^/]+|\.(git(\/modules\/.+)?|dvc|config\/git)\/config[^/]*)$/
 const keyNames = /key|secret|credential|service.?account|\.(pem|ppk)$/i
 const settingsNames =
   /\.(ya?ml|toml|ini|cfg|conf|config|cnf|properties)\b|^\.\w+rc$|(config|settings|auth)\.json/i
@@ -46,6 +47,9 @@ const secretAssignments =
 const tokenVariables = /_TOKEN["'\]]{0,2} ?= ?["']?([\w+/=-]{20,255})/g
 const settings =
   /(?:^|[{,])[ \t]{0,40}(?:export |setenv )?["']?([\w.-]{1,80})["']?[ \t]{0,40}[=:][ \t]{0,40}["']?([^\s"',{}]{1,255})/gm
+/** git's passwords for mail, its headers, a proxy or URL with a login, and a helper that prints a password. */
+const gitLogins =
+  /^[ \t]{0,40}(?:(?:smtppass|pass|extraheader)[ \t]{0,40}=|proxy\b.{0,200}@|\[url "https?:\/\/[^/]{1,255}@|helper\b.{0,200}password=[^$])/im
 /** As in `tiktoken==0.5.1` in the package list of an environment. */
 const packageVersion = /^=?\d+\.\d/
 const passwordNames = /(passw(or)?d|secret|(api|access|secret)_?key)$/i
@@ -73,6 +77,7 @@ export function secretIn(text: string, role: FileRole): Secret | undefined {
     has(tokenVariables, ([, value = '']) => isRandom(value)) ||
     has(urlLogins, (match) => isUrlLogin(match, role)) ||
     (role !== 'other' && has(settings, (match) => isSecretSetting(match, role))) ||
+    (role === 'login' && gitLogins.test(text)) ||
     ((role === 'login' || role === 'key') && isBareToken(text.trim()))
   return isFound ? 'token' : undefined
 }

@@ -97,6 +97,7 @@ export function planShare(request: PlanRequest): Draft {
       queue.push(usedPath(path, statusOf(path)?.isFile() ? 'read' : 'parent', 'named'))
     if (!isReadOnly && statusOf(path)?.isDirectory() && !draft.isConfined) draft.writable.add(path)
   }
+  queue.push(...(software.settings ?? []).map((path) => usedPath(path, 'read', 'linked')))
   queue.push(...(draft.missedPaths ?? []).map((path) => usedPath(path, 'read', 'suggested')))
   draft.usableDatasets.push(...usableDatasets(draft, queue))
   for (const used of [...queue, ...listed]) addDatasetsAt(draft, { links: [], ...used })

@@ -6,7 +6,7 @@ import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { stepImageWarnings, submissionWarnings } from '../../../protocol/scripts/script-warnings.ts'
 import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
 import { gitIgnored, gitIgnoredText } from '../secrets/git-ignored.ts'
-import { credentialReason, credentialsNamedMax } from '../share/private-paths.ts'
+import { credentialReason, credentialsNamedMax, isSentSetting } from '../share/private-paths.ts'
 import type { OmittedPath } from '../share/select-files.ts'
 import { isUnder, type Draft, type Obstacle } from '../share/share-draft.ts'
 import type { JobShare } from './job-share.ts'
@@ -203,7 +203,7 @@ function resultDirectories({ writable, top }: Draft): string[] {
 function summaryLine(planned: JobShare): string[] {
   const { draft } = planned
   const sent = sharedPaths(planned).filter(({ files }) => files > 0)
-  const results = resultDirectories(draft)
+  const results = resultDirectories(draft).filter((path) => !isSentSetting(draft.rules, path))
   const ofSite = planned.layers.flatMap(({ site }) => site ?? [])
   if (results.length + ofSite.length === 0 && sent.every(({ path }) => path === draft.top))
     return []

@@ -33,8 +33,14 @@ const homeCredentials = new RegExp(
 /** Relative to the home directory. Users move these to other file systems, and leave links. */
 const linkedDirectories = ['.cache/huggingface', '.local/share', '.local/state']
 
+export const gitSettings = [
+  '.gitconfig',
+  ...['config', 'ignore', 'attributes'].map((name) => `.config/git/${name}`),
+]
+export const pythonSettings = ['.config/matplotlib/matplotlibrc', '.keras/keras.json']
+
 /** Hidden files of the home directory that change results. Their content decides, as for other files. */
-const sentSettings = ['.Renviron', '.Rprofile']
+const sentSettings = ['.Renviron', '.Rprofile', ...gitSettings, ...pythonSettings]
 
 export interface PrivatePaths {
   /** Classifies a real path by its name. */
@@ -86,15 +92,16 @@ export function isSentSetting(
   { namesOf, home }: PrivatePaths & { readonly home: string },
   path: string,
 ): boolean {
-  return namesOf(path).some((one) => dirname(one) === home && sentSettings.includes(basename(one)))
+  return namesOf(path).some((one) => sentSettings.some((name) => one === `${home}/${name}`))
 }
 
 function isCredential(home: string, path: string): boolean {
   const name = path.slice(path.lastIndexOf('/') + 1)
   const inHome = path.startsWith(`${home}/.`) ? path.slice(home.length + 1) : undefined
+  if (inHome !== undefined && sentSettings.includes(inHome)) return false
   return (
     isCredentialName(path) ||
     (inHome !== undefined && homeCredentials.test(inHome)) ||
-    (inHome === name && !sentSettings.includes(name) && (statusOf(path)?.isFile() ?? false))
+    (inHome === name && (statusOf(path)?.isFile() ?? false))
   )
 }

@@ -317,6 +317,7 @@ function resultOf(search: Search): FoundSoftware {
   return {
     installations,
     paths: paths.filter((path) => !paths.some((one) => one !== path && isInside(path, one))),
+    ...(search.settings.size > 0 && { settings: [...search.settings] }),
     shellSetup: [...search.setup].map((line) => `${line}\n`).join(''),
     needsShellSetup: search.needsShellSetup,
     needsDistribution: search.needsDistribution,

@@ -42,6 +42,8 @@ export interface FoundSoftware {
   readonly installations: readonly Installation[]
   /** Other files and directories that the software needs, such as editable packages. */
   readonly paths: readonly string[]
+  /** The user's settings that the software may read. The job leaves even if they cannot be sent. */
+  readonly settings?: readonly string[]
   /** The conda, mamba or micromamba setup for the generated `~/.bashrc`; '' if there is none. */
   readonly shellSetup: string
   /**

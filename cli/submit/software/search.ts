@@ -17,6 +17,7 @@ export interface Search {
   readonly shell: Shell
   readonly installations: Map<string, Installation>
   readonly paths: Set<string>
+  readonly settings: Set<string>
   readonly programs: Set<string>
   readonly systemPrograms: Set<string>
   readonly modules: Set<string>
@@ -77,6 +78,7 @@ export function startSearch(scan: Scan, request: SoftwareRequest): Search {
     },
     installations: new Map(),
     paths: new Set(),
+    settings: new Set(),
     programs: new Set(),
     systemPrograms: new Set(),
     modules: new Set(),

@@ -2,7 +2,8 @@
 // Python, R, Julia, Perl and Java.
 
 import { basename, dirname, join, resolve } from 'node:path'
-import { systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { ancestorsOf, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import { gitSettings, pythonSettings } from '../share/private-paths.ts'
 import { entriesOf, exists, isDirectory, linkChain, realPathOf, textOf } from './file-lookup.ts'
 import { isCondaPrefix, isEnvironment, isVenv } from './installation-above.ts'
 import {
@@ -32,9 +33,12 @@ export const pythonName = /^(python|pypy)[\d.]*t?$/
 export const userSiteKind = 'Python user library'
 export const rLibraryKind = 'R library'
 
-/** Does nothing if the program is not an interpreter. */
+/** Adds the settings that a program may read, and its packages if it is an interpreter. */
 export function addUserLibraries(search: Search, interpreter: Interpreter): void {
   const add = adderOf(interpreter.name)
+  // Libraries and helper scripts run git to note the version of a project.
+  if (interpreter.name === 'git' || isInRepository(search)) addSettings(search, gitSettings)
+  if (add === addPython) addSettings(search, pythonSettings)
   if (!add) return
   const { path } = interpreter
   const hasPackages = add(search, interpreter)
@@ -43,6 +47,14 @@ export function addUserLibraries(search: Search, interpreter: Interpreter): void
     search.needsDistribution = true
   }
   addOwnEntries(search, 'LD_LIBRARY_PATH')
+}
+
+function isInRepository({ shell }: Search): boolean {
+  return ancestorsOf(`${shell.directory}/`).some((one) => exists(join(one, '.git')))
+}
+
+function addSettings({ home, settings }: Search, names: readonly string[]): void {
+  for (const path of names.map((name) => join(home, name)).filter(exists)) settings.add(path)
 }
 
 /** Adds the user's own entries of a search path. */

@@ -128,3 +128,23 @@ t(
     assert.equal([kept.files, kept.place], [[], 'home'], kept.err)
   },
 )
+
+t("git's settings are sent to a job that may run it, unless they have a login", async (ctx) => {
+  const name = '[user]\n\tname = Ada\n[credential]\n\thelper = store\n'
+  const sentBy = async (script: string, files: Record<string, string>) => {
+    const { wrap } = await shareBench(ctx, { '~/.gitconfig': name, ...files })
+    const { files: sent, place } = await wrap(script)
+    assert.ok(place !== 'home')
+    return sent.filter((path) => path.startsWith('~/.'))
+  }
+  assert.equal(await sentBy('git describe', { '~/.config/git/ignore': 'a\n' }), [
+    '~/.config/git/ignore',
+    '~/.gitconfig',
+  ])
+  for (const login of [
+    '[sendemail]\n\tsmtpPass = hunter\n',
+    '[http]\n\textraHeader = Cookie: a\n',
+    '[url "https://abc@example.org/"]\n\tinsteadOf = x:\n',
+  ])
+    assert.equal(await sentBy('git describe', { '~/.gitconfig': name + login }), [], login)
+})
