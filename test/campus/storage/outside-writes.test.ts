@@ -45,8 +45,8 @@ for (const host of ['slurm', 'embedded'] as const) {
   together(
     `${host} returns files from the parent, a scratch file system and the home`,
     async () => {
-      const commands = `mv raw ..; mkdir -p /lustre/ada ~/.cache; echo M >/lustre/ada/model
-      echo H | tee ~/h ~/.cache/c; chmod -R go-rwx .`
+      const commands = `mv raw ..; mkdir -p /lustre/ada ~/.ccache; echo M >/lustre/ada/model
+      echo H | tee ~/h ~/.ccache/c; chmod -R go-rwx .`
       assert.equal(await outsideResults(host, host, commands), [
         './gridnode-home/h:H',
         `./home/ada/${host}/raw:R`,
@@ -57,7 +57,7 @@ for (const host of ['slurm', 'embedded'] as const) {
 
   together(`${host} returns hidden entries of the home directory of a job with roots`, async () => {
     const commands =
-      'mkdir -p ~/.store ~/.cache /lustre; cp raw ~/.cache; cp raw /lustre; mv raw ~/.store'
+      'mkdir -p ~/.store ~/.ccache /lustre; cp raw ~/.ccache; cp raw /lustre; mv raw ~/.store'
     assert.equal(await outsideResults(host, `roots-${host}`, commands, 'source ~/.bashrc'), [
       './home/ada/.store/raw:R',
       './lustre/raw:R',

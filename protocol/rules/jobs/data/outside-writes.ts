@@ -17,13 +17,26 @@ export const outsideList = `${outsideDirectory}/list`
 /** The value of HOME if neither the job nor its account has one. It is no path at the job's home. */
 export const substituteHome = '/gridnode-home'
 
-/** What programs write to a home directory unasked, and create again if it is missing. */
-const homeCaches = `.cache .ccache .nv .triton .cupy .numba .theano .pytensor .parallel .lmod.d
-  .java .oracle_jre_usage .fontconfig .matplotlib .config/matplotlib .keras/keras.json
-  .keras/datasets .astropy/cache .conda/pkgs .conda/environments.txt .mamba/pkgs .npm
-  .m2/repository .gradle .cargo/registry .julia/compiled .julia/logs .apptainer .singularity
-  .ipython .local/share/jupyter/runtime .dbus .pki .Xauthority .wget-hsts .lesshst .viminfo
-  .bash_history .python_history`.split(/\s+/)
+/**
+ * The one list of what programs write to a home directory unasked, and derive again if it is absent.
+ * A host discards these, and no result depends on them. An entry must hold no settings or downloaded data.
+ */
+export const homeCaches = [
+  // Compiled code, indexes and packages, which a program validates or names by their source.
+  `.ccache .nv .triton .cupy .numba .theano .pytensor .fontconfig .java/fonts .lmod.d/.cache
+    .npm/_cacache .conda/pkgs .mamba/pkgs .julia/compiled .apptainer/cache .singularity/cache`,
+  `ccache go-build pip uv conda mamba fontconfig matplotlib numba torch/kernels lmod gridnode
+    huggingface/hub/.locks huggingface/hub/version.txt
+    snakemake/snakemake/source-cache/runtime-cache`.replaceAll(/\S+/g, '.cache/$&'),
+  // The traces of sessions.
+  `.Xauthority .dbus .bash_history .python_history .lesshst .viminfo .wget-hsts .oracle_jre_usage
+    .parallel/tmp .parallel/runs-without-willing-to-cite .conda/environments.txt .conda/aau_token
+    .npm/_logs .julia/logs .local/share/jupyter/runtime`,
+  'db log pid security history.sqlite history.sqlite-journal startup/README'.replaceAll(
+    /\S+/g,
+    '.ipython/profile_default/$&',
+  ),
+].flatMap((group) => group.split(/\s+/))
 
 export function isHomeCache(home: string, absolute: string): boolean {
   if (!absolute.startsWith(`${home}/.`)) return false

@@ -81,9 +81,9 @@ for (const [name, prefix] of Object.entries(prefixes)) {
 
 t('the home directory in a sandbox is returned without its caches', async (ctx) => {
   const [directory, seenAt] = [taskDirectory(ctx), '/not-here/run']
-  const script = 'cd; mkdir .cache .store; echo a | tee .cache/a .store/a a'
+  const script = 'cd; mkdir -p .cache/pip; echo a | tee .cache/pip/a .cache/a a'
   run(directory, sandboxArguments(sandbox, { directory, seenAt }), script)
-  assert.equal(await written(directory, seenAt), ['/gridnode-home/.store/a', '/gridnode-home/a'])
+  assert.equal(await written(directory, seenAt), ['/gridnode-home/.cache/a', '/gridnode-home/a'])
 })
 
 t('a sandbox without a submission path has no other writable directory', (ctx) => {
@@ -98,7 +98,7 @@ t('a guest leaves nothing in writable directories of the host', async (ctx) => {
   for (const path of ['p/run', 'p/old', 'account']) mkdirSync(join(mnt, path), { recursive: true })
   spawnSync('chmod', ['-R', 'a+rwX', directory, mnt])
   const prefix = [...onNode(mnt, '/mnt/account'), ...viewArguments(seenAt, { guest: true })]
-  run(directory, prefix, 'mkdir ~/.cache; echo a | tee ../a ~/b ~/.cache/c; ! touch ../old/d')
+  run(directory, prefix, 'mkdir ~/.ccache; echo a | tee ../a ~/b ~/.ccache/c; ! touch ../old/d')
   assert.equal(await written(directory, seenAt), ['/mnt/account/b', '/mnt/p/a'])
   const left = readdirSync(mnt, { recursive: true, encoding: 'utf8' })
   assert.equal(left.toSorted(), ['account', 'p', 'p/old', 'p/run'])

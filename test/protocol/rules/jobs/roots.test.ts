@@ -87,15 +87,14 @@ t('[ROOT-2] duplicate, nested or overlong paths are rejected', () => {
   for (const [change, error] of cases) assert.equal(errorOf(change), error)
 })
 
-t('mounted inputs and caches such as ~/.cache are not collected as results', () => {
+t('mounted inputs and the caches that programs derive again are not collected as results', () => {
   const home = '.gridnode-roots/home/ada'
   const discarded = [
     `${home}/run`,
     `${home}/run/a`,
     `${home}/env`,
     'ref/a.fa',
-    `${home}/.cache/a`,
-    `${home}/.config/matplotlib/a`,
+    `${home}/.cache/pip/a`,
   ]
   const kept = [
     'a',
@@ -104,7 +103,10 @@ t('mounted inputs and caches such as ~/.cache are not collected as results', () 
     `${home}/a/.b`,
     `${home}/.local`,
     `${home}/.store/a.dat`,
-    `${home}/.cached`,
+    `${home}/.cache/tracker/runs.csv`,
+    `${home}/.cache/pipeline`,
+    `${home}/.m2/repository/a`,
+    `${home}/.keras/datasets/a`,
     `${home}/.local/out/a`,
     `${home}/.bashrc`,
   ]
@@ -112,7 +114,7 @@ t('mounted inputs and caches such as ~/.cache are not collected as results', () 
     [...discarded, ...kept].filter((path) => isDiscarded(seenAt, roots, path)),
     discarded,
   )
-  assert.equal(isDiscarded('/home/ada', roots, '.cache'), true)
+  assert.equal(isDiscarded('/home/ada', roots, '.cache/pip'), true)
   assert.equal(isDiscarded('/home/ada/.work', roots, 'a'), false)
 })
 
