@@ -16,17 +16,14 @@ const categoryFiles = `CTYPE NUMERIC TIME COLLATE MONETARY MESSAGES/SYS_LC_MESSA
 const archiveMagic = 0xde020109
 const localesMax = 3
 
-/** @param hasEnglish nearly every host has `en_US`, and it would add 3 MiB to every task */
-export function sentLocales(env: Terminal['env'], hasEnglish = false): Pick<Share, 'locales'> {
+export function sentLocales(env: Terminal['env']): Pick<Share, 'locales'> {
   const variables = env['LC_ALL']
     ? ['LC_ALL']
     : ['LANG', ...categoryFiles.map((one) => one.split('/')[0]!)]
   const names = [...new Set(variables.flatMap((name) => env[name] ?? []))].filter((name) =>
     /^[a-z]{2,3}_[\w.@-]{2,40}$/.test(name),
   )
-  return names.every((name) => !hasEnglish && name.startsWith('en_US'))
-    ? {}
-    : { locales: names.slice(0, localesMax) }
+  return names.length > 0 ? { locales: names.slice(0, localesMax) } : {}
 }
 
 /** A locale that this machine lacks has no files, and the job then uses `C` here too. */

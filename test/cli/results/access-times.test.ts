@@ -8,7 +8,7 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { markAsRead, readsAccessTimes } from '../../../cli/results/check/misses/access-times.ts'
+import { markAsRead } from '../../../cli/results/check/misses/access-times.ts'
 import { digestNow } from '../../../cli/submit/share/file-hashes.ts'
 import { readUntimed } from '../../../node/packing/untimed-reads.ts'
 import { assert, suite } from '../../harness.ts'
@@ -45,36 +45,4 @@ t('[HOST-18] an input without data blocks is not read, because it may be on tape
   utimesSync(path, 1e9, 1e9)
   markAsRead([{ kind: 'opened', path }], { root }, 2e12)
   assert.equal(statSync(path).atimeMs, 1e12)
-})
-
-t("[HOST-18] the shell's test -N uses access times, but a usage text does not", () => {
-  const uses = [
-    '[ -N log ] && ls',
-    'if [[ -N $f ]]',
-    'true && [ -N "$f" ]',
-    'while [ ! -N log ]',
-    'case $x in a) [ -N f ] && ls;; esac',
-    'x=`[ -N f ] && echo y`',
-    'x=$(test -N f && echo y)',
-    'test ! -N f || ls',
-    '[ -s f -a -N f ]',
-    '[ -N f ] && echo "disk usage: 1"',
-    '[[ -s f && (-N f) ]]',
-    '\t\tcommand test  -N f',
-    '/usr/bin/test -N f',
-    'bash -c "[ -N f ]"',
-    'echo "$([ -N f ] && ls)"',
-    'if [[ -s ${files[0]} && ( -N ${files[0]} ) ]]',
-  ]
-  for (const line of uses) assert.ok(readsAccessTimes(`#!/bin/bash\n${line}\n`), line)
-  const others = [
-    'echo "usage: $0 [ -N nodes ] [ -N tasks ] FILE"',
-    'echo "Usage: $(basename $0) [ -N nodes ]"',
-    '  echo "    [ -N tasks ]"',
-    '[ -s f ] && rsync -a -N a b',
-    'srun -p test -N 2 ls',
-    './test -N 100',
-    'pytest -N 2',
-  ]
-  assert.equal(others.filter(readsAccessTimes), [])
 })

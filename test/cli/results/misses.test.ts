@@ -1,13 +1,11 @@
 // Tests which of a task's lookups count as files that it lacked.
 
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { basename, dirname } from 'node:path'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { findMisses, missText } from '../../../cli/results/check/misses/find-misses.ts'
 import { notedOutputTest, noteOutputs } from '../../../cli/results/check/misses/job-outputs.ts'
-import { localeUseOf } from '../../../cli/results/check/misses/missing-locale.ts'
-import { appendedFilesOf, patternsOf } from '../../../cli/results/check/misses/script-patterns.ts'
-import { requiredPrograms } from '../../../cli/results/check/misses/system-files.ts'
+import { patternsOf } from '../../../cli/results/check/misses/script-patterns.ts'
 import { openPathRules } from '../../../cli/submit/share/path-rules.ts'
 import { parseLookups } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
@@ -27,7 +25,7 @@ function scene(
 ) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 job/exp/last.h5 job/.git/HEAD job/slurm-7.out ref/a ref/.netrc data/x.csv part/sent part/other only/.hidden env/conda-meta/history
-    tools/run.py tools/notes tools/helper.py env/envs/b/python bin/tool .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py
+    tools/run.py tools/notes tools/helper.py env/envs/b/python env/bin/sort env/.condarc bin/tool bin/sort .cache/pip/x .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py
     ${sources}/runtime-cache/x ${sources}/https/wrapper.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
@@ -45,14 +43,8 @@ function scene(
     epochMs,
     whole: [root],
     links: [],
-    searched: [`${home}/bin`],
-    ...localeUseOf(scan),
-    programs: requiredPrograms({
-      scan,
-      software: { systemPrograms: ['sort', 'tr', 'free'] },
-    } as never),
+    searched: [`${home}/env/bin`, `${home}/bin`, '/usr/bin'],
     patterns: patternsOf(scan),
-    appended: appendedFilesOf(scan),
     dataLayers: [`${home}/ref`],
     ...(hasHome && { hasHome: true as const }),
   }
@@ -83,16 +75,17 @@ function scene(
       ),
     outdatedIn: (lines: string) =>
       findMisses(lookups(lines, 0), { ...job, outdated })[0]?.path.replace(home, '~'),
-    /** Returns the paths that count after the exit codes 0, 1 and 127. */
-    misses: (lines: string) =>
-      [0, 1, 127].map((code) =>
-        findMisses(lookups(lines, code), job)
-          .map(({ path }) => path.replace(home, '~'))
-          .join(),
-      ),
-    notes: (lines: string, exitCode = 0) => [
-      missText(findMisses(lookups(lines, exitCode), job), job),
-    ],
+    /** Returns the paths that count, which depend on neither the exit code nor a home. */
+    misses(lines: string) {
+      const other = { ...job.record, snapshot: { ...snapshot, hasHome: true as const } }
+      const [first, second] = [
+        findMisses(lookups(lines, 0), job),
+        findMisses(lookups(lines, 127), { ...job, record: other }),
+      ].map((all) => all.map(({ path }) => path.replace(home, '~')).join())
+      if (!/listed|globbed|imported/.test(lines)) assert.equal(first, second, lines)
+      return first
+    },
+    notes: (lines: string) => [missText(findMisses(lookups(lines, 0), job), job)],
   }
 }
 
@@ -152,10 +145,21 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['killed /9/sort', '/9/sort'],
     ['missing ~/.Rprofile', '~/.Rprofile'],
     ['listed ~/job/exp', '~/job/exp/last.h5'],
+    ['missing ~/.local/lib/p', '~/.local/lib/p'],
+    ['missing ~/env/envs/b', '~/env/envs/b'],
+    ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
+    ['missing ~/.gitconfig', '~/.gitconfig'],
+    ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
+    [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
+    ['unwritable ~/env/envs/index', '~/env/envs/index'],
+    ['unwritable ~/ref/compiled', '~/ref/compiled'],
+    ['unwritable ~/.cache/hub/lock', '~/.cache/hub/lock'],
+    ['missing /usr/bin/env', '/usr/bin/env'],
+    ['missing ~/bin/tool, opened /usr/bin/tool', '~/bin/tool'],
     ['home /var/guest/., missing /var/guest, missing /var/guest/.toolrc', '~/.toolrc'],
     ['home /tmp/., missing /tmp/.toolrc, missing /tmp/data', '~/.toolrc'],
   ] as const) {
-    assert.equal(misses(lines), [path, path, path], lines)
+    assert.equal(misses(lines), path, lines)
   }
 })
 
@@ -166,33 +170,41 @@ t('[MISS-3] a path does not count if it is absent, was sent, or is known to be h
     'missing ~/job/in, missing ~/job/./in, missing ~/part/sent',
     'missing ~/empty, created ~/empty',
     'listed ~/job, listed ~/only, listed ~/env/envs',
+    'missing /usr/bin/env, opened /opt/bin/env',
+    'missing /usr/bin/nosuch, missing /proc/cpuinfo, missing /usr/lib',
+    'missing ~/.cache/pip/x, missing ~/env/.condarc, unwritable ~/env/.cache',
+    'unwritable ~/data/new, written ~/data/new',
     'missing ~/.lesshst, missing ~/.cache, missing ~/env/conda-meta/history',
     `missing ~/.cache/snakemake, missing ~/${sources}, missing ~/${sources}/runtime-cache`,
     'unwritable ~/env/__pycache__, unwritable ~/nosuch/x, denied ~/job/moved',
   ]) {
-    assert.equal(misses(lines), ['', '', ''], lines)
+    assert.equal(misses(lines), '', lines)
   }
-  assert.equal(scene(ctx, 1).misses('missing ~/data/x.csv, listed ~/part'), ['', '', ''])
+  assert.equal(scene(ctx, 1).misses('missing ~/data/x.csv, listed ~/part'), '')
 })
 
-t('[MISS-3] some paths count only if the task has failed', (ctx) => {
+t('[MISS-3] a directory of PATH counts if a search would have ended there', (ctx) => {
   const { misses } = scene(ctx)
   for (const [lines, path] of [
-    ['missing ~/.local/lib/p', '~/.local/lib/p'],
-    ['missing ~/env/envs/b', '~/env/envs/b'],
-    ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
-    ['missing ~/.gitconfig', '~/.gitconfig'],
-    ['imported ~/tools', '~/tools/helper.py'],
-    ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
-    [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
-    ['unwritable ~/data/new, created ~/data', '~/data/new'],
-    ['unwritable ~/env/envs/index', '~/env/envs/index'],
-    ['unwritable ~/env/.cache, refused ~/env/.cache', '~/env/.cache'],
-    ['unwritable ~/.cache/hub/lock', '~/.cache/hub/lock'],
-  ] as const) {
-    assert.equal(misses(lines), ['', path, path], lines)
-  }
-  assert.equal(misses('missing ~/bin'), ['', '', '~/bin'])
+    ['missing /usr/bin/nosuch', ''],
+    ['missing /usr/bin/tool', '~/bin/tool'],
+    ['missing /usr/local/bin/tool, opened /usr/bin/tool', '~/bin/tool'],
+    ['missing /usr/local/bin/tool, opened /opt/module/bin/tool', ''],
+    ['missing /usr/local/bin/sort, opened /usr/bin/sort', ''],
+  ])
+    assert.equal(misses(`missing ~/bin, ${lines}`), path, lines)
+})
+
+t('[MISS-3] a system program counts if its name leads to another at the host', (ctx) => {
+  const { misses, notes } = scene(ctx)
+  const own = realpathSync('/usr/bin/awk')
+  if (basename(own) === 'awk') ctx.skip('needs awk as a link')
+  assert.equal(notes('opened /usr/bin/awk, opened /usr/bin/nawk'), [
+    `ran /usr/bin/awk, which is ${basename(own)} here, and another program at the host`,
+  ])
+  for (const name of [basename(own), `x86_64-linux-gnu-${basename(own)}-99`])
+    assert.equal(misses(`opened /usr/bin/awk, opened /usr/bin/${name}`), '', name)
+  assert.equal(misses('opened /usr/bin/sh, opened /usr/bin/ksh'), '')
 })
 
 t('[HOST-1] a link or rename between mounts counts unless the task has copied the file', (ctx) => {
@@ -201,41 +213,13 @@ t('[HOST-1] a link or rename between mounts counts unless the task has copied th
     'could not link or rename ~/ref/a to ~/job/b, which is on another file system there',
   ])
   for (const lines of ['crossed ~/ref/a/~/job/b, written ~/job/b', 'crossed /tmp/a/~/job/b'])
-    assert.equal(misses(lines), ['', '', ''], lines)
+    assert.equal(misses(lines), '', lines)
 })
 
-t('[HOST-12] the use of an attribute counts only for the files of a job with a home', (ctx) => {
-  assert.equal(scene(ctx).misses('attribute ~/job/b'), ['', '', ''])
-  const { notes, misses } = scene(ctx, Infinity, { hasHome: true })
-  assert.equal(misses('attribute ~/job/b'), ['~/job/b', '~/job/b', '~/job/b'])
-  assert.equal(misses('attribute /tmp/b, attribute ~/job/__pycache__/b'), ['', '', ''])
-  const many = Array.from({ length: 9 }, (_, at) => `attribute ~/job/${at}`).join(', ')
-  assert.equal(misses(`missing ~/data/x.csv, ${many}`)[0], '~/job/8,~/data/x.csv')
-  assert.equal(notes('attribute /usr/bin/tar'), [
-    'ran tar, which needs file attributes that do not travel',
-  ])
-})
-
-t('[HOST-18] the use of access times counts for a job with a home', (ctx) => {
-  assert.equal(scene(ctx).misses('attribute /usr/bin/find')[0], '')
-  const { home, notes, misses } = scene(ctx, Infinity, { hasHome: true })
-  assert.equal(notes('attribute /usr/bin/find'), [
-    'used access times with find, and they do not travel',
-  ])
-  writeFileSync(`${home}/tools/run.py`, 'os.utime(b, (a.st_atime, a.st_mtime))\n# st_atime')
-  assert.equal(misses('opened ~/tools/run.py')[0], '')
-  writeFileSync(`${home}/tools/run.py`, 'if os.path.getatime(a) < limit: os.remove(a)')
-  assert.equal(misses('examined ~/tools/run.py')[0], '')
-  assert.equal(notes('opened ~/tools/run.py'), [
-    'may have used access times in ~/tools/run.py, and they do not travel',
-  ])
-})
-
-t('[MISS-3] a job without a home misses the system programs that its script runs', (ctx) => {
-  const { misses } = scene(ctx, Infinity, { script: 'sort in; free; grep -q x in && tr a b' })
-  assert.equal(misses('missing /usr/bin/sort')[0], '/usr/bin/sort')
-  assert.equal(misses('missing /usr/bin/sort, opened /opt/bin/sort')[0], '')
-  assert.equal(misses('missing /usr/bin/tr, missing /usr/bin/free')[0], '')
+t("[HOST-12] the use of an attribute counts for the job's files", (ctx) => {
+  const { misses } = scene(ctx)
+  assert.equal(misses('attribute ~/job/b'), '~/job/b')
+  assert.equal(misses('attribute /tmp/b, attribute ~/job/__pycache__/b'), '')
 })
 
 t('[MISS-3] the note names the file, and how to send it unless it is private', (ctx) => {
@@ -243,8 +227,14 @@ t('[MISS-3] the note names the file, and how to send it unless it is private', (
   assert.equal(notes('missing ~/data/x.csv'), [
     `needed ~/data/x.csv, which was not sent; to send it, add '#GRID --share ~/data/x.csv'`,
   ])
-  assert.equal(notes('missing ~/.ssh/id_rsa', 1), [
-    `failed, and may have needed ~/.ssh/id_rsa, which was not sent`,
+  assert.equal(notes('missing ~/.ssh/id_rsa'), [
+    'needed ~/.ssh/id_rsa, which was not sent; it is private',
+  ])
+  assert.equal(notes('missing ~/.toolrc'), [
+    `needed ~/.toolrc, which was not sent; if it has no secret, add '#GRID --share ~/.toolrc'`,
+  ])
+  assert.equal(notes('missing ~/job/big.h5'), [
+    'needed ~/job/big.h5, which was not sent; .gridnodeignore excludes it',
   ])
 })
 
@@ -277,68 +267,28 @@ t('[MISS-3] a shell misses only the entries that its patterns select', (ctx) => 
     ['cat ~/only/*', 'globbed ~/only', ''],
     ['cat ~/only/.h*', 'globbed ~/only', '~/only/.hidden'],
   ] as const) {
-    for (const hasHome of [true, false])
-      assert.equal(scene(ctx, Infinity, { hasHome, script }).misses(lines)[0], path, script)
+    assert.equal(scene(ctx, Infinity, { script }).misses(lines), path, script)
   }
 })
 
-t('[MISS-3] the system, the settings and all entries count only for a job with a home', (ctx) => {
-  const [withHome, without] = [scene(ctx, Infinity, { hasHome: true }), scene(ctx)]
-  for (const [lines, path] of [
-    ['missing /usr/bin/env', '/usr/bin/env'],
-    ['missing /usr/bin/env, opened /opt/bin/env', ''],
-    ['missing /usr/bin/nosuch, missing /etc/passwd, missing /proc/cpuinfo, missing /usr/lib', ''],
-    ['missing ~/.gitconfig', '~/.gitconfig'],
-    ['missing ~/.local/lib/p', '~/.local/lib/p'],
-    ['listed ~/job', '~/job/big.h5'],
-    ['imported ~/job', ''],
-    ['missing ~/bin/tool, opened /usr/bin/tool', '~/bin/tool'],
-    ['listed ~/ref', '~/ref/.netrc'],
-    ['unwritable ~/ref/a.index', '~/ref/a.index'],
-  ] as const) {
-    assert.equal([withHome.misses(lines)[0], without.misses(lines)[0]], [path, ''], lines)
-  }
-  const archived = without.notes('listed ~/job, opened ~/job/.gridnodeignore')
-  assert.match(
-    archived[0]!,
-    /\.gridnodeignore excludes it; .*move it out .*GRIDNODE_BATCH_CHECK=off$/,
-  )
-})
-
-t('[MISS-3] a locale counts if the search for it failed and a program depends on it', (ctx) => {
-  const { misses } = scene(ctx, Infinity, { hasHome: true })
+t('[MISS-3] a locale counts if the search for it failed', (ctx) => {
+  const { misses } = scene(ctx)
   const tried = 'missing /usr/lib/locale/locale-archive, missing /usr/lib/locale/C.UTF-8/LC_CTYPE'
-  const failed = `${tried}, missing /usr/lib/locale/C/LC_CTYPE`
-  assert.equal(misses(`${failed}, opened /usr/bin/sort`)[0], '/usr/lib/locale/C.UTF-8')
-  assert.equal(misses(`${failed}, opened /usr/bin/grep, opened ~/job/in`)[0], '')
-  assert.equal(misses(`${tried}, opened /usr/bin/sort`)[0], '')
-  for (const [script, counts] of [
-    ['date', true],
-    ['date +%s; grep a in', false],
-    ['grep é in', true],
-    ['#!/bin/sh\n#SBATCH -t 1\n\nexport LC_ALL=C\ndate', false],
-    ['date\nexport LC_ALL=C', true],
-  ] as const) {
-    const [path] = scene(ctx, Infinity, { hasHome: true, script }).misses(failed)
-    assert.equal(path !== '', counts, script)
-  }
+  assert.equal(misses(`${tried}, missing /usr/lib/locale/C/LC_CTYPE`), '/usr/lib/locale/C.UTF-8')
+  assert.equal(misses(tried), '')
 })
 
-t('[NATIVE-14] with a home, what appeared or changed before the start counts', (ctx) => {
-  const script = '[ -f ~/part/other ] || echo head >~/part/other; date >>~/part/other'
-  const [withHome, without] = [scene(ctx, 1, { hasHome: true, script }), scene(ctx, 1)]
-  for (const [lines, path] of [
-    ['opened ~/job/in', '~/job/in'],
-    ['missing ~/data/x.csv', '~/data/x.csv'],
-    ['listed ~/job/exp', '~/job/exp/last.h5'],
-    ['missing ~/data, created ~/data, claimed ~/data', '~/data'],
-    ['missing ~/data, created ~/data, missing ~/part/other, appended ~/job/in', undefined],
-  ] as const) {
-    assert.equal(withHome.startedAt(Infinity, lines), path, lines)
-    assert.equal(
-      [withHome.startedAt(2, lines), without.startedAt(Infinity, lines)],
-      [undefined, undefined],
-      lines,
-    )
+t('[NATIVE-14] what appeared before the start counts, unless the task only added to it', (ctx) => {
+  for (const hasHome of [true, false]) {
+    const { startedAt } = scene(ctx, 1, { hasHome })
+    for (const [lines, path] of [
+      ['missing ~/data/x.csv', '~/data/x.csv'],
+      ['missing ~/data, created ~/data, claimed ~/data', '~/data'],
+      ['missing ~/part/other, written ~/part/other, deleted ~/part/other', '~/part/other'],
+      ['missing ~/data, created ~/data, missing ~/part/other, written ~/part/other', undefined],
+    ] as const) {
+      assert.equal([startedAt(Infinity, lines), startedAt(2, lines)], [path, undefined], lines)
+    }
   }
+  assert.equal(scene(ctx, 1, { hasHome: true }).startedAt(Infinity, 'opened ~/job/in'), '~/job/in')
 })

@@ -3,18 +3,16 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { mayNeedEnglish } from '../../../cli/results/check/misses/missing-locale.ts'
 import { localeFiles, sentLocales } from '../../../cli/submit/share/sent-locale.ts'
 import { installRecorder, recorderPrefix } from '../../../node/host/lookups/recorder.ts'
-import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
 import { assert, suite } from '../../harness.ts'
 import { openRig } from '../compat/batch/submit-rig.ts'
 
 const t = suite('the locale of a job')
 
-t('[HOST-9] all locales of the variables are sent, unless they are en_US or C', () => {
+t('[HOST-9] all locales of the variables are sent, unless they are C', () => {
   for (const [env, locales] of [
-    [{ LANG: 'en_US.UTF-8', LC_TIME: 'C.UTF-8' }, undefined],
+    [{ LANG: 'en_US.UTF-8', LC_TIME: 'C.UTF-8' }, ['en_US.UTF-8']],
     [{ LANG: 'en_US.UTF-8', LC_TIME: 'sv_SE.UTF-8' }, ['en_US.UTF-8', 'sv_SE.UTF-8']],
     [{ LANG: 'sv_SE.UTF-8', LC_ALL: 'C' }, undefined],
     [{ LANG: 'sv_SE/../..' }, undefined],
@@ -23,19 +21,11 @@ t('[HOST-9] all locales of the variables are sent, unless they are en_US or C', 
   }
 })
 
-t(
-  '[HOST-9] a job that cannot return gets its time zone, and en_US if it may need it',
-  async (ctx) => {
-    const needs = (script: string) =>
-      mayNeedEnglish(scanJob({ script, args: [], directory: '/w', env: {} }))
-    const scripts = ['sort names', 'cat *.txt', 'wc -m a', './model', 'export LC_ALL=C\nsort a']
-    assert.equal(scripts.map(needs), [true, true, true, false, false])
-    assert.equal(sentLocales({ LANG: 'en_US.UTF-8' }, true).locales, ['en_US.UTF-8'])
-    const rig = await openRig(ctx)
-    await rig.call('slurm/sbatch', '--wrap', 'date')
-    assert.match(JSON.stringify(rig.job().body['environment']), '"name":"TZ"')
-  },
-)
+t('[HOST-9] a job that cannot return gets its time zone', async (ctx) => {
+  const rig = await openRig(ctx)
+  await rig.call('slurm/sbatch', '--wrap', 'date')
+  assert.match(JSON.stringify(rig.job().body['environment']), '"name":"TZ"')
+})
 
 t('[HOST-9] a task uses the locale from the archive of its home', async (ctx) => {
   if (!existsSync('/usr/share/i18n/locales/sv_SE')) ctx.skip('needs the sources of locales')

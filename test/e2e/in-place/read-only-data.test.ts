@@ -71,7 +71,10 @@ for (const [name, smallFiles] of [
     for (let at = 0; at < smallFiles; at++) put(`${path}/more/${at}`, String(at))
     const list = `cd ${path}; export LC_ALL=C; find . -printf '%p %y %l %Ts\\n' | sort; cksum link s*l b* more/*`
     const compare = async (where: Place): Promise<void> => {
-      const seen = await outputOf(where, `#GRID --share ${path},readonly\n${list}; [ ! -w small ]`)
+      const seen = await outputOf(
+        where,
+        `#GRID --share ${path},readonly\n${list}; findmnt -no OPTIONS -T small | grep -q ^ro`,
+      )
       assert.equal(seen, run(here, ['bash', '-c', list]))
       assert.equal([...largeInodes()].filter((one) => !before.has(one)).length, 1)
     }

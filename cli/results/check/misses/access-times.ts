@@ -1,69 +1,16 @@
-// [HOST-18] Finds code that reads access times, which do not travel, and gives the inputs that a task
-// has read the access times that they would have after a run in place.
+// [HOST-18] Gives the inputs that a task has read the access times of a run in place.
 
 import { closeSync, constants, openSync, readSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { readUntimed } from '../../../../node/packing/untimed-reads.ts'
 import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { attempt, statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
-import type { SentJob, TaskView } from './task-view.ts'
+import type { SentJob } from './task-view.ts'
 
-/** The recorder has the same names. It notes these programs only if they use access times. */
-export const accessTimePrograms = /\/(find|stat|ls|du|tmpwatch|tmpreaper)$/
-
-/** Follows the path of a source file, or the job's directory for its script, in a lookup. */
-export const accessTimeSuffix = '/atime.'
-
-/** The spellings of Python, R and Perl. */
-const fieldUse = /\b(st_atime(_ns)?|getatime|ST_ATIME)\b|[\w)]\$atime\b|\b(if|unless)[ (]+-A [$_"']/
-/** Elsewhere than at the start of a command, `test` often names a partition or a job. */
-const testCommand = /(^|[;&|!(){`"']|\b(if|elif|then|else|do|while|until|command) |\/bin\/) ?test /
-const newerTest = new RegExp(
-  String.raw`(\[ |${testCommand.source})(((?! \]).){0,200}(-[ao] |&&|\|\||[!(]) ?)?-N `,
-)
-/** Such a text shows an option as `[ -N nodes ]`. */
-const usageText = /usage:.{0,200}-N |^ ?(echo|printf) [^;&|`(]*$/i
-const sourceNames = /\.(py|r|pl|sh)$/i
-const sourcesMax = 200
-const sourceBytesMax = 2 ** 20
 /** With `relatime`, a read changes a more recent access time only if the file has changed since. */
 const recentMs = 86_400_000
 /** Some file systems keep this much data in the inode. */
 const inlineBytesMax = 4_096
-
-/** Code that only passes the time on to `utime` selects nothing by it. */
-export function readsAccessTimes(source: string): boolean {
-  return (
-    (fieldUse.test(source) || /-N\s/.test(source)) &&
-    source
-      .split('\n')
-      .some((line) => (fieldUse.test(line) || testsNewer(line)) && !/\butime\b|^\s*#/.test(line))
-  )
-}
-
-function testsNewer(line: string): boolean {
-  const words = line.replaceAll(/[ \t]+/g, ' ')
-  return words.includes('-N ') && newerTest.test(words) && !usageText.test(words)
-}
-
-/** No system call shows which fields of a status a program uses. */
-export function accessTimeLookups({ record, pathsOf, seen, mayRunInPlace }: TaskView): Lookup[] {
-  if (!mayRunInPlace) return []
-  const source = record.snapshot?.readsAccessTimes
-    ? record.root
-    : [...pathsOf('opened')]
-        .filter((path) => sourceNames.test(path) && seen.has(path))
-        .slice(0, sourcesMax)
-        .find((path) => readsAccessTimes(sourceAt(path)))
-  return source === undefined ? [] : [{ kind: 'attribute', path: source + accessTimeSuffix }]
-}
-
-function sourceAt(path: string): string {
-  const status = statusOf(path)
-  const isSource = status?.isFile() && status.size < sourceBytesMax
-  return (isSource && attempt(() => readUntimed(path).toString('latin1'))) || ''
-}
 
 /**
  * A purge policy would otherwise delete inputs that jobs use daily at other sites. A read sets the

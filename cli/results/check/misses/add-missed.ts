@@ -3,7 +3,7 @@
 import { resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { addPart, type Part, type Selector } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
-import { homeOnlyKinds, type Miss } from './find-misses.ts'
+import type { Miss } from './find-misses.ts'
 
 /** Adds each directory with a miss whole if it fits, and otherwise the missed entry. */
 export function addMissed(
@@ -17,7 +17,7 @@ export function addMissed(
   for (const { kind, path } of misses) {
     const directory = extensible.findLast((one) => isUnder(path, [one]))
     const isAdded = added.some((one) => isUnder(path, [one.path]))
-    const isOfHost = ['unwritable', 'crossed', ...homeOnlyKinds].includes(kind)
+    const isOfHost = ['unwritable', 'crossed', 'attribute', 'permitted'].includes(kind)
     if (isOfHost || directory === undefined || isAdded) continue
     const isExcluded =
       rules.privacyOf(path) ||

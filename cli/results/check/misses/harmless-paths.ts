@@ -1,53 +1,52 @@
 // [MISS-3] Lists the paths on which no result depends. Each group states why.
 
+import { homeCaches, isHomeCache } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
 import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
 
 const anywhere = [
   // Python checks bytecode against its source, and compiles it again if it is absent.
   /\/__pycache__(\/|$)/,
+  // Python's libraries fill these unasked, also below XDG_CACHE_HOME and in an installation.
+  /\/\.?cache\/(fontconfig|matplotlib|numba)(\/|$)/,
   // The temporary files of the copy-back and of NFS, and the view settings of the Finder.
   /\/(\.gridnode-part-[^/]*|\.nfs[\da-f]{16,}|\.DS_Store)$/,
   // Only the process that runs a workflow acts on these, and not its steps.
   /\/\.snakemake\/(locks|log|incomplete|metadata|tmp\.[^/]+)(\/|$)/,
-  // Only an installation of packages changes this, and such a job stays at its home.
-  /\/conda-meta\/history$/,
+  // Only an installation of packages depends on these, and such a job stays at its home.
+  /\/(conda-meta\/history|\.(conda|mamba)rc|\.conda_envs_dir_test)$/,
 ]
 
-const inHome = [
-  // Caches that a program validates or names by their source, and rebuilds if they are absent.
-  `.ccache .cache/ccache .cache/go-build .nv .triton .cupy .numba .cache/pip .fontconfig
-    .cache/fontconfig .cache/matplotlib .cache/snakemake/snakemake/source-cache/runtime-cache`,
-  // The state of sessions and terminals, and of gridnode itself.
-  `.inputrc .terminfo .Xauthority .bash_logout .bash_history .python_history .lesshst .viminfo
-    .wget-hsts .oracle_jre_usage .parallel/tmp .parallel/will-cite .parallel/runs-without-willing-to-cite
-    .local/state/gridnode .cache/gridnode`,
+const settings = [
+  // Those of terminals, and the state of gridnode itself.
+  '.inputrc .terminfo .bash_logout .parallel/will-cite .local/state/gridnode',
   // The submission has resolved the variables, modules and environments that these select.
   `.bash_login .zshenv .zprofile .zlogin .tcshrc .login .kshrc .modulerc .modulerc.lua .lmodrc.lua
-    .lmod.d .config/lmod .cache/lmod .module .condarc .config/conda .conda/environments.txt
-    .conda/pkgs .conda/aau_token .mambarc .mamba/pkgs`,
+    .lmod.d .config/lmod .module .config/conda`,
   // These select the partitions and networks of one cluster.
   '.slurm .openmpi .pmix .prte',
 ].flatMap((group) => group.split(/\s+/))
 
-/** Returns whether no result can depend on an absolute path, or on anything below it. */
+const contained = [...homeCaches, ...settings, '.config/matplotlib', '.conda/envs', '.keras']
+
+/** Returns whether no result can depend on an absolute path. */
 export function isHarmless(path: string, home: string): boolean {
   if (anywhere.some((pattern) => pattern.test(path))) return true
-  return path.startsWith(`${home}/.`) && inHome.some((name) => isInside(path, `${home}/${name}`))
+  if (!path.startsWith(`${home}/.`)) return false
+  const isSetting = settings.some((name) => isInside(path, `${home}/${name}`))
+  return isSetting || isHomeCache(home, path) || isContainer(path, home)
 }
 
 /** Programs test for such directories as `~/.cache` only to create them, and then look up their own files. */
 export function isContainer(path: string, home: string): boolean {
-  return [...inHome, '.local/share', '.config/matplotlib', '.conda/envs'].some((name) =>
-    isInside(`${home}/${name}`, path),
-  )
+  return contained.some((name) => isInside(`${home}/${name}`, path))
 }
 
 const upkeep = [
-  // The caches of Fontconfig, conda, Julia and Hugging Face, and their locks.
-  /^\/(var\/cache|pkgs|compiled)\/|\/\.(cache|locks|no_exist)(\/|$)/,
-  // conda tests whether it could create an environment, and Julia logs which ones it uses.
-  /\/(\.conda_envs_dir_test|logs\/\w+_usage\.toml[^/]*)$/,
-  // Activating conda's R runs `R CMD javareconf`, and ignores its failure.
+  // The caches of conda, Julia and Hugging Face, and their locks.
+  /^\/(pkgs|compiled)(\/|$)|\/\.(cache|locks|no_exist)(\/|$)/,
+  // Julia logs which environments it uses.
+  /\/logs\/\w+_usage\.toml[^/]*$/,
+  // Activating conda's R runs `R CMD javareconf`, which derives these again.
   /\/lib\/R\/etc\/(Makeconf|ldpaths)[^/]*$/,
 ]
 

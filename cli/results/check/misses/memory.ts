@@ -47,9 +47,7 @@ export function rememberMisses(
 ): void {
   const known = remembered(context, key)
   // The script's next job would not meet the same fault.
-  const added = found.filter(
-    ({ isCertain, kind }) => isCertain && !faultKinds.includes(kind) && kind !== 'killed',
-  )
+  const added = found.filter(({ kind }) => !faultKinds.includes(kind) && kind !== 'killed')
   if (known && added.length === 0 && verdict === undefined) return
   const all = new Map([...(known?.misses ?? []), ...added].map((one) => [one.path, one]))
   openTable<Remembered>(context, 'misses', scriptsMax).put(key, {

@@ -5,15 +5,21 @@ import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roo
 import type { StayCause } from '../../../../protocol/rules/jobs/stay-reasons.ts'
 import { siteDirectoryOf } from '../../../submit/share/share-draft.ts'
 import { prefixOf } from '../../../submit/software/site-layers/module-paths.ts'
-import { eventKinds, homeOnlyKinds, type Miss, type SentJob } from './find-misses.ts'
+import { eventKinds, type Miss, type SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
 
 export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
   const isOfHost =
     first &&
-    ['traced', 'exhausted', 'crossed', 'unanswered', ...eventKinds, ...homeOnlyKinds].includes(
-      first.kind,
-    )
+    [
+      'traced',
+      'exhausted',
+      'crossed',
+      'unanswered',
+      'attribute',
+      'permitted',
+      ...eventKinds,
+    ].includes(first.kind)
   if (!first || isOfHost || isInside(first.path, unloadedDirectory))
     return { code: 'failed_elsewhere' }
   const { kind, path } = first

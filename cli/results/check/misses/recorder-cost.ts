@@ -7,7 +7,6 @@ import type { TaskRow } from '../../../../protocol/api/jobs.ts'
 import { limits } from '../../../../protocol/base/limits.ts'
 import { formatDuration, minuteMs } from '../../../../protocol/base/units.ts'
 import { notableCostMs } from '../../../../protocol/rules/jobs/data/spoiled-runs.ts'
-import type { JobOptions } from '../../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../../base/command.ts'
 import { openTable } from '../../../base/state-table.ts'
 import type { JobRecord } from '../../records.ts'
@@ -78,7 +77,7 @@ export function noteCost(
 export function addedSecondsFor(
   context: Context,
   key: string,
-  { walltimeSeconds: stated }: JobOptions,
+  { walltimeSeconds: stated }: { readonly walltimeSeconds?: number | undefined },
   ceilings: readonly number[] = [],
 ): number {
   if (!stated) return 0

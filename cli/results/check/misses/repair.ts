@@ -52,18 +52,14 @@ export async function sendMissed(
   const extensible = snapshot?.extensible ?? []
   // Without a home to run at, a debugger works only if the recorder is turned off.
   const isTraced = !snapshot?.hasHome && misses.some(({ kind }) => kind === 'traced')
-  const isAddable = ({ path, isCertain }: Miss): boolean => !isCertain || isUnder(path, extensible)
-  const mayHelp =
-    misses.length === 0 ||
-    (misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible)))
+  const mayHelp = misses.every(({ path }) => isUnder(path, extensible))
   if (!rescan?.share || !(isTraced || mayHelp)) return undefined
   // A run without the recorder would hide the other misses, so they must be provided too.
   const suffices = (given: TreeListing): boolean =>
     misses.length === 0 ||
-    missesWith(given).every(({ kind, isCertain }) =>
-      kind === 'traced' && isTraced
-        ? given.files.some(([path]) => path === unrecordedName)
-        : !isCertain && misses[0]!.isCertain,
+    missesWith(given).every(
+      ({ kind }) =>
+        kind === 'traced' && isTraced && given.files.some(([path]) => path === unrecordedName),
     )
   if (repaired && suffices(repaired)) return repaired
   const selector = selectorOf(rescan.share, terminal)

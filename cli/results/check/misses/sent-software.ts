@@ -28,8 +28,8 @@ import type { TaskView } from './task-view.ts'
 
 type Layer = SoftwareSnapshot['layers'][number]
 
-/** Lmod works without its caches, and the submission has applied conda's settings. */
-const optionalFiles = /\/(spiderT[^/]*|timestamp|system\.txt|glibc-hwcaps|\.(conda|mamba)rc)$/
+/** Lmod works without its caches, and the loader without optimized libraries. */
+const optionalFiles = /\/(spiderT[^/]*|timestamp|system\.txt|glibc-hwcaps)$/
 const entriesMax = 200_000
 const changeTimes = new WeakMap<TaskView, Map<string, number>>()
 

@@ -4,7 +4,7 @@ import { basename, dirname } from 'node:path'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import { isOwn, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
-import { isUnder, type Draft } from '../../../submit/share/share-draft.ts'
+import { isUnder } from '../../../submit/share/share-draft.ts'
 import { installationAbove } from '../../../submit/software/installation-above.ts'
 import type { TaskView } from './task-view.ts'
 
@@ -31,15 +31,6 @@ const ofEachSite = [
 const searchedDirectory =
   /\/(s?bin|lib(32|64|exec)?|include|[\w-]+-linux(-gnu)?|tls|glibc-hwcaps(\/.*)?)$/
 
-/** Scripts run these to log their circumstances. */
-const reportingCommands = /^(sacct|seff|sinfo|squeue|sstat|qstat|bjobs|hostname|lscpu|free|uptime)$/
-
-/** Returns the system's programs without which even a job that has no home cannot be right. */
-export function requiredPrograms({ scan, software }: Pick<Draft, 'scan' | 'software'>): string[] {
-  const run = new Set(scan.commands.flatMap((one) => (one.isConditional ? [] : one.words[0]!)))
-  return software.systemPrograms.filter((name) => run.has(name) && !reportingCommands.test(name))
-}
-
 /** Returns whether the site's administrators have installed a path that the job was not given. */
 export function isSiteSoftware(
   path: string,
@@ -55,15 +46,19 @@ export function isSiteSoftware(
 /** Returns whether a missing path of the system, as the task named it, would have served it here. */
 export function isLackOfSystem(path: string, { record, openedNames }: TaskView): boolean {
   const status = statusOf(path)
-  if (!status || ofEachSite.some((pattern) => pattern.test(path))) return false
+  if (!status || isOfEachSite(path)) return false
   if (!status.isDirectory()) return !openedNames.has(basename(path))
   const isSearched = searchedDirectory.test(path) || record.snapshot?.searched.includes(path)
   return !isSearched && readableEntries(path, 1).length > 0
 }
 
+function isOfEachSite(path: string): boolean {
+  return ofEachSite.some((pattern) => pattern.test(path))
+}
+
 /** Returns whether a missing path is a step of a search for a command that the host rightly provides. */
 export function isCommandOfHost(path: string, view: TaskView): boolean {
-  const { record, rules, mayRunInPlace, openedNames } = view
+  const { record, rules, openedNames } = view
   const name = basename(path)
   if (!replacedCommands.test(name) && !openedNames.has(name)) return false
   const directory = resolveLinks(dirname(path)).real
@@ -71,8 +66,46 @@ export function isCommandOfHost(path: string, view: TaskView): boolean {
   if (!isOnOwnPath && !/\/(s?bin|shims)$/.test(directory)) return false
   if (replacedCommands.test(name)) return true
   // At its home, the job would have run the user's own version.
-  return (
-    !isInside(directory, record.root) &&
-    !(mayRunInPlace && (isOnOwnPath || isInside(directory, rules.home)))
+  return !isOnOwnPath && !isUnder(directory, [record.root, rules.home])
+}
+
+/**
+ * A host omits a directory that it lacks from a search path. That matters only if a search for some
+ * name would have ended there. Returns that entry.
+ */
+export function soughtEntry(directory: string, view: TaskView): string | undefined {
+  const { record, pathsOf } = view
+  const searched = record.snapshot?.searched ?? []
+  // The job's own software, or a module of the host, has provided these.
+  const provided = new Set(
+    [...pathsOf('opened')].flatMap((one) => (systemDirectories.test(one) ? [] : basename(one))),
   )
+  const name = [...pathsOf('missing')]
+    .filter((one) => systemDirectories.test(one) || searched.includes(dirname(one)))
+    .map((one) => basename(one))
+    .filter((one) => !provided.has(one) && !replacedCommands.test(one))
+    .filter(
+      (one) => statusOf(`${directory}/${one}`)?.isFile() && !isOfEachSite(`${directory}/${one}`),
+    )
+    .find((one) => searched.find((other) => statusOf(`${other}/${one}`)) === directory)
+  return name && `${directory}/${name}`
+}
+
+/**
+ * Returns the program to which a link of the system leads here, if the task has run another through
+ * it. Distributions add versions and targets to a program's name, as in `x86_64-linux-gnu-gcc-14`.
+ */
+export function replacedProgram(path: string, { pathsOf }: TaskView): string | undefined {
+  // The host starts every task with its own `sh`, so the record cannot show a use by the job.
+  if (!systemDirectories.test(path) || !/\/s?bin\/(?!sh$)[^/]+$/.test(path)) return undefined
+  const { real } = resolveLinks(path)
+  const opened = pathsOf('opened')
+  if (opened.has(real) || !statusOf(real)?.isFile()) return undefined
+  const wordsOf = (one: string): Set<string> => new Set(basename(one).match(/[a-z+]+/gi))
+  const own = wordsOf(real)
+  const isSame = (words: Set<string>): boolean =>
+    words.size > 0 && (words.isSubsetOf(own) || words.isSupersetOf(own))
+  return [...opened].some((one) => systemDirectories.test(one) && isSame(wordsOf(one)))
+    ? undefined
+    : real
 }

@@ -96,25 +96,26 @@ function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): read
 
 /**
  * Returns whether a path existed before the `snapshot`, or appeared while the task was `queued` and
- * should have reached it. A job without a home and without parents runs on its files as submitted.
+ * should have reached it.
  */
 export function ageOf(path: string, view: TaskView): 'snapshot' | 'queued' | undefined {
-  const { record, rules, startedEpochMs = 0, outdated, mayRunInPlace } = view
+  const { record, rules, startedEpochMs = 0, outdated } = view
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
   if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return undefined
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
   if (createdMs < (record.snapshot?.epochMs ?? Infinity)) return 'snapshot'
-  const untilMs = Math.max(
-    mayRunInPlace || record.after ? startedEpochMs : 0,
-    outdated?.epochMs ?? 0,
-  )
+  const untilMs = Math.max(startedEpochMs, outdated?.epochMs ?? 0)
   return createdMs < untilMs && !isCommon(path, view) ? 'queued' : undefined
 }
 
-/** The first job of a sweep creates the directory and the table for all results. Any of them would. */
-export function isCommon(path: string, { record, pathsOf }: TaskView): boolean {
-  if (pathsOf('created').has(path)) return !pathsOf('claimed').has(path)
-  return !pathsOf('opened').has(path) && !!record.snapshot?.appended?.includes(path)
+/**
+ * The first job of a sweep creates the directory and the table for all results. Any of them would,
+ * and validation compares what this one has left there.
+ */
+export function isCommon(path: string, { pathsOf }: TaskView): boolean {
+  const has = (...kinds: Lookup['kind'][]): boolean => kinds.some((kind) => pathsOf(kind).has(path))
+  if (has('claimed')) return false
+  return has('created') || (has('appended', 'written') && !has('opened', 'deleted'))
 }
 
 /** An invalid ignore file, which may be in any directory, must not stop the checks of all jobs. */
