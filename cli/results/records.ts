@@ -95,13 +95,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
-    /** The programs of this system that the script runs in any case. */
-    readonly programs?: readonly string[]
-    /** The script's patterns, and the files that it only appends to. See script-patterns.ts. */
+    /** The script's patterns. See script-patterns.ts. */
     readonly patterns?: readonly string[]
-    readonly appended?: readonly string[]
-    /** Whether the script's commands depend on the locale. `text`: only for text that is not ASCII. */
-    readonly localeUse?: 'always' | 'text' | 'never'
     readonly software?: SoftwareSnapshot
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
@@ -117,12 +112,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
-    /** The entries of `--share` that are read-only at their owner's request. */
-    readonly readOnly?: readonly string[]
     /** Its tasks may not run again. */
     readonly runsOnce?: true
-    /** [HOST-18] The script itself has code that reads access times. */
-    readonly readsAccessTimes?: true
     /** [VALID-3] The script itself has code that accepts an existing directory. */
     readonly acceptsDirectories?: true
     /** Its runs count only with a complete record. */

@@ -16,7 +16,6 @@ import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { resolveLinks, withKnownLinks } from '../submit/local-paths.ts'
 import { markAsRead } from './check/misses/access-times.ts'
-import { missText } from './check/misses/find-misses.ts'
 import { noteCost } from './check/misses/recorder-cost.ts'
 import { failureFor, runsAgain, storedVerdict } from './check/validation/abort-run.ts'
 import { acceptsPartialRecord, openReview, type Review } from './check/validation/review-run.ts'
@@ -184,10 +183,8 @@ export function unreturnedNotes(
 }
 
 /** Returns what the verdict leaves open. */
-function checkNotes(one: Task, { lookups }: ResultTree, { misses, job }: Review): string[] {
+function checkNotes(one: Task, { lookups }: ResultTree, { misses }: Review): string[] {
   const { record, row, task } = one
-  if (misses[0]?.isCertain === false)
-    return [`its results may be wrong: it ${missText(misses, job)}`]
   const { isPartial, hasHome: mayRunInPlace, needsRecord } = record.snapshot ?? {}
   const has = (wanted: string): boolean => !!lookups?.entries.some(({ kind }) => kind === wanted)
   if (

@@ -146,18 +146,6 @@ const features: Readonly<Record<string, (random: Random) => Feature>> = {
       links: { alias: text, hop: '~/project/run/real/x', '../../via': 'project' },
     }
   },
-  access: (random) => ({
-    command: random.pick([
-      'find aged -type f -atime +30 -delete',
-      'stat -c %X aged/file >accessed',
-      "find aged -type f -printf '%AY\\n' >accessed",
-      "ls -lu aged | grep -c ' 2020 ' >accessed",
-      `perl -e 'unlink "aged/file" if -A "aged/file" > 30'`,
-    ]),
-    needs: { 'aged/file': 'input aged\n' },
-    obstacle: 'outside',
-    needsHome: true,
-  }),
 }
 
 export function generateHostCase(seed: number): Case {

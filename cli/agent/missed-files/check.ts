@@ -202,7 +202,7 @@ async function check(
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
-  if (job && slowdown?.hasTimedOut && !misses[0]?.isCertain)
+  if (job && slowdown?.hasTimedOut && misses.length === 0)
     return (await repeatSlowed(context, watch, job.record, slowdown.text)) ? 'repeated' : 'refused'
   if (!job || !lookups || misses.length === 0) {
     await updateNative(context, row.job, { checked: { task } })

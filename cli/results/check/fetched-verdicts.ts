@@ -244,8 +244,7 @@ async function judgeTask(
   })
   if (!verdict) return unreturnedWrite({ ...lookups, entries }, job) ?? staleOutput(entries, job)
   const [first] = misses
-  const isWrong =
-    misses.some(({ kind }) => eventKinds.includes(kind)) || (first?.isCertain && first.isNeeded)
+  const isWrong = misses.some(({ kind }) => eventKinds.includes(kind)) || first?.isNeeded
   const fails = job.failsOnMiss && state === 'done' && isWrong
   return { reason: verdict.code, detail: `it ${verdict.text}`, ...(fails && { fails }) }
 }

@@ -26,15 +26,12 @@ import {
 } from '../../submit/share/share.ts'
 import type { JobRecord } from '../records.ts'
 import { agentMayRun } from '../start-agent.ts'
-import { readsAccessTimes } from './misses/access-times.ts'
 import { addMissed } from './misses/add-missed.ts'
 import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
 import { missCause } from './misses/miss-cause.ts'
-import { localeUseOf, mayNeedEnglish } from './misses/missing-locale.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
-import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
-import { requiredPrograms } from './misses/system-files.ts'
+import { patternsOf } from './misses/script-patterns.ts'
 import type { WithheldVariable } from './misses/withheld-variables.ts'
 import { scriptAcceptsDirectories } from './validation/common-directories.ts'
 
@@ -110,8 +107,7 @@ export function withCheck(
     parts: [...planned.share.parts, ...added],
     orderedLayers,
     ...(isSingle && { mayLackOrder: true as const }),
-    // A job that can return does so if it turns out to need English.
-    ...sentLocales(context.terminal.env, !mayReturn && mayNeedEnglish(draft.scan)),
+    ...sentLocales(context.terminal.env),
     ...(!mayReturn && options.dependencies && { hasHostOrder: true as const }),
   }
   const isChosen = draft.hasDeclaredInputs && !mayReturn
@@ -143,7 +139,6 @@ export function withCheck(
       ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
       ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
-      ...(readsAccessTimes(job.script) && { readsAccessTimes: true }),
       ...(needsRecord && { needsRecord }),
     },
   }
@@ -200,11 +195,7 @@ export function snapshotOf(
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
     ...(software && { software }),
-    ...localeUseOf(draft.scan),
-    programs: requiredPrograms(draft),
     patterns: patternsOf(draft.scan),
-    appended: appendedFilesOf(draft.scan),
-    readOnly: draft.listed.flatMap(({ path, isReadOnly }) => (isReadOnly ? path : [])),
     dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),
   }
 }

@@ -15,7 +15,10 @@ export function homeVariables(
 ): { name: string; value: string }[] {
   if (!mayRunInPlace(handling) && !handling.asOwner)
     return work.sends === 'directory' ? zoneVariables(work, env) : []
-  const names = ['SHELL', ...(work.inheritsEnvironment ? ['XDG_CONFIG_HOME', 'XDG_DATA_HOME'] : [])]
+  const names = [
+    'SHELL',
+    ...(work.inheritsEnvironment ? ['XDG_CONFIG_HOME', 'XDG_DATA_HOME', 'XDG_CACHE_HOME'] : []),
+  ]
   const settings = names
     .filter((name) => !work.options.environment?.some((one) => one.name === name))
     .flatMap((name) => (env[name]?.startsWith('/') ? { name, value: env[name] } : []))

@@ -17,8 +17,6 @@ export interface OwnerIdentity {
   readonly otherGroups: readonly string[]
   readonly home: string
   readonly shell: string
-  /** [HOST-15] The ids at the home. */
-  readonly ids?: { readonly uid: number; readonly gid: number }
 }
 
 /**
@@ -34,20 +32,17 @@ export function accountFiles({ name, uid, gid }: Account = daemonAccount()): Map
 
 /** A sandbox also mounts `nsswitch.conf`. A view derives that file from the one of its node. */
 export function ownerFiles(
-  { name, group, otherGroups, home, shell, ids }: OwnerIdentity,
+  { name, group, otherGroups, home, shell }: OwnerIdentity,
   { uid, gid }: Account = daemonAccount(),
 ): Map<string, string> {
   const services = hostFile('/etc/nsswitch.conf')
   const filesFirst = services.replaceAll(/^(passwd|group):(?!\s*(files|compat))/gm, '$1: files ')
-  const all = [{ uid, gid }, ...(ids ? [ids] : [])]
-  const users = all.map((one) => `${name}:x:${one.uid}:${one.gid}::${home}:${shell}\n`)
   const groups = [
-    ...(group === undefined ? [] : all.map((one) => `${group}:x:${one.gid}:\n`)),
+    ...(group === undefined ? [] : [`${group}:x:${gid}:\n`]),
     ...otherGroups.map((one, index) => `${one}:x:${otherGroupFirst + index}:${name}\n`),
   ]
   return new Map([
-    ['passwd', users.join('') + hostFile('/etc/passwd')],
-    ...(ids ? [['ids', `${ids.uid} ${ids.gid}\n`] as const] : []),
+    ['passwd', `${name}:x:${uid}:${gid}::${home}:${shell}\n${hostFile('/etc/passwd')}`],
     ['group', groups.join('') + hostFile('/etc/group')],
     ...(filesFirst === services ? [] : [['nsswitch.conf', filesFirst] as const]),
   ])

@@ -173,7 +173,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
 
 /** ssh, qrsh and blaunch would try to reach the other nodes of a task under its owner's name. */
 function ownerOf(
-  { roots, chunks = [], groups = [], owner_ids: numbers }: Job,
+  { roots, chunks = [], groups = [] }: Job,
   variables: ReadonlyMap<string, string>,
 ): Pick<TaskEnvironment, 'owner'> {
   const field = (value = ''): string | undefined =>
@@ -183,9 +183,7 @@ function ownerOf(
   const [group, ...others] = groups.map((one) => (one.length > 256 ? undefined : field(one)))
   const shell = field(variables.get('SHELL')) ?? '/bin/sh'
   const otherGroups = others.flatMap((one) => one ?? [])
-  // The name of root must not change.
-  const ids = group !== undefined && numbers?.uid && numbers.gid && { ids: numbers }
-  return { owner: { name, group, otherGroups, home, shell, ...ids } }
+  return { owner: { name, group, otherGroups, home, shell } }
 }
 
 interface Merged extends Pick<

@@ -101,7 +101,7 @@ export const jobFactFields = {
   ),
   /** [HOST-11] The names of the owner's groups at the home. The primary group is the first. */
   groups: optional(list(line, { min: 1, max: 1 + supplementaryGroupsMax })),
-  /** [HOST-15] The numbers of the owner and of the owner's primary group at the home. */
+  /** The numbers of the owner and of the owner's primary group at the home. */
   owner_ids: optional(record({ uid: id, gid: id })),
   /** [HOST-14] The job's directory as its owner's shell names it. */
   logical_directory: optional(path),

@@ -8,7 +8,7 @@ import { assert, suite } from '../../harness.ts'
 import { openMergeRig, sh } from './merge-rig.ts'
 
 const t = suite('extended attributes')
-const weights = import.meta.resolve('../../../cli/results/check/misses/weights.ts')
+const rules = import.meta.resolve('../../../cli/results/check/misses/other-answers.ts')
 
 t('[HOST-12] any file may have attributes if the addon cannot list them', (ctx) => {
   const path = join(ctx.tmp(), 'plain')
@@ -16,7 +16,7 @@ t('[HOST-12] any file may have attributes if the addon cannot list them', (ctx) 
   const script = `const { mayHaveUserAttributes } = await import(process.argv[1])
     process.stdout.write(String(mayHaveUserAttributes(process.argv[2])))`
   const answer = (...flags: string[]): string =>
-    execFileSync(process.execPath, [...flags, '--input-type=module', '-e', script, weights, path], {
+    execFileSync(process.execPath, [...flags, '--input-type=module', '-e', script, rules, path], {
       encoding: 'utf8',
     })
   assert.equal(answer('--no-addons'), 'true')

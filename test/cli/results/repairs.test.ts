@@ -26,9 +26,7 @@ async function sentAfter(ctx: TestContext, missed: readonly string[]): Promise<s
   rememberMisses(
     context as unknown as Context,
     scriptKey({ directory: cwd, script: bench.absolute(text) }),
-    missed
-      .map(bench.absolute)
-      .map((path) => ({ kind: 'missing', path, named: path, isCertain: true })),
+    missed.map(bench.absolute).map((path) => ({ kind: 'missing', path, named: path })),
   )
   const { files } = await bench.submit('sbatch', 'job.sh')
   return files.filter((path) => !path.startsWith('~/job/'))

@@ -7,11 +7,11 @@ import { attempt, statusOf } from '../../../submit/local-paths.ts'
 import { ignoreName } from '../../../submit/share/ignore-file.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { isHarmless } from './harmless-paths.ts'
 import { outputTest } from './job-outputs.ts'
 import { selectionIn } from './script-patterns.ts'
 import { isSiteSoftware } from './system-files.ts'
 import { ageOf, isIgnored, type TaskView } from './task-view.ts'
-import { weightOf, type Weight } from './weights.ts'
 
 export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
 
@@ -45,9 +45,7 @@ function hasModules(directory: string, { scriptDirectories, record }: TaskView):
 }
 
 /** Returns a function that finds the absent entry with the most weight. */
-export function openListings(
-  view: TaskView,
-): (listing: Lookup) => readonly [string, Weight] | undefined {
+export function openListings(view: TaskView): (listing: Lookup) => string | undefined {
   const { record, rules, layers, seen, mayRunInPlace, scriptDirectories } = view
   const { whole = [], dataLayers = [], patterns } = record.snapshot ?? {}
   const isOutput = outputTest(record)
@@ -75,7 +73,7 @@ export function openListings(
     const isUnselectedOutput = (path: string): boolean =>
       !selects(basename(path)) && !!view.isOtherOutput?.(path)
 
-    const weightOfEntry = (path: string): Weight => {
+    const weightOfEntry = (path: string): 'always' | 'never' => {
       const name = basename(path)
       // A name that is not UTF-8 is never sent, and its decoded form names no file.
       const isUndecodable = name.includes('\ufffd') && !statusOf(path)
@@ -85,11 +83,9 @@ export function openListings(
       const isChosen =
         isLayer || (isWhole && !mayRunInPlace && !attempt(() => rules.isResult(path)))
       if (isChosen && age === 'snapshot' && !isExcluded(path) && !isUndecodable) return 'never'
-      const weight = weightOf(path, view)
-      if (weight !== 'always') return weight === 'never' ? weight : 'not_found'
+      if (isHarmless(path, rules.home)) return 'never'
       // The scan has followed the imports, and the other modules are rarely optional.
-      if (kind === 'imported' && hasModules(directory, view))
-        return mayRunInPlace && isWhole ? 'always' : 'failed'
+      if (kind === 'imported' && hasModules(directory, view)) return isWhole ? 'always' : 'never'
       const isOwnOutput = isOutput(path) && (isWhole || hasModules(directory, view))
       if (isOwnOutput && !isExcluded(path)) return 'never'
       if (selects(name) || isUnder(directory, copied)) return 'always'
@@ -104,13 +100,11 @@ export function openListings(
 
     const entries = readableEntries(directory, Math.min(entriesPerDirectoryMax, entriesLeft))
     entriesLeft -= entries.length
-    let weaker: readonly [string, Weight] | undefined
     for (const { name } of entries) {
       const path = `${directory}/${name}`
       const weight = seen.has(path) || !notices(path) ? 'never' : weightOfEntry(path)
-      if (weight === 'always') return [path, weight]
-      if (weight !== 'never') weaker ??= [path, weight]
+      if (weight === 'always') return path
     }
-    return weaker
+    return undefined
   }
 }

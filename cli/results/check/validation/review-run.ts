@@ -16,13 +16,7 @@ import type { Step } from '../../plan-merge.ts'
 import { openRecords } from '../../records.ts'
 import { localPath, statusOf } from '../../result-paths.ts'
 import { outputFilesOf } from '../../write-streams.ts'
-import {
-  findMisses,
-  homeOnlyKinds,
-  missText,
-  type Miss,
-  type SentJob,
-} from '../misses/find-misses.ts'
+import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
 import { notedOutputTest } from '../misses/job-outputs.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
@@ -74,10 +68,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
         uses.has(path, 'opened') || (uses.has(path, 'missing') && !uses.has(path, 'appended')),
     )
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
-  // A task whose outcome is decided can no longer return.
-  const misses = found.filter(({ kind, path }) =>
-    homeOnlyKinds.includes(kind) ? one.isUncommitted : !outputs.includes(path),
-  )
+  const misses = found.filter(({ path }) => !outputs.includes(path))
   const shown = (path: string): string =>
     (isInside(path, record.directory) && relative(record.directory, path)) || path
   const eligibleEpochMs = row.eligibleEpochMs ?? row.submittedEpochMs
@@ -125,7 +116,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
           state.divergences.some(({ own }) => own === 'directory') &&
           acceptsDirectories(merge, uses),
         record: recordStateOf(one, entries),
-        miss: misses[0]?.isCertain ? missText(misses, job) : undefined,
+        miss: misses[0] ? missText(misses, job) : undefined,
         ...(state.unlisted.length > 0 &&
           (stage || !(mayRunInPlace || one.isLast())) && { unlisted: [] }),
         ...(stage && { divergences: state.divergences.filter(({ isCommitted }) => isCommitted) }),

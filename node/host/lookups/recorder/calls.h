@@ -27,10 +27,6 @@ typedef struct Thread {
   // The status that the call returns needs the home's change time.
   long status_address;
   bool has_tested;
-  // See archivers.h.
-  bool is_archiver;
-  int filter_attempts;
-  long ids_address;
   Action action;
   long flags, result;
   // See linked.h: how often the call has waited, and what remains to be done at its exit.
@@ -270,9 +266,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");
-    thread->is_archiver = !is_contained && starts_with_any(base_name(target->real), "tar gtar bsdtar cpio zip ");
     if (gains_privileges(target)) note_obstruction(target->real);
-    note_attribute_program(target, next);
     note_execution(target);
   } else if (!changes) {
     if (!is_forced || use != EXAMINED || target->error) note_lookup(use, target);

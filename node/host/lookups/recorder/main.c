@@ -25,7 +25,6 @@
 #include "signals.h"
 #include "dispatch.h"
 #include "linked.h"
-#include "archivers.h"
 #include "peers.h"
 #include "datagrams.h"
 #include "connections.h"
@@ -157,7 +156,6 @@ __attribute__((used)) void start(long *stack) {
     is_at_home = has_option(",local");
     network = has_option(",offline") ? OFFLINE : has_option(",gated") ? GATED : has_option(",open") ? OPEN_NETWORK : UNDECLARED;
     count_owner_groups();
-    read_owner_ids();
     if (!load_links() || (links && !recognizes_links())) copy_before_start();
     bool is_first_run = links && is_task && !has_entry(own_fd, "record-traced");
     bool starts_record = is_task && !has_entry(own_fd, "lookups");
