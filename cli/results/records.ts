@@ -95,12 +95,6 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
-    /** The programs of this system that the script runs in any case. */
-    readonly programs?: readonly string[]
-    /** The files that the script only appends to. */
-    readonly appended?: readonly string[]
-    /** Whether the script's commands depend on the locale. `text`: only for text that is not ASCII. */
-    readonly localeUse?: 'always' | 'text' | 'never'
     readonly software?: SoftwareSnapshot
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
@@ -116,12 +110,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
-    /** The entries of `--share` that are read-only at their owner's request. */
-    readonly readOnly?: readonly string[]
     /** Its tasks may not run again. */
     readonly runsOnce?: true
-    /** [HOST-18] The script itself has code that reads access times. */
-    readonly readsAccessTimes?: true
     /** [VALID-3] Set for the tasks of an array. Those of a `serial` one run one at a time. */
     readonly array?: 'concurrent' | 'serial'
     /** Its runs count only with a complete record. */

@@ -209,7 +209,7 @@ async function check(
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return isInvalid ? 'suspect' : 'clean'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
-  if (job && slowdown?.hasTimedOut && !misses[0]?.isCertain)
+  if (job && slowdown?.hasTimedOut && misses.length === 0)
     return (await repeatSlowed(context, watch, job.record, slowdown.text)) ? 'repeated' : 'refused'
   if (!job || !lookups || !isInvalid) {
     await updateNative(context, row.job, { checked: { task } })

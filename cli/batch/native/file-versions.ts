@@ -6,10 +6,11 @@
 // adds the files that never stop changing.
 
 import { basename, dirname, relative } from 'node:path'
+import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import { isFixed as isFixedPath } from '../../../protocol/scripts/shell/values.ts'
 import { isHarmless } from '../../results/check/misses/harmless-paths.ts'
 import { forAnyJob } from '../../results/check/misses/job-outputs.ts'
 import type { Outdated } from '../../results/check/misses/outdated-files.ts'
-import { appendedFilesOf } from '../../results/check/misses/script-patterns.ts'
 import { resolveLinks, withDirectoriesAbove } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
 
@@ -132,4 +133,12 @@ function namedPaths({
     group.add(path).add(real)
   }
   return { certain, guessed, appended }
+}
+
+/** Returns the real paths of the files to which the script only appends, perhaps after a header. */
+function appendedFilesOf({ writes }: Scan): string[] {
+  return [...Map.groupBy(writes, ({ path }) => path)]
+    .filter(([path, all]) => isFixedPath(path) && all.some(({ mode }) => mode === 'append'))
+    .filter(([, all]) => all.every(({ mode }) => mode === 'append' || mode === 'header'))
+    .map(([path]) => resolveLinks(path).real)
 }

@@ -27,15 +27,11 @@ import {
 } from '../../submit/share/share.ts'
 import type { JobRecord } from '../records.ts'
 import { agentMayRun } from '../start-agent.ts'
-import { readsAccessTimes } from './misses/access-times.ts'
 import { addMissed } from './misses/add-missed.ts'
 import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
 import { missCause } from './misses/miss-cause.ts'
-import { localeUseOf, mayNeedEnglish } from './misses/missing-locale.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
-import { appendedFilesOf } from './misses/script-patterns.ts'
-import { requiredPrograms } from './misses/system-files.ts'
 import type { WithheldVariable } from './misses/withheld-variables.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
@@ -97,15 +93,15 @@ export function withCheck(
   // The plan was checked against `data.no_export` before these additions.
   const covered = new Set([...draft.covered, ...planned.share.excluded])
   const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
+  const isSingle = !draft.isArray && !job.isTask
   const share = {
     ...withListings(planned, {
       directory: resolveLinks(job.directory).real,
-      isSingle: !draft.isArray && !job.isTask,
+      isSingle,
       inherits: !mayReturn && !!options.dependencies,
     }),
     parts: [...planned.share.parts, ...added],
-    // A job that can return does so if it turns out to need English.
-    ...sentLocales(context.terminal.env, !mayReturn && mayNeedEnglish(draft.scan)),
+    ...sentLocales(context.terminal.env),
   }
   const isChosen = draft.hasDeclaredInputs && !mayReturn
   const snapshot = snapshotOf(context, { ...planned, share }, { epochMs, isChosen })
@@ -136,7 +132,6 @@ export function withCheck(
       ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
       ...(!isSingle && { array: options.array?.atOnce === 1 ? 'serial' : 'concurrent' }),
-      ...(readsAccessTimes(job.script) && { readsAccessTimes: true }),
       ...(needsRecord && { needsRecord }),
     },
   }
@@ -193,10 +188,6 @@ export function snapshotOf(
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
     ...(software && { software }),
-    ...localeUseOf(draft.scan),
-    programs: requiredPrograms(draft),
-    appended: appendedFilesOf(draft.scan),
-    readOnly: draft.listed.flatMap(({ path, isReadOnly }) => (isReadOnly ? path : [])),
     dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),
   }
 }

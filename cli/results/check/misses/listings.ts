@@ -89,8 +89,9 @@ function unsentTest(view: TaskView): (path: string) => boolean {
     if (seen.has(path) || isHarmless(path, rules.home)) return false
     // A name that is not UTF-8 is never sent, and its decoded form names no file.
     if (path.includes('\ufffd') && !statusOf(path)) return true
-    // A layer has all its other entries.
-    if (isUnder(path, layers) && !isIgnored(path, view) && !rules.privacyOf(path)) return false
+    // A layer has all the other entries of its time.
+    if (isUnder(path, layers) && !isIgnored(path, view) && !rules.privacyOf(path))
+      return (statusOf(path)?.birthtimeMs ?? 0) >= (record.snapshot?.epochMs ?? Infinity)
     return wasAvailable(path, view) && !isOwnOutput(path)
   }
 }

@@ -22,8 +22,6 @@ export interface SentJob {
 export interface TaskView extends SentJob {
   readonly entries: readonly Lookup[]
   readonly given: TreeListing | undefined
-  /** The job could have run on this cluster, which is therefore the reference for all its files. */
-  readonly mayRunInPlace: boolean
   readonly layers: readonly string[]
   /** The paths that the task had when it started, except those in layers. */
   readonly seen: ReadonlySet<string>
@@ -53,7 +51,6 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
     ...job,
     entries,
     given,
-    mayRunInPlace: record.snapshot?.hasHome === true,
     layers,
     seen: withDirectoriesAbove([...own, ...mounted, ...(record.snapshot?.links ?? [])]),
     openedNames: new Set(Array.from(byKind.get('opened') ?? [], (path) => basename(path))),
@@ -80,13 +77,14 @@ function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): read
  * Returns whether a path exists and could have been sent. The verdict judges what has appeared among
  * the job's own files since the snapshot [VALID-4].
  */
-export function wasAvailable(path: string, { record, rules }: TaskView): boolean {
+export function wasAvailable(path: string, { record, rules, layers }: TaskView): boolean {
   const status = attempt(() => lstatSync(path, { throwIfNoEntry: false }))
   if (!status || (status.isDirectory() && rules.isEarlyDirectory(path))) return false
   const createdMs = status.birthtimeMs || (status.isDirectory() ? 0 : status.mtimeMs)
   return (
     createdMs < (record.snapshot?.epochMs ?? Infinity) ||
-    treePathOf(layoutOf(record), path) === undefined
+    treePathOf(layoutOf(record), path) === undefined ||
+    isUnder(path, layers)
   )
 }
 

@@ -17,13 +17,7 @@ import type { Step } from '../../plan-merge.ts'
 import { openRecords } from '../../records.ts'
 import { localPath, statusOf } from '../../result-paths.ts'
 import { outputFilesOf } from '../../write-streams.ts'
-import {
-  findMisses,
-  homeOnlyKinds,
-  missText,
-  type Miss,
-  type SentJob,
-} from '../misses/find-misses.ts'
+import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
 import { outputTest } from '../misses/job-outputs.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
@@ -74,10 +68,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
     return !uses.has(path, 'written') && (hasRead || hasLacked) ? path : []
   })
   const found = lookups && !stage ? findMisses({ ...lookups, ...(given && { given }) }, job) : []
-  // A task whose outcome is decided can no longer return.
-  const misses = found.filter(({ kind, path }) =>
-    homeOnlyKinds.includes(kind) ? one.isUncommitted : !outputs.includes(path),
-  )
+  const misses = found.filter(({ path }) => !outputs.includes(path))
   const shown = shownIn(record)
   const eligibleEpochMs = row.eligibleEpochMs ?? row.submittedEpochMs
   const followsRejected = (record.after ?? []).some(
@@ -116,7 +107,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       const run: Run = {
         ...state,
         record: recordStateOf(one, entries),
-        miss: misses[0]?.isCertain ? missText(misses, job) : undefined,
+        miss: misses[0] ? missText(misses, job) : undefined,
         ...(stage && { divergences: state.divergences.filter(({ author }) => author !== 'other') }),
       }
       const verdict = verdictOf(run, shown)
