@@ -70,9 +70,14 @@ export function readSessions(sessions: ReadonlySet<number>): Map<number, Process
   return found
 }
 
-/** Returns the last child of `root` and its descendants, including those in their own sessions. */
+/**
+ * Returns the last child of `root` and its descendants, including those in their own sessions. The
+ * oldest comes first, so that a script gets a signal before its child dies of it [HOST-20].
+ */
 export function readDescendants(root: number): number[] {
-  return descendantsIn(readProcesses())(root).map(({ pid }) => pid)
+  return descendantsIn(readProcesses())(root)
+    .toSorted((a, b) => a.born - b.born || a.pid - b.pid)
+    .map(({ pid }) => pid)
 }
 
 export function readProcesses(): ProcessInfo[] {

@@ -134,25 +134,37 @@ t('[HOST-19] the record has the errors that describe the host', async (ctx) => {
   )
 })
 
-/** Sends a signal to a child of the task, and returns the deaths in the record. */
-async function afterSignal(ctx: Context, signal: string, { first = ':', isForAll = false } = {}) {
+const fromStranger = (pid: number, signal: string) =>
+  spawnSync('sh', ['-c', `kill -s ${signal.slice('SIG'.length)} ${pid}`])
+
+/** Sends a signal to a child of the task, and then one to its command. Returns the deaths in the record. */
+async function afterSignal(
+  ctx: Context,
+  signal: string,
+  {
+    first = ':',
+    toCommand = '',
+    send = fromStranger as (pid: number, signal: string) => unknown,
+  } = {},
+) {
   const sleeper = `sh -c 'echo $$ >next; mv next pid; exec sleep 600'`
-  const task = await start(ctx, `trap : TERM; ${first}; ${sleeper}; read -r; true`)
+  const task = await start(ctx, `trap exit TERM USR1; ${first}; ${sleeper}; read -r; true`)
   await eventually(() => existsSync(`${task.cwd}/pid`))
   const pid = Number(readFileSync(`${task.cwd}/pid`, 'utf8'))
   await eventually(() => readFileSync(`/proc/${pid}/comm`, 'utf8') === 'sleep\n')
-  process.kill(pid, signal)
+  send(pid, signal)
   await eventually(() => !existsSync(`/proc/${pid}`))
-  if (isForAll) process.kill(task.child.pid!, signal)
+  if (toCommand) send(task.child.pid!, toCommand)
   else task.child.stdin.end()
-  task.child.stdin.destroy()
   await task.code
+  task.child.stdin.destroy()
   return pathsOf(task, 'killed')
 }
 
 t('[HOST-20] the record has a process that another has killed', async (ctx) => {
   assert.equal(await afterSignal(ctx, 'SIGKILL'), ['/9/sleep'])
   assert.equal(await afterSignal(ctx, 'SIGTERM'), ['/15/sleep'])
+  assert.equal(await afterSignal(ctx, 'SIGTERM', { toCommand: 'SIGUSR1' }), ['/15/sleep'])
   assert.equal(await afterSignal(ctx, 'SIGKILL', { first: 'sleep 600 & kill -9 $!' }), ['/9/sleep'])
   const limited = await run(ctx, 'ulimit -c 0; prlimit --fsize=1 head -c 9 /dev/zero >large; true')
   assert.equal(await pathsOf(limited, 'killed'), ['/25/head'])
@@ -160,7 +172,9 @@ t('[HOST-20] the record has a process that another has killed', async (ctx) => {
 
 t('[HOST-20] a signal for the whole task, or from the task itself, does not count', async (ctx) => {
   for (const signal of ['SIGKILL', 'SIGTERM'])
-    assert.equal(await afterSignal(ctx, signal, { isForAll: true }), [], signal)
+    assert.equal(await afterSignal(ctx, signal, { toCommand: signal }), [], signal)
+  // This process is an ancestor of the task, like slurmstepd.
+  assert.equal(await afterSignal(ctx, 'SIGTERM', { send: process.kill }), [])
   const task = await run(
     ctx,
     `ulimit -c 0; yes | head -1; sh -c 'kill -SEGV $$'; perl -e 'alarm 1; unpack "p", pack "Q", 8'

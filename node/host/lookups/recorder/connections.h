@@ -43,14 +43,8 @@ static void note_peer(Kind kind, const Peer *peer) {
 
 // The scheduler's commands reach its daemons on any machine, and so do the programs that they start.
 static bool is_of_scheduler(void) {
-  static char text[1 << 12];
-  for (int tid = caller; tid > 1 && senders->pids[tid % PIDS_MAX] & IS_OWN;) {
-    read_start(AT_FDCWD, proc_path(tid, "status", -1), text, sizeof text);
-    tid = 0;
-    for (const char *at = text; *at; at++)
-      if (after(at, "\nPPid:\t")) tid = number_of(at + 7);
-      else if (after(at, "\nTgid:\t") && senders->pids[number_of(at + 7) % PIDS_MAX] & IS_OF_SCHEDULER) return true;
-  }
+  for (int tid = caller; tid > 1 && senders->pids[tid % PIDS_MAX] & IS_OWN; tid = parent_of(tid))
+    if (senders->pids[number_of(status_field(tid, "\nTgid:\t")) % PIDS_MAX] & IS_OF_SCHEDULER) return true;
   return false;
 }
 

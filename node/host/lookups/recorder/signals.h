@@ -1,20 +1,17 @@
 // [HOST-20] Notes a process that has died of a signal which neither the task nor its scheduler sent.
 //
-// A scheduler signals the whole task or step, and so also its command, but in any order. A death is
-// therefore noted only once it is clear that the command got no signal at about that time.
-
-static const __u64 TOGETHER_NS = 5000000000;
+// The sender is the scheduler if it is an ancestor of the command, or has sent the command the same
+// signal. The command may get it later than its child, so deaths are noted when it has ended.
 
 // The task has this process or thread. It has sent SIGKILL to it, or to the process group of this id.
 enum { IS_OWN = 1, IS_DOOMED = 2, IS_GROUP_DOOMED = 4 };
 // The process runs a command of the host's scheduler.
 enum { IS_OF_SCHEDULER = 8 };
+enum { SIGNALS = 65 };
 
 static struct {
-  __u64 signaled_ns, died_ns;
-  // The first death that awaits this decision, if `signal` is not 0.
-  int signal;
-  char program[32];
+  // By signal: whether the command has got it from outside, and the first program that has died of it.
+  struct { bool is_for_all, is_fatal; char program[32]; } signals[SIGNALS];
   // The task has sent SIGKILL to a process that the tracer cannot identify.
   bool has_unknown_victims;
   __u8 pids[PIDS_MAX];
@@ -41,6 +38,24 @@ static void watch_signals(bool is_of_step) {
 
 static bool is_in_process(int tid, int pid) { return !SYS(tgkill, pid, tid, 0); }
 
+// Returns the value in the line of /proc/TID/status that has this start, or "". The buffer is reused.
+static const char *status_field(int tid, const char *start) {
+  static char text[1 << 16];
+  const char *at = text;
+  read_start(AT_FDCWD, proc_path(tid, "status", -1), text, sizeof text);
+  while (*at && !after(at, start)) at++;
+  return *at ? after(at, start) : at;
+}
+
+static int parent_of(int tid) { return number_of(status_field(tid, "\nPPid:\t")); }
+
+// A sender outside the task's sandbox has the id 0.
+static bool is_ancestor(int pid) {
+  for (int one = command_pid; (one = parent_of(one));)
+    if (one == pid) return true;
+  return false;
+}
+
 // Returns false in a container whose process ids are not those of the tracer.
 static bool has_same_pids(int tid) {
   static Path name;
@@ -62,14 +77,6 @@ static void expect_orphan(long signal) {
   if (signal == SIGKILL) senders->has_unknown_victims = true;
 }
 
-static void decide_death(bool is_command_signaled) {
-  __u64 now_ns = clock_ns(CLOCK_MONOTONIC);
-  if (senders->signal && !(is_command_signaled && now_ns - senders->died_ns < TOGETHER_NS))
-    note_numbered(KILLED, senders->signal, senders->program);
-  senders->signal = 0;
-  if (is_command_signaled) senders->signaled_ns = now_ns;
-}
-
 // The kernel's signals follow from the task's own instructions and timers, except those for a limit or
 // for a mapping that could not be read or written.
 static void note_delivery(Thread *thread, int signal) {
@@ -77,8 +84,8 @@ static void note_delivery(Thread *thread, int signal) {
   if (SYS(ptrace, PTRACE_GETSIGINFO, thread->tid, 0, &info)) return;
   bool is_sent = info.si_code == SI_USER || info.si_code == SI_QUEUE || info.si_code == SI_TKILL;
   if (is_sent && !(senders->pids[info.si_pid % PIDS_MAX] & IS_OWN) && has_same_pids(thread->tid)) {
-    if (is_in_process(thread->tid, command_pid)) decide_death(true);
-    else thread->outside_signal = signal;
+    if (is_in_process(thread->tid, command_pid)) senders->signals[signal].is_for_all = true;
+    else if (!is_ancestor(info.si_pid)) thread->outside_signal = signal;
   } else if (signal == SIGXFSZ || (!is_sent && (signal == SIGXCPU || signal == SIGBUS)))
     thread->outside_signal = signal;
 }
@@ -99,14 +106,17 @@ static void note_death(int tid, const Thread *thread, int signal) {
   // The scheduler reports how the task's own command has ended, and kills what remains after it.
   bool counts = signal && !shared->has_ended && (is_step || !is_in_process(tid, command_pid)) &&
                 (signal == SIGKILL ? is_killed_from_outside(tid) : thread && thread->outside_signal == signal);
-  __u64 now_ns = counts ? clock_ns(CLOCK_MONOTONIC) : 0;
-  if (counts && now_ns - senders->signaled_ns >= TOGETHER_NS &&
-      __sync_bool_compare_and_swap(&senders->signal, 0, signal)) {
-    senders->died_ns = now_ns;
-    *senders->program = '/';
-    long size = read_start(AT_FDCWD, proc_path(tid, "comm", -1), senders->program + 1, sizeof senders->program - 1);
-    if (size > 0) senders->program[size] = 0;
+  if (counts && __sync_bool_compare_and_swap(&senders->signals[signal].is_fatal, false, true)) {
+    char *program = senders->signals[signal].program;
+    *program = '/';
+    long size = read_start(AT_FDCWD, proc_path(tid, "comm", -1), program + 1, sizeof senders->signals->program - 1);
+    if (size > 0) program[size] = 0;
   }
-  if (tid == command_pid) decide_death(signal == SIGKILL && !counts);
+  if (tid == command_pid) {
+    senders->signals[SIGKILL].is_for_all = signal == SIGKILL && !counts;
+    for (int one = 1; one < SIGNALS; one++)
+      if (senders->signals[one].is_fatal && !senders->signals[one].is_for_all)
+        note_numbered(KILLED, one, senders->signals[one].program);
+  }
   __sync_fetch_and_and(&senders->pids[tid % PIDS_MAX], ~(IS_DOOMED | IS_OF_SCHEDULER));
 }
