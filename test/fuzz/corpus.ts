@@ -268,6 +268,7 @@ function rareMessages(sites: readonly Site[]): Message[] {
       orders: [
         { n: 1, verb: 'signal', signal: 'USR1', tasks: '1-4' },
         { n: 2, verb: 'cancel', signal: '', tasks: '2' },
+        { n: 3, verb: 'connect', signal: '', tasks: '3' },
       ],
     },
     {

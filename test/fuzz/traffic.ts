@@ -428,6 +428,8 @@ function perform(doings: Doings, site: Site, effect: Effect): void {
         treeBytes: 9,
         missing: random.bernoulli(100) ? ['out.txt'] : [],
         ...(task % 5 === 4 && { spoiled: { by: 'recorder', isFree: true } }),
+        ...(task % 5 === 3 && { spoiled: { by: 'network', isFree: true } }),
+        ...((task % 5 === 2 || task % 5 === 3) && { peer: '10.9.0.2:80' }),
         ...(task % 2 === 1 && { unreturned, upload: { files: 0, bytes: 0, error: 'a: 403' } }),
       })
     }

@@ -144,6 +144,7 @@ export const nativeTargets: readonly Target[] = [
       '{"copy":{"tasks_max":4},"leave":{"fence":2,"tasks":"7"}}',
       '{"checked":{"fails":{"detail":"x","reason":"invalid_run"},"is_sent":1,"miss":"x","task":2}}',
       '{"checked":{"fails":{"detail":"","reason":"results_not_applied"},"task":0}}',
+      '{"checked":{"may_connect":1,"task":3}}',
       '{"unheld":"1-3","waits":"no site bids","withdraw":"unheld"}',
     ],
     check(input) {

@@ -9,7 +9,7 @@ import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts
 import type { JobAction, JobRequest } from '../../../protocol/rules/jobs/request.ts'
 import { sampleReport } from '../../fixtures/copy-back-report.ts'
 import { seededRandom, type Random } from '../random.ts'
-import type { Machine } from '../site/machine.ts'
+import { rows, type Machine } from '../site/machine.ts'
 import type { World } from '../world-state.ts'
 import { jobWith } from './users.ts'
 
@@ -48,8 +48,23 @@ export function startVerbs(world: World): void {
         ask: (request) => ({ kind: 'copyBackReported', request, job: job.signed.id, report }),
         answered: ({ kind }) => world.log(`user: copy-back of ${job.signed.id} ${kind}`),
       })
+      approveConnection(world, machine, job.signed.id)
     })
   }
+}
+
+/** [CONNECT-4] The command `connect` travels among the others, and must not affect their order. */
+function approveConnection(world: World, machine: Machine, job: JobId): void {
+  const running = rows(machine, 'homeTasks').find(
+    (one) => one.job === job && one.state === 'running',
+  )
+  if (!running) return
+  const update = { checked: { task: running.task, may_connect: 1 } }
+  world.ask(machine, {
+    times: 1,
+    ask: (request) => ({ kind: 'nativeUpdated', request, job, update }),
+    answered: ({ kind }) => world.log(`user: connect ${job} ${running.task} ${kind}`),
+  })
 }
 
 export function letGo(world: World): void {

@@ -415,7 +415,7 @@ function collect(
 function endOfTree(
   process: Process,
   { tranche: id, task, tree }: { tranche: TrancheId; task: number; tree: string },
-): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned' | 'upload' | 'spoiled'> {
+): Pick<EventOf<'taskCollected'>, 'how' | 'unreturned' | 'upload' | 'spoiled' | 'peer'> {
   const tranche = read(process, 'hostTranches', id)
   const document = tranche && read(process, 'hostJobs', tranche.contract)?.document
   if (!tranche || !keepsCheckpoints(document)) return {}
@@ -430,6 +430,9 @@ function endOfTree(
       (draw === 100 || draw === 101) && {
         spoiled: { by: draw === 100 ? 'space' : 'recorder', isFree: true },
       }),
+    // [CONNECT-3] The task was stopped before this peer, or has reached it.
+    ...(hasExited && draw === 103 && { spoiled: { by: 'network', isFree: true } }),
+    ...(hasExited && draw >= 103 && draw < 112 && { peer: '10.9.0.2:80' }),
     ...(draw < 8 && { unreturned: { count: 1, files: [], overflow, kept_until_ms: 1 } }),
     ...(draw > 240 && { upload: { files: 1, bytes: 1, ...(draw > 250 && { error: 'a: 403' }) } }),
   }

@@ -346,6 +346,10 @@ const bounds: {
   groups: [[['a b']], [[], many(66, String)]],
   owner_ids: [[{ uid: 0, gid: 2 ** 32 - 1 }], [{ uid: -1, gid: 0 }]],
   logical_directory: [['/a'], ['/a\0']],
+  network: [
+    ['allow', 'none'],
+    ['', 'open'],
+  ],
 }
 
 /** The optional fields. */
@@ -365,6 +369,7 @@ const free = new Set([
   'queue',
   'project',
   'rerun',
+  'network',
   'dialect',
   'streams',
   'seen_at',
