@@ -38,6 +38,7 @@ t('[MISS-12] local and free calls do not stop the task', async (ctx) => {
       pread(fd, &byte, 1, 0); fstat(fd, &status); fcntl(fd, F_GETFL); fchmod(fd, 0755); close(dup(fd));
       send(pair[0], &byte, 1, 0); recv(pair[1], &byte, 1, 0); sendmsg(pair[0], &message, 0); read(pair[1], &byte, 1);
       munmap(mmap(0, 1, PROT_READ, MAP_PRIVATE, fd, 0), 1); kill(getpid(), 0); prctl(PR_GET_DUMPABLE); getuid();
+      futimens(fd, 0); fchown(fd, getuid(), getgid());
     }
     getrusage(RUSAGE_SELF, &usage);
     printf("%ld", usage.ru_nvcsw);`,
@@ -75,6 +76,16 @@ t('[MISS-1] the record has a directory that the task has examined but not create
     'stat("d")': 'examined d',
     'access("d", F_OK)': 'examined d',
     'mkdir("n"); stat("n"); stat("."); stat(".."); stat("/")': 'created n',
+  }),
+)
+
+t('[MISS-1] a relative name follows each change of the working directory', (ctx) =>
+  assertLines(ctx, {
+    'stat("a"); chdir("d"); stat("b")': 'examined a, examined d, examined d/b',
+    'd = open("d", O_PATH); stat("."); fchdir(d); listxattr(".")': 'examined d, attribute d/user.',
+    'mkdir("n"); chdir("n"); stat("."); rename("../n", "../m"); mkdir("../n"); stat("../a"); listxattr(".")':
+      'created n, opened n, deleted n, written m, examined a, attribute m/user.',
+    'stat("a"); getxattr("x", "security.selinux")': 'examined a, missing x',
   }),
 )
 

@@ -23,6 +23,9 @@ typedef struct Thread {
   // The path that the thread has examined last, how often in a row, and how often before opening it.
   __u64 examined;
   int examinations, examinations_before_open;
+  // Identifies the name that `target` has, while only queries for extended attributes have followed.
+  __u64 resolved;
+  bool is_repeating;
   __u64 signal_mask;
   // The status that the call returns needs the home's change time.
   long status_address;
@@ -139,7 +142,15 @@ static bool resolve_argument(Thread *thread, const Call *call, int position, Tar
   if (links && !*name && (allows_empty || (!address && call->action == TOUCH)))
     identify_open_file(subject, proc_path(caller, "fd/", directory), BY_DESCRIPTOR);
   if (!*name && !allows_empty) return false;
-  bool is_resolved = resolve(target, directory, name, follows, use);
+  // ls -l asks for a file's status, and then for two attributes.
+  __u64 key = directory == AT_FDCWD && call->action == STAT ? hash_of(place_of_caller(), name) : 0;
+  thread->is_repeating = key && key == thread->resolved;
+  bool is_resolved = thread->is_repeating || resolve(target, directory, name, follows, use);
+  // Another node may have renamed the working directory.
+  if (is_resolved && target->error && directory == AT_FDCWD && *name != '/' && read_working_directory())
+    is_resolved = resolve(target, directory, name, follows, use);
+  bool is_plain = is_resolved && !target->error && !target->is_redirected && !S_ISLNK(target->status.st_mode);
+  thread->resolved = is_plain ? key : 0;
   if (links && *name) identify(subject, target, is_resolved);
   if (is_resolved) count_examinations(thread, name);
   return is_resolved;
@@ -267,6 +278,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   if (!resolve_argument(thread, call, position, target, follows, use)) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
   if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
+  if (thread->is_repeating) return;
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");

@@ -45,8 +45,10 @@ static void enter_mapping(int fd) {
 
 // Opening the file was its lookup. Most of these calls concern no attribute, and need no path.
 static void enter_descriptor_call(Thread *thread, const Call *call) {
+  Target *target = &thread->target;
+  int fd = ARGUMENT(thread->entry, 0);
   if (call->traits & STATUS || (call->traits & NAMED && !names_own_attribute(call, &thread->entry))) return;
-  if (resolve(&thread->target, ARGUMENT(thread->entry, 0), "", false, EXAMINED) && !thread->target.error)
+  if (call->traits & NAMES ? path_of_descriptor(fd, target->real) : resolve(target, fd, "", false, EXAMINED) && !target->error)
     enter_attributes(thread, call);
 }
 
@@ -62,6 +64,7 @@ static void note_foreign(const Thread *thread) {
 static const Call *enter_call(Thread *thread) {
   const Call *call = call_of(thread->entry.words[NUMBER]);
   subjects[0].link = subjects[1].link = NULL;
+  if (!(call->traits & (NAMED | NAMES)) || call->traits & DESCRIPTOR) thread->resolved = 0;
   long first = ARGUMENT(thread->entry, 0), second = ARGUMENT(thread->entry, 1);
   switch (call->action) {
   case REPORT:
@@ -115,6 +118,7 @@ static const Call *enter_call(Thread *thread) {
       enter_path_call(thread, call);
       if (thread->is_of_scheduler) __sync_fetch_and_or(&senders->pids[caller % PIDS_MAX], IS_OF_SCHEDULER);
     }
+    if (call->number == NR_chdir || call->number == NR_fchdir) await_result(thread, MOVE);
   }
   return call;
 }
@@ -122,6 +126,7 @@ static const Call *enter_call(Thread *thread) {
 static void note_result(Thread *thread, long result) {
   int error = result < 0 && result > -4096 ? -result : 0;
   if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
+  else if (thread->action == MOVE) ADD(shared->moves, 1);
   else if (thread->action == REPORT) {
     if (!error) note_foreign(thread);
   } else if (is_exhaustion(result)) set_exhausted("lookups-space");

@@ -7,7 +7,7 @@ typedef enum { FOREIGN, EFFECT, OBSERVATION, LOCAL, FREE } Class;
 typedef enum {
   REPORT,
   OPEN, OPEN_HOW, CREAT, STAT, ACCESS, EXECUTE, TRUNCATE, CHMOD, TOUCH, MKDIR, MAKE, LINK, RENAME, REMOVE,
-  LIST, LOCK, RESIZE, TRACE, CLONE, CHANGE_ROOT, CONTROL, KILL, CREATE_RING, MAP_RING, LIST_GROUPS, NETWORK,
+  LIST, LOCK, RESIZE, TRACE, CLONE, CHANGE_ROOT, MOVE, CONTROL, KILL, CREATE_RING, MAP_RING, LIST_GROUPS, NETWORK,
 } Action;
 
 // AT: a descriptor precedes each path. NO_FOLLOW: the call acts on a link itself.
@@ -100,6 +100,19 @@ static __u32 add_conditions(const Call *call) {
     return SECCOMP_RET_ALLOW;
   case NR_fchmod:
     return stop_if(1, BPF_JSET, SPECIAL_BITS);
+  // Without a path, this is a call on a descriptor like any other.
+  case NR_utimensat:
+    stop_if(1, BPF_JGT, 0);
+    add_statement(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, args[1]) + sizeof(__u32));
+    return_if(BPF_JGT, 0, SECCOMP_RET_TRACE);
+    return SECCOMP_RET_ALLOW;
+  // See `is_other_group`.
+  case NR_fchown:
+    LOAD(args[2]);
+    return_if(BPF_JEQ, -1, SECCOMP_RET_ALLOW);
+    return_if(BPF_JEQ, 0, SECCOMP_RET_ALLOW);
+    return_if(BPF_JEQ, SYS(getgid, 0), SECCOMP_RET_ALLOW);
+    return SECCOMP_RET_TRACE;
   case NR_sendto:
     return stop_if(5, BPF_JGT, 0);
   // The types of datagram and raw sockets have this bit.

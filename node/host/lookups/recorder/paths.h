@@ -39,8 +39,26 @@ static bool read_proc_link(const char *link, char *to) {
          !SYS(newfstatat, AT_FDCWD, reachable(to), &status, AT_SYMLINK_NOFOLLOW);
 }
 
+// Changes whenever the path of the caller's working directory may have.
+static __u64 place_of_caller(void) { return (__u64)(shared->generation + shared->moves) << 32 | caller; }
+
+// The last working directory that was read, or "" if it has no name.
+static Path working_directory;
+static __u64 known_place;
+
+// Returns whether it differs from the last one.
+static bool read_working_directory(void) {
+  static Path path;
+  known_place = place_of_caller();
+  if (!read_proc_link(proc_path(caller, "cwd", -1), path)) *path = 0;
+  return !equals(path, working_directory) && put(working_directory, path);
+}
+
 static bool path_of_descriptor(int fd, char *to) {
-  return read_proc_link(proc_path(caller, fd == AT_FDCWD ? "cwd" : "fd/", fd), to);
+  if (fd != AT_FDCWD) return read_proc_link(proc_path(caller, "fd/", fd), to);
+  if (known_place != place_of_caller()) read_working_directory();
+  put(to, working_directory);
+  return *to;
 }
 
 // Returns false if the call will fail too, or if the caller's memory is protected.

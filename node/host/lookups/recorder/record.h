@@ -41,7 +41,7 @@ typedef struct {
 } Fact;
 
 static struct {
-  __u32 fact_count, name_bytes, writes, generation, tracers;
+  __u32 fact_count, name_bytes, writes, generation, moves, tracers;
   __u64 cost_ns, probe_due_ns, freed_bytes;
   bool is_incomplete, has_other_roots, has_order, has_change_times, allows_any_tracer, has_written, has_ended;
   __u32 buckets[BUCKETS];
