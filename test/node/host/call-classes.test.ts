@@ -145,6 +145,32 @@ t('[HOST-19] the record has the errors that describe the host', async (ctx) => {
   )
 })
 
+t('[HOST-4] ignored signals neither interrupt nor starve a call with a timeout', async (ctx) => {
+  if (process.arch !== 'x64') ctx.skip('only for x86-64')
+  const { out } = await runC(
+    ctx,
+    `int id = semget(IPC_PRIVATE, 1, 0600), parent = getpid(), poll = epoll_create1(0), pair[2];
+    struct epoll_event event; struct timespec brief = {0, 50000000}; sigset_t none, after = {0}; char byte;
+    void handle(int signal) {}
+    void show(int result) { printf("%d ", result < 0 ? errno : result); }
+    sigemptyset(&none); signal(SIGUSR1, SIG_IGN); socketpair(AF_UNIX, SOCK_STREAM, 0, pair);
+    setsockopt(pair[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){0, 50000}, sizeof(struct timeval));
+    if (!fork()) {
+      while (semctl(id, 0, GETVAL) >= 0) kill(parent, SIGCHLD), kill(parent, SIGUSR1), usleep(1000);
+      return 0;
+    }
+    show(epoll_wait(poll, &event, 1, 50)); show(epoll_pwait(poll, &event, 1, 50, &none));
+    show(semtimedop(id, &(struct sembuf){0, -1, 0}, 1, &brief)); show(sigtimedwait(&none, 0, &brief));
+    show(read(pair[0], &byte, 1));
+    sigprocmask(SIG_BLOCK, 0, &after); show(sigisemptyset(&after));
+    signal(SIGALRM, handle); ualarm(50000, 50000);
+    show(epoll_wait(poll, &event, 1, -1)); show(epoll_pwait(poll, &event, 1, -1, &none));
+    semctl(id, 0, IPC_RMID);`,
+    'errno signal stdio sys/epoll sys/sem sys/socket unistd',
+  )
+  assert.equal(await out, '0 0 11 11 11 1 4 4 ')
+})
+
 const fromStranger = (pid: number, signal: string) =>
   spawnSync('sh', ['-c', `kill -s ${signal.slice('SIG'.length)} ${pid}`])
 

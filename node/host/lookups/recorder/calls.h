@@ -9,11 +9,17 @@ typedef enum {
   ARRIVING, ARRIVED,
 } Phase;
 
+// The stop that the tracer awaits at a call which the filter may allow.
+typedef enum { NO_SEQUEL, RESTART, RESTART_EXIT } Sequel;
+
 typedef struct Thread {
   struct Thread *chain;
   int tid, contended_stops;
   Phase phase;
   bool is_transferable, has_source, is_listing_deferred, is_illegal, may_be_rm, is_forced;
+  Sequel sequel;
+  // See restarts.h: the signals that a restarted call blocks, and what its exit restores.
+  struct { __u64 ignored, mask; long argument, stack; } shield;
   // See signals.h.
   int outside_signal;
   // See connections.h: a new datagram socket that awaits its filter, and the filter that the process had.

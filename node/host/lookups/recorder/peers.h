@@ -30,7 +30,7 @@ static char *put_hex(char *to, unsigned long number) {
 
 static unsigned long hex_of(const char *text, int digits) {
   unsigned long number = 0;
-  for (; digits--; text++) number = number * 16 + (*text <= '9' ? *text - '0' : (*text | ' ') - 'a' + 10);
+  for (; digits-- && *text; text++) number = number * 16 + (*text <= '9' ? *text - '0' : (*text | ' ') - 'a' + 10);
   return number;
 }
 

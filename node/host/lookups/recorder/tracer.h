@@ -146,6 +146,13 @@ static void handle_exit(Thread *thread) {
   exit_call(thread, result);
 }
 
+// The thread has stopped at the entry or the exit of a call, but not because of the filter.
+static void handle_call(Thread *thread) {
+  if (thread->sequel == RESTART) return block_ignored(thread);
+  if (thread->sequel == RESTART_EXIT) unblock_ignored(thread);
+  handle_exit(thread);
+}
+
 static void guard_links(int tid, int event) {
   unsigned long child;
   readers->is_traced[tid % PIDS_MAX] = true;
@@ -168,17 +175,17 @@ static void handle_stop(int tid, int status) {
   if (!thread) set_incomplete();
   else if (event == PTRACE_EVENT_SECCOMP) {
     if (!handle_entry(thread)) return;
-  } else if (signal == (SIGTRAP | 0x80)) handle_exit(thread);
+  } else if (signal == (SIGTRAP | 0x80)) handle_call(thread);
   // Another thread has called execve, and now has this id.
   else if (awaits_exit(thread)) thread->phase = RUNNING;
   __sync_fetch_and_or(&senders->pids[tid % PIDS_MAX], IS_OWN);
-  if (delivered) restart_interrupted(tid);
+  if (thread && delivered) restart_interrupted(thread, delivered);
   if (thread && delivered) note_delivery(thread, delivered);
   if (thread && delivered == SIGILL)
     thread->is_illegal = read_link(proc_path(tid, "exe", -1), thread->illegal_program) > 0;
   if (links) guard_links(tid, event);
   if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) SYS(ptrace, PTRACE_LISTEN, tid);
-  else SYS(ptrace, awaits_exit(thread) ? PTRACE_SYSCALL : PTRACE_CONT, tid, 0, delivered);
+  else SYS(ptrace, awaits_exit(thread) || (thread && thread->sequel) ? PTRACE_SYSCALL : PTRACE_CONT, tid, 0, delivered);
 }
 
 // Notes the call during which a thread was killed, if it has or may have taken effect.
