@@ -16,6 +16,7 @@ const mentions: Readonly<Record<string, RegExp>> = {
   snakemake: /['"`]snakemake\b/,
   toil: /\btoil\b/,
   'fio gdb': /ioengine=io_uring/,
+  nscd: /sbin\/nscd/,
   prometheus: /promtool/,
   'firefox-esr': /firefox/,
   'jupyter-notebook python3-ipykernel': /jupyter/,

@@ -12,6 +12,8 @@ import type { Workspace } from '../../staging/workspace.ts'
 
 export const incompleteLine = 'incomplete /'
 export const exhaustedLine = 'exhausted /'
+/** [CONNECT-4] This file in `.gridnode` has content while a task waits. The recorder has the same name. */
+export const waitingName = 'record-waiting'
 /** The record of a task whose recorder had no space to start. */
 const exhaustedLines = ['full /', exhaustedLine, incompleteLine]
 /** The processes of a step repeat each other's lines. */

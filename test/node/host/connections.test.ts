@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { waitingName } from '../../../node/host/lookups/read-record.ts'
 import { approvalName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { compiled, start, withMounts } from './recorded-task.ts'
@@ -33,8 +34,10 @@ async function begin(
     received: () => (existsSync(log) ? readFileSync(log, 'utf8') : ''),
     peers: async () =>
       (await task.entries())
-        .filter(({ kind }) => /blocked|unanswered|connect|incomplete|killed/.test(kind))
-        .map(({ kind, path }) => `${kind} ${path}`),
+        .filter(({ kind }) =>
+          /blocked|unanswered|connect|incomplete|killed|traced|faulted/.test(kind),
+        )
+        .map(({ kind, path }) => `${kind} ${path.replace(task.cwd, '')}`),
   }
 }
 
@@ -154,6 +157,7 @@ t("[CONNECT-1] a command of the host's scheduler reaches its daemons", async (ct
 t('[CONNECT-4] a gated task waits before its first connection', async (ctx) => {
   const task = await begin(ctx, post, '1,gated')
   await eventually(async () => (await task.peers()).includes('connecting /10.9.0.2:80'))
+  await eventually(() => existsSync(`${task.cwd}/.gridnode/${waitingName}`))
   assert.equal(task.received(), '')
   writeFileSync(`${task.cwd}/.gridnode/${approvalName}`, '')
   assert.equal(
@@ -161,6 +165,84 @@ t('[CONNECT-4] a gated task waits before its first connection', async (ctx) => {
     [0, 'row\n', 'connected /10.9.0.2:80'],
   )
 })
+
+t('[CONNECT-4] a run is invalid if a program has given up that wait', async (ctx) => {
+  const script = `${post.replace('python3', 'exec python3')} &
+    until [ -e .gridnode/${waitingName} ]; do sleep 0.05; done; kill $!; wait`
+  assert.equal(await outcome(ctx, script, '1,gated'), [
+    '',
+    '',
+    'connecting /10.9.0.2:80',
+    'faulted /110/10.9.0.2:80',
+  ])
+})
+
+t('[CONNECT-1] the query comes first, whichever services the host has for names', async (ctx) => {
+  const script =
+    'getent ahosts localhost | grep -c STREAM; id -un; getent ahosts data.example; echo continued'
+  for (const hosts of [
+    'files',
+    'files resolve [!UNAVAIL=return] dns',
+    'sss',
+    'files [NOTFOUND=return] dns',
+  ]) {
+    const nss = `# hosts: dns\npasswd: files\n hosts:\t${hosts}\ngroup: files\n`
+    const [out, ...rest] = await outcome(ctx, script, '1', { nss })
+    assert.match(out!, /^[12]\nroot\n$/)
+    assert.equal(rest, ['', 'blocked /data.example'], hosts)
+  }
+})
+
+t('[CONNECT-1] nscd answers for users, but not for hosts', async (ctx) => {
+  if (!existsSync('/usr/sbin/nscd')) ctx.skip('needs nscd')
+  const nscd = `mkdir /run/nscd; mount -t tmpfs none /var/cache; mkdir /var/cache/nscd
+    unshare -m sh -c 'mount --bind passwd /etc/passwd; exec /usr/sbin/nscd -F -f caches' & server=$!
+    until getent passwd ada >/dev/null; do sleep 0.05; done
+    "$@"; kill $server; wait`
+  const files = {
+    passwd: 'ada:x:4711:4711::/:/bin/sh\n',
+    caches: ['passwd', 'hosts']
+      .map((one) => `enable-cache ${one} yes\nshared ${one} yes\n`)
+      .join(''),
+  }
+  for (const lookup of ['ahosts', 'hosts']) {
+    const script = `id -u ada; getent ${lookup} data.example; echo continued`
+    const task = await begin(ctx, script, '1', files, ['sh', '-c', nscd, 'sh'])
+    await task.code
+    assert.equal(
+      [await task.out, task.received(), await task.peers()],
+      ['4711\n', '', ['blocked /data.example']],
+      await task.err,
+    )
+  }
+})
+
+const escapes = {
+  ring: compiled(
+    `struct io_uring_params params = {0}; int ring = syscall(SYS_io_uring_setup, 8, &params);
+    return mmap(0, 4096, PROT_WRITE, MAP_SHARED, ring, IORING_OFF_SQES) == MAP_FAILED;`,
+    'linux/io_uring sys/mman sys/syscall unistd',
+  ),
+  '32-bit program': 'void _start() { __asm__("mov $1, %eax; mov $0, %ebx; int $0x80"); }',
+}
+for (const [name, source] of Object.entries(escapes)) {
+  t(`[HOST-8] a ${name} stops its task, or counts as a connection`, async (ctx) => {
+    const program = join(ctx.tmp(), 'program')
+    const flags = name === 'ring' ? [] : ['-m32', '-nostdlib', '-static']
+    spawnSync('cc', [...flags, '-xc', '-o', program, '-'], { input: source })
+    if (spawnSync(program).status !== 0) ctx.skip(`needs a kernel that allows a ${name}`)
+    const sorted = async (options: string) =>
+      (await outcome(ctx, `${program} && echo continued`, options)).toSorted()
+    for (const options of ['1', '1,offline', '1,gated'])
+      assert.equal(await sorted(options), ['', '', 'incomplete /', `traced ${program}`])
+    assert.equal(await sorted('1,open'), [
+      '',
+      'connected /an unknown address',
+      'continued\n',
+      'incomplete /',
+    ])
+  })
+}
 
 t('[MISS-12] the address of sendmsg can be a path', async (ctx) => {
   const task = await begin(ctx, python('socket(AF_UNIX, SOCK_DGRAM).sendmsg([b""], [], 0, "s")'))

@@ -10,7 +10,13 @@ typedef enum {
 } Phase;
 
 // The stop that the tracer awaits at a call which the filter may allow.
-typedef enum { NO_SEQUEL, RESTART, RESTART_EXIT } Sequel;
+typedef enum {
+  NO_SEQUEL,
+  // See restarts.h.
+  RESTART, RESTART_EXIT,
+  // See resolvers.h.
+  SERVICES_EXIT, BEFORE_REQUEST, REQUEST,
+} Sequel;
 
 typedef struct Thread {
   struct Thread *chain;
@@ -24,7 +30,7 @@ typedef struct Thread {
   int outside_signal;
   // See connections.h: a new datagram socket that awaits its filter, and the filter that the process had.
   bool is_of_scheduler;
-  int socket, watch, watch_attempts;
+  int socket, watch, watch_attempts, cache_socket;
   long socket_stack;
   // The path that the thread has examined last, how often in a row, and how often before opening it.
   __u64 examined;
@@ -169,6 +175,18 @@ static bool could_gain_privileges;
 static void note_obstruction(const char *path) {
   note_anywhere(TRACED, path);
   stop_task();
+}
+
+// [HOST-8] The caller is about to act where the tracer sees neither its files nor its peers.
+static void note_escape(void) {
+  static Path program;
+  if (has_network()) {
+    if (mark(CONNECTED, "")) emit(CONNECTED, "/an unknown address");
+  } else {
+    note_anywhere(TRACED, read_link(proc_path(caller, "exe", -1), program) > 0 ? program : "/");
+    kill_task();
+  }
+  set_incomplete();
 }
 
 static bool gains_privileges(const Target *program) {

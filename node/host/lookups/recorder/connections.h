@@ -2,17 +2,14 @@
 //
 // Invariant: no call reaches an outside peer before the record has it, and only if the job has the network.
 
-// What the job has declared. A gated task waits before its first connection [CONNECT-4].
-static enum { UNDECLARED, OFFLINE, GATED, OPEN_NETWORK } network;
-
 enum { REMEMBERED_PEERS = 4096, MESSAGES_MAX = 1024 };
-// The owner's agent checks a running task at least every five minutes.
+// The owner's agent may be restarting, or checking many tasks.
 enum { GATE_SECONDS = 900 };
 
 // The outside peers of connected datagram sockets. The `inode` of a socket's fact counts from 1.
 static struct {
   __u32 count;
-  Peer all[REMEMBERED_PEERS];
+  Peer all[REMEMBERED_PEERS], awaited;
 } *destinations;
 
 static bool is_datagram_socket(int fd) {
@@ -38,7 +35,8 @@ static void note_peer(Kind kind, const Peer *peer) {
   for (const char *at = peer->host; *at; at++) has_colon |= peer->port && *at == ':';
   end = put(put(put(end, has_colon ? "[" : ""), peer->host), has_colon ? "]" : "");
   if (peer->port) put_number(put(end, ":"), peer->port);
-  note_anywhere(kind, text);
+  if (kind == FAULTED) note_numbered(kind, ETIMEDOUT, text);
+  else note_anywhere(kind, text);
 }
 
 // The scheduler's commands reach its daemons on any machine, and so do the programs that they start.
@@ -51,8 +49,7 @@ static bool is_of_scheduler(void) {
 // Without its peer, the task would only compute a wrong result.
 static int block(const Peer *peer) {
   note_peer(BLOCKED, peer);
-  if (!shared->has_ended) SYS(kill, command_pid, SIGKILL);
-  SYS(tkill, caller, SIGKILL);
+  kill_task();
   return ENETUNREACH;
 }
 
@@ -63,21 +60,29 @@ static int use_outside(Thread *thread, const Peer *peer) {
   static __u64 deadline_ns;
   if (network == OFFLINE) return ENETUNREACH;
   if (network == UNDECLARED) return block(peer);
-  if (network == GATED && has_entry(own_fd, "record-approved")) network = OPEN_NETWORK;
-  if (network == OPEN_NETWORK) {
+  if (has_network()) {
     if (mark(CONNECTED, "")) note_peer(CONNECTED, peer);
     return 0;
   }
   if (mark(CONNECTING, "")) {
+    destinations->awaited = *peer;
     note_peer(CONNECTING, peer);
     // This sends the line to an NFS server.
     verify_log();
+    create_marker("record-waiting");
   }
+  // NFS caches negative lookups until the directory is opened again.
+  SYS(close, SYS(openat, own_fd, ".", O_RDONLY));
   deadline_ns = deadline_ns ?: clock_ns(CLOCK_MONOTONIC) + GATE_SECONDS * SECOND_NS;
   if (clock_ns(CLOCK_MONOTONIC) > deadline_ns) return block(peer);
   long address = push(thread, &pause, sizeof pause);
   if (address) insert_call(thread, __NR_nanosleep, address, 0, 0);
   return 0;
+}
+
+// The command has exited. A program whose own timeout has ended its wait lacks the peer's answer.
+static void note_abandoned_wait(void) {
+  if (has_mark(CONNECTING, "") && !has_mark(CONNECTED, "")) note_peer(FAULTED, &destinations->awaited);
 }
 
 // Returns false if the call does not reach the kernel now. `data` is the first piece of a datagram.

@@ -30,7 +30,7 @@ static void exit_ring_setup(const Thread *thread) {
   struct { __u32 entries[2], flags, cpu, idle_ms, features; } ring;
   long address = ARGUMENT(thread->entry, 1);
   if (!read_argument(address, &ring, sizeof ring)) return;
-  if (ring.flags & SETUP_NO_MMAP) set_incomplete();
+  if (ring.flags & SETUP_NO_MMAP) note_escape();
   // The ring works, and appears as one of Linux 5.12. libuv creates a ring in every program, and
   // closes such a one unused.
   ring.features &= ~FEATURE_RESOURCE_TAGS;
@@ -40,7 +40,7 @@ static void exit_ring_setup(const Thread *thread) {
 static void enter_mapping(int fd) {
   static Path file;
   read_link(proc_path(caller, "fd/", fd), file);
-  if (equals(file, "anon_inode:[io_uring]")) set_incomplete();
+  if (equals(file, "anon_inode:[io_uring]")) note_escape();
 }
 
 // Opening the file was its lookup. Most of these calls concern no attribute, and need no path.

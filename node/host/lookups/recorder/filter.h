@@ -58,7 +58,7 @@ static const Call *call_of(unsigned number) {
 
 // prctl with this unassigned option fails with EALREADY under the filter.
 enum { PR_IS_RECORDED = 0x67726964 };
-enum { COMPAT_OPEN = 5, X32_BIT = 0x40000000 };
+enum { X32_BIT = 0x40000000 };
 // The headers of RHEL 8 lack these.
 enum { RING_ENTRIES_OFFSET = 0x10000000, NEW_LISTENER = 8, MSG_FASTOPEN = 0x20000000 };
 
@@ -168,12 +168,9 @@ static void add_calls(void) {
 
 static bool install_filter(void) {
   LOAD(arch);
-  program[program_size++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, ARCHITECTURE, 6, 0);
-  // The calls of a 32-bit program are not decoded. These stops mark the record as incomplete.
-  LOAD(nr);
-  return_if(BPF_JEQ, COMPAT_OPEN, SECCOMP_RET_TRACE);
-  return_if(BPF_JEQ, COMPAT_OPENAT, SECCOMP_RET_TRACE);
-  add_statement(BPF_RET, SECCOMP_RET_ALLOW);
+  program[program_size++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, ARCHITECTURE, 1, 0);
+  // The calls of a 32-bit program are not decoded [HOST-8].
+  add_statement(BPF_RET, SECCOMP_RET_TRACE);
   LOAD(nr);
   return_if(BPF_JSET, X32_BIT, SECCOMP_RET_ERRNO | ENOSYS);
   add_calls();

@@ -29,6 +29,7 @@
 #include "peers.h"
 #include "datagrams.h"
 #include "connections.h"
+#include "resolvers.h"
 #include "restarts.h"
 #include "tracer.h"
 #include "mounts.h"

@@ -60,6 +60,19 @@ static int command_pid;
 // [HOST-6] The task runs again if this run is spoiled.
 static bool may_stop;
 static bool is_at_home;
+// What the job has declared. A gated task waits before its first connection [CONNECT-4].
+static enum { UNDECLARED, OFFLINE, GATED, OPEN_NETWORK } network;
+
+static bool has_network(void) {
+  if (network == GATED && !SYS(faccessat, own_fd, "record-approved")) network = OPEN_NETWORK;
+  return network == OPEN_NETWORK;
+}
+
+// The caller's call does not reach the kernel.
+static void kill_task(void) {
+  if (!shared->has_ended) SYS(kill, command_pid, SIGKILL);
+  SYS(tkill, caller, SIGKILL);
+}
 
 static void stop_task(void) {
   if (may_stop && !(shared && shared->has_ended)) SYS(kill, command_pid, SIGKILL);

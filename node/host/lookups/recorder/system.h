@@ -38,7 +38,7 @@ enum { ERESTARTSYS = 512, ERESTART_RESTARTBLOCK = 516, OVERFLOW_ID = 65534 };
   system_call(number, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), (long)(f))
 
 #if defined __x86_64__
-enum { ARCHITECTURE = AUDIT_ARCH_X86_64, COMPAT_OPENAT = 295 };
+enum { ARCHITECTURE = AUDIT_ARCH_X86_64 };
 enum { RESULT = 10, NUMBER = 15, COUNTER = 16, STACK = 19, REGISTERS = 27, INSTRUCTION_BYTES = 2 };
 static const int argument_registers[] = {14, 13, 12, 7, 9, 8};
 __asm__(".text\n.globl _start\n_start: mov %rsp, %rdi\ncall start");
@@ -53,7 +53,7 @@ static long system_call(long number, long a, long b, long c, long d, long e, lon
   return number;
 }
 #elif defined __aarch64__
-enum { ARCHITECTURE = AUDIT_ARCH_AARCH64, COMPAT_OPENAT = 322 };
+enum { ARCHITECTURE = AUDIT_ARCH_AARCH64 };
 enum { RESULT = 0, NUMBER = 8, COUNTER = 32, STACK = 31, REGISTERS = 34, INSTRUCTION_BYTES = 4 };
 static const int argument_registers[] = {0, 1, 2, 3, 4, 5};
 __asm__(".text\n.globl _start\n_start: mov x0, sp\nbl start");

@@ -103,9 +103,12 @@ static bool handle_entry(Thread *thread) {
     SYS(ptrace, PTRACE_SETSIGMASK, tid, sizeof thread->signal_mask, &thread->signal_mask);
   thread->phase = RUNNING;
   long error = get_registers(tid, &thread->entry);
-  if (error && error != -ESRCH) set_incomplete();
+  if (error && error != -ESRCH) {
+    set_caller(tid);
+    note_escape();
+  }
   if (error) return true;
-  if (thread->is_transferable && transfer(thread)) return false;
+  if (thread->is_transferable && !thread->sequel && transfer(thread)) return false;
   if (tid != previous && thread->contended_stops < CONTENDED_STOPS_MAX) thread->contended_stops++;
   previous = tid;
   if (thread->contended_stops == CONTENDED_STOPS_MAX && tid != command_pid && cores > 1 &&
@@ -123,6 +126,7 @@ static bool handle_entry(Thread *thread) {
   if (links) enter_linked(thread, call);
   enter_archiver(thread, call);
   enter_network(thread, call);
+  enter_resolver(thread, call);
   return true;
 }
 
@@ -149,7 +153,10 @@ static void handle_exit(Thread *thread) {
 // The thread has stopped at the entry or the exit of a call, but not because of the filter.
 static void handle_call(Thread *thread) {
   if (thread->sequel == RESTART) return block_ignored(thread);
+  if (thread->sequel == REQUEST) return judge_request(thread);
   if (thread->sequel == RESTART_EXIT) unblock_ignored(thread);
+  else if (thread->sequel == SERVICES_EXIT) write_services(thread);
+  else if (thread->sequel == BEFORE_REQUEST) thread->sequel = REQUEST;
   handle_exit(thread);
 }
 
@@ -218,6 +225,7 @@ static void handle_death(int tid, int signal, bool has_failed) {
   if (links && tid == command_pid) refresh_marks();
   // The command's parent is notified only afterwards, and may then end the sandbox.
   if (tid == command_pid) {
+    if (!signal) note_abandoned_wait();
     probe_space();
     report();
     shared->has_ended = true;
