@@ -12,7 +12,7 @@ import {
   type SiteName,
 } from '../protocol/base/ids.ts'
 import { limits } from '../protocol/base/limits.ts'
-import { integer, oneOf, record, shaped, trancheId } from '../protocol/base/shape.ts'
+import { integer, record, shaped, text, trancheId } from '../protocol/base/shape.ts'
 import { taskKey } from '../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../protocol/rules/jobs/job.ts'
 import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
@@ -150,7 +150,11 @@ function treeOf(loop: Loop, from: SiteName, scope: string): Hash | undefined {
 const peekShape = record({
   tranche: trancheId(),
   task: integer({ min: 0, max: limits.taskNumberMax }),
-  stream: oneOf('stdout', 'stderr', 'lookups'),
+  /** An output, a file of the record [MISS-1], or the marker of a task that waits [CONNECT-4]. */
+  stream: text({
+    bytesMax: 32,
+    pattern: /^(stdout|stderr|lookups(\.\d+|-intact|-exhausted)?|record-waiting)$/,
+  }),
   offset: integer({ min: 0, max: Number.MAX_SAFE_INTEGER }),
 })
 const peekBytesMax = 256 * 1024
@@ -159,8 +163,8 @@ const lookupMs = 10_000
 /**
  * Returns the output of a running task to its home, or `over` if its directory no longer exists.
  */
-async function handlePeek(parts: ServingParts, from: SiteName, text: string): Promise<string> {
-  const value = decode(text, { bytesMax: 1_024 })
+async function handlePeek(parts: ServingParts, from: SiteName, request: string): Promise<string> {
+  const value = decode(request, { bytesMax: 1_024 })
   const params = value.ok ? shaped(peekShape, value.value) : value
   if (!params.ok) return encode({ kind: 'refused', detail: params.refusal.detail })
   const { tranche: id, task, stream, offset } = params.value
@@ -175,11 +179,13 @@ async function handlePeek(parts: ServingParts, from: SiteName, text: string): Pr
         directory,
         account: await accountOf({ contract, tranche }, clock.deadline(lookupMs)),
       }
-    const bytes =
-      (inPlace && stream !== 'lookups' ? await peekInPlace(inPlace, stream, range) : undefined) ??
-      (await parts.workspace.peek(directory, stream, range)).bytes
+    const isOutput = stream === 'stdout' || stream === 'stderr'
+    const own = inPlace && isOutput ? await peekInPlace(inPlace, stream, range) : undefined
+    const { bytes, sizeBytes } = own
+      ? { bytes: own, sizeBytes: offset + own.length }
+      : await parts.workspace.peek(directory, stream, range)
     const state = get(parts.loop.tables, 'hostTasks', taskKey(id, task))?.state ?? 'queued'
-    return encode({ kind: 'peeked', bytes: toBase64(bytes), state })
+    return encode({ kind: 'peeked', bytes: toBase64(bytes), size_bytes: sizeBytes, state })
   } catch {
     return encode({ kind: 'over' })
   }

@@ -57,6 +57,8 @@ export interface BatchRow extends JobSummary {
   readonly unchecked?: string
   /** [COMMIT-1] Those of them whose scripts have succeeded. */
   readonly uncommitted?: string
+  /** [CONNECT-3] The job has `--network=allow`. */
+  readonly hasNetwork?: true
   /** Resources per task. */
   readonly cores: number
   readonly memoryMib: number
@@ -171,6 +173,8 @@ export interface TreeListing {
 export interface TaskLookups {
   /** Its host has killed the task at its time limit. */
   readonly isTimedOut?: true
+  /** [CONNECT-4] It waits before its first connection. `entries` then has the lines of all its nodes. */
+  readonly isWaiting?: true
   readonly entries: readonly Lookup[]
   /** 0 while the task runs, and -1 if it was killed at a limit. */
   readonly exitCode: number

@@ -342,7 +342,11 @@ export interface Routes {
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
-  'GET /v1/jobs/:id/lookups': { query: { task?: number }; response: TaskLookups }
+  'GET /v1/jobs/:id/lookups': {
+    /** With `brief` = 1, the response has no entries, and shows only whether the task waits. */
+    query: { task?: number; brief?: number }
+    response: TaskLookups
+  }
   'GET /v1/jobs/:id/tree': { query: { task?: number; run?: 'last' | 'kept' }; response: ResultTree }
   'GET /v1/jobs/:id/trees': { query: { tasks: readonly number[] }; response: ResultTrees }
   'PUT /v1/jobs/:id/commits': {

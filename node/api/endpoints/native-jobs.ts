@@ -22,7 +22,7 @@ import { refused } from '../../http/refusal.ts'
 import { refusalOf, stagingRefusal } from '../../loop/refusals.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
-import { taskLookups } from '../../views/jobs/failures/task-lookups.ts'
+import { briefLookups, taskLookups } from '../../views/jobs/failures/task-lookups.ts'
 import { taskWithNativeId } from '../../views/jobs/native/native-task.ts'
 import { nativeJobsOf } from '../../views/jobs/native/native-view.ts'
 import { givenTo, listingOf } from '../../views/jobs/result-tree.ts'
@@ -124,11 +124,15 @@ export const nativeJobEndpoints = [
   endpoint(
     'GET /v1/jobs/:id/lookups',
     { ...access, remote: 'read' },
-    query({ task: count({ min: 0, max: limits.taskNumberMax, otherwise: 0 }) }),
+    query({
+      task: count({ min: 0, max: limits.taskNumberMax, otherwise: 0 }),
+      brief: count({ min: 0, max: 1, otherwise: 0 }),
+    }),
     ofJob(async (node, job, params, { signal }) => {
       const task = get(node.tables, 'homeTasks', taskKey(job.id, params.task))
       if (!task)
         return refused('not_found', `task ${params.task} of job ${job.id} has not been placed`)
+      if (params.brief) return ok(await briefLookups(logPartsOf(node), task, signal))
       return Promise.all([taskLookups(logPartsOf(node), task, signal), givenTo(node, task)]).then(
         ([lookups, given]) => ok({ ...lookups, ...(given && { given: listingOf(given) }) }),
         stagingRefusal,

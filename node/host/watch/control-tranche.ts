@@ -7,6 +7,7 @@ import { approvalName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { get } from '../../loop/tables.ts'
 import { clock } from '../../system/clock.ts'
 import { messageOf } from '../../system/failure.ts'
+import { waitingName } from '../lookups/read-record.ts'
 import type { HostParts } from '../tranche-work.ts'
 
 const cancelTimeoutMs = 60_000
@@ -47,7 +48,8 @@ export async function controlTranche(
     if (command.verb === 'connect') {
       const { workspace } = parts
       for (const task of tasks)
-        await workspace.replaceOwnFile(workspace.directory(id, task), approvalName, '')
+        for (const name of [approvalName, waitingName])
+          await workspace.replaceOwnFile(workspace.directory(id, task), name, '')
       return parts.loop.push({ kind: 'commandDone', ...ids, words: '' })
     }
     const action =

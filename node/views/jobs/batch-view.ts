@@ -233,6 +233,7 @@ function batchRow(source: ForecastSource, job: Job, estimator: Estimator): Batch
     ...(mergeFailure && { mergeFailure }),
     ...(uncommitted.length > 0 && { uncommitted: formatRanges(uncommitted) }),
     ...(unchecked.length > 0 && { unchecked: formatRanges(unchecked) }),
+    ...(document.network === 'allow' && { hasNetwork: true as const }),
     cores: document.cores,
     memoryMib: document.memory_mib,
     walltimeSeconds: document.walltime_seconds,

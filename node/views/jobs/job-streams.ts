@@ -236,16 +236,16 @@ export async function peek(
     })
     return bytes === undefined ? undefined : fromBase64(bytes)
   }
-  return peekAtHost(parts, task, { stream, offset }, signal)
+  return (await peekAtHost(parts, task, { stream, offset }, signal))?.bytes
 }
 
 /** Reads part of a file in the `.gridnode` directory of a task. */
 export async function peekAtHost(
   parts: LogParts,
   task: HomeTask,
-  { stream, offset }: { stream: 'stdout' | 'stderr' | 'lookups'; offset: number },
+  { stream, offset }: { stream: string; offset: number },
   signal: AbortSignal,
-): Promise<Uint8Array | undefined> {
+): Promise<{ readonly bytes: Uint8Array; readonly sizeBytes: number } | undefined> {
   const request = encode({ tranche: task.tranche, task: task.task, stream, offset })
   try {
     const response =
@@ -253,10 +253,12 @@ export async function peekAtHost(
         ? await parts.peekLocal(task, request)
         : await parts.peekRemote(task, request, signal)
     const value = decode(response, { bytesMax: 1024 * 1024 })
-    const result = value.ok ? (value.value as { kind?: unknown; bytes?: unknown }) : {}
-    return result.kind === 'peeked' && typeof result.bytes === 'string'
-      ? fromBase64(result.bytes)
-      : undefined
+    const result = value.ok
+      ? (value.value as { kind?: unknown; bytes?: unknown; size_bytes?: unknown })
+      : {}
+    const bytes =
+      result.kind === 'peeked' && typeof result.bytes === 'string' && fromBase64(result.bytes)
+    return bytes ? { bytes, sizeBytes: Number(result.size_bytes) } : undefined
   } catch {
     // The host is unreachable, so a follower waits as if there were no new output.
     return undefined

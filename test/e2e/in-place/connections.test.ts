@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { attempt } from '../batch-place.ts'
@@ -19,6 +19,7 @@ import {
   remotePlace,
   rowOf,
   sbatch,
+  sites,
 } from './two-sites.ts'
 
 const t = suite('connections at an embedded site')
@@ -92,6 +93,24 @@ t('[CONNECT-3] a job that needs no network continues without its peer', async ()
 t('[CONNECT-4] a task with the network does not connect after a miss', async (ctx) => {
   await returning(ctx, '#GRID --network=allow', readsAlpha, posts('e=$alpha'))
   assert.equal(rows('e='), ['e=0.01'])
+})
+
+t('[CONNECT-4] nor after a miss on another of its nodes', async (ctx) => {
+  const waits =
+    'touch paused; while [ $GRIDNODE_SITE = b.example -a -e paused ]; do sleep 0.1; done'
+  const notes = returning(ctx, '#GRID --network=allow', waits, posts('g=$GRIDNODE_SITE'))
+  const spool = sites()[1]!.directory
+  const paused = join(spool, await eventually(() => globSync('**/paused', { cwd: spool })[0]))
+  const own = join(
+    spool,
+    globSync('**/.gridnode/lookups', { cwd: spool }).find((one) =>
+      paused.startsWith(join(spool, one, '../..')),
+    )!,
+  )
+  writeFileSync(`${own}.1`, `node 1\nmissing ${ownHome()}/.config/tool/alpha\n`)
+  rmSync(paused)
+  assert.match(await notes, 'tool/alpha')
+  assert.equal(rows('g='), ['g=a.example'])
 })
 
 t('[CONNECT-3] a run that has connected is not repeated for a later miss', async (ctx) => {
