@@ -37,6 +37,8 @@ interface Watch {
   readonly isUncommitted: boolean
   readonly dueEpochMs: number
   readonly pauseMs: number
+  /** [CONNECT-4] When to ask next whether it waits before its first connection. */
+  readonly probeEpochMs?: number
   /** The last check has found a miss. */
   readonly isSuspect?: boolean
   /** The number of consecutive checks that could not be completed. */
@@ -52,6 +54,7 @@ interface RecordedJob extends SentJob {
 const roundMs = 100
 const finishedPerRound = 256
 const runningPerRound = 1
+const probesPerRound = 2
 /** Most programs open their inputs at the start, so the pause between two checks of a task grows. */
 const pauseMsMin = 5_000
 const pauseMsMax = 5 * minuteMs
@@ -90,6 +93,7 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
   }
   const poll = async (round: Round): Promise<void> => {
     await markEnded()
+    await probe(context, () => watches)
     const now = terminal.nowEpochMs()
     const due = [...watches]
       .filter(([, { dueEpochMs, isUncommitted }]) => dueEpochMs <= now && !isUncommitted)
@@ -131,7 +135,10 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
         ? 0
         : Math.max(
             nextEpochMs,
-            earliest([...watches.values()].filter((one) => !one.isUncommitted)),
+            earliest([
+              ...probesOf(watches),
+              ...[...watches.values()].filter((one) => !one.isUncommitted),
+            ]),
           ),
     track(rows) {
       watches = watchesOf(rows, { records, watches, now: terminal.nowEpochMs() })
@@ -140,6 +147,30 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
     },
   }
   return { checks, delays }
+}
+
+function probesOf(watches: ReadonlyMap<string, Watch>) {
+  return [...watches]
+    .filter(([, { row, isFinished }]) => row.hasNetwork && !isFinished)
+    .map(([key, watch]) => ({ key, watch, dueEpochMs: watch.probeEpochMs ?? 0 }))
+}
+
+/** [CONNECT-4] Makes the check of a task due if it waits. Asking costs far less than a check. */
+async function probe(context: Context, current: () => Map<string, Watch>): Promise<void> {
+  const due = probesOf(current())
+    .filter(({ dueEpochMs }) => dueEpochMs <= context.terminal.nowEpochMs())
+    .toSorted((a, b) => a.dueEpochMs - b.dueEpochMs)
+  for (const { key, watch } of due.slice(0, probesPerRound)) {
+    const answer = await lookupsOf(context, watch, { brief: 1 }).catch(() => undefined)
+    const [known, now] = [current().get(key), context.terminal.nowEpochMs()]
+    if (!known) continue
+    // A suspected miss must last until the next check.
+    const dueEpochMs = Math.min(
+      known.dueEpochMs,
+      answer?.isWaiting && !known.isSuspect ? now : Infinity,
+    )
+    current().set(key, { ...known, probeEpochMs: now + pauseMsMin, dueEpochMs })
+  }
 }
 
 function watchesOf(
@@ -153,7 +184,7 @@ function watchesOf(
     const isWatched = running.length > 0 && records.get(row.job)?.snapshot !== undefined
     return [
       ...row.taskRows.filter(({ task }) => rangesHave(unchecked, task)),
-      ...running.slice(0, isWatched ? runningPerJob : 0),
+      ...running.slice(0, isWatched ? (row.hasNetwork ? Infinity : runningPerJob) : 0),
     ].map(({ task, state, startedEpochMs }) => {
       const [key, isFinished] = [
         `${row.job} ${task} ${state} ${startedEpochMs}`,
@@ -198,7 +229,7 @@ async function check(
   const key = job?.record.snapshot?.key
   if (key !== undefined && lookups?.entries.length && (isDecided || misses.length === 0))
     rememberMisses(context, key, misses)
-  if (!isDecided && misses.length === 0 && awaitsApproval(lookups))
+  if (!isDecided && misses.length === 0 && lookups?.isWaiting && isComplete(lookups.entries))
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
@@ -222,12 +253,6 @@ async function check(
   return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
 }
 
-/** [CONNECT-4] A record with a gap cannot show that the task has missed nothing. */
-function awaitsApproval({ entries }: Pick<TaskLookups, 'entries'> = { entries: [] }): boolean {
-  const has = (wanted: string): boolean => entries.some(({ kind }) => kind === wanted)
-  return has('connecting') && !has('connected') && isComplete(entries)
-}
-
 /** [MISS-10] A task without a home runs without the recorder, because no site may allow it more time. */
 async function repeatSlowed(
   context: Context,
@@ -248,8 +273,12 @@ async function repeatSlowed(
 }
 
 /** The copy-back reports results that the daemon cannot read. */
-function lookupsOf({ client }: Context, { row, task }: Watch): Promise<TaskLookups | undefined> {
+function lookupsOf(
+  { client }: Context,
+  { row, task }: Watch,
+  query: { readonly brief?: 1 } = {},
+): Promise<TaskLookups | undefined> {
   return client()
-    .call('GET /v1/jobs/:id/lookups', { id: row.job, query: { task } })
+    .call('GET /v1/jobs/:id/lookups', { id: row.job, query: { task, ...query } })
     .catch(unlessRefused)
 }

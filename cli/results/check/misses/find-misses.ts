@@ -203,7 +203,7 @@ export function missText(
   const { kind, path, isCertain } = first!
   const shown = (one: string): string => shownPath(one, job.rules.home)
   if (kind === 'traced') {
-    const what = path === '/' ? 'a debugger or a leak checker' : `the setuid program ${shown(path)}`
+    const what = path === '/' ? 'a debugger or a leak checker' : `the program ${shown(path)}`
     return `used ${what}, which ${advises ? 'needs GRIDNODE_BATCH_CHECK=off' : 'cannot be recorded'}`
   }
   if (kind === 'exhausted') return spoiledTexts.space
