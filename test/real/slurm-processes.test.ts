@@ -186,7 +186,7 @@ t('[HOST-20] a recorded task may end its own steps', async (ctx) => {
   assert.equal([output, events], [['n1', 'n2'], []], stderr)
 })
 
-t('[CONNECT-1] the ranks of a recorded task reach each other on two nodes', async (ctx) => {
+t('[OUTSIDE-1] the ranks of a recorded task reach each other on two nodes', async (ctx) => {
   if (!existsSync('/usr/bin/mpicc')) ctx.skip('Open MPI (libopenmpi-dev) is not installed')
   const { output, events, stderr } = await recorded(ctx, '0000000000002201', [
     'export OMPI_ALLOW_RUN_AS_ROOT=1 OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1 OMPI_MCA_pml=ob1',

@@ -131,7 +131,7 @@ function loadsModules({ platform, data }: JobDocument): boolean {
   return !data?.image && platform?.modules !== undefined
 }
 
-/** [CONNECT-1] [CONNECT-4] A copy at the job's home has the network of a plain run. */
+/** [OUTSIDE-1] [OUTSIDE-4] A copy at the job's home has the network of a plain run. */
 function networkOptions({ network, check }: JobDocument, isHome: boolean): string[] {
   if (network === 'none') return ['offline']
   if (isHome) return ['local', 'open']

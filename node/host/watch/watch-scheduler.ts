@@ -39,7 +39,7 @@ interface WatchOptions extends Polling {
   readonly logger: Logger
   /** [CHILD-1] Whether tasks have a `gridnode` that reaches this site. */
   readonly allowsChildren?: boolean
-  /** [CONNECT-3] */
+  /** [OUTSIDE-3] */
   readonly allowsNetwork?: boolean
   /** [COPY-1] Whether other sites may queue copies here. Default: true. */
   acceptsCopies?(): boolean

@@ -70,7 +70,7 @@ export type HostVerb = 'hold' | 'release' | 'suspend' | 'resume' | 'signal' | 'r
 
 export interface ControlCommand<Verb = HostVerb | 'connect'> {
   readonly n: number
-  /** `connect` lets a task make its first connection [CONNECT-4]. */
+  /** `connect` lets a task make its first connection [OUTSIDE-4]. */
   readonly verb: Verb
   /** Signal name without the SIG prefix; '' for other commands. */
   readonly signal: '' | NonNullable<JobRequest['signal']>

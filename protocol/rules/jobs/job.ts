@@ -121,7 +121,7 @@ const commonFields = {
   project: optional(text({ bytesMax: 63, pattern: projectPattern })),
   /** 0: a task that has started is never rerun. */
   rerun: optional(integer({ min: 0, max: 1 })),
-  /** [CONNECT-3] `allow`: a task may reach outside peers. `none`: its connections to them fail. */
+  /** [OUTSIDE-3] `allow`: a task may reach outside peers. `none`: its connections to them fail. */
   network: optional(oneOf(...networkUses)),
   /** The scheduler whose environment variables are set in addition to gridnode's. Default: none. */
   dialect: optional(oneOf(...dialects)),

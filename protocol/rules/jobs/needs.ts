@@ -37,7 +37,7 @@ export const abilityNames = [
   'interruptible',
   /** [ROOT-1] A task can see further directories at their original paths. */
   'roots',
-  /** [CONNECT-3] Tasks can reach peers outside the site's nodes. */
+  /** [OUTSIDE-3] Tasks can reach peers outside the site's nodes. */
   'network',
 ] as const
 export type Ability = (typeof abilityNames)[number]

@@ -110,7 +110,7 @@ export const sentReportShape = openRecord({
   setup_failed: optional(integer({ min: 0, max: 1 })),
   /** [HOST-6] Why the run does not count: `recorder`, `space` or `network`. Any other value also voids it. */
   spoiled: optional(text({ bytesMax: 32 })),
-  /** [CONNECT-3] The outside peer before which the task was stopped, if it is spoiled by `network`, or else the first that it has reached. */
+  /** [OUTSIDE-3] The outside peer before which the task was stopped, if it is spoiled by `network`, or else the first that it has reached. */
   peer: optional(text({ bytesMax: peerBytesMax, pattern: /^[ -~]+$/ })),
 })
 

@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, readFileSync } from 'node:fs'
+import { existsSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import { attempt } from '../batch-place.ts'
@@ -19,6 +19,7 @@ import {
   remotePlace,
   rowOf,
   sbatch,
+  sites,
 } from './two-sites.ts'
 
 const t = suite('connections at an embedded site')
@@ -60,18 +61,18 @@ async function returning(ctx: Context, ...lines: string[]): Promise<string> {
   return attempt(here, ['squeue']).err
 }
 
-t('[CONNECT-1] a task stops before its connection, and runs at its home', async (ctx) => {
+t('[OUTSIDE-1] a task stops before its connection, and runs at its home', async (ctx) => {
   await returning(ctx, readsAlpha, posts('a=$alpha'))
   assert.equal(rows('a='), ['a=0.01'])
 })
 
-t("[CONNECT-1] a task returns for a service on its home's machine", async (ctx) => {
+t("[OUTSIDE-1] a task returns for a service on its home's machine", async (ctx) => {
   const notes = await returning(ctx, posts('b=$GRIDNODE_SITE', '127.0.0.1/8170'), 'true')
   assert.equal(rows('b='), ['b=a.example'])
   assert.match(notes, 'connected to 127.0.0.1:8170, which listens only here')
 })
 
-t('[CONNECT-1] a task without a home fails, and the reason has both lines', async () => {
+t('[OUTSIDE-1] a task without a home fails, and the reason has both lines', async () => {
   const here = remotePlace()
   const row = await copiedBack(submit(here, posts('c='), 'true'))
   assert.equal([row.state, row.taskRows[0]!.reason, rows('c=')], ['failed', 'invalid_run', []])
@@ -81,7 +82,7 @@ t('[CONNECT-1] a task without a home fails, and the reason has both lines', asyn
   )
 })
 
-t('[CONNECT-3] a job that needs no network continues without its peer', async () => {
+t('[OUTSIDE-3] a job that needs no network continues without its peer', async () => {
   const here = remotePlace()
   const row = await copiedBack(
     submit(here, '#GRID --network=none', `(${posts('d=')}) || echo no >out`),
@@ -89,12 +90,30 @@ t('[CONNECT-3] a job that needs no network continues without its peer', async ()
   assert.equal([row.state, read(here, 'out'), rows('d=')], ['done', 'no\n', []])
 })
 
-t('[CONNECT-4] a task with the network does not connect after a miss', async (ctx) => {
+t('[OUTSIDE-4] a task with the network does not connect after a miss', async (ctx) => {
   await returning(ctx, '#GRID --network=allow', readsAlpha, posts('e=$alpha'))
   assert.equal(rows('e='), ['e=0.01'])
 })
 
-t('[CONNECT-3] a run that has connected is not repeated for a later miss', async (ctx) => {
+t('[OUTSIDE-4] nor after a miss on another of its nodes', async (ctx) => {
+  const waits =
+    'touch paused; while [ $GRIDNODE_SITE = b.example -a -e paused ]; do sleep 0.1; done'
+  const notes = returning(ctx, '#GRID --network=allow', waits, posts('g=$GRIDNODE_SITE'))
+  const spool = sites()[1]!.directory
+  const paused = join(spool, await eventually(() => globSync('**/paused', { cwd: spool })[0]))
+  const own = join(
+    spool,
+    globSync('**/.gridnode/lookups', { cwd: spool }).find((one) =>
+      paused.startsWith(join(spool, one, '../..')),
+    )!,
+  )
+  writeFileSync(`${own}.1`, `node 1\nmissing ${ownHome()}/.config/tool/alpha\n`)
+  rmSync(paused)
+  assert.match(await notes, 'tool/alpha')
+  assert.equal(rows('g='), ['g=a.example'])
+})
+
+t('[OUTSIDE-3] a run that has connected is not repeated for a later miss', async (ctx) => {
   await occupy(ctx, 2)
   const id = submit(newPlace(), '#GRID --network=allow', posts('f=$GRIDNODE_SITE'), readsAlpha)
   const row = await ended(id)

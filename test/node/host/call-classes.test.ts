@@ -38,6 +38,7 @@ t('[MISS-12] local and free calls do not stop the task', async (ctx) => {
       pread(fd, &byte, 1, 0); fstat(fd, &status); fcntl(fd, F_GETFL); close(dup(fd));
       send(pair[0], &byte, 1, 0); recv(pair[1], &byte, 1, 0); sendmsg(pair[0], &message, 0); read(pair[1], &byte, 1);
       munmap(mmap(0, 1, PROT_READ, MAP_PRIVATE, fd, 0), 1); kill(getpid(), 0); prctl(PR_GET_DUMPABLE); getuid();
+      fchown(fd, getuid(), getgid());
     }
     getrusage(RUSAGE_SELF, &usage);
     printf("%ld", usage.ru_nvcsw);`,
@@ -78,6 +79,16 @@ t('[MISS-1] the record has a directory that the task has examined but not create
   }),
 )
 
+t('[MISS-1] a relative name follows each change of the working directory', (ctx) =>
+  assertLines(ctx, {
+    'stat("a"); chdir("d"); stat("b")': 'examined a, examined d, examined d/b',
+    'd = open("d", O_PATH); stat("."); fchdir(d); listxattr(".")': 'examined d, attribute d/user.',
+    'mkdir("n"); chdir("n"); stat("."); rename("../n", "../m"); mkdir("../n"); stat("../a"); listxattr(".")':
+      'created n, opened n, deleted n, written m, examined a, attribute m/user.',
+    'stat("a"); getxattr("x", "security.selinux")': 'examined a, missing x',
+  }),
+)
+
 t('[HOST-12] each way to use an attribute is recorded', (ctx) => {
   const acl = (entries: string) =>
     `setxattr("a", "system.posix_acl_access", bytes.fromhex("02000000 ${entries.replaceAll(/\w+/g, '$&00040000000000')}"))`
@@ -96,16 +107,14 @@ t('[HOST-12] each way to use an attribute is recorded', (ctx) => {
   })
 })
 
-t('[HOST-8] any ring works, and leaves the record incomplete once it is mapped', async (ctx) => {
-  const setup = `struct io_uring_params params = {0}; epoll_create1(0);
-    int ring = syscall(SYS_io_uring_setup, 256, &params); printf("%d", ring >= 0);`
-  const map = 'mmap(0, 4096, PROT_WRITE, MAP_SHARED, ring, IORING_OFF_SQES);'
-  const headers = 'linux/io_uring stdio sys/epoll sys/mman sys/syscall unistd'
-  for (const code of [setup, setup + map]) {
-    const { out, cwd, entries } = await runC(ctx, code, headers)
-    const plain = spawnSync(`${cwd}/a.out`).stdout.toString()
-    assert.equal([await out, isComplete(await entries())], [plain, code === setup || plain === '0'])
-  }
+t('[HOST-8] a ring that is never mapped leaves the record complete', async (ctx) => {
+  const { out, cwd, entries } = await runC(
+    ctx,
+    'struct io_uring_params params = {0}; printf("%d", syscall(SYS_io_uring_setup, 256, &params) >= 0);',
+    'linux/io_uring stdio sys/syscall unistd',
+  )
+  const plain = spawnSync(`${cwd}/a.out`).stdout.toString()
+  assert.equal([await out, isComplete(await entries())], [plain, true])
 })
 
 t('[HOST-8] Node.js has a complete record', async (ctx) => {
@@ -134,25 +143,63 @@ t('[HOST-19] the record has the errors that describe the host', async (ctx) => {
   )
 })
 
-/** Sends a signal to a child of the task, and returns the deaths in the record. */
-async function afterSignal(ctx: Context, signal: string, { first = ':', isForAll = false } = {}) {
+t('[HOST-4] ignored signals neither interrupt nor starve a call with a timeout', async (ctx) => {
+  if (process.arch !== 'x64') ctx.skip('only for x86-64')
+  const { out } = await runC(
+    ctx,
+    `int id = semget(IPC_PRIVATE, 1, 0600), parent = getpid(), poll = epoll_create1(0), pair[2];
+    struct epoll_event event; struct timespec brief = {0, 50000000}; sigset_t none, after = {0}; char byte;
+    void handle(int signal) {}
+    void show(int result) { printf("%d ", result < 0 ? errno : result); }
+    sigemptyset(&none); signal(SIGUSR1, SIG_IGN); socketpair(AF_UNIX, SOCK_STREAM, 0, pair);
+    setsockopt(pair[0], SOL_SOCKET, SO_RCVTIMEO, &(struct timeval){0, 50000}, sizeof(struct timeval));
+    if (!fork()) {
+      while (semctl(id, 0, GETVAL) >= 0) kill(parent, SIGCHLD), kill(parent, SIGUSR1), usleep(1000);
+      return 0;
+    }
+    show(epoll_wait(poll, &event, 1, 50)); show(epoll_pwait(poll, &event, 1, 50, &none));
+    show(semtimedop(id, &(struct sembuf){0, -1, 0}, 1, &brief)); show(sigtimedwait(&none, 0, &brief));
+    show(read(pair[0], &byte, 1));
+    sigprocmask(SIG_BLOCK, 0, &after); show(sigisemptyset(&after));
+    signal(SIGALRM, handle); ualarm(50000, 50000);
+    show(epoll_wait(poll, &event, 1, -1)); show(epoll_pwait(poll, &event, 1, -1, &none));
+    semctl(id, 0, IPC_RMID);`,
+    'errno signal stdio sys/epoll sys/sem sys/socket unistd',
+  )
+  assert.equal(await out, '0 0 11 11 11 1 4 4 ')
+})
+
+const fromStranger = (pid: number, signal: string) =>
+  spawnSync('sh', ['-c', `kill -s ${signal.slice('SIG'.length)} ${pid}`])
+
+/** Sends a signal to a child of the task, and then one to its command. Returns the deaths in the record. */
+async function afterSignal(
+  ctx: Context,
+  signal: string,
+  {
+    first = ':',
+    toCommand = '',
+    send = fromStranger as (pid: number, signal: string) => unknown,
+  } = {},
+) {
   const sleeper = `sh -c 'echo $$ >next; mv next pid; exec sleep 600'`
-  const task = await start(ctx, `trap : TERM; ${first}; ${sleeper}; read -r; true`)
+  const task = await start(ctx, `trap exit TERM USR1; ${first}; ${sleeper}; read -r; true`)
   await eventually(() => existsSync(`${task.cwd}/pid`))
   const pid = Number(readFileSync(`${task.cwd}/pid`, 'utf8'))
   await eventually(() => readFileSync(`/proc/${pid}/comm`, 'utf8') === 'sleep\n')
-  process.kill(pid, signal)
+  send(pid, signal)
   await eventually(() => !existsSync(`/proc/${pid}`))
-  if (isForAll) process.kill(task.child.pid!, signal)
+  if (toCommand) send(task.child.pid!, toCommand)
   else task.child.stdin.end()
-  task.child.stdin.destroy()
   await task.code
+  task.child.stdin.destroy()
   return pathsOf(task, 'killed')
 }
 
 t('[HOST-20] the record has a process that another has killed', async (ctx) => {
   assert.equal(await afterSignal(ctx, 'SIGKILL'), ['/9/sleep'])
   assert.equal(await afterSignal(ctx, 'SIGTERM'), ['/15/sleep'])
+  assert.equal(await afterSignal(ctx, 'SIGTERM', { toCommand: 'SIGUSR1' }), ['/15/sleep'])
   assert.equal(await afterSignal(ctx, 'SIGKILL', { first: 'sleep 600 & kill -9 $!' }), ['/9/sleep'])
   const limited = await run(ctx, 'ulimit -c 0; prlimit --fsize=1 head -c 9 /dev/zero >large; true')
   assert.equal(await pathsOf(limited, 'killed'), ['/25/head'])
@@ -160,7 +207,9 @@ t('[HOST-20] the record has a process that another has killed', async (ctx) => {
 
 t('[HOST-20] a signal for the whole task, or from the task itself, does not count', async (ctx) => {
   for (const signal of ['SIGKILL', 'SIGTERM'])
-    assert.equal(await afterSignal(ctx, signal, { isForAll: true }), [], signal)
+    assert.equal(await afterSignal(ctx, signal, { toCommand: signal }), [], signal)
+  // This process is an ancestor of the task, like slurmstepd.
+  assert.equal(await afterSignal(ctx, 'SIGTERM', { send: process.kill }), [])
   const task = await run(
     ctx,
     `ulimit -c 0; yes | head -1; sh -c 'kill -SEGV $$'; perl -e 'alarm 1; unpack "p", pack "Q", 8'

@@ -59,7 +59,7 @@ interface Check extends TaskView {
 
 /** [HOST-3] [HOST-19] The host is at fault, so the same task may succeed at another time or place. */
 export const faultKinds: readonly string[] = ['exhausted', 'faulted']
-/** [MISS-12] [HOST-19] [HOST-20] [CONNECT-1] These make a run invalid, whatever the files at the home are. */
+/** [MISS-12] [HOST-19] [HOST-20] [OUTSIDE-1] These make a run invalid, whatever the files at the home are. */
 export const eventKinds: readonly string[] = ['foreign', 'faulted', 'killed', 'blocked']
 
 const missesMax = 8
@@ -183,7 +183,7 @@ export function missText(
   const { kind, path, named } = first!
   const shown = (one: string): string => shownPath(one, job.rules.home)
   if (kind === 'traced') {
-    const what = path === '/' ? 'a debugger or a leak checker' : `the setuid program ${shown(path)}`
+    const what = path === '/' ? 'a debugger or a leak checker' : `the program ${shown(path)}`
     return `used ${what}, which cannot be recorded`
   }
   if (kind === 'exhausted') return spoiledTexts.space

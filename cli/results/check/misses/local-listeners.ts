@@ -1,4 +1,4 @@
-// [CONNECT-1] Determines whether a socket that a task did not find on its node exists on this machine.
+// [OUTSIDE-1] Determines whether a socket that a task did not find on its node exists on this machine.
 
 import { existsSync, readFileSync } from 'node:fs'
 

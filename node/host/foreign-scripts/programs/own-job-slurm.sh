@@ -92,7 +92,7 @@ command_scontrol() {
       printf '%s\n' "$all" |
         awk '$1 == "ClusterName" { $0 = substr($0, 1, index($0, "=") + 1) ENVIRON["SLURM_CLUSTER_NAME"] } 1' ;;
     'show '* | '--version ' | '-V ' | 'version ')
-      # [CONNECT-1] After this lookup, the command may reach the scheduler's daemons.
+      # [OUTSIDE-1] After this lookup, the command may reach the scheduler's daemons.
       [ -e "$gn_own/lookups-scheduler" ] || :
       [ -z "$gn_scontrol" ] || exec "$gn_scontrol" ${oneliner:+-o} "$@"
       case $2 in hostlist*) printf '%s\n' "$3"; exit ;; esac

@@ -9,20 +9,35 @@ typedef enum {
   ARRIVING, ARRIVED,
 } Phase;
 
+// The stop that the tracer awaits at a call which the filter may allow.
+typedef enum {
+  NO_SEQUEL,
+  // See restarts.h.
+  RESTART, RESTART_EXIT,
+  // See resolvers.h.
+  SERVICES_EXIT, BEFORE_REQUEST, REQUEST,
+} Sequel;
+
 typedef struct Thread {
   struct Thread *chain;
   int tid, contended_stops;
   Phase phase;
   bool is_transferable, has_source, is_listing_deferred, is_illegal, may_be_rm, is_forced;
+  Sequel sequel;
+  // See restarts.h: the signals that a restarted call blocks, and what its exit restores.
+  struct { __u64 ignored, mask; long argument, stack; } shield;
   // See signals.h.
   int outside_signal;
   // See connections.h: a new datagram socket that awaits its filter, and the filter that the process had.
   bool is_of_scheduler;
-  int socket, watch, watch_attempts;
+  int socket, watch, watch_attempts, cache_socket;
   long socket_stack;
   // The path that the thread has examined last, how often in a row, and how often before opening it.
   __u64 examined;
   int examinations, examinations_before_open;
+  // Identifies the name that `target` has, while only queries for extended attributes have followed.
+  __u64 resolved;
+  bool is_repeating;
   __u64 signal_mask;
   // The status that the call returns needs the home's change time.
   long status_address;
@@ -137,7 +152,15 @@ static bool resolve_argument(Thread *thread, const Call *call, int position, Tar
   if (links && !*name && (allows_empty || (!address && call->action == TOUCH)))
     identify_open_file(subject, proc_path(caller, "fd/", directory), BY_DESCRIPTOR);
   if (!*name && !allows_empty) return false;
-  bool is_resolved = resolve(target, directory, name, follows, use);
+  // ls -l asks for a file's status, and then for two attributes.
+  __u64 key = directory == AT_FDCWD && call->action == STAT ? hash_of(place_of_caller(), name) : 0;
+  thread->is_repeating = key && key == thread->resolved;
+  bool is_resolved = thread->is_repeating || resolve(target, directory, name, follows, use);
+  // Another node may have renamed the working directory.
+  if (is_resolved && target->error && directory == AT_FDCWD && *name != '/' && read_working_directory())
+    is_resolved = resolve(target, directory, name, follows, use);
+  bool is_plain = is_resolved && !target->error && !target->is_redirected && !S_ISLNK(target->status.st_mode);
+  thread->resolved = is_plain ? key : 0;
   if (links && *name) identify(subject, target, is_resolved);
   if (is_resolved) count_examinations(thread, name);
   return is_resolved;
@@ -150,6 +173,18 @@ static bool could_gain_privileges;
 static void note_obstruction(const char *path) {
   note_anywhere(TRACED, path);
   stop_task();
+}
+
+// [HOST-8] The caller is about to act where the tracer sees neither its files nor its peers.
+static void note_escape(void) {
+  static Path program;
+  if (has_network()) {
+    if (mark(CONNECTED, "")) emit(CONNECTED, "/an unknown address");
+  } else {
+    note_anywhere(TRACED, read_link(proc_path(caller, "exe", -1), program) > 0 ? program : "/");
+    kill_task();
+  }
+  set_incomplete();
 }
 
 static bool gains_privileges(const Target *program) {
@@ -277,6 +312,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   if (!is_resolved) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
   if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
+  if (thread->is_repeating) return;
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
     thread->may_be_rm = equals(base_name(target->real), "rm");

@@ -1,4 +1,4 @@
-// [CONNECT-2] Makes a process stop where it may send a datagram, without slowing its other descriptors.
+// [OUTSIDE-2] Makes a process stop where it may send a datagram, without slowing its other descriptors.
 //
 // A filter cannot see the address of sendmsg, or the peer of write. So a process gets a further filter for
 // the numbers of its datagram sockets. It cannot be removed, and also applies to later uses of a number.

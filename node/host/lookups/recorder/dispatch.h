@@ -32,7 +32,7 @@ static void exit_ring_setup(const Thread *thread) {
   struct { __u32 entries[2], flags, cpu, idle_ms, features; } ring;
   long address = ARGUMENT(thread->entry, 1);
   if (!read_argument(address, &ring, sizeof ring)) return;
-  if (ring.flags & SETUP_NO_MMAP) set_incomplete();
+  if (ring.flags & SETUP_NO_MMAP) note_escape();
   // The ring works, and appears as one of Linux 5.12. libuv creates a ring in every program, and
   // closes such a one unused.
   ring.features &= ~FEATURE_RESOURCE_TAGS;
@@ -42,13 +42,15 @@ static void exit_ring_setup(const Thread *thread) {
 static void enter_mapping(int fd) {
   static Path file;
   read_link(proc_path(caller, "fd/", fd), file);
-  if (equals(file, "anon_inode:[io_uring]")) set_incomplete();
+  if (equals(file, "anon_inode:[io_uring]")) note_escape();
 }
 
 // Opening the file was its lookup. Most of these calls concern no attribute, and need no path.
 static void enter_descriptor_call(Thread *thread, const Call *call) {
+  Target *target = &thread->target;
+  int fd = ARGUMENT(thread->entry, 0);
   if (call->traits & STATUS || (call->traits & NAMED && !names_own_attribute(call, &thread->entry))) return;
-  if (resolve(&thread->target, ARGUMENT(thread->entry, 0), "", false, EXAMINED) && !thread->target.error)
+  if (call->traits & NAMES ? path_of_descriptor(fd, target->real) : resolve(target, fd, "", false, EXAMINED) && !target->error)
     enter_attributes(thread, call);
 }
 
@@ -70,6 +72,7 @@ static void note_foreign(const Thread *thread) {
 static const Call *enter_call(Thread *thread) {
   const Call *call = call_of(thread->entry.words[NUMBER]);
   subjects[0].link = subjects[1].link = NULL;
+  if (!(call->traits & (NAMED | NAMES)) || call->traits & DESCRIPTOR) thread->resolved = 0;
   long first = ARGUMENT(thread->entry, 0), second = ARGUMENT(thread->entry, 1);
   switch (call->action) {
   case REPORT:
@@ -127,6 +130,7 @@ static const Call *enter_call(Thread *thread) {
       enter_path_call(thread, call);
       if (thread->is_of_scheduler) __sync_fetch_and_or(&senders->pids[caller % PIDS_MAX], IS_OF_SCHEDULER);
     }
+    if (call->number == NR_chdir || call->number == NR_fchdir) await_result(thread, MOVE);
   }
   return call;
 }
@@ -134,6 +138,7 @@ static const Call *enter_call(Thread *thread) {
 static void note_result(Thread *thread, long result) {
   int error = result < 0 && result > -4096 ? -result : 0;
   if (thread->action == CHANGE_ROOT) ADD(shared->generation, 1);
+  else if (thread->action == MOVE) ADD(shared->moves, 1);
   else if (thread->action == REPORT) {
     if (!error) note_foreign(thread);
   } else if (is_exhaustion(result)) set_exhausted("lookups-space");

@@ -7,7 +7,7 @@ typedef enum { FOREIGN, EFFECT, OBSERVATION, LOCAL, FREE } Class;
 typedef enum {
   REPORT,
   OPEN, OPEN_HOW, CREAT, STAT, ACCESS, EXECUTE, TRUNCATE, CHMOD, TOUCH, MKDIR, MAKE, LINK, RENAME, REMOVE,
-  LIST, LOCK, RESIZE, TRACE, CLONE, CHANGE_ROOT, CONTROL, KILL, CREATE_RING, MAP_RING, LIST_GROUPS, NETWORK,
+  LIST, LOCK, RESIZE, TRACE, CLONE, CHANGE_ROOT, MOVE, CONTROL, KILL, CREATE_RING, MAP_RING, LIST_GROUPS, NETWORK,
 } Action;
 
 // AT: a descriptor precedes each path. NO_FOLLOW: the call acts on a link itself.
@@ -58,7 +58,7 @@ static const Call *call_of(unsigned number) {
 
 // prctl with this unassigned option fails with EALREADY under the filter.
 enum { PR_IS_RECORDED = 0x67726964 };
-enum { COMPAT_OPEN = 5, X32_BIT = 0x40000000 };
+enum { X32_BIT = 0x40000000 };
 // The headers of RHEL 8 lack these.
 enum { RING_ENTRIES_OFFSET = 0x10000000, NEW_LISTENER = 8, MSG_FASTOPEN = 0x20000000 };
 
@@ -101,6 +101,13 @@ static __u32 add_conditions(const Call *call) {
   case NR_ioctl:
     stop_if(1, BPF_JEQ, FS_IOC_SETFLAGS);
     return stop_if(1, BPF_JEQ, FS_IOC_FSSETXATTR);
+  // See `is_other_group`.
+  case NR_fchown:
+    LOAD(args[2]);
+    return_if(BPF_JEQ, -1, SECCOMP_RET_ALLOW);
+    return_if(BPF_JEQ, 0, SECCOMP_RET_ALLOW);
+    return_if(BPF_JEQ, SYS(getgid, 0), SECCOMP_RET_ALLOW);
+    return SECCOMP_RET_TRACE;
   case NR_sendto:
     return stop_if(5, BPF_JGT, 0);
   // The types of datagram and raw sockets have this bit.
@@ -156,12 +163,9 @@ static void add_calls(void) {
 
 static bool install_filter(void) {
   LOAD(arch);
-  program[program_size++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, ARCHITECTURE, 6, 0);
-  // The calls of a 32-bit program are not decoded. These stops mark the record as incomplete.
-  LOAD(nr);
-  return_if(BPF_JEQ, COMPAT_OPEN, SECCOMP_RET_TRACE);
-  return_if(BPF_JEQ, COMPAT_OPENAT, SECCOMP_RET_TRACE);
-  add_statement(BPF_RET, SECCOMP_RET_ALLOW);
+  program[program_size++] = (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JEQ, ARCHITECTURE, 1, 0);
+  // The calls of a 32-bit program are not decoded [HOST-8].
+  add_statement(BPF_RET, SECCOMP_RET_TRACE);
   LOAD(nr);
   return_if(BPF_JSET, X32_BIT, SECCOMP_RET_ERRNO | ENOSYS);
   add_calls();

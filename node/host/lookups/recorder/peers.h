@@ -1,4 +1,4 @@
-// [CONNECT-1] Decides whether a socket address is the task's own, another one of its nodes, or outside.
+// [OUTSIDE-1] Decides whether a socket address is the task's own, another one of its nodes, or outside.
 //
 // The tracers of all steps and nodes announce their addresses and listening sockets as empty files in
 // `.gridnode/record-peers`. A file exists before the call that it announces returns.
@@ -30,7 +30,7 @@ static char *put_hex(char *to, unsigned long number) {
 
 static unsigned long hex_of(const char *text, int digits) {
   unsigned long number = 0;
-  for (; digits--; text++) number = number * 16 + (*text <= '9' ? *text - '0' : (*text | ' ') - 'a' + 10);
+  for (; digits-- && *text; text++) number = number * 16 + (*text <= '9' ? *text - '0' : (*text | ' ') - 'a' + 10);
   return number;
 }
 

@@ -41,7 +41,7 @@ typedef struct {
 } Fact;
 
 static struct {
-  __u32 fact_count, name_bytes, writes, generation, tracers;
+  __u32 fact_count, name_bytes, writes, generation, moves, tracers;
   __u64 cost_ns, probe_due_ns, freed_bytes;
   bool is_incomplete, has_other_roots, has_order, has_change_times, allows_any_tracer, has_written, has_ended;
   __u32 buckets[BUCKETS];
@@ -60,6 +60,19 @@ static int command_pid;
 // [HOST-6] The task runs again if this run is spoiled.
 static bool may_stop;
 static bool is_at_home;
+// What the job has declared. A gated task waits before its first connection [OUTSIDE-4].
+static enum { UNDECLARED, OFFLINE, GATED, OPEN_NETWORK } network;
+
+static bool has_network(void) {
+  if (network == GATED && !SYS(faccessat, own_fd, "record-approved")) network = OPEN_NETWORK;
+  return network == OPEN_NETWORK;
+}
+
+// The caller's call does not reach the kernel.
+static void kill_task(void) {
+  if (!shared->has_ended) SYS(kill, command_pid, SIGKILL);
+  SYS(tkill, caller, SIGKILL);
+}
 
 static void stop_task(void) {
   if (may_stop && !(shared && shared->has_ended)) SYS(kill, command_pid, SIGKILL);

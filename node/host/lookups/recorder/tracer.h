@@ -103,9 +103,12 @@ static bool handle_entry(Thread *thread) {
     SYS(ptrace, PTRACE_SETSIGMASK, tid, sizeof thread->signal_mask, &thread->signal_mask);
   thread->phase = RUNNING;
   long error = get_registers(tid, &thread->entry);
-  if (error && error != -ESRCH) set_incomplete();
+  if (error && error != -ESRCH) {
+    set_caller(tid);
+    note_escape();
+  }
   if (error) return true;
-  if (thread->is_transferable && transfer(thread)) return false;
+  if (thread->is_transferable && !thread->sequel && transfer(thread)) return false;
   if (tid != previous && thread->contended_stops < CONTENDED_STOPS_MAX) thread->contended_stops++;
   previous = tid;
   if (thread->contended_stops == CONTENDED_STOPS_MAX && tid != command_pid && cores > 1 &&
@@ -122,6 +125,7 @@ static bool handle_entry(Thread *thread) {
   const Call *call = enter_call(thread);
   if (links) enter_linked(thread, call);
   enter_network(thread, call);
+  enter_resolver(thread, call);
   return true;
 }
 
@@ -142,6 +146,16 @@ static void handle_exit(Thread *thread) {
   if (links) exit_linked(thread, result);
   exit_network(thread, result);
   exit_call(thread, result);
+}
+
+// The thread has stopped at the entry or the exit of a call, but not because of the filter.
+static void handle_call(Thread *thread) {
+  if (thread->sequel == RESTART) return block_ignored(thread);
+  if (thread->sequel == REQUEST) return judge_request(thread);
+  if (thread->sequel == RESTART_EXIT) unblock_ignored(thread);
+  else if (thread->sequel == SERVICES_EXIT) write_services(thread);
+  else if (thread->sequel == BEFORE_REQUEST) thread->sequel = REQUEST;
+  handle_exit(thread);
 }
 
 static void guard_links(int tid, int event) {
@@ -166,17 +180,17 @@ static void handle_stop(int tid, int status) {
   if (!thread) set_incomplete();
   else if (event == PTRACE_EVENT_SECCOMP) {
     if (!handle_entry(thread)) return;
-  } else if (signal == (SIGTRAP | 0x80)) handle_exit(thread);
+  } else if (signal == (SIGTRAP | 0x80)) handle_call(thread);
   // Another thread has called execve, and now has this id.
   else if (awaits_exit(thread)) thread->phase = RUNNING;
   __sync_fetch_and_or(&senders->pids[tid % PIDS_MAX], IS_OWN);
-  if (delivered) restart_interrupted(tid);
+  if (thread && delivered) restart_interrupted(thread, delivered);
   if (thread && delivered) note_delivery(thread, delivered);
   if (thread && delivered == SIGILL)
     thread->is_illegal = read_link(proc_path(tid, "exe", -1), thread->illegal_program) > 0;
   if (links) guard_links(tid, event);
   if (event == PTRACE_EVENT_STOP && signal != SIGTRAP) SYS(ptrace, PTRACE_LISTEN, tid);
-  else SYS(ptrace, awaits_exit(thread) ? PTRACE_SYSCALL : PTRACE_CONT, tid, 0, delivered);
+  else SYS(ptrace, awaits_exit(thread) || (thread && thread->sequel) ? PTRACE_SYSCALL : PTRACE_CONT, tid, 0, delivered);
 }
 
 // Notes the call during which a thread was killed, if it has or may have taken effect.
@@ -209,6 +223,7 @@ static void handle_death(int tid, int signal, bool has_failed) {
   if (links && tid == command_pid) refresh_marks();
   // The command's parent is notified only afterwards, and may then end the sandbox.
   if (tid == command_pid) {
+    if (!signal) note_abandoned_wait();
     probe_space();
     report();
     shared->has_ended = true;

@@ -129,7 +129,7 @@ function runningAt(turn: Turn, { job, task }: HomeTask) {
   return backloggedHost(turn, at) === undefined ? at[0] : undefined
 }
 
-/** [CONNECT-4] The owner's next check repeats an approval that could not be sent. */
+/** [OUTSIDE-4] The owner's next check repeats an approval that could not be sent. */
 function approveConnection(turn: Turn, task: HomeTask): undefined {
   const at = task.miss === undefined && runningAt(turn, task)
   if (at) sendControl(turn, at.tranche, { verb: 'connect', tasks: at.tasks })

@@ -139,7 +139,7 @@ export function isRepeatable(turn: Turn, task: HomeTask): boolean {
   return !inPlace && !isOnce && !hasConnected(turn, task)
 }
 
-/** [CONNECT-3] Without a record, a task that has the network may have used it. */
+/** [OUTSIDE-3] Without a record, a task that has the network may have used it. */
 export function hasConnected(turn: Turn, { job, report }: HomeTask): boolean {
   const { network, check } = documentOf(turn, job)
   if (report?.peer !== undefined) return report.spoiled !== 'network'

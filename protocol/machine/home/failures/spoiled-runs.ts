@@ -11,7 +11,7 @@ import { updateWaiting } from '../waiting.ts'
 import { mayRunInPlace, missText, repeatsForMiss } from './file-check.ts'
 import { discardRun } from './kept-runs.ts'
 
-/** [CONNECT-1] Returns why a task was stopped before a connection, as a clause. */
+/** [OUTSIDE-1] Returns why a task was stopped before a connection, as a clause. */
 export function blockedBy({ report }: HomeTask): string | undefined {
   return report?.spoiled === 'network' ? blockedText(report.peer ?? 'its peer') : undefined
 }

@@ -8,7 +8,7 @@ export const spoiledTexts = {
 
 export type Spoiler = keyof typeof spoiledTexts
 
-/** [CONNECT-1] Returns a clause that follows "it". */
+/** [OUTSIDE-1] Returns a clause that follows "it". */
 export function blockedText(peer: string): string {
   return (
     `was stopped before it reached ${peer}; to allow that, add '#GRID --network=allow', ` +
