@@ -36,7 +36,8 @@ t.before(async (ctx) => {
   ada.write('.ssh/id_ed25519', `${secret}\n`)
   ada.write('.condarc', `# ${secret}\nchannels: [conda-forge]\n`)
   ada.write('.bash_profile', '. ~/.bashrc\n')
-  ada.write('.bashrc', `PRIVATE=${secret}\n`)
+  ada.write('.zshrc', `PRIVATE=${secret}\n`)
+  ada.write('.bashrc', '')
   await ada.run(`set -e
     ~/miniforge3/envs/science/bin/pip install -q --no-index --no-build-isolation -e ~/src/tool
     module load python/3.11; python -m venv ~/venvs/module`)
@@ -146,7 +147,7 @@ for (const host of hosts) {
     assert.match(await project.run('sort seen | uniq -c'), /^ +102 \d+ .*\n$/)
   })
 
-  t(`keys, .condarc and start-up files do not reach ${host}`, async () => {
+  t(`keys, .condarc and unread start-up files do not reach ${host}`, async () => {
     const script = `source ~/.bashrc\nconda activate science\nconda config --show-sources
       python -c 'import os; os.system("grep -rs " + "only-at" + "-the-home $HOME/.[a-z]*")'
       echo "[$(compgen -v | grep ^PRIV)]"`

@@ -9,12 +9,13 @@ import type { JobOptions } from '../../../protocol/scripts/options/job-options.t
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
 import type { NamedPath, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import { hasStartupName } from '../../../protocol/scripts/shell/startup-files.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { localFiles } from '../local-files.ts'
 import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
 import type { PathRules } from '../share/path-rules.ts'
 import { schedulerCommands } from '../software/search.ts'
-import { startupSettings } from './startup-settings.ts'
+import { loginVariables } from '../software/startup-file.ts'
 
 type Variables = Terminal['env']
 
@@ -55,20 +56,12 @@ const isHostCommand = (name: string): boolean =>
 /** The directories in which images commonly have their software. */
 const imageDirectories = /^\/(app|gnu|nix|opt|srv|var)(\/|$)/
 
-/** Scans the job again if the user's start-up files provide variables that it names. */
+/** `login` has the variables that a login shell would add to those of the submitter. */
 export function scanWithStartup(work: ScannedWork, own: Variables, rules: PathRules) {
   const given = jobVariables(work, own)
-  const texts = new Map<string, string>()
-  const first = scanWork(work, given, rules, texts)
-  const { environment = [], runVariables = [] } = work.options
-  const set = new Set([...environment, ...runVariables].map(({ name }) => name))
-  const startup = startupSettings(first, { env: given, set, isLogin: !work.inheritsEnvironment })
-  const env = {
-    ...given,
-    ...Object.fromEntries(startup.variables.map((one) => [one.name, one.value])),
-  }
-  const isSame = startup.variables.every(({ name }) => name in given)
-  return { env, startup, texts, scanned: isSame ? first : scanWork(work, env, rules, texts) }
+  const login = work.inheritsEnvironment ? {} : loginVariables(given)
+  const [env, texts] = [{ ...login, ...given }, new Map<string, string>()]
+  return { env, login, texts, scanned: scanWork(work, env, rules, texts) }
 }
 
 /** Scans a forwarded task of an array as if its index were unknown. */
@@ -111,7 +104,7 @@ function scanWork(
     (path) =>
       !isHostCommand(basename(path)) &&
       repositoryAt(path) === undefined &&
-      !rules.privacyOf(resolveLinks(path).real),
+      (rules.privacyOf(resolveLinks(path).real) ?? 'startup') === 'startup',
   )
   const textOf = (path: string): string | undefined => {
     const content = files.textOf(path)
@@ -133,9 +126,11 @@ function scanWork(
         !text.includes(prefix) && !isInside(rules.home, prefix) && !isInside(directory, prefix),
     )
   const repositories = options.image === undefined ? requiredRepositories(scan) : []
-  const isProvided = ({ path, use }: NamedPath): boolean =>
+  const isProvided = ({ path, use, isGuess, file }: NamedPath): boolean =>
     !isInside(path, directory) &&
-    ((use === 'run' && isHostCommand(basename(path)) && !text.includes(path)) ||
+    // A start-up file sets up all of a user's work. The job needs only what it then uses.
+    ((hasStartupName(file) && (use === 'search' || isGuess)) ||
+      (use === 'run' && isHostCommand(basename(path)) && !text.includes(path)) ||
       (use === 'run' && basename(path) === 'gridnode') ||
       repositories.includes(repositoryAt(path) ?? '') ||
       prefixes.some((prefix) => isInside(path, prefix)) ||

@@ -134,9 +134,9 @@ function treeFiles(layer: { readonly archive: string }, packed: PackedLayer): Ma
   return [...file(archivePath(layer), packed), ...changes]
 }
 
-/** Defines `conda` for a script that expects it from `~/.bashrc`. Line numbers stay the same. */
-export function withShellSetup({ script, roots, draft }: JobShare): string {
+/** Gives a script the `conda` and the PATH that a login would. Line numbers stay the same. */
+export function withShellSetup({ script, roots, draft: { software } }: JobShare): string {
   const [first] = /^#!\s*(?:\S*\/env\s+)?\S*\b(?:ba|z)?sh\b.*\n/.exec(script) ?? []
-  if (!roots || !draft.software.needsShellSetup || first === undefined) return script
-  return `${first}. "$HOME/.bashrc"; ${script.slice(first.length)}`
+  if (!roots || !software.needsShellSetup || first === undefined) return script
+  return first + software.shellSetup.replaceAll('\n', '; ') + script.slice(first.length)
 }

@@ -1,8 +1,8 @@
 // Reads the shell settings that locate software: the conda setup and PATH entries of a user's
-// start-up files, and the assignments of a job's scripts. Start-up files may contain secrets, so
-// only paths and environment names are taken from them.
+// start-up files, and the assignments of a job's scripts.
 
 import { basename, dirname, join } from 'node:path'
+import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
 import type { Scan, ScanRequest } from '../../../protocol/scripts/shell/scan-result.ts'
 import { displayed, isFixed, unknown } from '../../../protocol/scripts/shell/values.ts'
@@ -57,6 +57,16 @@ export function scanStartup(home: string, env: ScanRequest['env'], names: readon
   return given.length === 0
     ? first
     : scanJob({ ...request, env: { ...Object.fromEntries(given), ...login } })
+}
+
+/** Returns what the files certainly assign, and the submitter's values of their other variables. */
+export function loginVariables(env: ScanRequest['env']): ScanRequest['env'] {
+  const { assignments = [] } = env['HOME'] ? scanStartup(env['HOME'], env, startupNames) : {}
+  return Object.fromEntries(
+    assignments
+      .filter(({ name }) => !searchPathNames.test(name))
+      .map(({ name, value, isCertain }) => [name, env[name] ?? (isCertain ? value : undefined)]),
+  )
 }
 
 export function readStartup(search: Search): Startup {

@@ -23,9 +23,6 @@ const rootLinksMax = 64
 /** All mounts are in one argument of a program, which the kernel limits to 128 KiB. */
 const pathsBytesMax = 16_384
 
-/** The files of the home directory that the client generates in place of the user's own. */
-export const generatedStartupFiles = ['.bashrc', '.bash_profile', '.profile', '.zshrc', '.cshrc']
-
 /** Every host has its own version of these directories, so nothing is mounted in them. */
 export const systemDirectoryNames =
   'bin boot dev etc lib lib32 lib64 libx32 proc run sbin sys usr'.split(' ')

@@ -84,7 +84,7 @@ export function runDeclaration(shell: Shell, [first, ...words]: readonly Word[])
 
 export function changeDirectory(shell: Shell, args: readonly Values[]): void {
   const [operand = itemsOf(shell, 'HOME')?.[0] ?? []] = parseArguments(args).operands
-  const targets = operand[0] === '-' ? peek(shell, 'OLDPWD') : operand
+  const targets = operand[0] === '-' ? (itemsOf(shell, 'OLDPWD')?.[0] ?? []) : operand
   const directories = targets.flatMap((target) => {
     if (target === '') return shell.directory
     const matched = reportPaths(shell, [target], { use: 'enter', isPath: true })

@@ -1,27 +1,29 @@
 // Follows the scripts that a job runs or sources, and the shell text that it evaluates. Installed
-// software and shell start-up files are not followed, because they describe a site and not the job.
+// software and its setup are not followed, because they describe a site and not the job.
 
 import { markTruncated, spend } from './file-lookup.ts'
 import { followData, followedText, scanCode, scanData } from './literals/follow-literals.ts'
 import { languageOfName, languageOfText, type Language } from './literals/languages.ts'
 import { basename } from './posix-path.ts'
+import { reportPaths } from './report-paths.ts'
 import type { ScriptLine } from './scan-result.ts'
 import {
   bounded,
   childOf,
   joinBranches,
+  setVariable,
   subshellOf,
   unknownResult,
   type Result,
   type Shell,
   type Streams,
 } from './shell-state.ts'
+import { hasStartupName, startupFilesOf } from './startup-files.ts'
 import { parseShell } from './syntax/parse-shell.ts'
 import { unknown, type Values } from './values.ts'
 
 const bytesMax = { full: 4 * 1024 * 1024, brief: 128 * 1024 }
-const startupFiles =
-  /\/(\.(bash(rc|_\w+)|z(shrc|shenv|profile|login)|profile|t?cshrc|kshrc|login)|profile\.d\/[^/]+|init\/(ba|z|t?c)?sh|spack\/setup-env\.c?sh)$/
+const siteSetup = /\/(profile\.d\/[^/]+|init\/(ba|z|t?c)?sh|spack\/setup-env\.c?sh)$/
 /** Programs that treat a script as data. */
 const fileTools = /^(cat|cp|mv|ln|rsync|scp|install|sed|awk|grep|head|tail|diff|wc|tar|md5sum|git)$/
 
@@ -45,7 +47,15 @@ export function scanProgramText(
     return undefined
   }
   if (!scripts.has(file)) scripts.set(file, commandLines(script))
+  const [, interpreter] = /^#!\s*(?:\S*\/env\s+(?:-S\s*)?)?(.*)/.exec(script) ?? []
+  if (interpreter && !given) sourceStartupFiles(shell, interpreter.split(/\s+/))
   return runShellText(shell, { texts: [script], line: 1 }, streams)
+}
+
+/** @param words a shell and its options */
+export function sourceStartupFiles(shell: Shell, words: readonly string[]): void {
+  for (const file of startupFilesOf(shell, words))
+    sourceFile(shell, reportPaths(shell, [file], { use: 'run', isPath: true }), [])
 }
 
 /** Interprets each possible text as an alternative. `line` is the number of its first line. */
@@ -88,6 +98,11 @@ export function sourceFile(shell: Shell, files: Values, args: readonly Values[])
   const branches = files.map((file) => {
     const branch = files.length === 1 ? shell : subshellOf(shell)
     if (args.length > 0) branch.args = args
+    // Such a file usually returns early unless its shell is interactive.
+    if (hasStartupName(file)) {
+      setVariable(branch, '-', [['hB']])
+      setVariable(branch, 'PS1', [['']])
+    }
     const follow = (text: string): Result | undefined =>
       scanProgramText(branch, file, text, 'shell')
     if (whileFollowing(shell, file, args, follow)) isFollowed = true
@@ -140,7 +155,7 @@ function whileFollowing(
   // A script may run itself with other arguments, as Nextflow's wrapper does.
   const key = `script ${file} ${args.length}`
   if (visited.has(key)) return unknownResult
-  const text = startupFiles.test(file) ? undefined : followedText(shell, file)
+  const text = siteSetup.test(file) ? undefined : followedText(shell, file)
   if (text === undefined) return undefined
   visited.add(key)
   const result = follow(text)

@@ -56,9 +56,13 @@ function dispatch(shell: Shell, statement: Statement, streams: Streams): Result 
       return runSimple(shell, statement, streams)
     case 'list': {
       const unhandled = { ...streams, isFailureHandled: false }
-      const results = statement.items.map((item, at, { length }) =>
-        interpret(shell, item, at === length - 1 ? streams : unhandled),
-      )
+      const results: Result[] = []
+      for (const [at, item] of statement.items.entries()) {
+        results.push(
+          interpret(shell, item, at === statement.items.length - 1 ? streams : unhandled),
+        )
+        if (results[at]!.returns) return results[at]!
+      }
       // An earlier statement may have returned from the function with another status.
       return results.length === 1 ? (results[0] ?? silent) : combined(results)
     }
@@ -67,7 +71,7 @@ function dispatch(shell: Shell, statement: Statement, streams: Streams): Result 
     case 'andOr':
       return runAndOr(shell, statement, streams)
     case 'subshell':
-      return interpret(subshellOf(shell), statement.body, streams)
+      return withoutReturn(interpret(subshellOf(shell), statement.body, streams))
     case 'not': {
       const { output, succeeds, test } = interpret(shell, statement.body, streams)
       return {
@@ -103,6 +107,10 @@ function dispatch(shell: Shell, statement: Statement, streams: Streams): Result 
 
 function combined(results: readonly Result[]): Result {
   return { output: bounded(results.flatMap(({ output }) => output)) }
+}
+
+function withoutReturn({ returns: _, ...result }: Result): Result {
+  return result
 }
 
 function runPipeline(shell: Shell, stages: readonly Statement[], streams: Streams): Result {
@@ -146,6 +154,7 @@ function runAndOr(shell: Shell, { first, rest }: AndOr, streams: Streams): Resul
     const result = assuming(shell, skipped.length > 0 ? [{ test, succeeds: isAnd }] : [], () =>
       interpret(shell, body, before(at + 1, !isAnd && !isCertain)),
     )
+    if (isCertain && result.returns) return result
     test = result.test ?? test
     results.push(result)
     succeeds = isCertain ? result.succeeds : undefined
@@ -161,7 +170,7 @@ function runBranches(shell: Shell, branches: readonly Branch[], streams: Streams
   )
   const ends = branches.map(([own]) => own)
   if (ends.length > 1 || ends[0] !== shell) joinBranches(shell, ends)
-  return combined(results)
+  return { ...combined(results), ...(results.every((one) => one.returns) && { returns: true }) }
 }
 
 function runIf(shell: Shell, { branches, otherwise }: Conditional, streams: Streams): Result {

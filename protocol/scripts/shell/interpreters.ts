@@ -2,13 +2,14 @@
 
 import { reportArguments, reportOptions } from './argument-uses.ts'
 import { textAt } from './arguments.ts'
-import { executeFile, followArguments, runShellText } from './follow-scripts.ts'
+import { executeFile, followArguments, runShellText, sourceStartupFiles } from './follow-scripts.ts'
 import { followModule, scanCode } from './literals/follow-literals.ts'
 import { languageOfProgram, type Language } from './literals/languages.ts'
 import { reportPaths } from './report-paths.ts'
 import {
   bounded,
   childOf,
+  subshellOf,
   unknownResult,
   type Result,
   type Shell,
@@ -54,6 +55,7 @@ export function runInterpreter(
   const rest = args.slice(at + 2)
   const { line } = shell.origin
   if (language !== 'shell') reportOptions(shell, program, args.slice(0, at))
+  else sourceStartupFiles(subshellOf(shell), [program, ...args.slice(0, at + 1).flat()])
   if (language === 'perl' && args.slice(0, at + 1).some(([one = '']) => /^-[a-z0]*i/.test(one))) {
     logWrite(shell, args.slice(at + 1).flat(), 'overwrite')
   }

@@ -35,6 +35,7 @@ import {
   type Shell,
   type Streams,
 } from './shell-state.ts'
+import { hasStartupName } from './startup-files.ts'
 import { plainText, type SimpleCommand } from './syntax/shell-syntax.ts'
 import {
   compilePattern,
@@ -89,6 +90,8 @@ export function runSimple(shell: Shell, command: SimpleCommand, inherited: Strea
   const result = runFields(shell, fields, streams, 0)
   logWrites(printedLineCount(fields, streams))
   restore(shell, hidden)
+  if (plainText(words[0]) === 'return' && hasStartupName(shell.origin.file))
+    return { ...silent, returns: true }
   return streams.output === inherited.output ? result : { succeeds: result.succeeds, output: [] }
 }
 

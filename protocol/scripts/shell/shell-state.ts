@@ -137,6 +137,8 @@ export interface Result {
   readonly succeeds?: boolean | undefined
   /** Set if the exit status is that of this test. */
   readonly test?: ExistenceTest | undefined
+  /** A start-up file certainly ends here. */
+  readonly returns?: true
 }
 
 export const silent: Result = { output: [] }

@@ -15,7 +15,7 @@ export const fileCases: readonly StayCase[] = [
   ['no_export', 'it uses a path that [must not leave the site](../admin/software.md#users-software-and-files), such as patient data', ask],
   ['unsent_file', 'it needs a [credential](jobs/software.md#private-files), or a file that `.gridnodeignore` excludes', 'name the file with `--share`'],
   ['unsent_file', "it needs another user's file that is not world-readable", 'add `--share PATH,readonly`'],
-  ['unsent_file', 'it needs a function or secret from your `.bashrc`', 'define it in the script'],
+  ['unsent_file', 'it reads your `.bashrc`, which has a secret', 'move the secret, or add `--share ~/.bashrc`'],
   ['unsent_file', 'its files cannot all be determined, as with a path that starts with `~NAME`', 'write the full path', 'not checked, or unable to run in place'],
   ['unsent_file', 'it installs packages into an environment; `pip install` without `--upgrade` does not count if the environment has them', 'install them before you submit'],
   ['unsent_file', 'its conda environment or venv is not found, or its name is known only at run time', 'name the environment in the script'],

@@ -26,7 +26,7 @@ import {
 import { cached } from '../home-setup/recent.ts'
 import { untrustedModule } from '../home-setup/untrusted-modules.ts'
 import { listOf } from '../search.ts'
-import { isStartupFile, scanStartup, startupNames } from '../startup-file.ts'
+import { scanStartup, startupNames } from '../startup-file.ts'
 import { withCollections } from './collections.ts'
 
 /** The effect of a login, of the modules of the submitting shell, or of one command. */
@@ -167,18 +167,13 @@ function unrepeated({ env }: ModuleJob, state: ModuleState): Obstacle | undefine
   }
 }
 
-/** The start-up files are not sent. A job that inherits the submitter's modules has their effect. */
+/** A host does not run the user's login. A job that inherits the submitter's modules has their effect. */
 function startupLoad({ env, scan, inheritsEnvironment }: ModuleJob): Obstacle | undefined {
   const home = env['HOME'] ?? '/'
-  const lastOf = (isMatch: (words: readonly string[]) => boolean): number =>
-    scan.commands.findLastIndex(({ words }) => isMatch(words))
-  const purgedAt = lastOf((words) =>
+  const isPurged = scan.commands.some(({ words }) =>
     /^(module|ml) .*\b(purge|reset|restore)\b/.test(words.join(' ')),
   )
-  const sourcedAt = lastOf(
-    ([program = '', file = '']) => /^(source|\.)$/.test(program) && isStartupFile(file, home),
-  )
-  if (purgedAt < 0 ? inheritsEnvironment : sourcedAt < purgedAt) return undefined
+  if (isPurged || inheritsEnvironment) return undefined
   const call = scanStartup(home, env, startupNames).moduleCalls.find(
     ({ action, name }) => action === 'load' && !scan.moduleCalls.some((one) => one.name === name),
   )

@@ -33,11 +33,11 @@ t('[INHERIT-7] appends are relative to the root of the tree, not to the director
   assert.equal(found, ['append', 'append', undefined, undefined])
 })
 
-t('variables of a start-up file have the values that bash assigns', async (ctx) => {
+t('the variables of a login have the values that bash assigns', async (ctx) => {
   const bench = await shareBench(ctx, {
     '~/.bashrc': 'export A=${B:-1} C="x #y"\n: <<OLD\nA=2\nOLD\nunused() {\n  C=3\n}\nD=4\n',
   })
-  await bench.wrap(". $HOME/.bashrc; echo $A $C '$D'")
+  await bench.wrap("echo $A $C '$D'", '--export=NONE')
   assert.equal(
     documentOf(bench).environment.filter(({ name }) => name.length === 1),
     [

@@ -7,12 +7,7 @@ import { userInfo } from 'node:os'
 import { dirname, join } from 'node:path'
 import { zstdDecompressSync } from 'node:zlib'
 import type { SharePolicy } from '../../../../protocol/api/quotes.ts'
-import {
-  absolutePathOf,
-  generatedStartupFiles,
-  isArchivePath,
-  type Roots,
-} from '../../../../protocol/rules/jobs/roots.ts'
+import { absolutePathOf, isArchivePath, type Roots } from '../../../../protocol/rules/jobs/roots.ts'
 import { assert, type Context } from '../../../harness.ts'
 import { openRig, sent, sentFiles } from '../../compat/batch/submit-rig.ts'
 import { run } from '../../fixture-node.ts'
@@ -89,7 +84,6 @@ export async function shareBench(
     const files = Object.keys(body['inputs'] === '' ? {} : sent(rig))
       .filter((path) => !isArchivePath(path))
       .map((path) => short(absolutePathOf((body['seen_at'] as string) ?? rig.cwd, path)))
-      .filter((path) => !generatedStartupFiles.includes(path.slice('~/'.length)))
     const layers = roots?.layers.map(({ path }) => path).toSorted() ?? []
     return { err, roots, layers, files: files.toSorted(), place: body['place'] }
   }

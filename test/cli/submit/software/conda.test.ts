@@ -99,11 +99,10 @@ test("a login shell gets the entries of the user's profile that /etc/profile rem
     '~/.profile': 'PATH="$HOME/bin:$PATH"\n',
     '~/bin/tool': '#!/bin/sh\n',
   })
-  const setupOf = (shell: string) =>
-    bench.find(`#!${shell}\ntool`, { PATH: '~/bin:/usr/bin:/bin' }).shellSetup
+  const pathsOf = (shell: string) => bench.find(`#!${shell}\ntool`, { PATH: '/usr/bin:/bin' }).paths
   for (const shell of ['/bin/bash -l', '/bin/bash -el', '/usr/bin/env -S bash -e --login'])
-    assert.equal(setupOf(shell), 'export PATH=~/bin:"$PATH"\n', shell)
-  assert.equal(setupOf('/bin/bash -e'), '')
+    assert.equal(pathsOf(shell), ['~/bin/tool'], shell)
+  assert.equal(pathsOf('/bin/bash -e'), [])
 })
 
 test("environment names resolve in conda's search order, and CONDA_ENVS_PATH replaces conda's config files", (ctx) => {

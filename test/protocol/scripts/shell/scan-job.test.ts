@@ -19,7 +19,7 @@ const files = {
   '../venv/pyvenv.cfg': '',
   '../venv/bin/activate': 'cat /never/followed',
   '../venv/bin/python': '\0',
-  '../.bashrc': 'cat /never/followed',
+  '../.bashrc': 'cat ~/ref; [ -z "$PS1" ] && return; cat /never/followed',
   'vars.sh': 'REF=~/ref; cd data',
   'sub/step': '#!/bin/sh\ncat "$(dirname "$0")/../in.txt" $1 $SEEN/g.fa $HIDDEN/x',
 }
@@ -87,7 +87,7 @@ const cases: readonly (readonly [script: string, paths: string])[] = [
   ['export PATH=~/bin:$PATH; srun -n 4 time tool; ls', 'run ~/bin/tool; search ~/bin'],
   [
     '. ~/.bashrc; source ~/venv/bin/activate; python -V',
-    'run ~/.bashrc; run ~/venv/bin/activate; run ~/venv/bin/python',
+    'read ~/ref; run ~/.bashrc; run ~/venv/bin/activate; run ~/venv/bin/python',
   ],
   [
     'source vars.sh; tool a.fq $REF/g.fa',
