@@ -7,9 +7,7 @@ import { jobOfDecimal } from '../../protocol/base/decimal-id.ts'
 import { handlingOf, mayRunInPlace } from '../../protocol/handling/handling.ts'
 import type { JobFacts } from '../../protocol/handling/job-facts.ts'
 import type { Dialect } from '../../protocol/rules/jobs/job.ts'
-import { isServiceToken } from '../../protocol/rules/jobs/secret-variables.ts'
 import type { ResolvedDependencies } from '../../protocol/scripts/job-document.ts'
-import { inheritedVariables } from '../../protocol/scripts/job-environment.ts'
 import { optionLayers } from '../../protocol/scripts/option-layers.ts'
 import {
   overrideJobOptions,
@@ -17,9 +15,9 @@ import {
   type JobOptions,
 } from '../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../base/command.ts'
-import { failure, staying, usageFailure } from '../base/failure.ts'
-import { mentionedIn, variableAdvice } from '../results/check/misses/withheld-variables.ts'
+import { failure, staying } from '../base/failure.ts'
 import { planFactsOf, planWithMissedDatasets, withCheck } from '../results/check/request.ts'
+import { lackingVariables } from '../results/check/variables/select-variables.ts'
 import { openRecords, type JobRecord } from '../results/records.ts'
 import { resolveInputs, type JobInputs } from '../submit/data/job-inputs.ts'
 import type { JobShare } from '../submit/plan/job-share.ts'
@@ -127,43 +125,25 @@ export async function planBatch(
     // A local image is sent once as the image, and not again as part of the directory.
     ...(data?.localImage && { image: realpathSync(resolve(directory, inputs.options.image!)) }),
   })
-  const { secrets, unfit } = withheldFrom(context, unchecked)
-  const withheldVariable = mentionedIn(batch.script, secrets)
   const plan = {
     ...planFactsOf(unchecked),
     isBare: batch.hasNoDirectory ?? false,
-    withheldVariable,
-    unfitVariable: unfit[0],
+    ...lackingVariables(context, unchecked),
   }
   const handling = handlingOf({ ...facts, plan })
   const [stay] = handling.stays
   if (stay && mayRunInPlace(handling)) throw staying(stay.cause, stay.text, 'stays_home')
-  // A job that cannot run in place would only fail after its run.
-  const lacking =
-    mayRunInPlace(handling) || handling.unchecked ? undefined : (withheldVariable ?? unfit[0])
-  if (lacking !== undefined)
-    throw usageFailure(`the job would lack the variable ${lacking}; ${variableAdvice(lacking)}`)
   deferred?.check(unchecked)
   const { isSentAway = false, isTask } = deferred ?? {}
   const { planned, ...check } = handling.unchecked
     ? { planned: unchecked }
-    : withCheck(context, unchecked, { ...batch, handling, epochMs, isSentAway, isTask, secrets })
+    : withCheck(context, unchecked, { ...batch, handling, epochMs, isSentAway, isTask })
   return { planned: deferred?.adjust?.(planned) ?? planned, handling, check, directory }
 }
 
 function queuedFacts({ terminal }: Context, options: JobOptions, deferred?: Deferred): JobFacts {
   assert(deferred, 'a job without a plan for its home is in the scheduler')
   return { way: deferred.way, isQueued: true, options, env: terminal.env, site: '' }
-}
-
-/** [VAR-14] Returns the submitter's variables that the job does not get. */
-function withheldFrom({ terminal: { env } }: Context, { options }: JobShare) {
-  const { secret, unfit } = inheritedVariables({ options, env }).withheld
-  const secrets = secret.map((name) => ({
-    name,
-    ...(isServiceToken(env[name]!) && { isToken: true as const }),
-  }))
-  return { secrets, unfit }
 }
 
 export async function parentsOf(

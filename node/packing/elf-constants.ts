@@ -10,7 +10,10 @@ export function readConstants(path: string): ReadonlyMap<string, string> | undef
   return readBinary(path, parseConstants)
 }
 
-export function parseConstants(read: ReadBytes): ReadonlyMap<string, string> | undefined {
+export function parseConstants(
+  read: ReadBytes,
+  bytesMax = sectionBytesMax,
+): ReadonlyMap<string, string> | undefined {
   const file = openElf(read)
   if (!file) return undefined
   const word = file.wordBytes
@@ -22,7 +25,7 @@ export function parseConstants(read: ReadBytes): ReadonlyMap<string, string> | u
       table(index * size + 8 + 2 * word),
       table(index * size + 8 + 3 * word),
     ]
-    return bytesAt(file, offset, Math.min(length, sectionBytesMax)).toString('latin1')
+    return bytesAt(file, offset, Math.min(length, bytesMax)).toString('latin1')
   }
   const names = textOf(header(38 + 3 * word, 2))
   if (names === '') return undefined

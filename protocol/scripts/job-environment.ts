@@ -27,6 +27,8 @@ interface BadVariable {
 /** The names of the submitter's variables that are not sent, by reason. */
 interface Withheld {
   readonly secret: string[]
+  /** [VAR-14] Nothing that the job is known to run or read mentions them. */
+  readonly unmentioned: string[]
   /** The value is too long, or the name is invalid. */
   readonly unfit: string[]
   /** Settings for this site's scheduler, which may be invalid at another site. */
@@ -75,7 +77,7 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   readonly withheld: Withheld
 } {
   const sent = new Map<string, string>()
-  const withheld: Withheld = { secret: [], unfit: [], scheduler: [] }
+  const withheld: Withheld = { secret: [], unmentioned: [], unfit: [], scheduler: [] }
   const isWhole = options.wholeEnvironment === true
   const named = new Set(
     [...(options.runVariables ?? []), ...(options.environment ?? [])]
@@ -85,15 +87,18 @@ export function inheritedVariables({ options, env }: EnvironmentRequest): {
   // Inside a job, the scheduler's variables describe that job.
   const isInJob = ['SLURM_JOB_ID', 'PBS_JOBID', 'LSB_JOBID', 'SGE_TASK_ID'].some((id) => id in env)
   const isUrlSecret = urlSecretCheck(options)
+  const selected = options.selectedVariables && new Set(options.selectedVariables)
   let remaining = inheritedLengthMax
   for (const [name, value] of Object.entries(env)) {
     if (value === undefined || named.has(name)) continue
     if (!isWhole && !options.inheritedVariables?.includes(name)) continue
+    const isSecret = looksSecret(name, value) && !isPlainValue(value)
     if (isSessionVariable(name, value)) {
       const isExpected = isInJob || !isSchedulerVariable(name) || commonSettings.test(name)
       if (!isExpected) withheld.scheduler.push(name)
-    } else if (isUrlSecret(name, value) || (looksSecret(name, value) && !isPlainValue(value)))
+    } else if (isUrlSecret(name, value) || (isSecret && !selected?.has(name)))
       withheld.secret.push(name)
+    else if (selected?.has(name) === false) withheld.unmentioned.push(name)
     else if (!isPossibleVariable(name, value) || name.length + value.length > remaining) {
       withheld.unfit.push(name)
     } else {

@@ -7,6 +7,7 @@ import {
   isSessionVariable,
 } from '../../../protocol/rules/jobs/job-variables.ts'
 import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { isSiteVariable } from '../../../protocol/rules/jobs/site-variables.ts'
 import {
   loginFiles,
   printUnguarded,
@@ -17,7 +18,6 @@ import { SchedulerFailure, type LocalAccount } from '../../scheduler/driver.ts'
 import { run } from '../../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
 import { accountArguments } from '../../scheduler/processes/switch-account.ts'
-import { isSiteVariable } from './task-environment.ts'
 
 export interface Login {
   /** Account that runs the login shell. Undefined for the daemon's account. */

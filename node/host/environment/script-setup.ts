@@ -85,6 +85,7 @@ function setupLines(environment: TaskEnvironment): string[] {
     ...moduleLines(environment),
     ...inPlaceLines(environment),
     ...logicalDirectoryLines(environment),
+    ...previousDirectoryLines(environment),
   ]
 }
 
@@ -93,6 +94,12 @@ function logicalDirectoryLines({ logicalDirectory }: TaskEnvironment): string[] 
   if (logicalDirectory === undefined) return []
   const path = quotedWord(logicalDirectory)
   return [`if [ ${path} -ef . ]; then cd ${path}; unset OLDPWD; fi`]
+}
+
+/** Each `cd` on the way to the script has replaced the submitter's OLDPWD. */
+function previousDirectoryLines({ variables }: TaskEnvironment): string[] {
+  const path = variables.get('OLDPWD')
+  return path === undefined ? [] : [`export OLDPWD=${quotedWord(path)}`]
 }
 
 /** The owner's own commands submit jobs, as they do under the plain scheduler. */

@@ -16,6 +16,14 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { spansNodes } from '../../../protocol/rules/jobs/metrics/task-metrics.ts'
 import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
 import { isInside, rootPaths, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
+import {
+  installationNames,
+  isSharedScratch,
+  isSiteVariable,
+  moduleNames,
+  parameterNames,
+  scratchNames,
+} from '../../../protocol/rules/jobs/site-variables.ts'
 import type { SubmitCommands } from '../children/task-commands.ts'
 import { providedAdditions, type ProvidedAdditions } from '../facts/provided-additions.ts'
 import type { OwnerIdentity } from './account-files.ts'
@@ -58,7 +66,7 @@ export interface TaskEnvironment {
   readonly modules: readonly string[]
   /** [SOFT-7] The variables of the home's modules, if a login shell would run the host's profile. */
   readonly moduleState?: readonly string[]
-  /** [SOFT-7] Variables of the host's software. PBS runs the host's profile before every job. */
+  /** [SOFT-7] Variables of the host's software and storage. PBS runs the host's profile before every job. */
   readonly removed?: readonly string[]
   /** [SOFT-8] */
   readonly moduleSteps?: NonNullable<JobDocument['module_steps']>
@@ -82,44 +90,23 @@ const allocationNames = new RegExp(
     'GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|CUDA_MPS_[A-Z_]*|' +
     'NSLOTS|NHOSTS|NQUEUES|PE_HOSTFILE|_CONDOR_.*)$',
 )
-const moduleNames = new RegExp(
-  '^(BASH_ENV|ENV|FPATH|MODULE(PATH.*|SHOME|RCFILE|_VERSION.*)|' +
-    '_*(MODULES|LMOD)_.*|LOADEDMODULES.*|_LMFILES_.*|_ModuleTable.*|.*_modshare|' +
-    'BASH_FUNC_(module|ml|_module_raw|switchml|scl)(%%|\\(\\)))$',
-)
-/** Variables that describe software which is installed at a site. */
-const installationNames = new RegExp(
-  '^(_?CONDA_.*|_CE_.*|MAMBA_.*|VIRTUAL_ENV.*|PYTHONHOME|' +
-    'LD_PRELOAD|ZDOTDIR|EB(ROOT|VERSION|DEVEL).*|SPACK_.*|LSF_.*|OPAL_PREFIX|' +
-    'BASH_FUNC_(_*conda.*|_*mamba.*|_?spack.*|which)(%%|\\(\\)))$',
-)
 /** The state of conda in a shell, which applies if the job has that conda or its environment. */
 const condaNames = /^(_?CONDA_.*|_CE_.*|MAMBA_.*|BASH_FUNC_(_*conda.*|_*mamba.*)(%%|\(\)))$/
-const scratchNames = /^((LOCAL_|P|C)?SCRATCH|SCRATCH_?DIR)$/
 /** Variables that name programs outside the image. */
 const hostOnlyNames = /^(SHELL|JAVA_HOME|R_HOME|CUDA_(HOME|PATH)|CC|CXX|FC)$/
 const proxyNames = /_proxy$/i
 /** The settings of MPI and its transports describe the devices of a node. */
 const fabricNames = /^(UCX|NCCL|FI|(OMPI|PMIX|PRTE)_MCA)_/
 
-/** Returns whether the variable describes the location of a site's software or storage. */
-export function isSiteVariable(name: string): boolean {
-  return [moduleNames, installationNames, searchPathNames, scratchNames].some((names) =>
-    names.test(name),
-  )
-}
-
 export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
   const { named: given, inherited } = decodeVariables(job)
   const hasImage = job.data?.image !== undefined || host.hasDefaultImage === true
+  // The record shows if the task needs the user's scratch directory. The host's would lose its files.
+  const isOwnScratch = (name: string): boolean =>
+    isSharedScratch(name) && job.check !== undefined && !hasImage
   const isUsers = ([name, value]: readonly [string, string]): boolean =>
-    // The record shows if the task needs the user's scratch directory. The host's would lose its files.
-    (scratchNames.test(name) &&
-      !name.startsWith('LOCAL_') &&
-      job.check !== undefined &&
-      !hasImage) ||
-    // Module systems set these for ksh, but they are also common names of parameters.
-    (/^(ENV|FPATH)$/.test(name) && !value.includes(inherited.get('MODULESHOME') ?? '\0'))
+    isOwnScratch(name) ||
+    (parameterNames.test(name) && !value.includes(inherited.get('MODULESHOME') ?? '\0'))
   const named = new Map([...[...inherited].filter(isUsers), ...given])
   const homeLogin = job.home_login?.map(({ name, value }) => [name, value] as const)
   const moduleSteps = !host.isHome && !hasImage && job.module_steps
@@ -130,7 +117,12 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
       : homeLogin === undefined
         ? elsewhere(job, inherited, host)
         : withHomeSoftware(job, atHome(inherited, { login: new Map(homeLogin) }), host)
-  const all = [...[...merged.values].filter(([name]) => !allocationNames.test(name)), ...named]
+  const unset = host.isHome ? [] : [...host.login.keys()].filter(isOwnScratch)
+  const all = [
+    ...[...merged.values].filter(([name]) => !allocationNames.test(name) && !unset.includes(name)),
+    ...named,
+  ]
+  const removed = [...(merged.removed ?? []), ...unset].filter((name) => !named.has(name))
   const where = (keep: (name: string) => boolean) => new Map(all.filter(([name]) => keep(name)))
   // In a sandbox, the host's scratch file system is read-only.
   const scratch = [...new Set([...inherited.keys(), ...host.login.keys()])].filter((name) => {
@@ -138,6 +130,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     return (
       scratchNames.test(name) &&
       !named.has(name) &&
+      !isOwnScratch(name) &&
       (value === undefined || (host.isSandboxed && !leadsToJob(job, name, value)))
     )
   })
@@ -163,7 +156,7 @@ export function taskEnvironmentOf(job: Job, host: TaskHost): TaskEnvironment {
     planned: hasImage ? [] : [...new Set([...planned.map(([name]) => name), ...scratch])],
     modules: merged.modules,
     ...(merged.moduleState && { moduleState: merged.moduleState }),
-    ...(merged.removed && { removed: merged.removed.filter((name) => !named.has(name)) }),
+    ...(removed.length > 0 && { removed }),
     ...(moduleSteps && { moduleSteps }),
     ...(hasImage && { hasImage }),
     ...(job.roots && { hasRoots: true }),

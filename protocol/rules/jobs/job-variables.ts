@@ -35,7 +35,8 @@ export interface JobVariables {
   readonly inherited: ReadonlyMap<string, string>
 }
 
-export const locationNames: readonly string[] = ['TMP', 'TEMP', 'MAIL', 'DISPLAY']
+/** A job gets these only if it refers to them. bash looks for OLDPWD whenever it starts. */
+export const locationNames: readonly string[] = ['TMP', 'TEMP', 'MAIL', 'DISPLAY', 'OLDPWD']
 
 /** [VAR-11] Selects the MPI plugin of srun. */
 export const mpiTypeVariable = 'SLURM_MPI_TYPE'
@@ -92,7 +93,7 @@ export function isSlurmLauncherSetting(name: string, value: string | undefined):
 }
 
 const sessionNames = new RegExp(
-  '^(_|PWD|OLDPWD|SHLVL|HOME|USER|LOGNAME|SHELL|TMPDIR|' +
+  '^(_|PWD|SHLVL|HOME|USER|LOGNAME|SHELL|TMPDIR|' +
     'HOSTNAME|XAUTHORITY|LS_COLORS|BASHOPTS|SHELLOPTS|PPID|UID|EUID|' +
     'NODE_(DISABLE_)?COMPILE_CACHE|(SSH|XDG|DBUS|GPG|SUDO|GRIDNODE|GNOME|KDE|WAYLAND)_.*)$',
 )

@@ -4,10 +4,10 @@
 /** Words that indicate a secret anywhere in a name. */
 const secretWord = new RegExp(
   '(^|_)(SECRETS?|CREDENTIALS?|CREDS)(_|$)|PASS(WORD|WD|PHRASE)|' +
-    '(API|ACCESS|SECRET|PRIVATE)_?KEY(_|$)',
+    '(API|ACCESS|SECRET|PRIVATE)_?KEY(_|$)|(WEBHOOK(_UR[IL])?|CONNECTION_?STRING)$',
 )
 /** Words that indicate a secret at the end of a name. */
-const secretEnd = /(TOKEN|SECRET|(^|_)(KEY|PASS|PWD|PAT|AUTH|JWT|COOKIE))(_?[0-9]+|_(ID|RO|RW))?$/
+const secretEnd = /(TOKEN|SECRET|(^|_)(KEY|PASS|PWD?|PAT|AUTH|JWT|COOKIE))(_?[0-9]+|_(ID|RO|RW))?$/
 /** Exceptions: data keys and language model tokens. */
 const harmless = new RegExp(
   '(^|_)(SORT|GROUP|JOIN|MERGE|INDEX|PRIMARY|FOREIGN|PARTITION|CACHE|' +
@@ -25,7 +25,11 @@ const serviceToken = new RegExp(
     '^Bearer \\S{16}',
   ].join('|'),
 )
-const secretValue = /-----BEGIN [A-Z ]*PRIVATE KEY-----|:\/\/[^/\s:@]*:[^/\s@]+@/
+const secretValue = new RegExp(
+  '-----BEGIN [A-Z ]*PRIVATE KEY-----|://[^/\\s:@]*:[^/\\s@]+@|' +
+    // A field of a connection string.
+    '(?:^|[\\s;&?])(?i:password|pwd|AccountKey|SharedAccessKey)=[^\\s;&$"\']',
+)
 
 export function isServiceToken(value: string): boolean {
   return serviceToken.test(value)

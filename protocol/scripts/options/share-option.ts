@@ -26,6 +26,8 @@ export interface ShareOptions {
   readonly noShare?: boolean
   /** Variables of the submitter that the job inherits even without `wholeEnvironment`. */
   readonly inheritedVariables?: readonly string[]
+  /** [VAR-14] Set for a checked job: the only variables that it inherits, secret or not. */
+  readonly selectedVariables?: readonly string[]
 }
 
 const readOnlySuffix = ',readonly'

@@ -1,46 +1,114 @@
 // Tests which files count as using a variable that was withheld from a job.
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { mentionedIn, usedVariable } from '../../../cli/results/check/misses/withheld-variables.ts'
+import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
+import type { Context as CommandContext } from '../../../cli/base/command.ts'
+import type { SentJob } from '../../../cli/results/check/misses/task-view.ts'
+import {
+  neededVariables,
+  withheldVerdict,
+} from '../../../cli/results/check/misses/withheld-variables.ts'
+import { mentionedIn, mentionedInFile } from '../../../cli/results/check/variables/mentions.ts'
+import type { Withheld } from '../../../cli/results/check/variables/withheld.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('withheld variables')
 
+/** The job was sent `run.py`, and has the layer `env`. */
+function verdictBench(ctx: Context, text: string) {
+  const root = ctx.tmp()
+  const [own, library, unsent] = ['run.py', 'env/hub.py', 'notes'].map((name) => join(root, name))
+  for (const path of [own!, library!, unsent!]) {
+    mkdirSync(dirname(path), { recursive: true })
+    writeFileSync(path, text)
+  }
+  const context = {
+    directory: root,
+    terminal: { env: { HOME: ctx.tmp() } },
+  } as unknown as CommandContext
+  const verdictOn = (
+    path: string,
+    given: Partial<Withheld>,
+    kind: 'opened' | 'examined' = 'opened',
+  ) => {
+    const withheld = { key: 'k', secrets: [], tokens: [], others: [], searched: [], ...given }
+    const record = { root, covered: [join(root, 'env')], snapshot: { withheld } }
+    const job = { record, sent: { files: [['run.py']] } } as unknown as SentJob
+    return withheldVerdict(context, fileUsesOf([{ kind, path }]), job)?.text
+  }
+  const needed = () => neededVariables(context, 'k')
+  return { own: own!, library: library!, unsent: unsent!, verdictOn, needed }
+}
+
 t('[VAR-14] a text mentions a variable by its name in any case, or by its prefix', () => {
-  const mentions = (text: string) => mentionedIn(text, [{ name: 'APP_DB_KEY' }]) !== undefined
-  const using = ['$APP_DB_KEY', 'app_db_key: str', "prefix='APP_'", '\0APP_DB_\0', '\0zAPP_DB_KEYc']
+  const mentions = (text: string) => mentionedIn(text, ['APP_DB_KEY']).length > 0
+  const names = ['$APP_DB_KEY', 'app_db_key: str', '\0zAPP_DB_KEYc', '\0HOMEAPP_DB_KEYTERM']
+  const using = [...names, "prefix='app_'", 'f"APP_{name}"', '\0APP_DB_\0', '\0APP_%s']
   assert.equal(using.filter(mentions), using)
-  assert.equal(['$APP_DB_KEYS', 'MY_APP_DB_KEY', '"APP_NAME"'].filter(mentions), [])
+  const others = ['$APP_DB_KEYS', 'MY_APP_DB_KEY', '"APP_NAME"', 'f"app_{n}"', '\0APP_NAME\0']
+  assert.equal(others.filter(mentions), [])
+  assert.equal(mentionedIn('\0Usage: dirname NAME\0SIZE\0', ['NAME', 'SIZE']), ['SIZE'])
+})
+
+t('[VAR-14] compressed code mentions a variable', (ctx) => {
+  const code = 'x = 1\n'.repeat(50) + 'getenv("REF_BUILD")'
+  const length = Buffer.alloc(4)
+  const archives = {
+    gzip: gzipSync(code),
+    zip: Buffer.concat([Buffer.from('PK\x03\x04'), Buffer.alloc(26), deflateRawSync(code)]),
+    rdb: Buffer.concat([length, deflateSync('first'), length, deflateSync(` ${code}`)]),
+  }
+  for (const [name, bytes] of Object.entries(archives)) {
+    const path = join(ctx.tmp(), name)
+    writeFileSync(path, bytes)
+    assert.equal(mentionedInFile(path, ['REF_BUILD', 'OTHER']), ['REF_BUILD'], name)
+  }
 })
 
 t("[VAR-14] only a library may mention a service's token, and only opened files count", (ctx) => {
-  const [own, layer] = [join(ctx.tmp(), 'run.py'), join(ctx.tmp(), 'env')]
-  const library = join(layer, 'hub.py')
-  mkdirSync(layer)
-  for (const path of [own, library]) writeFileSync(path, 'getenv("HF_TOKEN")')
-  const found = (kind: 'opened' | 'examined', path: string, more = {}) =>
-    usedVariable(fileUsesOf([{ kind, path }]), [{ name: 'HF_TOKEN', ...more }], {
-      layers: [layer],
-      home: '/',
-    })?.path
-  const token = { isToken: true }
-  assert.equal([found('opened', own, token), found('opened', library)], [own, library])
-  assert.equal([found('opened', library, token), found('examined', own)], [undefined, undefined])
-})
-
-t('[VAR-14] the common words of the C library are no variables', () => {
-  const mapped = readFileSync('/proc/self/maps', 'utf8').match(/\/\S+\/(libc\.so|ld-linux)\S+/g)!
-  const uses = fileUsesOf([...new Set(mapped)].map((path) => ({ kind: 'opened', path })))
-  const found = (...names: string[]) =>
-    usedVariable(
-      uses,
-      names.map((name) => ({ name })),
-      { layers: [], home: '/' },
-    )?.name
+  const { own, library, verdictOn } = verdictBench(ctx, 'getenv("HF_TOKEN")')
+  const secret = { secrets: ['HF_TOKEN'], dialect: 'pbs' } as const
+  const token = { ...secret, tokens: ['HF_TOKEN'] }
+  assert.match(verdictOn(own, token)!, "add '#PBS -v HF_TOKEN'; if the job does not need it, make")
+  assert.match(verdictOn(library, secret)!, `HF_TOKEN, which ${library} mentions`)
   assert.equal(
-    [found('TOKEN', 'PASSWORD', 'SECRET', 'KEY'), found('LOCPATH')],
-    [undefined, 'LOCPATH'],
+    [verdictOn(library, token), verdictOn(own, secret, 'examined')],
+    [undefined, undefined],
   )
 })
+
+t('[VAR-14] the next job gets the variables that a sent file mentions, and no others', (ctx) => {
+  const { library, unsent, verdictOn, needed } = verdictBench(ctx, 'ref_build, cutoff_mode')
+  const others = ['REF_BUILD', 'OTHER', 'CUTOFF_MODE']
+  assert.match(verdictOn(unsent, { others })!, "add '#GRID --env REF_BUILD'")
+  assert.equal(needed(), [])
+  assert.match(verdictOn(library, { others })!, 'the next job of this script gets it')
+  assert.equal(needed(), ['REF_BUILD', 'CUTOFF_MODE'])
+})
+
+t('[VAR-14] a file that cannot be searched may mention any variable', (ctx) => {
+  const { own, unsent, verdictOn } = verdictBench(ctx, '')
+  const others = ['REF_BUILD']
+  for (const path of [own, unsent]) rmSync(path)
+  assert.match(verdictOn(own, { others })!, `${own} cannot be searched`)
+  assert.equal(verdictOn(own, { others, searched: [own] }), undefined)
+  // The task has created this one.
+  assert.equal(verdictOn(unsent, { others }), undefined)
+  symlinkSync(unsent, unsent)
+  assert.match(verdictOn(unsent, { others })!, 'cannot be searched')
+})
+
+t(
+  '[VAR-14] a program of the system stands for its libraries, whose common words are no secrets',
+  (ctx) => {
+    const { verdictOn } = verdictBench(ctx, '')
+    const [libc] = readFileSync('/proc/self/maps', 'utf8').match(/\/\S+\/libc\.so\S+/)!
+    assert.equal(verdictOn(libc, { secrets: ['TOKEN', 'PASSWORD', 'SECRET', 'KEY'] }), undefined)
+    assert.match(
+      verdictOn('/usr/bin/wc', { others: ['REF_BUILD', 'LOCPATH'] })!,
+      'variable LOCPATH',
+    )
+  },
+)

@@ -140,6 +140,7 @@ t("[VAR-7] a checked task keeps the submitter's scratch directory and parameters
   }
   const own = { SCRATCH: '/scratch/ada', ENV: 'prod', FPATH: '/data/run7.csv' }
   assert.equal(valuesOf(own), Object.values(own))
+  assert.equal(valuesOf({}), [undefined, undefined, undefined])
   const ofModules = { ...own, MODULESHOME: '/lmod', FPATH: '/lmod/init/ksh_funcs' }
   assert.equal(valuesOf(ofModules), ['/scratch/ada', 'prod', undefined])
 })

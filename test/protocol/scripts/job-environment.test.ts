@@ -58,7 +58,12 @@ t(
     const options = { wholeEnvironment: true, environment: [{ name: 'MY_SECRET' }] }
     const { sent, withheld } = inheritedVariables({ options, env })
     assert.equal([...sent.keys()], ['KEPT'])
-    assert.equal(withheld, { secret: ['HF_TOKEN'], unfit: ['HUGE'], scheduler: ['SLURM_MPI_TYPE'] })
+    assert.equal(withheld, {
+      secret: ['HF_TOKEN'],
+      unmentioned: [],
+      unfit: ['HUGE'],
+      scheduler: ['SLURM_MPI_TYPE'],
+    })
     assert.equal(describe({ environment: [{ name: 'HUGE' }] }, env).ok, false)
   },
 )
@@ -82,7 +87,7 @@ t('[VAR-14] a parameter travels although its name is that of a session or a secr
 t('variables that hold secrets are distinguished from ordinary parameters', () => {
   const secrets =
     'HF_TOKEN GITHUB_TOKEN WANDB_API_KEY AWS_SECRET_ACCESS_KEY AWS_ACCESS_KEY_ID ' +
-    'PGPASSWORD MYSQL_PWD DB_PASS apikey SLURM_JWT COMET_KEY CLIENT_SECRET AUTHTOKEN GH_TOKEN_2'
+    'DB_PW SLACK_WEBHOOK_URL AZURE_STORAGE_CONNECTION_STRING PGPASSWORD MYSQL_PWD DB_PASS apikey SLURM_JWT COMET_KEY CLIENT_SECRET AUTHTOKEN GH_TOKEN_2'
   const parameters =
     'TOKENIZER MAX_TOKENS SORT_KEY USE_KEYPOINTS EOS_TOKEN KEYWORDS PASSES ' +
     'TOKENIZERS_PARALLELISM BYPASS HF_TOKEN_PATH PRIVATE_DATA_DIR MONKEY SECRETION_RATE'

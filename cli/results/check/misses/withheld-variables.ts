@@ -1,70 +1,107 @@
-// [VAR-14] Finds the withheld variables that a job may use. Reading a variable is no system call, so
-// a job counts as using one if a file that it runs or reads has its name.
+// [VAR-14] Judges whether a run may have used a variable that was withheld from it, and remembers
+// such variables for the next jobs of its script.
 
-import { readConstants } from '../../../../node/packing/elf-constants.ts'
-import { readUntimed } from '../../../../node/packing/untimed-reads.ts'
 import type { FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
-import { generatedStartupFiles, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
-import { attempt, statusOf } from '../../../submit/local-paths.ts'
+import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
+import { absolutePathOf, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
+import type { Context } from '../../../base/command.ts'
+import { openTable, readEntry } from '../../../base/state-table.ts'
+import { statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import type { Verdict } from '../validation/verdict.ts'
+import { mentionedInFile } from '../variables/mentions.ts'
+import { mentionedInSystem } from '../variables/software-mentions.ts'
+import type { Withheld } from '../variables/withheld.ts'
+import { scriptsMax } from './memory.ts'
+import type { SentJob } from './task-view.ts'
 
-export interface WithheldVariable {
-  readonly name: string
-  /** Its value is the token of a service, which libraries name whether or not the job connects. */
-  readonly isToken?: true
+const tableName = 'needed-variables'
+
+export function neededVariables(context: Context, key: string): readonly string[] {
+  return readEntry<string[]>(context, tableName, key) ?? []
 }
 
-/** A larger file is data, unless it is a program. */
-const textBytesMax = 8 * 2 ** 20
-
-/**
- * Returns the first variable of which a text has the name, or a prefix such as "APP_". The user's source
- * code may have it in any case, whereas every library has such words as "token".
- */
-export function mentionedIn(
-  text: string,
-  variables: readonly WithheldVariable[],
-  isLibrary = false,
-): string | undefined {
-  // In compiled code, a string may be followed by the letter that marks the next one.
-  const isCompiled = text.includes('\0')
-  const [before, after] = isCompiled ? ['(?<![A-Z_])', '(?![A-Z_]{2})'] : ['(?<!\\w)', '(?!\\w)']
-  return variables.find(({ name }) => {
-    const prefixes = [...name.matchAll(/(?<=\w\w)_/g)].map(({ index }) => name.slice(0, index + 1))
-    const patterns = [
-      before + RegExp.escape(name) + after,
-      ...prefixes.map((prefix) => `["'\\0]${RegExp.escape(prefix)}["'\\0]`),
-    ]
-    return new RegExp(patterns.join('|'), isCompiled || isLibrary ? '' : 'i').test(text)
-  })?.name
+export function variableAdvice(name: string, dialect: Dialect | undefined): string {
+  const waiver = `if the job does not need it, make 'unset ${name}' its first command`
+  return `${sendingAdvice(name, dialect)}; ${waiver}`
 }
 
-/** Returns a withheld variable that a file of the record mentions, and that file. */
-export function usedVariable(
-  uses: FileUses,
-  variables: readonly WithheldVariable[],
-  { layers, home }: { readonly layers: readonly string[]; readonly home: string },
-): { readonly name: string; readonly path: string } | undefined {
-  const others = variables.filter(({ isToken }) => !isToken)
-  for (const path of variables.length > 0 ? uses.paths : []) {
-    // The task has read a generated file of this name, and not the one that defines the variable.
-    if (generatedStartupFiles.some((name) => path === `${home}/${name}`)) continue
-    const isLibrary = isUnder(path, layers) || systemDirectories.test(path)
-    const sought = isLibrary ? others : variables
-    const name =
-      sought.length > 0 && uses.has(path, 'opened') && mentionedIn(textOf(path), sought, isLibrary)
-    if (name) return { name, path }
+function sendingAdvice(name: string, dialect: Dialect | undefined): string {
+  const lines = {
+    slurm: `#SBATCH --export=ALL,${name}`,
+    pbs: `#PBS -v ${name}`,
+    torque: `#PBS -v ${name}`,
+    grid_engine: `#$ -v ${name}`,
+    lsf: `#BSUB -env "all, ${name}"`,
   }
-  return undefined
+  return `to send it, add '${dialect ? lines[dialect] : `#GRID --env ${name}`}'`
 }
 
-export function variableAdvice(name: string): string {
-  return `if the job does not need it, run 'unset ${name}'; to send it, name it in --export, -v or --env`
+/** Returns a verdict if a file that the run has opened mentions a withheld variable, or may do so. */
+export function withheldVerdict(
+  context: Context,
+  uses: FileUses,
+  job: SentJob,
+  shown = (path: string): string => path,
+): Verdict | undefined {
+  const { withheld } = job.record.snapshot ?? {}
+  if (!withheld) return undefined
+  const verdict = (text: string): Verdict => ({ code: 'withheld', text, isTransient: true })
+  const found = new Map<string, string>()
+  let unreadable: string | undefined
+  for (const path of uses.paths.filter((one) => uses.has(one, 'opened'))) {
+    try {
+      for (const name of mentionsOf(context, path, job, withheld)) found.getOrInsert(name, path)
+    } catch (error) {
+      // The task has created a file that is absent here, or the host has its own.
+      const isAbsent = /^ENO(ENT|TDIR)$/.test((error as NodeJS.ErrnoException).code ?? '')
+      if (!isAbsent || (wasSent(path, job) && !withheld.searched.includes(path)))
+        unreadable ??= path
+    }
+  }
+  if (found.size === 0) {
+    const text = `may have lacked a variable: ${shown(unreadable ?? '')} cannot be searched for it`
+    return unreadable === undefined ? undefined : verdict(text)
+  }
+  // A host's record must not select variables through a file that it was not given.
+  const needed = [...found].flatMap(([name, path]) =>
+    wasSent(path, job) || systemDirectories.test(path) ? name : [],
+  )
+  const all = new Set([...neededVariables(context, withheld.key), ...needed])
+  openTable(context, tableName, scriptsMax).put(withheld.key, [...all])
+  const name = withheld.secrets.find((one) => found.has(one)) ?? found.keys().next().value!
+  const advice = withheld.secrets.includes(name)
+    ? variableAdvice(name, withheld.dialect)
+    : needed.includes(name)
+      ? 'the next job of this script gets it'
+      : sendingAdvice(name, withheld.dialect)
+  return verdict(
+    `lacked the variable ${name}, which ${shown(found.get(name)!)} mentions; ${advice}`,
+  )
 }
 
-function textOf(path: string): string {
-  const status = attempt(() => statusOf(path))
-  if (!status?.isFile()) return ''
-  if (status.size <= textBytesMax) return attempt(() => readUntimed(path).toString('latin1')) ?? ''
-  return [...(readConstants(path)?.values() ?? [])].join('\0')
+function mentionsOf(
+  { terminal }: Context,
+  path: string,
+  { record }: SentJob,
+  { secrets, tokens, others, searched }: Withheld,
+): readonly string[] {
+  const isOfSystem = systemDirectories.test(path)
+  const layer = record.covered?.findLast((one) => isUnder(path, [one]))
+  if (!isOfSystem && layer === undefined) return mentionedInFile(path, [...secrets, ...others])
+  // Every library has such words as "token".
+  const sought = secrets.filter((name) => !tokens.includes(name))
+  const found = mentionedInFile(path, sought, { isExact: true })
+  if (others.length === 0 || searched.includes(layer ?? path)) return found
+  const isProgram = isOfSystem && ((statusOf(path)?.mode ?? 0) & 0o111) !== 0
+  return found.concat(
+    isProgram ? mentionedInSystem(terminal, path, others) : mentionedInFile(path, others),
+  )
+}
+
+function wasSent(path: string, { record, sent }: SentJob): boolean {
+  return (
+    isUnder(path, record.covered ?? []) ||
+    sent.files.some(([one]) => absolutePathOf(record.root, one) === path)
+  )
 }

@@ -1,0 +1,89 @@
+// Tests which of the submitter's variables a checked job gets.
+
+import { writeFileSync } from 'node:fs'
+import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
+import { assert, suite, type Context } from '../../../harness.ts'
+import { condaEnvironment, type Layout } from '../software/software-bench.ts'
+import { shareBench } from './share-bench.ts'
+
+const t = suite('the variables of a checked job')
+
+async function variableBench(ctx: Context, layout: Layout, env: Record<string, string>) {
+  const bench = await shareBench(ctx, layout)
+  for (const [name, value] of Object.entries(env)) bench.rig.env[name] = bench.absolute(value)
+  const sentWith = async (script: string, ...options: readonly string[]) => {
+    await bench.wrap(script, ...options)
+    const { environment } = bench.rig.job().body as unknown as JobDocument
+    return Object.keys(env).filter((name) => environment.some((one) => one.name === name))
+  }
+  return { ...bench, sentWith }
+}
+
+t(
+  '[VAR-14] a job that mentions no variable gets only plain values, paths and settings',
+  async (ctx) => {
+    const plain = { DRY: 'true', STEPS: '20000', DEPLOY_KEY: '~/job/data.csv', OMP_PLACES: 'cores' }
+    const { sentWith } = await variableBench(
+      ctx,
+      { '~/job/data.csv': 'a\n', '~/job/explore.R': 'Sys.getenv("LAB_PHRASE")' },
+      {
+        ...plain,
+        POSIXLY_CORRECT: 'read by the C library',
+        QUOTING_STYLE: 'shell',
+        DB_PW: 'hunter',
+        SLACK_WEBHOOK_URL: 'https://a.example/T0/B0',
+        AZURE_STORAGE_CONNECTION_STRING: 'AccountName=a',
+        PGCONN: 'host=db password=hunter',
+        LAB_PHRASE: 'open sesame',
+        CARD_NUMBER: '4111111111111111',
+        OLDPWD: '~/',
+      },
+    )
+    assert.equal(await sentWith('wc -l data.csv'), [...Object.keys(plain), 'POSIXLY_CORRECT'])
+    assert.ok((await sentWith('ls')).includes('QUOTING_STYLE'))
+  },
+)
+
+t(
+  '[VAR-14] a job gets the variables that its programs and their libraries mention',
+  async (ctx) => {
+    const library = '~/env/lib/python3.12/site-packages/lab.py'
+    const { sentWith, absolute } = await variableBench(
+      ctx,
+      {
+        ...condaEnvironment('~/env'),
+        [library]: 'ref_build: str\nenv_prefix = "lab_"',
+        '~/job/run.py': 'import helper',
+        '~/job/helper.py': 'getenv("SAMPLE_SET")',
+      },
+      { REF_BUILD: 'hg38', LAB_MODE: 'fast', SAMPLE_SET: 'pilot', ZEBRA_KIND: 'plains' },
+    )
+    const script = '~/env/bin/python run.py'
+    assert.equal(await sentWith(script), ['REF_BUILD', 'LAB_MODE', 'SAMPLE_SET'])
+    writeFileSync(absolute(library), 'ZEBRA_KIND')
+    assert.equal(await sentWith(script), ['SAMPLE_SET', 'ZEBRA_KIND'])
+  },
+)
+
+t('[VAR-14] a script that mentions a secret must name it or unset it', async (ctx) => {
+  const { sentWith, call } = await variableBench(ctx, {}, { DB_PW: 'hunter' })
+  const { code, err } = await call('sbatch', '--wrap', 'echo $DB_PW; unset DB_PW')
+  assert.ok(code !== 0)
+  assert.match(
+    err,
+    "add '#SBATCH --export=ALL,DB_PW'; if the job does not need it, make 'unset DB_PW'",
+  )
+  assert.equal(await sentWith('echo $DB_PW', '--export=ALL,DB_PW'), ['DB_PW'])
+  assert.equal(await sentWith('unset DB_PW; echo $DB_PW'), [])
+})
+
+t(
+  '[VAR-14] a job gets OLDPWD if it goes there, and SCRATCH even if it exports nothing',
+  async (ctx) => {
+    const env = { OLDPWD: '~/before', SCRATCH: '@/scratch' }
+    const { sentWith } = await variableBench(ctx, { '~/before/a': '', '~/job/sub/a': '' }, env)
+    assert.equal(await sentWith('cd -; cat a'), ['OLDPWD', 'SCRATCH'])
+    assert.equal(await sentWith('cd sub; cd -'), ['SCRATCH'])
+    assert.equal(await sentWith('date', '--export=NONE'), ['SCRATCH'])
+  },
+)
