@@ -21,11 +21,13 @@ import { checkedReads } from './store/damage/checked-reads.ts'
 import { checkMark, markName } from './store/high-water-mark.ts'
 import { readLastExport } from './store/last-export.ts'
 import type { Store } from './store/level.ts'
+import { purgeIntervalMs } from './store/purge.ts'
 import {
   openSnapshotFiles,
   snapshotsDirectory,
   type SnapshotFiles,
 } from './store/snapshot-files.ts'
+import { clock } from './system/clock.ts'
 import type { Logger } from './system/logger.ts'
 import { openPhase, type Phase } from './system/opened.ts'
 import { watchClock, type ClockWatch } from './time/clock-watch.ts'
@@ -67,6 +69,11 @@ export function openStorage(
     void database.scanError.then(({ message }) =>
       logger.error('cannot read some stored jobs or files', { error: message }),
     )
+    const purge = (): void =>
+      void database.inspection
+        ?.purge()
+        .catch((error: unknown) => logger.warn('cannot purge ended jobs', { error: String(error) }))
+    opened.add(clock.every(purgeIntervalMs, purge), (timer) => timer.stop())
     const tables = await database.loadAll()
     await checkMark(join(directory, markName), database, get(tables, 'ledgerHead', 'head'))
     requireNewestKeys(directory, get(tables, 'ledgerMembers', config.site.name))

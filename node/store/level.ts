@@ -44,6 +44,7 @@ import {
 } from './keyspace.ts'
 import { currentLayout, layoutKey, layoutTable, readLayout, type Layout } from './layout.ts'
 import { pointReads, type PointReads } from './point-reads.ts'
+import { openPurges, type Compacting } from './purge.ts'
 import { checksumOf, damageAt, isSealed, openRecord, sealRecord } from './sealed-record.ts'
 import { StoreError, storeError } from './store-error.ts'
 
@@ -79,6 +80,8 @@ interface Inspection {
   readonly damageMet: Listeners<[Damage]>
   /** Whether a resident record was last committed with this value. */
   isCommitted(write: Write): boolean
+  /** [VAR-15] */
+  purge(): Promise<void>
 }
 
 export interface Copied {
@@ -182,6 +185,7 @@ function storeOn(
   const reads = pointReads(database, (error) =>
     scanError.resolve(failed(error, `scanning the database ${directory}`)),
   )
+  const { afterCommit, purge } = openPurges(database as Level & Compacting)
   let { oldestMark } = found
   let { sequence, count, sum } = found.mark
   let tail: Promise<void> = Promise.resolve()
@@ -218,12 +222,14 @@ function storeOn(
     if (staysAhead) commits.set(sequence + lostCommits)
     await database.batch(batch, { sync: true })
     if (!staysAhead) commits.set(sequence)
+    afterCommit(writes)
   }
   return {
     scanError: scanError.promise,
     inspection: {
       scans: [recordScan(database), fileScan(directory)],
       damageMet,
+      purge,
       isCommitted({ table, key, value }) {
         if (value === undefined) return false
         const stored = storedKey(namespaceOf(table), key)
