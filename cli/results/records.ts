@@ -40,7 +40,7 @@ import type { Terminal } from '../base/terminal.ts'
 import { attempt } from '../submit/local-paths.ts'
 import type { Destination, Share } from '../submit/share/share.ts'
 import type { SoftwareSnapshot } from '../submit/software/site-layers/sent-software.ts'
-import type { WithheldVariable } from './check/misses/withheld-variables.ts'
+import type { Withheld } from './check/variables/withheld.ts'
 
 /** The numbers are absent until the daemon has responded to the submission. */
 export interface JobRecord extends Destination, Numbers {
@@ -106,7 +106,7 @@ export interface JobRecord extends Destination, Numbers {
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]
     /** [VAR-14] The submitter's variables that were withheld. */
-    readonly secrets?: readonly WithheldVariable[]
+    readonly withheld?: Withheld
     /** The output files of a forwarded job. */
     readonly outputs?: readonly string[]
     /** [MISS-5] The directories whose other files are sent if a task misses them. */

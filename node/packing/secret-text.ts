@@ -4,6 +4,7 @@
 // Invariant: the time is linear in the length of the text.
 
 import { looksSecret } from '../../protocol/rules/jobs/secret-variables.ts'
+import { hasStartupName } from '../../protocol/scripts/shell/startup-files.ts'
 
 export type Secret = 'private_key' | 'token'
 
@@ -11,7 +12,7 @@ export type Secret = 'private_key' | 'token'
 export type FileRole = 'login' | 'key' | 'settings' | 'other'
 
 /** Increment this when a rule finds more, so that files in the cache are inspected again. */
-export const rulesVersion = 1
+export const rulesVersion = 2
 
 const codeNames =
   /\.(py[ix]?|[cm]?[jt]sx?|[ch](pp|c|h)?|cu|f\d*|go|rs|java|rb|p[lm]|r|jl|m|lua|map|md|rst|tex|html?|ipynb|pyc)$/i
@@ -56,7 +57,7 @@ export function roleOf(path: string): FileRole {
   const name = path.slice(path.lastIndexOf('/') + 1)
   if (codeNames.test(name)) return 'other'
   if (/\.(example|sample|template|sh)$/.test(name)) return 'settings'
-  if (loginNames.test(name) || loginPaths.test(path)) return 'login'
+  if (loginNames.test(name) || loginPaths.test(path) || hasStartupName(name)) return 'login'
   if (settingsNames.test(name)) return 'settings'
   return keyNames.test(name) ? 'key' : 'other'
 }

@@ -297,7 +297,8 @@ export const stayRows: readonly StayRow[] = [
     code: 'unsent_file',
     scope: 'returning',
     reason: 'it uses a variable that looks like a secret',
-    remedy: 'name it in --export, -v or --env',
+    remedy:
+      "to send it, name it in --export, -v or --env; if the job does not need it, make 'unset NAME' its first command",
     applies: ({ plan }) =>
       plan?.withheldVariable && `it uses the variable ${plan.withheldVariable}, which is not sent`,
   },

@@ -35,8 +35,8 @@ import { localeUseOf, mayNeedEnglish } from './misses/missing-locale.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
 import { appendedFilesOf, patternsOf } from './misses/script-patterns.ts'
 import { requiredPrograms } from './misses/system-files.ts'
-import type { WithheldVariable } from './misses/withheld-variables.ts'
 import { scriptAcceptsDirectories } from './validation/common-directories.ts'
+import { selectVariables } from './variables/select-variables.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -48,8 +48,6 @@ interface Job {
   readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
   readonly isTask?: boolean | undefined
-  /** The variables that it does not get, because they look like secrets. */
-  readonly secrets?: readonly WithheldVariable[]
   /** The time before its files were listed. */
   readonly epochMs: number
 }
@@ -87,7 +85,8 @@ export function withCheck(
   planned: JobShare,
   job: Job,
 ): { readonly planned: JobShare; readonly snapshot: Snapshot } {
-  const { draft, options } = planned
+  const { draft } = planned
+  const { options, withheld } = selectVariables(context, planned)
   const { isSentAway, epochMs } = job
   const mayReturn = mayRunInPlace(job.handling)
   const key = keyOf(planned, job)
@@ -137,7 +136,7 @@ export function withCheck(
       ...snapshot,
       extensible,
       key,
-      ...(job.secrets?.[0] && { secrets: job.secrets }),
+      ...(withheld && { withheld }),
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(mayReturn && { hasHome: true }),

@@ -2,7 +2,9 @@
 
 import { readlinkSync } from 'node:fs'
 import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
-import { locationNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import { isSessionVariable, locationNames } from '../../../protocol/rules/jobs/job-variables.ts'
+import { looksSecret } from '../../../protocol/rules/jobs/secret-variables.ts'
+import { isSiteVariable } from '../../../protocol/rules/jobs/site-variables.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
@@ -24,15 +26,28 @@ export function homeVariables(
 
 /** Returns the locations that would be withheld as those of the session, but that the job refers to. */
 export function referencedVariables(
-  { options, inheritsEnvironment, dialect }: ScannedWork,
+  { options, inheritsEnvironment }: ScannedWork,
   { references }: Scan,
   env: Terminal['env'],
 ): { name: string; value: string }[] {
-  return (inheritsEnvironment && dialect ? locationNames : [])
+  return (inheritsEnvironment ? locationNames : [])
     .filter(
       (name) => references.has(name) && !options.environment?.some((one) => one.name === name),
     )
     .flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] }))
+}
+
+/** Returns the variables of a login that the job refers to. */
+export function referencedLogin(
+  { options: { environment = [], runVariables = [] } }: ScannedWork,
+  { references }: Scan,
+  login: Terminal['env'],
+): { name: string; value: string }[] {
+  const named = new Set([...environment, ...runVariables].map(({ name }) => name))
+  return Object.entries(login)
+    .filter(([name]) => references.has(name) && !named.has(name) && !isSiteVariable(name))
+    .flatMap(([name, value]) => (value === undefined ? [] : { name, value }))
+    .filter(({ name, value }) => !isSessionVariable(name, value) && !looksSecret(name, value))
 }
 
 /** Returns `TZ`, unless the job has it already or the zone of this machine has no name. */

@@ -58,7 +58,12 @@ import {
   type SoftwareSnapshot,
 } from '../software/site-layers/sent-software.ts'
 import { listedLayerOf, settledPolicy } from '../software/site-layers/site-layers.ts'
-import { homeVariables, logicalDirectoryOf, referencedVariables } from './home-variables.ts'
+import {
+  homeVariables,
+  logicalDirectoryOf,
+  referencedLogin,
+  referencedVariables,
+} from './home-variables.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
 import { scanForAnyTask, scanWithStartup, type ScannedWork } from './scan-work.ts'
@@ -90,6 +95,10 @@ export interface ShareRequest extends ScannedWork {
 
 export interface JobShare extends Arrangement {
   readonly draft: Draft
+  /** `texts` are the files that the scan has read. */
+  readonly work: ScannedWork & { readonly texts: readonly string[] }
+  /** The variables of the user's start-up files, if the job starts with those of a login. */
+  readonly login: Terminal['env']
   readonly policy: SharePolicy
   /** The job script, with the versions that its modules have at the home. */
   readonly script: string
@@ -123,7 +132,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   const named = [...(request.declared ?? []), ...sharedFiles]
   const top = sends === 'directory' ? topOf(directory, listed) : directory
   const scanRules = openPathRules(top, terminal, named)
-  const { env, scanned, startup, texts } = scanWithStartup(
+  const { env, scanned, login, texts } = scanWithStartup(
     { ...request, user: userName(terminal) },
     terminal.env,
     scanRules,
@@ -205,7 +214,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     declared,
     isHomeChosen,
     mayStay,
-    startup,
+    login,
+    texts,
     names,
     selection,
     setup,
@@ -217,9 +227,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   if (withSoftware?.obstacles.length === 0) return completed(withSoftware, job)
   // A job that stays has the originals of the site's software.
   const first = draftOf(base, job)
-  const needsOriginals =
-    base.homeAccess === 'plain' || (seesOwnHome(base) && startup.missing.length > 0)
-  const isConfined = (withSoftware ?? first).obstacles.length > 0 && needsOriginals
+  const isConfined = (withSoftware ?? first).obstacles.length > 0 && base.homeAccess === 'plain'
   const draft = isConfined && !base.isConfined ? draftOf({ ...base, isConfined }, job) : first
   return completed(
     { ...draft, obstacles: (withSoftware ?? draft).obstacles },
@@ -234,13 +242,9 @@ function requireInside(listed: PlanRequest['listed'], top: string): void {
     throw usageFailure(`cannot share ${outside.path} with a job in an image; send it with --in`)
 }
 
-function seesOwnHome({ runsAsUser, homeAccess }: PlanRequest): boolean {
-  return runsAsUser && ['view', 'plain'].includes(homeAccess)
-}
-
 /** Plans the job's paths, and adds its other reasons to stay. */
 function draftOf(given: PlanRequest, job: Decided): Draft {
-  const { request, terminal, env, scanned, policy, startup, names, selection, setup } = job
+  const { request, terminal, env, scanned, policy, names, selection, setup } = job
   const { top, sends, rules } = given
   const { options } = request
   const { licensedPaths = [] } = policy.software ?? {}
@@ -260,14 +264,6 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)
   if (given.siteLayers) draft.passedLinks.push(...setup.sent!.links)
   draft.passedLinks.push(...job.links)
-  for (const noun of startup.missing) {
-    const text = `${noun} comes from a shell start-up file, which is not sent`
-    ;(seesOwnHome(given) ? draft.obstacles : draft.warnings).push({
-      text,
-      advice: 'define it in the script or in a file that it sources',
-      cause: { code: 'unsent_file' },
-    })
-  }
   addCoordination(draft, options, () => scanForAnyTask(request, terminal.env, rules))
   // Any other job is not planned if it has such a reason.
   if (!mayRunInPlace(given.handling))
@@ -296,14 +292,15 @@ interface Decided {
   readonly policy: SharePolicy
   readonly declared: readonly string[]
   readonly isHomeChosen: boolean
-  readonly startup: ReturnType<typeof scanWithStartup>['startup']
+  readonly login: JobShare['login']
+  readonly texts: ReadonlyMap<string, string>
   readonly setup: HomeSetup & SoftwarePlan
   readonly names: HomeNames | undefined
 }
 
 /** Arranges the paths, and adds the job's place, platform and variables. */
 function completed(draft: Draft, decided: Decided): JobShare {
-  const { request, terminal, env, policy, declared, isHomeChosen, startup, setup } = decided
+  const { request, terminal, env, policy, declared, isHomeChosen, login, setup } = decided
   const { options, script, inheritsEnvironment } = request
   const { sent } = setup
   const hasImage = options.image !== undefined
@@ -316,7 +313,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
   }
   const [names, provided] = place === 'home' ? [] : [decided.names, setup.provided]
   const added = [
-    ...startup.variables,
+    ...referencedLogin(request, draft.scan, login),
     ...(provided?.variables ?? []),
     ...mpiVariables(request, policy, terminal.env),
     ...(hasImage ? [] : homeVariables(request, terminal.env)),
@@ -345,6 +342,8 @@ function completed(draft: Draft, decided: Decided): JobShare {
     },
     ...(sent && { software: sent.snapshot }),
     draft,
+    work: { ...request, texts: [...decided.texts.keys()] },
+    login,
     policy,
     isHomeChosen,
     options: {

@@ -58,6 +58,7 @@ interface Planner {
   isReduced: boolean
 }
 
+const sendingAdvice = 'to send it, add --share FILE'
 const pathsMax = 50_000
 /** Leaves layers for the large files that the job names later. */
 const smallLayersMax = 32
@@ -144,12 +145,10 @@ function decide(planner: Planner, used: UsedPath): void {
   const { path, uses, certainty, origin } = used
   const { rules, top } = draft
   addDatasetsAt(draft, used)
-  const privacy = rules.privacyOf(path)
-  if (privacy === 'startup' && rules.namesOf(path).some((one) => dirname(one) === rules.home)) {
-    // The task gets a generated file instead, also through another path to the home directory.
-    draft.passedLinks.push(...used.links.filter(({ target }) => isInside(rules.home, target)))
-    return void (draft.needsHome = true)
-  }
+  const byName = rules.privacyOf(path)
+  // A start-up file is a script like any other, but no pattern or link selects it.
+  const isStartup = byName === 'startup' && (certainty === 'named' || uses.has('run'))
+  const privacy = isStartup ? undefined : byName
   const isLocal = systemDirectories.test(path) || isNodeLocal(draft, path)
   if (isLocal && certainty === 'linked') {
     draft.selection.omitted.push({ path, why: 'a link leads to it, but each node has its own' })
@@ -161,13 +160,18 @@ function decide(planner: Planner, used: UsedPath): void {
   const names = [path, ...used.links.map((link) => link.path)]
   draft.needsHome ||=
     names.some((one) => isInside(one, rules.home)) &&
-    (draft.scan.variables.has('HOME') || isSentSetting(rules, path))
+    (draft.scan.variables.has('HOME') || isSentSetting(rules, path) || isStartup)
   if (isLocal || isCovered(draft, path)) return
   const status = statusOf(path)
   const isInput = certainty === 'named' && !uses.has('write') && !isOnly(used, 'parent')
   if (privacy || rules.isIgnored(path, status?.isDirectory())) {
     const why = privacy ? 'may contain credentials' : 'is excluded by .gridnodeignore'
-    const obstacle = { text: `${path} ${why}, so it is not sent`, origin }
+    const isScript = privacy === 'credential' && uses.has('run')
+    const obstacle = {
+      text: `${path} ${why}, so it is not sent`,
+      origin,
+      ...(isScript && { advice: sendingAdvice }),
+    }
     // The settings of a project are copied within the site. A user's keys are never copied.
     const isOfProject =
       privacy === 'credential' && status?.isFile() && /\/\.(env|Renviron)[^/]*$/.test(path)
@@ -201,6 +205,8 @@ function decide(planner: Planner, used: UsedPath): void {
       draft.warnings.push({ text, advice: 'add it with --in', origin })
     return
   }
+  if (isStartup && (!status || addTo(planner, { path, extent: 'whole' })))
+    return void draft.foreign.add(directory)
   if (status?.isDirectory()) addDirectory(planner, used)
   else if (status) addFile(planner, used)
   else if (isOnly(used, 'search') || isOnly(used, 'run')) return
@@ -217,7 +223,7 @@ function withholdsSecret(draft: Draft, used: UsedPath): boolean {
   if (!secret) return false
   const isRead = (uses.has('read') || uses.has('run')) && certainty !== 'linked'
   const text = `${path} may contain credentials, so it is not sent`
-  const obstacle = { text, advice: 'to send it, add --share FILE', origin }
+  const obstacle = { text, advice: sendingAdvice, origin }
   // The settings of a project are copied within the site. A user's keys are never copied.
   if (!isRead || (secret === 'private_key' && certainty !== 'named')) {
     draft.selection.omitted.push({ path, why: credentialReason })

@@ -6,6 +6,7 @@ import { basename, dirname, resolve } from 'node:path'
 import { isCredentialName } from '../../../node/packing/private-files.ts'
 import { reservedName } from '../../../protocol/rules/jobs/manifest.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { hasStartupName } from '../../../protocol/scripts/shell/startup-files.ts'
 import { configDirectory } from '../../base/site-selection.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
@@ -18,9 +19,6 @@ type Privacy = 'own_key' | 'credential' | 'startup'
 export const credentialReason = 'it may contain credentials'
 /** A job may fail without such a file, so more are named than of other omitted files. */
 export const credentialsNamedMax = 50
-
-const startupNames =
-  /^\.(bashrc|bash_(profile|login|logout|aliases)|profile|z(shrc|shenv|profile|login|logout)|t?cshrc|kshrc|login)$/
 
 /** Relative to the home directory. Programs keep logins among their settings. */
 const homeCredentials = new RegExp(
@@ -74,7 +72,7 @@ export function openPrivatePaths(
   const privacyOf = (path: string): Privacy | undefined => {
     if (ownKeys.some((one) => isInside(path, one))) return 'own_key'
     const names = namesOf(path)
-    if (names.some((one) => startupNames.test(basename(one)))) return 'startup'
+    if (names.some(hasStartupName)) return 'startup'
     if (permitted.includes(path) && statusOf(path)?.isFile()) return undefined
     return names.some((one) => isCredential(home, one)) ? 'credential' : undefined
   }

@@ -80,7 +80,7 @@ function addActiveEnvironments(search: Search): void {
   }
 }
 
-/** Applies what the start-up files do to PATH. `finishSetup` repeats the part that the job uses. */
+/** Applies what the start-up files do to PATH. */
 function applyStartup(search: CondaSearch): void {
   const { shell, startup, request } = search
   if (!isFirstVisit(search, 'startup')) return
@@ -96,16 +96,16 @@ function applyStartup(search: CondaSearch): void {
   }
 }
 
+/** Repeats the part of a login that the job uses, if it does not read the files itself. */
 function finishSetup(search: CondaSearch): void {
   const { startup, setup, request } = search
-  if (!search.visited.has('startup')) return
+  if (request.inheritsEnvironment || loginShell.test(request.script ?? '')) return
   const isUsed = (entry: string): boolean =>
     isFound(search, entry) || [...search.paths].some((path) => dirname(path) === entry)
   const { base, hasHook, activated } = startup
-  const isLogin = !request.inheritsEnvironment
-  const hasBase = isLogin && base && hasHook && activatesBase(search) && isFound(search, base)
+  const hasBase = base && hasHook && activatesBase(search) && isFound(search, base)
   if (hasBase) selectBase(search, base)
-  const path = isLogin && activated ? environmentPath(search, activated) : undefined
+  const path = activated ? environmentPath(search, activated) : undefined
   const tool = activated?.tool === 'micromamba' ? 'micromamba' : 'conda'
   const exported = (before: readonly string[], after: readonly string[] = []): string[] => {
     const words = (entries: readonly string[]): string[] => entries.filter(isUsed).map(quotedWord)
@@ -120,7 +120,7 @@ function finishSetup(search: CondaSearch): void {
     ...(path === undefined ? [] : [`${tool} activate ${quotedWord(path)}`]),
   ]
   for (const line of lines) setup.add(line)
-  if (isLogin && lines.length > 0) search.needsShellSetup = true
+  if (lines.length > 0) search.needsShellSetup = true
 }
 
 function followCommands(search: CondaSearch): void {
@@ -195,7 +195,7 @@ function followSource(search: CondaSearch, [file = '', ...args]: readonly string
   const [, base, tool] = /^(.*)\/etc\/profile\.d\/(conda|mamba|micromamba)\.sh$/.exec(path) ?? []
   if (isStartupFile(path, search.home)) {
     applyStartup(search)
-    // The generated file defines all that the script needs.
+    // The script gets what that file defines, and nothing in its place.
     for (const one of ['conda', 'mamba', 'micromamba', 'workon']) shell.functions.add(one)
   } else if (base !== undefined && tool !== undefined) {
     shell.functions.add(tool)

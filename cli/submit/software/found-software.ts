@@ -42,7 +42,7 @@ export interface FoundSoftware {
   readonly installations: readonly Installation[]
   /** Other files and directories that the software needs, such as editable packages. */
   readonly paths: readonly string[]
-  /** The conda, mamba or micromamba setup for the generated `~/.bashrc`; '' if there is none. */
+  /** The lines that set up conda, mamba or micromamba, and a login's PATH; '' if there are none. */
   readonly shellSetup: string
   /**
    * Whether `shellSetup` must run before the script, which calls `conda activate` or the like

@@ -23,7 +23,7 @@ export interface Search {
   readonly sitePrograms: Set<string>
   readonly obstacles: Set<string>
   readonly variables: Record<string, string>
-  /** The lines of the generated `~/.bashrc`. */
+  /** The lines of `shellSetup`. */
   readonly setup: Set<string>
   /** The paths and names of the environments that the script creates. */
   readonly created: Set<string>

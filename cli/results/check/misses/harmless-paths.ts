@@ -22,7 +22,7 @@ const inHome = [
     .wget-hsts .oracle_jre_usage .parallel/tmp .parallel/will-cite .parallel/runs-without-willing-to-cite
     .local/state/gridnode .cache/gridnode`,
   // The submission has resolved the variables, modules and environments that these select.
-  `.bash_login .zshenv .zprofile .zlogin .tcshrc .login .kshrc .modulerc .modulerc.lua .lmodrc.lua
+  `.modulerc .modulerc.lua .lmodrc.lua
     .lmod.d .config/lmod .cache/lmod .module .condarc .config/conda .conda/environments.txt
     .conda/pkgs .conda/aau_token .mambarc .mamba/pkgs`,
   // These select the partitions and networks of one cluster.

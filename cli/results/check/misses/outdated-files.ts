@@ -51,7 +51,7 @@ export function usedOutdated(view: TaskView): string | undefined {
 
 /** A task may wait at its host after the last comparison, and only native jobs have one at all. */
 function editTest(view: TaskView): (path: string) => boolean {
-  const { record, sent, given = sent, startedEpochMs, mayRunInPlace, rules } = view
+  const { record, sent, given = sent, startedEpochMs, mayRunInPlace } = view
   if (!mayRunInPlace || startedEpochMs === undefined) return () => false
   const digests = new Map(given.files.map(([path, digest]) => [path, digest]))
   // The task has its other files from a parent or a repair, which the snapshot does not date.
@@ -66,8 +66,6 @@ function editTest(view: TaskView): (path: string) => boolean {
     if (!status || status.ctimeMs >= startedEpochMs) return false
     const differs =
       status.size !== sizeBytes || Math.abs(status.mtimeMs - modifiedEpochUs! / 1_000) >= 1
-    return (
-      differs && status.ctimeMs >= record.snapshot!.epochMs && rules.privacyOf(path) !== 'startup'
-    )
+    return differs && status.ctimeMs >= record.snapshot!.epochMs
   }
 }

@@ -1,7 +1,7 @@
 // Compares the paths that a run has used with their present state at its home, for the verdict.
 
 import { readFile } from 'node:fs/promises'
-import { basename, dirname, resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import {
   directoryModeOf,
@@ -14,12 +14,7 @@ import {
   linesDigestOf,
 } from '../../../../protocol/rules/jobs/redirections.ts'
 import { streamNames } from '../../../../protocol/rules/jobs/results.ts'
-import {
-  ancestorsOf,
-  generatedStartupFiles,
-  isInside,
-  treePathOf,
-} from '../../../../protocol/rules/jobs/roots.ts'
+import { ancestorsOf, isInside, treePathOf } from '../../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../../base/shared-files.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
@@ -131,8 +126,6 @@ export async function localStateOf(
 
 async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): Promise<boolean> {
   const [before, after, local] = [merge.sent.get(path), merge.returned.get(path), merge.local(path)]
-  // The run has read a generated file, which never equals the user's.
-  if (own === 'nothing' && isGenerated(merge, path) && !(local && isNew(merge, local))) return false
   if (!local || !before) return local ? isNew(merge, local) : before !== undefined
   const [file, { status }] = [fileOf(before), local]
   const hasSize = status.isFile() && status.size === file?.sizeBytes
@@ -153,11 +146,6 @@ async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): 
     return true
   const inherited = (await buffer(resultBytes(merge, result))).toString('latin1')
   return linesDigestOf(inherited) !== linesDigestOf(await readFile(local.location, 'latin1'))
-}
-
-function isGenerated({ share, rules }: Merge, path: string): boolean {
-  const location = localPath(share, path)
-  return dirname(location) === rules.home && generatedStartupFiles.includes(basename(location))
 }
 
 function hasOtherMode(entry: Entry | undefined, local: LocalEntry | undefined): boolean {

@@ -29,7 +29,7 @@ import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
 import { selectionIn } from '../misses/script-patterns.ts'
 import { viewOf, type TaskView } from '../misses/task-view.ts'
-import { usedVariable, variableAdvice } from '../misses/withheld-variables.ts'
+import { withheldVerdict } from '../misses/withheld-variables.ts'
 import { openCommitLog } from './commit-log.ts'
 import { acceptsDirectories } from './common-directories.ts'
 import { localStateOf } from './local-state.ts'
@@ -107,14 +107,8 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       if (stage === 'applied') return undefined
       if (!stage && followsRejected)
         return { code: 'stale_read', text: 'started after a job whose run did not count' }
-      const { secrets = [] } = record.snapshot ?? {}
-      const places = { layers: record.covered ?? [], home: one.rules.home }
-      const used = stage ? undefined : usedVariable(uses, secrets, places)
-      if (used) {
-        const text = `lacked the variable ${used.name}, which ${shown(used.path)} mentions; ${variableAdvice(used.name)}`
-        // The next job of the script may have other variables.
-        return { code: 'withheld', text, isTransient: true }
-      }
+      const lack = stage ? undefined : withheldVerdict(context, uses, job, shown)
+      if (lack) return lack
       const state = await localStateOf(merge, steps, { uses, log })
       const run: Run = {
         ...state,

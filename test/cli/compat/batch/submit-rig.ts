@@ -78,7 +78,7 @@ export async function openRig(
   let sealed: ReturnType<typeof parseSealed> | undefined
   const env: Record<string, string> = {
     HOME: ctx.tmp(),
-    COLOUR: 'red',
+    COLOUR: 'off',
     PATH: '/usr/bin:/bin',
     GRIDNODE_BATCH_HELPER: 'off',
   }

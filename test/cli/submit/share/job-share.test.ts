@@ -139,15 +139,8 @@ t(
   },
 )
 
-t('never sends credentials or start-up files', async (ctx) => {
-  const secrets = [
-    '.ssh/id_rsa',
-    '.netrc',
-    '.bashrc',
-    '.config/gh/hosts.yml',
-    'job/id_ed25519',
-    'data/.aws/c',
-  ]
+t('never sends credentials', async (ctx) => {
+  const secrets = ['.ssh/id_rsa', '.netrc', '.config/gh/hosts.yml', 'job/id_ed25519', 'data/.aws/c']
   const bench = await shareBench(ctx, {
     ...Object.fromEntries(secrets.map((name) => [`~/${name}`, '# private'])),
     '~/job/key': '-> ~/.ssh/id_rsa',
@@ -155,7 +148,7 @@ t('never sends credentials or start-up files', async (ctx) => {
   })
   for (const share of ['', '~/']) {
     bench.rig.env['GRIDNODE_SHARE'] = bench.absolute(share)
-    const script = `. ~/.bashrc; cat key ~/data ${secrets.map((name) => `~/${name}`).join(' ')}`
+    const script = `cat key ~/data ${secrets.map((name) => `~/${name}`).join(' ')}`
     const { files, err } = await bench.wrap(script)
     assert.equal(files, ['~/data/a'], err)
     assert.ok(!Object.values(sent(bench.rig)).join().includes('# private'))
@@ -366,31 +359,6 @@ t('a job that refers to ~USER runs at its home site', async (ctx) => {
   assert.match(err, 'only this site knows ~daemon')
 })
 
-t(
-  'a script that sources .bashrc gets the variables that it exports, but runs at home if it uses a secret one',
-  async (ctx) => {
-    const bench = await shareBench(ctx, {
-      '~/.bashrc': 'export DATA=$HOME/data\nOTHER=1\nexport API_TOKEN=x\nalign() { :; }\n',
-      '~/data/a': '',
-    })
-    const { files, place } = await bench.wrap('. $HOME/.bashrc; cat $DATA/a')
-    assert.equal([files, place], [['~/data/a'], 'anywhere'])
-    const document = JSON.stringify(bench.rig.job().body)
-    assert.equal(
-      ['DATA=', '"DATA"'].some((one) => document.includes(one)) && !document.includes('OTHER'),
-      true,
-    )
-    for (const [line, noun] of [
-      ['align', 'the function align'],
-      ['curl -u $API_TOKEN', 'the variable API_TOKEN'],
-    ]) {
-      const kept = await bench.wrap(`. $HOME/.bashrc; ${line}`)
-      assert.equal([kept.place, kept.roots], ['home', undefined])
-      assert.match(kept.err, `${noun} comes from a shell start-up file`)
-    }
-  },
-)
-
 const privateKey = `-----BEGIN OPENSSH PRIVATE KEY-----\n${'A'.repeat(70)}\n`
 
 t(
@@ -407,7 +375,7 @@ t(
       '~/.bashrc': '-> dotfiles/bashrc',
       '~/job/deploy': privateKey,
     })
-    const { files } = await bench.wrap('. ~/.bashrc; cat ~/.aws/* ~/.cache/huggingface ~/dotfiles')
+    const { files } = await bench.wrap('cat ~/.aws/* ~/.cache/huggingface ~/dotfiles')
     assert.equal(files, ['@/scratch/cache/huggingface/model', '~/dotfiles/notes'])
   },
 )
