@@ -32,7 +32,7 @@ import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
 import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
 import { missCause } from './misses/miss-cause.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
-import type { WithheldVariable } from './misses/withheld-variables.ts'
+import { selectVariables } from './variables/select-variables.ts'
 
 type Snapshot = NonNullable<JobRecord['snapshot']>
 
@@ -44,8 +44,6 @@ interface Job {
   readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
   readonly isTask?: boolean | undefined
-  /** The variables that it does not get, because they look like secrets. */
-  readonly secrets?: readonly WithheldVariable[]
   /** The time before its files were listed. */
   readonly epochMs: number
 }
@@ -82,7 +80,8 @@ export function withCheck(
   planned: JobShare,
   job: Job,
 ): { readonly planned: JobShare; readonly snapshot: Snapshot } {
-  const { draft, options } = planned
+  const { draft } = planned
+  const { options, withheld } = selectVariables(context, planned)
   const { isSentAway, epochMs } = job
   const mayReturn = mayRunInPlace(job.handling)
   const key = keyOf(planned, job)
@@ -126,7 +125,7 @@ export function withCheck(
       ...snapshot,
       extensible,
       key,
-      ...(job.secrets?.[0] && { secrets: job.secrets }),
+      ...(withheld && { withheld }),
       ...(limit && { addedSeconds }),
       ...(isPartial && { isPartial }),
       ...(mayReturn && { hasHome: true }),

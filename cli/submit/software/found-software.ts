@@ -44,7 +44,7 @@ export interface FoundSoftware {
   readonly paths: readonly string[]
   /** The user's settings that the software may read. The job leaves even if they cannot be sent. */
   readonly settings?: readonly string[]
-  /** The conda, mamba or micromamba setup for the generated `~/.bashrc`; '' if there is none. */
+  /** The lines that set up conda, mamba or micromamba, and a login's PATH; '' if there are none. */
   readonly shellSetup: string
   /**
    * Whether `shellSetup` must run before the script, which calls `conda activate` or the like

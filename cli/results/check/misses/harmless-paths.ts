@@ -20,8 +20,7 @@ const settings = [
   // Those of terminals, and the state of gridnode itself.
   '.inputrc .terminfo .bash_logout .parallel/will-cite .local/state/gridnode',
   // The submission has resolved the variables, modules and environments that these select.
-  `.bash_login .zshenv .zprofile .zlogin .tcshrc .login .kshrc .modulerc .modulerc.lua .lmodrc.lua
-    .lmod.d .config/lmod .module .config/conda`,
+  '.modulerc .modulerc.lua .lmodrc.lua .lmod.d .config/lmod .module .config/conda',
   // These select the partitions and networks of one cluster.
   '.slurm .openmpi .pmix .prte',
 ].flatMap((group) => group.split(/\s+/))

@@ -22,7 +22,7 @@ import { isHarmless } from '../misses/harmless-paths.ts'
 import { outputTest } from '../misses/job-outputs.ts'
 import { listingKinds, noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
-import { usedVariable, variableAdvice } from '../misses/withheld-variables.ts'
+import { withheldVerdict } from '../misses/withheld-variables.ts'
 import { openCommitLog, type CommitLog } from './commit-log.ts'
 import { localStateOf } from './local-state.ts'
 import {
@@ -95,14 +95,8 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       if (stage === 'applied') return undefined
       if (!stage && followsRejected)
         return { code: 'stale_read', text: 'started after a job whose run did not count' }
-      const { secrets = [] } = record.snapshot ?? {}
-      const places = { layers: record.covered ?? [], home: one.rules.home }
-      const used = stage ? undefined : usedVariable(uses, secrets, places)
-      if (used) {
-        const text = `lacked the variable ${used.name}, which ${shown(used.path)} mentions; ${variableAdvice(used.name)}`
-        // The next job of the script may have other variables.
-        return { code: 'withheld', text, isTransient: true }
-      }
+      const lack = stage ? undefined : withheldVerdict(context, uses, job, shown)
+      if (lack) return lack
       const state = await runOf(merge, steps, { ...one, uses, log })
       const run: Run = {
         ...state,
