@@ -19,7 +19,6 @@ const [retryMsMin, retryMsMax] = [1_000, 5_000]
 const rescanPollMs = 200
 
 export function resultDuties(context: Context, records: Records): Duty[] {
-  const { checks, delays } = openChecks(context)
   const following = (one: Follower): TaskWork => ({
     ...one,
     poll: ({ signal }) => one.poll(signal),
@@ -27,8 +26,7 @@ export function resultDuties(context: Context, records: Records): Duty[] {
   const others = [
     taskDuty(context, 'following output', following(openFollower(context, records))),
     taskDuty(context, 'making early copies', following(openFileFollower(context, records))),
-    taskDuty(context, 'checking tasks', checks),
-    taskDuty(context, 'reporting a slow check', delays),
+    taskDuty(context, 'checking tasks', openChecks(context)),
   ]
   const track = (rows: readonly BatchRow[]): void => others.forEach((one) => one.track(rows))
   return [copyBackDuty(context, records, track), rescanDuty(context, records), ...others]

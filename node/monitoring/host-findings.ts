@@ -34,21 +34,19 @@ export const hostChecks = {
   },
 
   unrecorded_hosts(facts: HealthFacts): Found | undefined {
-    // Only a job that can run in place needs a record.
+    // Such jobs would stay unnoticed. Any other job waits, and its status gives the reason.
     if (!facts.self.accounts?.inPlace) return undefined
     const names = hostOffers(facts)
       .filter((offer) => !offer.data?.full_lookups)
       .map(({ site }) => site)
     if (names.length === 0) return undefined
     return {
-      text: `these sites ${noRecordText}: ${listText(names)}; they get no batch job that can also run here`,
-      todo: `ask their administrators to run 'gridnode health' and 'gridnode admin probe', which name the cause; ${byName}`,
+      text: `these sites ${noRecordText}: ${listText(names)}; they get no job that is checked for missed files`,
+      todo: `ask their administrators to run 'gridnode health' and 'gridnode admin probe', which name the cause`,
       count: names.length,
     }
   },
 }
-
-const byName = 'a job that names such a site in --sites runs there without a full check'
 
 function gapsOf({ tables, self }: HealthFacts): ProtocolGap[] {
   return protocolGaps({ view: viewOf(tables), self })

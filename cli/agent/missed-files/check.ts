@@ -3,7 +3,7 @@
 
 import type { BatchRow, TaskLookups, TreeListing } from '../../../protocol/api/batch.ts'
 import { rangesHave } from '../../../protocol/base/ranges.ts'
-import { dayMs, minuteMs } from '../../../protocol/base/units.ts'
+import { minuteMs } from '../../../protocol/base/units.ts'
 import { isComplete } from '../../../protocol/rules/jobs/data/lookups.ts'
 import type { Context } from '../../base/command.ts'
 import { updateNative } from '../../jobs/native/owner-scheduler.ts'
@@ -33,8 +33,6 @@ interface Watch {
   readonly row: BatchRow
   readonly task: number
   readonly isFinished: boolean
-  /** The copy-back reports on it, so it needs only the notices of a delay. */
-  readonly isUncommitted: boolean
   readonly dueEpochMs: number
   readonly pauseMs: number
   /** The last check has found a miss. */
@@ -57,18 +55,14 @@ const pauseMsMin = 5_000
 const pauseMsMax = 5 * minuteMs
 /** Other jobs may keep changing the files of a directory, so that it can never be sent. */
 const failuresMax = 2
-/** The daemon waits 30 s for the check of a job without a home, but an upload can take longer. */
-const delayNoticeMs = 5_000
-const delayMsMax = 7 * dayMs
 
-/** The notice of a delay is separate work, because it is due while a check is still running. */
-export function openChecks(context: Context): Record<'checks' | 'delays', TaskWork> {
+export function openChecks(context: Context): TaskWork {
   const { terminal } = context
   const records = openRecords(terminal)
   let watches = new Map<string, Watch>()
   const repairs = new Map<string, TreeListing>()
   const discarded = new Map<string, Watch>()
-  let [nextEpochMs, noticeEpochMs] = [0, 0]
+  let nextEpochMs = 0
   // While a run is still followed, its output would be written again after the mark.
   const markEnded = async (): Promise<void> => {
     for (const [key, { row, task }] of discarded) {
@@ -76,23 +70,11 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
       if (record) await markDiscardedRun(records, { record, row, task })
     }
   }
-  const announceDelay = async (): Promise<void> => {
-    noticeEpochMs = terminal.nowEpochMs() + delayNoticeMs
-    const lateEpochMs = terminal.nowEpochMs() - delayNoticeMs
-    const late = [...watches.values()].filter(
-      (one) =>
-        one.isFinished &&
-        one.dueEpochMs <= lateEpochMs &&
-        one.dueEpochMs > lateEpochMs - delayMsMax,
-    )
-    for (const [job, task] of new Map(late.map(({ row, task: one }) => [row.job, one])))
-      await updateNative(context, job, { checked: { task, is_delayed: 1 } }).catch(unlessRefused)
-  }
   const poll = async (round: Round): Promise<void> => {
     await markEnded()
     const now = terminal.nowEpochMs()
     const due = [...watches]
-      .filter(([, { dueEpochMs, isUncommitted }]) => dueEpochMs <= now && !isUncommitted)
+      .filter(([, { dueEpochMs }]) => dueEpochMs <= now)
       .toSorted(([, a], [, b]) => a.dueEpochMs - b.dueEpochMs)
     const jobs = new Map<string, RecordedJob | undefined>()
     for (const [key, watch] of [
@@ -119,27 +101,18 @@ export function openChecks(context: Context): Record<'checks' | 'delays', TaskWo
     await markEnded()
     nextEpochMs = terminal.nowEpochMs() + roundMs
   }
-  const finished = () => [...watches.values()].filter(({ isFinished }) => isFinished)
-  const delays: TaskWork = {
-    dueEpochMs: () => Math.max(noticeEpochMs, earliest(finished()) + delayNoticeMs),
-    poll: announceDelay,
-  }
-  const checks: TaskWork = {
+  return {
     poll,
     dueEpochMs: () =>
       [...discarded.keys()].some((key) => !watches.has(key))
         ? 0
-        : Math.max(
-            nextEpochMs,
-            earliest([...watches.values()].filter((one) => !one.isUncommitted)),
-          ),
+        : Math.max(nextEpochMs, earliest([...watches.values()])),
     track(rows) {
       watches = watchesOf(rows, { records, watches, now: terminal.nowEpochMs() })
       for (const job of repairs.keys())
         if (!rows.some((row) => row.job === job)) repairs.delete(job)
     },
   }
-  return { checks, delays }
 }
 
 function watchesOf(
@@ -148,11 +121,14 @@ function watchesOf(
 ): Map<string, Watch> {
   const all = rows.flatMap((row) => {
     const unchecked = taskRanges(row.unchecked ?? '')
+    // The copy-back reports on these.
     const uncommitted = taskRanges(row.uncommitted ?? '')
     const running = row.taskRows.filter(({ state, inPlace }) => state === 'running' && !inPlace)
     const isWatched = running.length > 0 && records.get(row.job)?.snapshot !== undefined
     return [
-      ...row.taskRows.filter(({ task }) => rangesHave(unchecked, task)),
+      ...row.taskRows.filter(
+        ({ task }) => rangesHave(unchecked, task) && !rangesHave(uncommitted, task),
+      ),
       ...running.slice(0, isWatched ? runningPerJob : 0),
     ].map(({ task, state, startedEpochMs }) => {
       const [key, isFinished] = [
@@ -160,8 +136,7 @@ function watchesOf(
         state !== 'running',
       ]
       const first = { dueEpochMs: isFinished ? now : now + pauseMsMin, pauseMs: pauseMsMin }
-      const isUncommitted = rangesHave(uncommitted, task)
-      return [key, { ...first, ...watches.get(key), row, task, isFinished, isUncommitted }] as const
+      return [key, { ...first, ...watches.get(key), row, task, isFinished }] as const
     })
   })
   return new Map(all)
@@ -202,8 +177,10 @@ async function check(
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return misses.length > 0 ? 'suspect' : 'clean'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
-  if (job && slowdown?.hasTimedOut && !misses[0]?.isCertain)
-    return (await repeatSlowed(context, watch, job.record, slowdown.text)) ? 'repeated' : 'refused'
+  if (job?.record.snapshot?.hasHome && slowdown && slowdown.hasTimedOut && misses.length === 0) {
+    const isRepeated = await requestRerun(context, watch, { text: slowdown.text, isSent: false })
+    return isRepeated ? 'repeated' : 'refused'
+  }
   if (!job || !lookups || misses.length === 0) {
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
@@ -226,25 +203,6 @@ async function check(
 function awaitsApproval({ entries }: Pick<TaskLookups, 'entries'> = { entries: [] }): boolean {
   const has = (wanted: string): boolean => entries.some(({ kind }) => kind === wanted)
   return has('connecting') && !has('connected') && isComplete(entries)
-}
-
-/** [MISS-10] A task without a home runs without the recorder, because no site may allow it more time. */
-async function repeatSlowed(
-  context: Context,
-  watch: Watch,
-  record: JobRecord,
-  why: string,
-): Promise<boolean> {
-  if (record.snapshot?.hasHome) return requestRerun(context, watch, { text: why, isSent: false })
-  const inputs = await sendMissed(context, record, {
-    misses: [],
-    missesWith: () => [],
-    repaired: undefined,
-    outputs: currentOutputs({ ...watch, record }),
-    isSlowed: true,
-  }).catch((watch.failures ?? 0) < failuresMax ? unlessRefused : () => undefined)
-  const text = `${why}; this job's further runs are not checked`
-  return requestRerun(context, watch, { text, isSent: inputs !== undefined })
 }
 
 /** The copy-back reports results that the daemon cannot read. */

@@ -7,7 +7,6 @@ import { lstat, mkdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { TrancheId } from '../../../protocol/base/ids.ts'
 import { rangesValues } from '../../../protocol/base/ranges.ts'
-import { unrecordedName } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { sizeOf, type Manifest } from '../../../protocol/rules/jobs/manifest.ts'
 import { traitsOf } from '../../../protocol/rules/jobs/platform/scheduler-traits.ts'
 import { removeTree } from '../../data/cache-tree.ts'
@@ -141,10 +140,8 @@ export function openInputSharing(parts: SharingParts): InputSharing {
   }
 }
 
-function isRecordedAndRepeatable({ document, environment, manifest }: DirectoryPlan): boolean {
-  const isRecorded =
-    environment.recordsLookups && !manifest.files.some(({ path }) => path === unrecordedName)
-  return isRecorded === true && document.rerun !== 0
+function isRecordedAndRepeatable({ document, environment }: DirectoryPlan): boolean {
+  return environment.recordsLookups === true && document.rerun !== 0
 }
 
 function userOf({ tranche, document }: Pick<DirectoryPlan, 'tranche' | 'document'>): string {

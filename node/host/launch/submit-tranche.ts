@@ -134,7 +134,8 @@ function loadsModules({ platform, data }: JobDocument): boolean {
 /** [CONNECT-1] [CONNECT-4] A copy at the job's home has the network of a plain run. */
 function networkOptions({ network, check }: JobDocument, isHome: boolean): string[] {
   if (network === 'none') return ['offline']
-  if (isHome) return ['local', 'open']
+  // No verdict repeats the run of a declared job.
+  if (isHome || !check?.includes('required')) return ['local', 'open']
   return network === undefined ? [] : [check?.includes('waits') ? 'gated' : 'open']
 }
 

@@ -264,7 +264,7 @@ function isMet(requirement: Requirement | undefined, { attributes }: Candidate):
 
 /** [ANNOUNCE-21] Only the site's administrator can fix this. */
 function unrecorded(job: ConstrainedJob, candidate: Candidate): Miss | undefined {
-  const gap = !candidate.own && recordGapOf(job, candidate.offer)
+  const gap = recordGapOf(job, candidate.offer, candidate.own)
   if (!gap) return undefined
   const reason = 'requirements'
   const explain: Miss['explain'] = (sites) => ({
@@ -323,9 +323,9 @@ function unsuitable(
       })`,
       advice:
         missing === 'seen_at'
-          ? 'use gridnode submit, or ask the site to enable bubblewrap or Apptainer'
+          ? 'use gridnode submit with --in or --no-share, or ask the site to enable bubblewrap or Apptainer'
           : missing === 'roots'
-            ? "ask a site to enable bubblewrap or Apptainer, or send only the job's directory with --no-share"
+            ? "ask a site to enable bubblewrap or Apptainer, or send only the job's directory with --no-share and GRIDNODE_BATCH_CHECK=off"
             : missing === 'image'
               ? 'ask a site to enable data.images, or run the job without --image'
               : data && (missing === undefined || missing === 'data')

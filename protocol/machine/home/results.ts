@@ -18,16 +18,16 @@ import { acceptIfDue, hasAllResults } from './claims.ts'
 import {
   awaitCheck,
   endCheck,
+  lapsedCheck,
   missText,
   needsCheck,
-  noteOwnerAbsent,
   repeatsForMiss,
   revokeSuccess,
   uncheckedIn,
 } from './failures/file-check.ts'
 import { deferFailure, noteSuccess } from './failures/outcomes.ts'
 import { hasConnected } from './failures/series.ts'
-import { blockedBy, repeatsSpoiled } from './failures/spoiled-runs.ts'
+import { blockedBy, obstructedBy, repeatsSpoiled } from './failures/spoiled-runs.ts'
 import { firstInputs } from './inherited-inputs.ts'
 import { endOwnTranche } from './local-work.ts'
 import { notePieces } from './locality/site-pieces.ts'
@@ -68,7 +68,7 @@ function decide(turn: Turn, task: HomeTask, verdict: Exclude<Verdict, { kind: 'a
   if (verdict.kind !== 'cancelled' && repeatsSpoiled(turn, task)) return
   const flaw =
     (hasConnected(turn, task) ? task.miss : undefined) ??
-    (verdict.kind === 'cancelled' ? undefined : blockedBy(task)) ??
+    (verdict.kind === 'cancelled' ? undefined : (blockedBy(task) ?? obstructedBy(turn, task))) ??
     (verdict.kind === 'done' && task.report?.spoiled === 'space' ? spoiledTexts.space : undefined)
   if (flaw !== undefined) {
     const detail = missText(task.host, flaw)
@@ -253,8 +253,8 @@ function abandonResult(turn: Turn, known: HomeTask): void {
 export function onResultRetry(turn: Turn, key: string): void {
   const known = turn.view.get('homeTasks', key)
   if (known && uncheckedIn(known)) {
-    noteOwnerAbsent(turn, known.job, true)
-    onChecked(turn, known.job, { task: known.task })
+    const checked = lapsedCheck(turn, known)
+    if (checked) onChecked(turn, known.job, checked)
   } else if (known?.state === 'returning') fetchResult(turn, known)
 }
 

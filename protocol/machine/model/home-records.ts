@@ -76,8 +76,6 @@ export interface Job {
   readonly reruns?: readonly JobId[]
   /** [TRANCHE-4] Why results wait at a host. Empty once the results of a task have arrived. */
   readonly resultsWait?: string
-  /** [MISS-2] Its owner's agent has not checked a task in time. */
-  readonly isOwnerAbsent?: boolean
   /** [HOST-6] The recorder has obstructed one of its tasks. */
   readonly isUnrecorded?: true
   /** Number of tasks with files that were not returned, and the first of these tasks. */

@@ -27,8 +27,8 @@ export const replaceableBytesMax = 130_000
 
 /**
  * `home`: tasks at the job's home are recorded too. `waits`: the owner's agent checks each task before
- * its outcome is decided [MISS-2]. `required`: the job uses only sites that record, and those that it
- * names [MISS-6]. `moved`: the job has no `seen_at`, so its record names the directory that the host
+ * its outcome is decided [MISS-2]. `required`: the job is checked, and uses only sites that
+ * record [MISS-6]. `moved`: the job has no `seen_at`, so its record names the directory that the host
  * has chosen. `stops`: the home repeats a spoiled run, so the recorder may stop it at once [HOST-6].
  */
 export const checkOptions = ['home', 'waits', 'required', 'moved', 'stops'] as const

@@ -267,7 +267,7 @@ export function unmetRequirement(
     return { reason: 'requirements', detail: `requirement not met: ${stated}${here}` }
   }
   const { offer, own, mismatch } = candidate
-  if (!own && recordGapOf(job, offer)) {
+  if (recordGapOf(job, offer, own)) {
     return { reason: 'requirements', detail: `the site ${noRecordText}` }
   }
   return mismatch && { reason: 'requirements', detail: mismatch.detail }

@@ -1,6 +1,5 @@
-// Tests what a job gets because of the files that a task has missed, and how long that may take.
+// Tests what a job gets because of the files that a task has missed.
 
-import { openChecks } from '../../../cli/agent/missed-files/check.ts'
 import type { Context } from '../../../cli/base/command.ts'
 import { rememberMisses, scriptKey } from '../../../cli/results/check/misses/memory.ts'
 import { assert, suite, type Context as TestContext } from '../../harness.ts'
@@ -43,29 +42,4 @@ t(
 
 t('[MISS-5] a host cannot ask for the large files beside a program', async (ctx) => {
   assert.equal(await sentAfter(ctx, ['~/tools/thesis']), ['~/tools/train'])
-})
-
-t('[MISS-2] while one check takes long, the daemon is asked to wait for every job', async (ctx) => {
-  const delayed = new Set<string>()
-  const { promise: slow, resolve: finish } = Promise.withResolvers<void>()
-  let nowEpochMs = 0
-  const call = async (_: string, { id, body }: { id: string; body: { checked: object } }) => {
-    if (!('is_delayed' in body.checked)) return slow
-    delayed.add(id)
-  }
-  const terminal = { env: { HOME: ctx.tmp() }, nowEpochMs: () => nowEpochMs }
-  const { checks, delays } = openChecks({
-    terminal,
-    client: () => ({ call }),
-  } as unknown as Context)
-  const round = { succeeded() {} } as never
-  const taskRows = [{ task: 0, state: 'returning' }]
-  checks.track!(['a', 'b'].map((job) => ({ job, unchecked: '0', taskRows }) as never))
-  const checking = checks.poll(round)
-  nowEpochMs = delays.dueEpochMs()
-  assert.ok(nowEpochMs < 30_000)
-  await delays.poll(round)
-  finish()
-  await checking
-  assert.equal([...delayed], ['a', 'b'])
 })

@@ -33,14 +33,12 @@ function submit(here: Place, ...options: string[]): string {
 }
 
 t(
-  '[MISS-10] a task without a home runs again unrecorded, and the next job gets more time',
+  '[MISS-10] a task without a home keeps its timeout, and the next job gets more time',
   async () => {
     const here = remotePlace()
-    assert.equal([(await copiedBack(submit(here))).state, read(here, 'runs')], ['done', 'ran\n'])
-    assert.match(
-      attempt(here, ['squeue']).err,
-      /reached its time limit.*further runs are not checked/,
-    )
+    const { taskRows } = await copiedBack(submit(here))
+    assert.equal([taskRows[0]!.reason, read(here, 'runs')], ['walltime', ''])
+    assert.match(attempt(here, ['squeue']).err, /reached its time limit.*GRIDNODE_BATCH_CHECK=off/)
     const next = submit(here, '--hold')
     assert.equal((await rowOf(next)).walltimeSeconds, 5 * limitSeconds)
     gridnode(here, 'cancel', next)

@@ -230,7 +230,6 @@ t('[PRIVATE-6] a task that is not traced gets copies, also if it is requeued', a
   const list = `.gridnode/${linkedListName}`
   const request = `.gridnode/${copyLinkedName}`
   for (const [before, prefix] of [
-    ['touch .gridnode-unrecorded'],
     [`echo >${request}; (ulimit -f 500; ${copyInputs()}) && exit 1; ${copyInputs()}`],
     ['chmod 0 .gridnode/recorder'],
     [':', 'strace -fo /dev/null -e trace=none'],

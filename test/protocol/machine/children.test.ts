@@ -8,6 +8,7 @@ import { isRepeatable } from '../../../protocol/machine/home/failures/series.ts'
 import { tokenBalance } from '../../../protocol/machine/home/users/token-budgets.ts'
 import { tokensOfJob } from '../../../protocol/machine/home/users/tokens.ts'
 import { vouchesFor } from '../../../protocol/machine/home/users/vouches.ts'
+import { taskKey } from '../../../protocol/machine/model/tables.ts'
 import type { Turn } from '../../../protocol/machine/model/turn.ts'
 import type { JobDocument, SignedJob } from '../../../protocol/rules/jobs/job.ts'
 import type { JobChange, JobRequest } from '../../../protocol/rules/jobs/request.ts'
@@ -155,6 +156,24 @@ t(
     )
   },
 )
+
+t('[MISS-2] a child job awaits its verdict only while its parent runs', () => {
+  const { world, home, host, other, submit, add } = open()
+  add(task, host.name)
+  const { job } = submit({
+    key: task,
+    project: 'p',
+    sites: [other.name],
+    check: ['moved', 'waits'],
+  })
+  const stateAfter = (site: Site) => {
+    runOpen(world, site)
+    takeAll(world, home)
+    pass(world, 120_000)
+    return view(home).get('homeTasks', taskKey(job.id, 0))!.state
+  }
+  assert.equal([stateAfter(other), stateAfter(host)], ['returning', 'done'])
+})
 
 t(
   "[CHILD-2] the token for submitting child jobs is issued only to the task's host, and is the same on retry",

@@ -377,11 +377,11 @@ t('[MISS-5] a task whose file is now sent may leave again, until it has no attem
   assert.match(job().native!.staysBecause!, 'needed x')
 })
 
-t('[MISS-2] the outcome of a task stands if its owner does not check it within a week', () => {
+t('[MISS-2] a task fails if its owner does not check it within a week', () => {
   const { world, home, job, task } = recorded()
   world.nowMs = task(0).uncheckedUntilEpochMs!
   pair.dispatch(world, home, { kind: 'woken' })
-  assert.equal([task(0).state, job().state.kind], ['done', 'ended'])
+  assert.equal([task(0).reason, job().state.kind], ['results_not_applied', 'ended'])
 })
 
 t(

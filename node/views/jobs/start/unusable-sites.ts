@@ -39,7 +39,7 @@ function documentAtHosts(turn: Turn, job: Job): ConstrainedJob {
   const walltime_seconds = leastWalltime(turn.view, job)
   const document = { ...stored, walltime_seconds, place: 'remote' as const }
   const isUnplanned = !snapshotOf(job) && job.native.waitsBecause === undefined
-  if (!isUnplanned || job.proxy?.hasHome === false || document.sites.length > 0) return document
+  if (!isUnplanned) return document
   const check = { home: true, waits: true, required: true, moved: true }
   return { ...document, ...checkField(check) }
 }

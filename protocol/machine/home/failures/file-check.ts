@@ -15,13 +15,14 @@ import { restoreJob } from '../archive/move-job.ts'
 import { changeNative, mayRunAgain, returnTask } from '../native/native-tasks.ts'
 import { changeJob, documentOf, isOver, keepAtHome, placeAgain } from '../records.ts'
 import { backloggedHost, sendControl, tranchesWith } from '../task-control.ts'
+import { parentOf } from '../users/children.ts'
 import { updateWaiting } from '../waiting.ts'
 import { discardRun, keepRun } from './kept-runs.ts'
 
 /** Without the owner's agent, the results do not reach the jobs that run in place either. */
 const uncheckedMsMax = 7 * dayMs
-/** Other jobs and their dependents must finish while their owner is offline. */
-const briefMsMax = 30_000
+/** The interval at which an unchecked task looks whether the job that submitted it still runs. */
+const parentPollMs = 30_000
 
 export function mayRunInPlace({ view }: Turn, job: JobId): boolean {
   const asOwner = view.get('jobOrders', job)?.changed.as_owner
@@ -34,14 +35,16 @@ export function needsCheck(
   task: HomeTask,
   { isDone, hasLookups }: { readonly isDone: boolean; readonly hasLookups: boolean },
 ): boolean {
-  const { native, isOwnerAbsent, state } = turn.view.get('jobs', task.job) ?? {}
+  const { native, state } = turn.view.get('jobs', task.job) ?? {}
   const check = checkOf(documentOf(turn, task.job))
   const waits = native ? hasLookups || check !== undefined : check?.waits
-  if (!waits || isOwnerAbsent || task.inPlace || state?.kind !== 'open') return false
+  if (!waits || task.inPlace || state?.kind !== 'open') return false
+  // [HOST-6] The home repeats such a run by itself.
+  if (task.report?.spoiled === 'space' && !mayRunInPlace(turn, task.job)) return false
   return isDone || (hasLookups && mayRunAgain(turn, task))
 }
 
-/** [COMMIT-4] Fails a task that became done while its owner's agent was absent. */
+/** [COMMIT-4] Fails a task that became done without a verdict, because its owner uses no agent. */
 export function revokeSuccess(turn: Turn, id: JobId, { task, fails }: Checked): void {
   const known = turn.view.get('homeTasks', taskKey(id, task))
   if (!fails || !known || !isOver(known) || known.isNative || known.inPlace) return
@@ -63,20 +66,25 @@ export function revokeSuccess(turn: Turn, id: JobId, { task, fails }: Checked): 
 export function awaitCheck(turn: Turn, task: HomeTask): void {
   const key = taskKey(task.job, task.task)
   const uncheckedUntilEpochMs =
-    turn.now + (mayRunInPlace(turn, task.job) ? uncheckedMsMax : briefMsMax)
+    turn.now + (parentOf(turn.view, task.job) ? parentPollMs : uncheckedMsMax)
   const detail = "waiting for its owner's agent to check its run and copy its results"
   turn.view.put('homeTasks', key, { ...task, uncheckedUntilEpochMs, detail })
   setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
   changeJob(turn, task.job, {})
 }
 
-function extendWait(turn: Turn, job: JobId): void {
-  const uncheckedUntilEpochMs = turn.now + briefMsMax
-  for (const [key, task] of turn.view.having('homeTasks', uncheckedIn, job)) {
-    if (task.uncheckedUntilEpochMs! >= uncheckedUntilEpochMs) continue
-    change(turn, 'homeTasks', key, { uncheckedUntilEpochMs })
-    setTimer(turn, `result/${key}`, uncheckedUntilEpochMs)
+/**
+ * Returns what stands for the report of an owner whose time is up, or undefined if the wait
+ * continues. The agent of a child job ends with its parent, which is declared, so its outcome then stands.
+ */
+export function lapsedCheck(turn: Turn, task: HomeTask): Checked | undefined {
+  const parent = parentOf(turn.view, task.job)
+  if (parent && turn.view.get('jobs', parent)?.state.kind === 'open') {
+    awaitCheck(turn, task)
+    return undefined
   }
+  const detail = "ran, but its owner's agent has not checked that run within a week"
+  return { task: task.task, ...(!parent && { fails: { reason: 'results_not_applied', detail } }) }
 }
 
 /** The limit on attempts bounds a host that reports one file after another. */
@@ -100,8 +108,7 @@ export function acceptsMiss(turn: Turn, job: JobId, checked: Checked): boolean {
 export function endCheck(turn: Turn, job: JobId, checked: Checked): HomeTask | undefined {
   const key = taskKey(job, checked.task)
   const known = turn.view.get('homeTasks', key)
-  if (checked.is_delayed) extendWait(turn, job)
-  if (!known || checked.is_delayed) return undefined
+  if (!known) return undefined
   if (checked.may_connect) return approveConnection(turn, known)
   const miss = acceptsMiss(turn, job, checked) && {
     miss: checked.miss!,
@@ -115,12 +122,6 @@ export function endCheck(turn: Turn, job: JobId, checked: Checked): HomeTask | u
   setTimer(turn, `result/${key}`, undefined)
   turn.toPlace.add(job)
   return { ...task, ...miss }
-}
-
-/** The job's other tasks do not wait while its owner's agent is gone. */
-export function noteOwnerAbsent(turn: Turn, job: JobId, isOwnerAbsent: boolean): void {
-  if (isOwnerAbsent !== (turn.view.get('jobs', job)?.isOwnerAbsent ?? false))
-    changeJob(turn, job, { isOwnerAbsent })
 }
 
 /** If a command cannot be sent now, the owner's next check repeats the report. */

@@ -22,7 +22,7 @@ import { taskKey } from '../../model/tables.ts'
 import { answer, change, type Turn } from '../../model/turn.ts'
 import { checkCheckpoint, checkSubmitConstraints } from '../constraints.ts'
 import { dropCopies } from '../copies/right-to-run.ts'
-import { acceptsMiss, noteOwnerAbsent } from '../failures/file-check.ts'
+import { acceptsMiss } from '../failures/file-check.ts'
 import { setJobPieces } from '../locality/site-pieces.ts'
 import { changeJob, documentOf, tasksOf } from '../records.ts'
 import { onChecked } from '../results.ts'
@@ -81,7 +81,6 @@ export function onNativeUpdated(turn: Turn, event: Update): void {
 /** [MISS-2] The owner of any job may report this. A miss is refused if the task will not run again. */
 function respondToCheck(turn: Turn, { request, job }: Update, checked: Checked): void {
   const isRefused = checked.miss !== undefined && !acceptsMiss(turn, job, checked)
-  noteOwnerAbsent(turn, job, false)
   onChecked(turn, job, checked)
   answer(
     turn,

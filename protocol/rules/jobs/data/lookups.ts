@@ -9,8 +9,6 @@ import { commitReasons } from '../task-reason.ts'
 import { dataDirectory } from './data-list.ts'
 
 export const lookupsPath = `${dataDirectory}/lookups`
-/** [MISS-5] A task with this input runs without the recorder. `record.sh` has the same name. */
-export const unrecordedName = '.gridnode-unrecorded'
 /** [MISS-11] This input has the order of the home's directories. The recorder has the same name. */
 export const listingOrderName = '.gridnode-order'
 /** [HOST-9] This input directory has compiled locales. `record.sh` has the same name. */
@@ -120,8 +118,6 @@ export const checkedShape = record({
   is_sent: optional(integer({ min: 1, max: 1 })),
   /** [COMMIT-3] How a task whose script has succeeded fails, unless it runs again for `miss`. */
   fails: optional(record({ reason: oneOf(...commitReasons), detail: text({ bytesMax: 500 }) })),
-  /** 1 if this is no report, and the owner needs more time for the job's tasks. */
-  is_delayed: optional(integer({ min: 1, max: 1 })),
   /** [CONNECT-4] 1 if the running task has missed nothing before its first connection. */
   may_connect: optional(integer({ min: 1, max: 1 })),
 })

@@ -12,7 +12,7 @@ import { ask, remoteJob, request } from './requests.ts'
 
 const t = suite('the check for missed files')
 
-function scene(isRerunnable = true, waits = true) {
+function scene(isRerunnable = true, waits = true, required = false) {
   const [world, home, host] = pair.federation(2) as [pair.World, pair.Site, pair.Site]
   const counts = { nodesTotal: 1, gpusTotal: 0, gpusFree: 0 }
   const more = {
@@ -22,13 +22,19 @@ function scene(isRerunnable = true, waits = true) {
     queues: [],
     attributes: [],
   } as const
-  pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more }) })
+  const data = {
+    cacheBytesMax: 0,
+    images: 'none',
+    recordsLookups: true,
+    missingDatasets: [],
+  } as const
+  pair.dispatch(world, host, { kind: 'capacityObserved', capacity: pair.capacity({ more, data }) })
   pair.pass(world, 60_000)
   const job = remoteJob({
     tasks: '1-2',
     inherits: 1,
     seen_at: '/work',
-    ...checkField({ waits }),
+    ...checkField({ waits, required }),
     ...(!isRerunnable && { rerun: 0 }),
   })
   pair.submitJob(world, home, job)
@@ -79,24 +85,35 @@ function spoilOpen(world: pair.World, host: pair.Site, by: 'recorder' | 'space')
   pair.carry(world)
 }
 
-t('[HOST-6] [HOST-7] [RUN-20] an obstructed run is free, and the next one is not recorded', () => {
-  const { world, home, host, job, task, run } = scene(true, false)
+t(
+  '[HOST-6] [HOST-7] [RUN-20] an obstructed run of a declared job is free, and the next is not recorded',
+  () => {
+    const { world, home, host, job, task, run } = scene(true, false)
+    run('recorder')
+    pair.pass(world, 5_000)
+    // Only the price for each task remains.
+    assert.equal(pair.view(home).get('jobs', job.id)!.spent, 2_000n)
+    const open = pair.hostTranches(host).filter(({ phase }) => phase === 'staging')
+    assert.equal([...new Set(open.map(({ isUnrecorded }) => isUnrecorded))], [true])
+    run()
+    assert.equal([task(1).state, task(1).attempts, task(2).state], ['done', 2, 'done'])
+    assert.match(task(1).discarded!.why, /obstructed by the recorder/)
+  },
+)
+
+t('[HOST-6] a checked task that the recorder obstructs fails, and does not run without it', () => {
+  const { task, run, report } = scene(true, true, true)
   run('recorder')
-  pair.pass(world, 5_000)
-  // Only the price for each task remains.
-  assert.equal(pair.view(home).get('jobs', job.id)!.spent, 2_000n)
-  const open = pair.hostTranches(host).filter(({ phase }) => phase === 'staging')
-  assert.equal([...new Set(open.map(({ isUnrecorded }) => isUnrecorded))], [true])
-  run()
-  assert.equal([task(1).state, task(1).attempts, task(2).state], ['done', 2, 'done'])
-  assert.match(task(1).discarded!.why, /obstructed by the recorder/)
+  report({ task: 1 })
+  assert.equal([task(1).reason, task(1).attempts], ['invalid_run', 1])
+  assert.match(task(1).detail, /obstructed.*GRIDNODE_BATCH_CHECK=off$/)
 })
 
 t(
   '[HOST-6] a task that lacks space in its last run fails, although its script has succeeded',
   () => {
     for (const isRerunnable of [true, false]) {
-      const { task, run } = scene(isRerunnable, false)
+      const { task, run } = scene(isRerunnable)
       const attempts = isRerunnable ? limits.taskAttempts : 1
       for (let attempt = 0; attempt < attempts; attempt++) run('space')
       assert.equal([task(1).reason, task(1).attempts], ['invalid_run', attempts])
@@ -106,16 +123,15 @@ t(
 
 const sent = { miss: 'needed x', is_sent: 1 }
 
-t('[MISS-2] all finished tasks wait for as long as their owner announces a delay', () => {
-  const { world, task, run, report } = scene()
+t('[MISS-2] no task is done without its verdict, and one that gets none for a week fails', () => {
+  const { world, home, task, run, report } = scene()
   run()
-  for (let round = 0; round < 3; round++) {
-    report({ task: 1, is_delayed: 1 })
-    pair.pass(world, 20_000)
-  }
+  pair.pass(world, 60_000)
   assert.equal([task(1).state, task(2).state], ['returning', 'returning'])
-  pair.pass(world, 15_000)
-  assert.equal([task(1).state, task(2).state], ['done', 'done'])
+  report({ task: 1 })
+  world.nowMs = task(2).uncheckedUntilEpochMs!
+  pair.dispatch(world, home, { kind: 'woken' })
+  assert.equal([task(1).state, task(2).reason], ['done', 'results_not_applied'])
 })
 
 const fails = { reason: 'invalid_run', detail: 'needed x' }
@@ -136,9 +152,8 @@ t('[COMMIT-3] an invalid run that cannot be repeated fails, and passes on no fil
 })
 
 t('[COMMIT-4] a late verdict fails a finished job, once', () => {
-  const { world, home, job, task, run, report } = scene()
+  const { home, job, task, run, report } = scene(true, false)
   run()
-  pair.pass(world, 35_000)
   report({ task: 1, fails })
   report({ task: 1, fails })
   const { done, failed, state } = pair.view(home).get('jobs', job.id)!

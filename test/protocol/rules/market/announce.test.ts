@@ -97,7 +97,7 @@ function why(of: Case): string | undefined {
   return ineligibilityOf(of.job, of.requirement, of.budgetLeft, of.candidate)?.reason
 }
 
-t('[MISS-6] a host without a recorder gets the jobs that need no record, or that name it', () => {
+t('[MISS-6] a host without a recorder gets only the jobs that need no record', () => {
   const reasonAt = (
     records: object,
     value: 'required' | 'waits',
@@ -110,7 +110,7 @@ t('[MISS-6] a host without a recorder gets the jobs that need no record, or that
   assert.equal(reasonAt({}, 'required'), 'requirements')
   assert.equal(reasonAt({ full_lookups: 1 }, 'required'), undefined)
   assert.equal(reasonAt({}, 'waits'), undefined)
-  assert.equal(reasonAt({}, 'required', [goodOffer().site]), undefined)
+  assert.equal(reasonAt({}, 'required', [goodOffer().site]), 'requirements')
 })
 
 const faults: readonly (readonly [string, (of: Case) => void])[] = [
