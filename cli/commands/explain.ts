@@ -27,7 +27,7 @@ import { wrap, type Command, type Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { jsonText, printable, table } from '../base/output.ts'
 import { userName } from '../base/user-key.ts'
-import { submitHandling } from '../results/check/fetched-jobs.ts'
+import { planSubmission } from '../results/check/fetched-jobs.ts'
 import { pinsText } from '../submit/data/data-text.ts'
 import { resolveWorkInputs, type JobInputs } from '../submit/data/job-inputs.ts'
 import { ownDistribution } from '../submit/job-request.ts'
@@ -41,7 +41,6 @@ import {
 import { hangingText, printNote } from '../submit/notes.ts'
 import { jobOptionTable } from '../submit/option-help.ts'
 import { shareJson, shareTable } from '../submit/plan/share-table.ts'
-import { planSubmitShare } from '../submit/plan/submit-share.ts'
 import { preflightIfRunning, printNotes, type Preflight } from '../submit/preflight.ts'
 import type { PreviewedJob } from '../submit/quoted-job.ts'
 import { sharePolicy } from '../submit/share/share-settings.ts'
@@ -119,7 +118,7 @@ async function runExplain(context: Context): Promise<number> {
       : { options: explained.options.merged, local: [] }
   const { data } = inputs
   data?.localImage?.close()
-  const planned = await planSubmitShare(context, work, inputs)
+  const planned = await planSubmission(context, work, inputs)
   const { rows, notes } = await withSiteRules(context, explained, planned.options, script)
   await printNotes(context, notes)
   await terminal.out.write(
@@ -160,21 +159,13 @@ export function previewText(
     (data ? pinsText(context, data) : '') +
     modulesText(context, planned) +
     shareTable(context, planned) +
-    checkLine(context, planned, work) +
+    checkLine(context, planned) +
     (args.flag('all') ? '' : batchNote(directives))
   return text && `${text.trimStart()}\n`
 }
 
 /** Without `--all`, it has only what the submission would say. */
-function checkLine(
-  { args, terminal }: Context,
-  planned: PreviewedJob['planned'],
-  work: Work,
-): string {
-  const hasFiles = work.source !== undefined || planned.draft.selection.files.size > 0
-  const handling = submitHandling(planned, {
-    hasFiles: hasFiles || !!planned.facts.home?.hasInputs,
-  })
+function checkLine({ args, terminal }: Context, { handling }: PreviewedJob['planned']): string {
   const text = args.flag('all') ? checkText(handling) : uncheckedNote(handling)
   return text === undefined ? '' : `\n${hangingText(text, terminal.out.columns())}`
 }

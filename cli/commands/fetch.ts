@@ -10,7 +10,7 @@ import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { unfinishedText } from '../jobs/fetch-warnings.ts'
 import { homeByIdOrName } from '../jobs/job-lookup.ts'
 import { unreturnedText } from '../jobs/unreturned-text.ts'
-import { judgeJob, verdictWarnings } from '../results/check/fetched-verdicts.ts'
+import { judgeWithoutAgent, verdictsOf } from '../results/check/fetched-verdicts.ts'
 
 export const fetch: Command = {
   usage: ['[options] JOB [DIR]'],
@@ -81,9 +81,10 @@ async function runFetch(context: Context): Promise<number> {
         ? ''
         : `job ${home.name.tasks === undefined ? label : `${label}[${home.name.tasks}]`} has no results yet; see '${context.suggest('status', label)}'\n`
       : `${plural(fetched.files, 'file')}, ${formatBytes(fetched.sizeBytes)}, in ${target}\n`
-  const { judged } = await judgeJob(context, job, home.name.tasks)
+  await judgeWithoutAgent(context, job)
+  const judged = await verdictsOf(context, job, home.name.tasks)
   await printResult(context, { job, ...fetched, ...judged }, () => text + uploadsText(fetched))
-  await terminal.err.write(warnings + errors + verdictWarnings(label, judged))
+  await terminal.err.write(warnings + errors)
   return code
 }
 

@@ -6,6 +6,7 @@ import type { OptionTable } from '../base/arguments.ts'
 import type { Command, Context } from '../base/command.ts'
 import { exitCodes } from '../base/failure.ts'
 import { clockText, jsonText, printable } from '../base/output.ts'
+import { planSubmission } from '../results/check/fetched-jobs.ts'
 import { jobOptionTable, showingOnly } from '../submit/option-help.ts'
 import { requestQuote, sameCommand } from '../submit/plan-selection.ts'
 import { noPlan, plansText, sizeText } from '../submit/quote-text.ts'
@@ -60,7 +61,7 @@ async function runQuote(context: Context): Promise<number> {
     const { batchPreview } = await import('./jobs/batch-preview.ts')
     await terminal.out.write(await batchPreview(context))
   }
-  const previewed = await previewedJob(context)
+  const previewed = await previewedJob(context, planSubmission)
   if (!json) await terminal.out.write(previewText(context, previewed))
   const job = await quotedJob(context, previewed)
   const response = await requestQuote(context, job)

@@ -3,6 +3,7 @@
 
 import type { OptionTable } from '../base/arguments.ts'
 import { advancedOptions, type Command, type Context } from '../base/command.ts'
+import { planSubmission } from '../results/check/fetched-jobs.ts'
 import { mergedOptions, readWorkOrFail } from '../submit/job-script.ts'
 import { jobOptionNotes, jobOptionTable } from '../submit/option-help.ts'
 import { choiceOptions } from '../submit/plan-selection.ts'
@@ -60,7 +61,7 @@ async function runSubmit(context: Context): Promise<number> {
   const prepared = await prepareJob(context, {
     work,
     layers,
-    command: { name: 'submit', options, mayRunAsOwner: true },
+    command: { name: 'submit', options, plan: planSubmission },
   })
   const { given, words, rest } = context.args
   const command = { kind: 'submit', words, rest } as const

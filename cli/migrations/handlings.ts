@@ -1,8 +1,8 @@
 // Stores the handling of each checked job of version 0.6.0 and earlier, which only its record shows.
-// Removes the handlings with the reason `old_daemon` of version 0.7.0, which has no successor.
+// Removes the handlings of version 0.7.0 that have no successor, such as a check that only warns.
 
 import { rmSync } from 'node:fs'
-import type { Handling } from '../../protocol/handling/handling.ts'
+import { uncheckedRows, type Handling } from '../../protocol/handling/handling.ts'
 import { openTable, sitePrefixLength } from '../base/state-table.ts'
 import type { JobRecord } from '../results/records.ts'
 import { namesIn, readRecords, readTable, type Change, type Step } from './step.ts'
@@ -24,8 +24,10 @@ export const handlings: Step = {
         apply: () =>
           openTable({ terminal, directory: value.node }, table).put(value.job, handlingOf(value)),
       }))
-    const withdrawn = readTable<{ readonly unchecked?: string }>(terminal, table)
-      .filter(({ value }) => value.unchecked === 'old_daemon')
+    const withdrawn = readTable<{ unchecked?: string; ifInvalid?: string }>(terminal, table)
+      .filter(({ value: { unchecked, ifInvalid } }) =>
+        unchecked === undefined ? ifInvalid === 'warn' : !(unchecked in uncheckedRows),
+      )
       .map(({ path }): Change => ({ paths: [path], apply: () => rmSync(path, { force: true }) }))
     return [...added, ...withdrawn]
   },

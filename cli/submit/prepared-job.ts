@@ -28,13 +28,13 @@ import type { Snapshot } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
 import { checkExpressions, type Work } from './job-script.ts'
 import { printNote } from './notes.ts'
-import type { JobShare } from './plan/job-share.ts'
 import { withShellSetup } from './plan/send-layers.ts'
 import { shareLines } from './plan/share-text.ts'
 import {
   planSubmitShare,
   returnsToRoots,
   withShare,
+  type SubmitPlanner,
   type SubmitShare,
 } from './plan/submit-share.ts'
 import { preflight, preflightIfRunning, printNotes, type Preflight } from './preflight.ts'
@@ -50,25 +50,20 @@ export interface PreparedJob extends Pick<JobInputs, 'options'> {
   readonly snapshot: Snapshot
   readonly line: LiveLine
   readonly constraints: JobChange | undefined
-  /** Set if results return to directories outside the job's own. `manifest` lists the files sent from them. */
-  readonly returning: { readonly planned: JobShare; readonly manifest: Manifest } | undefined
+  /** Set if the job has a copy-back. `manifest` lists the files that gridnode has chosen. */
+  readonly returning: { readonly planned: SubmitShare; readonly manifest: Manifest } | undefined
   readonly asOwner?: AsOwner | undefined
   readonly rerunOf?: string
-  /** What the check for missed files needs. `epochMs` is the time before any file was listed. */
-  readonly sent?: {
-    readonly planned: SubmitShare
-    readonly epochMs: number
-    readonly hasScript: boolean
-    readonly seenAt: string | undefined
-  }
+  /** Absent for the stored copy of an earlier job. */
+  readonly sent?: SubmitShare
   describe(user: JobRequest['user'], nonce: string, added?: JobOptions): JobDocument
 }
 
 interface JobCommand {
   readonly name: string
   readonly options: OptionTable
-  /** [OWNER-1] */
-  readonly mayRunAsOwner?: true
+  /** By default, the job is not checked, and does not run with its owner's access. */
+  readonly plan?: SubmitPlanner
 }
 
 export async function prepareJob(
@@ -87,15 +82,12 @@ export async function prepareJob(
   if (!json && !args.flag('quiet')) await warnOfScriptOptions(context, command)
   await reportVariables(terminal, layers.merged)
   const line = liveLine(terminal)
-  const epochMs = terminal.nowEpochMs()
   const inputs = await resolveWorkInputs(context, work, layers)
   const { data } = inputs
   const dry = args.flag('dry-run')
   const found = await findInputTree(context, inputs)
-  const planned = await planSubmitShare(context, work, inputs, {
-    mayRunAsOwner: !!command.mayRunAsOwner,
-  })
-  const { asOwner } = planned
+  const planned = await (command.plan ?? planSubmitShare)(context, work, inputs)
+  const { asOwner, seenAt } = planned
   // A new quote would replace the one from which --take selects. Rentals have their own.
   if (!dry && args.value('take') === undefined && command.name !== 'rent') {
     const job = { ...work, planned, otherBytes: found.sizeBytes, dialect: directives.dialect }
@@ -106,7 +98,6 @@ export async function prepareJob(
     snapshot,
     manifest,
     options: merged,
-    seenAt,
     roots,
   } = await withShare(context, planned, given, dry ? undefined : line)
   // Nothing may leave unannounced, so these lines also accompany JSON.
@@ -149,10 +140,18 @@ export async function prepareJob(
       seenAt,
       roots,
     })
-  const returning = returnsToRoots(planned) ? { planned, manifest } : undefined
-  const hasScript = work.source !== undefined
-  const sent = { planned, epochMs, hasScript, seenAt }
-  return { options: merged, data, snapshot, line, constraints, returning, asOwner, sent, describe }
+  const returning = planned.isChecked || returnsToRoots(planned) ? { planned, manifest } : undefined
+  return {
+    options: merged,
+    data,
+    snapshot,
+    line,
+    constraints,
+    returning,
+    asOwner,
+    sent: planned,
+    describe,
+  }
 }
 
 /** Creates the user's document, with the budget and the notes from the daemon. */

@@ -12,17 +12,11 @@ import { findInputTree, measureInputTree } from './data/input-tree.ts'
 import { resolveWorkInputs, type JobInputs } from './data/job-inputs.ts'
 import { totalBytes } from './inputs.ts'
 import { jobDocument } from './job-request.ts'
-import {
-  checkExpressions,
-  mergedOptions,
-  readWorkOrFail,
-  taskDirectory,
-  type Work,
-} from './job-script.ts'
+import { checkExpressions, mergedOptions, readWorkOrFail, type Work } from './job-script.ts'
 import { printNote } from './notes.ts'
 import { quotedTimes } from './plan-selection.ts'
 import { sendLayers } from './plan/send-layers.ts'
-import { planSubmitShare, withShare, type SubmitShare } from './plan/submit-share.ts'
+import { type SubmitPlanner, withShare, type SubmitShare } from './plan/submit-share.ts'
 import { preflight, printNotes } from './preflight.ts'
 import type { QuotedJob } from './quote-text.ts'
 import { carriedScript } from './script-text.ts'
@@ -39,12 +33,12 @@ export interface PreviewedJob {
 }
 
 /** @throws the same errors as `submit` */
-export async function previewedJob(context: Context): Promise<PreviewedJob> {
+export async function previewedJob(context: Context, plan: SubmitPlanner): Promise<PreviewedJob> {
   const work = await readWorkOrFail(context)
   const layers = await mergedOptions(context, work.directives)
   await checkExpressions(layers.merged)
   const inputs = await resolveWorkInputs(context, work, layers)
-  return { work, layers, inputs, planned: await planSubmitShare(context, work, inputs) }
+  return { work, layers, inputs, planned: await plan(context, work, inputs) }
 }
 
 export async function quotedJob(
@@ -70,7 +64,7 @@ export async function quotedJob(
     env: terminal.env,
     dialect: work.directives.dialect,
     beginEpochMs: beginEpochMs(merged.begin, terminal.nowEpochMs()),
-    seenAt: roots ? planned.share.root : taskDirectory(merged, terminal.cwd),
+    seenAt: planned.seenAt,
     roots,
   })
   const isIdentified = unknownPieces(draft) !== undefined && sizeBytes <= hashedBytesMax

@@ -13,7 +13,6 @@ export const atHomeTexts: Readonly<Record<Handling['atHome'], string>> = {
 const ifInvalidTexts: Readonly<Record<Handling['ifInvalid'], string>> = {
   run_at_home: 'a run in a copy is checked for missed files, and repeated here if it is invalid',
   fail: 'a run in a copy is checked for missed files, and fails with exit code 79 if it is invalid',
-  warn: 'a run is checked for missed files, but a miss beside --in or --each is only a warning',
 }
 
 export function checkText({ unchecked, ifInvalid }: Handling): string {

@@ -15,8 +15,11 @@ export interface Handling {
   readonly asOwner: boolean
   /** Empty if the job may leave. */
   readonly stays: readonly Stay[]
+  /** Set for a declared job. Any other is checked. */
   readonly unchecked: UncheckedCode | undefined
-  readonly ifInvalid: 'run_at_home' | 'fail' | 'warn'
+  readonly ifInvalid: 'run_at_home' | 'fail'
+  /** Why it cannot be submitted: it is not declared, and can neither be checked nor run in place. */
+  readonly refusal?: string
 }
 
 interface Rule {
@@ -46,7 +49,7 @@ export const bypassRows: readonly Rule[] = [
   },
 ]
 
-/** [MISS-1] */
+/** [MISS-1] These jobs are declared: they get their listed inputs, and have no other promise. */
 export const uncheckedRows = {
   no_files: {
     reason: 'it has no script or directory whose files gridnode chooses',
@@ -59,28 +62,15 @@ export const uncheckedRows = {
     isQuiet: true,
   },
   image: { reason: 'it runs in an image', applies: ({ options }) => options.image !== undefined },
-  // Such a task cannot run again, and gridnode's own lookups would be reported.
-  may_submit: {
-    reason: 'it has --may-submit',
-    applies: ({ options }) => options.maySubmit !== undefined,
+  listed: {
+    reason: "it comes from 'gridnode submit' with --in, --each or --no-share",
+    applies: ({ way, home, options }) => way === 'submit' && (home?.hasInputs || options.noShare),
+    isQuiet: true,
   },
-  // A task's files do not last until the check.
+  // Its parent has --may-submit, and its files do not last until the check.
   in_task: {
     reason: "another job has submitted it with 'gridnode submit'",
     applies: ({ way, env }) => way === 'submit' && !!env['GRIDNODE_CONTRACT'],
-  },
-  // [HOST-6] A task that the recorder obstructs must be able to run again.
-  no_rerun: {
-    reason: "it comes from 'gridnode submit', and may not run again",
-    applies: ({ way, options }) => way === 'submit' && options.rerun === false,
-  },
-  no_share: {
-    reason: 'it has --no-share, and cannot run in place',
-    applies: ({ options }, atHome) => options.noShare && !mayRunInPlace({ atHome }),
-  },
-  debugger: {
-    reason: 'it uses a debugger or a leak checker, and cannot run in place',
-    applies: ({ plan }, atHome) => plan?.usesDebugger && !mayRunInPlace({ atHome }),
   },
 } as const satisfies Record<string, Rule>
 
@@ -91,12 +81,14 @@ export function handlingOf(job: JobFacts): Handling {
   const applies = ([, row]: [string, Rule]): boolean => row.applies(job, atHome) === true
   const [unchecked] = Object.entries(uncheckedRows).find(applies) ?? []
   const rows = stayRows.filter(({ scope }) => isInScope(scope, job, atHome))
+  const refusal = !unchecked && !mayRunInPlace({ atHome }) && refusalOf(job)
   return {
     atHome,
     asOwner: atHome === 'in_place' || (atHome === 'copy' && runsAsOwner(job)),
     stays: [...(job.plan?.obstacles ?? []), ...staysOf(rows, job, unchecked === undefined)],
     unchecked: unchecked as UncheckedCode | undefined,
-    ifInvalid: ifInvalidOf(job, atHome),
+    ifInvalid: mayRunInPlace({ atHome }) && job.options.rerun !== false ? 'run_at_home' : 'fail',
+    ...(refusal && { refusal }),
   }
 }
 
@@ -137,13 +129,15 @@ function runsAsOwner({ way, home, options }: JobFacts): boolean {
   return !!home?.isOwnAccount && !needsSandbox && !home.needsOwnDirectory && !isSerialAnywhere
 }
 
-function ifInvalidOf(
-  { way, home, options }: JobFacts,
-  atHome: Handling['atHome'],
-): Handling['ifInvalid'] {
-  // [MISS-8] Its owner has chosen its files.
-  if (way === 'submit' && home?.hasInputs) return 'warn'
-  return mayRunInPlace({ atHome }) && options.rerun !== false ? 'run_at_home' : 'fail'
+function refusalOf(job: JobFacts): string | undefined {
+  const row = stayRows.find((one) => one.preventsCheck && one.applies(job, true))
+  const reason = row?.reason ?? job.plan?.whyUnrecorded
+  if (reason === undefined) return undefined
+  const advice =
+    job.way === 'submit'
+      ? 'list its inputs with --in, or add --no-share if it has none'
+      : 'set GRIDNODE_BATCH_CHECK=off'
+  return `the job cannot be checked for missed files: ${reason}; to run it unchecked, ${advice}`
 }
 
 function isInScope(scope: StayRow['scope'], { way }: JobFacts, atHome: Handling['atHome']) {

@@ -104,6 +104,8 @@ export interface PlanFacts {
   readonly obstacles: readonly Stay[]
   readonly usesDebugger: boolean
   readonly usesProfiler?: boolean
+  /** Why no site that may run it could record its files, as a clause. */
+  readonly whyUnrecorded?: string | undefined
   /** It has no script and no file. */
   readonly isBare?: boolean
   /** A variable that the script uses, and that is withheld. */

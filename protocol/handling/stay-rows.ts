@@ -28,6 +28,8 @@ export interface StayRow {
   applies(job: JobFacts, isChecked?: boolean): boolean | string | undefined
   /** See `Stay`. */
   readonly isQuiet?: true
+  /** A job that cannot run in place is refused, unless it is declared. */
+  readonly preventsCheck?: true
 }
 
 const withoutOption = 'submit it without that option'
@@ -316,6 +318,15 @@ export const stayRows: readonly StayRow[] = [
     remedy: 'remove that command, or set GRIDNODE_BATCH_CHECK=off',
     // [HOST-6] The host would stop the run.
     applies: ({ plan }, isChecked) => plan?.usesDebugger && isChecked,
+    preventsCheck: true,
+  },
+  {
+    code: 'job_option',
+    scope: 'returning',
+    reason: 'it has --may-submit, and an invalid run could not recall the jobs that it submits',
+    remedy: 'set GRIDNODE_BATCH_CHECK=off',
+    applies: ({ options }, isChecked) => options.maySubmit !== undefined && isChecked,
+    preventsCheck: true,
   },
   {
     code: 'profiler',

@@ -107,6 +107,13 @@ export async function openFederation(ctx: Context, plan: FederationPlan): Promis
     })
     sites.push(siteAt(ctx, one.name, own, network?.within(one.name) ?? plan.within))
   }
+  // No site could record a task, so `gridnode submit` would refuse a job that is not declared.
+  if (!/bubblewrap|apptainer/.test(JSON.stringify([plan.set, plan.sites]))) {
+    process.env['GRIDNODE_BATCH_CHECK'] = 'off'
+    ctx.after(() => {
+      delete process.env['GRIDNODE_BATCH_CHECK']
+    })
+  }
   const [founder, ...others] = sites
   await founder!.start()
   for (const site of others) {

@@ -225,12 +225,12 @@ t(
       XDG_STATE_HOME: own,
       XDG_CONFIG_HOME: own,
       GRIDNODE_DIR: home().directory,
+      GRIDNODE_BATCH_CHECK: 'off',
     }
     const sbatch = ['compat', '--as', 'slurm/sbatch', '--', '--wait', 'flow.sh']
     const { code, err } = await run(program, sbatch, { cwd, env })
     const read = (name: string): string => readFileSync(join(cwd, name), 'utf8')
-    const note = 'gridnode: the job is not checked for missed files, because it has --may-submit\n'
-    assert.equal([code, err, read('out')], [0, note, 'true|COMPLETED\nchild.sh|COMPLETED\n'])
+    assert.equal([code, err, read('out')], [0, '', 'true|COMPLETED\nchild.sh|COMPLETED\n'])
     assert.equal(read('made'), 'a.example\n')
   },
 )

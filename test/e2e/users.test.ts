@@ -115,7 +115,7 @@ function as({ name, home }: Account, words: readonly string[], env = {}): Ran {
   const ran = spawnSync(command!, args, {
     encoding: 'utf8',
     cwd: home,
-    env: { PATH: process.env['PATH'], HOME: home, ...env },
+    env: { PATH: process.env['PATH'], HOME: home, GRIDNODE_BATCH_CHECK: 'off', ...env },
   })
   return { code: ran.status, out: ran.stdout, err: ran.stderr }
 }

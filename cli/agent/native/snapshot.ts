@@ -168,7 +168,6 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
       owner: context,
       variables,
       check: requireNoWarning,
-      isSentAway: plan.forwarded?.hasHome === false,
       isTask: plan.forwarded?.isTask ?? false,
     },
   }

@@ -58,7 +58,7 @@ import { silenceTexts } from '../../jobs/silence-text.ts'
 import { taskRanges, taskRowsOf } from '../../jobs/task-rows.ts'
 import { unreturnedText } from '../../jobs/unreturned-text.ts'
 import { usageText, withLiveUsage } from '../../jobs/usage-text.ts'
-import { judgeJob, verdictLines, type Judged } from '../../results/check/fetched-verdicts.ts'
+import { judgeWithoutAgent, verdictsOf } from '../../results/check/fetched-verdicts.ts'
 import { storedHandling } from '../../results/check/handlings.ts'
 
 /** Maximum length of the task table, unless the user has selected tasks. */
@@ -74,14 +74,14 @@ export async function showJobs(
   for (const jobArg of args.words) {
     const found = await homeByIdOrName(context, jobArg)
     const { name } = found
-    const { judged, isInvalid } = await judgeJob(context, found.job, name.tasks)
-    const home = isInvalid ? await homeByIdOrName(context, jobArg) : found
+    const isJudged = await judgeWithoutAgent(context, found.job)
+    const home = isJudged ? await homeByIdOrName(context, jobArg) : found
     const handling = storedHandling(context, home.job)
     isSelection.push(name.tasks !== undefined)
     const detail = await withLiveUsage(context, home)
     details.push({
       ...(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks)),
-      ...judged,
+      ...(await verdictsOf(context, home.job, name.tasks)),
       ...(handling && { handling }),
     })
   }
@@ -139,11 +139,7 @@ function timesOf({ deadlineEpochMs, startByEpochMs, endedEpochMs }: JobDetail, n
   ]
 }
 
-function detailText(
-  context: Context,
-  detail: WithAgent<JobDetail> & Judged,
-  isSelection: boolean,
-): string {
+function detailText(context: Context, detail: WithAgent<JobDetail>, isSelection: boolean): string {
   const { style, terminal } = context
   const now = terminal.nowEpochMs()
   const width = Math.min(terminal.out.columns(), 100)
@@ -201,17 +197,9 @@ function detailText(
     ...agentLines(detail.agent).map((line) => `  ${style.dim('agent'.padEnd(10))} ${line}`),
   )
   if (detail.isPurged) fact('results', 'purged')
-  // The verdict explains such a run of `gridnode submit`, whose results are for `fetch`.
-  const { keptRuns: _, ...withoutKeptRuns } = detail
-  const isJudged = detail.verdicts?.some(({ fails }) => fails)
-  for (const text of copyBackWarnings(
-    isJudged ? withoutKeptRuns : detail,
-    context.suggest,
-    localInstant,
-  ))
+  for (const text of copyBackWarnings(detail, context.suggest, localInstant))
     fact('copy-back', text)
   for (const [at, text] of handlingLines(detail).entries()) fact(at === 0 ? 'handling' : '', text)
-  for (const text of verdictLines(detail)) fact('verdict', text)
   // A path is not wrapped, so that it can be copied.
   const provisional = provisionalDirectory(terminal, detail.job)
   if (existsSync(provisional))

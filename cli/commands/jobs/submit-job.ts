@@ -7,6 +7,7 @@ import type { NumberedJob } from '../../../protocol/base/decimal-id.ts'
 import { formatBytes, plural } from '../../../protocol/base/units.ts'
 import { ceilingsText, type Constraints } from '../../../protocol/rules/jobs/constraints.ts'
 import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { isGeneratedInput } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { isArchivePath, isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { piecesOf } from '../../../protocol/rules/market/locality/pieces.ts'
@@ -16,8 +17,8 @@ import { exitCodes, usageFailure } from '../../base/failure.ts'
 import { clockText, jsonText } from '../../base/output.ts'
 import { allowanceText } from '../../jobs/allowance-text.ts'
 import { reportObstacle } from '../../jobs/stay-causes.ts'
-import { checkOfSubmission, storeParents } from '../../results/check/fetched-jobs.ts'
-import { noteUnchecked } from '../../results/check/handlings.ts'
+import { spaceWatchOf } from '../../results/check/fetched-jobs.ts'
+import { noteUnchecked, storeHandling } from '../../results/check/handlings.ts'
 import { postAsOwner } from '../../submit/constraints.ts'
 import { totalBytes } from '../../submit/inputs.ts'
 import { hangingText } from '../../submit/notes.ts'
@@ -62,16 +63,15 @@ export async function submitPrepared(
     }
     return printDraft(context, prepared)
   }
-  const check = checkOfSubmission(context, prepared)
-  const { user, document, notes } = await checkedJob(context, prepared, check?.options)
+  const { handling, draft, isHomeChosen } = prepared.sent ?? {}
+  const { user, document, notes } = await checkedJob(context, prepared, spaceWatchOf(prepared))
   const pieces = isQuoted
     ? piecesOf({ ...snapshot, dataList: data?.list, owner: document.key })
     : undefined
   const request = { document, constraints: constraints ?? {}, times: quotedTimes(merged), pieces }
   const choice = await choiceOf(context, request)
   const { note, sid } = signJob(document, user.signer)
-  await check?.store(jobIdOf(sid))
-  await storeParents(context, jobIdOf(sid), document)
+  if (handling) await storeHandling(context, jobIdOf(sid), handling)
   const signed = choice ? { ...constraints, ...choice.change } : constraints
   const isSilent = json || args.flag('quiet')
   const { returning } = prepared
@@ -94,15 +94,15 @@ export async function submitPrepared(
     context,
     notes.filter(({ code }) => !redundant.includes(code)),
   )
-  if (check && !isSilent) await noteUnchecked(context, check.handling, 'note')
+  if (handling && !isSilent) await noteUnchecked(context, handling, 'note')
   if (choice) await settleChoice(context, response.job, { ...request, choice })
   const files = snapshot.manifest.files.filter(
-    ({ path }) => path !== dataListPath && !isRootPath(path) && !isArchivePath(path),
+    ({ path }) =>
+      path !== dataListPath && !isRootPath(path) && !isArchivePath(path) && !isGeneratedInput(path),
   )
   const sent = { files: files.length, sizeBytes: totalBytes(files), bytes: sentBytes, choice }
   await printSubmitted(context, response, { ...document, ...signed }, sent)
   await onSubmitted(response, document)
-  const { draft, isHomeChosen } = prepared.sent?.planned ?? {}
   if (!isHomeChosen) await reportObstacle(context, response.job, draft?.obstacles)
   return waitOnRequest(context, response, copyBack?.finishCopyBack)
 }

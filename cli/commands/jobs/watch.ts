@@ -7,7 +7,6 @@ import { amountText } from '../../../protocol/base/amount-text.ts'
 import { shellWord } from '../../../protocol/base/shell-word.ts'
 import { formatBytes, formatDuration, plural } from '../../../protocol/base/units.ts'
 import { uploadedText } from '../../../protocol/rules/jobs/data/upload-text.ts'
-import { uncommittedExitCode } from '../../../protocol/rules/jobs/task-reason.ts'
 import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../../base/command.ts'
 import { ConnectionLost } from '../../base/exchange.ts'
@@ -23,7 +22,7 @@ import { printBoth } from '../../jobs/task-output.ts'
 import { unreturnedText } from '../../jobs/unreturned-text.ts'
 import { wasteLine } from '../../jobs/usage-text.ts'
 import { bidText } from '../../jobs/why-text.ts'
-import { judgeJob, verdictWarnings } from '../../results/check/fetched-verdicts.ts'
+import { judgeWithoutAgent, verdictsOf } from '../../results/check/fetched-verdicts.ts'
 
 export interface Watch {
   readonly job: string
@@ -72,12 +71,11 @@ export async function watchJob(context: Context, watch: Watch): Promise<number> 
     stopped.abort()
     line.clear()
     undo()
-    const { judged, isInvalid } = await judgeJob(context, watch.job)
-    const summary = isInvalid ? await withVerdict(context, ended) : ended
+    const isJudged = await judgeWithoutAgent(context, watch.job)
+    const summary = isJudged ? await withVerdict(context, ended) : ended
+    const judged = await verdictsOf(context, watch.job)
     if (json) await terminal.out.write(`${JSON.stringify({ kind: 'end', summary, ...judged })}\n`)
-    const code = await finish(context, watch, summary)
-    await terminal.err.write(verdictWarnings(watch.label, judged))
-    return code || (isInvalid ? uncommittedExitCode : exitCodes.done)
+    return await finish(context, watch, summary)
   } catch (error) {
     line.clear()
     if (!abandoned.aborted || stopped.signal.aborted) throw error

@@ -1,121 +1,89 @@
-// [MISS-8] Has the jobs of `gridnode submit` recorded. Their results wait for `fetch`, so
-// they need no agent: fetched-verdicts.ts judges them from what is stored here.
+// [MISS-8] Gives the jobs of `gridnode submit` the check of a batch job. The results in their own
+// directory wait for `fetch`, so only their other changes are copied back.
 
 import { join, relative } from 'node:path'
 import { readElf } from '../../../node/packing/elf.ts'
 import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
-import { dataListPath } from '../../../protocol/rules/jobs/data/data-list.ts'
-import { checkField } from '../../../protocol/rules/jobs/data/lookups.ts'
-import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
+import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
+import { checkField, type Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { matchOutputs, parseOutputPatterns } from '../../../protocol/rules/jobs/output-patterns.ts'
-import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { isInside, systemDirectories } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import type { Context } from '../../base/command.ts'
-import { openTable, readEntry } from '../../base/state-table.ts'
-import type { SubmitShare } from '../../submit/plan/submit-share.ts'
+import type { JobInputs } from '../../submit/data/job-inputs.ts'
+import { taskDirectory, type Work } from '../../submit/job-script.ts'
+import type { JobShare } from '../../submit/plan/job-share.ts'
+import { planSubmitShare, type SubmitShare } from '../../submit/plan/submit-share.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
-import { destinationOf } from '../../submit/share/share.ts'
-import { listingOf } from '../rescan.ts'
-import { storeHandling, storeOrWarn } from './handlings.ts'
-import type { SentJob } from './misses/find-misses.ts'
-import { mayStop, planFactsOf, snapshotOf } from './request.ts'
+import { isUnder } from '../../submit/share/share-draft.ts'
+import type { JobRecord } from '../records.ts'
+import { isHarmless } from './misses/harmless-paths.ts'
+import { planFactsOf, withCheck } from './request.ts'
 
-export interface Stored extends Pick<SentJob, 'record' | 'sent'> {
-  /** The paths that the script writes. A test for one that was not sent is no miss. */
-  readonly written: readonly string[]
-  /** gridnode has chosen the job's files, so a task fails if it tries to read another. */
-  readonly failsOnMiss?: boolean
-  /** Its scripts name no temporary directory. */
-  readonly avoidsTmp?: boolean
-  /** The files that `--out` selects and the script writes, and that were sent too. */
-  readonly earlierOutputs?: readonly string[]
-}
+export type CheckedShare = SubmitShare & Pick<JobRecord, 'snapshot'>
 
-export interface Parents {
-  readonly after: NonNullable<JobDocument['after']>
-  /** One of the dependencies suffices. */
-  readonly isAny: boolean
-}
-
-interface RequestedCheck {
-  readonly handling: Handling
-  /** Absent if the job is not checked. */
-  readonly options?: JobOptions
-  store(job: string): Promise<void>
-}
-
-const tableName = 'fetched-jobs'
-const parentsTableName = 'fetched-parents'
-export const jobsMax = 5_000
 const programsMax = 256
 
-/** Completes the handling of a planned job. `programs` are those of its `--in` files. */
-export function submitHandling(
-  planned: SubmitShare,
-  {
-    hasFiles,
-    programs = [],
-  }: { readonly hasFiles: boolean; readonly programs?: readonly string[] },
-): Handling {
-  const { draft, facts, software } = planned
-  const plan = planFactsOf(planned)
-  const usesDebugger = plan.usesDebugger || checksLeaks([...draft.software.programs, ...programs])
-  return handlingOf({ ...facts, plan: { ...plan, usesDebugger, isBare: !hasFiles && !software } })
-}
-
-/** Returns undefined for the stored copy of an earlier job, which has no plan. */
-export function checkOfSubmission(
+/** @throws CommandFailure `usage` if the job is not declared, and cannot be checked */
+export async function planSubmission(
   context: Context,
-  { sent, options, snapshot: tree }: PreparedJob,
-): RequestedCheck | undefined {
-  if (!sent) return undefined
-  const { planned, epochMs, hasScript, seenAt } = sent
-  const { share, draft } = planned
-  const { manifest } = tree
-  const hasFiles = hasScript || manifest.files.some(({ path }) => path !== dataListPath)
-  const handling = submitHandling(planned, { hasFiles, programs: executablesOf(tree) })
-  if (handling.unchecked) return { handling, store: (job) => storeHandling(context, job, handling) }
-  const failsOnMiss = handling.ifInvalid === 'fail'
-  const snapshot = snapshotOf(context, planned, { epochMs, isChosen: !failsOnMiss })
-  const mayBeRead = new Set(
-    draft.scan.paths.flatMap((one) => (one.use === 'read' || one.mayBeRead ? one.path : [])),
-  )
-  const stored: Stored = {
-    record: { ...destinationOf(share), snapshot },
-    sent: listingOf({ manifest }),
-    written: draft.scan.writes.map(({ path }) => path).filter((path) => !mayBeRead.has(path)),
-    failsOnMiss,
-    earlierOutputs: earlierOutputsOf(planned),
-    avoidsTmp: !draft.scan.scripts.some(({ lines }) =>
-      lines.some(({ text }) => /tmp|temp/i.test(text)),
-    ),
-  }
-  const moved = seenAt !== share.root
-  const request = checkField({
-    home: true,
-    waits: false,
-    required: false,
-    moved,
-    stops: mayStop(options),
-  })
-  return {
-    handling,
-    options: { facts: request },
-    async store(job) {
-      const put = (): void => openTable<Stored>(context, tableName, jobsMax).put(job, stored)
-      if (await storeOrWarn(context, 'the job is not checked for missed files', put))
-        await storeHandling(context, job, handling)
-    },
-  }
+  work: Work,
+  inputs: JobInputs,
+): Promise<CheckedShare> {
+  const epochMs = context.terminal.nowEpochMs()
+  const plan = (mayBeChecked: boolean) =>
+    planSubmitShare(context, work, inputs, { mayRunAsOwner: true, mayBeChecked })
+  // Only the plan of a command shows whether gridnode chooses any file for it.
+  const hasScript = work.source !== undefined
+  const first = await plan(hasScript)
+  const handling = completedHandling(context, first, hasScript)
+  if (handling.unchecked) return { ...first, handling }
+  const rooted = hasScript ? first : await plan(true)
+  // What it misses says nothing about a batch job of its script, which gets the whole directory.
+  const job = { script: `submit\0${work.script}`, directory: rooted.share.root, handling, epochMs }
+  const { planned, snapshot } = withCheck(context, rooted, job)
+  return { ...rooted, ...planned, handling, snapshot }
 }
 
-function earlierOutputsOf({ draft: { scan, selection, top }, options }: SubmitShare): string[] {
-  const patterns = parseOutputPatterns(options.outputs ?? [])
-  const files = scan.paths
-    .filter(({ use, path }) => use === 'write' && selection.files.has(path) && isInside(path, top))
-    .map(({ path }) => relative(top, path))
-  const matched = patterns.ok ? matchOutputs(patterns.value, { files, directories: [] }).files : []
-  return matched.map((name) => join(top, name))
+function completedHandling(
+  { terminal }: Context,
+  planned: SubmitShare,
+  hasScript: boolean,
+): Handling {
+  const { draft, software, layers, facts } = planned
+  const plan = planFactsOf(planned)
+  const hasFiles = facts.home?.hasInputs || draft.selection.files.size + layers.length > 0
+  return handlingOf({
+    ...facts,
+    plan: {
+      ...plan,
+      usesDebugger: plan.usesDebugger || checksLeaks(draft.software.programs),
+      isBare: !hasScript && !software && !hasFiles,
+      whyUnrecorded: whyUnrecorded(planned, terminal.cwd),
+    },
+  })
+}
+
+/** A record is compared with the owner's files by path, so the task must see them at those paths. */
+function whyUnrecorded({ options, policy, share }: JobShare, cwd: string): string | undefined {
+  if (taskDirectory(options, cwd) !== undefined)
+    return 'it starts in another directory than the one from which it gets its files'
+  if (share.root === '/' || systemDirectories.test(share.root))
+    return `no task can see its files at ${share.root}`
+  const lacksSite = !policy.isOffered || (options.place === 'home' && policy.homeAccess === 'plain')
+  // `explain` needs no daemon.
+  return lacksSite && policy.site !== ''
+    ? 'no site that may run it has bubblewrap or Apptainer'
+    : undefined
+}
+
+/** [HOST-3] A declared job is recorded only so that a full disk repeats its run. */
+export function spaceWatchOf({ sent, options, snapshot }: PreparedJob): JobOptions | undefined {
+  const kind = sent?.handling.unchecked
+  if (!sent || kind !== 'listed' || options.rerun === false || options.maySubmit) return undefined
+  const programs = [...sent.draft.software.programs, ...executablesOf(snapshot)]
+  if (planFactsOf(sent).usesDebugger || checksLeaks(programs)) return undefined
+  return { facts: checkField({ home: true, moved: sent.seenAt !== sent.share.root, stops: true }) }
 }
 
 function executablesOf({ manifest, chunks }: PreparedJob['snapshot']): string[] {
@@ -132,25 +100,31 @@ function checksLeaks(programs: readonly string[]): boolean {
     .some((path) => readElf(path)?.needed.some((name) => /^lib(hwa|a|l)san\./.test(name)))
 }
 
-export function storedJob(context: Context, job: string): Stored | undefined {
-  return readEntry<Stored>(context, tableName, job)
+/** Returns the files that `--out` selects, and that are sent in case the task continues from them. */
+export function earlierOutputsOf({ draft: { scan, selection, top }, options }: JobShare): string[] {
+  const patterns = parseOutputPatterns(options.outputs ?? [])
+  const files = scan.paths
+    .filter(({ use, path }) => use === 'write' && selection.files.has(path) && isInside(path, top))
+    .map(({ path }) => relative(top, path))
+  const matched = patterns.ok ? matchOutputs(patterns.value, { files, directories: [] }).files : []
+  return matched.map((name) => join(top, name))
 }
 
-/** A job inherits the verdicts of its parents, even if it is not checked itself. */
-export async function storeParents(
-  context: Context,
-  job: string,
-  { after, after_any }: JobDocument,
-) {
-  if (!after) return
-  await storeOrWarn(context, 'the job does not inherit the verdicts of its parents', () =>
-    openTable<Parents>(context, parentsTableName, jobsMax).put(job, {
-      after,
-      isAny: after_any === 1,
-    }),
-  )
-}
-
-export function storedParents(context: Context, job: string): Parents | undefined {
-  return readEntry<Parents>(context, parentsTableName, job)
+/** Returns how the results of a run differ from what it did, although its tree does not show it. */
+export function fetchedShortfalls(
+  { snapshot, earlierOutputs = [], hasPartialResults, root, directories = [] }: JobRecord,
+  entries: readonly Lookup[],
+  home: string,
+): string[] {
+  if (!snapshot) return []
+  const uses = fileUsesOf(entries)
+  const isChanged = (path: string): boolean => uses.has(path, 'written', 'appended', 'deleted')
+  const stale = earlierOutputs.find((path) => !isChanged(path))
+  const isOutside = (path: string): boolean =>
+    isUnder(path, directories) && !isInside(path, root) && !isHarmless(path, home)
+  const lost = hasPartialResults && uses.paths.find((path) => isChanged(path) && isOutside(path))
+  return [
+    ...(stale ? [`${stale} was not written, so that result is the earlier file`] : []),
+    ...(lost ? [`${lost} was changed, but only the job's directory returns with --out-to`] : []),
+  ]
 }

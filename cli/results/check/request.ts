@@ -1,4 +1,4 @@
-// [MISS-1] Requests the check of a batch job's tasks for missed files, and applies what
+// [MISS-1] Requests the check of a job's tasks for missed files, and applies what
 // earlier jobs of its script have missed [MISS-4].
 
 import { basename } from 'node:path'
@@ -8,10 +8,10 @@ import type { PlanFacts } from '../../../protocol/handling/job-facts.ts'
 import { checkField } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { searchPathNames } from '../../../protocol/rules/jobs/job-variables.ts'
 import { treePathOf } from '../../../protocol/rules/jobs/roots.ts'
-import { type JobOptions, withFacts } from '../../../protocol/scripts/options/job-options.ts'
+import { withFacts } from '../../../protocol/scripts/options/job-options.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
-import { staying } from '../../base/failure.ts'
+import { staying, usageFailure } from '../../base/failure.ts'
 import { resolveLinks } from '../../submit/local-paths.ts'
 import { planJobShare, type JobShare, type ShareRequest } from '../../submit/plan/job-share.ts'
 import { isStorage } from '../../submit/plan/plan-share.ts'
@@ -44,8 +44,6 @@ interface Job {
   readonly directory: string
   readonly script: string
   readonly handling: Handling
-  /** Its owner has asked for other sites, so it also goes to those that do not record. */
-  readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
   readonly isTask?: boolean | undefined
   /** The variables that it does not get, because they look like secrets. */
@@ -76,19 +74,18 @@ export function planFactsOf(planned: JobShare): PlanFacts {
   }
 }
 
-/** [HOST-6] */
-export function mayStop({ rerun }: JobOptions): boolean {
-  return rerun !== false
-}
-
-/** Returns the plan with the request for the lookups, and what the check will need. */
+/**
+ * Returns the plan with the request for the lookups, and what the check will need.
+ *
+ * @throws CommandFailure `usage` if the job cannot be checked
+ */
 export function withCheck(
   context: Context,
   planned: JobShare,
   job: Job,
 ): { readonly planned: JobShare; readonly snapshot: Snapshot } {
   const { draft, options } = planned
-  const { isSentAway, epochMs } = job
+  if (job.handling.refusal) throw usageFailure(job.handling.refusal)
   const mayReturn = mayRunInPlace(job.handling)
   const key = keyOf(planned, job)
   const extensible = [
@@ -112,19 +109,11 @@ export function withCheck(
     ...(isSingle && { mayLackOrder: true as const }),
     // A job that can return does so if it turns out to need English.
     ...sentLocales(context.terminal.env, !mayReturn && mayNeedEnglish(draft.scan)),
-    ...(!mayReturn && options.dependencies && { hasHostOrder: true as const }),
+    ...(!mayReturn && !isSingle && options.dependencies && { hasHostOrder: true as const }),
   }
-  const isChosen = draft.hasDeclaredInputs && !mayReturn
-  const snapshot = snapshotOf(context, { ...planned, share }, { epochMs, isChosen })
-  const isPartial =
-    draft.scan.incomplete !== undefined ||
-    draft.selection.withheld.some(
-      (path) => !snapshot.whole.some((one) => path.startsWith(`${one}/`)),
-    )
-  const needsRecord = mayReturn && !isSentAway && !options.sites?.length && !draft.hasDeclaredInputs
-  const [waits, required] = [agentMayRun(context.terminal), needsRecord || (isPartial && mayReturn)]
-  const stops = mayStop(options)
-  const request = checkField({ home: true, waits, required, stops })
+  const snapshot = snapshotOf(context, { ...planned, share }, job.epochMs)
+  const [waits, stops] = [agentMayRun(context.terminal), options.rerun !== false]
+  const request = checkField({ home: true, required: true, waits, stops })
   const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)
   const limit = addedSeconds > 0 && { walltimeSeconds: options.walltimeSeconds! + addedSeconds }
   return {
@@ -139,12 +128,10 @@ export function withCheck(
       key,
       ...(job.secrets?.[0] && { secrets: job.secrets }),
       ...(limit && { addedSeconds }),
-      ...(isPartial && { isPartial }),
       ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
       ...(scriptAcceptsDirectories(job.script) && { acceptsDirectories: true }),
       ...(readsAccessTimes(job.script) && { readsAccessTimes: true }),
-      ...(needsRecord && { needsRecord }),
     },
   }
 }
@@ -179,24 +166,18 @@ export async function planWithMissedDatasets(
   })
 }
 
-/**
- * Returns what [MISS-3] needs to know of a plan.
- *
- * @param isChosen with `--in`, the user has chosen what a listing of the job's directory shows
- */
-export function snapshotOf(
+/** Returns what [MISS-3] needs to know of a plan. */
+function snapshotOf(
   { terminal }: Context,
   { share, roots, draft, software }: JobShare,
-  { epochMs, isChosen }: { readonly epochMs: number; readonly isChosen: boolean },
+  epochMs: number,
 ): Snapshot {
   const entries = Object.entries(terminal.env)
     .filter(([name]) => searchPathNames.test(name))
     .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
   return {
     epochMs,
-    whole: share.parts
-      .flatMap(({ path, extent }) => (extent === 'whole' ? path : []))
-      .concat(isChosen ? share.root : []),
+    whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
     ...(software && { software }),

@@ -8,13 +8,21 @@ import type { Terminal } from '../../base/terminal.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
 import type { ScannedWork } from './scan-work.ts'
 
+interface Job extends ScannedWork {
+  readonly handling: Handling
+  readonly sends: string
+  readonly isCheckedSubmit?: boolean
+}
+
+/** Returns whether the job is to have the surroundings of a run in the real directories. */
+export function isLikeHome({ handling, sends, isCheckedSubmit }: Job): boolean {
+  const isChecked = sends === 'directory' ? !handling.unchecked : !!isCheckedSubmit
+  return isChecked || mayRunInPlace(handling) || handling.asOwner
+}
+
 /** A program that needs what these name, and finds it missing, returns the job to its home. */
-export function homeVariables(
-  { handling, ...work }: ScannedWork & { readonly handling: Handling; readonly sends: string },
-  env: Terminal['env'],
-): { name: string; value: string }[] {
-  if (!mayRunInPlace(handling) && !handling.asOwner)
-    return work.sends === 'directory' ? zoneVariables(work, env) : []
+export function homeVariables(work: Job, env: Terminal['env']): { name: string; value: string }[] {
+  if (!isLikeHome(work)) return work.sends === 'directory' ? zoneVariables(work, env) : []
   const names = ['SHELL', ...(work.inheritsEnvironment ? ['XDG_CONFIG_HOME', 'XDG_DATA_HOME'] : [])]
   const settings = names
     .filter((name) => !work.options.environment?.some((one) => one.name === name))

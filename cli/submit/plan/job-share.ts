@@ -58,7 +58,12 @@ import {
   type SoftwareSnapshot,
 } from '../software/site-layers/sent-software.ts'
 import { listedLayerOf, settledPolicy } from '../software/site-layers/site-layers.ts'
-import { homeVariables, logicalDirectoryOf, referencedVariables } from './home-variables.ts'
+import {
+  homeVariables,
+  isLikeHome,
+  logicalDirectoryOf,
+  referencedVariables,
+} from './home-variables.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
 import { scanForAnyTask, scanWithStartup, type ScannedWork } from './scan-work.ts'
@@ -78,6 +83,8 @@ export interface ShareRequest extends ScannedWork {
   readonly image?: string
   /** The task does not see its directory at the path `directory`, so it cannot have roots. */
   readonly isMoved?: boolean
+  /** [MISS-8] A job of `gridnode submit` that is checked. */
+  readonly isCheckedSubmit?: boolean
   readonly handling: Handling
   readonly missedPaths?: readonly string[]
   /** The site's policy, if the caller has it. */
@@ -186,10 +193,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     isFree: mayStay && !isHomeChosen,
     hasRoots: !base.isConfined && !noShare,
   })
-  const logical =
-    (mayRunInPlace(handling) || handling.asOwner) && !base.isConfined && !noShare
-      ? logicalDirectoryOf(request, terminal.env)
-      : undefined
+  const mayHaveLinks = isLikeHome(request) && !base.isConfined && !noShare
+  const logical = mayHaveLinks ? logicalDirectoryOf(request, terminal.env) : undefined
   const links = [
     ...extra.flatMap((one) => one.links),
     ...(logical ? resolveLinks(logical).links : []),
@@ -254,7 +259,8 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   }
   // A native job should also write below its owner's HOME, as it would in its scheduler.
   const isNative = isScheduled(given.handling) && returnsOnMiss(given)
-  draft.needsHome ||= spellsDirectory || usesUserName(draft, env) || (isNative && !given.isConfined)
+  const isAskedFor = (isNative || !!request.isCheckedSubmit) && !given.isConfined
+  draft.needsHome ||= spellsDirectory || usesUserName(draft, env) || isAskedFor
 
   const homeLinks = resolveLinks(resolve(terminal.env['HOME'] || rules.home)).links
   if (draft.needsHome || draft.layers.length > 0) draft.passedLinks.push(...homeLinks)

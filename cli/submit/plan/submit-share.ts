@@ -5,7 +5,7 @@ import { realpathSync } from 'node:fs'
 import { userInfo } from 'node:os'
 import { dirname, relative, resolve } from 'node:path'
 import { exceedsBytes } from '../../../protocol/base/encoding.ts'
-import { handlingOf } from '../../../protocol/handling/handling.ts'
+import { handlingOf, type Handling } from '../../../protocol/handling/handling.ts'
 import type { JobFacts } from '../../../protocol/handling/job-facts.ts'
 import { isLinked } from '../../../protocol/rules/jobs/file-attributes.ts'
 import {
@@ -38,24 +38,33 @@ interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
   readonly snapshot: InputTree
   /** The files that the share has added. */
   readonly manifest: Manifest
-  readonly seenAt: string | undefined
 }
 
 type SubmitInputs = JobInputs &
   Required<Pick<ShareRequest, 'policy' | 'handling'>> &
-  Pick<ShareRequest, 'asOwner'>
+  Pick<ShareRequest, 'asOwner' | 'isCheckedSubmit'>
 
 export interface SubmitShare extends JobShare {
   readonly facts: JobFacts
+  readonly handling: Handling
+  readonly seenAt: string | undefined
+  readonly isChecked: boolean
   /** [OWNER-1] */
   readonly asOwner: AsOwner | undefined
 }
 
+export type SubmitPlanner = (
+  context: Context,
+  work: Work,
+  inputs: JobInputs,
+) => Promise<SubmitShare>
+
+/** @param mayBeChecked [MISS-8] unless the job is declared, its tasks see the owner's paths */
 export async function planSubmitShare(
   context: Context,
   work: Work,
   inputs: JobInputs,
-  { mayRunAsOwner = true } = {},
+  { mayRunAsOwner = false, mayBeChecked = false } = {},
 ): Promise<SubmitShare> {
   const { options, data } = inputs
   const policy = await sharePolicy(context, options)
@@ -68,8 +77,12 @@ export async function planSubmitShare(
   })
   const handling = handlingOf(facts)
   const asOwner = handling.asOwner ? { uid: userInfo().uid } : undefined
-  const planned = await planFiles(context, work, { ...inputs, policy, handling, asOwner })
-  return { ...planned, facts, asOwner }
+  const isChecked = mayBeChecked && !handling.unchecked
+  const request = { ...inputs, policy, handling, asOwner, isCheckedSubmit: isChecked }
+  const planned = await planFiles(context, work, request)
+  const seenAt =
+    planned.roots || isChecked ? planned.share.root : taskDirectory(options, context.terminal.cwd)
+  return { ...planned, facts, handling, asOwner, seenAt, isChecked }
 }
 
 async function planFiles(context: Context, work: Work, inputs: SubmitInputs): Promise<JobShare> {
@@ -144,7 +157,7 @@ function planWithout(
   isInherited: (path: string) => boolean,
 ): Promise<JobShare> {
   const { cwd } = context.terminal
-  const { options, local, data, policy, asOwner, handling } = inputs
+  const { options, local, data, policy, asOwner, handling, isCheckedSubmit = false } = inputs
   const { dialect } = work.directives
   const directory = realpathSync(cwd)
   const names = new Set(inputNames(inputs))
@@ -179,15 +192,16 @@ function planWithout(
     policy,
     asOwner,
     handling,
+    isCheckedSubmit,
     isMoved: taskDirectory(options, cwd) !== undefined,
     ...(data?.localImage && { image: resolveLinks(resolve(cwd, options.image!)).real }),
   })
 }
 
-/** Returns whether results are copied back to directories outside the job's own. */
-export function returnsToRoots({ roots, share, options }: JobShare): boolean {
+/** Returns whether the changes outside the job's directory return, for copy-back to apply or reject. */
+export function returnsToRoots({ roots, share, options, isChecked }: SubmitShare): boolean {
   const hasOutside = share.writable?.some((path) => !isInside(path, share.root)) ?? false
-  return roots !== undefined && hasOutside && options.outTo === undefined
+  return roots !== undefined && (hasOutside || isChecked) && options.outTo === undefined
 }
 
 /**
@@ -197,15 +211,14 @@ export function returnsToRoots({ roots, share, options }: JobShare): boolean {
  */
 export async function withShare(
   context: Context,
-  planned: JobShare,
+  planned: SubmitShare,
   given: InputTree,
   line?: LiveLine,
 ): Promise<SharedJob> {
   const { share, draft } = planned
   const { roots, archives, options, unpackedBytes } = await sendLayers(context, planned, line)
   const { manifest, chunks } = await listShare(share, draft.selection, context.terminal)
-  const seenAt = roots ? share.root : taskDirectory(options, context.terminal.cwd)
-  const shared = { manifest, roots, seenAt, options: withRootOutputs(planned, options) }
+  const shared = { manifest, roots, options: withRootOutputs(planned, options) }
   const own = given.manifest
   const isGiven = sentPaths(own)
   const isNew = ({ path }: { readonly path: string }): boolean => !isGiven(path)
@@ -231,7 +244,7 @@ export async function withShare(
 }
 
 /** A job without output patterns returns all changed files anyway. */
-function withRootOutputs(planned: JobShare, options: JobOptions): JobOptions {
+function withRootOutputs(planned: SubmitShare, options: JobOptions): JobOptions {
   if (!returnsToRoots(planned) || options.outputs === undefined) return options
   return { ...options, outputs: [...options.outputs, rootsDirectory] }
 }

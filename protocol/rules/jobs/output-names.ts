@@ -1,5 +1,7 @@
 // Defines the default output pattern, which selects the new and changed files of a task.
 
+import { rootsDirectory } from './roots.ts'
+
 /** [STAGE-10] The reserved output pattern for new and changed files. */
 export const changedFilesPattern = '**/**'
 
@@ -24,5 +26,7 @@ export function returnsUnrequestedFiles(job: OutputRequest): boolean {
 /** Formats a job's output patterns for display. */
 export function outputsText(outputs: readonly string[]): string {
   if (outputs.join() === '**') return 'all files'
-  return returnsChangedFiles({ outputs }) ? 'new and changed files' : outputs.join(' ')
+  return returnsChangedFiles({ outputs })
+    ? 'new and changed files'
+    : outputs.filter((one) => one !== rootsDirectory).join(' ')
 }

@@ -40,7 +40,9 @@ for (const [name, command] of Object.entries(commands)) {
     const [forwarded, batch, submitted] = ['overflow', 'batch', 'submit'].map(directory)
     const options = '-t 5 --mem 400'
     const id = await forwarded!.submit(`-p grid ${options}`)
-    await user.run(`GRIDNODE_BATCH_OPTIONS=--sites=remote sbatch -W ${options} job.sh`, {
+    // Without a home, an obstructed job must be declared.
+    const declared = name === 'semaphore' ? '' : 'GRIDNODE_BATCH_CHECK=off '
+    await user.run(`${declared}GRIDNODE_BATCH_OPTIONS=--sites=remote sbatch -W ${options} job.sh`, {
       cwd: batch!.cwd,
       compat: 'slurm',
     })

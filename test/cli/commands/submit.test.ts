@@ -93,7 +93,7 @@ submit(
       '#GRID --budget 12.5 --policy cheapest --out "counts/*.txt" --env COLOUR --env SIZE=3',
       'echo "$1"',
     )
-    const options = ['--cores', '4', '--array=0-7%2', '--env', 'SIZE=4']
+    const options = ['--cores', '4', '--array=0-7%2', '--env', 'SIZE=4', '--no-share']
     const ran = await at.submit(...options, 'count.sh', '-v', 'x')
     const document = at.document()
     assert.equal(ran.code, 0)

@@ -9,7 +9,7 @@ import { openRecords } from '../../../cli/results/records.ts'
 import type { ResultTree } from '../../../protocol/api/batch.ts'
 import { interceptWrites, interrupt } from '../../differential/interrupt.ts'
 import { assert, suite, type Context, type Suite } from '../../harness.ts'
-import { openRig, put } from '../compat/batch/submit-rig.ts'
+import { openUncheckedRig, put } from '../compat/batch/submit-rig.ts'
 import { openEarlyRig } from './early-rig.ts'
 import { buildMergeProgram, done, script, setup } from './merge-case.ts'
 import { openMergeRig, recorded, sh, snapshot } from './merge-rig.ts'
@@ -136,7 +136,7 @@ function entryOfProgram(): string {
 
 /** Returns false if the command has ended before the fault. */
 async function survives(ctx: Context, fault: string, at: number): Promise<boolean> {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, { o: 'earlier\n', both: 'sent' })
   await rig.call('lsf/bsub', '-o', 'o', '-eo', 'e', 'true')
   put(rig, { both: 'local' })

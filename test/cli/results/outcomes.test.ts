@@ -10,7 +10,7 @@ import { openRecords } from '../../../cli/results/records.ts'
 import { finishCopyBack } from '../../../cli/results/root-results.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
 import { assert, suite } from '../../harness.ts'
-import { openRig, type Rig } from '../compat/batch/submit-rig.ts'
+import { openUncheckedRig, type Rig } from '../compat/batch/submit-rig.ts'
 import { fixtureEpochMs, run } from '../fixture-node.ts'
 
 const t = suite('the outcome of a copy-back')
@@ -18,7 +18,7 @@ const read = (rig: Rig, name: string): string => readFileSync(join(rig.cwd, name
 const recordsOf = ({ env }: Rig) => openRecords({ env } as unknown as Terminal)
 
 t('a conflict in the results stays in an error file that later tasks replace', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   writeFileSync(join(rig.cwd, 'job.sh'), '#!/bin/sh\ntrue\n')
   await rig.call('posix/qsub', '-o', 'o', '-j', 'oe', 'job.sh')
   rig.left = [{ both: 'a' }, { both: 'b' }, { stdout: 'third\n' }, { stdout: 'last\n' }]
@@ -27,7 +27,7 @@ t('a conflict in the results stays in an error file that later tasks replace', a
 })
 
 t('the error file states once that a task has exceeded its memory', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   await rig.call('slurm/sbatch', '-o', 'o', '-e', 'e', '--wrap', 'true')
   rig.left = { stdout: 'continued\n' }
   rig.taskRow = { state: 'failed', reason: 'memory', exitCode: 137 }
@@ -37,7 +37,7 @@ t('the error file states once that a task has exceeded its memory', async (ctx) 
 })
 
 t('the tasks of a Slurm array keep their lines in an output file that they share', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   writeFileSync(join(rig.cwd, 'o'), 'earlier job\n')
   await rig.call('slurm/sbatch', '-a', '0-2', '-o', 'o', '-e', 'e%a', '--wrap', 'true')
   writeFileSync(join(rig.cwd, 'e1'), 'earlier job\n')
@@ -49,7 +49,7 @@ t('the tasks of a Slurm array keep their lines in an output file that they share
 
 t('the results of a cancelled job are in place when the command returns', async (ctx) => {
   for (const command of ['slurm/scancel', 'posix/qdel', 'grid_engine/qdel', 'lsf/bkill']) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     await rig.call('slurm/sbatch', '--wrap', 'true')
     rig.left = { 't.csv': 'old\n' }
     const { err } = await rig.call(command, decimalOf(rig.job().id))
@@ -62,11 +62,11 @@ t('the results of a cancelled job are in place when the command returns', async 
 
 t('late results of a cancelled job are merged unless another job has followed', async (ctx) => {
   for (const isFollowed of [false, true]) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     await rig.call('slurm/sbatch', '-o', 'o', '--wrap', 'true')
     const { code, err } = await rig.call('slurm/scancel', decimalOf(rig.job().id))
     assert.equal([code, err.includes('not been copied back yet')], [0, true])
-    const next = await openRig(ctx, isFollowed ? { cwd: rig.cwd } : {})
+    const next = await openUncheckedRig(ctx, isFollowed ? { cwd: rig.cwd } : {})
     Object.assign(next.env, rig.env)
     await next.call('slurm/sbatch', '--wrap', 'true')
     rig.left = { 't.csv': 'old\n', stdout: 'out\n' }
@@ -78,7 +78,7 @@ t('late results of a cancelled job are merged unless another job has followed', 
 })
 
 t('expired results are reported once in the error file and by the next command', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   await rig.call('slurm/sbatch', '-a', '3-4', '-o', 'o.%a', '--wrap', 'true')
   const { id } = rig.job()
   // The fixture keeps only its last job.
@@ -93,7 +93,7 @@ t('expired results are reported once in the error file and by the next command',
 })
 
 t('waiting for a job includes a long copy by another process', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   await rig.call('slurm/sbatch', '--wrap', 'true')
   const [job, records] = [rig.job().id, recordsOf(rig)]
   let nowEpochMs = 0

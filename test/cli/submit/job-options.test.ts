@@ -85,7 +85,7 @@ t('a value of --sites overrides an earlier one of either kind', async (ctx) => {
 t('every script returns its new files unless it selects outputs', async (ctx) => {
   for (const directives of ['', '#GRID --cores 1'])
     assert.ok(returnsChangedFiles(await draft(ctx, directives)))
-  assert.equal((await draft(ctx, '#GRID --out a')).outputs, ['a'])
+  assert.equal((await draft(ctx, '#GRID --out a')).outputs, ['a', '.gridnode-roots'])
 })
 
 t('the short help of the commands with job options fits 60 lines of 80 columns', async (ctx) => {

@@ -2,8 +2,10 @@
 // group: recorder-sites
 
 import { once } from 'node:events'
+import { symlinkSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, run } from '../batch-place.ts'
 import { program } from '../site.ts'
@@ -125,11 +127,11 @@ t('[MISS-1] a job is checked although it declares inputs, or has one for each ta
   }
 })
 
-t('[MISS-5] a program that traces another runs again without the recorder', async () => {
+t('[HOST-6] a task without a home fails if it traces another program', async () => {
   const here = remotePlace()
   const row = await copiedBack(sbatch(here, '--wrap', `${computed('strace')} -o trace true`))
-  assert.equal([row.state, read(here, '.gridnode-unrecorded')], ['done', ''])
-  assert.match(read(here, 'trace'), 'exited with 0')
+  assert.equal([row.taskRows[0]!.exitCode, read(here, 'trace')], [79, ''])
+  assert.match(row.taskRows[0]!.detail!, 'GRIDNODE_BATCH_CHECK=off')
 })
 
 t(
@@ -204,13 +206,12 @@ function besideSettings(line: string) {
 const rate = computed('../settings/rate')
 const readsRate = `cat ${rate} >rate || echo default >rate`
 
-t('[MISS-8] [COMMIT-4] submit fails if a task has tried to read a file that was not sent', () => {
+t('[MISS-8] submit fails if a task has tried to read a file that was not sent', () => {
   const { here, call, submit } = besideSettings(readsRate)
-  const message =
-    /^warning: job \d+: its results are invalid: it needed \S*settings\/rate, which was not sent; to send it, add '#GRID --share /m
+  const message = /it needed \S*settings\/rate, which was not sent; to send it, add '#GRID --share /
   const first = submit('--fetch=first')
   assert.equal([first.code, read(here, 'first/rate')], [79, 'default\n'])
-  assert.match(first.err, message)
+  assert.match(first.err.replaceAll(/\s+/g, ' '), message)
   const id = first.out.trim()
   for (const [code, ...words] of [
     [0, 'status', id],
@@ -231,54 +232,92 @@ t('[MISS-8] [COMMIT-4] submit fails if a task has tried to read a file that was 
   )
 })
 
-t("[MISS-8] submit notices a miss in the home directory, which is a sandbox's /tmp", () => {
+t('[MISS-8] submit notices a miss in the home directory', () => {
   put(join(ownHome(), 'models/weights'), '1')
   const line = `cat "$(printenv ${computed('HOME')})"${computed('/models/weights')} || true`
   const { code, err } = besideSettings(line).submit('--wait')
   assert.equal([code, /needed (\S+),/.exec(err)?.[1]], [79, '~/models/weights'])
 })
 
-t('[MISS-8] submit only warns of a test, a listing, a miss beside --in, or a lost file', () => {
+t('[MISS-8] submit fails for a test of a file, a lost change, or an earlier output', () => {
+  const atHome = `"$(printenv ${computed('HOME')})"${computed('/result')}`
   const cases = [
     [`[ -e ${rate} ] || echo default`, [], /needed \S+rate/],
-    [`ls ${computed('../settings')} || true`, [], /needed \S+settings.*readonly/],
-    [readsRate, ['--in=input'], /needed \S+rate/],
     [`perl -e 'open F, "+<", shift' ${rate}`, [], /needed \S+rate/],
-    ['perl -e 1 -- --output input', ['--out=input'], /did not write \S+input/],
-    [`d=${computed('../settings')}; [ -d $d ]; echo >$d/new; true`, [], /settings(?!,readonly)/],
-    [
-      `echo >"$(printenv ${computed('HOME')})"${computed('/result')}`,
-      [],
-      /wrote \S+result, which does not/,
-    ],
+    ['perl -e 1 -- --output input', ['--out=input'], /input was not written/],
+    [`echo >${atHome}`, [], /not copied back.*result/],
+    [`echo >${atHome}; echo >x`, ['--out=x'], /not copied back.*result/],
   ] as const
   for (const [line, options, message] of cases) {
     const { code, err } = besideSettings(line).submit('--wait', ...options)
-    assert.equal(code, 0, err)
-    assert.match(/its results may be wrong: .*/.exec(err)?.[0] ?? `${line}: ${err}`, message)
-    assert.equal(line.includes('new') && err.includes('readonly'), false, err)
+    assert.equal(code, 79, `${line}: ${err}`)
+    assert.match(err.replaceAll(/\s+/g, ' '), message)
   }
-  assert.equal(besideSettings('cp /etc/passwd rate').submit('--wait').err, '')
+  const { code, err } = besideSettings('cp /etc/passwd rate').submit('--wait', '--out=rate')
+  assert.equal([code, err], [0, ''])
 })
 
-t('[MISS-8] a dependent job inherits the verdicts of its parents', async () => {
+t('[MISS-8] submit with --in or --no-share is declared, and is not judged', () => {
+  for (const option of ['--in=input', '--no-share']) {
+    const { here, submit } = besideSettings(readsRate)
+    const { code, err } = submit('--fetch=results', option)
+    assert.equal([code, err, read(here, 'results/rate')], [0, '', 'default\n'])
+  }
+})
+
+t('[MISS-8] a move outside the directory of submit arrives whole', () => {
+  for (const options of [[], ['--out=log']]) {
+    const { here, submit } = besideSettings('mv ~/inbox/a.csv ~/res/; echo >log')
+    put(join(ownHome(), 'inbox/a.csv'), `moved${options.length}`)
+    put(join(ownHome(), 'res/other'), '')
+    const { code, err } = submit('--wait', ...options)
+    const contentOf = (path: string) => read({ ...here, directory: ownHome() }, path)
+    assert.equal(
+      [code, contentOf('inbox/a.csv'), contentOf('res/a.csv'), read(here, 'log')],
+      [0, '', `moved${options.length}`, ''],
+      err,
+    )
+  }
+})
+
+t('[MISS-8] an edit after the submission does not reach a task, and does not fail it', () => {
+  const { here, call, submit } = besideSettings('cat params >used')
+  put(join(here.directory, 'params'), 'first')
+  const id = submit('--hold').out.trim()
+  put(join(here.directory, 'params'), 'second')
+  call('job', 'release', id)
+  const { code, err } = call('wait', id, '--fetch=results')
+  assert.equal([code, read(here, 'results/used')], [0, 'first'], err)
+})
+
+t('[MISS-8] a dependent job starts only after the verdict on its parent', async () => {
   const { call, submit } = besideSettings(readsRate)
   const after = (condition: string) =>
     call('submit', '-q', '--sites=remote', `--after=${condition}`, '--', 'true').out.trim()
   const parent = submit().out.trim()
-  const child = after(`afterok:${parent}`)
-  const [grandchild, other] = [after(`afterok:${child}`), after(`afterany:${parent}`)]
-  const either = after(`afterok:${parent}?afterok:${call('submit', '-q', '--', 'true').out.trim()}`)
-  // The chain continues while no command of its owner runs.
-  const stateOf = async (id: string) =>
-    (await home().client.get<{ state: string }>(`/v1/jobs/${id}`)).state
-  for (const id of [grandchild, other, either])
-    await eventually(async () => (await stateOf(id)) === 'done')
-  const [failed, warned] = [call('wait', grandchild), call('wait', other)]
-  assert.equal([failed.code, warned.code, await stateOf(parent)], [79, 0, 'failed'])
-  assert.equal(call('wait', either).code, 0)
-  for (const { err } of [failed, warned])
-    assert.match(err, /depends on job \d+, which needed \S+rate/)
+  const [child, other] = [after(`afterok:${parent}`), after(`afterany:${parent}`)]
+  // No command of the owner runs meanwhile.
+  const jobOf = (id: string) => home().client.get<JobDetail>(`/v1/jobs/${id}`)
+  await eventually(async () => (await jobOf(other)).state === 'done')
+  const [{ taskRows }, { sites }] = [await jobOf(parent), await jobOf(child)]
+  assert.equal([taskRows[0]!.exitCode, sites], [79, []])
+  call('cancel', child)
+})
+
+t('[COMMIT-4] without an agent, the commands judge a job of submit', async () => {
+  const { here } = besideSettings(readsRate)
+  const env = {
+    ...here.env,
+    GRIDNODE_BATCH_HELPER: 'off',
+    XDG_STATE_HOME: `${here.directory}-state`,
+  }
+  const call = (...args: string[]) => attempt({ ...here, env }, [program, ...args])
+  const id = call('submit', '-q', '--sites=remote', 'job.sh').out.trim()
+  await eventually(
+    async () => (await home().client.get<JobDetail>(`/v1/jobs/${id}`)).state === 'done',
+  )
+  assert.equal(JSON.parse(call('status', id, '--json').out).state, 'failed')
+  assert.equal(call('submit', '-q', '--sites=remote', '--wait', 'job.sh').code, 79)
 })
 
 t('submit sends the files from which a job may continue, and returns equal results', () => {
@@ -310,41 +349,40 @@ t('submit warns of a variable that the script reads, and shows the output in a p
   )
 })
 
-t('[HANDLE-3] a job that is not checked says so at its submission, and in its status', () => {
+t('[HANDLE-3] a job that cannot be checked is refused until it is declared', () => {
   const here = remotePlace()
-  put(join(here.directory, 'job.sh'), '#!/bin/sh\n#GRID --no-share\ntrue\n')
-  const note = /not checked for missed files, because it has --no-share/
-  for (const command of [['sbatch'], [program, 'submit']]) {
-    const { out, err } = attempt(here, [...command, 'job.sh'])
-    const id = /job (\w+)/.exec(out)![1]!
-    assert.match(err, note)
-    assert.match(gridnode(here, 'status', id), note)
-    assert.equal(JSON.parse(gridnode(here, 'status', '--json', id)).handling.unchecked, 'no_share')
+  put(join(here.directory, 'job.sh'), '#!/bin/sh\nstrace -o trace true\n')
+  const unchecked = { ...here, env: { ...here.env, GRIDNODE_BATCH_CHECK: 'off' } }
+  for (const [command, advice] of [
+    [['sbatch'], 'GRIDNODE_BATCH_CHECK=off'],
+    [[program, 'submit'], '--no-share'],
+  ] as const) {
+    const { code, err } = attempt(here, [...command, 'job.sh'])
+    assert.equal([code === 0, /cannot be checked.*debugger/.test(err)], [false, true], err)
+    assert.match(err, advice)
+    const id = /job (\w+)/.exec(run(unchecked, [...command, 'job.sh']))![1]!
+    assert.match(gridnode(here, 'status', id), 'not checked for missed files, because GRIDNODE')
     gridnode(here, 'wait', id)
   }
 })
+
+t(
+  '[HOST-14] a job without a home has the shell and the logical directory of its owner',
+  async () => {
+    const here = remotePlace()
+    const link = `${here.directory}-link`
+    symlinkSync(here.directory, link)
+    const env = { ...here.env, PWD: link, SHELL: '/bin/dash' }
+    await copiedBack(sbatch({ ...here, env }, '--wrap', 'echo $PWD $SHELL >seen'))
+    assert.equal(read(here, 'seen'), `${link} /bin/dash\n`)
+  },
+)
 
 t('submit works without a state directory', () => {
   const here = newPlace({ file: '' })
   const env = { ...here.env, XDG_STATE_HOME: join(here.directory, 'file') }
   const { code, err } = attempt({ ...here, env }, [program, 'submit', '--', 'true'])
   assert.equal([code, /will not show how the job is handled/.test(err)], [0, true])
-})
-
-t('[MISS-8] submit reports a run without a record, and keeps its exit code', () => {
-  const here = newPlace({ 'job.sh': '#!/bin/sh\ntrue\n', '.gridnode-unrecorded': '' })
-  const words = [
-    'submit',
-    '--sites=remote',
-    '--in=.gridnode-unrecorded',
-    '--wait',
-    '--json',
-    'job.sh',
-  ]
-  const { code, out, err } = attempt(here, [program, ...words])
-  assert.equal(code, 0)
-  assert.match(out, /"kind":"end".*"verdicts":\[{"reason":"unrecorded".*\n$/)
-  assert.match(err, 'it ran without a record of its files')
 })
 
 t('[MISS-8] a program with a leak checker still works with submit', () => {
@@ -355,7 +393,7 @@ t('[MISS-8] a program with a leak checker still works with submit', () => {
   assert.equal([code, err], [0, ''])
 })
 
-t('[HOST-6] [HOST-7] submit repeats an obstructed run without the recorder, free of charge', () => {
+t('[HOST-6] [HOST-7] a declared job repeats an obstructed run without the recorder', () => {
   const here = newPlace({
     Makefile: 'test:\n\tsleep 2; cc -fsanitize=address t.c && ./a.out\n',
     't.c': 'int puts(const char *); int main() { puts("checked"); }\n',
@@ -363,17 +401,16 @@ t('[HOST-6] [HOST-7] submit repeats an obstructed run without the recorder, free
   const words = ['submit', '--sites=remote', '--in=Makefile', '--in=t.c', '--wait', '--json']
   const { code, out, err } = attempt(here, [program, ...words, '--', 'make', 'test'])
   assert.equal(code, 0, out + err)
-  assert.match(out, /"kind":"end".*"verdicts":\[{"reason":"unchecked"/)
   const id = /"job":"(\w+)"/.exec(out)![1]!
   assert.match(gridnode(here, 'logs', id), /^checked$/m)
   assert.match(gridnode(here, 'status', id), /obstructed by the recorder/)
 })
 
-t('[HOST-8] a job under ssh-agent counts if it has no home, and otherwise returns', async (ctx) => {
+t('[HOST-8] a job under ssh-agent fails if it has no home, and otherwise returns', async (ctx) => {
   const wrap = `${computed('ssh-agent')} sh -c 'sleep 1; echo $GRIDNODE_SITE >site'`
   const away = remotePlace()
-  assert.equal((await copiedBack(sbatch(away, '-o', 'out', '--wrap', wrap))).state, 'done')
-  assert.equal(read(away, 'site'), 'b.example\n')
+  assert.equal((await copiedBack(sbatch(away, '-o', 'out', '--wrap', wrap))).state, 'failed')
+  assert.equal(read(away, 'site'), '')
   const release = await occupy(ctx, 2)
   const here = newPlace()
   const id = sbatch(here, '--wrap', wrap)

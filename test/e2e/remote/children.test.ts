@@ -34,7 +34,7 @@ let folder = ''
 let owner: Env
 
 const small = ['-t', '2m', '--mem', '512M']
-const allowed = [...small, '--sites', 'b.example', '--may-submit', '500']
+const allowed = [...small, '--sites', 'b.example', '--may-submit', '500', '--no-share']
 
 t.before(async (ctx) => {
   if (spawnSync('bwrap', ['--ro-bind', '/', '/', 'true']).status !== 0) ctx.skip('needs bubblewrap')
@@ -189,7 +189,7 @@ t(
       await output(owner, 'logs', job, '--stream', 'stderr'),
       /^sbatch: error: .*--may-submit.*\ngridnode: [^]*--may-submit/,
     )
-    const submit = ['submit', '--may-submit', '1']
+    const submit = ['submit', '--no-share', '--may-submit', '1']
     assert.match(await refusal(owner, ...submit, calls), /name it with --sites/)
     const atHost = { ...owner, GRIDNODE_DIR: host.directory }
     assert.match(await refusal(atHost, ...submit, '--place', 'home', calls), /set api\.remote/)

@@ -15,6 +15,7 @@ import { repeatNative, repeatTranslated } from '../../../batch/native/repeat-nat
 import { readBatchScript } from '../../../batch/script.ts'
 import { submitBatch } from '../../../batch/submission.ts'
 import { sitesOfClusters } from '../../../compat/slurm/clusters.ts'
+import { planSubmission } from '../../../results/check/fetched-jobs.ts'
 import { storedHandling } from '../../../results/check/handlings.ts'
 import { finishCopyBack } from '../../../results/root-results.ts'
 import {
@@ -71,7 +72,7 @@ export async function repeatCommand(context: Context, repetition: Repetition): P
     const prepared = await prepareJob(earlier, {
       work,
       layers,
-      command: { name: 'resubmit', options: {}, mayRunAsOwner: true },
+      command: { name: 'resubmit', options: {}, plan: planSubmission },
     })
     return submitPrepared(context, { ...prepared, rerunOf }, (job, document) => {
       recordSubmission(earlier.terminal, job.job, record, prepared)

@@ -65,8 +65,14 @@ export async function prepareStoredCopy(
   const variables = { wholeEnvironment: false, inheritedVariables: [...inherited.keys()] }
   const retained = [...inherited].filter(([name]) => !args.list('env').includes(name))
   // The new job derives its layout again, and its redirections if other variables may change them.
-  const { slots: _, implied_tasks: __, redirections, ...kept } = factsOf(earlier)
-  const facts = { ...kept, ...(redirections && !args.flag('env') && { redirections }) }
+  const { slots: _, implied_tasks: __, redirections, check, ...kept } = factsOf(earlier)
+  // Only the command that has chosen a job's files can judge its runs.
+  const unjudged = check?.filter((one) => one !== 'waits' && one !== 'required')
+  const facts = {
+    ...kept,
+    ...(unjudged && { check: unjudged }),
+    ...(redirections && !args.flag('env') && { redirections }),
+  }
   // A script that selects nodes stays at its home without an option that says so.
   const options = withTasks(
     { place: earlier.place, ...merged, ...variables, facts },

@@ -19,7 +19,7 @@ import type { BatchRow, ResultTree } from '../../../../protocol/api/batch.ts'
 import { readDirectives } from '../../../../protocol/scripts/directives.ts'
 import { explainRows } from '../../../../protocol/scripts/explain-rows.ts'
 import { assert, suite } from '../../../harness.ts'
-import { openRig, put, type Rig } from './submit-rig.ts'
+import { openUncheckedRig, put, type Rig } from './submit-rig.ts'
 
 const t = suite('appending to output files')
 const earlier = { o: 'earlier\n', e: 'earlier\n' }
@@ -58,7 +58,7 @@ const cases: readonly (readonly [string, string, readonly string[], string, stri
 
 t("each batch command appends in the same cases as the scheduler's own command", async (ctx) => {
   for (const [command, directive, args, ...expected] of cases) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { ...earlier, 'job.sh': `#!/bin/sh\n${directive}\ntrue\n` })
     const { code, err } = await rig.call(command, ...args)
     assert.equal(code, 0, err)
@@ -80,7 +80,7 @@ t('text that a task writes to its output file by name appears there once', async
     ['tee\n', 'script\ntee\n', 'script\ntee\n'],
     ['', 'script\n', 'script\n'],
   ] as const) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     await rig.call('slurm/sbatch', '-o', 'o', '--wrap', 'true')
     rig.left = { o: written, stdout }
     await rig.call('slurm/squeue')
@@ -115,7 +115,7 @@ t('explain shows which output streams are appended, and the directive that cause
 t(
   "each task's output is appended to the existing file once, even if the copy-back is retried",
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { o: 'earlier\n' })
     const { ino } = statSync(join(rig.cwd, 'o'))
     await rig.call('lsf/bsub', '-o', 'o', 'true')

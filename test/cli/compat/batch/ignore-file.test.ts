@@ -10,7 +10,7 @@ import { mistakeIn } from '../../../../cli/submit/share/ignore-lint.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { seed } from '../../../seed.ts'
 import { seededRandom } from '../../../sim/random.ts'
-import { openRig, put, sent } from './submit-rig.ts'
+import { openUncheckedRig, put, sent } from './submit-rig.ts'
 
 const t = suite('.gridnodeignore')
 
@@ -201,7 +201,7 @@ t('rejects a file that cannot be read as text', (ctx) => {
 })
 
 t('selects the files that sbatch sends, and an invalid line prevents submission', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, {
     '.gridnodeignore': '[Ss]ecrets/\n*.py[cod]\n*.csv\n!small.csv\nmy\\ data\nlinked/\n',
     'Secrets/key': '',
@@ -232,7 +232,7 @@ t('selects the files that sbatch sends, and an invalid line prevents submission'
 t(
   'an invalid line added after submission blocks the copy-back of results, with a message, until fixed',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     await rig.call('slurm/sbatch', '--wrap', 'true')
     put(rig, { '.gridnodeignore': './key\n' })
     rig.left = { result: '1' }

@@ -22,7 +22,7 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { decimalOf } from '../../../../protocol/base/decimal-id.ts'
 import { withoutAttributes } from '../../../../protocol/rules/jobs/manifest.ts'
 import { assert, suite } from '../../../harness.ts'
-import { listDirectory, openRig, put, sent } from './submit-rig.ts'
+import { listDirectory, openUncheckedRig, put, sent } from './submit-rig.ts'
 
 const t = suite('directory transfer for batch jobs')
 
@@ -31,7 +31,7 @@ const script = { 'job.sh': '#!/bin/sh\ntrue\n' }
 t(
   'the job directory is sent without ignored files or the targets of symlinks that point outside it',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     const ignore = { '.gridnodeignore': '*.tmp\n/big\n' }
     put(rig, { ...script, ...ignore, 'a/b': '1', 'a/c.tmp': '2', 'big/x': '3' })
     symlinkSync('/etc/passwd', join(rig.cwd, 'out'))
@@ -58,7 +58,7 @@ t(
 )
 
 t('a Latin-1 script is accepted, and the job preserves its bytes', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   writeFileSync(join(rig.cwd, 'job.sh'), '#!/bin/sh\n#SBATCH -n 4\necho für\n', 'latin1')
   assert.equal((await rig.call('slurm/sbatch', 'job.sh')).code, 0)
   const { body } = rig.job()
@@ -69,7 +69,7 @@ t('a Latin-1 script is accepted, and the job preserves its bytes', async (ctx) =
 })
 
 t('new, changed and deleted files are copied back, and others are left untouched', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, { ...script, same: 's', old: 'o', 'd/gone': 'g', later: 'l' })
   await rig.call('slurm/sbatch', '-o', 'log/%j', 'job.sh')
   const id = decimalOf(rig.job().id)
@@ -94,7 +94,7 @@ t('new, changed and deleted files are copied back, and others are left untouched
 t(
   'a new output file appears only when complete, and an existing one is overwritten in place',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { ...script, old: 'of an earlier run' })
     const { ino } = statSync(join(rig.cwd, 'old'))
     await rig.call('lsf/bsub', '-oo', 'new', '-eo', 'old', 'true')
@@ -108,7 +108,7 @@ t(
 )
 
 t('output is written through a symbolic link, and into a pipe', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   const elsewhere = join(ctx.tmp(), 'log')
   writeFileSync(elsewhere, 'before', { mode: 0o600 })
   symlinkSync(elsewhere, join(rig.cwd, 'out'))
@@ -150,7 +150,7 @@ t('a file that is replaced while the directory is listed is sent intact', async 
 })
 
 t("a file changed locally is kept, and the task's version is saved next to it", async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, { ...script, both: '0', deleted: '0', agreed: '0' })
   await rig.call('slurm/sbatch', 'job.sh')
   const id = decimalOf(rig.job().id)
@@ -182,7 +182,7 @@ t("a file changed locally is kept, and the task's version is saved next to it", 
 t(
   'if many tasks write one file differently, only the first 17 versions are saved, with a warning',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, script)
     await rig.call('slurm/sbatch', 'job.sh')
     const { id } = rig.job()
@@ -203,7 +203,7 @@ t(
 )
 
 t('no result is written outside the directory, by its path or through a link', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   const outside = ctx.tmp()
   put(rig, script)
   symlinkSync(outside, join(rig.cwd, 'link'))
@@ -221,7 +221,7 @@ t('no result is written outside the directory, by its path or through a link', a
 t(
   'a job with --chdir to a subdirectory starts there, and the whole submit directory is sent',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { '.gridnodeignore': '', data: 'd', 'sub/job.sh': '#!/bin/bash\npwd\n' })
     await rig.call('slurm/sbatch', '--chdir', 'sub', 'sub/job.sh')
     const { body } = rig.job()
@@ -231,7 +231,7 @@ t(
 )
 
 t('refuses to send a system directory such as /etc as the job directory', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, script)
   const system = await rig.call('slurm/sbatch', '--chdir', '/etc', 'job.sh')
   assert.equal(system.code, 2)
@@ -239,7 +239,7 @@ t('refuses to send a system directory such as /etc as the job directory', async 
 })
 
 t('sbatch, qsub and bsub submit both commands and scripts', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, { ...script, plain: 'echo $1\n' })
   const said = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
     const ran = await rig.call(as, ...args)
@@ -278,7 +278,7 @@ t('sbatch, qsub and bsub submit both commands and scripts', async (ctx) => {
 t(
   'bsub ./job.sh warns that the script runs as a command and its #BSUB lines are ignored',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { 'job.sh': '#!/bin/sh\n#BSUB -J a\ntrue\n' })
     const ran = await rig.call('lsf/bsub', './job.sh')
     assert.equal(
@@ -295,7 +295,7 @@ t(
 t(
   'SBATCH_* variables override directives, and directives override qsub and bsub defaults',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, {
       'slurm.sh': '#!/bin/sh\n#SBATCH -J own -t 10 -c 2 -C ib\ntrue\n',
       'ge.sh': '#!/bin/sh\n#$ -N own -l h_rt=600\ntrue\n',
@@ -334,7 +334,7 @@ t(
 t(
   'qsub honors PBS_DPREFIX and job-defaults, and bsub honors BSUB_QUIET and BSUB_STDERR',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     writeFileSync(join(rig.node.directory, 'job-defaults'), '--walltime 2h --project ours\n')
     put(rig, { 'pbs.sh': '#!/bin/sh\n#PBS -N one\n#OTHER -N two -l walltime=60\ntrue\n' })
     const asked = async (as: string, ...args: readonly string[]): Promise<readonly unknown[]> => {
@@ -385,7 +385,7 @@ t('the hash of an input file is cached until the file changes', async (ctx) => {
 t('a task cannot change, delete or create a .gridnodeignore file', async (ctx) => {
   const ignore = { '.gridnodeignore': '/secret\n' }
   for (const left of [{ '.gridnodeignore': '', 'd/.gridnodeignore': '*' }, {}]) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { ...script, ...ignore, secret: 'x', 'd/f': '1' })
     await rig.call('slurm/sbatch', 'job.sh')
     const id = decimalOf(rig.job().id)
@@ -408,7 +408,7 @@ t('an incomplete or partly applied result deletes nothing', async (ctx) => {
     [{ 'a.gz': 'packed' }, {}],
     [{ edited: 'only copy' }, {}],
   ] as const) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { ...script, '.gridnodeignore': '*.gz\n', a: 'only copy' })
     await rig.call('slurm/sbatch', 'job.sh')
     put(rig, { edited: 'locally' })
@@ -419,7 +419,7 @@ t('an incomplete or partly applied result deletes nothing', async (ctx) => {
 })
 
 t('results do not recreate a directory that was renamed', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   put(rig, script)
   await rig.call('slurm/sbatch', 'job.sh')
   renameSync(rig.cwd, join(ctx.tmp(), 'moved'))
@@ -431,7 +431,7 @@ t('results do not recreate a directory that was renamed', async (ctx) => {
 t(
   'a job does not receive the earlier content of an output file that Slurm truncates',
   async (ctx) => {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     put(rig, { 'log/a.out': 'old', err: 'old' })
     const options = ['-J', 'a', '-o', 'log/%x.out', '-e', 'err', '--wrap', 'true']
     await rig.call('slurm/sbatch', ...options)
@@ -442,7 +442,7 @@ t(
 )
 
 t("a chmod of the job's own directory is reported in the output file", async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   await rig.call('slurm/sbatch', '-o', 'out', '--wrap', 'chmod -R go-rwx .')
   rig.left = {}
   await rig.call('slurm/squeue')
@@ -450,7 +450,7 @@ t("a chmod of the job's own directory is reported in the output file", async (ct
 })
 
 t('tasks share a numbered directory unless each would have chosen its own name', async (ctx) => {
-  const rig = await openRig(ctx)
+  const rig = await openUncheckedRig(ctx)
   await rig.call('slurm/sbatch', '--wrap', 'mkdir -p exp1; ./fit')
   const names = ['exp1', 'lr0.001', 'chr1', 'version_0']
   rig.left = ['a', 'b'].map((task) =>
@@ -471,7 +471,7 @@ t('a job that moves or removes its own output file gets a note in that file', as
     ['rm -f *.out', 'run.out', true],
     ['rm -f old/*.out *.tmp $(tool).out', 'run.out', false],
   ] as const) {
-    const rig = await openRig(ctx)
+    const rig = await openUncheckedRig(ctx)
     await rig.call('slurm/sbatch', '-o', pattern, '--wrap', script)
     rig.left = {}
     await rig.call('slurm/squeue')

@@ -70,6 +70,13 @@ function digest(text: string): string {
   return sha256Hex(text === '' ? '' : sha256Hex(text))
 }
 
+/** The rig's results have no record, so only those of a declared job are applied. */
+export async function openUncheckedRig(...args: Parameters<typeof openRig>): Promise<Rig> {
+  const rig = await openRig(...args)
+  rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
+  return rig
+}
+
 /** Without `policy`, no site offers roots. */
 export async function openRig(
   ctx: Context,

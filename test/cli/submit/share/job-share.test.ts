@@ -550,8 +550,7 @@ t('[MISS-1] a job in a copy is checked without roots', async (ctx) => {
     assert.equal((await bench.wrap(script)).roots, undefined)
     return (bench.rig.job().body['check'] as string[] | undefined)?.join()
   }
-  assert.equal(await requestOf('true'), 'home,stops')
-  assert.equal(await requestOf('gdb -batch true'), undefined)
+  assert.equal(await requestOf('true'), 'home,required,stops')
 })
 
 t('a path may contain the name of the job and of its owner', async (ctx) => {
