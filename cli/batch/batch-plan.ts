@@ -65,8 +65,6 @@ export interface Deferred {
   readonly owner: Context
   /** The result of `variableOptions` at submission. */
   readonly variables: JobOptions
-  /** The job was submitted only to the overflow partition. */
-  readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
   readonly isTask: boolean
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
@@ -144,10 +142,10 @@ export async function planBatch(
   if (lacking !== undefined)
     throw usageFailure(`the job would lack the variable ${lacking}; ${variableAdvice(lacking)}`)
   deferred?.check(unchecked)
-  const { isSentAway = false, isTask } = deferred ?? {}
+  const { isTask } = deferred ?? {}
   const { planned, ...check } = handling.unchecked
     ? { planned: unchecked }
-    : withCheck(context, unchecked, { ...batch, handling, epochMs, isSentAway, isTask, secrets })
+    : withCheck(context, unchecked, { ...batch, handling, epochMs, isTask, secrets })
   return { planned: deferred?.adjust?.(planned) ?? planned, handling, check, directory }
 }
 

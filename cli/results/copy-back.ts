@@ -209,8 +209,8 @@ async function copyOne(
         ? copyOnlyStreams
         : copyTaskBack
   const early = await closeCopies(context, one, copy === copyTaskBack ? tranche : undefined)
-  // [MISS-8] The exit codes of `gridnode submit` are those of its script.
-  const isJudged = !record.returnsOnlyRoots || record.lost !== undefined
+  // [MISS-8] A declared job of `gridnode submit` has the exit codes of its script.
+  const isJudged = !record.returnsOnlyRoots || (record.snapshot ?? record.lost) !== undefined
   const mayFail = one.hasSucceeded && isJudged
   const outcome = await copyAndNote(records, one, async () => {
     const found = await copy(context, one)

@@ -19,7 +19,7 @@ import { mergeResults } from './merge-results.ts'
 import { openOutputNames } from './output-names.ts'
 import { openRecords, type Records } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
-import { mergeTaskOf, unreturnedNotes, withoutStreams } from './task-results.ts'
+import { mergeTaskOf, returnedResults, unreturnedNotes, withoutStreams } from './task-results.ts'
 import { entriesOf, isAsSent, openLocalTree, sentEntries, versionOf } from './tree-entries.ts'
 import type { BatchTask } from './write-streams.ts'
 
@@ -66,7 +66,7 @@ export async function applyRun(context: Context, row: BatchRow, task: number): P
   const outcome = await mergeResults(
     { ...merge, isKept: true },
     tree.given,
-    withoutStreams(tree, tree.given, record.root),
+    returnedResults(record, withoutStreams(tree, tree.given, record.root)),
     delivered,
   )
   const lost = unreturnedNotes(tree, { job, task })

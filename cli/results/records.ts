@@ -74,6 +74,8 @@ export interface JobRecord extends Destination, Numbers {
   readonly hasPartialResults?: true
   /** The job is from `gridnode submit`, so the results in its own directory wait for `fetch`. */
   readonly returnsOnlyRoots?: true
+  /** [MISS-8] The inputs that `--out` would return as results unless the task writes them. */
+  readonly earlierOutputs?: readonly string[]
   /** [OWNER-2] Whether all tasks run in place, or those that the home gets. */
   readonly inPlace?: 'always' | 'at_home'
   /** What was not sent. A workflow manager hides these lines, so they go to a failed task's error file. */
@@ -113,8 +115,6 @@ export interface JobRecord extends Destination, Numbers {
     readonly extensible?: readonly string[]
     /** [MISS-4] Identifies the script and its directory. */
     readonly key?: string
-    /** Files that the job may need are known to be left out. */
-    readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
     /** The entries of `--share` that are read-only at their owner's request. */
@@ -125,8 +125,6 @@ export interface JobRecord extends Destination, Numbers {
     readonly readsAccessTimes?: true
     /** [VALID-3] The script itself has code that accepts an existing directory. */
     readonly acceptsDirectories?: true
-    /** Its runs count only with a complete record. */
-    readonly needsRecord?: true
     /** [MISS-10] The part of its time limit that was added for the recorder. */
     readonly addedSeconds?: number
   }

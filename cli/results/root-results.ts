@@ -1,4 +1,5 @@
-// Copies back what a job of `gridnode submit` writes outside its own directory, as for a batch job.
+// Begins and completes the copy-back of a job of `gridnode submit`. It judges the runs of a checked job,
+// and applies their changes outside the job's directory.
 
 import type { SubmitResponse } from '../../protocol/api/jobs.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
@@ -7,14 +8,16 @@ import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes } from '../base/failure.ts'
 import type { PreparedJob } from '../submit/prepared-job.ts'
 import { destinationOf } from '../submit/share/share.ts'
+import { earlierOutputsOf, type CheckedShare } from './check/fetched-jobs.ts'
 import { copyBack } from './copy-back.ts'
 import { expectsCopyBack, isCopiedBack, warnOfMissingRecords } from './lost-records.ts'
 import { rowsOf, withOpen } from './open-jobs.ts'
-import { openRecords } from './records.ts'
+import { openRecords, type JobRecord } from './records.ts'
 import { listingOf } from './rescan.ts'
 import { beginCopyBack } from './start-agent.ts'
 
 type ReturningJob = NonNullable<PreparedJob['returning']> & {
+  readonly planned: CheckedShare
   readonly job: string
   readonly document: JobDocument
 }
@@ -29,7 +32,8 @@ export async function withRecord(
   post: () => Promise<SubmitResponse>,
 ): Promise<SubmitResponse> {
   const records = openRecords(context.terminal)
-  const record = {
+  const { snapshot, options } = planned
+  const record: JobRecord = {
     ...destinationOf(planned.share),
     job,
     node: context.directory,
@@ -39,11 +43,13 @@ export async function withRecord(
     submittedEpochMs: context.terminal.nowEpochMs(),
     command: document.name,
     streams: { out: '', error: '', join: false },
-    hasPartialResults: true,
+    ...(snapshot && { snapshot, earlierOutputs: earlierOutputsOf(planned) }),
+    ...(document.after && { after: document.after.map((one) => one.job) }),
+    ...((!snapshot || options.outTo !== undefined) && { hasPartialResults: true }),
     returnsOnlyRoots: true,
     brought: [],
     whole: false,
-  } as const
+  }
   records.put(record, listingOf({ manifest }))
   try {
     const response = await post()
@@ -55,6 +61,15 @@ export async function withRecord(
     if (error instanceof CommandFailure && error.code !== 'unreachable') records.remove(job)
     throw error
   }
+}
+
+/** Judges the finished tasks of a checked job. Returns false if it is no such job, or is complete. */
+export async function judgeFinished(context: Context, job: string): Promise<boolean> {
+  const records = openRecords(context.terminal)
+  const { returnsOnlyRoots, snapshot, whole } = records.get(job) ?? {}
+  if (!returnsOnlyRoots || !snapshot || whole) return false
+  await copyBack(context, records, await withOpen(context, records, await rowsOf(context, [job])))
+  return true
 }
 
 /**

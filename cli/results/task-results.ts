@@ -15,11 +15,12 @@ import {
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
 import { resolveLinks, withKnownLinks } from '../submit/local-paths.ts'
+import { fetchedShortfalls } from './check/fetched-jobs.ts'
 import { markAsRead } from './check/misses/access-times.ts'
 import { missText } from './check/misses/find-misses.ts'
 import { noteCost } from './check/misses/recorder-cost.ts'
 import { failureFor, runsAgain, storedVerdict } from './check/validation/abort-run.ts'
-import { acceptsPartialRecord, openReview, type Review } from './check/validation/review-run.ts'
+import { openReview } from './check/validation/review-run.ts'
 import type { Verdict } from './check/validation/verdict.ts'
 import { deliveredFiles, runOf } from './delivered-files.ts'
 import { withActualTargets } from './link-targets.ts'
@@ -67,21 +68,26 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   if (!one.isUncommitted) await writeStreams(context, one, tree)
   const results = returnedResults(record, changes)
   const { uploads } = tree
-  // The commands that wait for a job of `gridnode submit`, or fetch it, give its verdict.
-  const review = record.returnsOnlyRoots
-    ? undefined
-    : withKnownLinks(() => openReview(context, one, tree))
+  const review =
+    record.returnsOnlyRoots && !record.snapshot
+      ? undefined
+      : withKnownLinks(() => openReview(context, one, tree))
   const shortfalls = [
     ...unreturnedNotes(tree, { job: row.job, task }),
     ...unwritten,
     ...(review?.strays ?? []),
     ...(record.notes ?? []),
+    ...(record.returnsOnlyRoots
+      ? fetchedShortfalls(record, tree.lookups?.entries ?? [], one.rules.home)
+      : []),
   ]
   const slowdown = tree.lookups && noteCost(context, one, tree.lookups)
   const notes = [
     ...shortfalls,
     ...(slowdown ? [`it ${slowdown.text}`] : []),
-    ...(review ? checkNotes(one, tree, review) : []),
+    ...(review?.misses[0]?.isCertain === false
+      ? [`its results may be wrong: it ${missText(review.misses, review.job)}`]
+      : []),
     ...(failed ? (record.omissions ?? []) : []),
     ...(uploads?.files ? [uploadedText(uploads)] : []),
     ...(uploads ? uploadWarnings({ uploads, tasks: { total: 1 } }) : []),
@@ -183,32 +189,8 @@ export function unreturnedNotes(
   return [...overflow, ...unreturnedLines(unreturned), ...rescueLines(unreturned, id)]
 }
 
-/** Returns what the verdict leaves open. */
-function checkNotes(one: Task, { lookups }: ResultTree, { misses, job }: Review): string[] {
-  const { record, row, task } = one
-  if (misses[0]?.isCertain === false)
-    return [`its results may be wrong: it ${missText(misses, job)}`]
-  const { isPartial, hasHome: mayRunInPlace, needsRecord } = record.snapshot ?? {}
-  const has = (wanted: string): boolean => !!lookups?.entries.some(({ kind }) => kind === wanted)
-  if (
-    has('incomplete') &&
-    one.hasSucceeded &&
-    !misses[0] &&
-    acceptsPartialRecord(one, lookups!.entries)
-  )
-    return [
-      'it was not fully checked for missed files, because the recorder could not follow all of its programs',
-    ]
-  if (needsRecord || has('full')) return []
-  if (has('incomplete')) return ['it looked up too many paths to check that it had all its files']
-  if (lookups) return []
-  const { site } = row.taskRows.find((other) => other.task === task)!
-  const text = `${site} did not record whether it needed a file that was not sent`
-  if (isPartial) return [`it got only part of its files, and ${text}`]
-  return mayRunInPlace ? [text] : []
-}
-
-function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {
+/** The results in the directory of a job of `gridnode submit` wait for `fetch`. */
+export function returnedResults({ returnsOnlyRoots }: JobRecord, tree: ResultTree): ResultTree {
   if (!returnsOnlyRoots) return tree
   const { changes } = tree
   return {

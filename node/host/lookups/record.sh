@@ -10,7 +10,7 @@ shift
 if [ "$gn_mode" = --task ] && [ -d .gridnode-locales ] && [ -n "$(locale 2>&1 >/dev/null)" ]; then
   export LOCPATH="$PWD/.gridnode-locales"
 fi
-if [ "$gn_mode" = --copy ] || [ -e .gridnode-unrecorded ] || ! .gridnode/recorder --check 2>/dev/null; then
+if [ "$gn_mode" = --copy ] || ! .gridnode/recorder --check 2>/dev/null; then
   gn_copy_linked '' || {
     echo 'the inputs could not be copied' >>.gridnode/record-conflict
     echo 'gridnode: the command cannot start: its inputs could not be copied' >&2

@@ -4,7 +4,6 @@
 // of those in `--share`. The usual rules for private, ignored and excluded files apply to them.
 
 import type { TreeListing } from '../../../../protocol/api/batch.ts'
-import { unrecordedName } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import type { Context } from '../../../base/command.ts'
 import { noLine } from '../../../base/progress.ts'
 import { requestValue } from '../../../jobs/job-home.ts'
@@ -27,8 +26,6 @@ export interface Lack {
   readonly repaired: TreeListing | undefined
   /** The files that hold the output of the job's current runs. */
   readonly outputs: readonly string[]
-  /** [MISS-10] The recorder has used up the task's time. */
-  readonly isSlowed?: true
 }
 
 /**
@@ -40,41 +37,31 @@ export interface Lack {
 export async function sendMissed(
   context: Context,
   record: JobRecord,
-  { misses: found, missesWith, repaired, outputs, isSlowed }: Lack,
+  { misses: found, missesWith, repaired, outputs }: Lack,
 ): Promise<TreeListing | undefined> {
   // [HOST-3] [HOST-19] Without a home, the task tries again with the same files.
   const isFault = found.some(({ kind }) => faultKinds.includes(kind))
   const misses = isFault && !record.snapshot?.hasHome ? [] : found
   const { terminal } = context
-  const { job, root, snapshot } = record
+  const { job, snapshot } = record
   const records = openRecords(terminal)
   const rescan = records.rescanOf(job)
   const extensible = snapshot?.extensible ?? []
-  // Without a home to run at, a debugger works only if the recorder is turned off.
-  const isTraced = !snapshot?.hasHome && misses.some(({ kind }) => kind === 'traced')
   const isAddable = ({ path, isCertain }: Miss): boolean => !isCertain || isUnder(path, extensible)
   const mayHelp =
     misses.length === 0 ||
     (misses.every(isAddable) && misses.some(({ path }) => isUnder(path, extensible)))
-  if (!rescan?.share || !(isTraced || mayHelp)) return undefined
-  // A run without the recorder would hide the other misses, so they must be provided too.
+  if (!rescan?.share || !mayHelp) return undefined
   const suffices = (given: TreeListing): boolean =>
     misses.length === 0 ||
-    missesWith(given).every(({ kind, isCertain }) =>
-      kind === 'traced' && isTraced
-        ? given.files.some(([path]) => path === unrecordedName)
-        : !isCertain && misses[0]!.isCertain,
-    )
+    missesWith(given).every(({ isCertain }) => !isCertain && misses[0]!.isCertain)
   if (repaired && suffices(repaired)) return repaired
   const selector = selectorOf(rescan.share, terminal)
   if (!rescan.share.parts.every((part) => addPart(selector, part))) return undefined
   const parts = [...rescan.share.parts, ...addMissed(selector, extensible, misses)]
-  const generated = new Map(rescan.share.generated)
-  if (isTraced || isSlowed) generated.set(`${root}/${unrecordedName}`, '\n')
   const share = {
     ...rescan.share,
     parts: [...new Map(parts.map((one) => [`${one.extent} ${one.path}`, one])).values()],
-    generated: [...generated],
   }
   const listed = { ...share, truncated: [...(share.truncated ?? []), ...outputs] }
   const { manifest, chunks } = await listShare(listed, selector.selection, terminal)

@@ -18,6 +18,7 @@ import {
   ancestorsOf,
   generatedStartupFiles,
   isInside,
+  isRootPath,
   treePathOf,
 } from '../../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../../base/shared-files.ts'
@@ -49,6 +50,8 @@ export async function localStateOf(
   const { share, sent, returned, tree, outputFiles } = merge
   const at = (path: string): string => localPath(share, path)
   const counts = (path: string): boolean =>
+    // [MISS-8] Such a job has its own directory as it was submitted, and does not change it.
+    (!merge.record.returnsOnlyRoots || isRootPath(path)) &&
     !isHarmlessAt(merge, path) &&
     !isContainer(at(path), merge.rules.home) &&
     !streamNames.includes(path) &&

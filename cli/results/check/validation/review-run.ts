@@ -93,7 +93,7 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
       ...outputs.map(
         (path) => `only a job that runs in place can use its output file ${shown(path)}`,
       ),
-      ...(mayRunInPlace ? straysOf(job, uses) : []),
+      ...straysOf(job, uses),
     ],
     ...(isComplete(entries) && {
       uses,
@@ -173,19 +173,8 @@ function withRealPath(lookup: Lookup): Lookup {
 /** A task that was killed may have no end to its record, and its exit code is not 0 in any case. */
 function recordStateOf(one: Task, entries: readonly Lookup[]): Run['record'] {
   if (isComplete(entries)) return 'complete'
-  const isFull = entries.some(({ kind }) => kind === 'full')
-  if (!one.hasSucceeded || !(isFull || one.record.snapshot?.needsRecord)) return 'waived'
-  return !isFull ? 'absent' : acceptsPartialRecord(one, entries) ? 'waived' : 'incomplete'
-}
-
-/**
- * [HOST-8] A task that cannot return to its home would only run again without any record. The
- * record must be of the kind that would show a full disk.
- */
-export function acceptsPartialRecord({ record, isUncommitted }: Task, entries: readonly Lookup[]) {
-  const { hasHome: mayRunInPlace, runsOnce } = record.snapshot ?? {}
-  const mayReturn = mayRunInPlace && !runsOnce && isUncommitted
-  return !mayReturn && entries.some(({ kind, path }) => kind === 'full' && path === '/space')
+  if (!one.hasSucceeded || !one.record.snapshot) return 'waived'
+  return entries.some(({ kind }) => kind === 'full') ? 'incomplete' : 'absent'
 }
 
 /** A host may have a writable directory at the path of one of the owner's. */

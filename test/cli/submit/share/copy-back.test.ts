@@ -8,6 +8,13 @@ import { shareBench } from './share-bench.ts'
 
 const t = suite('copy-back outside the job directory')
 
+/** The rig's results have no record. */
+async function uncheckedBench(...args: Parameters<typeof shareBench>) {
+  const bench = await shareBench(...args)
+  bench.rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
+  return bench
+}
+
 const layout = {
   ...venv('~/env', '/usr/bin/python3'),
   '~/.bashrc': '# own',
@@ -32,7 +39,9 @@ for (const [share, paths] of [
   t(
     `a result outside the writable paths is reported and not written${share && ', with the home directory shared'}`,
     async (ctx) => {
-      const { rig, absolute, wrap, call } = await shareBench(ctx, layout, { cwd: '@/scratch/job' })
+      const { rig, absolute, wrap, call } = await uncheckedBench(ctx, layout, {
+        cwd: '@/scratch/job',
+      })
       const contentOf = (path: string) =>
         existsSync(absolute(path)) && readFileSync(absolute(path), 'utf8')
       const before = paths.map(contentOf)
@@ -52,7 +61,7 @@ for (const [share, paths] of [
 }
 
 t("a job's deletions are applied only within its writable paths", async (ctx) => {
-  const { rig, absolute, wrap, call } = await shareBench(ctx, layout)
+  const { rig, absolute, wrap, call } = await uncheckedBench(ctx, layout)
   await wrap(`${script}; rm @/scratch/out/old; cat @/scratch/out/old`)
   rig.left = {}
   await call('squeue', '-h')
@@ -65,7 +74,7 @@ t("a job's deletions are applied only within its writable paths", async (ctx) =>
 t('a host cannot overwrite programs and start-up files that the job only runs', async (ctx) => {
   const own = { '~/bin/tool': '#!/bin/sh\n', '~/.cargo/env': '', '~/dotfiles/bashrc': '' }
   const links = { '~/.bashrc': '-> dotfiles/bashrc', '~/dotfiles/a': '' }
-  const { rig, absolute, wrap, call } = await shareBench(
+  const { rig, absolute, wrap, call } = await uncheckedBench(
     ctx,
     { ...own, ...links },
     { cwd: '@/scratch/job' },
@@ -88,7 +97,7 @@ t(
   async (ctx) => {
     const script = '#!/bin/sh\n#SBATCH -t 1\ncat state; date >~/out/r\n'
     const layout = { '~/job/state': 'own', '~/job/job.sh': script, '~/out/old': '' }
-    const { rig, absolute, submit, call } = await shareBench(ctx, layout)
+    const { rig, absolute, submit, call } = await uncheckedBench(ctx, layout)
     await submit('submit', 'job.sh')
     rig.left = { state: 'host', [rootsDirectory + absolute('~/out/r')]: 'host' }
     await call('squeue', '-h')
@@ -100,7 +109,7 @@ t(
 t(
   'a directory that the job removes is not a mount point, and its parent stays protected',
   async (ctx) => {
-    const { rig, absolute, wrap, call } = await shareBench(ctx, { '@/scratch/data/f': 'own' })
+    const { rig, absolute, wrap, call } = await uncheckedBench(ctx, { '@/scratch/data/f': 'own' })
     await wrap('tar cf a.tar @/scratch/data; rm -r @/scratch/data')
     const { directories } = rig.job().body['roots'] as { directories: string[] }
     assert.ok(directories.includes(absolute('@/scratch')), directories.join())
@@ -114,7 +123,7 @@ t(
   "R's start-up files are sent unless they have a secret, and a host cannot replace them",
   async (ctx) => {
     const files = { '~/.Renviron': 'CUTOFF=0.01\n', '~/.Rprofile': 'options(digits=12)\n' }
-    const { rig, absolute, wrap, call } = await shareBench(ctx, files)
+    const { rig, absolute, wrap, call } = await uncheckedBench(ctx, files)
     const sent = await wrap('Rscript -e 1')
     assert.equal([sent.files, sent.roots?.home], [Object.keys(files), '~'], sent.err)
     rig.left = { [rootsDirectory + absolute('~/.Rprofile')]: 'host' }
@@ -123,7 +132,9 @@ t(
       Object.keys(files).map((path) => readFileSync(absolute(path), 'utf8')),
       Object.values(files),
     )
-    const secret = await shareBench(ctx, { '~/.Renviron': 'CENSUS_API_KEY=4f9a1c77e02b5d3866aa\n' })
+    const secret = await uncheckedBench(ctx, {
+      '~/.Renviron': 'CENSUS_API_KEY=4f9a1c77e02b5d3866aa\n',
+    })
     const kept = await secret.wrap('Rscript -e 1')
     assert.equal([kept.files, kept.place], [[], 'home'], kept.err)
   },
