@@ -63,8 +63,6 @@ export interface Deferred {
   readonly owner: Context
   /** The result of `variableOptions` at submission. */
   readonly variables: JobOptions
-  /** The job was submitted only to the overflow partition. */
-  readonly isSentAway: boolean
   /** It is one task of a forwarded array. */
   readonly isTask: boolean
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
@@ -134,10 +132,10 @@ export async function planBatch(
   const [stay] = handling.stays
   if (stay && mayRunInPlace(handling)) throw staying(stay.cause, stay.text, 'stays_home')
   deferred?.check(unchecked)
-  const { isSentAway = false, isTask } = deferred ?? {}
+  const { isTask } = deferred ?? {}
   const { planned, ...check } = handling.unchecked
     ? { planned: unchecked }
-    : withCheck(context, unchecked, { ...batch, handling, epochMs, isSentAway, isTask })
+    : withCheck(context, unchecked, { ...batch, handling, epochMs, isTask })
   return { planned: deferred?.adjust?.(planned) ?? planned, handling, check, directory }
 }
 

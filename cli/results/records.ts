@@ -74,6 +74,8 @@ export interface JobRecord extends Destination, Numbers {
   readonly hasPartialResults?: true
   /** The job is from `gridnode submit`, so the results in its own directory wait for `fetch`. */
   readonly returnsOnlyRoots?: true
+  /** [MISS-8] The inputs that `--out` would return as results unless the task writes them. */
+  readonly earlierOutputs?: readonly string[]
   /** [OWNER-2] Whether all tasks run in place, or those that the home gets. */
   readonly inPlace?: 'always' | 'at_home'
   /** What was not sent. A workflow manager hides these lines, so they go to a failed task's error file. */
@@ -106,16 +108,12 @@ export interface JobRecord extends Destination, Numbers {
     readonly extensible?: readonly string[]
     /** [MISS-4] Identifies the script and its directory. */
     readonly key?: string
-    /** Files that the job may need are known to be left out. */
-    readonly isPartial?: true
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
     /** Its tasks may not run again. */
     readonly runsOnce?: true
     /** [VALID-3] Set for the tasks of an array. Those of a `serial` one run one at a time. */
     readonly array?: 'concurrent' | 'serial'
-    /** Its runs count only with a complete record. */
-    readonly needsRecord?: true
     /** [MISS-10] The part of its time limit that was added for the recorder. */
     readonly addedSeconds?: number
   }

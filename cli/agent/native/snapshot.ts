@@ -167,7 +167,6 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
       owner: context,
       variables,
       check: requireNoWarning,
-      isSentAway: plan.forwarded?.hasHome === false,
       isTask: plan.forwarded?.isTask ?? false,
     },
   }

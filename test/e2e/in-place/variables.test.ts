@@ -8,6 +8,7 @@ import { attempt, type Place } from '../batch-place.ts'
 import {
   computed,
   copiedBack,
+  gridnode,
   newPlace,
   openSites,
   ownHome,
@@ -57,6 +58,21 @@ t('[VAR-14] a script whose run lacked a secret does not run without it again', a
   await eventually(async () => (await rowOf(id)).state === 'failed')
   const { err } = attempt(here, ['sbatch', '--wrap', 'sh lib'])
   assert.match(err, 'the job would lack the variable DB_PW')
+})
+
+t('[VAR-14] a checked job of submit has the variables that it uses, and SCRATCH', () => {
+  const files = {
+    'job.sh': '#!/bin/sh\nsh lib.sh >result\n',
+    'lib.sh': 'echo $REF_BUILD $ENV $SCRATCH $(env | grep -c sesame)',
+  }
+  const here = newPlace(files, {
+    REF_BUILD: 'hg38',
+    ENV: 'prod',
+    SCRATCH: '/absent',
+    PHRASE: 'sesame',
+  })
+  gridnode(here, 'submit', '--sites=remote', '--fetch=results', 'job.sh')
+  assert.equal(read(here, 'results/result'), 'hg38 prod /absent 0\n')
 })
 
 t('[VAR-14] a job returns to the directory in OLDPWD', async () => {

@@ -15,7 +15,12 @@ import {
   linesDigestOf,
 } from '../../../../protocol/rules/jobs/redirections.ts'
 import { streamNames } from '../../../../protocol/rules/jobs/results.ts'
-import { ancestorsOf, isInside, treePathOf } from '../../../../protocol/rules/jobs/roots.ts'
+import {
+  ancestorsOf,
+  isInside,
+  isRootPath,
+  treePathOf,
+} from '../../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../../base/shared-files.ts'
 import { attempt } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
@@ -66,6 +71,8 @@ export async function localStateOf(
   const { share, sent, returned, tree, outputFiles, record } = merge
   const at = (path: string): string => localPath(share, path)
   const counts = (path: string): boolean =>
+    // [MISS-8] Such a job has its own directory as it was submitted, and does not change it.
+    (!merge.record.returnsOnlyRoots || isRootPath(path)) &&
     !isHarmlessAt(merge, path) &&
     !isContainer(at(path), merge.rules.home) &&
     !streamNames.includes(path) &&
@@ -151,12 +158,14 @@ export async function localStateOf(
       const isChanged = (hasNewMode && own === 'nothing') || hasMovedOldMode(merge, path, uses)
       // Its listings have shown the name, and any other use is a miss.
       const isUnsent = !given && own === 'nothing' && uses.has(location, 'unsent')
-      if (isUnsent ? local : !isDenied && !isChanged && !(await hasDiverged(merge, path, own))) return
+      if (isUnsent ? local : !isDenied && !isChanged && !(await hasDiverged(merge, path, own)))
+        return
       const file = fileOf(after)
       const isEqual = own === 'write' && (await isSame(local, after))
       divergences.push({
         path: location,
-        before: !given && !isUnsent ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content',
+        before:
+          !given && !isUnsent ? 'absent' : fileOf(given)?.sizeBytes === 0 ? 'empty' : 'content',
         own: isDenied ? 'entries' : own,
         isMarker: own === 'directory' ? !filled.has(path) : !file?.sizeBytes,
         isCopy: !!file && read.has(file.digest),
