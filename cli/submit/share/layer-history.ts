@@ -52,7 +52,7 @@ export async function openHistory(
   layer: ListedLayer,
 ): Promise<History | undefined> {
   if (layer.kind === 'file' || layer.diskBytes < layerBytesMin) return undefined
-  const key = `${layer.isRest ? 'rest' : 'layer'} versions ${layer.path}`
+  const key = `${layer.isRest ? 'rest' : 'archive'} versions ${layer.path}`
   const stored = readCacheFile<Stored>(terminal, key) ?? { versions: [], entries: [] }
   const turn = (stored.versions[0]?.turn ?? 0) + 1
   const entries = await currentEntries(layer, { stored, turn, nowEpochMs: terminal.nowEpochMs() })

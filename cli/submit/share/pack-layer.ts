@@ -43,16 +43,16 @@ export interface PackedLayer extends Uploaded, BinaryNeeds {
 }
 
 const concurrentUploads = 4
-const wholeFormat = ['--format=gnu', '-b', '2048']
-/** Has times as precise as those of the files beside it, so that an index stays newer than its data. */
-const restFormat = [
+/** Has exact times, so that an index stays newer than its data. */
+const format = [
   '--format=posix',
   '--pax-option=exthdr.name=%d/pax/%f,delete=atime,delete=ctime',
+  '--blocking-factor=2048',
 ]
 
 /** Returns the archive from an earlier submission, which the daemon may no longer have. */
 export function knownArchive({ terminal }: Context, layer: ListedLayer) {
-  return readCacheFile<PackedLayer>(terminal, `layer ${layer.key}`)
+  return readCacheFile<PackedLayer>(terminal, `archive ${layer.key}`)
 }
 
 /** @throws CommandFailure `inputs_changed`, `bad_inputs`, and those of the upload */
@@ -67,7 +67,7 @@ export async function uploadLayer(
   const mayCache = isQuiet(layer.changedEpochMs, terminal.nowEpochMs())
   // A workflow manager submits many jobs at once, of which one packs the layer for all.
   line.show(`packing ${layer.label}`)
-  const release = mayCache ? await lockCacheFile(terminal, `layer ${layer.key}`) : undefined
+  const release = mayCache ? await lockCacheFile(terminal, `archive ${layer.key}`) : undefined
   try {
     const packedMeanwhile = await storedArchive(context, layer)
     if (packedMeanwhile) return packedMeanwhile
@@ -75,7 +75,7 @@ export async function uploadLayer(
       ...(await packWithChanges(context, layer, line)),
       ...binaryNeeds(layer.binaries.map(readElf)),
     }
-    if (mayCache) writeCacheFile(terminal, `layer ${layer.key}`, packed)
+    if (mayCache) writeCacheFile(terminal, `archive ${layer.key}`, packed)
     return packed
   } finally {
     release?.()
@@ -117,7 +117,6 @@ async function pack(context: Context, layer: ListedLayer, line: LiveLine): Promi
   const options = ['--owner=0', '--group=0', '--numeric-owner', '--no-recursion']
   // [HOST-18] With this option, tar cannot open the files of other users.
   if (layer.isOwned && process.platform === 'linux') options.push('--atime-preserve=system')
-  const format = layer.isRest ? restFormat : wholeFormat
   // Loaded here, because most submissions pack nothing.
   const { spawn } = process.getBuiltinModule('node:child_process')
   const tar = spawn('tar', ['-c', ...format, '-f', '-', ...options, '--null', '-T', '-'], {

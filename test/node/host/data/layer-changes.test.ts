@@ -36,7 +36,7 @@ const rules: PathRules = {
 /** Lists what a task can see of each entry. A host normalizes the other bits of a mode. */
 function contents(directory: string): string {
   const script =
-    "find . -printf '%p %y %l\\n' -type f -printf '%p %Ts\\n' -perm -100 -print | sort; " +
+    "find . -printf '%p %y %l\\n' -type f -printf '%p %T@\\n' -perm -100 -print | sort; " +
     'find . -type f -exec sha256sum {} + | sort'
   return execFileSync('sh', ['-c', script], { cwd: directory, encoding: 'utf8' })
 }
@@ -110,7 +110,7 @@ async function openHost(ctx: Context, chunks: ReadonlyMap<string, Buffer>) {
 }
 
 const edits = [
-  'echo new >lib/a_new.py; ln lib/a_new.py hard',
+  'echo new >lib/a_new.py; echo new >lib/größe; ln lib/a_new.py hard',
   'cp -p tool ../old; printf TOOL >tool; touch -r ../old tool; chmod +x lib/b/z.py',
   'rm lib/a/x.py hard',
   'rm -r lib/a; ln -s b lib/a',
