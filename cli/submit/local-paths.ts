@@ -77,9 +77,11 @@ export function isOwn(status: { readonly uid: number | bigint } | undefined): bo
   return status !== undefined && Number(status.uid) === process.getuid?.()
 }
 
-export function mayAccess(path: string, access: 'read' | 'write'): boolean {
+const accessModes = { read: constants.R_OK, write: constants.W_OK, execute: constants.X_OK }
+
+export function mayAccess(path: string, access: keyof typeof accessModes): boolean {
   try {
-    accessSync(path, access === 'read' ? constants.R_OK : constants.W_OK)
+    accessSync(path, accessModes[access])
     return true
   } catch {
     return false
