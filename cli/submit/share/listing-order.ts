@@ -15,6 +15,7 @@ import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { withArrayOutputs } from './array-outputs.ts'
+import { layerStatuses } from './layer-status.ts'
 import { listLayer, type ListedLayer } from './list-layer.ts'
 import type { PathRules } from './path-rules.ts'
 import { partPrefix, type Selection } from './select-files.ts'
@@ -124,7 +125,9 @@ export function listingOrder(
       if (bytes < listingOrderBytesMax) return text
       return share.mayLackOrder || hasHostOrder ? '' : `${path}\0\0`
     })
-  return orders.join('') + changeTimes(share, selection, tops) + fileSystems(share, tops)
+  return (
+    orders.join('') + changeTimes(share, selection, { tops, inLayers }) + fileSystems(share, tops)
+  )
 }
 
 /**
@@ -181,7 +184,11 @@ function isRealDirectory(path: string): boolean {
 }
 
 /** The recorder takes the modification time for the other files. It must not read these as names. */
-function changeTimes(share: Share, { files, links, directories }: Selection, tops: readonly string[]): string {
+function changeTimes(
+  share: Share,
+  { files, links, directories }: Selection,
+  { tops, inLayers }: Record<'tops' | 'inLayers', readonly string[]>,
+): string {
   const ofDirectories = [
     ...withDirectoriesAbove([...files.keys(), ...links.keys(), ...directories]),
   ]
@@ -199,11 +206,13 @@ function changeTimes(share: Share, { files, links, directories }: Selection, top
     const timeNs = attempt(() => lstatSync(path, { bigint: true }).mtimeNs) ?? 0n
     return timeNs > 0n ? [[path, timeNs] as const] : []
   })
-  const changed = [...ofFiles, ...ofLinks].toSorted(([a], [b]) => compareBytes(a, b))
+  const changed = [...ofFiles, ...ofLinks, ...layerStatuses(inLayers)].toSorted(([a], [b]) =>
+    compareBytes(a, b),
+  )
   return Array.from(
     Map.groupBy(changed, ([path]) => dirname(path)),
     ([directory, entries]) =>
-      `/${forTask(share, directory)}\0${entries.map(([path, timeNs]) => `${timeNs}/${basename(path)}\0`).join('')}`,
+      `/${forTask(share, directory)}\0${entries.map(([path, status]) => `${status}/${basename(path)}\0`).join('')}`,
   ).join('')
 }
 

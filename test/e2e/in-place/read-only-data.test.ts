@@ -85,6 +85,24 @@ for (const [name, smallFiles] of [
   })
 }
 
+t(
+  '[HOST-21] copies and archives of read-only data have the modes and times of the home',
+  async () => {
+    const [here, path] = [remotePlace(), shared('private')]
+    const use = `cd ${path}; export LC_ALL=C; find . -printf '%p %m %T@ %C@\\n' | sort; cd - >/dev/null
+    rm -rf copy; mkdir copy; cp ${path}/small ${path}/sub/large copy; stat -c '%n %a' copy/*
+    tar cC ${path} . | tar tv --full-time | awk '{ print $6, $1, $4, $5 }' | sort; rm -r copy`
+    for (const change of [
+      'chmod 600 small; chmod 440 sub/large; chmod 2750 sub; chmod 664 empty',
+      'touch sub/gone; rm sub/gone; chmod 660 sub/large',
+    ]) {
+      run(here, ['sh', '-ec', `cd ${path}; ${change}`])
+      const seen = await outputOf(here, `#GRID --share ${path},readonly\n${use}`)
+      assert.equal(seen, run(here, ['bash', '-c', use]))
+    }
+  },
+)
+
 t('[ROOT-7] a single file is a layer too', async () => {
   const [here, path] = [remotePlace(), `${shared('single')}/sub/large`]
   const seen = await outputOf(here, `#GRID --share ${path},readonly\ncksum ${path}`)

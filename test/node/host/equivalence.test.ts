@@ -74,6 +74,32 @@ t('[HOST-2] an input has the change time of its home until the task changes it',
   )
 })
 
+t(
+  '[HOST-21] an entry of a data layer has its listed status, also through a descriptor',
+  async (ctx) => {
+    const entries = ['3000000000000000000 300600 1000000000000000007/a', '5 1100744 6/b']
+    const { out, lines } = await run(
+      ctx,
+      `stat -c '%a %.9Y %Z' ref/a; stat -c '%a %.9Y' - <ref/a; perl -le 'print -o "ref/a"'
+    python3 -c 'import os; print(oct(os.fstat(os.open("ref/a", 0)).st_mode))'
+    [ -x ref/b ] || ref/b 2>&1 | grep -o denied; [ -x ref/c ] && stat -c %a ref/c
+    mv ref old; mkdir ref; umask 22; echo >ref/a; stat -c %a ref/a`,
+      {
+        files: {
+          ...named('ref/a ref/b ref/c'),
+          '.gridnode-order': ['//./ref', ...entries, ''].join('\0'),
+        },
+      },
+    )
+    assert.equal((await out).split('\n'), [
+      '600 1000000000.000000007 3000000000',
+      '600 1000000000.000000007',
+      ...'1 0o100600 denied 755 644 '.split(' '),
+    ])
+    assert.equal(await lines(/incomplete/), [])
+  },
+)
+
 /** The task's directory has 1 MiB, and is copied out when the task has ended. */
 const smallDisk = (first = ':') => [
   ...'unshare -rm sh -c'.split(' '),

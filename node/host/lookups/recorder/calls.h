@@ -29,6 +29,9 @@ typedef struct Thread {
   bool has_tested;
   // See logs.h.
   bool is_redirected;
+  // See layers.h.
+  const Fact *layer_entry;
+  int filter_attempts;
   Action action;
   long flags, result;
   // See linked.h: how often the call has waited, and what remains to be done at its exit.
@@ -275,6 +278,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   bool is_resolved = resolve_argument(thread, call, position, target, follows, use);
   is_rooted = false;
   if (!is_resolved) return;
+  if (!changes && !target->error) thread->layer_entry = layer_entry_at(target->real);
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
   if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
   bool is_forced = is_forced_removal(thread);
@@ -291,7 +295,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
     if (is_protected(target) && equals(base_name(target->real), "lookups-bypassed")) set_incomplete();
     if (is_protected(target) && equals(base_name(target->real), "lookups-scheduler")) thread->is_of_scheduler = true;
     if (target->error) return;
-    if (call->traits & STATUS) enter_status(thread, call);
+    if (call->traits & STATUS && !thread->layer_entry) enter_status(thread, call);
     if (action == OPEN && flags & O_DIRECTORY && !(flags & O_PATH) &&
         S_ISDIR(target->status.st_mode))
       note_lookup(OPENED, target);

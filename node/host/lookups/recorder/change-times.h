@@ -3,8 +3,19 @@
 
 static const __u64 SECOND_NS = 1000000000;
 
+// Sets `*at` to NULL unless digits and then `end` follow.
+static __u64 take_number(const char **at, int base, char end) {
+  const char *start = *at;
+  __u64 number = 0;
+  if (!start) return 0;
+  while (**at >= '0' && **at < '0' + base) number = number * base + *(*at)++ - '0';
+  *at = *at > start && **at == end ? *at + 1 : NULL;
+  return number;
+}
+
 // In `.gridnode-order`, a slash before the path of a directory starts its `NANOSECONDS/NAME` strings.
-// The name `.` has the number of the directory's file system instead.
+// The name `.` has the number of the directory's file system instead. An entry of a data layer
+// also has its octal mode and its modification time, each after a space.
 static void read_change_times(void) {
   static Path word, path;
   char *name = NULL;
@@ -14,11 +25,17 @@ static void read_change_times(void) {
       if (length == PATH_MAX) return;
       if ((word[length++] = entry_buffer[at])) continue;
       length = 0;
-      if (*word == '/') name = word[1] == '/' ? put(put_directory(path, word + 1), "/") : NULL;
+      if (*word == '/') name = word[1] == '/' ? put(put_directory(path, word + 1), word[2] ? "/" : "") : NULL;
       else if (name) {
         put(name, base_name(word));
         Fact *fact = fact_of(hash_of(0, path));
-        if (fact) fact->inode = number_of(word);
+        if (!fact) return;
+        fact->inode = number_of(word);
+        const char *rest = word;
+        take_number(&rest, 10, ' ');
+        fact->mode = take_number(&rest, 8, ' ');
+        fact->modified_ns = take_number(&rest, 10, '/');
+        if (fact->mode) shared->has_layers = true;
       }
     }
   }
@@ -31,6 +48,13 @@ static void load_change_times(void) {
   if (!shared->has_change_times) read_change_times();
   shared->has_change_times = true;
   set_lock(F_UNLCK);
+}
+
+// Returns NULL unless the list has the path's mode. The task may have moved the layer's parent away.
+static const Fact *layer_entry_at(const char *real) {
+  load_change_times();
+  const Fact *fact = shared->has_layers ? find_fact(hash_of(0, as_seen(real))) : NULL;
+  return fact && fact->mode && !(fact->marks & (1ull << WRITTEN | 1ull << APPENDED | 1ull << CREATED)) ? fact : NULL;
 }
 
 // git compares the status of a name with that of a descriptor, which the tracer does not see.

@@ -69,6 +69,7 @@ static void note_foreign(const Thread *thread) {
 
 static const Call *enter_call(Thread *thread) {
   const Call *call = call_of(thread->entry.words[NUMBER]);
+  thread->layer_entry = NULL;
   subjects[0].link = subjects[1].link = NULL;
   long first = ARGUMENT(thread->entry, 0), second = ARGUMENT(thread->entry, 1);
   switch (call->action) {

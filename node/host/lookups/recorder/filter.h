@@ -171,17 +171,22 @@ static bool install_filter(void) {
          !SYS(seccomp, SECCOMP_SET_MODE_FILTER, SECCOMP_FILTER_FLAG_SPEC_ALLOW, &filter);
 }
 
+static bool is_opening(const Call *call) {
+  return call->action == OPEN || call->action == OPEN_HOW || call->number == NR_open_tree ||
+         call->number == NR_open_tree_attr;
+}
+
 // A stop reports the data of the newest filter, so an open shows whether a process has this one.
 enum { DESCRIPTOR_FILTER = 1 };
 
-// Builds the additional filter for a process that opens a linked input. It must fit on any stack.
+// Builds the additional filter for a process that opens a linked input or an entry of a layer. It must fit on any stack.
 static void build_descriptor_filter(void) {
   program_size = 0;
   LOAD(arch);
   add_statement(BPF_JMP | BPF_JEQ, ARCHITECTURE);
   LOAD(nr);
   for (const Call *call = calls; call < calls + COUNT(calls); call++)
-    if (call->action == OPEN || call->action == OPEN_HOW || call->traits & (IF_OPENED | STATUS))
+    if (is_opening(call) || call->traits & (IF_OPENED | STATUS))
       add_statement(BPF_JMP | BPF_JEQ, call->number);
   program[1].jf = program_size - 2;
   for (int at = 0; at < program_size; at++)

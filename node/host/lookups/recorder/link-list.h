@@ -66,16 +66,6 @@ static Link *link_at(int directory, const char *path, int flags, struct stat *st
   return SYS(newfstatat, directory, path, status, flags) ? NULL : link_of(directory, path, status);
 }
 
-// Sets `*at` to NULL unless digits and then `end` follow.
-static __u64 take_number(const char **at, int base, char end) {
-  const char *start = *at;
-  __u64 number = 0;
-  if (!start) return 0;
-  while (**at >= '0' && **at < '0' + base) number = number * base + *(*at)++ - '0';
-  *at = *at > start && **at == end ? *at + 1 : NULL;
-  return number;
-}
-
 // Returns false if the task has a list that cannot be used.
 static bool load_links(void) {
   long fd = SYS(openat, own_fd, "record-linked", O_RDONLY | O_CLOEXEC), used = 0;

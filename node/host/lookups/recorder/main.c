@@ -26,6 +26,7 @@
 #include "signals.h"
 #include "dispatch.h"
 #include "linked.h"
+#include "layers.h"
 #include "peers.h"
 #include "datagrams.h"
 #include "connections.h"

@@ -37,13 +37,16 @@ typedef struct {
   // See listings.h. The `inode` of a path is its change time at the home.
   __u32 parent, next, last, scan, name;
   __u64 inode;
+  // Only for an entry of a data layer. See layers.h.
+  __u64 modified_ns;
+  __u32 mode;
   __u8 type;
 } Fact;
 
 static struct {
   __u32 fact_count, name_bytes, writes, generation, tracers;
   __u64 cost_ns, probe_due_ns, freed_bytes;
-  bool is_incomplete, has_other_roots, has_order, has_change_times, allows_any_tracer, has_written, has_ended;
+  bool is_incomplete, has_other_roots, has_order, has_change_times, has_layers, allows_any_tracer, has_written, has_ended;
   __u32 buckets[BUCKETS];
   Fact facts[FACTS_MAX];
   char names[NAME_BYTES_MAX];

@@ -121,6 +121,7 @@ static bool handle_entry(Thread *thread) {
   if (links) release_links(thread);
   const Call *call = enter_call(thread);
   if (links) enter_linked(thread, call);
+  enter_layer(thread, call);
   enter_network(thread, call);
   return true;
 }
@@ -140,6 +141,7 @@ static void handle_exit(Thread *thread) {
   set_caller(thread->tid);
   if (result == -EXDEV) result = complete_crossing(thread, registers);
   if (links) exit_linked(thread, result);
+  exit_layer(thread, result);
   exit_network(thread, result);
   exit_call(thread, result);
 }
