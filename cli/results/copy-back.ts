@@ -10,7 +10,7 @@ import type { BatchRow, ResultTree, TreeListing } from '../../protocol/api/batch
 import type { TaskRow } from '../../protocol/api/jobs.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
-import { rangesHave, rangesSize } from '../../protocol/base/ranges.ts'
+import { rangesHave } from '../../protocol/base/ranges.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import { commitReasons, uncommittedExitCode } from '../../protocol/rules/jobs/task-reason.ts'
 import type { Context } from '../base/command.ts'
@@ -23,7 +23,6 @@ import { removeEarlyState } from '../submit/share/early-copies.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { lockedReceipt, writeReceipt } from './append-output.ts'
 import { openCommits, openTrees } from './batched-requests.ts'
-import { forAnyJob } from './check/misses/job-outputs.ts'
 import { unlessRefused } from './check/validation/abort-run.ts'
 import { closeCopies, closeOutdated } from './early/close-copies.ts'
 import { finalStates, lossNote, requireRecord } from './lost-records.ts'
@@ -137,7 +136,6 @@ async function copyJobBack(
       const { task, state, reason } = taskRow
       const isUncommitted = rangesHave(uncommitted, task)
       if (!brought.has(task)) {
-        const current: JobRecord = record
         const one: Task = {
           rules,
           record,

@@ -1,7 +1,7 @@
 // Compares the paths that a run has used with their present state at its home, for the verdict.
 
 import { readFile } from 'node:fs/promises'
-import { dirname, resolve } from 'node:path'
+import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { TreeListing } from '../../../../protocol/api/batch.ts'
 import {
@@ -9,26 +9,14 @@ import {
   epochUsOf,
   fileModeOf,
 } from '../../../../protocol/rules/jobs/file-attributes.ts'
-import {
-  isAppend,
-  linesBytesMax,
-  linesDigestOf,
-} from '../../../../protocol/rules/jobs/redirections.ts'
-import { streamNames } from '../../../../protocol/rules/jobs/results.ts'
-import {
-  ancestorsOf,
-  isInside,
-  isRootPath,
-  treePathOf,
-} from '../../../../protocol/rules/jobs/roots.ts'
+import { linesBytesMax, linesDigestOf } from '../../../../protocol/rules/jobs/redirections.ts'
+import { ancestorsOf, treePathOf } from '../../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../../base/shared-files.ts'
 import { attempt } from '../../../submit/local-paths.ts'
-import { readableEntries } from '../../../submit/share/select-files.ts'
-import { isUnder } from '../../../submit/share/share-draft.ts'
 import { layoutOf } from '../../../submit/share/share.ts'
 import { resultBytes } from '../../download-results.ts'
 import { isLocked } from '../../files-in-use.ts'
-import { changedPaths, isHarmlessAt, tryPath, type Merge } from '../../merge-state.ts'
+import { tryPath, type Merge } from '../../merge-state.ts'
 import { hasGivenLines, type Step } from '../../plan-merge.ts'
 import { localPath, statusOf } from '../../result-paths.ts'
 import {
@@ -41,11 +29,11 @@ import {
   type Entry,
   type LocalEntry,
 } from '../../tree-entries.ts'
-import { isContainer } from '../misses/harmless-paths.ts'
 import { listingKinds } from '../misses/listings.ts'
 import type { Outdated } from '../misses/outdated-files.ts'
 import type { CommitLog } from './commit-log.ts'
-import { changeKinds, hasDeleted, type Divergence, type Run, type Uses } from './verdict.ts'
+import { entriesOf, ownChangesOf, ownEntries } from './own-changes.ts'
+import { changeKinds, type Divergence, type Run, type Uses } from './verdict.ts'
 
 type LocalState = Pick<Run, 'written' | 'deleted' | 'divergences' | 'contended' | 'firstWriteAt'>
 
@@ -59,53 +47,16 @@ interface Sources {
   readonly isConcurrentOutput: (location: string) => boolean
 }
 
-const entriesMax = 200_000
-/** Conflict copies, partial downloads and generated inputs. */
-const ownEntries = /\.gridnode[^/]*$/
-
 export async function localStateOf(
   merge: Merge,
   steps: readonly Step[],
-  { uses, log, snapshot, outdated, isConcurrentOutput }: Sources,
+  sources: Sources,
 ): Promise<LocalState> {
-  const { share, sent, returned, tree, outputFiles, record } = merge
+  const { share, sent, returned } = merge
+  const { uses, isConcurrentOutput } = sources
+  const { counts, paths, written, deleted, ownChange } = ownChangesOf(merge, steps, uses)
+  const { isInherited, epochMsOf, authorOf } = originsOf(merge, sources)
   const at = (path: string): string => localPath(share, path)
-  const counts = (path: string): boolean =>
-    // [MISS-8] Such a job has its own directory as it was submitted, and does not change it.
-    (!merge.record.returnsOnlyRoots || isRootPath(path)) &&
-    !isHarmlessAt(merge, path) &&
-    !isContainer(at(path), merge.rules.home) &&
-    !streamNames.includes(path) &&
-    !isUnder(at(path), share.covered ?? []) &&
-    !outputFiles.some((one) => isInside(one, at(path)))
-  const changed = new Set(changedPaths(merge).filter(counts))
-  const deleted = new Set(
-    tree.changes?.deleted.filter(
-      (path) => changed.has(path) && (!returned.has(path) || !tree.changes!.complete),
-    ),
-  )
-  const appended = new Set(steps.flatMap(({ path, action }) => (action === 'append' ? path : [])))
-  const written = [...changed].filter((path) => !deleted.has(path))
-  const parents = new Set(
-    merge.uses
-      ? written.map((path) => dirname(path)).filter((one) => sent.has(one) && !changed.has(one))
-      : [],
-  )
-  const swept = new Set(sweptBy(merge, uses).filter((path) => counts(path) && !changed.has(path)))
-  const ownChange = (path: string): Divergence['own'] => {
-    const after = returned.get(path)
-    if (deleted.has(path) || swept.has(path)) return 'deletion'
-    if (parents.has(path) || isCopyOfTarget(merge, path, changed)) return 'entries'
-    if (!after || !(changed.has(path) || uses.has(at(path), 'written'))) return 'nothing'
-    if (after.kind === 'directory') return changed.has(path) ? 'directory' : 'nothing'
-    if (sent.get(path)?.kind === 'directory') return 'deletion'
-    // The merge has no step for a link that the task has replaced with an equal one.
-    if (after.kind === 'link' && !changed.has(path)) return 'deletion'
-    const evidence = fileOf(after)?.redirection
-    if (!appended.has(path) || !isAppend(evidence)) return 'write'
-    return evidence === 'header' ? 'header' : 'append'
-  }
-
   const layout = layoutOf(share)
   const used = uses.paths.flatMap((path) => treePathOf(layout, path) || []).filter(counts)
   revalidate(used.map(at))
@@ -116,24 +67,8 @@ export async function localStateOf(
   const read = new Set(
     used.flatMap((path) => (uses.has(at(path), 'opened') && fileOf(sent.get(path))?.digest) || []),
   )
-  const changedEarly = new Set(outdated?.paths)
-  const submitted = tree.given ? sentEntries(snapshot, tree) : sent
-  const isInherited = (path: string): boolean =>
-    versionOf(submitted.get(path)) !== versionOf(sent.get(path))
-  const epochMsOf = (path: string): number => {
-    // A parent's result may not have arrived at the home.
-    if (isInherited(path)) return Infinity
-    return changedEarly.has(at(path))
-      ? outdated!.epochMs
-      : changeTimeOf(at(path), merge.local(path))
-  }
-  const { array, key } = record.snapshot ?? {}
-  const authorOf = (location: string): Divergence['author'] => {
-    if (array === 'concurrent' && log.has(location, `task ${key}`)) return 'task'
-    return log.has(location) || (tree.given && log.has(location, 'rejected')) ? 'run' : 'other'
-  }
   const [divergences, contended] = [[] as Divergence[], [] as string[]]
-  for (const path of new Set([...changed, ...parents, ...swept, ...used, ...unlisted])) {
+  for (const path of new Set([...paths, ...used, ...unlisted])) {
     // The merge reports a result that cannot be accessed.
     await tryPath(new Map(), path, async () => {
       const [own, local, location] = [ownChange(path), merge.local(path), at(path)]
@@ -199,6 +134,29 @@ export async function localStateOf(
   }
 }
 
+/** Tells when and by whom a path was changed at the home. */
+function originsOf(merge: Merge, { log, snapshot, outdated }: Sources) {
+  const { share, sent, tree, record } = merge
+  const at = (path: string): string => localPath(share, path)
+  const changedEarly = new Set(outdated?.paths)
+  const submitted = tree.given ? sentEntries(snapshot, tree) : sent
+  const isInherited = (path: string): boolean =>
+    versionOf(submitted.get(path)) !== versionOf(sent.get(path))
+  const epochMsOf = (path: string): number => {
+    // A parent's result may not have arrived at the home.
+    if (isInherited(path)) return Infinity
+    return changedEarly.has(at(path))
+      ? outdated!.epochMs
+      : changeTimeOf(at(path), merge.local(path))
+  }
+  const { array, key } = record.snapshot ?? {}
+  const authorOf = (location: string): Divergence['author'] => {
+    if (array === 'concurrent' && log.has(location, `task ${key}`)) return 'task'
+    return log.has(location) || (tree.given && log.has(location, 'rejected')) ? 'run' : 'other'
+  }
+  return { isInherited, epochMsOf, authorOf }
+}
+
 /** A directory changes with its entries, and so it has the latest time at which one can have gone. */
 function changeTimeOf(location: string, local: LocalEntry | undefined): number {
   if (!local) return attempt(() => statusOf(dirname(location)))?.ctimeMs ?? Infinity
@@ -245,35 +203,6 @@ function hasMovedOldMode(merge: Merge, path: string, uses: Uses): boolean {
   return [location, ...ancestorsOf(location)].some(
     // Between file systems, mv copies and then deletes.
     (one) => uses.has(one, 'deleted') && uses.has(one, 'opened', 'listed'),
-  )
-}
-
-/** Returns the local entries that the run would have removed with a directory that it has created again. */
-function sweptBy({ share, sent, returned }: Merge, uses: Uses): string[] {
-  return [...sent]
-    .filter(([path, { kind }]) => kind === 'directory' && returned.get(path)?.kind === kind)
-    .filter(([path]) => hasDeleted(uses, localPath(share, path)))
-    .flatMap(([path]) => entriesOf(share, path))
-    .filter((path) => !sent.has(path) && !ownEntries.test(path))
-}
-
-/** An editor replaces a link with a copy of its target, which then lacks the run's change. */
-function isCopyOfTarget(merge: Merge, path: string, changed: ReadonlySet<string>): boolean {
-  const { share, sent } = merge
-  if (sent.get(path)?.kind !== 'link' || !merge.local(path)?.status.isFile()) return false
-  const chain = new Set([path])
-  for (const one of chain) {
-    const link = sent.get(one)
-    if (link?.kind !== 'link') break
-    const target = treePathOf(layoutOf(share), resolve(localPath(share, one), '..', link.target))
-    if (target !== undefined) chain.add(target)
-  }
-  return [...chain].slice(1).some((one) => changed.has(one))
-}
-
-function entriesOf(share: Merge['share'], directory: string): string[] {
-  return readableEntries(localPath(share, directory), entriesMax).map(({ name }) =>
-    directory === '.' ? name : `${directory}/${name}`,
   )
 }
 

@@ -176,6 +176,7 @@ function lostUpdateTest(run: Run): (divergence: Divergence) => boolean {
         const wasSeen = has('opened', 'examined', 'claimed', 'locked') || uses.listedAt(path) >= 0
         return wasSeen || wasSought || (hasDeleted(uses, path) && !isCleanup)
       }
+      case 'write':
     }
     // cp(1) creates a file exclusively, but not to claim it.
     if (has('locked') || (has('claimed') && !(now === 'equal' && isCopy && !isMarker))) return true
