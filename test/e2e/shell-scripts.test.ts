@@ -30,13 +30,14 @@ async function shell(ctx: Context, script: string) {
   return ran
 }
 
-t('[RUN-13] temporary files above the limit fail a job only if --out selects them', async (ctx) => {
+t('[RUN-13] temporary files above the limit fail a job unless --out omits them', async (ctx) => {
   const { out, err } = await shell(
     ctx,
     `mkdir res; echo own >res/tmp
-    gridnode submit -q --fetch res -- sh -c 'truncate -s 11G big; echo 1 >tmp; echo ok' >/dev/null
+    gridnode submit -q --fetch res -- sh -c 'echo 1 >tmp; echo ok' >/dev/null
     cat res/stdout res/tmp
-    gridnode submit -q --wait --out big -- truncate -s 11G big >/dev/null 2>&1 || echo failed`,
+    gridnode submit -q --wait --out tmp -- sh -c 'truncate -s 11G big; echo 1 >tmp' >/dev/null
+    gridnode submit -q --wait -- truncate -s 11G big >/dev/null || echo failed`,
   )
   assert.equal(out, 'ok\nown\nfailed\n')
   assert.match(err, 'big was not returned')

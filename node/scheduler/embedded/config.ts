@@ -14,19 +14,13 @@ export interface EmbeddedConfig extends IsolationConfig {
   readonly queue?: string
   /** Delay between SIGTERM and SIGKILL. Default: 10. */
   readonly graceSeconds?: number
-  /** Limit for each output stream of a task; further output is dropped. Default: 64 MiB. */
-  readonly outputBytesMax?: number
   /** Maximum number of pending tasks. Default: 100,000. */
   readonly tasksQueuedMax?: number
-  /** Interval between memory and output checks. Default: 1,000. */
+  /** Interval between memory checks. Default: 1,000. */
   readonly sampleMs?: number
 }
 
 /** Returns the name of the executor's only queue. */
 export function queueName(config: EmbeddedConfig): string {
   return config.queue ?? 'default'
-}
-
-export function outputBytesMaxOf(config: EmbeddedConfig): number {
-  return config.outputBytesMax ?? 64 * 1024 * 1024
 }

@@ -34,7 +34,7 @@ import { claimCancelled, readStart, removeRecords } from '../processes/task-reco
 import { trancheStore } from '../tranche-store.ts'
 import { baseAbilities, submitRefusal } from './admission.ts'
 import { bookingRefusal, bookingWaitMs, dueTasks } from './bookings.ts'
-import { outputBytesMaxOf, queueName, type EmbeddedConfig } from './config.ts'
+import { queueName, type EmbeddedConfig } from './config.ts'
 import { applySuspension, control } from './control.ts'
 import { enterTask } from './enter.ts'
 import { gateLeftMs, isAtGate, isGateClosed, setAtGate, tasksAtGates } from './gates.ts'
@@ -65,7 +65,6 @@ import {
   type Task,
   type Tranche,
 } from './queue.ts'
-import { markTruncatedOutput, truncateOutput } from './sample.ts'
 import { sampleRegularly, saveGate, saveTranche, type Note, type Session } from './session.ts'
 import { adoptedWatch } from './watch.ts'
 
@@ -371,8 +370,6 @@ export class EmbeddedDriver implements Driver {
       adopt(session.launcher, task, found)
       sampleRegularly(session, this.config)
     } else {
-      truncateOutput(task.directory, outputBytesMaxOf(this.config), task.cut)
-      markTruncatedOutput(task.directory, outputBytesMaxOf(this.config), task.cut)
       setEnded(session.taskQueue, task, { ...found, ...releaseMemory(session.launcher, task) })
       session.watch.remove(task.base)
       this.#eraseForgotten(session, task.tranche)

@@ -25,8 +25,6 @@ export interface Task {
   isRecovered?: boolean
   /** End of the notice period, once the task has been preempted [SPARE-3]. */
   killEpochMs?: number
-  /** Output streams that were truncated for exceeding the size limit. */
-  readonly cut: Set<string>
 }
 
 export type Gate =
@@ -127,7 +125,6 @@ export function addTranche(
       pid: undefined,
       handle: undefined,
       memoryBytesPeak: undefined,
-      cut: new Set(),
     })
   }
   taskQueue.tranches.set(submission.tag, tranche)

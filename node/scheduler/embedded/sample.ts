@@ -1,19 +1,9 @@
-// Periodically checks running tasks against their memory and output limits. Memory is summed over
+// Periodically checks running tasks against their memory limits. Memory is summed over
 // the task's entire session, so a task can exceed its limit until the next sample. An address space
 // limit (ulimit -v) would be exact but unsuitable, because many runtimes reserve far more than they
 // use.
 
-import {
-  closeSync,
-  constants,
-  existsSync,
-  fstatSync,
-  ftruncateSync,
-  lstatSync,
-  openSync,
-  writeSync,
-} from 'node:fs'
-import { join } from 'node:path'
+import { existsSync } from 'node:fs'
 import { proportionalBytes, readSessions, sinceLastChild } from '../processes/process-table.ts'
 import { groupOf, type Launcher } from './launch.ts'
 import type { Task } from './queue.ts'
@@ -32,7 +22,7 @@ interface Sampled {
 /** Calls `halt` to terminate each task that exceeds its memory limit. */
 export function sampleRunning(
   { taskQueue: { running }, groups }: Launcher,
-  limits: { readonly outputBytesMax: number; readonly processesMax: number | undefined },
+  processesMax: number | undefined,
   halt: (task: Task) => void,
 ): void {
   const known = [...running].filter((task) => {
@@ -53,9 +43,8 @@ export function sampleRunning(
         },
       ]),
     ),
-    limits.processesMax,
+    processesMax,
   )
-  for (const task of running) truncateOutput(task.directory, limits.outputBytesMax, task.cut)
   for (const [task, { bytes, exceeded }] of sampled) {
     // The processes may already belong to the supervisor's next task.
     if (existsSync(`${task.base}.end`)) continue
@@ -94,68 +83,4 @@ function sampleMemory<Key>(
     })
   }
   return sampled
-}
-
-const streams = ['stdout', 'stderr'] as const
-/** Space reserved for the truncation notice. */
-const noteBytesMax = 64
-
-/**
- * Truncates each output stream of a task to `bytesMax` and adds truncated streams to `cut`. The
- * files are open in append mode, so later output is written at the new end.
- */
-export function truncateOutput(directory: string, bytesMax: number, cut: Set<string>): void {
-  for (const stream of streams) {
-    // A previous daemon process may have truncated the stream. Its notice must be preserved.
-    const limit = bytesMax + (cut.has(stream) ? 0 : noteBytesMax)
-    // Most streams are short, so check the size before opening the file.
-    if (sizeOf(join(directory, '.gridnode', stream)) <= limit) continue
-    withOutput(directory, stream, (file) => {
-      if (fstatSync(file).size <= limit) return
-      ftruncateSync(file, bytesMax)
-      cut.add(stream)
-    })
-  }
-}
-
-function sizeOf(path: string): number {
-  try {
-    return lstatSync(path, { throwIfNoEntry: false })?.size ?? 0
-  } catch {
-    return 0
-  }
-}
-
-/** Appends a notice to each truncated stream. Called once, after the task has finished. */
-export function markTruncatedOutput(directory: string, bytesMax: number, cut: Set<string>): void {
-  const notice = `\n[output beyond ${bytesMax} bytes was dropped]\n`
-  for (const stream of cut) {
-    withOutput(directory, stream, (file) => writeSync(file, notice))
-  }
-}
-
-/**
- * Opens an output file safely. The task may have replaced it with anything, and the daemon may run
- * as root, so symbolic links are not followed and only a regular file with a single link is
- * modified.
- */
-function withOutput(directory: string, stream: string, work: (file: number) => void): void {
-  const { O_APPEND, O_DIRECTORY, O_NOFOLLOW, O_NONBLOCK, O_RDONLY, O_WRONLY } = constants
-  try {
-    const own = openSync(join(directory, '.gridnode'), O_RDONLY | O_DIRECTORY | O_NOFOLLOW)
-    try {
-      const flags = O_WRONLY | O_APPEND | O_NOFOLLOW | O_NONBLOCK
-      const file = openSync(join('/proc/self/fd', String(own), stream), flags)
-      try {
-        const stats = fstatSync(file)
-        if (stats.isFile() && stats.nlink === 1) work(file)
-      } finally {
-        closeSync(file)
-      }
-    } finally {
-      closeSync(own)
-    }
-  } catch {
-    // The task has removed the file or its directory, so there is nothing to truncate.
-  }
 }

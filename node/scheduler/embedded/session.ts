@@ -2,9 +2,9 @@
 
 import { clock, type Timer } from '../../system/clock.ts'
 import type { TrancheStore } from '../tranche-store.ts'
-import { outputBytesMaxOf, type EmbeddedConfig } from './config.ts'
+import type { EmbeddedConfig } from './config.ts'
 import { haltTask, type Launcher } from './launch.ts'
-import { heldAndSuspended, type Gate, type TaskQueue, type Tranche } from './queue.ts'
+import { heldAndSuspended, type Gate, type Task, type TaskQueue, type Tranche } from './queue.ts'
 import { sampleRunning } from './sample.ts'
 import type { AdoptedWatch } from './watch.ts'
 
@@ -56,11 +56,8 @@ export function saveGate(session: Session, tranche: Tranche): void {
 export function sampleRegularly(session: Session, config: EmbeddedConfig, pauseMs = 0): void {
   session.sampler ??= clock.after(Math.max(config.sampleMs ?? sampleMsDefault, pauseMs), () => {
     const begin = clock.now()
-    const limits = {
-      outputBytesMax: outputBytesMaxOf(config),
-      processesMax: config.limits?.processesMax,
-    }
-    sampleRunning(session.launcher, limits, (task) => haltTask(session.launcher, task, 'memory'))
+    const halt = (task: Task): void => haltTask(session.launcher, task, 'memory')
+    sampleRunning(session.launcher, config.limits?.processesMax, halt)
     session.sampler = undefined
     if (session.taskQueue.running.size === 0) return
     sampleRegularly(

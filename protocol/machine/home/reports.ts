@@ -373,7 +373,7 @@ function onTaskReport(
   const preempted = notePreemption(turn, known, report)
   if (preempted) changeJob(turn, tranche.job, { preempted })
   changeJobProgress(turn, tranche.job)
-  const verdict = verdictOf(report, turn.view.get('jobNotes', tranche.job)?.document)
+  const verdict = verdictOf(report)
   const isSaved = isCheckpoint(turn, tranche.job, report)
   if (verdict.kind === 'again') {
     change(turn, 'homeTasks', key, { report })

@@ -15,7 +15,6 @@ import {
 } from '../../base/ids.ts'
 import { monthAfter, monthOf } from '../../base/months.ts'
 import { clampMicrocredits, zeroMicrocredits, type Microcredits } from '../../base/units.ts'
-import type { OutputRequest } from '../../rules/jobs/output-names.ts'
 import {
   addDetails,
   chargeable,
@@ -118,8 +117,7 @@ export function countOwnTask(
       startedEpochMs,
     ),
   }
-  const isFailed =
-    failed ?? hasFailed(report, job?.rental !== undefined, documentNow(turn.view, task.job))
+  const isFailed = failed ?? hasFailed(report, job?.rental !== undefined)
   if (countTask(turn, group, report, { isNew, isFailed, job: counted, details }) && isNew) {
     turn.view.put('jobs', job.id, { ...job, counted: 1 })
   }
@@ -184,7 +182,7 @@ export function countGuestTask(
   const isFirst = counted === undefined
   const isNew = isFirst && !isCounted(turn, contract)
   const details = { gpu_s: secondsFrom(report.started_ms, report.ended_ms) * gpus }
-  const isFailed = hasFailed(report, isRental, view.get('hostJobs', contract)?.document)
+  const isFailed = hasFailed(report, isRental)
   countTask(turn, { home, site, ...noOwner }, report, { isNew, isFailed, details })
   if (isFirst) change(turn, 'hostContracts', contract, { counted: 1 })
   const tranche = id && view.get('hostTranches', id)
@@ -267,8 +265,8 @@ function secondsFrom(startMs: number, endMs: number): number {
   return Math.max(0, Math.floor((endMs - startMs) / 1_000))
 }
 
-function hasFailed(report: TaskReport, isRental: boolean, job: OutputRequest | undefined): boolean {
-  return (isRental ? rentalVerdictOf : verdictOf)(report, job).kind === 'failed'
+function hasFailed(report: TaskReport, isRental: boolean): boolean {
+  return (isRental ? rentalVerdictOf : verdictOf)(report).kind === 'failed'
 }
 
 /** Returns false if the task never ran. */

@@ -20,7 +20,6 @@ import { mulDivDown } from '../../base/units.ts'
 import { uploadReportShape } from './data/upload-report.ts'
 import { nodeShape } from './failures.ts'
 import { extraMetricsShape } from './metrics/task-metrics.ts'
-import { returnsUnrequestedFiles, type OutputRequest } from './output-names.ts'
 import type { TaskReason } from './task-reason.ts'
 import { overflowText } from './unreturned-text.ts'
 import { unreturnedShape } from './unreturned.ts'
@@ -153,13 +152,8 @@ export type Verdict =
   | { readonly kind: 'again'; readonly detail: string }
 
 /** [RUN-2] [RUN-3] [RUN-6] [RUN-8] Determines a task's outcome from a report in state `ended`. */
-export function verdictOf(report: TaskReport, job?: OutputRequest): Verdict {
+export function verdictOf(report: TaskReport): Verdict {
   const overflow = report.unreturned?.overflow
-  if (overflow && report.how === 'exited' && job && returnsUnrequestedFiles(job)) {
-    // [RUN-13] The owner gets a warning. The files that are missing did not fit.
-    const { unreturned: _, ...rest } = report
-    return verdictOf({ ...rest, missing: [] })
-  }
   // [RUN-13] Another run would produce the same results.
   if (overflow && (report.how === 'requeued' || (report.how === 'exited' && !report.exit_code))) {
     return { kind: 'failed', reason: 'results_too_large', detail: overflowText(overflow) }
@@ -201,10 +195,10 @@ export function verdictOf(report: TaskReport, job?: OutputRequest): Verdict {
 }
 
 /** [RENT-13] Like `verdictOf`, but a rented machine is expected to reach its walltime. */
-export function rentalVerdictOf(report: TaskReport, job?: OutputRequest): Verdict {
-  if (report.how !== 'walltime') return verdictOf(report, job)
+export function rentalVerdictOf(report: TaskReport): Verdict {
+  if (report.how !== 'walltime') return verdictOf(report)
   const overflow = report.unreturned?.overflow
-  return overflow && !(job && returnsUnrequestedFiles(job))
+  return overflow
     ? { kind: 'failed', reason: 'results_too_large', detail: overflowText(overflow) }
     : { kind: 'done' }
 }

@@ -595,16 +595,6 @@ t('terminates a task that uses more memory than it requested', async (ctx) => {
   assert.ok((task.memoryBytesPeak ?? 0) > 2 ** 26)
 })
 
-t("truncates a task's stored output at the size limit", async (ctx) => {
-  const { root, open, submission } = bench(ctx, { outputBytesMax: 10_000 })
-  const driver = await open()
-  await driver.submit(submission('yes | head -c 1000000; echo short >&2'), never)
-  assert.equal((await ended(driver))[0]?.exitCode, 0)
-  const text = readFileSync(join(root, 't0/.gridnode/stdout'), 'utf8')
-  assert.equal(text.length, 10_000 + '\n[output beyond 10000 bytes was dropped]\n'.length)
-  assert.equal(readFileSync(join(root, 't0/.gridnode/stderr'), 'utf8'), 'short\n')
-})
-
 t("passes none of the daemon's secrets to a task", async (ctx) => {
   process.env['GRIDNODE_TEST_SECRET'] = 'secret'
   ctx.after(() => {
