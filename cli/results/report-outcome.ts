@@ -4,7 +4,6 @@
 import { statSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { codeOf } from '../../node/system/failure.ts'
-import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { clip } from '../../protocol/base/clip.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import {
@@ -41,13 +40,14 @@ const reportMsMax = 10_000
 /** Returns false if the report should be repeated. A refusal is final, as for a purged job. */
 export async function reportToHome(
   context: Context,
-  { job, brought, whole, totals = noTotals }: JobRecord,
+  { job, brought, whole, totals = noTotals, returnsOnlyRoots }: JobRecord,
   blocked?: string,
 ): Promise<boolean> {
   const body = {
     ...totals,
     tasks: brought.length,
     complete: Number(whole),
+    ...(returnsOnlyRoots && { needs_fetch: 1 }),
     ...(blocked !== undefined && { blocked: clipped(blocked) }),
   }
   const signal = AbortSignal.timeout(reportMsMax)
@@ -84,11 +84,9 @@ export function outcomeText({ row, task }: NotedTask, outcome: TaskOutcome): str
     all.length > linesMax
       ? [...all.slice(0, linesMax), `and ${all.length - linesMax} more such files`]
       : all
-  const expiry = `files that were not copied back expire; 'gridnode status ${jobLabel(row)}' shows when`
   return [
     ...first(outcome.notes),
     ...first(outcome.conflicts),
-    ...(outcome.unapplied ? [expiry] : []),
     ...(outcome.isFailed ? [`it therefore fails with exit code ${uncommittedExitCode}`] : []),
   ]
     .map((note) => noteLine(row, task, note))

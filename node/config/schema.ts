@@ -390,7 +390,8 @@ export const sections = {
       '4GiB',
     ),
     keep_results: key(
-      'Time for which finished jobs and their results are retained. A host retains the results of ' +
+      'Time for which finished jobs and their results are retained. Results that are not copied ' +
+        'back or fetched yet stay longer. A host retains the results of ' +
         'guest jobs for this long if their home site is unreachable.',
       fields.seconds({ min: 60, max: 10 * yearSeconds }),
       '30d',

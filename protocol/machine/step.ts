@@ -21,6 +21,7 @@ import { onPeerUp as quietOnUp, onReconciled } from './federation/reconcile.ts'
 import * as recovery from './federation/recovery.ts'
 import { onSliceRequested, onUsageReported } from './federation/slices.ts'
 import { onCopyBackReported } from './home/archive/copy-back.ts'
+import { noteDelivery } from './home/archive/delivery.ts'
 import { onTaskNumbersRequested } from './home/archive/job-numbers.ts'
 import { restoreWritten } from './home/archive/move-job.ts'
 import { scheduleSweep } from './home/archive/sweep.ts'
@@ -240,6 +241,8 @@ function route(turn: Turn, event: Event): void {
       return onCancelRequested(turn, event)
     case 'copyBackReported':
       return onCopyBackReported(turn, event)
+    case 'resultsFetched':
+      return noteDelivery(turn, event.job)
     case 'taskNumbersRequested':
       return onTaskNumbersRequested(turn, event)
     case 'nativeObserved':

@@ -94,6 +94,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     userRemoved: {},
     userErased: { pseudonym: 'erased' },
     cancelRequested: {},
+    resultsFetched: {},
     copyBackReported: { report: sampleReport },
     taskNumbersRequested: { count: 3 },
     nativeObserved: { rows: [], isIncomplete: false },

@@ -17,8 +17,9 @@ import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { list, record, text } from '../../../protocol/base/shape.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
+import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import { viewerOf } from '../../http/caller.ts'
+import { viewerOf, type Caller } from '../../http/caller.ts'
 import { wholeFile } from '../../http/endpoint.ts'
 import { askShape } from '../../http/job-request-schema.ts'
 import { operations } from '../../http/openapi/operations.ts'
@@ -70,9 +71,11 @@ import { cancelJob } from '../cancel-job.ts'
 import { nextChangeOf } from '../changed-jobs.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
+import type { Services } from '../services.ts'
 import { submitScript } from '../submit/script-submission.ts'
 import { submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, logParams, ofJob, readerOf } from './endpoint.ts'
+import { ownedBy } from './native-jobs.ts'
 
 const jobsMax = 1_000
 const waitSecondsMax = 300
@@ -197,6 +200,7 @@ export const jobEndpoints = [
         ...jobDetail(tables, job, tasks),
         ...schedulingOf(node, job, clock.now()),
         ...(job.copyBack &&
+          job.delivered !== 'awaited' &&
           job.state.kind === 'ended' && {
             expiresEpochMs: job.state.epochMs + node.self.keepResultsSeconds * 1_000,
           }),
@@ -310,9 +314,11 @@ export const jobEndpoints = [
     query({
       path: required('with a path from the list of results', atMost(limits.pathBytes + 16)),
     }),
-    ofJob(async ({ tables, chunks }, job, { path }) => {
+    ofJob(async (node, job, { path }, caller) => {
+      const { tables, chunks } = node
       const found = await resultNamed(tables, chunks, job, path)
       if (!found) return refused('not_found', `job ${shownJob(job)} has no result ${path}`)
+      noteFetch(node, job, caller)
       return resultDownload(chunks, found).then(ok, stagingRefusal)
     }, 'contents'),
   ),
@@ -322,11 +328,11 @@ export const jobEndpoints = [
     'GET /v1/jobs/:id/results/all',
     { socket: 'user', browser: 'user', remote: 'read', stable: operations.getAllResults },
     query({ format: oneOf(['tar', 'zip'], 'tar') }),
-    ofJob(
-      async ({ tables, chunks }, job, { format }) =>
-        (format === 'zip' ? resultsZip : resultsTar)(tables, chunks, job).then(ok, stagingRefusal),
-      'contents',
-    ),
+    ofJob(async (node, job, { format }, caller) => {
+      noteFetch(node, job, caller)
+      const pack = format === 'zip' ? resultsZip : resultsTar
+      return pack(node.tables, node.chunks, job).then(ok, stagingRefusal)
+    }, 'contents'),
   ),
 
   /** Returns several small results as one bundle (chunk-bundle.ts), in the requested order. */
@@ -339,7 +345,9 @@ export const jobEndpoints = [
       }),
       limits.apiBodyBytes,
     ),
-    ofJob(async ({ tables, chunks }, job, { paths }) => {
+    ofJob(async (node, job, { paths }, caller) => {
+      const { tables, chunks } = node
+      if (!isCopyingBack(job)) noteFetch(node, job, caller)
       const hashes: Hash[] = []
       for (const path of paths) {
         const found = await resultNamed(tables, chunks, job, path)
@@ -436,12 +444,21 @@ export const jobEndpoints = [
       version: oneOf(['result', 'input'], 'result'),
       run: oneOf(['last', 'kept'], 'last'),
     }),
-    ofJob(
-      async (node, job, params) =>
-        (params.version === 'input' ? displacedFile : treeFile)(node, job.id, params).catch(
-          stagingRefusal,
-        ),
-      'contents',
-    ),
+    ofJob(async (node, job, params, caller) => {
+      const isInput = params.version === 'input'
+      if (!isInput && !isCopyingBack(job)) noteFetch(node, job, caller)
+      return (isInput ? displacedFile : treeFile)(node, job.id, params).catch(stagingRefusal)
+    }, 'contents'),
   ),
 ]
+
+/** [ARCHIVE-6] The first download by its owner lets the results of a finished job expire. */
+function noteFetch(node: Services, job: Job, caller: Caller): void {
+  if (job.delivered === 'awaited' && job.state.kind === 'ended' && ownedBy(node, caller)(job.id))
+    node.loop.push({ kind: 'resultsFetched', job: job.id })
+}
+
+/** A copy-back downloads files too, and reports whether it has applied them. */
+function isCopyingBack({ copyBack, native, proxy }: Job): boolean {
+  return copyBack ? !copyBack.complete : (native ?? proxy) !== undefined
+}

@@ -29,7 +29,7 @@ import { ignoreStagingError, StagingError } from '../../staging/staging-error.ts
 import { defaultNotifications } from '../../users/default-notifications.ts'
 import type { GatewayInfo } from '../../users/gateway-info.ts'
 import type { Users } from '../../users/users.ts'
-import { whyInputsExceedShare } from '../../views/site/spool-share.ts'
+import { whyInputsExceedShare, whyResultsFillShare } from '../../views/site/spool-share.ts'
 import { verifyRequest } from '../request-target.ts'
 import type { Uploads } from '../uploads.ts'
 import { checkAsOwner } from './as-owner.ts'
@@ -98,6 +98,9 @@ export async function submit(
   if (notOwner) return notOwner
   const noChildren = change?.may_submit && (await admitParent(parts, document))
   if (noChildren) return noChildren
+  const overShare =
+    !get(loop.tables, 'jobs', id) && whyResultsFillShare(loop.tables, chunks.usage(), user)
+  if (overShare) return refused('spool_full', overShare)
   const inputs = parseHash(document.inputs)
   const unretained = inputs && (await retain(parts, { id, document, inputs }))
   if (unretained) return unretained
@@ -108,6 +111,7 @@ export async function submit(
       job: job.value,
       ...(pieces && { pieces }),
       ...inScheduler,
+      ...(!document.data?.out_to && { isAwaited: true }),
       ...(constraints.value && { alter: constraints.value }),
       ...(parts.self.notifiesOwners && { usual: defaultNotifications(parts.directory, user) }),
     })

@@ -20,6 +20,29 @@ export function resultShareOf(tables: Tables, spool: ChunkStoreUsage, user: stri
 }
 
 /**
+ * [ARCHIVE-6] Returns why a user may not submit a job, whose results would wait at their host. The rest of
+ * the share is for the jobs that are open.
+ */
+export function whyResultsFillShare(
+  tables: Tables,
+  spool: ChunkStoreUsage,
+  user: string,
+): string | undefined {
+  if (spool.bytes < spool.bytesMax / 2) return undefined
+  const { resultBytes, resultBytesMax } = resultShareOf(tables, spool, user)
+  return resultBytes > 0.9 * resultBytesMax
+    ? shareText(user, resultBytes, resultBytesMax)
+    : undefined
+}
+
+function shareText(user: string, bytes: number, bytesMax: number): string {
+  return (
+    `the results of ${user} take ${formatBytes(bytes)} of a share of ` +
+    `${formatBytes(bytesMax)}; delete some with 'gridnode job purge'`
+  )
+}
+
+/**
  * Returns why a job may not add inputs of this size. `spool.bytes` counts the retained chunks only,
  * including the added ones. A user's first inputs may take all free space.
  *
@@ -81,10 +104,7 @@ export async function withinShare(
   if (spool.bytes + own + bytes >= spool.bytesMax / 2) {
     const { resultBytes, resultBytesMax } = resultShareOf(tables, spool, user)
     if (resultBytes + own > 0 && resultBytes + own + bytes > resultBytesMax) {
-      return (
-        `the results of ${user} take ${formatBytes(resultBytes + own)} of a share of ` +
-        `${formatBytes(resultBytesMax)}; delete some with 'gridnode job purge'`
-      )
+      return shareText(user, resultBytes + own, resultBytesMax)
     }
   }
   addCount(users, user, bytes)

@@ -396,7 +396,9 @@ export const jobDetail = named(
     ),
     usage: optional(jobUsage),
     expiresEpochMs: optional(
-      integer('With `copyBack`: when the finished job and its results expire.'),
+      integer(
+        'With `copyBack`: when the finished job and its results expire, once they are delivered.',
+      ),
     ),
     endsAboutEpochMs: optional(integer('Estimated completion time. Absent if unknown.')),
     costsAbout: optional(amount('Estimated final cost. Absent if unknown.')),

@@ -119,6 +119,7 @@ export function onJobSubmitted(turn: Turn, event: EventOf<'jobSubmitted'>): void
       given: event,
     }),
     ...(event.proxy && { proxy: event.proxy }),
+    ...(event.isAwaited && { delivered: 'awaited' }),
     name: document.name,
     user: document.user,
     submittedEpochMs,

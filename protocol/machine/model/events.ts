@@ -164,6 +164,8 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly alter?: JobRequest
       /** The owner's defaults for all jobs; `alter` overrides them. */
       readonly usual?: NoticeConstraints
+      /** [ARCHIVE-6] Its owner will fetch the results, or copy them back. */
+      readonly isAwaited?: true
       /** The job's id in the site's own scheduler, which becomes its number [JOB-19]. */
       readonly number?: number
       /** [NATIVE-11] The first of the numbers that were reserved for its tasks. */
@@ -294,6 +296,7 @@ export type Event = { readonly at: number; readonly doubt?: TimeDoubt } & (
       readonly alter?: JobRequest
       readonly pieces?: JobPieces
     }
+  | { readonly kind: 'resultsFetched'; readonly job: JobId }
   | { readonly kind: 'cancelRequested'; readonly request: string; readonly job: JobId }
   /**
    * A request on a job, verified to be signed by its owner or an operator. `asked` is the request.

@@ -55,7 +55,7 @@ t('status shows a pending, a blocked and a finished copy-back, and restarts it',
   const job = submit('rm old; echo task >kept; echo printed')
   await until(job, hasEnded)
   assert.match(status(), 'not copied back')
-  assert.match(status(job), /1 task are not copied back yet.*these results expire at/)
+  assert.match(status(job), /1 task are not copied back yet/)
 
   writeFileSync(path('.gridnodeignore'), './invalid\n')
   const refused = gridnode('job', 'purge', job)

@@ -28,9 +28,9 @@ function scene(self: Partial<Self> = {}) {
       detail?: string
     }
   }
-  const attempt = (change: Partial<JobDocument> = {}) => {
+  const attempt = (change: Partial<JobDocument> = {}, event = {}) => {
     const job = jobWith({ sites: [host.name], nonce: nonce(), ...change })
-    return { id: job.id, ...response({ kind: 'jobSubmitted', job }) }
+    return { id: job.id, ...response({ kind: 'jobSubmitted', job, ...event }) }
   }
   const finish = (): void => {
     pair.runOpen(world, host)
@@ -149,6 +149,39 @@ t('[ARCHIVE-3] a change of the retention period applies to existing jobs', () =>
   pair.pass(world, 1)
   assert.equal(ids.map(where), ['purged', 'purged'])
 })
+
+for (const finishedJobsResident of [0, 100]) {
+  t(
+    `[ARCHIVE-6] results are kept until delivery, with ${finishedJobsResident} resident jobs`,
+    () => {
+      const { world, home, attempt, finish, ask, report, where } = scene({
+        finishedJobsResident,
+        keepResultsSeconds: 3_600,
+      })
+      const [fetched, copied, partial, purged, cancelled] = [0, 1, 2, 3, 4].map(
+        (at) =>
+          attempt(at === 4 ? { sites: ['absent.example'] as never } : {}, { isAwaited: true }).id,
+      ) as [JobId, JobId, JobId, JobId, JobId]
+      ask(cancelled, 'cancel')
+      finish()
+      const pass = (minutes: number): void => {
+        for (let passed = 0; passed < minutes; passed += 5) pair.pass(world, 300_000)
+      }
+      const kept = finishedJobsResident ? 'resident' : 'archived'
+      const all = [fetched, copied, partial, purged]
+      pass(270)
+      assert.equal([...all, cancelled].map(where), [kept, kept, kept, kept, 'purged'])
+      pair.dispatch(world, home, { kind: 'resultsFetched', job: fetched })
+      report(copied, { complete: 1, unapplied: 0 })
+      report(partial, { complete: 1, unapplied: 1 })
+      ask(purged, 'purge')
+      pass(30)
+      assert.equal(all.map(where), [kept, kept, kept, kept])
+      pass(120)
+      assert.equal(all.map(where), ['purged', 'purged', kept, 'purged'])
+    },
+  )
+}
 
 t('[ARCHIVE-3] the jobs of a busy hour are purged in bursts, at most 15 minutes late', () => {
   const keepMs = 2 * 86_400_000

@@ -3,6 +3,7 @@
 import type { EventOf } from '../../model/events.ts'
 import { answer, type Turn } from '../../model/turn.ts'
 import { changeJob } from '../records.ts'
+import { noteDelivery } from './delivery.ts'
 
 /** Several login nodes report, so a report can arrive after a newer one. */
 export function onCopyBackReported(turn: Turn, event: EventOf<'copyBackReported'>): void {
@@ -17,5 +18,6 @@ export function onCopyBackReported(turn: Turn, event: EventOf<'copyBackReported'
   if (progress > 0 || (progress === 0 && report.blocked !== known?.blocked)) {
     changeJob(turn, job.id, { copyBack: report })
   }
+  if (report.complete && !report.unapplied && !report.needs_fetch) noteDelivery(turn, job.id)
   answer(turn, request, { kind: 'done', detail: 'recorded' })
 }

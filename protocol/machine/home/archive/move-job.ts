@@ -34,7 +34,8 @@ export function queueKey(hour: number, number: number): string {
   return `${hour}/${number}`
 }
 
-export function archiveJob(turn: Turn, job: FinishedJob): void {
+/** @param sinceEpochMs from when the retention period counts */
+export function archiveJob(turn: Turn, job: FinishedJob, sinceEpochMs = job.state.epochMs): void {
   const { view } = turn
   const store = <K extends keyof JobArchiveTables>(table: K, key: string, value: CoreTables[K]) => {
     view.put(table, key, value)
@@ -46,7 +47,7 @@ export function archiveJob(turn: Turn, job: FinishedJob): void {
   for (const { state } of tasks) states[state] = (states[state] ?? 0) + 1
   const resultBytes = tasks.reduce((sum, task) => sum + resultBytesOf(task), 0)
 
-  const hour = Math.floor(row.endedEpochMs / hourMs)
+  const hour = Math.floor(sinceEpochMs / hourMs)
   const known = view.get('purgeHours', String(hour)) ?? {
     hour,
     first: 0,
@@ -59,7 +60,7 @@ export function archiveJob(turn: Turn, job: FinishedJob): void {
     next: known.next + 1,
     submittedEpochMs: Math.min(known.submittedEpochMs, submittedEpochMs),
   })
-  store('purgeQueue', queued, { job: id, endedEpochMs: row.endedEpochMs })
+  store('purgeQueue', queued, { job: id, endedEpochMs: sinceEpochMs })
   setTimer(turn, `forget/${id}`, undefined)
 
   const keys = recordKeysOf(view, job)

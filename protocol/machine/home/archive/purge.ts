@@ -1,13 +1,14 @@
 // [ARCHIVE-3] Deletes the records and results of finished jobs. Their cost remains in the ledger.
 
 import type { JobId } from '../../../base/ids.ts'
-import { hourMs } from '../../../base/units.ts'
+import { dayMs, hourMs } from '../../../base/units.ts'
 import type { Job } from '../../model/home-records.ts'
 import { taskKey } from '../../model/tables.ts'
 import { change, setTimer, type Turn } from '../../model/turn.ts'
 import { changeJob } from '../records.ts'
 import { purgeTokenJob } from '../users/token-budgets.ts'
 import { isWaitedFor } from '../waiting.ts'
+import { awaitsDelivery, noteDelivery } from './delivery.ts'
 import { isUnsettled, recordKeysOf, taskRecordsOf } from './job-records.ts'
 import { isFinished, removeFromIndexes } from './move-job.ts'
 
@@ -17,10 +18,17 @@ export function purgeTime({ self, view }: Turn, endedEpochMs: number): number {
   return Math.max(endedEpochMs + self.keepResultsSeconds * 1_000, retainedUntil)
 }
 
+/** [ARCHIVE-6] A late delivery leaves time to complete it, and to restore the files that it has replaced. */
+export function heldUntil({ self, view, now }: Turn, job: Job): number {
+  const graceMs = Math.min(dayMs, self.keepResultsSeconds * 1_000)
+  if (typeof job.delivered === 'number') return job.delivered + graceMs
+  return awaitsDelivery(view, job) ? now + self.keepResultsSeconds * 1_000 + hourMs : 0
+}
+
 export function onPurgeDue(turn: Turn, id: JobId): void {
   const job = turn.view.get('jobs', id)
   if (!job || !isFinished(job)) return
-  const dueMs = purgeTime(turn, job.state.epochMs)
+  const dueMs = Math.max(purgeTime(turn, job.state.epochMs), heldUntil(turn, job))
   if (dueMs > turn.now) return setTimer(turn, `forget/${id}`, dueMs)
   if (whyRetained(turn, job) === undefined) return purgeJob(turn, job)
   setTimer(turn, `forget/${id}`, Math.min(turn.now + hourMs, purgeTime(turn, turn.now)))
@@ -60,4 +68,5 @@ export function purgeResults(turn: Turn, { id, isPurged }: Job): void {
   }
   const { note } = turn.view.get('jobs', id)!
   changeJob(turn, id, { note: `${note}; results purged`, isPurged: true })
+  noteDelivery(turn, id)
 }

@@ -9,8 +9,8 @@ import type { Job } from '../../model/home-records.ts'
 import { setTimer, type Turn } from '../../model/turn.ts'
 import { isWaitedFor, mayBeInheritedBySingleton } from '../waiting.ts'
 import { isUnsettled, trancheIdsOf } from './job-records.ts'
-import { archiveJob, isFinished, queueKey, type FinishedJob } from './move-job.ts'
-import { purgeJob, purgeTime } from './purge.ts'
+import { archiveJob, isFinished, queueKey, restoreJob, type FinishedJob } from './move-job.ts'
+import { heldUntil, purgeJob, purgeTime } from './purge.ts'
 
 const timer = 'archive/own'
 /** A job weighs one for each task and for this much of its script and environment. */
@@ -102,8 +102,11 @@ function archiveSurplus(turn: Turn): number {
     if (isNeeded(turn, job)) nextMs = Math.min(nextMs, now + retryMs)
     else {
       moved += weightOf(turn, job)
-      archiveJob(turn, job)
-      nextMs = Math.min(nextMs, purgeTime(turn, job.state.epochMs))
+      // A job that outlives its retention period is examined again after another.
+      const isHeld = purgeTime(turn, job.state.epochMs) <= now && heldUntil(turn, job) > now
+      const sinceEpochMs = isHeld ? now : job.state.epochMs
+      archiveJob(turn, job, sinceEpochMs)
+      nextMs = Math.min(nextMs, purgeTime(turn, sinceEpochMs))
     }
   }
   if (left === 0) return nextMs
@@ -152,7 +155,11 @@ function purgeArchived(turn: Turn): number {
       if (nextMs !== undefined) break
       const job = entry && view.get('jobs', entry.job)
       moved += job ? weightOf(turn, job) : 1
-      if (job) purgeJob(turn, job)
+      if (job && heldUntil(turn, job) > now) {
+        restoreJob(turn, job.id)
+        // A job that has changed in this step stays resident until the next sweep.
+        view.put('jobs', job.id, { ...job })
+      } else if (job) purgeJob(turn, job)
     }
     if (nextMs === undefined) view.remove('purgeHours', String(hour.hour))
     else {

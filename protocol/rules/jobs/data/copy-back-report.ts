@@ -1,5 +1,5 @@
 // Defines what the owner's agent reports to the home about copying a job's results back. The home
-// only displays it.
+// displays it, and retains the results until they are delivered.
 
 import { integer, list, optional, record, text, type Shaped } from '../../../base/shape.ts'
 
@@ -22,6 +22,8 @@ export const copyBackReportShape = record({
   conflicts: count,
   /** The number of result files that exist only at the home. */
   unapplied: count,
+  /** 1: the files in the job's own directory are not copied back, and await a fetch. */
+  needs_fetch: optional(integer({ min: 1, max: 1 })),
   notes: list(note, { max: reportNotesMax }),
   /** The number of notes beyond the limit. */
   omitted: count,

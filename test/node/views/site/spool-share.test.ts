@@ -1,7 +1,11 @@
 // Tests each user's share of the space for results.
 
 import { openOverview } from '../../../../node/views/jobs/overview.ts'
-import { resultShareOf, withinShare } from '../../../../node/views/site/spool-share.ts'
+import {
+  resultShareOf,
+  whyResultsFillShare,
+  withinShare,
+} from '../../../../node/views/site/spool-share.ts'
 import type { JobId } from '../../../../protocol/base/ids.ts'
 import type { Tables } from '../../../../protocol/base/tables.ts'
 import { taskKey } from '../../../../protocol/machine/model/tables.ts'
@@ -24,6 +28,7 @@ function site(stored: Readonly<Record<string, number>>, bytes: number) {
   const spool = { bytes, bytesMax: 1_000, chunks: 1, corrupt: 0 }
   return {
     share: (user: string) => resultShareOf(tables, spool, user),
+    refusal: (user: string) => whyResultsFillShare(tables, spool, user),
     why: (user: string, transfer = async (): Promise<void> => {}) =>
       withinShare(tables, spool, { job: user as JobId, bytes: 10 }, transfer),
   }
@@ -41,6 +46,12 @@ t(
     assert.equal([await why('bob'), await why('eve')], [undefined, undefined])
   },
 )
+
+t('[ARCHIVE-6] a user whose results nearly fill their share cannot submit', () => {
+  const { refusal } = site({ ada: 850, bob: 20 }, 870)
+  assert.match(refusal('ada')!, 'take 850 B of a share of 882 B')
+  assert.equal([refusal('bob'), site({ ada: 700 }, 700).refusal('ada')], [undefined, undefined])
+})
 
 t("[SHARE-2] identical result files count once toward a user's share", async () => {
   const { share, why } = site({ ada: 100_000 }, 600)
