@@ -34,15 +34,6 @@ export function truncatedOutputs({
     .map((path) => resolveLinks(resolve(directory, path)).real)
 }
 
-/** The root of a task's tree has the host's own mode, so a change to it cannot return. */
-export function rootModeNotes({ share: { root }, draft }: JobShare): string[] {
-  const isChanged = draft.scan.commands.some(
-    ({ words: [program, ...args], directory = root }) =>
-      program === 'chmod' && args.some((one) => one !== '' && resolve(directory, one) === root),
-  )
-  return isChanged ? [`the job's chmod does not apply to the directory ${root} itself`] : []
-}
-
 /** Only the home writes the output files, so a task's `mv` or `rm` does not find them. */
 export function movedOutputNotes(
   { draft: { scan } }: JobShare,

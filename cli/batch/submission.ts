@@ -38,12 +38,7 @@ import { uploadSnapshot } from '../submit/upload.ts'
 import { reportVariables } from '../submit/variables.ts'
 import { readBatchInputs } from './batch-inputs.ts'
 import { inputsOf, parentsOf, planBatch, type BatchJob, type Deferred } from './batch-plan.ts'
-import {
-  movedOutputNotes,
-  rootModeNotes,
-  statedSeriesNames,
-  truncatedOutputs,
-} from './directory-effects.ts'
+import { movedOutputNotes, statedSeriesNames, truncatedOutputs } from './directory-effects.ts'
 import { submitInPlaceOrSend, type HomePlan } from './in-place.ts'
 import { withStartDirectory } from './start-directory.ts'
 import { privateVariables } from './variables.ts'
@@ -185,10 +180,7 @@ async function prepareOnce(
     name: document.name,
     ...destinationOf(share),
     seriesNames: statedSeriesNames(planned, batch.args),
-    notes: [
-      ...rootModeNotes(planned),
-      ...movedOutputNotes(planned, { ...batch, directory, name }, user.name),
-    ],
+    notes: [...movedOutputNotes(planned, { ...batch, directory, name }, user.name)],
     ...(omissions.length > 0 && { omissions }),
     directory,
     submittedEpochMs: terminal.nowEpochMs(),

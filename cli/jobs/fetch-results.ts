@@ -15,7 +15,7 @@ import { returnsUnrequestedFiles } from '../../protocol/rules/jobs/output-names.
 import { namesSite, streamPaths, type StreamPaths } from '../../protocol/rules/jobs/output-paths.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, exitCodes, failure } from '../base/failure.ts'
-import { resultMode, setDirectoryMode, setMode } from '../base/file-modes.ts'
+import { completeMode, requestedMode } from '../base/file-modes.ts'
 import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
 import { openInterrupt } from '../base/terminal.ts'
@@ -123,8 +123,10 @@ export async function fetchResults(
 /** Creates the empty directories and those whose modes are known. Existing ones are unchanged. */
 async function createDirectories(top: string, entries: readonly PlacedFile[]): Promise<void> {
   const create = async (path: string, mode: number | undefined): Promise<void> => {
-    const isNew = (await mkdir(join(top, path), { recursive: true })) !== undefined
-    if (isNew && mode !== undefined) setDirectoryMode(join(top, path), mode)
+    const [location, result] = [join(top, path), { mode, executable: true }]
+    await mkdir(dirname(location), { recursive: true })
+    if (await mkdir(location, { recursive: true, mode: requestedMode(result) }))
+      completeMode(location, result)
   }
   for (const { target: path, directory, mode, parentModes = [] } of entries) {
     for (const [at, parentMode] of parentModes.entries()) {
@@ -253,7 +255,7 @@ async function fetchFile(
   // Uses the top directory, so that no subdirectory is created for a file that fails to download.
   const part = partIn(directory)
   try {
-    const handle = await open(part, 'wx', resultMode(file))
+    const handle = await open(part, 'wx', requestedMode(file))
     let size = 0
     async function* received(): AsyncIterable<Uint8Array> {
       for await (const chunk of job.resultFile(file.path, signal)) {
@@ -269,7 +271,7 @@ async function fetchFile(
     if (size !== file.sizeBytes) {
       throw truncatedError(file, size)
     }
-    if (file.mode !== undefined) setMode(part, resultMode(file))
+    completeMode(part, file)
     await mkdir(dirname(target), { recursive: true })
     if (file.isAppended) await writeFile(target, createReadStream(part), { flag: 'a' })
     else moveIntoPlace(part, directory, file)

@@ -11,7 +11,7 @@ import {
 } from '../../protocol/api/chunk-bundle.ts'
 import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { failure, hasCode } from '../base/failure.ts'
-import { resultMode, setMode } from '../base/file-modes.ts'
+import { completeMode, requestedMode } from '../base/file-modes.ts'
 import { moveIntoPlace, partIn, type Target } from './fetch-targets.ts'
 import type { JobReader } from './job-home.ts'
 
@@ -80,8 +80,8 @@ export function truncatedError({ path, sizeBytes }: ResultFile, receivedBytes: n
 function writeAtomically(directory: string, file: SmallResult, bytes: Uint8Array): void {
   const part = partIn(directory)
   try {
-    writeFileSync(part, bytes, { flag: 'wx', mode: resultMode(file) })
-    if (file.mode !== undefined) setMode(part, resultMode(file))
+    writeFileSync(part, bytes, { flag: 'wx', mode: requestedMode(file) })
+    completeMode(part, file)
     moveIntoPlace(part, directory, file)
   } catch (error) {
     rmSync(part, { force: true })

@@ -6,6 +6,7 @@
 
 import {
   closeSync,
+  constants,
   copyFileSync,
   createReadStream,
   openSync,
@@ -17,12 +18,12 @@ import {
 import { open, readFile } from 'node:fs/promises'
 import { setFileTimeSync } from '../../node/system/file-times.ts'
 import { isAppend } from '../../protocol/rules/jobs/redirections.ts'
-import { setMode } from '../base/file-modes.ts'
+import { setPermissions } from '../base/file-modes.ts'
 import { attempt, isOwn } from '../submit/local-paths.ts'
 import { digestOf, readHashes } from '../submit/share/file-hashes.ts'
 import { appendOutput, readReceipt, writeReceipt } from './append-output.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
-import type { ResultFile } from './download-results.ts'
+import { overwrite, type ResultFile } from './download-results.ts'
 import type { Merge } from './merge-state.ts'
 import { statusOf } from './result-paths.ts'
 import { isSame, requireUnchanged, type SentFile } from './tree-entries.ts'
@@ -39,7 +40,6 @@ export interface Candidate {
 }
 
 const holeBytesMax = 64 * 1024 * 1024
-const rewrittenBytesMax = 16 * 1024 * 1024
 const newline = 0x0a
 const headBytes = 64 * 1024
 const searchedBytesMax = 64 * 1024 * 1024
@@ -95,11 +95,9 @@ export async function planRewrite(
   const local = merge.local(file.path)
   if (!local?.status.isFile() || local.status.nlink > 1) return undefined
   if (!uses?.has(target, 'written') || hasDeleted(uses, target)) return undefined
-  if (
-    Math.max(file.sizeBytes, aside ? local.status.size : 0) > rewrittenBytesMax ||
-    !isWritable(target)
-  )
-    return undefined
+  // The task has then made the file writable.
+  const isReadOnly = isOwn(local.status) && !(local.status.mode & 0o200)
+  if (!isReadOnly && !isWritable(target)) return undefined
   const key = { record, task, key: JSON.stringify(['rewrites', file.path, file.digest]) }
   const isBegun = async (): Promise<boolean> =>
     readReceipt(records, key) !== undefined &&
@@ -107,16 +105,13 @@ export async function planRewrite(
   const isAsSent = before && (await isSame(local, { kind: 'file', file: before }))
   if (aside === undefined && !isAsSent && !(await isBegun())) return undefined
   return async (mode) => {
-    const content = await readFile(part)
     if (aside !== undefined && !statusOf(aside)) {
-      copyFileSync(target, `${part}-`)
+      copyFileSync(target, `${part}-`, constants.COPYFILE_FICLONE)
       renameSync(`${part}-`, aside)
     }
     writeReceipt(records, key, '')
     requireUnchanged(target, local)
-    setMode(target, mode | 0o200)
-    writeFileSync(target, content)
-    setMode(target, mode)
+    await overwrite(target, part, mode)
     if (isOwn(local.status)) setFileTimeSync(target, file)
   }
 }
@@ -141,14 +136,14 @@ function appender(
     if (!isStated(file)) writeReceipt(records, decisionKey(merge, file), '')
     if (!local) writeFileSync(target, '', { flag: 'a', mode: mode | 0o200 })
     // The task may have made the file read-only after it wrote to it.
-    setMode(target, mode | 0o200)
+    setPermissions(target, mode | 0o200)
     const append = { record, task, key: appendKeyOf(file), target }
     await appendOutput(records, append, async (handle) => {
       for await (const block of createReadStream(part, { start })) {
         await handle.writeFile(block as Buffer)
       }
     })
-    setMode(target, mode)
+    setPermissions(target, mode)
     // The file must not become newer than the results that the task derived from it.
     if (file.modifiedEpochUs === undefined || (local && local.uid !== process.getuid?.())) return
     const localEpochUs = isOnlyChange ? 0 : Math.round((local?.mtimeMs ?? 0) * 1_000)

@@ -16,31 +16,25 @@ import {
   unlinkSync,
   type Stats,
 } from 'node:fs'
-import { dirname } from 'node:path'
+import { ignoring } from '../../node/system/failure.ts'
 import { setFileTimeSync, setLinkTime } from '../../node/system/file-times.ts'
 import {
   directoryModeOf,
   epochUsOf,
   fileModeOf,
   isNewer,
+  type FileTime,
 } from '../../protocol/rules/jobs/file-attributes.ts'
-import {
-  createUnderAcl,
-  ownUmask,
-  permittedIn,
-  resultMode,
-  setDirectoryMode,
-  setGroup,
-  setMode,
-} from '../base/file-modes.ts'
+import { ownUmask, resultMode, setGroup, setMode, setPermissions } from '../base/file-modes.ts'
 import { isOwn } from '../submit/local-paths.ts'
 import { noteResult } from '../submit/share/file-hashes.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
 import type { Downloads, ResultFile } from './download-results.ts'
 import { isChangedInPlace, isForeign } from './foreign-files.ts'
 import { inodeOf, linkTo } from './linked-results.ts'
-import { protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
+import { isHarmlessAt, protectionAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import { movedEntries } from './moved-entries.ts'
+import type { NewEntries, NewEntry } from './new-entries.ts'
 import type { Step } from './plan-merge.ts'
 import {
   localPath,
@@ -53,6 +47,7 @@ import {
 import { hasLeftItsLinks, noteSeparatedLinks, separate } from './separated-links.ts'
 import {
   fileOf,
+  isAsSent,
   isSame,
   isSentMode,
   requireUnchanged,
@@ -65,7 +60,7 @@ interface Prepared {
   /** The downloaded file. */
   readonly part: string
   readonly nowEpochUs: number
-  readonly permitted: number
+  readonly created: NewEntry | undefined
 }
 
 /** The mode of a directory at a host that did not receive its mode. */
@@ -79,7 +74,7 @@ const withheldModeText =
 export async function applySteps(
   merge: Merge,
   steps: readonly Step[],
-  downloads: Downloads,
+  { downloads, newEntries }: { readonly downloads: Downloads; readonly newEntries: NewEntries },
   sources: ReadonlyMap<string, LocalEntry> = new Map(),
 ): Promise<void> {
   if (steps.length === 0) return
@@ -89,12 +84,11 @@ export async function applySteps(
   merge.undo.add(displaced.map((path) => displacedEntry(merge, path)))
   const publishers: (readonly [string, () => Promise<void> | void])[] = []
   const parts = new Set<string>()
-  const permissions = new Map<string, number>()
   // Results may lack file times. Equal times ensure that no file is older than its source.
   const nowEpochUs = merge.context.terminal.nowEpochMs() * 1_000
   for (const step of ordered) {
     await tryPath(merge.unapplied, step.origin ?? step.path, async () => {
-      createDirectories(merge, step, moved)
+      createDirectories(merge, step, moved, newEntries)
       const file = fileOf(step.after)
       let part = file && step.action !== 'keep' ? await downloads.partOf(file) : ''
       // A file of a directory that is kept whole has two destinations.
@@ -104,12 +98,11 @@ export async function applySteps(
       if (source && linkTo(source, `${part}=`)) {
         return void publishers.push([step.path, () => replace(merge, step, `${part}=`)])
       }
-      const original = merge.local(step.origin ?? step.path)?.status ?? moved.get(step.path)
-      if (part && original?.isFile()) setGroup(part, original.gid)
-      // The directory of the downloads has inherited the default ACL of the file's own.
-      const isNew = part !== '' && !original
-      const permitted = isNew ? permissions.getOrInsertComputed(dirname(part), permittedIn) : 0o777
-      const publish = publisherOf(merge, step, { part, nowEpochUs, permitted })
+      const from = newEntries.movedFrom.get(step.path) ?? step.origin ?? step.path
+      const original = merge.local(from)?.status ?? moved.get(step.path)
+      const created = part ? newEntries.at(step.origin ?? step.path) : undefined
+      if (part && original?.isFile() && !created?.isFresh) setGroup(part, original.gid)
+      const publish = publisherOf(merge, step, { part, nowEpochUs, created })
       publishers.push([step.origin ?? step.path, publish])
     })
   }
@@ -144,13 +137,14 @@ function createDirectories(
   merge: Merge,
   { path, origin = path, after }: Step,
   moved: ReadonlyMap<string, Stats>,
+  newEntries: NewEntries,
 ): void {
   const { share } = merge
   const needed = (one: string): string[] => [
     ...treeParentsOf(share, one),
     ...(after.kind === 'directory' ? [one] : []),
   ]
-  const origins = needed(origin)
+  const [origins, usual] = [needed(origin), 0o777 & ~ownUmask()]
   mkdirSync(parentsOf(share, path)[0]!, { recursive: true })
   for (const [at, directory] of needed(path).entries()) {
     const location = localPath(share, directory)
@@ -159,29 +153,29 @@ function createDirectories(
       requireUnchanged(location, merge.sent.has(directory) ? merge.local(directory) : undefined)
       unlinkSync(location)
     }
-    const entry = merge.returned.get(origins[at] ?? '')
-    const mode = entry?.kind === 'directory' ? entry.mode : undefined
     const original = moved.get(directory)
-    // A repeated merge does not change an existing directory. One whose mode or group mkdir does not
-    // set is therefore completed under a temporary name.
-    if (
-      original?.isDirectory() ||
-      resultMode({ mode, executable: true }) !== (0o777 & ~ownUmask())
-    ) {
-      const part = partBeside(merge, location, 'directory')
-      if (!status?.isDirectory()) publishDirectory(createDirectory(part, mode, original), location)
-      if (statusOf(part)) rmdirSync(part)
-    } else if (!status?.isDirectory()) createDirectory(location, mode)
+    const entry = merge.returned.get(origins[at] ?? '')
+    const left = entry?.kind === 'directory' ? entry.mode : undefined
+    const part = partBeside(merge, location, 'directory')
+    if (!status?.isDirectory()) {
+      const mode = left === undefined ? left : (newEntries.at(origins[at]!)?.mode ?? left)
+      // A repeated merge does not change an existing directory. One whose mode or group mkdir may
+      // not set is therefore completed under a temporary name.
+      const isPlain = !original && left === mode && (mode ?? usual) === usual
+      if (isPlain) createDirectory(location, mode)
+      else publishDirectory(createDirectory(part, mode, original), location)
+    }
+    if (statusOf(part)) rmdirSync(part)
   }
 }
 
 function createDirectory(path: string, mode: number | undefined, original?: Stats): string {
-  const permitted = createUnderAcl(path)
+  mkdirSync(path, { recursive: true })
   if (original?.isDirectory()) {
     setGroup(path, original.gid)
     setMode(path, (original.mode & 0o7777) | 0o700)
   }
-  if (mode !== undefined) setDirectoryMode(path, original ? mode : mode & permitted)
+  if (mode !== undefined) setPermissions(path, directoryModeOf(mode))
   return path
 }
 
@@ -198,27 +192,28 @@ function publishDirectory(part: string, location: string): void {
 function publisherOf(
   merge: Merge,
   step: Step,
-  { part, nowEpochUs, permitted }: Prepared,
+  { part, nowEpochUs, created }: Prepared,
 ): () => Promise<void> | void {
   const { path, origin = path, after } = step
   const location = localPath(merge.share, path)
   if (after.kind !== 'file') {
-    if (after.kind === 'directory' || step.action === 'keep') return () => undefined
-    return () => {
+    if (after.kind === 'directory') return () => undefined
+    if (step.action === 'keep') return () => touchLink(location, after)
+    return async () => {
       const link = partBeside(merge, location, 'link')
       rmSync(link, { force: true })
       symlinkSync(after.target, link)
-      setLinkTime(link, after.time ?? {})
+      await setLinkTime(link, after.time ?? {})
       replace(merge, step, link)
     }
   }
   const [{ file }, before] = [after, fileOf(merge.sent.get(origin))]
   if (step.action === 'keep') return () => touch(location, file, before)
   const status = merge.local(origin)?.status
-  const mode = modeFor(file, before, status) & permitted
+  const mode = modeFor(file, before, status, created)
   if (step.action === 'append') return () => step.append(mode)
   setFileTimeSync(part, { modifiedEpochUs: nowEpochUs, ...file })
-  setMode(part, mode)
+  setPermissions(part, mode)
   return () => {
     const written = file.chunks && statSync(part, { bigint: true })
     replace(merge, step, part)
@@ -276,6 +271,8 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
       broken.set(path, 'so its other hard links are unchanged')
     else if (isChangedInPlace(merge, local(path)!) && isForeign(local(path)!))
       broken.set(path, 'so it no longer belongs to the other user')
+    else if (isChangedInPlace(merge, local(path)!) && !isHarmlessAt(merge, path))
+      broken.set(path, 'because it cannot be opened for writing')
   }
   merge.notes.push(...reasonLines(merge, broken).map((line) => `replaced by a new file, ${line}`))
 }
@@ -285,19 +282,31 @@ function noteBrokenLinks(merge: Merge, steps: readonly Step[]): void {
  * the entries whose content the task has not changed.
  */
 export async function planAttributes(merge: Merge): Promise<() => Promise<void>> {
-  const updates = new Map<string, () => void>()
+  const updates = new Map<string, () => Promise<void> | void>()
   const { share, rules, sent, tree } = merge
   const withheld = new Map<string, string>()
   const noteMode = (path: string, { wanted, set }: { wanted: number; set: number }): void => {
     if (set !== wanted) withheld.set(path, withheldModeText)
   }
+  // Without the record, an older time may be that of the host's cached copy.
+  const isBackdatedAt = (path: string, before: FileTime, after: FileTime): boolean =>
+    isNewer(before, after) && !!merge.uses?.has(localPath(share, path), 'written')
   for (const [path, after] of merge.returned) {
     const before = sent.get(path)
-    if (after.kind === 'file' && before?.kind === 'file') {
+    if (after.kind === 'link' && before?.kind === 'link') {
+      const [given = {}, left = {}] = [before.time, after.time]
+      const hasNewTime = isBackdatedAt(path, given, left) || isNewer(left, given)
+      if (after.target !== before.target || !hasNewTime || protectionAt(merge, path)) continue
+      await tryPath(merge.unapplied, path, async () => {
+        const local = merge.local(path)
+        if (!local?.status.isSymbolicLink() || !(await isAsSent(local, before))) return
+        if (!isOwn(local.status) && process.getuid?.() !== 0)
+          withheld.set(path, foreignAttributeText)
+        else updates.set(path, () => touchLink(local.location, after, given))
+      })
+    } else if (after.kind === 'file' && before?.kind === 'file') {
       const isRewritten = after.file.digest !== before.file.digest
-      // Without the record, an older time may be that of the host's cached copy.
-      const isBackdated =
-        isNewer(before.file, after.file) && !!merge.uses?.has(localPath(share, path), 'written')
+      const isBackdated = isBackdatedAt(path, before.file, after.file)
       const hasNewTime = isBackdated || isNewer(after.file, before.file)
       const isTouched = hasNewTime || hasNewMode(after.file, before.file)
       const isUnlinked = !isRewritten && hasLeftItsLinks(merge, after.file)
@@ -342,7 +351,7 @@ export async function planAttributes(merge: Merge): Promise<() => Promise<void>>
         }
         const wanted = resultMode({ mode, executable: true })
         const set = mergedMode({ sent: before.mode!, local: directoryModeOf(status.mode), wanted })
-        updates.set(path, () => setDirectoryMode(location!, set))
+        updates.set(path, () => setPermissions(location!, set))
         noteMode(path, { wanted, set })
         if (isForeign({ location: location! })) withheld.set(path, foreignAttributeText)
       })
@@ -374,14 +383,20 @@ function hasNewMode(file: ResultFile, before: SentFile): boolean {
 }
 
 /** An existing file keeps its local mode, unless the task has changed the mode. */
-function modeFor(file: ResultFile, before: SentFile | undefined, status: Stats | undefined) {
-  if (!status?.isFile()) return resultMode(file)
+function modeFor(
+  file: ResultFile,
+  before: SentFile | undefined,
+  status: Stats | undefined,
+  created?: NewEntry,
+): number {
+  const own = created?.mode ?? resultMode(file)
+  if (!status?.isFile() || (before && created?.isFresh)) return own
   const local = status.mode & 0o777
   // The task did not see this file, so neither side's restrictions are lifted.
-  if (!before) return resultMode(file) & (local | 0o111)
+  if (!before) return own & (local | 0o111)
   if (!hasNewMode(file, before)) return local
   if (file.mode !== undefined && before.mode !== undefined) {
-    return mergedMode({ sent: before.mode, local: fileModeOf(local), wanted: resultMode(file) })
+    return mergedMode({ sent: before.mode, local: fileModeOf(local), wanted: own })
   }
   return file.executable ? local | ((local & 0o444) >> 2) : local & ~0o111
 }
@@ -392,6 +407,15 @@ function modeFor(file: ResultFile, before: SentFile | undefined, status: Stats |
  */
 function mergedMode({ sent, local, wanted }: Record<'sent' | 'local' | 'wanted', number>): number {
   return isSentMode({ sent, local }) ? wanted : local & ~(sent & ~wanted)
+}
+
+/** Keeps a later time, unless that is the one with which the link was sent. */
+async function touchLink(location: string, { time }: { time?: FileTime }, given?: FileTime) {
+  const status = statusOf(location)
+  if (!time || !status?.isSymbolicLink()) return
+  const local = { modifiedEpochUs: epochUsOf(status.mtimeMs) }
+  if (isNewer(time, local) || (given && !isNewer(local, given)))
+    await setLinkTime(location, time, status.atimeMs).catch(ignoring('EPERM'))
 }
 
 /** Updates a file that already has the task's content, such as a stamp file of make(1). */

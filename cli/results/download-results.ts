@@ -3,13 +3,15 @@
 // Invariants: the temporary directories are private, are not sent with other jobs, and have the same
 // names in every attempt, so that a retry removes what an interrupted attempt has left.
 
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { createReadStream, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { ResultTree } from '../../protocol/api/batch.ts'
 import { decodeBundle } from '../../protocol/api/chunk-bundle.ts'
 import type { Context } from '../base/command.ts'
 import { CommandFailure, failure } from '../base/failure.ts'
+import { setPermissions } from '../base/file-modes.ts'
+import { confirmLocks } from '../base/lock-file.ts'
 import { inBundles, isSmall } from '../jobs/fetch-small.ts'
 import { reportProgress } from '../jobs/report-progress.ts'
 import { totalBytes } from '../submit/inputs.ts'
@@ -37,6 +39,8 @@ export interface Downloads extends Disposable {
   add(files: readonly ResultFile[]): Promise<void>
   /** Returns the temporary path of a file, which is downloaded first if necessary. */
   partOf(file: ResultFile): Promise<string>
+  /** Returns the temporary directory for a tree path. It has inherited what that path would. */
+  directoryFor(path: string): string
 }
 
 /** Surrounds the creation and removal of a temporary directory, which change its parent. */
@@ -70,12 +74,18 @@ export function openDownloads(
   const directories = new Set<string>()
   const parts = new Map<string, string>()
   // The nearest existing parent is on the file system of the target, and has its group.
-  const newPart = ({ path }: ResultFile): string => {
+  const directoryFor = (path: string): string => {
     const directory = join(existingParents(share, path).at(-1)!, name)
-    const create = (): void => void mkdirSync(directory, { recursive: true, mode: 0o700 })
+    const create = (): void => {
+      remove(directory)
+      mkdirSync(directory, { recursive: true, mode: 0o700 })
+    }
     if (!directories.has(directory)) parents.creating(dirname(directory), create)
     directories.add(directory)
-    parts.set(path, join(directory, String(parts.size)))
+    return directory
+  }
+  const newPart = ({ path }: ResultFile): string => {
+    parts.set(path, join(directoryFor(path), String(parts.size)))
     return parts.get(path)!
   }
   const add = async (files: readonly ResultFile[]): Promise<void> => {
@@ -105,6 +115,7 @@ export function openDownloads(
   }
   return {
     add,
+    directoryFor,
     async partOf(file) {
       await add([file])
       return parts.get(file.path)!
@@ -137,6 +148,19 @@ export async function writeSparse(
     size += piece.length
   }
   await handle.truncate(size)
+}
+
+/** Gives a file the content of another, and keeps its inode. It may be read-only. */
+export async function overwrite(target: string, source: string, mode: number): Promise<void> {
+  async function* blocks(): AsyncIterable<Buffer> {
+    for await (const block of createReadStream(source, { highWaterMark: 1 << 20 })) {
+      confirmLocks()
+      yield block as Buffer
+    }
+  }
+  setPermissions(target, mode | 0o200)
+  await writeSparse(target, blocks())
+  setPermissions(target, mode)
 }
 
 /** @throws `cut_short` after the last piece, if the file is incomplete */

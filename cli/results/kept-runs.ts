@@ -8,7 +8,7 @@ import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import { streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
-import { resultMode } from '../base/file-modes.ts'
+import { requestedMode } from '../base/file-modes.ts'
 import { revalidate } from '../base/shared-files.ts'
 import { openPathRules } from '../submit/share/path-rules.ts'
 import { readReceipt, removeReceipt } from './append-output.ts'
@@ -94,7 +94,7 @@ export async function saveRun(context: Context, id: TaskId, into: string): Promi
     if (entry.kind === 'link') notes.push(`the run created the link ${path} -> ${entry.target}`)
     if (entry.kind !== 'file') continue
     const bytes = resultBytes({ context, ...id, isKept: true }, entry.file)
-    await writeSparse(location, bytes, resultMode(entry.file))
+    await writeSparse(location, bytes, requestedMode(entry.file))
   }
   const deleted = (tree.changes?.deleted ?? [])
     .filter((path) => sent.has(path))

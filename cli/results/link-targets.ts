@@ -1,8 +1,11 @@
 // [HOST-17] Restores the text that the symbolic links among a task's results had at the host.
 
-import { dirname } from 'node:path'
+import { readlinkSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import type { TreeListing } from '../../protocol/api/batch.ts'
 import { knownTimeOf, type ManifestLink } from '../../protocol/rules/jobs/file-attributes.ts'
 import { absolutePathOf, isInside } from '../../protocol/rules/jobs/roots.ts'
+import { attempt, resolveLinks } from '../submit/local-paths.ts'
 import { relativeTarget } from '../submit/share/link-texts.ts'
 
 /** A link whose text cannot be checked gets its relative form, and keeps `actualTarget`. */
@@ -26,6 +29,33 @@ export function withActualTargets(
       target === relativeTarget({ path: location, target: input }, root)
     return withText(isUnchanged ? input : target)
   })
+}
+
+/** Reports the new links whose text would be another one after a run here. */
+export function linkNotes(
+  { root }: { readonly root: string },
+  { links: given = [] }: Pick<TreeListing, 'links'>,
+  { links = [] }: Pick<TreeListing, 'links'>,
+): string[] {
+  const inputs = new Map(given.map(({ path, target }) => [path, target]))
+  const byText = Map.groupBy(given, ({ target }) => target)
+  // A link that was sent with an equivalent text has been copied or moved.
+  const isSubstitute = (text: string): boolean =>
+    !!byText.get(text)?.some(({ path }) => {
+      const location = absolutePathOf(root, path)
+      const local = attempt(() => readlinkSync(location)) ?? text
+      const leadsTo = (one: string): string => resolveLinks(resolve(dirname(location), one)).real
+      return local !== text && leadsTo(local) === leadsTo(text)
+    })
+  return links
+    .filter(({ path, target, actualTarget }) => {
+      return actualTarget !== undefined || (inputs.get(path) !== target && isSubstitute(target))
+    })
+    .slice(0, 1)
+    .map(
+      ({ path, target, actualTarget = target }) =>
+        `the target of the symbolic link ${path} -> ${actualTarget} cannot be checked`,
+    )
 }
 
 /**

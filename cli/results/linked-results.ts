@@ -4,13 +4,17 @@
 import { linkSync, lstatSync, renameSync, rmSync } from 'node:fs'
 import { basename } from 'node:path'
 import { codeOf } from '../../node/system/failure.ts'
+import { setFileTimeSync } from '../../node/system/file-times.ts'
 import { isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
 import { attempt } from '../submit/local-paths.ts'
 import { whyNothingIsDeleted, type Deletions } from './apply-deletions.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
+import { overwrite, type Downloads, type ResultFile } from './download-results.ts'
 import { protectionAt, tryPath, type Merge } from './merge-state.ts'
+import type { NewEntries } from './new-entries.ts'
 import type { Step } from './plan-merge.ts'
 import { localPath, safePath, partBeside } from './result-paths.ts'
+import { syncFile } from './sync-results.ts'
 import {
   fileOf,
   isSame,
@@ -79,6 +83,43 @@ function openSources(files: readonly SentFile[]): (result: SentFile) => SentFile
   }
   return (result) =>
     take(result, byName.get(nameOf(result))) ?? take(result, byContent.get(result.digest))
+}
+
+/**
+ * Holds the files that the task has both moved and changed. Once their old names are gone, the returned
+ * function puts the results into them. An interruption therefore loses no more than an inode.
+ */
+export async function holdChangedFiles(
+  merge: Merge,
+  steps: readonly Step[],
+  { downloads, newEntries }: { readonly downloads: Downloads; readonly newEntries: NewEntries },
+): Promise<() => Promise<void>> {
+  const held: { file: ResultFile; source: LocalEntry; link: string }[] = []
+  for (const { path, action, origin, aside, after } of steps) {
+    const from = newEntries.movedFrom.get(path)
+    if (!from || action !== 'write' || origin || aside || after.kind !== 'file') continue
+    const source = merge.local(from)
+    if (source?.status.nlink !== 1 || ![path, from].every((one) => mayShareInode(merge, one)))
+      continue
+    const link = `${await downloads.partOf(after.file)}~`
+    if ((await isSame(source, merge.sent.get(from))) && linkTo(source, link))
+      held.push({ file: after.file, source, link })
+  }
+  return async () => {
+    for (const { file, source, link } of held) {
+      await tryPath(merge.unapplied, file.path, async () => {
+        const location = safePath(merge.share, file.path)
+        const local = location === undefined ? undefined : localEntry(location)
+        if (lstatSync(link).nlink > 1 || !(await isSame(local, { kind: 'file', file }))) return
+        requireUnchanged(link, source)
+        await overwrite(link, location!, local!.status.mode & 0o777)
+        setFileTimeSync(link, file)
+        await syncFile(link)
+        requireUnchanged(location!, local)
+        renameSync(link, location!)
+      })
+    }
+  }
 }
 
 /** A host could otherwise have a later secret or output sent to it under another name. */

@@ -14,11 +14,12 @@ import {
   whyNothingIsDeleted,
 } from './apply-deletions.ts'
 import { applySteps, noteInexactResults, planAttributes } from './apply-steps.ts'
+import { planOwnDirectory } from './directory-mode.ts'
 import { planDirectoryTimes } from './directory-times.ts'
 import { openDownloads } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
-import { movedFiles, restoreLinks } from './linked-results.ts'
+import { holdChangedFiles, movedFiles, restoreLinks } from './linked-results.ts'
 import {
   changedPaths,
   reasonLines,
@@ -26,6 +27,7 @@ import {
   type MergeOutcome,
   type MergeTask,
 } from './merge-state.ts'
+import { openNewEntries } from './new-entries.ts'
 import { planConflictCopy, planMerge, type Step } from './plan-merge.ts'
 import { openRecords } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
@@ -100,7 +102,10 @@ export async function planResults(
   )
   const deletions = await planDeletions(merge, new Set(deferred.map(({ path }) => path)))
   noteInexactResults(merge, steps)
+  const newEntries = openNewEntries(merge, downloads, created)
+  await newEntries.check(steps)
   const applyAttributes = await planAttributes(merge)
+  const applyOwnMode = planOwnDirectory(merge)
   const held = resources.move()
   return {
     merge,
@@ -110,13 +115,16 @@ export async function planResults(
       const all = [...now, ...(await planMerge(merge, joined, downloads))]
       directoryTimes.omitChanged()
       await applyAttributes()
+      applyOwnMode()
       const moved = await movedFiles(merge, all, deletions)
-      await applySteps(merge, all, downloads, moved)
+      const restoreInodes = await holdChangedFiles(merge, all, { downloads, newEntries })
+      await applySteps(merge, all, { downloads, newEntries }, moved)
       await syncResults(merge, all)
       await applyDeletions(merge, deletions)
       const last = await inPlaceOfDirectories(merge, deferred)
-      await applySteps(merge, last, downloads)
+      await applySteps(merge, last, { downloads, newEntries })
       await syncResults(merge, last)
+      await restoreInodes()
       await restoreLinks(merge, moved)
       // Removing the downloads changes their directories.
       held.dispose()

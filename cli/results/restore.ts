@@ -5,7 +5,7 @@
 
 import { createReadStream, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { setFileTimeSync } from '../../node/system/file-times.ts'
+import { setFileTimeSync, setLinkTime } from '../../node/system/file-times.ts'
 import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { ancestorsOf, isInside } from '../../protocol/rules/jobs/roots.ts'
@@ -120,7 +120,10 @@ async function createPart(
   job: string,
   { task, path, location, gid, before }: Displaced,
 ): Promise<void> {
-  if (before.kind === 'link') return symlinkSync(before.target, location)
+  if (before.kind === 'link') {
+    symlinkSync(before.target, location)
+    return setLinkTime(location, before.time ?? {})
+  }
   if (before.kind === 'directory') mkdirSync(location, { mode: 0o700 })
   else {
     const { backup, digest } = before.file

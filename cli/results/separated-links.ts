@@ -15,7 +15,7 @@ import { localPath, partBeside } from './result-paths.ts'
 import { fileOf, requireUnchanged } from './tree-entries.ts'
 
 export function noteSeparatedLinks(merge: Merge): void {
-  const { share, sent, returned, local, uses, notes, record } = merge
+  const { share, sent, returned, local, uses, notes } = merge
   if (!uses) return
   const layout = layoutOf(share)
   const isLinked = (path: string): boolean =>
@@ -24,8 +24,6 @@ export function noteSeparatedLinks(merge: Merge): void {
   if (linked.length === 0) return
   const has = (path: string, ...kinds: Parameters<typeof uses.has>[1][]): boolean =>
     uses.has(localPath(share, path), ...kinds)
-  // Only a run at the home would be better, so other jobs fail only for a difference that is certain.
-  const mayReturn = record.snapshot?.hasHome && !record.snapshot.runsOnce
   const digests = new Set(
     merge.tree.files.flatMap(({ path, digest }) =>
       fileOf(sent.get(path))?.digest === digest ? [] : digest,
@@ -48,9 +46,9 @@ export function noteSeparatedLinks(merge: Merge): void {
     )
     if (appended && other)
       notes.push(`${other} lacked what the task appended to its hard link ${appended}`)
-    else if (mayReturn && other && !isRelinked)
+    else if (other && !isRelinked && names.some((path) => has(path, 'written')))
       notes.push(`${names[0]} and ${other} are hard links here, but were separate files`)
-    else if (mayReturn && changedAfterMove)
+    else if (changedAfterMove)
       notes.push(`${changedAfterMove} has hard links here, which a change after a move would reach`)
   }
 }

@@ -19,13 +19,13 @@ export async function syncResults({ share, sent }: Merge, steps: readonly Step[]
   })
   await inParallel(new Set(paths), concurrency, (path) =>
     // Some file systems cannot sync a directory, and a result may have been refused or moved since.
-    sync(path).catch(
+    syncFile(path).catch(
       ignoring('EINVAL', 'ENOTSUP', 'EACCES', 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG', 'ELOOP'),
     ),
   )
 }
 
-async function sync(path: string): Promise<void> {
+export async function syncFile(path: string): Promise<void> {
   await using handle = await open(path)
   await handle.sync()
 }

@@ -22,7 +22,7 @@ import { failureFor, runsAgain, storedVerdict } from './check/validation/abort-r
 import { acceptsPartialRecord, openReview, type Review } from './check/validation/review-run.ts'
 import type { Verdict } from './check/validation/verdict.ts'
 import { deliveredFiles, runOf } from './delivered-files.ts'
-import { withActualTargets } from './link-targets.ts'
+import { linkNotes, withActualTargets } from './link-targets.ts'
 import { planResults } from './merge-results.ts'
 import { changedPaths, type MergeTask, type Task, type TaskOutcome } from './merge-state.ts'
 import { endRecordName, type JobRecord } from './records.ts'
@@ -76,6 +76,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
     ...unwritten,
     ...(review?.strays ?? []),
     ...(record.notes ?? []),
+    ...(review ? linkNotes(record, sent, results) : []),
   ]
   const slowdown = tree.lookups && noteCost(context, one, tree.lookups)
   const notes = [
@@ -105,8 +106,7 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
 
   const invalid =
     storedVerdict(context, one) ?? (await review?.verdictOn(planned.merge, planned.steps))
-  const lacking =
-    record.snapshot?.hasHome && (shortfalls[0] ?? planned.shortfall ?? rewrittenNote(results))
+  const lacking = record.snapshot?.hasHome && (shortfalls[0] ?? planned.shortfall)
   const verdict = invalid ?? (lacking ? unappliedVerdict(lacking) : undefined)
   if (one.isUncommitted) {
     if (review && !review.isBegun) {
@@ -134,14 +134,6 @@ export async function copyTaskBack(context: Context, one: Task): Promise<TaskOut
   const outcome = { ...merged, notes: [...notes, ...merged.notes] }
   const shortfall = shortfalls[0] ?? merged.shortfall
   return shortfall === undefined ? outcome : withShortfall(outcome, shortfall)
-}
-
-/** The relative form leads to the same file, so a job without a home keeps it. */
-function rewrittenNote({ links }: ResultTree): string | undefined {
-  const link = links?.find(({ actualTarget }) => actualTarget !== undefined)
-  return (
-    link && `the target of the symbolic link ${link.path} -> ${link.actualTarget} cannot be checked`
-  )
 }
 
 /** A retry would fail too, and would keep the job's placeholder and its dependents waiting. */

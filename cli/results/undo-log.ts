@@ -74,7 +74,7 @@ export function displacedEntry(
   const mode = status.mode & 0o7777
   const modifiedEpochUs = epochUsOf(status.mtimeMs)
   const before: Entry = status.isSymbolicLink()
-    ? { kind: 'link', target: readlinkSync(location) }
+    ? { kind: 'link', target: readlinkSync(location), time: { modifiedEpochUs } }
     : status.isDirectory()
       ? { kind: 'directory', mode }
       : { kind: 'file', file: { ...fileOf(merge.sent.get(path))!, mode, modifiedEpochUs } }

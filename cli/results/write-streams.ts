@@ -11,7 +11,6 @@ import {
   closeSync,
   constants,
   createReadStream,
-  fchmodSync,
   mkdirSync,
   openSync,
   renameSync,
@@ -26,6 +25,7 @@ import type { BatchRow, ResultTree } from '../../protocol/api/batch.ts'
 import { shownId } from '../../protocol/base/decimal-id.ts'
 import type { Context } from '../base/command.ts'
 import { failure } from '../base/failure.ts'
+import { aclOf, completeMode, ownUmask, requestedMode } from '../base/file-modes.ts'
 import { confirmLocks } from '../base/lock-file.ts'
 import { revalidate } from '../base/shared-files.ts'
 import { attempt } from '../submit/local-paths.ts'
@@ -420,11 +420,10 @@ async function writeRest(
 function create({ target, record: { umask } }: OutputFile): void {
   if (statSync(target, { throwIfNoEntry: false })) return
   mkdirSync(dirname(target), { recursive: true })
-  const mode = 0o666 & ~(umask ?? 0)
-  const descriptor = openSync(target, 'a', mode)
-  // Some file systems have no modes.
-  if (umask !== undefined) attempt(() => fchmodSync(descriptor, mode))
-  closeSync(descriptor)
+  const result = { mode: 0o666 & ~(umask ?? ownUmask()), executable: false }
+  const requested = aclOf(dirname(target), 'default').length > 0 ? 0o666 : requestedMode(result)
+  closeSync(openSync(target, 'a', requested))
+  completeMode(target, result, requested)
 }
 
 async function whileLocked(

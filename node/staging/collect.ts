@@ -173,11 +173,9 @@ export async function collectTree(
           link.target !== content &&
           !isInside(content, top.path) &&
           !exceedsBytes(content, limits.pathBytes)
-        // [HOST-17] The time shows that the task has made the link relative.
-        const isReplaced = input?.startsWith('/') === true && input !== content
-        const time = (isReplaced || stats.ctimeMs - stats.mtimeMs > 1_000) && fileTimeOf(stats)
         const actual = isRewritten && { actualTarget: content }
-        if (builder.link({ ...link, ...actual, ...time }) || input === content) return true
+        if (builder.link({ ...link, ...actual, ...fileTimeOf(stats) }) || input === content)
+          return true
         const to = shared && absoluteDestination({ ...link, path: absolutePathOf(seenAt!, path) })
         const leadsToRoot = !!to && [seenAt!, ...rootPaths(shared)].some((one) => isInside(to, one))
         return leadsToRoot || (seenAt !== undefined && linkDestination(link) !== undefined)

@@ -12,7 +12,7 @@ import {
 } from '../../protocol/rules/jobs/manifest.ts'
 import { clock } from '../system/clock.ts'
 import { codeOf, Failure } from '../system/failure.ts'
-import { setFileTime } from '../system/file-times.ts'
+import { setFileTime, setLinkTime } from '../system/file-times.ts'
 import { inParallel } from '../system/parallel.ts'
 import type { ChunkStore } from './chunk-store.ts'
 import {
@@ -72,11 +72,13 @@ export async function placeTree(options: PlaceOptions): Promise<void> {
     await withDirectory(root, namesOf(path), where, async () => undefined)
   }
   // Links are created last, so that nothing is written through them.
-  for (const { path, target } of manifest.links ?? []) {
+  for (const { path, target, ...time } of manifest.links ?? []) {
     const names = namesOf(path)
     await withDirectory(root, names.slice(0, -1), where, async (directory) => {
-      await rm(below(directory, names.at(-1)!), { force: true })
-      await symlink(target, below(directory, names.at(-1)!))
+      const location = below(directory, names.at(-1)!)
+      await rm(location, { force: true })
+      await symlink(target, location)
+      await setLinkTime(location, time, clock.systemNow())
     })
   }
   await setDirectoryModes(root, manifest)

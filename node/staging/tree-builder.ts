@@ -88,7 +88,7 @@ const filesMax = limits.filesPerManifest - streamNames.length
 export function openTreeBuilder(options: BuildOptions): TreeBuilder {
   const { store, bytesMax, isChangedOnly = false } = options
   const inputs = new Map(options.inputs?.files.map((file) => [file.path, file]))
-  const inputLinks = new Map(options.inputs?.links?.map(({ path, target }) => [path, target]))
+  const inputLinks = new Map(options.inputs?.links?.map((link) => [link.path, link]))
   const files = new Map<string, ManifestFile>()
   const directories = new Set<string>()
   const links = new Map<string, ManifestLink>()
@@ -196,9 +196,10 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
       directories.add(path)
     },
     link(link) {
-      const isInput = inputLinks.get(link.path) === (link.actualTarget ?? link.target)
+      const input = inputLinks.get(link.path)
+      const isInput = input?.target === (link.actualTarget ?? link.target)
       if (links.size >= linksMax && !inputLinks.has(link.path)) exceeds(link.path)
-      else if (!(isInput && isChangedOnly)) links.set(link.path, link)
+      else if (!(isInput && isChangedOnly && !isNewer(link, input))) links.set(link.path, link)
       return isInput
     },
     finish(changes) {

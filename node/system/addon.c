@@ -1,4 +1,4 @@
-// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and four system calls.
+// The Node-API addon of addon.ts: SHA-256 (FIPS 180-4) of several buffers at once, and five system calls.
 // It declares what it uses of Node's stable ABI, so that it compiles without Node's headers.
 
 #include <fcntl.h>
@@ -278,6 +278,18 @@ static Value list_attributes(Env env, Handle info) {
   return value;
 }
 
+static Value read_attribute(Env env, Handle info) {
+  char bytes[1 << 16], *path;
+  size_t length;
+  Value value;
+  MUST(napi_get_cb_info(env, info, &(size_t){1}, &value, NULL, NULL));
+  bool is_valid = !napi_get_buffer_info(env, value, (void **)&path, &length) && length && !path[length - 1] &&
+                  strlen(path) + 1 < length;
+  ssize_t size = is_valid ? getxattr(path, path + strlen(path) + 1, bytes, sizeof bytes) : 0;
+  MUST(napi_create_buffer_copy(env, size < 0 ? 0 : size, bytes, NULL, &value));
+  return value;
+}
+
 Value napi_register_module_v1(Env env, Value exports) {
   Value value;
   MUST(napi_create_function(env, NULL, 0, sha256, NULL, &value));
@@ -290,6 +302,8 @@ Value napi_register_module_v1(Env env, Value exports) {
   MUST(napi_set_named_property(env, exports, "setTimes", value));
   MUST(napi_create_function(env, NULL, 0, list_attributes, NULL, &value));
   MUST(napi_set_named_property(env, exports, "listAttributes", value));
+  MUST(napi_create_function(env, NULL, 0, read_attribute, NULL, &value));
+  MUST(napi_set_named_property(env, exports, "readAttribute", value));
   MUST(napi_create_int32(env, useful_lanes(), &value));
   MUST(napi_set_named_property(env, exports, "lanes", value));
   return exports;

@@ -17,6 +17,8 @@ export interface Addon {
   peerUser(fd: number): number
   /** Calls listxattr(2) on a path that ends with NUL. The list is empty on failure. */
   listAttributes(path: Buffer): Buffer
+  /** Calls getxattr(2) on a path and a name, which each end with NUL. The value is empty on failure. */
+  readAttribute(pathAndName: Buffer): Buffer
   /** Calls utimensat(2): with flag 1 in the thread pool, with 2 on a link itself. Returns whether it has succeeded. */
   setTimes(
     file: Buffer | number,

@@ -1,8 +1,8 @@
 // Sets the modification time of a file to the nanosecond, so that `cp -u` and make(1) find a copy as
 // old as its source. Node passes times as floating-point seconds, which resolve a quarter of a microsecond.
 
-import { futimesSync, lutimesSync, utimesSync } from 'node:fs'
-import { utimes, type FileHandle } from 'node:fs/promises'
+import { futimesSync, utimesSync } from 'node:fs'
+import { lutimes, utimes, type FileHandle } from 'node:fs/promises'
 import type { FileTime } from '../../protocol/rules/jobs/file-attributes.ts'
 import { addon } from './addon.ts'
 
@@ -21,10 +21,11 @@ export function setFileTimeSync(
   else utimesSync(target, ...times)
 }
 
-export function setLinkTime(path: string, time: FileTime): void {
+export async function setLinkTime(path: string, time: FileTime, accessedEpochMs?: number) {
   if (time.modifiedEpochUs === undefined) return
-  if (!addon()?.setTimes(...exactArguments(path, time, undefined), flags.ofLink))
-    lutimesSync(path, ...nearestTimes(time, undefined))
+  const exact = exactArguments(path, time, accessedEpochMs)
+  if (await addon()?.setTimes(...exact, flags.isAsync | flags.ofLink)) return
+  await lutimes(path, ...nearestTimes(time, accessedEpochMs))
 }
 
 export async function setFileTime(

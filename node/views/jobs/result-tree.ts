@@ -103,10 +103,10 @@ export async function resultTree(
     if (streamNames.includes(file.path) || (file.changedEpochUs ?? 0) >= startEpochUs)
       onWritten?.(file)
   // One correction for all entries keeps their order.
-  const entries = [...files, ...(outputs.directoryModes ?? [])]
+  const entries = [...files, ...links, ...(outputs.directoryModes ?? [])]
   const corrected = byHomeClock(entries, get(parts.tables, 'jobs', job)!, task)
   const timed = corrected.filter((one) => 'chunks' in one)
-  const directoryModes = corrected.slice(files.length) as DirectoryMode[]
+  const directoryModes = corrected.slice(files.length + links.length) as DirectoryMode[]
   const unreturned = task.report?.unreturned
   const hasAttributes =
     changes !== undefined || links.length > 0 || files.some((file) => file.modifiedEpochUs)
@@ -124,7 +124,7 @@ export async function resultTree(
     ...(kept && { kept: { root: kept.root, tranche: kept.tranche } }),
     ...(given && { given: listingOf(given) }),
     ...(outputs.directoryModes && { directoryModes }),
-    ...(hasAttributes && { links }),
+    ...(hasAttributes && { links: corrected.filter((one) => 'target' in one) }),
     ...(changes && { changes }),
     ...(unreturned && { unreturned }),
     ...(lookups && { lookups }),

@@ -24,7 +24,6 @@ export interface ManifestLink {
   readonly target: string
   /** The absolute target that a task wrote, if the host has made `target` relative. */
   readonly actualTarget?: string
-  /** Only a result has these, if the task has backdated it. */
   readonly modifiedEpochUs?: number
   readonly modifiedExtraNs?: number
 }

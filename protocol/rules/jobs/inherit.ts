@@ -268,8 +268,8 @@ function noteModes({ sent, given, left }: TaskFiles, changes: ModeChanges): void
   }
 }
 
-/** The target of each link that a task created or changed; undefined if it was removed. */
-type LinkChanges = Map<string, string | undefined>
+/** Each link that a task created or changed; undefined if it was removed. */
+type LinkChanges = Map<string, ManifestLink | undefined>
 
 /** Records link changes. If two tasks change a link, the one that finished later wins. */
 function noteLinks(
@@ -277,7 +277,7 @@ function noteLinks(
   gone: RemovalTest,
   changes: LinkChanges,
 ): void {
-  const [original, before, kept] = [targetsOf(sent), targetsOf(given), targetsOf(left)]
+  const [original, before, kept] = [linksOf(sent), linksOf(given), linksOf(left)]
   if (original.size + before.size + kept.size === 0) return
   const absentNow = [...before.keys()].filter((path) => !kept.has(path))
   const present = new Set([...left.files.map(({ path }) => path), ...directoriesOf(left)])
@@ -291,20 +291,21 @@ function noteLinks(
     const inputs = [...given.files.map(({ path }) => path), ...directoriesOf(given)]
     for (const path of inputs) if (!isLinked(path, before)) kept.delete(path)
   }
-  for (const [path, target] of before)
-    if (!kept.has(path) && !removed.has(path)) kept.set(path, target)
+  for (const [path, link] of before) if (!kept.has(path) && !removed.has(path)) kept.set(path, link)
   for (const path of [...removed, ...original.keys()])
     if (!kept.has(path)) changes.set(path, undefined)
-  for (const [path, target] of kept) if (original.get(path) !== target) changes.set(path, target)
+  for (const [path, link] of kept) {
+    const first = original.get(path)
+    if (first?.target !== link.target || isNewer(link, first)) changes.set(path, link)
+  }
 }
 
-function targetsOf({ links = [] }: Manifest): Map<string, string> {
-  return new Map(links.map(({ path, target }) => [path, target]))
+function linksOf({ links = [] }: Manifest): Map<string, ManifestLink> {
+  return new Map(links.map(({ actualTarget: _, ...link }) => [link.path, link]))
 }
 
-function changedLinks({ links = [] }: Manifest, changes: LinkChanges): readonly ManifestLink[] {
-  const all = new Map([...links.map(({ path, target }) => [path, target] as const), ...changes])
-  return [...all].flatMap(([path, target]) => (target === undefined ? [] : { path, target }))
+function changedLinks(sent: Manifest, changes: LinkChanges): readonly ManifestLink[] {
+  return [...new Map([...linksOf(sent), ...changes]).values()].flatMap((link) => link ?? [])
 }
 
 /** Records created and removed directories. Manifests list only empty directories. */

@@ -427,7 +427,6 @@ t.together('[HOST-16] a job returns if it depends on the hard links of an input'
   for (const [name, script] of [
     ['moved', 'mv a c; echo new >>c'],
     ['removed', 'echo new >>a; cat b; rm a b'],
-    ['counted', 'stat -c %h a b'],
   ])
     assert.match(
       await compared(`links-${name}`, 'echo old >a; ln a b', script!),

@@ -119,8 +119,8 @@ t('results have the modes of read-only directories, and of those with only a lin
 
 t("an absolute link into the job's directory returns in both forms", async (ctx) => {
   const { run } = await openHost(ctx, inputs)
-  assert.equal((await run('ln -s /home/ada/work/top raw/l')).manifest.links, [
-    { path: 'raw/l', target: '../top', actualTarget: '/home/ada/work/top' },
+  assert.equal((await run('ln -s /home/ada/work/top raw/l; touch -hd @1 raw/l')).manifest.links, [
+    { path: 'raw/l', target: '../top', actualTarget: '/home/ada/work/top', modifiedEpochUs: 1e6 },
   ])
 })
 

@@ -1,0 +1,150 @@
+// [HOST-21] Finds the results to which a plain run may have given attributes that do not travel: an ACL,
+// a group or a special mode bit.
+
+import type { Stats } from 'node:fs'
+import { addon } from '../../node/system/addon.ts'
+import type { FileUses } from '../../protocol/rules/jobs/data/file-uses.ts'
+import { modeFlags, numberedParts } from '../../protocol/rules/jobs/data/lookups.ts'
+import {
+  directoryModeOf,
+  fileModeOf,
+  setgidBit,
+} from '../../protocol/rules/jobs/file-attributes.ts'
+import { ancestorsOf, treePathOf } from '../../protocol/rules/jobs/roots.ts'
+import { aclEntries, aclOf, aclTags } from '../base/file-modes.ts'
+import { attempt } from '../submit/local-paths.ts'
+import { layoutOf } from '../submit/share/share.ts'
+import { hasDeleted } from './check/validation/verdict.ts'
+import type { Origin } from './entry-origins.ts'
+import { isForeign } from './foreign-files.ts'
+import type { Merge } from './merge-state.ts'
+import { localPath, statusOf } from './result-paths.ts'
+import { fileOf } from './tree-entries.ts'
+
+/** A new entry, and the mode that the task has set or asked for. */
+interface Copy extends Pick<Origin, 'location' | 'flags'> {
+  readonly mode: number
+  readonly isSet: boolean
+  readonly heritage: Heritage
+}
+
+/** Returns a test of whether a result may have got such attributes along with the mode of an input. */
+export function openCopyTest(merge: Merge, uses: FileUses): (path: string, copy: Copy) => boolean {
+  const layout = layoutOf(merge.share)
+  const inputOf = (location: string): Input | [] => {
+    const status = uses.has(location, 'opened', 'listed') && attempt(() => statusOf(location))
+    if (!status || status.isSymbolicLink()) return []
+    let acl: string | undefined
+    const readAcl = (): string => (acl ??= namedEntries(aclOf(location, 'access')))
+    return { status, isSent: merge.sent.has(treePathOf(layout, location) ?? ''), readAcl }
+  }
+  let byMode: Map<number, Input[]> | undefined
+  let byDigest: Map<string, unknown[]> | undefined
+  return (path, { location: source, flags, mode, isSet, heritage }) => {
+    const [file, location] = [fileOf(merge.returned.get(path)), localPath(merge.share, path)]
+    byMode ??= Map.groupBy(uses.paths.flatMap(inputOf), ({ status }) =>
+      (status.isFile() ? fileModeOf : directoryModeOf)(status.mode),
+    )
+    const inputs = (byMode.get(mode) ?? []).filter(
+      ({ status, isSent }) =>
+        status.isFile() === !!file && (isSent || status.size === file?.sizeBytes),
+    )
+    if (inputs.some(({ status }) => lostBitsOf(status) & (isSet ? 0o7777 : 0o1777))) return true
+    if (inputs.length > 0 || !(flags & modeFlags.replacesAcl))
+      return isSet && mayBeCopy(flags, heritage, inputs, merge.local(path)?.status)
+    if (namedEntries(heritage.acl) === '') return false
+    // A file from /tmp would lack the inherited ACL, but not a result, as after `sed -i` or `cp -p`.
+    if (source !== location) return !uses.has(location, 'deleted')
+    byDigest ??= Map.groupBy(merge.tree.files, ({ digest }) => digest)
+    return (byDigest.get(file?.digest ?? '')?.length ?? 0) < 2
+  }
+}
+
+/** `chmod 755` may clear the bits that a host's copy lacks, and `chmod g+w` would keep them. */
+export function changedSpecialModes({ share, sent, local, tree }: Merge, uses: FileUses): string[] {
+  const setgid = new Set(tree.directoryModes?.flatMap((one) => (one.isSetgid ? one.path : [])))
+  const layout = layoutOf(share)
+  return uses.paths.flatMap((line) => {
+    const [bits, location] = numberedParts(line)
+    const path = bits & modeFlags.isSet && uses.has(line, 'mode') && treePathOf(layout, location)
+    const status = path && sent.has(path) && attempt(() => local(path))?.status
+    if (!status || (status.isFile() && hasDeleted(uses, location))) return []
+    const hasLostSetgid = status.isDirectory() && status.mode & setgidBit && !setgid.has(path)
+    return lostBitsOf(status) || hasLostSetgid ? path : []
+  })
+}
+
+/** What a new entry gets from its directory. */
+export interface Heritage {
+  readonly acl: Buffer
+  readonly gid: number | undefined
+}
+
+interface Input {
+  readonly status: Stats
+  readonly isSent: boolean
+  readAcl(): string
+}
+
+export function hasAttributes(location: string): boolean {
+  const names =
+    addon()
+      ?.listAttributes(Buffer.from(`${location}\0`))
+      .toString()
+      .split('\0') ?? []
+  return isForeign({ location }) || names.some((name) => /^(user\.|system\.posix_acl)/.test(name))
+}
+
+/** Returns the bits in which the copy of an input at a host differs from it. */
+function lostBitsOf(status: Stats): number {
+  const mode = status.mode & 0o7777
+  return status.isDirectory() ? (mode & ~setgidBit) ^ directoryModeOf(mode) : mode & 0o7000
+}
+
+export function heritageOf(location: string): Heritage {
+  const parent = ancestorsOf(location).findLast((one) => attempt(() => statusOf(one))) ?? '/'
+  const status = statusOf(parent)!
+  const gid = status.mode & setgidBit ? status.gid : process.getegid?.()
+  return { acl: aclOf(parent, 'default'), gid }
+}
+
+export function isSameHeritage(first: Heritage, second: Heritage): boolean {
+  return first.gid === second.gid && first.acl.equals(second.acl)
+}
+
+/** A moved directory is created again. */
+export function keepsAcl(directory: string, { acl }: Heritage): boolean {
+  return (
+    aclOf(directory, 'default').equals(acl) &&
+    namedEntries(aclOf(directory, 'access')) === namedEntries(acl)
+  )
+}
+
+/**
+ * `cp -p` and `sed -i` pass on the ACL and the group of an input with its mode.
+ *
+ * @param inputs those that the task has opened, and that have the mode of the result
+ * @param replaced keeps its group
+ */
+function mayBeCopy(
+  flags: number,
+  { acl, gid }: Heritage,
+  inputs: readonly Input[],
+  replaced: Stats | undefined,
+): boolean {
+  const [inherited, replacesAcl] = [namedEntries(acl), (flags & modeFlags.replacesAcl) !== 0]
+  const groups = process.getgroups?.() ?? []
+  return inputs.some(({ status, readAcl }) => {
+    const acl = readAcl()
+    const isGroupRelevant = ((status.mode >> 3) ^ status.mode) & 0o6
+    const hasOtherGroup = status.gid !== (replaced?.gid ?? gid) && groups.includes(status.gid)
+    return (acl !== inherited && (acl !== '' || replacesAcl)) || (isGroupRelevant && hasOtherGroup)
+  })
+}
+
+/** Describes the entries of an ACL that the mode does not show. */
+function namedEntries(acl: Buffer): string {
+  const [{ owner, mask, others }, entries] = [aclTags, aclEntries(acl)]
+  if (!entries.some(({ tag }) => tag === mask)) return ''
+  return JSON.stringify(entries.filter(({ tag }) => ![owner, mask, others].includes(tag)))
+}
