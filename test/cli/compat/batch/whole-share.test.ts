@@ -214,11 +214,15 @@ t(
     assert.equal([code, sent(rig)], [0, { ...script, 'data/a': '1', 'linked/a': '1' }])
     const terminal = { env: rig.env, cwd: here, nowEpochMs: Date.now } as unknown as Terminal
     const manifest = await listDirectory(here, terminal)
-    assert.equal(assert.accepted(manifestOf(manifest)).links, [
-      { path: 'dangling', target: 'gone' },
-      { path: 'data/up', target: '.' },
-      { path: 'linked', target: 'data' },
-    ])
+    const { links } = assert.accepted(manifestOf(manifest))
+    assert.equal(
+      links!.map(({ path, target }) => ({ path, target })),
+      [
+        { path: 'dangling', target: 'gone' },
+        { path: 'data/up', target: '.' },
+        { path: 'linked', target: 'data' },
+      ],
+    )
     assert.equal(err.split('\n').toSorted().slice(1), [
       `gridnode: ${here}/a\\b is not sent: the path contains a backslash`,
       `gridnode: ${here}/caf\ufffd is not sent: its name is not valid UTF-8`,

@@ -16,7 +16,7 @@ const t = suite('shared input trees')
 const setup = `mkdir -p raw/deep old empty private many; for n in $(seq 70); do echo $n >many/$n; done
   for name in top gone moved mode raw/a raw/deep/b old/c old/d private/key; do echo $name >$name; done
   chmod 600 private/key; chmod 700 private; chmod 666 top; chmod 775 old; ln -s raw/a link
-  find . -type f -exec touch -d 2020-02-02 {} +`
+  find . ! -type d -exec touch -h -d 2020-02-02 {} +`
 const ways = {
   copy: { document: {}, tranche: { tasks: [[0, 1]] } },
   staged: { document: { user: 'single' } },
@@ -64,6 +64,9 @@ async function open(ctx: Context) {
       assert.equal(stderr, '')
       return {
         ...rest,
+        links: rest.links?.map(({ path, target, modifiedEpochUs = 0 }) => {
+          return { path, target, isOld: modifiedEpochUs < 1.6e15 }
+        }),
         directoryModes: rest.directoryModes?.map(
           ({ path, mode, actualMode, modifiedEpochUs = 0 }) => {
             return { path, mode, actualMode, isOld: modifiedEpochUs < 1.6e15 }
@@ -102,6 +105,7 @@ for (const [name, contract] of Object.entries({ 'the daemon': {}, 'a job account
       complete: true,
       deleted: ['gone', 'moved', 'old/d', 'raw/deep/b'],
     })
+    assert.equal(results[0]!.links![0], { path: 'link', target: 'raw/a', isOld: true })
     assert.equal(results[1], results[0])
     for (const tree of trees())
       assert.equal(shell(tree, 'cat top gone old/d'), 'top\ngone\nold/d\n')
