@@ -95,7 +95,10 @@ export async function listShare(
   }
   const links = linksOf(share, selection).flatMap(({ path, target }) => {
     const name = nameOf(path)
-    return name === undefined ? [] : { path: name, target }
+    const status = lstatSync(path, { throwIfNoEntry: false, bigint: true })
+    return name === undefined
+      ? []
+      : { path: name, target, ...(status?.isSymbolicLink() && fileTimeOf(status)) }
   })
   const named = [...new Set([...selection.directories, ...truncated.map(dirname)])].flatMap(
     (path) => nameOf(path) ?? [],

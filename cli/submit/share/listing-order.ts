@@ -3,13 +3,14 @@
 //
 // Invariant: only the names of entries that are sent appear in it.
 
-import { lstatSync, opendirSync } from 'node:fs'
+import { opendirSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { codeOf } from '../../../node/system/failure.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { listingOrderBytesMax } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside } from '../../../protocol/rules/jobs/roots.ts'
-import { attempt, statusOf, withDirectoriesAbove } from '../local-paths.ts'
+import { changesOfDefaultAcl } from '../../base/file-modes.ts'
+import { statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { listLayer } from './list-layer.ts'
 import type { PathRules } from './path-rules.ts'
 import type { Selection } from './select-files.ts'
@@ -22,7 +23,7 @@ import type { Share } from './share.ts'
 export function listingOrder(share: Share, selection: Selection, rules: PathRules): string {
   const { covered = [], orderedLayers = [], directories = [] } = share
   const tops = [share.root, ...directories, ...orderedLayers]
-  const times = changeTimes(selection) + fileSystems(tops)
+  const times = changeTimes(selection) + fileSystems(tops) + modes(share, selection)
   if (share.hasHostOrder) return tops.map((top) => `${top}\0`).join('') + times
   const inLayers = orderedLayers.flatMap((path) => {
     const nested = covered.filter((one) => one !== path && isInside(one, path))
@@ -52,15 +53,11 @@ export function listingOrder(share: Share, selection: Selection, rules: PathRule
 }
 
 /** The recorder takes the modification time for the other files. It must not read these as names. */
-function changeTimes({ files, links }: Selection): string {
-  const ofFiles = [...files]
+function changeTimes({ files }: Selection): string {
+  const changed = [...files]
     .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
     .map(([path, { ctimeNs }]) => [path, ctimeNs] as const)
-  const ofLinks = [...links.keys()].flatMap((path) => {
-    const timeNs = attempt(() => lstatSync(path, { bigint: true }).mtimeNs) ?? 0n
-    return timeNs > 0n ? [[path, timeNs] as const] : []
-  })
-  const changed = [...ofFiles, ...ofLinks].toSorted(([a], [b]) => compareBytes(a, b))
+    .toSorted(([a], [b]) => compareBytes(a, b))
   return Array.from(
     Map.groupBy(changed, ([path]) => dirname(path)),
     ([directory, entries]) =>
@@ -74,6 +71,13 @@ function fileSystems(tops: readonly string[]): string {
   const known = [...new Set(devices)].filter((one) => one !== undefined)
   if (known.length < 2) return ''
   return tops.map((top, at) => `/${top}\0${known.indexOf(devices[at]!) + 1}/.\0`).join('')
+}
+
+/** [HOST-21] Has the mode of the job's directory, and what default ACLs leave to new entries. */
+function modes({ root }: Share, { files, directories }: Selection): string {
+  const all = withDirectoriesAbove([root, ...directories, ...files.keys().map(dirname)])
+  const acls = Array.from(changesOfDefaultAcl(all), ([path, bits]) => `/${path}\0${bits}/..\0`)
+  return `/${root}\0${(statusOf(root)?.mode ?? 0) & 0o7777}/\0${acls.join('')}`
 }
 
 /** `readdirSync` would sort the names. */

@@ -173,7 +173,7 @@ async function oldestInputEpochMs(plan: DirectoryPlan): Promise<number> {
   const cached = new Set<string>()
   for (const task of inputsOf ? rangesValues(tranche.tasks) : [0]) {
     const { files, links = [], directoryModes = [] } = inputsOf?.(task).manifest ?? manifest
-    for (const { modifiedEpochUs = Infinity } of [...files, ...directoryModes])
+    for (const { modifiedEpochUs = Infinity } of [...files, ...links, ...directoryModes])
       oldest = Math.min(oldest, modifiedEpochUs / 1_000)
     for (const { target } of links) if (isDataTarget(tranche.id, target)) cached.add(target)
   }

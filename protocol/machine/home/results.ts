@@ -52,7 +52,7 @@ export function fetchResult(turn: Turn, known: HomeTask): void {
 
 function verdictFor({ view }: Pick<Turn, 'view'>, { job, report }: HomeTask): Verdict {
   const judge = view.get('jobs', job)?.rental ? rentalVerdictOf : verdictOf
-  return judge(report!, view.get('jobNotes', job)?.document)
+  return judge(report!)
 }
 
 /** Completes a task once its results have arrived, or if it has none. */

@@ -68,6 +68,8 @@ export interface Job {
   readonly isPurged?: true
   /** The owner's latest report. Absent if no command copies the results back. */
   readonly copyBack?: CopyBackReport
+  /** [ARCHIVE-6] When its results reached its owner. Absent if nobody awaits them here. */
+  readonly delivered?: 'awaited' | number
   /** [MISS-9] The tasks that have a discarded run. */
   readonly discardedTasks?: Ranges
   /** [JOB-18] The job from which this one was resubmitted. */

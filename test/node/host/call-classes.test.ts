@@ -35,7 +35,7 @@ t('[MISS-12] local and free calls do not stop the task', async (ctx) => {
     struct msghdr message = {.msg_iov = &(struct iovec){&byte, 1}, .msg_iovlen = 1};
     socketpair(AF_UNIX, SOCK_STREAM, 0, pair);
     for (int round = 0; round < 5000; round++) {
-      pread(fd, &byte, 1, 0); fstat(fd, &status); fcntl(fd, F_GETFL); fchmod(fd, 0755); close(dup(fd));
+      pread(fd, &byte, 1, 0); fstat(fd, &status); fcntl(fd, F_GETFL); close(dup(fd));
       send(pair[0], &byte, 1, 0); recv(pair[1], &byte, 1, 0); sendmsg(pair[0], &message, 0); read(pair[1], &byte, 1);
       munmap(mmap(0, 1, PROT_READ, MAP_PRIVATE, fd, 0), 1); kill(getpid(), 0); prctl(PR_GET_DUMPABLE); getuid();
     }

@@ -236,11 +236,15 @@ t('[HOST-12] the record has the extended attributes of users that a task uses', 
   ])
 })
 
-t('[HOST-12] the record has the files that get a setuid or sticky bit', async (ctx) => {
-  const { lines } = await run(ctx, 'chmod u+s a; chmod +t b; chmod 2755 c', {
-    files: named('a b/x c'),
+t('[HOST-12] the record has the files that get a setuid, setgid or sticky bit', async (ctx) => {
+  const { lines } = await run(ctx, 'chmod u+s a; chmod +t b; chmod 2755 c d', {
+    files: named('a b/x c d/x'),
   })
-  assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
+  assert.equal(await lines(/attribute/), [
+    'attribute /job/a',
+    'attribute /job/b',
+    'attribute /job/c',
+  ])
 })
 
 t('[HOST-18] the record has the programs that use access times', async (ctx) => {

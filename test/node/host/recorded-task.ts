@@ -71,7 +71,7 @@ export async function start(
     err: text(child.stderr),
     code: once(child, 'exit').then(([code, signal]) => (code ?? signal) as number | string),
     /** The lines about the test's own files. */
-    lines: async (kinds = /./) =>
+    lines: async (kinds = /^(?!moved)/) =>
       (await entries())
         .filter(({ kind, path }) => (path === '/' ? kind !== 'full' : path.startsWith(top)))
         .filter(({ kind }) => kinds.test(kind))

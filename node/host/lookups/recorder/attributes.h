@@ -4,8 +4,8 @@
 // account-files.ts gives these ids to the owner's supplementary groups. No file has them.
 enum { OWNER_GROUP_FIRST = 0x67726900, OWNER_GROUPS_MAX = 64 };
 
-// Copy-back sets neither bit.
-enum { SPECIAL_BITS = S_ISUID | S_ISVTX };
+// Copy-back sets none of these bits, except the setgid bit of a directory.
+enum { SPECIAL_BITS = S_ISUID | S_ISGID | S_ISVTX };
 
 static int owner_group_count;
 

@@ -27,6 +27,9 @@ typedef struct Thread {
   // The status that the call returns needs the home's change time.
   long status_address;
   bool has_tested;
+  // See modes.h.
+  bool has_seen_own_mode;
+  int requested_mode;
   // See archivers.h.
   bool is_archiver;
   int filter_attempts;
@@ -187,8 +190,10 @@ static void note_write_test(Thread *thread) {
 static void enter_status(Thread *thread, const Call *call) {
   struct stat *status = &thread->target.status;
   bool is_new = call->number == __NR_statx;
-  if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME) && !S_ISLNK(status->st_mode)) return;
-  if (subjects->link || !restore_change_time(thread->target.real, status)) return;
+  if (!restore_top_mode(&thread->target)) {
+    if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME)) return;
+    if (subjects->link || !restore_change_time(thread->target.real, status)) return;
+  }
   long address = ARGUMENT(thread->entry, is_new ? 4 : call->path);
   if (is_new || is_contained) {
     thread->status_address = address;
@@ -203,9 +208,8 @@ static void show_change_time(Thread *thread) {
   long offset = is_new ? offsetof(struct statx, stx_ctime) : offsetof(struct stat, st_ctime);
   long time[] = {status->st_ctime, status->st_ctime_nsec};
   write_memory(caller, thread->status_address + offset, time, sizeof time);
-  if (!S_ISLNK(status->st_mode)) return;
-  offset = is_new ? offsetof(struct statx, stx_mtime) : offsetof(struct stat, st_mtime);
-  write_memory(caller, thread->status_address + offset, time, sizeof time);
+  offset = is_new ? offsetof(struct statx, stx_mode) : offsetof(struct stat, st_mode);
+  write_memory(caller, thread->status_address + offset, &(__u16){status->st_mode}, sizeof(__u16));
 }
 
 // The other namespaces belong to the system, and ls queries them for every file. cp sets a mode as an
@@ -223,12 +227,28 @@ static bool names_own_attribute(const Call *call, const Registers *entry) {
          SYS(fgetxattr, own_fd, "system.posix_acl_access") < 0;
 }
 
+static bool sets_access_acl(const Call *call, const Registers *entry) {
+  static Path name;
+  return call->traits & ATTRIBUTE && call->traits & NAMED &&
+         read_name(ARGUMENT(*entry, call->flags ?: call->path), name) && equals(name, "system.posix_acl_access");
+}
+
 // [HOST-12] The call may be on a path or on a descriptor.
 static void enter_attributes(Thread *thread, const Call *call) {
   const Target *target = &thread->target;
   long next = ARGUMENT(thread->entry, call->path);
-  if (call->action == MKDIR ? next & S_ISVTX : call->action == CHMOD && next & ~target->status.st_mode & SPECIAL_BITS)
+  int special = SPECIAL_BITS & ~(S_ISDIR(target->status.st_mode) ? S_ISGID : 0);
+  int flags = sets_access_acl(call, &thread->entry) * MODE_REPLACES_ACL;
+  bool sets_mode = flags || call->action == CHMOD;
+  if (sets_mode && equals(as_seen(target->real), top)) {
+    int mode = flags ? mode_in_acl(ARGUMENT(thread->entry, 2), ARGUMENT(thread->entry, 3)) : next;
+    if (change_top_mode(target, mode, flags)) substitute(thread, 0, __NR_getpid, 0, 0);
+    return;
+  }
+  if (call->action == MKDIR ? next & S_ISVTX : call->action == CHMOD && next & ~target->status.st_mode & special)
     note(ATTRIBUTED, target->real);
+  if (call->action == MKDIR) note_creation(target->real, thread->requested_mode = next, 0777, thread->has_seen_own_mode);
+  if (sets_mode) note_mode_change(target->real, flags | thread->has_seen_own_mode * MODE_MAY_BE_COPIED);
   if (call->traits & OWNER) {
     __u32 group = ARGUMENT(thread->entry, call->path + 1);
     if (is_other_group(target, group)) note(ATTRIBUTED, target->real);
@@ -267,8 +287,17 @@ static void enter_path_call(Thread *thread, const Call *call) {
   if (!resolve_argument(thread, call, position, target, follows, use)) return;
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
   if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
+  if (thread->phase == SUBSTITUTED) changes = false;
+  if (action == OPEN && flags & O_CREAT && target->error) {
+    long mode = call->action == OPEN ? ARGUMENT(thread->entry, call->path + 1) : next;
+    if (call->action == OPEN_HOW) read_memory(caller, next + sizeof flags, &mode, sizeof mode);
+    if (mode & SPECIAL_BITS) note(ATTRIBUTED, target->real);
+    note_creation(target->real, thread->requested_mode = mode, 0666, thread->has_seen_own_mode);
+  } else if (!changes && !target->error && !thread->has_seen_own_mode && action != CHMOD)
+    thread->has_seen_own_mode = has_own_mode(target);
   bool is_forced = is_forced_removal(thread);
   if (action == EXECUTE) {
+    thread->has_seen_own_mode = false;
     thread->may_be_rm = equals(base_name(target->real), "rm");
     thread->is_archiver = !is_contained && starts_with_any(base_name(target->real), "tar gtar bsdtar cpio zip ");
     if (gains_privileges(target)) note_obstruction(target->real);
@@ -333,6 +362,11 @@ static void note_open(const Target *target, long flags) {
 static void note_change(const Thread *thread) {
   const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
   if (source) note(OPENED, source->real);
+  if (source && source->status.st_nlink) note_pair(MOVED, source, target);
+  // The file has had no name, so its mode was not corrected.
+  else if (thread->action == LINK) note_numbered(MODE, MODE_IS_SET | MODE_MAY_BE_COPIED, as_seen(target->real));
+  if (thread->action == MKDIR || (thread->action == OPEN && thread->flags & O_CREAT && target->error))
+    correct_mode(target->real, thread->requested_mode);
   switch (thread->action) {
   case OPEN:
     note_open(target, thread->flags);
@@ -377,7 +411,7 @@ static void note_failed_change(Thread *thread, int error) {
   else if (source && is_absence(source->error)) note_absence(source, true);
   else if (error == EEXIST || error == ENOTEMPTY || error == EADDRINUSE) note(EXAMINED, target->real);
   else if (error == EXDEV) {
-    if (source) note_crossing(source, target);
+    if (source && !is_contained) note_pair(CROSSED, source, target);
   } else if (!creates && is_absence(target->error))
     // HDF5 and Fortran try O_RDWR on an output before they create it.
     note_absence(target, false);

@@ -40,23 +40,19 @@ static bool is_in_repository(const char *path) {
   return false;
 }
 
-// Replaces the change time in the status of an input that the task has not changed. For a symbolic
-// link, the list has the modification time, which does not travel otherwise.
+static bool is_staged(const struct stat *status) {
+  return status->st_ctime < staged_status.st_mtime ||
+         (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec <= staged_status.st_mtime_nsec);
+}
+
+// Replaces the change time in the status of an input that the task has not changed.
 static bool restore_change_time(const char *real, struct stat *status) {
-  bool is_link = S_ISLNK(status->st_mode);
-  if (order_fd < 0 || !(is_link || S_ISREG(status->st_mode)) || status->st_ctime > staged_status.st_mtime ||
-      (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec > staged_status.st_mtime_nsec))
-    return false;
+  if (order_fd < 0 || !S_ISREG(status->st_mode) || !is_staged(status)) return false;
   load_change_times();
   const char *path = as_seen(real);
   if (!is_ordered(path) || is_in_repository(path)) return false;
   Fact *fact = find_fact(hash_of(0, path));
   if (fact && fact->marks & (1ull << WRITTEN | 1ull << APPENDED)) return false;
-  if (is_link && !(fact && fact->inode)) return false;
-  if (is_link) {
-    status->st_mtime = fact->inode / SECOND_NS;
-    status->st_mtime_nsec = fact->inode % SECOND_NS;
-  }
   // The list omits the files that have not changed since their modification, and inherited ones.
   __u64 changed_ns = status->st_mtime * SECOND_NS + status->st_mtime_nsec;
   if (fact && fact->inode > changed_ns) changed_ns = fact->inode;

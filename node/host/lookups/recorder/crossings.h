@@ -71,13 +71,13 @@ static long cross_mounts(const Target *source, const Target *target, bool is_lin
 }
 
 // A real path never has two slashes in a row.
-static void note_crossing(const Target *source, const Target *target) {
+static void note_pair(Kind kind, const Target *source, const Target *target) {
   static Path both;
   const char *seen = as_seen(source->real);
-  if (is_contained || area_of(seen) != ORDINARY || length_of(seen) >= PATH_MAX) return;
+  if (area_of(seen) != ORDINARY || length_of(seen) >= PATH_MAX) return;
   char *end = put(put(both, seen), "/");
   seen = as_seen(target->real);
   if (area_of(seen) != ORDINARY || length_of(seen) >= PATH_MAX) return;
   put(end, seen);
-  note_anywhere(CROSSED, both);
+  note_anywhere(kind, both);
 }

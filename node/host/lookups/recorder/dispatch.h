@@ -45,7 +45,8 @@ static void enter_mapping(int fd) {
 
 // Opening the file was its lookup. Most of these calls concern no attribute, and need no path.
 static void enter_descriptor_call(Thread *thread, const Call *call) {
-  if (call->traits & STATUS || (call->traits & NAMED && !names_own_attribute(call, &thread->entry))) return;
+  if (call->traits & STATUS) return;
+  if (call->traits & NAMED && !names_own_attribute(call, &thread->entry) && !sets_access_acl(call, &thread->entry)) return;
   if (resolve(&thread->target, ARGUMENT(thread->entry, 0), "", false, EXAMINED) && !thread->target.error)
     enter_attributes(thread, call);
 }

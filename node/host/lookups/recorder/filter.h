@@ -98,8 +98,6 @@ static __u32 add_conditions(const Call *call) {
   case NR_fcntl:
     for (size_t at = 0; at < COUNT(locks); at++) stop_if(1, BPF_JEQ, locks[at]);
     return SECCOMP_RET_ALLOW;
-  case NR_fchmod:
-    return stop_if(1, BPF_JSET, SPECIAL_BITS);
   case NR_sendto:
     return stop_if(5, BPF_JGT, 0);
   // The types of datagram and raw sockets have this bit.

@@ -17,6 +17,7 @@
 #include "change-times.h"
 #include "crossings.h"
 #include "attributes.h"
+#include "modes.h"
 #include "link-list.h"
 #include "link-readers.h"
 #include "link-copy.h"
@@ -91,6 +92,7 @@ static bool prepare_tracer(const char *mode) {
   watch_space();
   emit(FULL, "/");
   emit(FULL, "/space");
+  emit(FULL, "/modes");
   put(put(path, home), "/.");
   if (*home == '/') emit(HOME, path);
   if (equals(mode, "--moved-task")) emit(DIRECTORY, top);

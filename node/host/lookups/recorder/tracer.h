@@ -212,6 +212,7 @@ static void handle_death(int tid, int signal, bool has_failed) {
   // The command's parent is notified only afterwards, and may then end the sandbox.
   if (tid == command_pid) {
     probe_space();
+    note_backdated_top();
     report();
     shared->has_ended = true;
   } else if (has_failed) probe_if_timely();

@@ -25,7 +25,7 @@ const pathLengthMax = 4_096
 
 /** A record has the first occurrence of each kind and path, in order. Of a listing, it has the last. */
 export const lookupKinds = [
-  /** `/`: the record has every kind of use. `/space`: it would have `exhausted`. */
+  /** `/`: the record has every kind of use. `/space`: it would have `exhausted`. `/modes`: also `mode` and `moved`. */
   'full',
   /** `/`: the record has reached a limit, or lacks a process. */
   'incomplete',
@@ -79,6 +79,10 @@ export const lookupKinds = [
   'attribute',
   /** [HOST-13] A shell has found that it may write to this path. */
   'permitted',
+  /** [HOST-21] `/BITS/PATH`: an entry was created with these permissions, unless `modeFlags` say otherwise. */
+  'mode',
+  /** `SOURCE//TARGET`: a rename or a link succeeded. */
+  'moved',
 
   // The paths of the following kinds have no links or dots.
   /** The task read, ran, renamed or linked a file whose content it had not replaced before. */
@@ -98,6 +102,15 @@ export const lookupKinds = [
   /** An entry was removed, renamed with all below it, or replaced by a rename. */
   'deleted',
 ] as const
+
+export const modeFlags = {
+  /** The task has changed the mode, as with `chmod`. Only the line of its own directory has the permissions. */
+  isSet: 0o1000,
+  /** Its thread had seen the mode of a result, and may have derived this one from it. */
+  mayBeCopied: 0o2000,
+  /** It has set the mode as an ACL. */
+  replacesAcl: 0o4000,
+}
 
 export interface Lookup {
   readonly kind: (typeof lookupKinds)[number]
@@ -157,13 +170,13 @@ export function isListing(kind: string): boolean {
   return kind === 'listed' || kind === 'globbed' || kind === 'imported'
 }
 
-/** Splits the path of a `crossed` lookup. */
+/** Splits the path of a `crossed` or `moved` lookup. */
 export function crossedPaths(path: string): [source: string, target: string] {
   const at = path.indexOf('//')
   return at < 0 ? [path, path] : [path.slice(0, at), path.slice(at + 1)]
 }
 
-/** Splits the path of a `faulted` or `killed` lookup. */
+/** Splits the path of a `faulted`, `killed` or `mode` lookup. */
 export function numberedParts(path: string): [number: number, rest: string] {
   const [, digits = '0', rest = path] = /^\/(\d{1,4})(\/.*)$/s.exec(path) ?? []
   return [Number(digits), rest]

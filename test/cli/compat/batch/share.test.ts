@@ -441,14 +441,6 @@ t(
   },
 )
 
-t("a chmod of the job's own directory is reported in the output file", async (ctx) => {
-  const rig = await openRig(ctx)
-  await rig.call('slurm/sbatch', '-o', 'out', '--wrap', 'chmod -R go-rwx .')
-  rig.left = {}
-  await rig.call('slurm/squeue')
-  assert.match(readFileSync(join(rig.cwd, 'out'), 'utf8'), `not apply to the directory ${rig.cwd}`)
-})
-
 t('tasks share a numbered directory unless each would have chosen its own name', async (ctx) => {
   const rig = await openRig(ctx)
   await rig.call('slurm/sbatch', '--wrap', 'mkdir -p exp1; ./fit')
