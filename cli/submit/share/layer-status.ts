@@ -1,4 +1,4 @@
-// [HOST-21] Describes the status of a data layer's entries for the recorder's layers.h.
+// [HOST-22] Describes the status of a data layer's entries for the recorder's layers.h.
 
 import { lstatSync } from 'node:fs'
 import { attempt, isOwn, mayAccess } from '../local-paths.ts'

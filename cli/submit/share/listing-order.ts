@@ -12,6 +12,7 @@ import { compareBytes } from '../../../protocol/base/ids.ts'
 import { listingOrderBytesMax } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { isBelowLink } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { changesOfDefaultAcl } from '../../base/file-modes.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt, statusOf, withDirectoriesAbove } from '../local-paths.ts'
 import { withArrayOutputs } from './array-outputs.ts'
@@ -126,7 +127,10 @@ export function listingOrder(
       return share.mayLackOrder || hasHostOrder ? '' : `${path}\0\0`
     })
   return (
-    orders.join('') + changeTimes(share, selection, { tops, inLayers }) + fileSystems(share, tops)
+    orders.join('') +
+    changeTimes(share, selection, { tops, inLayers }) +
+    fileSystems(share, tops) +
+    modes(share, selection)
   )
 }
 
@@ -189,24 +193,16 @@ function changeTimes(
   { files, links, directories }: Selection,
   { tops, inLayers }: Record<'tops' | 'inLayers', readonly string[]>,
 ): string {
-  const ofDirectories = [
-    ...withDirectoriesAbove([...files.keys(), ...links.keys(), ...directories]),
-  ]
-    .filter(
-      (path) => !files.has(path) && !links.has(path) && tops.some((top) => isInside(path, top)),
-    )
+  const others = [...withDirectoriesAbove([...files.keys(), ...links.keys(), ...directories])]
+    .filter((path) => !files.has(path) && isUnder(path, tops))
     .flatMap((path) => {
       const status = attempt(() => lstatSync(path, { bigint: true }))
       return status ? [[path, status] as const] : []
     })
-  const ofFiles = [...files, ...ofDirectories]
+  const ofFiles = [...files, ...others]
     .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
     .map(([path, { ctimeNs }]) => [path, ctimeNs] as const)
-  const ofLinks = [...links.keys()].flatMap((path) => {
-    const timeNs = attempt(() => lstatSync(path, { bigint: true }).mtimeNs) ?? 0n
-    return timeNs > 0n ? [[path, timeNs] as const] : []
-  })
-  const changed = [...ofFiles, ...ofLinks, ...layerStatuses(inLayers)].toSorted(([a], [b]) =>
+  const changed = [...ofFiles, ...layerStatuses(inLayers)].toSorted(([a], [b]) =>
     compareBytes(a, b),
   )
   return Array.from(
@@ -224,6 +220,17 @@ function fileSystems(share: Share, tops: readonly string[]): string {
   return tops
     .map((top, at) => `/${forTask(share, top)}\0${known.indexOf(devices[at]!) + 1}/.\0`)
     .join('')
+}
+
+/** [HOST-21] Has the mode of the job's directory, and what default ACLs leave to new entries. */
+function modes(share: Share, { files, directories }: Selection): string {
+  const { root } = share
+  const all = withDirectoriesAbove([root, ...directories, ...files.keys().map(dirname)])
+  const acls = Array.from(
+    changesOfDefaultAcl(all),
+    ([path, bits]) => `/${forTask(share, path)}\0${bits}/..\0`,
+  )
+  return `/${forTask(share, root)}\0${(statusOf(root)?.mode ?? 0) & 0o7777}/\0${acls.join('')}`
 }
 
 /** `readdirSync` would sort the names. */

@@ -86,7 +86,7 @@ for (const [name, smallFiles] of [
 }
 
 t(
-  '[HOST-21] copies and archives of read-only data have the modes and times of the home',
+  '[HOST-22] copies and archives of read-only data have the modes and times of the home',
   async () => {
     const [here, path] = [remotePlace(), shared('private')]
     const use = `cd ${path}; export LC_ALL=C; find . -printf '%p %m %T@ %C@\\n' | sort; cd - >/dev/null

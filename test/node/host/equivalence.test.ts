@@ -75,7 +75,7 @@ t('[HOST-2] an input has the change time of its home until the task changes it',
 })
 
 t(
-  '[HOST-21] an entry of a data layer has its listed status, also through a descriptor',
+  '[HOST-22] an entry of a data layer has its listed status, also through a descriptor',
   async (ctx) => {
     const entries = ['3000000000000000000 300600 1000000000000000007/a', '5 1100744 6/b']
     const { out, lines } = await run(
@@ -252,11 +252,15 @@ t('[HOST-12] the record has the extended attributes of users that a task uses', 
   ])
 })
 
-t('[HOST-12] the record has the files that get a setuid or sticky bit', async (ctx) => {
-  const { lines } = await run(ctx, 'chmod u+s a; chmod +t b; chmod 2755 c', {
-    files: named('a b/x c'),
+t('[HOST-12] the record has the files that get a setuid, setgid or sticky bit', async (ctx) => {
+  const { lines } = await run(ctx, 'chmod u+s a; chmod +t b; chmod 2755 c d', {
+    files: named('a b/x c d/x'),
   })
-  assert.equal(await lines(/attribute/), ['attribute /job/a', 'attribute /job/b'])
+  assert.equal(await lines(/attribute/), [
+    'attribute /job/a',
+    'attribute /job/b',
+    'attribute /job/c',
+  ])
 })
 
 t(

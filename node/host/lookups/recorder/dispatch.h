@@ -49,7 +49,8 @@ static void enter_mapping(int fd) {
 static void enter_descriptor_call(Thread *thread, const Call *call) {
   Target *target = &thread->target;
   int fd = ARGUMENT(thread->entry, 0);
-  if (call->traits & STATUS || (call->traits & NAMED && !names_own_attribute(call, &thread->entry))) return;
+  if (call->traits & STATUS) return;
+  if (call->traits & NAMED && !names_own_attribute(call, &thread->entry) && !sets_access_acl(call, &thread->entry)) return;
   if (call->traits & NAMES ? path_of_descriptor(fd, target->real) : resolve(target, fd, "", false, EXAMINED) && !target->error)
     enter_attributes(thread, call);
 }

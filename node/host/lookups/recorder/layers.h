@@ -1,4 +1,4 @@
-// [HOST-21] Gives the entries of data layers the status that they have at the job's home. The files
+// [HOST-22] Gives the entries of data layers the status that they have at the job's home. The files
 // themselves cannot have it: they belong to the daemon, and every job account must be able to read them.
 
 // layer-status.ts adds these bits to a listed mode.

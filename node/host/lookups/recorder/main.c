@@ -18,6 +18,7 @@
 #include "change-times.h"
 #include "crossings.h"
 #include "attributes.h"
+#include "modes.h"
 #include "link-list.h"
 #include "link-readers.h"
 #include "link-copy.h"
@@ -93,6 +94,7 @@ static bool prepare_tracer(const char *mode) {
   watch_space();
   emit(FULL, "/");
   emit(FULL, "/space");
+  emit(FULL, "/modes");
   put(put(path, home), "/.");
   if (*home == '/') emit(HOME, path);
   if (equals(mode, "--moved-task")) emit(DIRECTORY, top);

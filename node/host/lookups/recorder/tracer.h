@@ -227,6 +227,7 @@ static void handle_death(int tid, int signal, bool has_failed) {
   if (tid == command_pid) {
     if (!signal) note_abandoned_wait();
     probe_space();
+    note_backdated_top();
     report();
     shared->has_ended = true;
   } else if (has_failed) probe_if_timely();
