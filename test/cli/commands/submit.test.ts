@@ -102,9 +102,8 @@ submit(
       ran.err,
       /^note: line 2: #SBATCH --nice is ignored: each site sets its own scheduling policy/,
     )
-    // The only input is the listing of the directory.
-    const { key, nonce, inputs, script: text, ...rest } = document
-    assert.equal([key.length, nonce.length, inputs.length], [64, 32, 64])
+    const { key, nonce, script: text, ...rest } = document
+    assert.equal([key.length, nonce.length], [64, 32])
     assert.match(text, /^#!\/bin\/sh\n#SBATCH/)
     assert.equal(rest, {
       name: 'from-slurm',
@@ -121,7 +120,8 @@ submit(
       cores: 4,
       memory_mib: 4_096,
       walltime_seconds: 5_400,
-      inputs_bytes: 14,
+      inputs: '',
+      inputs_bytes: 0,
       outputs: ['counts/*.txt'],
       requirements: '',
       policy: 'cheapest',

@@ -286,7 +286,7 @@ static void enter_attributes(Thread *thread, const Call *call) {
     note(ATTRIBUTED, target->real);
   // These changes do not stop at their exit. A read-only copy may also have the new mode already.
   if ((call->traits & (OWNER | ATTRIBUTE) || call->action == CHMOD || call->action == TOUCH) &&
-      SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS)
+      !has_mark(WRITTEN, as_seen(target->real)) && SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS)
     note_refusal(thread, UNWRITABLE, false);
   // Flags such as those of chattr.
   if ((call->traits & (ATTRIBUTE | NAMED)) == ATTRIBUTE) note(ATTRIBUTED, target->real);
