@@ -65,6 +65,8 @@ export interface Deferred {
   readonly variables: JobOptions
   /** It is one task of a forwarded array. */
   readonly isTask: boolean
+  /** Its scheduler limits the running tasks of its array. */
+  readonly isThrottled: boolean
   /** Throws if the job must not be sent. It is called before anything is uploaded. */
   check(planned: JobShare): void
   /** Receives the final plan, and returns the one that is sent. */
@@ -132,10 +134,10 @@ export async function planBatch(
   const [stay] = handling.stays
   if (stay && mayRunInPlace(handling)) throw staying(stay.cause, stay.text, 'stays_home')
   deferred?.check(unchecked)
-  const { isTask } = deferred ?? {}
+  const { isTask, isThrottled } = deferred ?? {}
   const { planned, ...check } = handling.unchecked
     ? { planned: unchecked }
-    : withCheck(context, unchecked, { ...batch, handling, epochMs, isTask })
+    : withCheck(context, unchecked, { ...batch, handling, epochMs, isTask, isThrottled })
   return { planned: deferred?.adjust?.(planned) ?? planned, handling, check, directory }
 }
 

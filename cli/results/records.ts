@@ -112,8 +112,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly hasHome?: true
     /** Its tasks may not run again. */
     readonly runsOnce?: true
-    /** [VALID-3] Set for the tasks of an array. Those of a `serial` one run one at a time. */
-    readonly array?: 'concurrent' | 'serial'
+    /** [VALID-3] Set for the tasks of an array. Those of a `throttled` one cannot all start together. */
+    readonly array?: 'concurrent' | 'throttled'
     /** [MISS-10] The part of its time limit that was added for the recorder. */
     readonly addedSeconds?: number
   }

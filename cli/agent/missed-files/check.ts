@@ -20,7 +20,7 @@ import {
   runningPerJob,
   unlessRefused,
 } from '../../results/check/validation/abort-run.ts'
-import { outdatedStart } from '../../results/check/validation/review-run.ts'
+import { verdictSoFar } from '../../results/check/validation/review-run.ts'
 import { earliest } from '../../results/follow-streams.ts'
 import { openRecords, type JobRecord, type Records } from '../../results/records.ts'
 import { mergeTaskOf } from '../../results/task-results.ts'
@@ -193,16 +193,11 @@ async function check(
   const start = { startedEpochMs }
   const misses = lookups ? withKnownLinks(() => findMisses(lookups, { ...job, ...start })) : []
   const one = job && { ...job, row, task, crowded: new Set<string>(), receivesOutput: () => false }
-  const outdated =
+  const verdict =
     one &&
     lookups &&
-    (await outdatedStart(
-      mergeTaskOf(context, one),
-      one,
-      lookups,
-      !isFinished && !lookups.isWaiting,
-    ))
-  const isInvalid = misses.length > 0 || outdated !== undefined
+    (await verdictSoFar(mergeTaskOf(context, one), one, lookups, !isFinished && !lookups.isWaiting))
+  const isInvalid = misses.length > 0 || verdict !== undefined
   // A running task may be about to create what it has not found, so its miss must last.
   const isDecided = isFinished || (isSuspect && isInvalid)
   const key = job?.record.snapshot?.key
@@ -220,19 +215,20 @@ async function check(
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
   }
-  if (misses.length === 0 && job.record.snapshot?.hasHome)
-    return (await requestRerun(context, watch, { text: outdated!.text, isSent: false }))
+  // Newer files would not provide a variable.
+  if (misses.length === 0 && (job.record.snapshot?.hasHome || verdict!.code === 'withheld'))
+    return (await requestRerun(context, watch, { text: verdict!.text, isSent: false }))
       ? 'repeated'
       : 'refused'
   const inputs = await sendMissed(context, job.record, {
     misses,
     missesWith: (given) => findMisses({ ...lookups, given }, { ...job, ...start }),
-    repaired: outdated ? undefined : job.repairs.get(row.job),
+    repaired: verdict ? undefined : job.repairs.get(row.job),
     outputs: currentOutputs({ ...watch, record: job.record }),
   }).catch(failures < failuresMax ? unlessRefused : () => undefined)
   if (inputs) job.repairs.set(row.job, inputs)
   const isSent = inputs !== undefined
-  const text = misses[0] ? missText(misses, job, { advises: !isSent }) : outdated!.text
+  const text = misses[0] ? missText(misses, job, { advises: !isSent }) : verdict!.text
   if (!isSent && misses[0]) await reportStay(context, row.job, missCause(misses, job))
   // The copy-back reports the miss of a task that does not run again.
   return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'

@@ -168,6 +168,7 @@ export function asSubmitted({ context, plan }: Omit<PlannedJob, 'work'>) {
       variables,
       check: requireNoWarning,
       isTask: plan.forwarded?.isTask ?? false,
+      isThrottled: plan.forwarded?.isThrottled ?? !!options.array?.atOnce,
     },
   }
 }

@@ -58,6 +58,8 @@ export interface Candidate {
   readonly hasUsualLimit?: boolean | undefined
   /** It is a task of an array whose tasks may run in any order. */
   readonly isUnordered?: boolean
+  /** Absent if the limit on its array's running tasks is unknown. */
+  readonly isThrottled?: boolean
   readonly submittedEpochMs: number
 }
 
@@ -200,6 +202,7 @@ export async function planOf(
     signal: warningSignal && signalText(warningSignal),
     defaulted,
     isTask: ArrayTaskID !== '',
+    isThrottled: candidate.isThrottled ?? true,
     ...(ArrayTaskID !== '' && { arrayId: job.fields.ArrayJobID }),
     outputs: /%\d*[jJAaN]/.test(STDOUT + STDERR) ? [launch.files.stdout, launch.files.stderr] : [],
   }

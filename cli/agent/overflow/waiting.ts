@@ -247,6 +247,7 @@ async function candidateOf(agent: Agent, id: number): Promise<Candidate | undefi
     homeQueue: submission.homeQueue,
     hasUsualLimit: submission.hasUsualLimit,
     isUnordered: listed.task !== '' && submission.throttle !== 1,
+    isThrottled: submission.throttle > 0,
     submittedEpochMs,
   }
 }

@@ -48,6 +48,7 @@ export interface TravelPlan {
     /** It is a task of an array. */
     readonly isTask: boolean
     readonly arrayId?: string
+    readonly isThrottled?: boolean
     /** Its output files, if their names have its ID. */
     readonly outputs: readonly string[]
     readonly defaulted: DefaultedLimits

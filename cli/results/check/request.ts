@@ -17,6 +17,7 @@ import { planJobShare, type JobShare, type ShareRequest } from '../../submit/pla
 import { isStorage } from '../../submit/plan/plan-share.ts'
 import { homeOnlyCommands, obstacleText } from '../../submit/plan/share-text.ts'
 import { withListings } from '../../submit/share/listing-order.ts'
+import { readableEntries, type Part } from '../../submit/share/select-files.ts'
 import { sentLocales } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import {
@@ -42,10 +43,13 @@ interface Job {
   readonly handling: Handling
   /** It is one task of a forwarded array. */
   readonly isTask?: boolean | undefined
+  /** Its scheduler limits the running tasks of its array. */
+  readonly isThrottled?: boolean | undefined
   /** The time before its files were listed. */
   readonly epochMs: number
 }
 
+const emptyDirectoriesMax = 1_000
 /** These attach to other processes, which they cannot do under the recorder. */
 const tracers =
   /^((cuda-|roc)?gdb(-oneapi|server)?|lldb|[sl]trace|ddt|vtune|totalview|py-spy|[pg]stack|gcore)$/
@@ -96,7 +100,7 @@ export function withCheck(
       isSingle,
       inherits: !mayReturn && !isSingle && !!options.dependencies,
     }),
-    parts: [...planned.share.parts, ...added],
+    parts: [...planned.share.parts, ...added, ...emptyDirectories(planned)],
     ...sentLocales(context.terminal.env),
   }
   const snapshot = snapshotOf(context, { ...planned, share }, job.epochMs)
@@ -118,9 +122,25 @@ export function withCheck(
       ...(limit && { addedSeconds }),
       ...(mayReturn && { hasHome: true }),
       ...(options.rerun === false && { runsOnce: true }),
-      ...(!isSingle && { array: options.array?.atOnce === 1 ? 'serial' : 'concurrent' }),
+      ...(!isSingle && {
+        array: job.isThrottled || options.array?.atOnce ? 'throttled' : 'concurrent',
+      }),
     },
   }
+}
+
+/** A job of `gridnode submit` gets only the files that it names, but `mkdir` must find what exists. */
+function emptyDirectories({ draft, share }: JobShare): Part[] {
+  const { sends, top, rules, covered, selection } = draft
+  if (sends === 'directory' || isStorage(draft, top)) return []
+  const omitted = [...covered, ...share.excluded]
+  return readableEntries(top, emptyDirectoriesMax)
+    .flatMap((entry) =>
+      entry.isDirectory() && !entry.name.startsWith('.') ? `${top}/${entry.name}` : [],
+    )
+    .filter((path) => !selection.directories.has(path) && !isUnder(path, omitted))
+    .filter((path) => !rules.privacyOf(path) && !rules.isIgnored(path, true))
+    .map((path) => ({ path, extent: 'empty' }))
 }
 
 /** What a job has missed says nothing about one that gets more of the site's software or data sets. */

@@ -25,6 +25,7 @@ case $gn_mode,$GRIDNODE_RECORD_LOOKUPS, in --task,*,moved,*) gn_mode=--moved-tas
 export GIT_DISCOVERY_ACROSS_FILESYSTEM="${GIT_DISCOVERY_ACROSS_FILESYSTEM:-1}"
 # [HOST-2] git would otherwise rewrite its index with the inode numbers and owners of the copies.
 export GIT_CONFIG_PARAMETERS="'core.checkstat=minimal' 'core.trustctime=false'${GIT_CONFIG_PARAMETERS:+ $GIT_CONFIG_PARAMETERS}"
+export GIT_OPTIONAL_LOCKS="${GIT_OPTIONAL_LOCKS:-0}"
 # bash examines this directory of the host at its start, which would count as a lookup of the job.
 unset OLDPWD
 exec .gridnode/recorder "$gn_mode" "$@"

@@ -5,7 +5,16 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { assert, suite } from '../../harness.ts'
 import { attempt, run, type Place } from '../batch-place.ts'
-import { copiedBack, openSites, put, read, remotePlace, sbatch } from './two-sites.ts'
+import {
+  copiedBack,
+  gridnode,
+  newPlace,
+  openSites,
+  put,
+  read,
+  remotePlace,
+  sbatch,
+} from './two-sites.ts'
 
 const t = suite('the common files of an array')
 t.before(openSites)
@@ -54,4 +63,23 @@ t('[HOST-2] git has no reason to rewrite the index of a copy', async () => {
   await runArray(here, 3, 'git describe --always --dirty >rev$SLURM_ARRAY_TASK_ID')
   assert.equal(read(here, 'rev3'), run(here, ['git', 'describe', '--always']))
   assert.equal(read(here, '.git/index'), index)
+})
+
+t(
+  '[VALID-3] a task of a throttled array sees the file of the tasks that it has waited for',
+  async () => {
+    const here = remotePlace()
+    const update = 'rows=$(cat all 2>/dev/null); echo $rows $SLURM_ARRAY_TASK_ID >all'
+    const script = `echo result >$SLURM_ARRAY_TASK_ID; ${update}`
+    const row = await copiedBack(sbatch(here, '-a1-4%2', '-o', 'log', '--wrap', script))
+    assert.equal(row.state, 'done')
+    assert.match(read(here, 'all'), /^(\d ){2,3}\d\n$/)
+  },
+)
+
+t('[MISS-3] a job of submit finds the directories that exist', () => {
+  const code = 'import os\ntry: os.mkdir(chr(111) + "ld")\nexcept FileExistsError: print("exists")'
+  const here = newPlace({ 'job.sh': '#!/bin/sh\npython3 make.py\n', 'make.py': code })
+  put(join(here.directory, 'old/result'), 'earlier')
+  assert.match(gridnode(here, 'submit', '--sites=remote', '--wait', 'job.sh'), /^exists$/m)
 })

@@ -95,6 +95,15 @@ t('[OUTSIDE-4] a task with the network does not connect after a miss', async (ct
   assert.equal(rows('e='), ['e=0.01'])
 })
 
+t('[OUTSIDE-4] nor without a variable that it may use', async (ctx) => {
+  const release = await occupy(ctx, 2)
+  const here = newPlace({ 'lib.sh': posts('v=${OBS_KEY:-louvain}') }, { OBS_KEY: 'leiden' })
+  const id = submit(here, '#GRID --network=allow', `. ${computed('./lib.sh')}`)
+  await eventually(async () => (await rowOf(id)).allowedSites?.join() === 'a.example')
+  await release()
+  assert.equal([(await ended(id)).state, rows('v=')], ['done', ['v=leiden']])
+})
+
 t('[OUTSIDE-4] nor after a miss on another of its nodes', async (ctx) => {
   const waits =
     'touch paused; while [ $GRIDNODE_SITE = b.example -a -e paused ]; do sleep 0.1; done'

@@ -71,7 +71,10 @@ export function usedUnsent(view: TaskView): string[] {
   const replaced = new Set<string>()
   const created = entries.flatMap(({ kind, path }) => {
     if (kind === 'written') replaced.add(path)
-    const depends = kind === 'claimed' || (kind === 'opened' && has(path, 'written', 'appended'))
+    const depends =
+      kind === 'claimed' ||
+      (kind === 'created' && !has(path, 'ensured') && readableEntries(path, 1).length > 0) ||
+      (kind === 'opened' && has(path, 'written', 'appended'))
     return depends && !replaced.has(path) && isCopy(path) && isUnsent(path) ? path : []
   })
   // A directory cannot be removed with such an entry, and would take it along to a new name.

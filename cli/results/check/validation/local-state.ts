@@ -43,6 +43,7 @@ interface Sources {
   /** The job's inputs, without the files of its parents. */
   readonly snapshot: TreeListing
   readonly outdated: Outdated | undefined
+  readonly startedEpochMs: number
   /** Recognizes the standard output and error of jobs that could have started after the run. */
   readonly isConcurrentOutput: (location: string) => boolean
 }
@@ -109,7 +110,7 @@ export async function localStateOf(
         epochMs: epochMsOf(path),
         // Most runs need not read the log.
         get author() {
-          return authorOf(location)
+          return authorOf(path)
         },
       })
     })
@@ -135,7 +136,7 @@ export async function localStateOf(
 }
 
 /** Tells when and by whom a path was changed at the home. */
-function originsOf(merge: Merge, { log, snapshot, outdated }: Sources) {
+function originsOf(merge: Merge, { log, snapshot, outdated, startedEpochMs }: Sources) {
   const { share, sent, tree, record } = merge
   const at = (path: string): string => localPath(share, path)
   const changedEarly = new Set(outdated?.paths)
@@ -150,8 +151,11 @@ function originsOf(merge: Merge, { log, snapshot, outdated }: Sources) {
       : changeTimeOf(at(path), merge.local(path))
   }
   const { array, key } = record.snapshot ?? {}
-  const authorOf = (location: string): Divergence['author'] => {
-    if (array === 'concurrent' && log.has(location, `task ${key}`)) return 'task'
+  const authorOf = (path: string): Divergence['author'] => {
+    const location = at(path)
+    // A throttle makes a task wait for those that have ended before its start.
+    const mayOverlap = array === 'throttled' ? epochMsOf(path) >= startedEpochMs : !!array
+    if (mayOverlap && log.has(location, `task ${key}`)) return 'task'
     return log.has(location) || (tree.given && log.has(location, 'rejected')) ? 'run' : 'other'
   }
   return { isInherited, epochMsOf, authorOf }

@@ -126,8 +126,8 @@ export function openReview(context: Context, one: Task, tree: ResultTree): Revie
   }
 }
 
-/** [VALID-4] Returns why a task that is running, or has failed, has started with outdated files. */
-export async function outdatedStart(
+/** [VALID-4] [VAR-14] Judges a task that is running or has failed, apart from its misses. */
+export async function verdictSoFar(
   task: MergeTask,
   { row, sent }: Pick<Task, 'row' | 'sent'>,
   lookups: TaskLookups,
@@ -136,6 +136,8 @@ export async function outdatedStart(
   const { given } = lookups
   const nothing = { files: [], directories: [], links: [], ...(given && { given }) }
   const [uses, log] = [usesOf(lookups), openCommitLog(task.context.terminal)]
+  const lack = withheldVerdict(task.context, uses, { ...task, sent }, shownIn(task.record))
+  if (lack) return lack
   const merge = openMerge(task, given ?? sent, nothing)
   const run = await runOf(merge, [], { row, sent, uses, log })
   return verdictAtStart(
@@ -155,14 +157,14 @@ async function runOf(
   const { startedEpochMs = 0 } = row.taskRows.find((other) => other.task === task)!
   const isOutput = outputTest(record)
   const eligibleEpochMs =
-    array === 'serial' ? startedEpochMs : (row.eligibleEpochMs ?? row.submittedEpochMs)
+    array === 'throttled' ? startedEpochMs : (row.eligibleEpochMs ?? row.submittedEpochMs)
   const isConcurrentOutput = (location: string): boolean => {
     const status = isOutput(location) && statusOf(location)
     if (!status) return false
-    return array === 'concurrent' || (status.birthtimeMs || status.ctimeMs) >= eligibleEpochMs
+    return array !== undefined || (status.birthtimeMs || status.ctimeMs) >= eligibleEpochMs
   }
   const outdated = openOutdated(context).get(row.job)?.[task]
-  const sources = { uses, log, snapshot: sent, outdated, isConcurrentOutput }
+  const sources = { uses, log, snapshot: sent, outdated, isConcurrentOutput, startedEpochMs }
   return {
     ...(await localStateOf(merge, steps, sources)),
     uses,

@@ -8,12 +8,11 @@ import { sha256Hex } from '../../../../protocol/base/crypto.ts'
 import { systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../../base/terminal.ts'
 import { attempt, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
+import { printNote } from '../../../submit/notes.ts'
 import { readCacheFile, writeCacheFile } from '../../../submit/share/file-hashes.ts'
 import type { ListedLayer } from '../../../submit/share/list-layer.ts'
 import { entriesOf } from '../../../submit/software/file-lookup.ts'
 import { mentionedIn, mentionedInFile, searchedText } from './mentions.ts'
-
-type Cache = Pick<Terminal, 'env'>
 
 interface Installation {
   readonly path: string
@@ -36,15 +35,16 @@ const sourceWords = /["']\w+_["']|[A-Za-z_]\w{0,99}/g
 const compiledWords = /(?<=\0)\w{1,99}(?=\0)|[A-Z][A-Z\d_]*(?:[A-Z\d]|_(?=[\0%]))/g
 /** Data that consists of distinct words would otherwise fill the memory. */
 const wordsMax = 8_000_000
+const quietFilesMax = 10_000
 const runtimeParents = ['/usr', '/usr/local'].flatMap((prefix) =>
   ['lib', 'lib64', 'share'].map((name) => `${prefix}/${name}`),
 )
 
-export function mentionedInLayer(cache: Cache, layer: ListedLayer, names: readonly string[]) {
+export function mentionedInLayer(terminal: Terminal, layer: ListedLayer, names: readonly string[]) {
   const { path, key: version } = layer
   const files = (): string[] =>
     layer.site ? filesBelow(path) : layer.names.map((name) => join(dirname(path), name))
-  return mentionedInInstallation(cache, { path, version, files }, names)
+  return mentionedInInstallation(terminal, { path, version, files }, names)
 }
 
 /**
@@ -53,7 +53,11 @@ export function mentionedInLayer(cache: Cache, layer: ListedLayer, names: readon
  *
  * @throws if the program cannot be read
  */
-export function mentionedInSystem(cache: Cache, path: string, names: readonly string[]): string[] {
+export function mentionedInSystem(
+  terminal: Terminal,
+  path: string,
+  names: readonly string[],
+): string[] {
   const { real } = resolveLinks(path)
   const isRuntime = (directory: string): boolean =>
     real.startsWith(`${directory}/`)
@@ -62,7 +66,7 @@ export function mentionedInSystem(cache: Cache, path: string, names: readonly st
   const directories = runtimeParents.flatMap((one) => entriesOf(one)).filter(isRuntime)
   return [
     ...[...withLibraries([real])].flatMap((one) => mentionedInFile(one, names)),
-    ...directories.flatMap((one) => mentionedInInstallation(cache, runtimeAt(one), names)),
+    ...directories.flatMap((one) => mentionedInInstallation(terminal, runtimeAt(one), names)),
   ]
 }
 
@@ -97,25 +101,32 @@ function withLibraries(files: readonly string[]): Set<string> {
 }
 
 /** The results are stored too, so that the index is read only for a new name. */
-function mentionedInInstallation(cache: Cache, software: Installation, names: readonly string[]) {
+function mentionedInInstallation(
+  terminal: Terminal,
+  software: Installation,
+  names: readonly string[],
+) {
   const { path, version } = software
-  const stored = readCacheFile<Answers>(cache, `mentions ${path}`)
+  const stored = readCacheFile<Answers>(terminal, `mentions ${path}`)
   const answers = new Map(stored?.version === version ? stored.isMentioned : [])
   const open = names.filter((name) => !answers.has(name))
   if (open.length > 0) {
-    const found = indexOf(cache, software).texts.flatMap((text) => mentionedIn(text, open))
+    const found = indexOf(terminal, software).texts.flatMap((text) => mentionedIn(text, open))
     for (const name of open) answers.set(name, found.includes(name))
-    writeCacheFile(cache, `mentions ${path}`, { version, isMentioned: [...answers] })
+    writeCacheFile(terminal, `mentions ${path}`, { version, isMentioned: [...answers] })
   }
   return names.filter((name) => answers.get(name))
 }
 
-function indexOf(cache: Cache, { path, version, files }: Installation): Index {
-  const stored = readCacheFile<Index>(cache, `words ${path}`)
+function indexOf(terminal: Terminal, { path, version, files }: Installation): Index {
+  const stored = readCacheFile<Index>(terminal, `words ${path}`)
   if (stored?.version === version) return stored
   const [source, compiled] = [new Set<string>(), new Set<string>()]
   // Cached bytecode has the words of its source.
-  for (const file of withLibraries(files().filter((one) => !one.includes('/__pycache__/')))) {
+  const searched = files().filter((one) => !one.includes('/__pycache__/'))
+  if (searched.length > quietFilesMax)
+    void printNote(terminal, `gridnode: searching ${path} once for the names of your variables`)
+  for (const file of withLibraries(searched)) {
     // A job cannot read such a file either.
     const text = attempt(() => searchedText(file)) ?? ''
     const [words, pattern] = text.includes('\0') ? [compiled, compiledWords] : [source, sourceWords]
@@ -125,6 +136,6 @@ function indexOf(cache: Cache, { path, version, files }: Installation): Index {
     }
   }
   const index = { version, texts: [[...source].join(' '), `\0${[...compiled].join('\0')}\0`] }
-  writeCacheFile(cache, `words ${path}`, index)
+  writeCacheFile(terminal, `words ${path}`, index)
   return index
 }

@@ -405,7 +405,8 @@ static void note_open(const Target *target, long flags) {
     if (access == O_RDWR) note(OPENED, path);
     note(has_mark(REPLACED, as_seen(path)) ? WRITTEN : APPENDED, path);
   } else {
-    note(OPENED, path);
+    bool is_overlaid = access == O_WRONLY && target->error && !has_mark(REPLACED, as_seen(path));
+    note(is_overlaid ? OVERLAID : OPENED, path);
     if (access != O_RDONLY || target->error) note(WRITTEN, path);
   }
 }

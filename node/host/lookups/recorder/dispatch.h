@@ -10,6 +10,7 @@ static void enter_lock_or_resize(Thread *thread, const Call *call) {
   if (!path_of_descriptor(ARGUMENT(thread->entry, 0), path) || area_of(as_seen(path)) != ORDINARY) return;
   bool keeps_content = call->number == NR_fallocate || (call->number == NR_ftruncate && ARGUMENT(thread->entry, 1));
   if (keeps_content && has_mark(APPENDED, as_seen(path))) note(OPENED, path);
+  if (call->number == NR_ftruncate && !keeps_content && has_mark(OVERLAID, as_seen(path))) note(EMPTIED, path);
   note(call->action == LOCK ? LOCKED : WRITTEN, path);
   // A program may undo a write that has failed. The probe cannot foresee a large allocation.
   if (call->number == NR_ftruncate) probe_if_timely();

@@ -9,7 +9,7 @@ typedef enum {
   FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, CALLED, FAULTED, KILLED,
   BLOCKED, UNANSWERED, CONNECTING, CONNECTED, ATTRIBUTED, PERMITTED, MODE, MOVED,
   MISSING, NEEDED, UNWRITABLE, DENIED, REFUSED, CROSSED,
-  LISTED, GLOBBED, IMPORTED, UNSENT, STREAMED, OPENED, EXAMINED, LOCKED,
+  LISTED, GLOBBED, IMPORTED, UNSENT, STREAMED, OPENED, EXAMINED, OVERLAID, EMPTIED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
   REPLACED, EXECUTED, SEARCHED, LOCKABLE, ANNOUNCED, SERVED,
@@ -21,7 +21,7 @@ static const char *const kind_names[] = {
   "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "foreign", "faulted", "killed",
   "blocked", "unanswered", "connecting", "connected", "attribute", "permitted", "mode", "moved",
   "missing", "needed", "unwritable", "denied", "refused", "crossed",
-  "listed", "globbed", "imported", "unsent", "streamed", "opened", "examined", "locked",
+  "listed", "globbed", "imported", "unsent", "streamed", "opened", "examined", "overlaid", "emptied", "locked",
   "appended", "written", "claimed", "created", "ensured", "deleted",
 };
 

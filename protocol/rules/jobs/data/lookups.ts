@@ -91,6 +91,9 @@ export const lookupKinds = [
   'opened',
   /** The task queried the status of such a file by its name, or of a directory that it had not created. */
   'examined',
+  /** A file was created for writing without truncation. That counts as `opened`, unless it was then `emptied`, as by `sort -o`. */
+  'overlaid',
+  'emptied',
   /** A file was opened only for appending. */
   'appended',
   /** A file or link was created or changed in any other way. */
@@ -206,7 +209,11 @@ export function parseLookups(content: string): Lookup[] {
     if (isListing(lookup.kind)) lookups.delete(key)
     lookups.set(key, lookup)
   }
-  return [...lookups.values(), ...(content.length >= lookupsBytesMax ? [incomplete] : [])]
+  const uses = [...lookups.values()].flatMap((one): Lookup | [] => {
+    if (one.kind !== 'overlaid') return one.kind === 'emptied' ? [] : one
+    return lookups.has(`emptied${one.path}`) ? [] : { kind: 'opened', path: one.path }
+  })
+  return [...uses, ...(content.length >= lookupsBytesMax ? [incomplete] : [])]
 }
 
 function unescaped(content: string): string {
