@@ -17,7 +17,7 @@ import { planJobShare, type JobShare, type ShareRequest } from '../../submit/pla
 import { isStorage } from '../../submit/plan/plan-share.ts'
 import { homeOnlyCommands, obstacleText } from '../../submit/plan/share-text.ts'
 import { withListings } from '../../submit/share/listing-order.ts'
-import { readableEntries, type Part } from '../../submit/share/select-files.ts'
+import { addPart, readableEntries, type Part } from '../../submit/share/select-files.ts'
 import { sentLocales } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import {
@@ -100,7 +100,7 @@ export function withCheck(
       isSingle,
       inherits: !mayReturn && !isSingle && !!options.dependencies,
     }),
-    parts: [...planned.share.parts, ...added, ...emptyDirectories(planned)],
+    parts: [...planned.share.parts, ...added, ...addEmptyDirectories(planned)],
     ...sentLocales(context.terminal.env),
   }
   const snapshot = snapshotOf(context, { ...planned, share }, job.epochMs)
@@ -130,7 +130,7 @@ export function withCheck(
 }
 
 /** A job of `gridnode submit` gets only the files that it names, but `mkdir` must find what exists. */
-function emptyDirectories({ draft, share }: JobShare): Part[] {
+function addEmptyDirectories({ draft, share }: JobShare): Part[] {
   const { sends, top, rules, covered, selection } = draft
   if (sends === 'directory' || isStorage(draft, top)) return []
   const omitted = [...covered, ...share.excluded]
@@ -140,7 +140,8 @@ function emptyDirectories({ draft, share }: JobShare): Part[] {
     )
     .filter((path) => !selection.directories.has(path) && !isUnder(path, omitted))
     .filter((path) => !rules.privacyOf(path) && !rules.isIgnored(path, true))
-    .map((path) => ({ path, extent: 'empty' }))
+    .map((path): Part => ({ path, extent: 'empty' }))
+    .filter((part) => addPart(draft, part))
 }
 
 /** What a job has missed says nothing about one that gets more of the site's software or data sets. */

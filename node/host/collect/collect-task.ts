@@ -316,7 +316,8 @@ async function collectResults(
     )
     const bytes = uploaded.reduce((sum, file) => sum + file.size_bytes, 0)
     const upload = { files: uploaded.length, bytes }
-    return { ...(await extend(parts, work, collected, [list])), upload, uploaded }
+    const listed = await extend(parts, work, collected, [list])
+    return { ...(await withLookups(parts, recorded, listed)), upload, uploaded }
   } catch (error) {
     if (!(error instanceof UploadError)) throw error
     parts.logger.warn('cannot upload the outputs; returning them to the home', {
@@ -325,7 +326,7 @@ async function collectResults(
       error: error.message,
     })
     const upload = { files: 0, bytes: 0, error: clip(error.message, uploadErrorBytesMax) }
-    return { ...(await collect()), upload }
+    return { ...(await withLookups(parts, recorded, await collect())), upload }
   }
 }
 

@@ -81,5 +81,6 @@ t('[MISS-3] a job of submit finds the directories that exist', () => {
   const code = 'import os\ntry: os.mkdir(chr(111) + "ld")\nexcept FileExistsError: print("exists")'
   const here = newPlace({ 'job.sh': '#!/bin/sh\npython3 make.py\n', 'make.py': code })
   put(join(here.directory, 'old/result'), 'earlier')
-  assert.match(gridnode(here, 'submit', '--sites=remote', '--wait', 'job.sh'), /^exists$/m)
+  gridnode(here, 'submit', '--sites=remote', '--fetch=results', 'job.sh')
+  assert.equal(read(here, 'results/stdout'), 'exists\n')
 })
