@@ -199,7 +199,9 @@ export async function collectTree(
   }
   await external?.(sent)
   if (streams) for (const name of await addStreams(root, builder)) filter.note(name, 'file')
-  return storeCollected(root, builder, filter.missing(), options)
+  // The client adds this pattern, and a task need not change any other directory.
+  const missing = filter.missing().filter((pattern) => pattern !== rootsDirectory)
+  return storeCollected(root, builder, missing, options)
 }
 
 /** @throws TREE_TOO_LARGE, SPOOL_FULL */

@@ -89,8 +89,8 @@ function mentionsOf(
   const isOfSystem = systemDirectories.test(path)
   const layer = record.covered?.findLast((one) => isUnder(path, [one]))
   if (!isOfSystem && layer === undefined) return mentionedInFile(path, [...secrets, ...others])
-  // Every library has such words as "token".
-  const sought = secrets.filter((name) => !tokens.includes(name))
+  // Every library has such words as "token", and any one or two letters.
+  const sought = secrets.filter((name) => name.length > 2 && !tokens.includes(name))
   const found = mentionedInFile(path, sought, { isExact: true })
   if (others.length === 0 || searched.includes(layer ?? path)) return found
   const isProgram = isOfSystem && ((statusOf(path)?.mode ?? 0) & 0o111) !== 0
