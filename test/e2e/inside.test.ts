@@ -51,7 +51,7 @@ async function running(where: string): Promise<string> {
       'ln -s /etc/passwd link\nwhile [ ! -e go ]; do sleep 0.1; done\n',
   )
   const terms = ['--budget', '9000', '--walltime', '30m', '--sites', where]
-  const words = ['submit', '--quiet', ...terms, path]
+  const words = ['submit', '--quiet', '--no-share', ...terms, path]
   const ran = await gridnode(site('a'), words)
   assert.equal([ran.code, ran.err], [0, ''])
   const job = /[0-9a-f]{12}/.exec(ran.out)?.[0] ?? ran.out

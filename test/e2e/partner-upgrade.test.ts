@@ -42,7 +42,9 @@ t('[PROTOCOL-1] [PROTOCOL-4] open work settles in both roles, and new work waits
       `until [ -e ${folder}/gate ]; do sleep 0.2; done\nhead -c ${resultBytes} /dev/urandom >out\n`
     writeFileSync(join(cwd, name), script)
     const words = ['--sites', host.name, '--memory=64M', '--walltime=30m', '--out=out', '--json']
-    return (JSON.parse(await shown(home, 'submit', ...words, name)) as { job: string }).job
+    return (
+      JSON.parse(await shown(home, 'submit', '--no-share', ...words, name)) as { job: string }
+    ).job
   }
   const upgraded = async (site: Site): Promise<Site> => {
     await site.stop()

@@ -111,7 +111,7 @@ t(
     assert.ok(!readFileSync(join(here, '.seen'), 'utf8').includes(token))
     assert.equal((await done(here, ['sacct', '-n', '-X', '-o', 'jobname'], more)).trim(), 'own')
     // [MISS-2] The token also reports that a run is invalid.
-    const { code } = await attempt(here, [...sbatch, '-o', '.out', '--wrap', 'cat *'], more)
+    const { code } = await attempt(here, [...sbatch, '-o', '.out', '--wrap', 'cat *; :'], more)
     const output = readFileSync(join(here, '.out'), 'utf8')
     assert.equal([code, output.includes(token)], [79, false])
     assert.match(output, 'token was not sent')
