@@ -114,6 +114,6 @@ t(
     const { code } = await attempt(here, [...sbatch, '-o', '.out', '--wrap', 'cat *; :'], more)
     const output = readFileSync(join(here, '.out'), 'utf8')
     assert.equal([code, output.includes(token)], [79, false])
-    assert.match(output, 'token was not sent')
+    assert.match(output, 'token, which was not sent')
   },
 )
