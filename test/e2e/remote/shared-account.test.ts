@@ -102,7 +102,7 @@ t.before(async (ctx) => {
     const port = await freePort()
     const options = ['-q', '--budget', '9000', '-t', '20m', '--memory', '256MiB', '--sites', host]
     const as = (...args: string[]): Promise<Ran> => gridnodeAs(home(), args, { user, folder })
-    const submitted = await as('submit', ...options, 'job.sh', `${port}`, user)
+    const submitted = await as('submit', '--no-share', ...options, 'job.sh', `${port}`, user)
     assert.equal(submitted.code, 0, submitted.err)
     const job = submitted.out.trim()
     await untilJob(home(), job, ({ tasks: { running } }) => running === 1)
