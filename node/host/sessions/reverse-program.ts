@@ -15,8 +15,12 @@ DATA_BYTES, WINDOW_BYTES = ${dataBytes}, ${windowBytes}
 REPLY_PREFIX = b"${portReplyPrefix}"
 ${readProgram('./reverse.py', import.meta.url)}`
 
-/** The task's library path may be that of another Python, so the system's is started without it. */
-const launcher = `for python in /usr/bin/python3 /usr/libexec/platform-python; do
+/**
+ * The file tells the recorder to admit connections to the port [OUTSIDE-1]. The task's library path may
+ * be that of another Python, so the system's is started without it.
+ */
+const launcher = `[ ! -e .gridnode/recorder ] || true >".gridnode/record-forwarded.$2"
+for python in /usr/bin/python3 /usr/libexec/platform-python; do
   [ ! -x "$python" ] || { unset LD_LIBRARY_PATH LD_PRELOAD; exec "$python" -ISc "$@"; }
 done
 ! command -v python3 >/dev/null || exec python3 -ISc "$@"

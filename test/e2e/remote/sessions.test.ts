@@ -56,6 +56,8 @@ const forward = (ctx: Context, ...args: string[]): Forwarding =>
 async function submit(script: string, options: readonly string[], port = 0): Promise<string> {
   writeFileSync(join(folder, 'job.sh'), script)
   const limits = ['--quiet', '--budget', '9000', '--walltime', '30m', '--memory', '512MiB']
+  // A site without a sandbox runs only declared jobs.
+  if (options.some((one) => one.startsWith('plain'))) limits.push('--no-share')
   const { code, out, err } = await gridnode('submit', ...limits, ...options, 'job.sh', `${port}`)
   assert.equal(code, 0, err)
   return out.trim()

@@ -114,7 +114,10 @@ function judge({ kind, path }: Lookup, check: Check): string | undefined {
   const { record, seen } = check
   const only = (counts: boolean): string | undefined => (counts ? path : undefined)
   if (kind === 'traced' || kind === 'illegal' || eventKinds.includes(kind)) return path
-  if (kind === 'unanswered') return only(!runsOnOtherNodes(record) && listensHere(path.slice(1)))
+  if (kind === 'unanswered') {
+    const wasForwarded = check.pathsOf('forwarded').has(path)
+    return only(!wasForwarded && !runsOnOtherNodes(record) && listensHere(path.slice(1)))
+  }
   if (kind === 'crossed') return only(crossesOnlyThere(path, check))
   if (kind === 'permitted') return only(isPermittedOnlyThere(path, check))
   if (kind === 'attribute') return attributedFile(path, check)

@@ -94,6 +94,9 @@ static bool admit(Thread *thread, Peer peer, Place place, struct iovec data) {
     name[sizeof peer.host - 1] = peer.port = 0;
     put(peer.host, name);
   }
+  // [PORT-4] The task's owner has opened this port in it.
+  put_number(put(name, "record-forwarded."), peer.port);
+  if (place == OF_NODE && has_entry(own_fd, name)) return note_peer(FORWARDED, &peer), true;
   // At the job's home, the node's other sockets are those of a plain run.
   bool is_refused = place == OF_NODE && !is_at_home;
   if (is_refused) note_peer(UNANSWERED, &peer);

@@ -71,6 +71,8 @@ export const lookupKinds = [
   'blocked',
   /** `/PEER`: a connection to a socket of its node was refused, because the socket was not the task's. */
   'unanswered',
+  /** [PORT-4] `/PEER`: the task has connected to a port that its owner forwards. */
+  'forwarded',
   /** [OUTSIDE-4] `/PEER`: the task waits before its first connection, or has made it. */
   'connecting',
   'connected',
