@@ -191,7 +191,7 @@ t(
     )
     assert.equal(old.join(), 'sge.example')
     const code = '#SBATCH -C sve2\n/usr/bin/squeue -h -t running -o %f'
-    const { job, err, user } = await submit('features', code, '-w')
+    const { job, err, user } = await submit('features', code, '-w --no-share')
     assert.equal(await user.run(`gridnode logs ${job}`), 'SVE2\n', err)
     assert.match(await user.run(`gridnode why ${job}`), /sge.example .*lacks the CPU feature sve2/)
   },

@@ -98,6 +98,7 @@ export function soughtEntry(directory: string, view: TaskView): string | undefin
 export function replacedProgram(path: string, { pathsOf }: TaskView): string | undefined {
   // The host starts every task with its own `sh`, so the record cannot show a use by the job.
   if (!systemDirectories.test(path) || !/\/s?bin\/(?!sh$)[^/]+$/.test(path)) return undefined
+  if (replacedCommands.test(basename(path))) return undefined
   const { real } = resolveLinks(path)
   const opened = pathsOf('opened')
   if (opened.has(real) || !statusOf(real)?.isFile()) return undefined

@@ -95,7 +95,9 @@ function mentionsOf(
   if (others.length === 0 || searched.includes(layer ?? path)) return found
   const isProgram = isOfSystem && ((statusOf(path)?.mode ?? 0) & 0o111) !== 0
   return found.concat(
-    isProgram ? mentionedInSystem(terminal, path, others) : mentionedInFile(path, others),
+    isProgram
+      ? mentionedInSystem(terminal, path, others, { isStrict: true })
+      : mentionedInFile(path, others),
   )
 }
 
