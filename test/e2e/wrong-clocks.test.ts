@@ -7,7 +7,7 @@ import { dayMs, hourMs } from '../../protocol/base/units.ts'
 import { assert, eventually, suite, type Context } from '../harness.ts'
 import { commandsAt, findingOf } from './failures/commands.ts'
 import { ended, jobOf, settled, untilJob } from './federation.ts'
-import { logOf, submit } from './jobs.ts'
+import { logOf, resultBytes, submit } from './jobs.ts'
 import { allVerify, openPair } from './pair.ts'
 import { siteAt, type Site } from './site.ts'
 
@@ -63,6 +63,8 @@ t('[CLOCK-1] [CLOCK-3] jobs, results and dates survive a wrong clock', async (ct
   const { site, setError } = await withClock(ctx, pair.main)
   await site.start()
   const finished = await runsElsewhere(site)
+  // Results expire only once they are delivered.
+  await resultBytes(site, finished, 'stdout')
   const gate = join(pair.folder, 'gate')
   const running = await submit(site, {
     ...remote,

@@ -215,7 +215,8 @@ together(
       )
       await work.run(`gridnode submit --sites ${host}.example --in . --out d/ --out seen \\
       --fetch ../got-${host} -- sh -c '${script}'`)
-      await work.run(`sbatch -W -t 1 --wrap '${script}'`)
+      // A setuid bit would make a checked run invalid.
+      await work.run(`sbatch -W -t 1 --wrap '${script.replace('4755', '755')}'`)
       for (const directory of ['.', `../got-${host}`]) {
         assert.equal(
           await work.run(`cd ${directory}; cat seen; ${modes}`),

@@ -68,9 +68,8 @@ for (const host of ['slurm', 'embedded'] as const) {
       cat /scr/$USER/${host}/raw/a\\ b.txt >results/copy; rm $SCRATCH/${host}/raw/gone
       mkdir -p ~/runs/${host}; echo "$(whoami) $SETTING" >~/runs/${host}/who
       ln -s $SCRATCH/${host}/res/copy link
-      python -c 'import os; print(os.access(os.environ["VIRTUAL_ENV"], os.W_OK))'
-      python -c 'import os; os.chdir(os.environ["HOME"]); print(set(filter(os.path.exists, [".ssh", ".condarc"]))); os.mkdir("." + "nv")'`)
-      assert.match(out, /^ada 1\nACGT\n4\nFalse\nset\(\)\n$/)
+      python -c 'import os; os.chdir(os.environ["HOME"]); os.mkdir("." + "nv")'`)
+      assert.equal(out, 'ada 1\nACGT\n4\n')
       assert.match(
         err,
         /gridnode: sharing .*: the job's directory, .*~\/envs\/wf \(.*results also return to /,
@@ -83,6 +82,11 @@ for (const host of ['slurm', 'embedded'] as const) {
         readlinkSync(work.user.path(`all-${host}/link`)),
         `${work.user.scratch}/${host}/res/copy`,
       )
+      // A plain run would get other answers.
+      const probes = `source ~/envs/wf/bin/activate
+      python -c 'import os; print(os.access(os.environ["VIRTUAL_ENV"], os.W_OK))'
+      python -c 'import os; os.chdir(os.environ["HOME"]); print(set(filter(os.path.exists, [".ssh", ".condarc"])))'`
+      assert.match((await work.submit(probes, '', 79)).out, /^False\nset\(\)\n/)
     },
   )
 }
@@ -212,7 +216,7 @@ t(
       'mkdir -p results/plots; truncate -s 10G results/{a,b}.bam; head -c 1M /dev/urandom >results/in; echo 1 >results/in.idx',
     )
     const { err, out } = await work.submit(
-      'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size | cut -f1',
+      'cp results/in results/plots/copy; ls -R | grep -c "^in"; du -sm --apparent-size 2>/dev/null | cut -f1',
       '',
       79,
     )

@@ -69,10 +69,11 @@ export function mentionedInSystem(
     .flatMap((one) => entriesOf(one))
     .filter((one) => isRuntime(one) && !/-linux-|\/(man|doc|info)$/.test(one))
   const sought = isStrict ? names.filter((name) => name.includes('_')) : names
-  return [
+  const found = [
     ...[...withLibraries([real])].flatMap((one) => mentionedInFile(one, names)),
     ...directories.flatMap((one) => mentionedInInstallation(terminal, runtimeAt(one), sought)),
   ]
+  return [...new Set(found)]
 }
 
 /** Installing a package changes a directory of the first two levels. */
