@@ -117,7 +117,7 @@ export function listingOrder(
   const rankOf = (path: string): number =>
     path === share.naming?.directory ? 0 : ancestorsOf(path).length
   const orders = [...byDirectory]
-    .filter(([directory]) => isUnder(directory, tops))
+    .filter(([directory]) => isUnder(directory, tops) || mayName(directory))
     .toSorted(([a], [b]) => rankOf(a) - rankOf(b) || compareBytes(a, b))
     .map(([directory, paths]) => {
       const path = forTask(share, directory)
@@ -149,7 +149,8 @@ function namingTest(
     dirname(path) === '/' ||
     naming.storage.includes(path)
   const shared = new Set([naming.directory, ...parts.map(({ path }) => path), ...orderedLayers])
-  const withFiles = new Set(Array.from(files.keys(), (path) => dirname(path)))
+  const readOnlyFiles = covered.filter((path) => statusOf(path)?.isFile())
+  const withFiles = new Set([...files.keys(), ...readOnlyFiles].map((path) => dirname(path)))
   const unlisted = covered.filter((path) => !orderedLayers.includes(path))
   const isShared = (path: string): boolean =>
     withFiles.has(path) ||
