@@ -10,7 +10,6 @@ import {
   withheldVerdict,
 } from '../../../cli/results/check/misses/withheld-variables.ts'
 import { mentionedIn, mentionedInFile } from '../../../cli/results/check/variables/mentions.ts'
-import { mentionedInSystem } from '../../../cli/results/check/variables/software-mentions.ts'
 import type { Withheld } from '../../../cli/results/check/variables/withheld.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { assert, suite, type Context } from '../../harness.ts'
@@ -114,9 +113,8 @@ t(
   },
 )
 
-t("[VAR-14] a verdict does not take a word in the system's files for a variable", (ctx) => {
-  const terminal = { env: { HOME: ctx.tmp() } } as never
-  const names = ['WAIT', 'ZSH_EVAL_CONTEXT']
-  assert.equal(mentionedInSystem(terminal, '/usr/bin/env', names, { isStrict: true }), [])
-  assert.equal(mentionedInSystem(terminal, '/usr/bin/zsh', names, { isStrict: true }), [names[1]])
+t("[VAR-14] a common word in the system's files is no variable", (ctx) => {
+  const { verdictOn } = verdictBench(ctx, '')
+  assert.equal(verdictOn('/usr/include/unistd.h', { others: ['SLEEP'] }), undefined)
+  assert.match(verdictOn('/usr/include/unistd.h', { others: ['STDIN_FILENO'] })!, 'STDIN_FILENO')
 })
