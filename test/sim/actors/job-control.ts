@@ -55,6 +55,7 @@ export function startVerbs(world: World): void {
 
 /** [OUTSIDE-4] The command `connect` travels among the others, and must not affect their order. */
 function approveConnection(world: World, machine: Machine, job: JobId): void {
+  if (machine.disk.damage() !== undefined) return
   const running = rows(machine, 'homeTasks').find(
     (one) => one.job === job && one.state === 'running',
   )

@@ -94,11 +94,10 @@ function mentionsOf(
   const found = mentionedInFile(path, sought, { isExact: true })
   if (others.length === 0 || searched.includes(layer ?? path)) return found
   const isProgram = isOfSystem && ((statusOf(path)?.mode ?? 0) & 0o111) !== 0
+  if (isProgram) return found.concat(mentionedInSystem(terminal, path, others, { isStrict: true }))
   // The system's files have every common word.
   const names = isOfSystem ? others.filter((name) => name.includes('_')) : others
-  return found.concat(
-    isProgram ? mentionedInSystem(terminal, path, names) : mentionedInFile(path, names),
-  )
+  return found.concat(mentionedInFile(path, names))
 }
 
 function wasSent(path: string, { record, sent }: SentJob): boolean {

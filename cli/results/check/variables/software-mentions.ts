@@ -51,12 +51,15 @@ export function mentionedInLayer(terminal: Terminal, layer: ListedLayer, names: 
  * The record has the system's programs, but not the files of the system that they read. So a program
  * stands for its libraries, and for directories with its name, such as /usr/lib/python3.
  *
+ * @param isStrict for a verdict. Such a directory has every common word, so it counts only for names
+ *   with an underscore.
  * @throws if the program cannot be read
  */
 export function mentionedInSystem(
   terminal: Terminal,
   path: string,
   names: readonly string[],
+  { isStrict = false } = {},
 ): string[] {
   const { real } = resolveLinks(path)
   const isRuntime = (directory: string): boolean =>
@@ -65,9 +68,10 @@ export function mentionedInSystem(
   const directories = runtimeParents
     .flatMap((one) => entriesOf(one))
     .filter((one) => isRuntime(one) && !/-linux-|\/(man|doc|info)$/.test(one))
+  const sought = isStrict ? names.filter((name) => name.includes('_')) : names
   const found = [
     ...[...withLibraries([real])].flatMap((one) => mentionedInFile(one, names)),
-    ...directories.flatMap((one) => mentionedInInstallation(terminal, runtimeAt(one), names)),
+    ...directories.flatMap((one) => mentionedInInstallation(terminal, runtimeAt(one), sought)),
   ]
   return [...new Set(found)]
 }
