@@ -82,7 +82,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['listed ~/part', '~/part/other'],
     ['globbed ~/part', '~/part/other'],
     ['missing ~/data, created ~/data', '~/data'],
-    ['created ~/data, listed ~/data', '~/data/x.csv'],
+    ['created ~/data, listed ~/data', '~/data/x.csv,~/data'],
     ['unwritable ~/data/new', '~/data/new'],
     ['denied ~/job/../data/new', '~/data/new'],
     ['imported ~/tools', '~/tools/helper.py'],
