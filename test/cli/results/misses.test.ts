@@ -100,7 +100,7 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['missing ~/env/envs/b', '~/env/envs/b'],
     ['missing ~/.ssh/id_rsa', '~/.ssh/id_rsa'],
     ['missing ~/.gitconfig', '~/.gitconfig'],
-    ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model'],
+    ['created ~/.cache/hub, missing ~/.cache/hub/model', '~/.cache/hub/model,~/.cache/hub'],
     [`created ~/${sources}, missing ~/${sources}/https`, `~/${sources}/https`],
     ['unwritable ~/env/envs/index', '~/env/envs/index'],
     ['unwritable ~/ref/compiled', '~/ref/compiled'],
