@@ -35,11 +35,12 @@ export const handlings: Step = {
 
 function handlingOf({ inPlace, snapshot }: JobRecord): Handling {
   const atHome = inPlace ? 'in_place' : snapshot?.hasHome ? 'native' : 'copy'
+  const { runsOnce } = (snapshot ?? {}) as { readonly runsOnce?: true }
   return {
     atHome,
     asOwner: atHome === 'in_place',
     stays: [],
     unchecked: undefined,
-    ifInvalid: atHome === 'copy' || snapshot?.runsOnce ? 'fail' : 'run_at_home',
+    ifInvalid: atHome === 'copy' || runsOnce ? 'fail' : 'run_at_home',
   }
 }

@@ -92,8 +92,7 @@ export interface JobRecord extends Destination, Numbers {
   readonly snapshot?: {
     /** The time before the files were listed. */
     readonly epochMs: number
-    /** The parts that were sent whole, and the links outside the roots. */
-    readonly whole: readonly string[]
+    /** The links outside the roots. */
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
@@ -110,8 +109,6 @@ export interface JobRecord extends Destination, Numbers {
     readonly key?: string
     /** The job can run in the real directories at its home. */
     readonly hasHome?: true
-    /** Its tasks may not run again. */
-    readonly runsOnce?: true
     /** [VALID-3] Set for the tasks of an array. Those of a `throttled` one cannot all start together. */
     readonly array?: 'concurrent' | 'throttled'
     /** [MISS-10] The part of its time limit that was added for the recorder. */

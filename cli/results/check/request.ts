@@ -103,7 +103,7 @@ export function withCheck(
     parts: [...planned.share.parts, ...added, ...addEmptyDirectories(planned)],
     ...sentLocales(context.terminal.env),
   }
-  const snapshot = snapshotOf(context, { ...planned, share }, job.epochMs)
+  const snapshot = snapshotOf(context, planned, job.epochMs)
   const [waits, stops] = [agentMayRun(context.terminal), options.rerun !== false]
   const request = checkField({ home: true, required: true, waits, stops })
   const addedSeconds = addedSecondsFor(context, key, options, planned.policy.walltimeLimits)
@@ -121,7 +121,6 @@ export function withCheck(
       ...(withheld && { withheld }),
       ...(limit && { addedSeconds }),
       ...(mayReturn && { hasHome: true }),
-      ...(options.rerun === false && { runsOnce: true }),
       ...(!isSingle && {
         array: job.isThrottled || options.array?.atOnce ? 'throttled' : 'concurrent',
       }),
@@ -177,7 +176,7 @@ export async function planWithMissedDatasets(
 /** Returns what [MISS-3] needs to know of a plan. */
 function snapshotOf(
   { terminal }: Context,
-  { share, roots, draft, software }: JobShare,
+  { roots, draft, software }: JobShare,
   epochMs: number,
 ): Snapshot {
   const entries = Object.entries(terminal.env)
@@ -185,7 +184,6 @@ function snapshotOf(
     .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
   return {
     epochMs,
-    whole: share.parts.flatMap(({ path, extent }) => (extent === 'whole' ? path : [])),
     links: roots?.links.map(({ path }) => path) ?? [],
     searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
     ...(software && { software }),
@@ -216,14 +214,7 @@ export function requireKnownFiles(
   // The job may have been given the directory since.
   const entries = known
     .filter(({ kind, path }) => kind !== 'unwritable' || protectionOf(record, rules, path))
-    .flatMap(({ kind, named: path }) =>
-      (kind === 'unwritable' ? ([kind, 'refused'] as const) : kind === 'read' ? [] : [kind]).map(
-        (one) => ({
-          kind: one,
-          path,
-        }),
-      ),
-    )
+    .flatMap(({ kind, named: path }) => (kind === 'read' ? [] : { kind, path }))
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []
   const verdict = mayReturn && key !== undefined ? knownVerdict(context, key) : undefined

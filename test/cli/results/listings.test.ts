@@ -137,7 +137,7 @@ t('[MISS-3] an entry counts if a listing has lacked it, or if the task has used 
   ] as const) {
     const entries = parseLookups(`${lines.replaceAll('~', home).replaceAll(', ', '\n')}\n`)
     for (const more of [{}, { hasHome: true } as const]) {
-      const snapshot = { epochMs: Infinity, whole: [], links: [], searched: [], dataLayers: layers }
+      const snapshot = { epochMs: Infinity, links: [], searched: [], dataLayers: layers }
       const streams = { out: 'run.log', error: 'run.log', join: true }
       const record = { root, streams, covered: layers, snapshot: { ...snapshot, ...more } }
       const [miss] = findMisses({ entries, exitCode: 0 }, { record, sent, rules })

@@ -33,7 +33,6 @@ function scene(ctx: Context, epochMs = Infinity) {
   const root = `${home}/job`
   const snapshot = {
     epochMs,
-    whole: [root],
     links: [],
     searched: [`${home}/env/bin`, `${home}/bin`, '/usr/bin'],
     dataLayers: [`${home}/ref`],
@@ -88,8 +87,8 @@ t('[MISS-3] a path counts if the task would have found it at its home', (ctx) =>
     ['imported ~/tools', '~/tools/helper.py'],
     ['traced /', '/'],
     ['missing ~/data, exhausted /', '/'],
-    ['unwritable ~/env/envs/index, refused ~/env/envs/index', '~/env/envs/index'],
-    ['unwritable ~/ref/a, refused ~/ref/a', '~/ref/a'],
+    ['unwritable ~/env/envs/index', '~/env/envs/index'],
+    ['unwritable ~/ref/a', '~/ref/a'],
     ['illegal ~/job/in', '~/job/in'],
     ['foreign /keyctl', '/keyctl'],
     ['faulted /5/tmp/a', '/5/tmp/a'],

@@ -46,7 +46,6 @@ t('[MISS-1] failed lookups, listings and new directories have absolute paths', a
     'listed /job/s>b',
     'missing /job/s>b/y',
     'unwritable /job/no/file',
-    'refused /job/no/file',
     'missing /z',
     'needed /z',
     'missing /job/w',

@@ -36,7 +36,7 @@ export function isHarmless(path: string, home: string): boolean {
 }
 
 /** Programs test for such directories as `~/.cache` only to create them, and then look up their own files. */
-export function isContainer(path: string, home: string): boolean {
+function isContainer(path: string, home: string): boolean {
   return contained.some((name) => isInside(`${home}/${name}`, path))
 }
 

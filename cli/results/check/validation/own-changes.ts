@@ -11,7 +11,6 @@ import { changedPaths, isHarmlessAt, type Merge } from '../../merge-state.ts'
 import type { Step } from '../../plan-merge.ts'
 import { localPath } from '../../result-paths.ts'
 import { fileOf } from '../../tree-entries.ts'
-import { isContainer } from '../misses/harmless-paths.ts'
 import { hasDeleted, type Divergence, type Uses } from './verdict.ts'
 
 const entriesMax = 200_000
@@ -26,7 +25,6 @@ export function ownChangesOf(merge: Merge, steps: readonly Step[], uses: Uses) {
     // [MISS-8] Such a job has its own directory as it was submitted, and does not change it.
     (!merge.record.returnsOnlyRoots || isRootPath(path)) &&
     !isHarmlessAt(merge, path) &&
-    !isContainer(at(path), merge.rules.home) &&
     !streamNames.includes(path) &&
     !isUnder(at(path), share.covered ?? []) &&
     !outputFiles.some((one) => isInside(one, at(path)))

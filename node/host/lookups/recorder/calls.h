@@ -41,7 +41,6 @@ typedef struct Thread {
   __u64 signal_mask;
   // The status that the call returns needs the home's change time.
   long status_address;
-  bool has_tested;
   // See logs.h.
   bool is_redirected;
   // See layers.h.
@@ -62,7 +61,7 @@ typedef struct Thread {
   // The remaining fields are not cleared for a new thread.
   Registers entry;
   Target target, source;
-  Path deferred_listing, illegal_program, tested;
+  Path deferred_listing, illegal_program;
 } Thread;
 
 // Returns whether the caller has a short or long option with this initial, or -1 for another program.
@@ -203,22 +202,13 @@ static bool gains_privileges(const Target *program) {
          !has_mount_flag(program->real, MS_NOSUID);
 }
 
-// [HOST-5] Fortran and SQLite open a file for writing if they can, and then often only read it.
-static void note_refusal(Thread *thread, Kind kind, bool is_test) {
-  const Target *target = &thread->target;
-  note_failure(kind, target);
-  if (!is_test) return note_failure(REFUSED, target);
-  put(thread->tested, target->given);
-  thread->has_tested = true;
-}
-
 // A script that asks whether it may write acts on the answer.
 static void note_write_test(Thread *thread) {
   static Path executable;
   long error = SYS(faccessat, AT_FDCWD, reachable(thread->target.real), MAY_WRITE);
   read_link(proc_path(caller, "exe", -1), executable);
   bool is_permitted = subjects->link ? subjects->link->mode & S_IWUSR : !error;
-  if (error == -EROFS) note_refusal(thread, UNWRITABLE, !is_shell(executable));
+  if (error == -EROFS) note_failure(UNWRITABLE, &thread->target);
   else if (is_permitted && is_shell(executable)) note(PERMITTED, thread->target.real);
 }
 
@@ -287,7 +277,7 @@ static void enter_attributes(Thread *thread, const Call *call) {
   // These changes do not stop at their exit. A read-only copy may also have the new mode already.
   if ((call->traits & (OWNER | ATTRIBUTE) || call->action == CHMOD || call->action == TOUCH) &&
       !has_mark(WRITTEN, as_seen(target->real)) && SYS(faccessat, AT_FDCWD, reachable(target->real), MAY_WRITE) == -EROFS)
-    note_refusal(thread, UNWRITABLE, false);
+    note_failure(UNWRITABLE, target);
   // Flags such as those of chattr.
   if ((call->traits & (ATTRIBUTE | NAMED)) == ATTRIBUTE) note(ATTRIBUTED, target->real);
   if (call->action == MKDIR) note_creation(target->real, thread->requested_mode = next, 0777, thread->has_seen_own_mode);
@@ -468,10 +458,8 @@ static void note_failed_change(Thread *thread, int error) {
   } else if (!creates && is_absence(target->error))
     // HDF5 and Fortran try O_RDWR on an output before they create it.
     note_absence(target, false);
-  else if (error == EROFS || error == EPERM || is_absence(error)) {
-    bool is_test = action == OPEN && !target->error && (thread->flags & (O_ACCMODE | O_TRUNC | O_APPEND)) == O_RDWR;
-    note_refusal(thread, error == EACCES || error == EPERM ? DENIED : UNWRITABLE, is_test);
-  }
+  else if (error == EROFS || error == EPERM || is_absence(error))
+    note_failure(error == EACCES || error == EPERM ? DENIED : UNWRITABLE, target);
 }
 
 // Returns the result that the thread gets.

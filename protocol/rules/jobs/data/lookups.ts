@@ -51,8 +51,6 @@ export const lookupKinds = [
   /** A write failed, or a mode denied it. */
   'unwritable',
   'denied',
-  /** Such a write was more than a test [HOST-5]. */
-  'refused',
   /** `SOURCE//TARGET`: a rename or a link failed, because the paths are on different mounts. */
   'crossed',
   /** `/`: the task's file system or quota had no space at some time. */
