@@ -50,6 +50,14 @@ export function aclOf(path: string, kind: 'access' | 'default'): Buffer {
   return bytes?.subarray(4) ?? Buffer.alloc(0)
 }
 
+/** Returns the names of a path's extended attributes, or undefined if the addon is missing. */
+export function attributeNamesOf(path: string): string[] | undefined {
+  return addon()
+    ?.listAttributes(Buffer.from(`${path}\0`))
+    .toString()
+    .split('\0')
+}
+
 /** See acl_ea.h. */
 export const aclTags = { owner: 0x01, group: 0x04, mask: 0x10, others: 0x20 }
 

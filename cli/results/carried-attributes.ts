@@ -2,7 +2,6 @@
 // a group or a special mode bit.
 
 import type { Stats } from 'node:fs'
-import { addon } from '../../node/system/addon.ts'
 import type { FileUses } from '../../protocol/rules/jobs/data/file-uses.ts'
 import { modeFlags, numberedParts } from '../../protocol/rules/jobs/data/lookups.ts'
 import {
@@ -11,7 +10,7 @@ import {
   setgidBit,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { ancestorsOf, treePathOf } from '../../protocol/rules/jobs/roots.ts'
-import { aclEntries, aclOf, aclTags } from '../base/file-modes.ts'
+import { aclEntries, aclOf, aclTags, attributeNamesOf } from '../base/file-modes.ts'
 import { attempt } from '../submit/local-paths.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import { hasDeleted } from './check/validation/verdict.ts'
@@ -87,11 +86,7 @@ interface Input {
 }
 
 export function hasAttributes(location: string): boolean {
-  const names =
-    addon()
-      ?.listAttributes(Buffer.from(`${location}\0`))
-      .toString()
-      .split('\0') ?? []
+  const names = attributeNamesOf(location) ?? []
   return isForeign({ location }) || names.some((name) => /^(user\.|system\.posix_acl)/.test(name))
 }
 

@@ -206,20 +206,18 @@ async function check(
   if (!isDecided && !isInvalid && lookups?.isWaiting && isComplete(lookups.entries))
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return isInvalid ? 'suspect' : 'clean'
+  const rerun = async (text: string, isSent = false) =>
+    (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
   const slowdown = job && lookups?.isTimedOut && noteCost(context, { ...watch, ...job }, lookups)
-  if (job?.record.snapshot?.hasHome && slowdown && slowdown.hasTimedOut && misses.length === 0) {
-    const isRepeated = await requestRerun(context, watch, { text: slowdown.text, isSent: false })
-    return isRepeated ? 'repeated' : 'refused'
-  }
+  if (job?.record.snapshot?.hasHome && slowdown && slowdown.hasTimedOut && misses.length === 0)
+    return rerun(slowdown.text)
   if (!job || !lookups || !isInvalid) {
     await updateNative(context, row.job, { checked: { task } })
     return 'clean'
   }
   // Newer files would not provide a variable.
   if (misses.length === 0 && (job.record.snapshot?.hasHome || verdict!.code === 'withheld'))
-    return (await requestRerun(context, watch, { text: verdict!.text, isSent: false }))
-      ? 'repeated'
-      : 'refused'
+    return rerun(verdict!.text)
   const inputs = await sendMissed(context, job.record, {
     misses,
     missesWith: (given) => findMisses({ ...lookups, given }, { ...job, ...start }),
@@ -231,7 +229,7 @@ async function check(
   const text = misses[0] ? missText(misses, job, { advises: !isSent }) : verdict!.text
   if (!isSent && misses[0]) await reportStay(context, row.job, missCause(misses, job))
   // The copy-back reports the miss of a task that does not run again.
-  return (await requestRerun(context, watch, { text, isSent })) ? 'repeated' : 'refused'
+  return rerun(text, isSent)
 }
 
 /** The copy-back reports results that the daemon cannot read. */

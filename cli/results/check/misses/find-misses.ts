@@ -7,6 +7,7 @@ import { isCredentialName } from '../../../../node/packing/private-files.ts'
 import type { TaskLookups } from '../../../../protocol/api/batch.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import {
+  listingKinds,
   crossedPaths,
   type Lookup,
   numberedParts,
@@ -22,7 +23,7 @@ import { readableEntries } from '../../../submit/share/select-files.ts'
 import { localeDirectory } from '../../../submit/share/sent-locale.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { isHarmless } from './harmless-paths.ts'
-import { listingKinds, openListings, usedUnsent } from './listings.ts'
+import { openListings, usedUnsent } from './listings.ts'
 import { listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
 import {

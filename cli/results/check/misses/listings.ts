@@ -13,8 +13,6 @@ import { ownOutputTest } from './job-outputs.ts'
 import { isSiteSoftware } from './system-files.ts'
 import { isIgnored, wasAvailable, type TaskView } from './task-view.ts'
 
-export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
-
 /** Both exceed the number of names that a job can have, so an entry that it lacks is among them. */
 const entriesPerDirectoryMax = 200_000
 const entriesMax = 1_000_000

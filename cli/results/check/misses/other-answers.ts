@@ -1,9 +1,9 @@
 // [MISS-3] Decides whether a change or a test of a path would have had another result at the home.
 
 import { dirname } from 'node:path'
-import { addon } from '../../../../node/system/addon.ts'
 import { crossedPaths } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { ancestorsOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
+import { attributeNamesOf } from '../../../base/file-modes.ts'
 import { isOwn, mayAccess, statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { isHarmless, isUpkeep } from './harmless-paths.ts'
@@ -46,8 +46,7 @@ export function attributedFile(named: string, view: TaskView): string | undefine
 
 /** Node cannot list them, so any file may have some if the addon is missing. */
 export function mayHaveUserAttributes(path: string): boolean {
-  const names = addon()?.listAttributes(Buffer.from(`${path}\0`))
-  return names === undefined || `\0${names.toString()}`.includes('\0user.')
+  return attributeNamesOf(path)?.some((name) => name.startsWith('user.')) ?? true
 }
 
 function isMade(path: string, { pathsOf }: TaskView): boolean {

@@ -8,7 +8,7 @@ import {
   mustNotLeave,
 } from '../../../../node/packing/private-files.ts'
 import { containerPrograms } from '../../../../protocol/rules/jobs/container-program.ts'
-import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import { listingKinds, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import {
   unloadedDirectory,
   withheldDirectory,
@@ -22,7 +22,7 @@ import { schedulerCommands } from '../../../submit/software/search.ts'
 import { sends } from '../../../submit/software/site-layers/collect-layers.ts'
 import type { SoftwareSnapshot } from '../../../submit/software/site-layers/sent-software.ts'
 import { isHarmless } from './harmless-paths.ts'
-import { listingKinds, noticedBy } from './listings.ts'
+import { noticedBy } from './listings.ts'
 import { isLackOfSystem, isSiteSoftware, nodeFiles, replacedCommands } from './system-files.ts'
 import type { TaskView } from './task-view.ts'
 

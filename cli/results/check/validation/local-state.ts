@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { TreeListing } from '../../../../protocol/api/batch.ts'
+import { listingKinds } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import {
   directoryModeOf,
   epochUsOf,
@@ -29,7 +30,6 @@ import {
   type Entry,
   type LocalEntry,
 } from '../../tree-entries.ts'
-import { listingKinds } from '../misses/listings.ts'
 import type { Outdated } from '../misses/outdated-files.ts'
 import type { CommitLog } from './commit-log.ts'
 import { entriesOf, ownChangesOf, ownEntries } from './own-changes.ts'

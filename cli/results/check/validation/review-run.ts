@@ -5,7 +5,11 @@
 import { dirname, relative } from 'node:path'
 import type { ResultTree, TaskLookups } from '../../../../protocol/api/batch.ts'
 import { fileUsesOf, type FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
-import { isComplete, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
+import {
+  listingKinds,
+  isComplete,
+  type Lookup,
+} from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { isInside, treePathOf } from '../../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../../base/command.ts'
 import { attempt, isOwn, resolveLinks } from '../../../submit/local-paths.ts'
@@ -20,7 +24,7 @@ import { outputFilesOf } from '../../write-streams.ts'
 import { findMisses, missText, type Miss, type SentJob } from '../misses/find-misses.ts'
 import { isHarmless } from '../misses/harmless-paths.ts'
 import { outputTest } from '../misses/job-outputs.ts'
-import { listingKinds, noticedBy } from '../misses/listings.ts'
+import { noticedBy } from '../misses/listings.ts'
 import { openOutdated } from '../misses/outdated-files.ts'
 import { withheldVerdict } from '../misses/withheld-variables.ts'
 import { openCommitLog, type CommitLog } from './commit-log.ts'

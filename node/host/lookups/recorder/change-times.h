@@ -50,6 +50,19 @@ static void load_change_times(void) {
   set_lock(F_UNLCK);
 }
 
+// Returns the number that the closest directory above a path has under this name, or 0.
+static __u64 number_above(const char *real, const char *name) {
+  static Path path;
+  load_change_times();
+  for (char *end = put(path, as_seen(real)); end > path; end--) {
+    if (*end != '/') continue;
+    put(end, name);
+    Fact *fact = find_fact(hash_of(0, path));
+    if (fact && fact->inode) return fact->inode;
+  }
+  return 0;
+}
+
 // Returns NULL unless the list has the path's mode. The task may have moved the layer's parent away.
 static const Fact *layer_entry_at(const char *real) {
   load_change_times();

@@ -31,17 +31,7 @@ static bool is_named_plainly(const Target *target, bool is_directory) {
 }
 
 // Returns the number of the file system that has a path at the home, or 0 if it is unknown.
-static __u64 home_device_of(const char *real) {
-  static Path path;
-  load_change_times();
-  for (char *end = put(path, as_seen(real)); end > path; end--) {
-    if (*end != '/') continue;
-    put(end, "/.");
-    Fact *fact = find_fact(hash_of(0, path));
-    if (fact && fact->inode) return fact->inode;
-  }
-  return 0;
-}
+static __u64 home_device_of(const char *real) { return number_above(real, "/."); }
 
 // Returns the result of the call, or -EXDEV.
 static long cross_mounts(const Target *source, const Target *target, bool is_link, long flags) {

@@ -7,15 +7,8 @@ enum { MODE_IS_SET = 01000, MODE_MAY_BE_COPIED = 02000, MODE_REPLACES_ACL = 0400
 // Returns the permissions that the home's default ACL leaves to a new entry, or -1. `.gridnode-order`
 // has them under the name `..`, with a further bit if there is an ACL, wherever they begin to apply.
 static int permitted_at_home(const char *real) {
-  static Path path;
-  load_change_times();
-  for (char *end = put(path, as_seen(real)); end > path; end--) {
-    if (*end != '/') continue;
-    put(end, "/..");
-    Fact *fact = find_fact(hash_of(0, path));
-    if (fact && fact->inode) return fact->inode & 01000 ? (int)fact->inode & 0777 : -1;
-  }
-  return -1;
+  __u64 bits = number_above(real, "/..");
+  return bits & 01000 ? (int)bits & 0777 : -1;
 }
 
 // Returns the permissions that the caller's umask leaves, or -1 if the kernel has applied it.

@@ -123,6 +123,8 @@ export interface Lookup {
   readonly path: string
 }
 
+export const listingKinds: readonly Lookup['kind'][] = ['listed', 'globbed', 'imported']
+
 const controlBytes: Readonly<Record<string, number>> = { t: 9, n: 10, v: 11, f: 12, r: 13 }
 const kindsByName = new Map<string, Lookup['kind']>(lookupKinds.map((kind) => [kind, kind]))
 const incomplete: Lookup = { kind: 'incomplete', path: '/' }
@@ -170,7 +172,7 @@ export function isGeneratedInput(path: string): boolean {
 }
 
 export function isListing(kind: string): boolean {
-  return kind === 'listed' || kind === 'globbed' || kind === 'imported'
+  return listingKinds.some((one) => one === kind)
 }
 
 /** Splits the path of a `crossed` or `moved` lookup. */
