@@ -210,7 +210,9 @@ function publisherOf(
   const [{ file }, before] = [after, fileOf(merge.sent.get(origin))]
   if (step.action === 'keep') return () => touch(location, file, before)
   const status = merge.local(origin)?.status
-  const mode = modeFor(file, before, status, created)
+  // A plain run would have opened the file that exists here, and left its mode.
+  const keepsMode = step.action === 'append' && !before && created?.isFresh && status?.isFile()
+  const mode = keepsMode ? status!.mode & 0o777 : modeFor(file, before, status, created)
   if (step.action === 'append') return () => step.append(mode)
   setFileTimeSync(part, { modifiedEpochUs: nowEpochUs, ...file })
   setPermissions(part, mode)

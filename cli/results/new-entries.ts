@@ -12,7 +12,7 @@ import {
   hasAttributes,
   heritageOf,
   isSameHeritage,
-  keepsAcl,
+  keepsAttributes,
   openCopyTest,
   type Heritage,
 } from './carried-attributes.ts'
@@ -43,7 +43,7 @@ const doubts = {
   copy: 'it may have got the ACL, group or special mode of an input here',
   place: 'it was created in a directory that has another default ACL or group here',
   special: 'the task has changed its mode without seeing all of it',
-  move: 'the task has moved and changed it, so it would lose its owner, ACL or extended attributes',
+  move: 'the task has moved it, and it would lose its owner, ACL or extended attributes',
 }
 
 /** @param own the paths that count as sent, although the task has created them */
@@ -84,7 +84,7 @@ export function openNewEntries(
       const isChanged = fileOf(sent)?.digest !== fileOf(entry)?.digest
       if (!origin || origin.location === location) return {}
       if (entry.kind === 'directory')
-        return keepsAcl(origin.location, heritageAt(location)) ? {} : { doubt: doubts.copy }
+        return keepsAttributes(origin.location, heritageAt(location)) ? {} : { doubt: doubts.move }
       // A further name is linked once both are in place.
       if (!isChanged || fileOf(entry)!.linkGroup) return {}
       if (!origin.isPathReused) {
@@ -131,6 +131,12 @@ export function openNewEntries(
         const { doubt } =
           (await tryPath(merge.unapplied, path, () => known.getOrInsertComputed(path, judge))) ?? {}
         if (doubt && !isHarmlessAt(merge, path)) found.set(path, doubt)
+      }
+      // A file that displaces another version is copied, even if the task has only moved it.
+      for (const { path, aside } of steps) {
+        const from = aside && originAt?.(localPath(share, path)).location
+        if (from && from !== localPath(share, path) && sentAt(from) && hasAttributes(from))
+          found.set(path, doubts.move)
       }
       for (const path of uses ? changedSpecialModes(merge, uses) : [])
         found.set(path, doubts.special)
