@@ -122,7 +122,7 @@ echo "$1" >both
     assert.ok([1, 2, 3].every((n) => text(`place.${n}`) !== `${dev}:${ino}\n`))
     assert.equal([text('in/log'), existsSync(join(directory, 'gone'))], ['more\n'.repeat(3), true])
     assert.equal([text('both'), text(`both.gridnode-${id}`)], ['changed here', 'after\n'])
-    assert.equal(run(here, ['squeue', '-h', '-j', id]), '')
+    assert.equal(run(here, ['squeue', '-h', '--format', '%i %t %M']), '')
   },
 )
 

@@ -226,7 +226,9 @@ aliases('--cpus, --mem and --time work as options and in #GRID lines', async (ct
     writeFileSync(join(cwd, 'job.sh'), `#!/bin/sh\n#GRID ${directive}\ntrue\n`)
     const ran = await run(ctx, ['submit', ...options.split(' '), 'job.sh'], { cwd })
     assert.equal(ran.code, 0, ran.err)
-    return { ...(JSON.parse(ran.out) as object), script: '', roots: '' }
+    // Each run has a home directory of its own.
+    const document = JSON.parse(ran.out) as { readonly roots: { readonly home: string } }
+    return { ...(JSON.parse(ran.out.replaceAll(document.roots.home, '~')) as object), script: '' }
   }
   for (const [alias, standard] of [
     ['--cpus 4 --mem 4000 --time 90', '--cores 4 --memory 4000MiB --walltime 90m'],

@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
-import { assert, suite } from '../../harness.ts'
+import { assert, eventually, suite } from '../../harness.ts'
 import { attempt, place, run, siteFor, type Place } from '../batch-place.ts'
 import type { Federation } from '../federation.ts'
 import { batchSites } from '../shared-sites.ts'
@@ -93,7 +93,7 @@ for (const [flavour, command, variable] of [
   })
 }
 
-t('a submission succeeds although its number cannot be printed', () => {
+t('a submission succeeds although its number cannot be printed', async () => {
   const commands = { slurm: 'sbatch', pbs: 'qsub', grid_engine: 'qsub', lsf: 'bsub' }
   for (const [flavour, name] of Object.entries(commands)) {
     const here = open(`unprinted-${flavour}`, flavour)
@@ -101,4 +101,7 @@ t('a submission succeeds although its number cannot be printed', () => {
     assert.equal(code, 0, err)
     assert.match(err, `${name}: warning: cannot write the output\n`)
   }
+  // The next file of this group expects an empty queue.
+  const here = open('unprinted', 'slurm')
+  await eventually(() => run(here, ['squeue', '-h']) === '')
 })
