@@ -58,6 +58,25 @@ export function attributeNamesOf(path: string): string[] | undefined {
     .split('\0')
 }
 
+/** Returns the extended attributes that a user has set, by name. */
+export function userAttributesOf(path: string): Map<string, Buffer> {
+  const names = attributeNamesOf(path)?.filter((name) => name.startsWith('user.')) ?? []
+  return new Map(
+    names.map((name) => [name, addon()!.readAttribute(Buffer.from(`${path}\0${name}\0`))]),
+  )
+}
+
+/** Returns whether the path has all of them afterward. */
+export function setUserAttributes(path: string, attributes: ReadonlyMap<string, Buffer>): boolean {
+  const present = userAttributesOf(path)
+  return attributes
+    .entries()
+    .filter(([name, value]) => !present.get(name)?.equals(value))
+    .every(([name, value]) =>
+      addon()!.writeAttribute(Buffer.concat([Buffer.from(`${path}\0${name}\0`), value])),
+    )
+}
+
 /** See acl_ea.h. */
 export const aclTags = { owner: 0x01, group: 0x04, mask: 0x10, others: 0x20 }
 

@@ -108,9 +108,8 @@ export function isSameHeritage(first: Heritage, second: Heritage): boolean {
 }
 
 /** A moved directory is created again. */
-export function keepsAttributes(directory: string, { acl }: Heritage): boolean {
+export function keepsAcl(directory: string, { acl }: Heritage): boolean {
   return (
-    !attributeNamesOf(directory)?.some((name) => name.startsWith('user.')) &&
     aclOf(directory, 'default').equals(acl) &&
     namedEntries(aclOf(directory, 'access')) === namedEntries(acl)
   )

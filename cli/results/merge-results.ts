@@ -133,6 +133,7 @@ export async function planResults(
       const last = await inPlaceOfDirectories(merge, deferred)
       await applySteps(merge, last, { downloads, newEntries })
       await syncResults(merge, last)
+      newEntries.restoreAttributes()
       await restoreInodes()
       await restoreLinks(merge, moved)
       // Removing the downloads changes their directories.

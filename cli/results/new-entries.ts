@@ -5,14 +5,21 @@
 import { dirname } from 'node:path'
 import { modeFlags } from '../../protocol/rules/jobs/data/lookups.ts'
 import { treePathOf } from '../../protocol/rules/jobs/roots.ts'
-import { ownUmask, permittedIn, requestedMode, resultMode } from '../base/file-modes.ts'
+import {
+  ownUmask,
+  permittedIn,
+  requestedMode,
+  resultMode,
+  setUserAttributes,
+  userAttributesOf,
+} from '../base/file-modes.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import {
   changedSpecialModes,
   hasAttributes,
   heritageOf,
   isSameHeritage,
-  keepsAttributes,
+  keepsAcl,
   openCopyTest,
   type Heritage,
 } from './carried-attributes.ts'
@@ -20,7 +27,7 @@ import type { Downloads } from './download-results.ts'
 import { openOrigins, type Origin } from './entry-origins.ts'
 import { isHarmlessAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import type { Step } from './plan-merge.ts'
-import { localPath, treeParentsOf } from './result-paths.ts'
+import { localPath, safePath, treeParentsOf } from './result-paths.ts'
 import { fileOf, type Entry } from './tree-entries.ts'
 
 export interface NewEntry {
@@ -36,6 +43,8 @@ export interface NewEntries {
   readonly movedFrom: ReadonlyMap<string, string>
   /** Notes the doubts. Call this before any step is applied. */
   check(steps: readonly Step[]): Promise<void>
+  /** Gives the moved entries that were created again the extended attributes that `check` has read. */
+  restoreAttributes(): void
 }
 
 const doubts = {
@@ -62,6 +71,7 @@ export function openNewEntries(
     return path === undefined || own.has(path) ? undefined : merge.sent.get(path)
   }
   const movedFrom = new Map<string, string>()
+  const attributes = new Map<string, ReadonlyMap<string, Buffer>>()
   const probes = new Map<string, number | undefined>()
   const parents = new Map<string, number | undefined>()
   const permittedAt = (path: string): number | undefined =>
@@ -83,8 +93,9 @@ export function openNewEntries(
     if (sent && sent.kind === entry.kind) {
       const isChanged = fileOf(sent)?.digest !== fileOf(entry)?.digest
       if (!origin || origin.location === location) return {}
+      if (!isChanged) attributes.set(path, userAttributesOf(origin.location))
       if (entry.kind === 'directory')
-        return keepsAttributes(origin.location, heritageAt(location)) ? {} : { doubt: doubts.move }
+        return keepsAcl(origin.location, heritageAt(location)) ? {} : { doubt: doubts.copy }
       // A further name is linked once both are in place.
       if (!isChanged || fileOf(entry)!.linkGroup) return {}
       if (!origin.isPathReused) {
@@ -119,6 +130,16 @@ export function openNewEntries(
     at(path) {
       const judged = known.getOrInsertComputed(path, judge)
       return 'mode' in judged ? judged : undefined
+    },
+    restoreAttributes() {
+      const lost = new Map<string, string>()
+      for (const [path, values] of attributes) {
+        const isPlaced = values.size > 0 && !merge.refused.has(path) && !merge.unapplied.has(path)
+        const location = isPlaced ? safePath(share, path) : undefined
+        if (location !== undefined && !setUserAttributes(location, values))
+          lost.set(path, 'moved without its extended attributes')
+      }
+      merge.notes.push(...reasonLines(merge, lost))
     },
     async check(steps) {
       const found = new Map<string, string>()

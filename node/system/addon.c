@@ -290,6 +290,17 @@ static Value read_attribute(Env env, Handle info) {
   return value;
 }
 
+static Value write_attribute(Env env, Handle info) {
+  char *path, *name = NULL, *end = NULL;
+  size_t length;
+  Value value;
+  MUST(napi_get_cb_info(env, info, &(size_t){1}, &value, NULL, NULL));
+  if (!napi_get_buffer_info(env, value, (void **)&path, &length) && length) name = memchr(path, 0, length);
+  if (name) name++, end = memchr(name, 0, path + length - name);
+  MUST(napi_get_boolean(env, end && !lsetxattr(path, name, end + 1, path + length - end - 1, 0), &value));
+  return value;
+}
+
 Value napi_register_module_v1(Env env, Value exports) {
   Value value;
   MUST(napi_create_function(env, NULL, 0, sha256, NULL, &value));
@@ -304,6 +315,8 @@ Value napi_register_module_v1(Env env, Value exports) {
   MUST(napi_set_named_property(env, exports, "listAttributes", value));
   MUST(napi_create_function(env, NULL, 0, read_attribute, NULL, &value));
   MUST(napi_set_named_property(env, exports, "readAttribute", value));
+  MUST(napi_create_function(env, NULL, 0, write_attribute, NULL, &value));
+  MUST(napi_set_named_property(env, exports, "writeAttribute", value));
   MUST(napi_create_int32(env, useful_lanes(), &value));
   MUST(napi_set_named_property(env, exports, "lanes", value));
   return exports;

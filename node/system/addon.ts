@@ -19,6 +19,8 @@ export interface Addon {
   listAttributes(path: Buffer): Buffer
   /** Calls getxattr(2) on a path and a name, which each end with NUL. The value is empty on failure. */
   readAttribute(pathAndName: Buffer): Buffer
+  /** Calls lsetxattr(2) likewise, with the remaining bytes as the value. Returns whether it has succeeded. */
+  writeAttribute(pathNameAndValue: Buffer): boolean
   /** Calls utimensat(2): with flag 1 in the thread pool, with 2 on a link itself. Returns whether it has succeeded. */
   setTimes(
     file: Buffer | number,

@@ -401,10 +401,21 @@ static void note_open(const Target *target, long flags) {
   }
 }
 
+// The record has it as three renames, through a name that no entry has.
+static void note_exchange(const Target *source, const Target *target) {
+  static Target between;
+  if (length_of(target->real) + sizeof "/.gridnode-exchange" > PATH_MAX) return;
+  put(put(between.real, target->real), ".gridnode-exchange");
+  note_pair(MOVED, target, &between);
+  note_pair(MOVED, source, target);
+  note_pair(MOVED, &between, source);
+}
+
 static void note_change(const Thread *thread) {
   const Target *target = &thread->target, *source = thread->has_source ? &thread->source : NULL;
   if (source) note(OPENED, source->real);
-  if (source && source->status.st_nlink) note_pair(MOVED, source, target);
+  if (source && thread->action == RENAME && thread->flags & RENAME_EXCHANGE) note_exchange(source, target);
+  else if (source && source->status.st_nlink) note_pair(MOVED, source, target);
   // The file has had no name, so its mode was not corrected.
   else if (thread->action == LINK) note_numbered(MODE, MODE_IS_SET | MODE_MAY_BE_COPIED, as_seen(target->real));
   if (thread->action == MKDIR || (thread->action == OPEN && thread->flags & O_CREAT && target->error))
