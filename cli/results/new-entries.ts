@@ -72,12 +72,7 @@ export function openNewEntries(
   }
   const movedFrom = new Map<string, string>()
   const attributes = new Map<string, ReadonlyMap<string, Buffer>>()
-  const probes = new Map<string, number | undefined>()
-  const parents = new Map<string, number | undefined>()
-  const permittedAt = (path: string): number | undefined =>
-    parents.getOrInsertComputed(dirname(path), () =>
-      probes.getOrInsertComputed(downloads.directoryFor(path), permittedIn),
-    )
+  const permittedAt = openPermitted(downloads)
   const isCopy = uses && openCopyTest(merge, uses)
   const heritages = new Map<string, Heritage>()
   const heritageAt = (location: string): Heritage =>
@@ -131,16 +126,7 @@ export function openNewEntries(
       const judged = known.getOrInsertComputed(path, judge)
       return 'mode' in judged ? judged : undefined
     },
-    restoreAttributes() {
-      const lost = new Map<string, string>()
-      for (const [path, values] of attributes) {
-        const isPlaced = values.size > 0 && !merge.refused.has(path) && !merge.unapplied.has(path)
-        const location = isPlaced ? safePath(share, path) : undefined
-        if (location !== undefined && !setUserAttributes(location, values))
-          lost.set(path, 'moved without its extended attributes')
-      }
-      merge.notes.push(...reasonLines(merge, lost))
-    },
+    restoreAttributes: () => restoreAttributes(merge, attributes),
     async check(steps) {
       const found = new Map<string, string>()
       const paths = steps.flatMap(({ action, path, origin = path }) =>
@@ -164,6 +150,30 @@ export function openNewEntries(
       merge.notes.push(...reasonLines(merge, found))
     },
   }
+}
+
+/** Returns what a default ACL leaves to a new entry at a tree path, if there is one. */
+function openPermitted(downloads: Downloads): (path: string) => number | undefined {
+  const probes = new Map<string, number | undefined>()
+  const parents = new Map<string, number | undefined>()
+  return (path) =>
+    parents.getOrInsertComputed(dirname(path), () =>
+      probes.getOrInsertComputed(downloads.directoryFor(path), permittedIn),
+    )
+}
+
+function restoreAttributes(
+  merge: Merge,
+  attributes: ReadonlyMap<string, ReadonlyMap<string, Buffer>>,
+): void {
+  const lost = new Map<string, string>()
+  for (const [path, values] of attributes) {
+    const isPlaced = values.size > 0 && !merge.refused.has(path) && !merge.unapplied.has(path)
+    const location = isPlaced ? safePath(merge.share, path) : undefined
+    if (location !== undefined && !setUserAttributes(location, values))
+      lost.set(path, 'moved without its extended attributes')
+  }
+  merge.notes.push(...reasonLines(merge, lost))
 }
 
 interface Modes {
