@@ -7,6 +7,7 @@
 import type { FileHandle } from 'node:fs/promises'
 import { dirname, normalize } from 'node:path'
 import {
+  containsHomeCache,
   isHomeCache,
   outsideFiles,
   outsideList,
@@ -35,8 +36,8 @@ export async function walkOutside(walk: Walk, seenAt: string): Promise<void> {
   const listed = new Set(list?.map((path) => rootsDirectory + path)).add(rootsDirectory)
   // An image has no list. Its mount points are empty.
   const isHosts = (path: string): boolean => !list || listed.has(path)
-  const isCache = (path: string): boolean =>
-    homes.some((home) => isHomeCache(rootsDirectory + home.slice(1), path))
+  const inHome = (test: typeof isHomeCache, path: string): boolean =>
+    homes.some((home) => test(rootsDirectory + home.slice(1), path))
   // The walk also visits the target of a link under the link's name.
   const links = new Map<string, string>()
   const inTmp = projectInTmp(normalize(seenAt))
@@ -52,13 +53,15 @@ export async function walkOutside(walk: Walk, seenAt: string): Promise<void> {
       root,
       prefix,
       enters: (path) =>
-        !links.has(path.slice(0, path.lastIndexOf('/'))) && !isCache(path) && walk.enters(path),
+        !links.has(path.slice(0, path.lastIndexOf('/'))) &&
+        !inHome(isHomeCache, path) &&
+        walk.enters(path),
       takes: (path, kind) => !links.has(path) && walk.takes(path, kind),
       async file(path, handle, stats) {
         if (stats.size > 0 || !isHosts(path)) await walk.file(path, handle, stats)
       },
       emptyDirectory(path) {
-        if (!isHosts(path)) walk.emptyDirectory(path)
+        if (!isHosts(path) && !inHome(containsHomeCache, path)) walk.emptyDirectory(path)
       },
       link(path, target, stats) {
         if (!listed.has(path)) return walk.link?.(path, target, stats) ?? false

@@ -44,6 +44,11 @@ export function isHomeCache(home: string, absolute: string): boolean {
   return homeCaches.some((one) => below.startsWith(`${one}/`))
 }
 
+/** Returns whether a directory such as `~/.cache` is on the way to a cache. */
+export function containsHomeCache(home: string, absolute: string): boolean {
+  return absolute !== home && homeCaches.some((one) => `${home}/${one}`.startsWith(`${absolute}/`))
+}
+
 /** Returns the entry of /tmp that contains the job's directory. Its files are not temporary. */
 export function projectInTmp(seenAt: string): string | undefined {
   return /^\/tmp\/[^/]+(?=\/.)/.exec(seenAt)?.[0]

@@ -81,7 +81,8 @@ for (const [name, prefix] of Object.entries(prefixes)) {
 
 t('the home directory in a sandbox is returned without its caches', async (ctx) => {
   const [directory, seenAt] = [taskDirectory(ctx), '/not-here/run']
-  const script = 'cd; mkdir -p .cache/pip; echo a | tee .cache/pip/a .cache/a a'
+  const script =
+    'cd; mkdir -p .cache/pip .apptainer/cache .lmod.d; echo a | tee .cache/pip/a .cache/a a'
   run(directory, sandboxArguments(sandbox, { directory, seenAt }), script)
   assert.equal(await written(directory, seenAt), ['/gridnode-home/.cache/a', '/gridnode-home/a'])
 })
