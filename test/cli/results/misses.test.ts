@@ -1,6 +1,8 @@
 // Tests which of a task's lookups count as files that it lacked.
 
+import { once } from 'node:events'
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer, type AddressInfo } from 'node:net'
 import { basename, dirname } from 'node:path'
 import type { Terminal } from '../../../cli/base/terminal.ts'
 import { findMisses, missText } from '../../../cli/results/check/misses/find-misses.ts'
@@ -55,6 +57,8 @@ function scene(ctx: Context, epochMs = Infinity) {
   })
   return {
     home,
+    job,
+    lookups,
     /** Returns the paths that count, which depend on neither the exit code nor a home. */
     misses(lines: string) {
       const other = { ...job.record, snapshot: { ...snapshot, hasHome: true as const } }
@@ -223,3 +227,19 @@ t("[MISS-3] a path that is newer than the snapshot counts only outside the job's
     [false, true, true],
   )
 })
+
+t(
+  "[OUTSIDE-1] a cluster's nodes may have the system services of this machine, but no others",
+  async (ctx) => {
+    if (process.getuid!() !== 0) ctx.skip('needs root')
+    const { job, lookups } = scene(ctx)
+    const record = { ...job.record, snapshot: { ...job.record.snapshot, hasHome: true as const } }
+    const countAt = (port: number): number =>
+      findMisses(lookups(`unanswered /127.0.0.1:${port}`, 0), { ...job, record }).length
+    assert.equal(countAt(922), 0)
+    await using system = createServer().listen(922, '127.0.0.1')
+    await using own = createServer().listen(0, '127.0.0.1')
+    await Promise.all([once(system, 'listening'), once(own, 'listening')])
+    assert.equal([922, (own.address() as AddressInfo).port].map(countAt), [1, 0])
+  },
+)

@@ -24,7 +24,7 @@ import { localeDirectory } from '../../../submit/share/sent-locale.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { isHarmless } from './harmless-paths.ts'
 import { openListings, usedUnsent } from './listings.ts'
-import { listensHere } from './local-listeners.ts'
+import { isSystemService, listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
 import {
   attributedFile,
@@ -117,7 +117,8 @@ function judge({ kind, path }: Lookup, check: Check): string | undefined {
   if (kind === 'traced' || kind === 'illegal' || eventKinds.includes(kind)) return path
   if (kind === 'unanswered') {
     const wasForwarded = check.pathsOf('forwarded').has(path)
-    return only(!wasForwarded && !runsOnOtherNodes(record) && listensHere(path.slice(1)))
+    const isOnItsNodes = !runsOnOtherNodes(record) || isSystemService(path)
+    return only(!wasForwarded && isOnItsNodes && listensHere(path.slice(1)))
   }
   if (kind === 'crossed') return only(crossesOnlyThere(path, check))
   if (kind === 'permitted') return only(isPermittedOnlyThere(path, check))
@@ -136,7 +137,7 @@ function judge({ kind, path }: Lookup, check: Check): string | undefined {
   return isRefusedOnlyThere(real, check) ? real : undefined
 }
 
-/** The reference is a job of this cluster's scheduler, whose nodes lack the sockets of this machine. */
+/** The reference is a job of this cluster's scheduler, whose nodes lack the other sockets of this machine. */
 function runsOnOtherNodes({ snapshot, inPlace }: SentJob['record']): boolean {
   return snapshot?.hasHome === true && !inPlace
 }
