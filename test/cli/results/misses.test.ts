@@ -243,3 +243,13 @@ t(
     assert.equal([922, (own.address() as AddressInfo).port].map(countAt), [1, 0])
   },
 )
+
+t("[ROOT-5] a write to a hidden directory of the host's account counts", (ctx) => {
+  const { misses } = scene(ctx)
+  for (const [lines, path] of [
+    ['appended /var/guest/.tool/history', '~/.tool/history'],
+    ['written /var/guest/.tool/lock, deleted /var/guest/.tool/lock', ''],
+    ['written /var/guest/.cache/pip/y, written ~/.tool/own', ''],
+  ])
+    assert.equal(misses(`home /var/guest/., ${lines}`), path, lines)
+})

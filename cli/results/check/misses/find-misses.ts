@@ -31,6 +31,7 @@ import {
   crossesOnlyThere,
   isPermittedOnlyThere,
   isRefusedOnlyThere,
+  strandedWrites,
 } from './other-answers.ts'
 import { softwareMiss, type SoftwareMiss } from './sent-software.ts'
 import {
@@ -76,6 +77,8 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
   const locale = missingLocale(view)
   for (const path of [...(locale ? [locale] : []), ...usedUnsent(view)])
     misses.set(path, { kind: 'missing', path, named: path })
+  for (const path of strandedWrites(view))
+    misses.set(path, { kind: 'unwritable', path, named: path })
   // A task that has created and removed a file would have met the one that is here.
   const removed = [...view.pathsOf('deleted')].map((path): Lookup => ({ kind: 'missing', path }))
   for (const lookup of [...view.entries, ...removed, ...changedDirectories(view)]) {

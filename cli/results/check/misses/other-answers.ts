@@ -19,6 +19,15 @@ export function isRefusedOnlyThere(path: string, view: TaskView): boolean {
   return mayAccess(statusOf(path) ? path : dirname(path), 'write')
 }
 
+/** [ROOT-5] The hidden directories of the host's account are writable, and their files stay there. */
+export function strandedWrites({ inOtherHome, pathsOf, rules }: TaskView): string[] {
+  return inOtherHome
+    .filter(({ kind }) => kind === 'written' || kind === 'appended')
+    .map(({ path }) => path)
+    .filter((path) => path.startsWith(`${rules.home}/.`) && !isHarmless(path, rules.home))
+    .filter((path) => !pathsOf('deleted').has(path))
+}
+
 /** [HOST-13] A task owns the copies of its inputs, and may write to all their directories. */
 export function isPermittedOnlyThere(path: string, view: TaskView): boolean {
   const isSent = view.seen.has(path) && isJobFile(path, view)

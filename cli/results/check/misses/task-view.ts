@@ -21,6 +21,8 @@ export interface SentJob {
 
 export interface TaskView extends SentJob {
   readonly entries: readonly Lookup[]
+  /** The entries about the directory of the host's account, with the user's paths. */
+  readonly inOtherHome: readonly Lookup[]
   readonly given: TreeListing | undefined
   readonly layers: readonly string[]
   /** The paths that the task had when it started, except those in layers. */
@@ -33,7 +35,7 @@ export interface TaskView extends SentJob {
 
 export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob): TaskView {
   const { record, sent } = job
-  const entries = inOwnHome(recorded, job)
+  const { entries, inOtherHome } = inOwnHome(recorded, job)
   const layers = record.covered ?? []
   // A file that was sent but not given has been deleted by a parent job.
   const own = [sent, ...(given ? [given] : [])]
@@ -50,6 +52,7 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
   return {
     ...job,
     entries,
+    inOtherHome,
     given,
     layers,
     seen: withDirectoriesAbove([...own, ...mounted, ...(record.snapshot?.links ?? [])]),
@@ -59,18 +62,24 @@ export function viewOf({ entries: recorded, given }: TaskLookups, job: SentJob):
 }
 
 /** A task whose HOME is that of the host's account would have looked in the user's. */
-function inOwnHome(entries: readonly Lookup[], { record, rules }: SentJob): readonly Lookup[] {
+function inOwnHome(
+  entries: readonly Lookup[],
+  { record, rules }: SentJob,
+): Pick<TaskView, 'entries' | 'inOtherHome'> {
   const other = resolve(entries.find(({ kind }) => kind === 'home')?.path ?? '/')
   const own = [record.root, ...(record.directories ?? []), ...(record.covered ?? [])]
-  if (other === '/' || other === rules.home) return entries
+  if (other === '/' || other === rules.home) return { entries, inOtherHome: [] }
   // The host's own setup tests whether its account has a home directory.
   const ofTask = entries.filter(({ kind, path }) => kind !== 'missing' || path !== other)
-  return ofTask.map(({ kind, path }) => {
+  const inOtherHome: Lookup[] = []
+  const mapped = ofTask.map(({ kind, path }) => {
     // A sandbox may use /tmp as the home directory too.
     const isInHome = other === '/tmp' ? path.startsWith('/tmp/.') : isInside(path, other)
-    const isMoved = isInHome && !isUnder(path, own)
-    return { kind, path: isMoved ? rules.home + path.slice(other.length) : path }
+    if (!isInHome || isUnder(path, own)) return { kind, path }
+    inOtherHome.push({ kind, path: rules.home + path.slice(other.length) })
+    return inOtherHome.at(-1)!
   })
+  return { entries: mapped, inOtherHome }
 }
 
 /**
