@@ -96,6 +96,8 @@ export interface JobRecord extends Destination, Numbers {
     readonly links: readonly string[]
     /** The entries of PATH and similar variables. */
     readonly searched: readonly string[]
+    /** Those of PYTHONPATH. */
+    readonly modulePath?: readonly string[]
     readonly software?: SoftwareSnapshot
     /** The layers that are not software. */
     readonly dataLayers?: readonly string[]

@@ -1,7 +1,7 @@
 // [MISS-1] Requests the check of a job's tasks for missed files, and applies what
 // earlier jobs of its script have missed [MISS-4].
 
-import { basename } from 'node:path'
+import { basename, isAbsolute } from 'node:path'
 import type { TreeListing } from '../../../protocol/api/batch.ts'
 import { mayRunInPlace, type Handling } from '../../../protocol/handling/handling.ts'
 import type { PlanFacts } from '../../../protocol/handling/job-facts.ts'
@@ -179,13 +179,15 @@ function snapshotOf(
   { roots, draft, software }: JobShare,
   epochMs: number,
 ): Snapshot {
-  const entries = Object.entries(terminal.env)
-    .filter(([name]) => searchPathNames.test(name))
-    .flatMap(([, value = '']) => value.split(':').filter((one) => one.startsWith('/')))
+  const directoriesIn = (names: readonly string[]): string[] => {
+    const entries = names.flatMap((name) => terminal.env[name]?.split(':') ?? [])
+    return [...new Set(entries.filter(isAbsolute).map((one) => resolveLinks(one).real))]
+  }
   return {
     epochMs,
     links: roots?.links.map(({ path }) => path) ?? [],
-    searched: [...new Set(entries.map((one) => resolveLinks(one).real))],
+    searched: directoriesIn(Object.keys(terminal.env).filter((name) => searchPathNames.test(name))),
+    modulePath: directoriesIn(['PYTHONPATH']),
     ...(software && { software }),
     dataLayers: draft.layers.flatMap(({ path, isSoftware }) => (isSoftware ? [] : path)),
   }

@@ -20,7 +20,7 @@ const t = suite('missed files')
 function scene(ctx: Context, epochMs = Infinity) {
   const home = `${realpathSync(ctx.tmp())}/ada`
   const files = `job/in job/big.h5 job/exp/last.h5 job/.git/HEAD job/slurm-7.out ref/a ref/.netrc data/x.csv part/sent part/other only/.hidden env/conda-meta/history
-    tools/run.py tools/notes tools/helper.py env/envs/b/python env/bin/sort env/.condarc bin/tool bin/sort .cache/pip/x .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py
+    tools/run.py tools/notes tools/helper.py env/envs/b/python env/bin/sort env/.condarc bin/tool bin/sort .cache/pip/x .toolrc .lesshst .Rprofile .gitconfig .ssh/id_rsa .cache/hub/model .local/lib/p/m.py .local/lib/q/n.py
     ${sources}/runtime-cache/x ${sources}/https/wrapper.py`
   for (const path of files.split(/\s+/)) {
     mkdirSync(dirname(`${home}/${path}`), { recursive: true })
@@ -36,7 +36,8 @@ function scene(ctx: Context, epochMs = Infinity) {
   const snapshot = {
     epochMs,
     links: [],
-    searched: [`${home}/env/bin`, `${home}/bin`, '/usr/bin'],
+    searched: [`${home}/env/bin`, `${home}/bin`, '/usr/bin', `${home}/.local/lib/q`],
+    modulePath: [`${home}/.local/lib/q`],
     dataLayers: [`${home}/ref`],
   }
   const job = {
@@ -252,4 +253,10 @@ t("[ROOT-5] a write to a hidden directory of the host's account counts", (ctx) =
     ['written /var/guest/.cache/pip/y, written ~/.tool/own', ''],
   ])
     assert.equal(misses(`home /var/guest/., ${lines}`), path, lines)
+})
+
+t('[MISS-3] an unsent directory of PYTHONPATH counts if the task has run Python', (ctx) => {
+  const { misses } = scene(ctx)
+  assert.equal(misses('missing ~/.local/lib/q'), '')
+  assert.equal(misses('missing ~/.local/lib/q, opened /usr/bin/python3.9'), '~/.local/lib/q/n.py')
 })

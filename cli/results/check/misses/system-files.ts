@@ -3,8 +3,10 @@
 import { basename, dirname } from 'node:path'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import { isOwn, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
+import { isModule } from '../../../submit/share/listing-order.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { entriesOf } from '../../../submit/software/file-lookup.ts'
 import { installationAbove } from '../../../submit/software/installation-above.ts'
 import type { TaskView } from './task-view.ts'
 
@@ -76,6 +78,8 @@ export function isCommandOfHost(path: string, view: TaskView): boolean {
 export function soughtEntry(directory: string, view: TaskView): string | undefined {
   const { record, pathsOf } = view
   const searched = record.snapshot?.searched ?? []
+  const module = importableIn(directory, view)
+  if (module !== undefined) return module
   // The job's own software, or a module of the host, has provided these.
   const provided = new Set(
     [...pathsOf('opened')].flatMap((one) => (systemDirectories.test(one) ? [] : basename(one))),
@@ -89,6 +93,15 @@ export function soughtEntry(directory: string, view: TaskView): string | undefin
     )
     .find((one) => searched.find((other) => statusOf(`${other}/${one}`)) === directory)
   return name && `${directory}/${name}`
+}
+
+/** Python lists a directory instead of trying a name there, so the record lacks the names that it has sought. */
+function importableIn(directory: string, view: TaskView): string | undefined {
+  const { record, openedNames } = view
+  if (!record.snapshot?.modulePath?.includes(directory) || isSiteSoftware(directory, view))
+    return undefined
+  if (!openedNames.values().some((name) => name.startsWith('python'))) return undefined
+  return entriesOf(directory).find(isModule)
 }
 
 /**
