@@ -154,12 +154,12 @@ t('[MISS-3] a system program counts if its name leads to another at the host', (
   const { misses, notes } = scene(ctx)
   const own = realpathSync('/usr/bin/awk')
   if (basename(own) === 'awk') ctx.skip('needs awk as a link')
-  assert.equal(notes('opened /usr/bin/awk, opened /usr/bin/nawk'), [
+  assert.equal(notes(`opened ${own}, resolved /usr/bin/awk//usr/bin/nawk`), [
     `ran /usr/bin/awk, which is ${basename(own)} here, and another program at the host`,
   ])
   for (const name of [basename(own), `x86_64-linux-gnu-${basename(own)}-99`])
-    assert.equal(misses(`opened /usr/bin/awk, opened /usr/bin/${name}`), '', name)
-  assert.equal(misses('opened /usr/bin/sh, opened /usr/bin/ksh'), '')
+    assert.equal(misses(`resolved /usr/bin/awk//usr/bin/${name}`), '', name)
+  assert.equal(misses('resolved /usr/bin/sh//usr/bin/ksh'), '')
 })
 
 t('[HOST-1] a link or rename between mounts counts unless the task has copied the file', (ctx) => {

@@ -1,7 +1,7 @@
 // Tests that a recorded task behaves as at its home, or that its record shows that it did not.
 
 import { spawnSync } from 'node:child_process'
-import { chmodSync, chownSync, copyFileSync } from 'node:fs'
+import { chmodSync, chownSync, copyFileSync, realpathSync } from 'node:fs'
 import { spoilerOf } from '../../../node/host/collect/spoiled-run.ts'
 import { ownerFiles } from '../../../node/host/environment/account-files.ts'
 import { openWaivers } from '../../../node/host/lookups/waivers.ts'
@@ -279,3 +279,11 @@ t(
     assert.equal(await out, 'far/b near/a near/b\n')
   },
 )
+
+t('[MISS-3] the record has the program to which a link of the system has led', async (ctx) => {
+  const { entries } = await run(ctx, 'ln -s /usr/bin/awk own; ./own "BEGIN {}"')
+  const links = (await entries()).filter(
+    ({ kind, path }) => kind === 'resolved' && /awk/.test(path),
+  )
+  assert.equal(links, [{ kind: 'resolved', path: `/usr/bin/awk/${realpathSync('/usr/bin/awk')}` }])
+})

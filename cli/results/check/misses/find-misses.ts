@@ -126,7 +126,7 @@ function judge({ kind, path }: Lookup, check: Check): string | undefined {
   if (kind === 'crossed') return only(crossesOnlyThere(path, check))
   if (kind === 'permitted') return only(isPermittedOnlyThere(path, check))
   if (kind === 'attribute') return attributedFile(path, check)
-  if (kind === 'opened') return replacedProgram(path, check)
+  if (kind === 'resolved') return replacedProgram(...crossedPaths(path))
   const isListing = listingKinds.includes(kind)
   if (!isListing && !['missing', 'unwritable', 'denied'].includes(kind)) return undefined
   if (nodeFiles.test(path)) return undefined
@@ -204,8 +204,8 @@ export function missText(
   }
   if (kind === 'attribute')
     return `used the group, a special mode bit or an extended attribute of ${shown(path)}, which does not travel`
-  if (kind === 'opened')
-    return `ran ${shown(named)}, which is ${printable(basename(path))} here, and another program at the host`
+  if (kind === 'resolved')
+    return `ran ${shown(crossedPaths(named)[0])}, which is ${printable(basename(path))} here, and another program at the host`
   if (kind === 'permitted') return `could write to ${shown(path)}, which you cannot write to here`
   if (kind === 'read') return `may have used ${shown(path)}, which changed while it was queued`
   if (kind === 'illegal')

@@ -108,18 +108,13 @@ function importableIn(directory: string, view: TaskView): string | undefined {
  * Returns the program to which a link of the system leads here, if the task has run another through
  * it. Distributions add versions and targets to a program's name, as in `x86_64-linux-gnu-gcc-14`.
  */
-export function replacedProgram(path: string, { pathsOf }: TaskView): string | undefined {
+export function replacedProgram(path: string, program: string): string | undefined {
   // The host starts every task with its own `sh`, so the record cannot show a use by the job.
   if (!systemDirectories.test(path) || !/\/s?bin\/(?!sh$)[^/]+$/.test(path)) return undefined
   if (replacedCommands.test(basename(path))) return undefined
   const { real } = resolveLinks(path)
-  const opened = pathsOf('opened')
-  if (opened.has(real) || !statusOf(real)?.isFile()) return undefined
+  if (real === program || !statusOf(real)?.isFile()) return undefined
   const wordsOf = (one: string): Set<string> => new Set(basename(one).match(/[a-z+]+/gi))
-  const own = wordsOf(real)
-  const isSame = (words: Set<string>): boolean =>
-    words.size > 0 && (words.isSubsetOf(own) || words.isSupersetOf(own))
-  return [...opened].some((one) => systemDirectories.test(one) && isSame(wordsOf(one)))
-    ? undefined
-    : real
+  const [own, other] = [wordsOf(real), wordsOf(program)]
+  return other.size > 0 && (other.isSubsetOf(own) || other.isSupersetOf(own)) ? undefined : real
 }

@@ -16,6 +16,8 @@ typedef struct {
   Path real;
   // The link in /proc that leads to the file itself, if any. It is also set for a deleted file.
   Path proc_link;
+  // The first link of the system that leads to the file itself, if any.
+  Path system_link;
 } Target;
 
 static bool is_same_file(const struct stat *one, const struct stat *other) {
@@ -120,7 +122,7 @@ static bool is_rooted;
 static bool resolve(Target *target, int directory, const char *name, bool follows, Kind use) {
   static Path remaining, link;
   char *real = target->real, *end = real;
-  *target->proc_link = 0;
+  *target->proc_link = *target->system_link = 0;
   if (*name != '/' || is_rooted) {
     if (!path_of_descriptor(directory, real)) return false;
     if (real[1]) end += length_of(real);
@@ -159,6 +161,7 @@ static bool resolve(Target *target, int directory, const char *name, bool follow
         return false;
       }
       if (area_of(real) != SYSTEM) target->is_redirected = true;
+      else if (is_last && !*target->system_link) put(target->system_link, real);
       if (is_last) note_use(use, real, S_IFLNK);
       else note(EXAMINED, real);
       put(link + length_of(link), name);
@@ -250,12 +253,23 @@ static bool read_interpreter(const char *program, char *to) {
   return *to;
 }
 
+// Another system may have another program under this name.
+static void note_resolution(const Target *target) {
+  static char both[2 * sizeof(Path)];
+  if (!*target->system_link) return;
+  char *end = put(both, as_seen(target->system_link));
+  if (area_of(both) != SYSTEM) return;
+  put(put(end, "/"), as_seen(target->real));
+  note_anywhere(RESOLVED, both);
+}
+
 // The kernel opens interpreters itself, to a depth of five.
 static void note_execution(Target *target) {
   static Path name;
   for (int depth = 0; depth < 6; depth++) {
     note_lookup(EXECUTED, target);
     if (target->error || !S_ISREG(target->status.st_mode)) return;
+    note_resolution(target);
     if (area_of(target->real) == SYSTEM && !mark(EXECUTED, target->real)) return;
     if (!read_interpreter(target->real, name) || !resolve(target, AT_FDCWD, name, true, EXECUTED))
       return;

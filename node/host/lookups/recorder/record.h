@@ -7,7 +7,7 @@
 
 typedef enum {
   FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, CALLED, FAULTED, KILLED,
-  BLOCKED, UNANSWERED, FORWARDED, CONNECTING, CONNECTED, ATTRIBUTED, PERMITTED, MODE, MOVED,
+  BLOCKED, UNANSWERED, FORWARDED, CONNECTING, CONNECTED, ATTRIBUTED, PERMITTED, MODE, MOVED, RESOLVED,
   MISSING, NEEDED, UNWRITABLE, DENIED, CROSSED,
   LISTED, GLOBBED, IMPORTED, UNSENT, STREAMED, OPENED, EXAMINED, OVERLAID, EMPTIED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
@@ -20,6 +20,7 @@ _Static_assert(SERVED < 64, "a kind is a bit of the marks");
 static const char *const kind_names[] = {
   "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "foreign", "faulted", "killed",
   "blocked", "unanswered", "forwarded", "connecting", "connected", "attribute", "permitted", "mode", "moved",
+  "resolved",
   "missing", "needed", "unwritable", "denied", "crossed",
   "listed", "globbed", "imported", "unsent", "streamed", "opened", "examined", "overlaid", "emptied", "locked",
   "appended", "written", "claimed", "created", "ensured", "deleted",

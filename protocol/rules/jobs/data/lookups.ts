@@ -85,6 +85,8 @@ export const lookupKinds = [
   'mode',
   /** `SOURCE//TARGET`: a rename or a link succeeded. */
   'moved',
+  /** `LINK//PROGRAM`: the task has run a program through this link of the system. */
+  'resolved',
 
   // The paths of the following kinds have no links or dots.
   /** The task read, ran, renamed or linked a file whose content it had not replaced before. */
@@ -175,7 +177,7 @@ export function isListing(kind: string): boolean {
   return listingKinds.some((one) => one === kind)
 }
 
-/** Splits the path of a `crossed` or `moved` lookup. */
+/** Splits the path of a `crossed`, `moved` or `resolved` lookup. */
 export function crossedPaths(path: string): [source: string, target: string] {
   const at = path.indexOf('//')
   return at < 0 ? [path, path] : [path.slice(0, at), path.slice(at + 1)]
