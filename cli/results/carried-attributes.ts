@@ -7,6 +7,7 @@ import { modeFlags, numberedParts } from '../../protocol/rules/jobs/data/lookups
 import {
   directoryModeOf,
   fileModeOf,
+  lostBitsOf,
   setgidBit,
 } from '../../protocol/rules/jobs/file-attributes.ts'
 import { ancestorsOf, treePathOf } from '../../protocol/rules/jobs/roots.ts'
@@ -48,7 +49,8 @@ export function openCopyTest(merge: Merge, uses: FileUses): (path: string, copy:
       ({ status, isSent }) =>
         status.isFile() === !!file && (isSent || status.size === file?.sizeBytes),
     )
-    if (inputs.some(({ status }) => lostBitsOf(status) & (isSet ? 0o7777 : 0o1777))) return true
+    if (inputs.some(({ status }) => lostBitsOf(status.mode) & (isSet ? 0o7777 : 0o1777)))
+      return true
     if (inputs.length > 0 || !(flags & modeFlags.replacesAcl))
       return isSet && mayBeCopy(flags, heritage, inputs, merge.local(path)?.status)
     if (namedEntries(heritage.acl) === '') return false
@@ -69,7 +71,7 @@ export function changedSpecialModes({ share, sent, local, tree }: Merge, uses: F
     const status = path && sent.has(path) && attempt(() => local(path))?.status
     if (!status || (status.isFile() && hasDeleted(uses, location))) return []
     const hasLostSetgid = status.isDirectory() && status.mode & setgidBit && !setgid.has(path)
-    return lostBitsOf(status) || hasLostSetgid ? path : []
+    return lostBitsOf(status.mode) || hasLostSetgid ? path : []
   })
 }
 
@@ -77,6 +79,7 @@ export function changedSpecialModes({ share, sent, local, tree }: Merge, uses: F
 export interface Heritage {
   readonly acl: Buffer
   readonly gid: number | undefined
+  readonly isSetgid: boolean
 }
 
 interface Input {
@@ -90,17 +93,15 @@ export function hasAttributes(location: string): boolean {
   return isForeign({ location }) || names.some((name) => /^(user\.|system\.posix_acl)/.test(name))
 }
 
-/** Returns the bits in which the copy of an input at a host differs from it. */
-function lostBitsOf(status: Stats): number {
-  const mode = status.mode & 0o7777
-  return status.isDirectory() ? (mode & ~setgidBit) ^ directoryModeOf(mode) : mode & 0o7000
-}
-
 export function heritageOf(location: string): Heritage {
   const parent = ancestorsOf(location).findLast((one) => attempt(() => statusOf(one))) ?? '/'
   const status = statusOf(parent)!
-  const gid = status.mode & setgidBit ? status.gid : process.getegid?.()
-  return { acl: aclOf(parent, 'default'), gid }
+  const isSetgid = (status.mode & setgidBit) !== 0
+  return {
+    acl: aclOf(parent, 'default'),
+    gid: isSetgid ? status.gid : process.getegid?.(),
+    isSetgid,
+  }
 }
 
 export function isSameHeritage(first: Heritage, second: Heritage): boolean {

@@ -52,6 +52,7 @@ const doubts = {
   copy: 'it may have got the ACL, group or special mode of an input here',
   place: 'it was created in a directory that has another default ACL or group here',
   special: 'the task has changed its mode without seeing all of it',
+  setgid: 'the task has removed the setgid bit that it would inherit here',
   move: 'the task has moved it, and it would lose its owner, ACL or extended attributes',
 }
 
@@ -115,6 +116,7 @@ export function openNewEntries(
     const copy = { ...origin, mode: given, isSet, heritage }
     const doubt =
       (isInDoubt && doubts.mode) ||
+      (heritage.isSetgid && origin.flags & modeFlags.clearsSetgid && doubts.setgid) ||
       (!isSameHeritage(heritageAt(origin.location), heritage) && doubts.place) ||
       ((isSet || !isUsual) && isCopy!(path, copy) && doubts.copy)
     return { mode, isFresh: !isSet, ...(doubt && { doubt }) }

@@ -4,13 +4,13 @@
 // Invariant: the name of an entry that is not sent appears only if `namingTest` accepts its directory,
 // or if it is a Python module beside one that is sent.
 
-import { lstatSync, opendirSync, type Dirent } from 'node:fs'
+import { lstatSync, opendirSync, type BigIntStats, type Dirent } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { bytecodeCache } from '../../../node/packing/file-version.ts'
 import { codeOf } from '../../../node/system/failure.ts'
 import { compareBytes } from '../../../protocol/base/ids.ts'
 import { listingOrderBytesMax } from '../../../protocol/rules/jobs/data/lookups.ts'
-import { isBelowLink } from '../../../protocol/rules/jobs/file-attributes.ts'
+import { isBelowLink, lostBitsOf } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { changesOfDefaultAcl } from '../../base/file-modes.ts'
 import type { Terminal } from '../../base/terminal.ts'
@@ -126,11 +126,12 @@ export function listingOrder(
       if (bytes < listingOrderBytesMax) return text
       return share.mayLackOrder || hasHostOrder ? '' : `${path}\0\0`
     })
+  const statuses = statusesOf(selection, tops)
   return (
     orders.join('') +
-    changeTimes(share, selection, { tops, inLayers }) +
+    changeTimes(share, statuses, inLayers) +
     fileSystems(share, tops) +
-    modes(share, selection)
+    modes(share, selection, statuses)
   )
 }
 
@@ -188,19 +189,21 @@ function isRealDirectory(path: string): boolean {
   return attempt(() => lstatSync(path).isDirectory()) ?? false
 }
 
-/** The recorder takes the modification time for the other files. It must not read these as names. */
-function changeTimes(
-  share: Share,
-  { files, links, directories }: Selection,
-  { tops, inLayers }: Record<'tops' | 'inLayers', readonly string[]>,
-): string {
+type Statuses = readonly (readonly [string, Pick<BigIntStats, 'ctimeNs' | 'mtimeNs' | 'mode'>])[]
+
+function statusesOf({ files, links, directories }: Selection, tops: readonly string[]): Statuses {
   const others = [...withDirectoriesAbove([...files.keys(), ...links.keys(), ...directories])]
     .filter((path) => !files.has(path) && isUnder(path, tops))
     .flatMap((path) => {
       const status = attempt(() => lstatSync(path, { bigint: true }))
       return status ? [[path, status] as const] : []
     })
-  const ofFiles = [...files, ...others]
+  return [...files, ...others]
+}
+
+/** The recorder takes the modification time for the other files. It must not read these as names. */
+function changeTimes(share: Share, statuses: Statuses, inLayers: readonly string[]): string {
+  const ofFiles = statuses
     .filter(([, { ctimeNs, mtimeNs }]) => ctimeNs > mtimeNs)
     .map(([path, { ctimeNs }]) => [path, ctimeNs] as const)
   const changed = [...ofFiles, ...layerStatuses(inLayers)].toSorted(([a], [b]) =>
@@ -223,15 +226,21 @@ function fileSystems(share: Share, tops: readonly string[]): string {
     .join('')
 }
 
-/** [HOST-21] Has the mode of the job's directory, and what default ACLs leave to new entries. */
-function modes(share: Share, { files, directories }: Selection): string {
+/** [HOST-21] Has the modes that the copies lack, and what default ACLs leave to new entries. */
+function modes(share: Share, { files, directories }: Selection, statuses: Statuses): string {
   const { root } = share
   const all = withDirectoriesAbove([root, ...directories, ...files.keys().map(dirname)])
   const acls = Array.from(
     changesOfDefaultAcl(all),
     ([path, bits]) => `/${forTask(share, path)}\0${bits}/..\0`,
   )
-  return `/${forTask(share, root)}\0${(statusOf(root)?.mode ?? 0) & 0o7777}/\0${acls.join('')}`
+  const lacked = new Map(
+    statuses.flatMap(([path, { mode }]) =>
+      lostBitsOf(Number(mode)) ? [[path, Number(mode)]] : [],
+    ),
+  ).set(root, statusOf(root)?.mode ?? 0)
+  const own = Array.from(lacked, ([path, mode]) => `/${forTask(share, path)}\0${mode & 0o7777}/\0`)
+  return [...own, ...acls].join('')
 }
 
 /** `readdirSync` would sort the names. */

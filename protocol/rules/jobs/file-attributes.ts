@@ -277,6 +277,12 @@ export function directoryModeOf(mode: number): number {
 
 export const setgidBit = 0o2000
 
+/** Returns the bits of `st_mode` in which the copy of an input at a host differs from it. */
+export function lostBitsOf(statMode: number): number {
+  const [mode, isDirectory] = [statMode & 0o7777, (statMode & 0o170000) === 0o40000]
+  return isDirectory ? (mode & ~setgidBit) ^ directoryModeOf(mode) : mode & 0o7000
+}
+
 export function stagedModeOf({ mode, isSetgid }: DirectoryMode): number {
   return isSetgid ? mode | setgidBit : mode
 }

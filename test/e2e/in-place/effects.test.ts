@@ -99,6 +99,15 @@ t('[HOST-21] an ACL that a direct run may have carried along is not guessed', as
   )
 })
 
+t('[HOST-21] a task sees the special bits and restricted modes of its inputs', async () => {
+  const setup = 'mkdir -m 1777 drop; mkdir -m 555 ref; echo >tool; chmod 4755 tool; chmod g+s .'
+  const script = `mkdir -p new/deep; chmod 750 new; stat -c '%n %a' drop ref tool new new/deep`
+  const { row, expected, found, log } = await runBoth(setup, script)
+  assert.equal([row.state, found], ['done', expected], log)
+  assert.equal(log, 'drop 1777\nref 555\ntool 4755\nnew 2750\nnew/deep 2755\n')
+  await assertUnapplied('chmod g+s .', 'mkdir new; chmod g-s new', 'would inherit here: new')
+})
+
 t('[HOST-10] a file that is rewritten in place keeps its attributes at any size', async () => {
   const setup = `head -c 17M /dev/zero >large; acl access 6 0 large; echo a >locked; chmod 444 locked
     python3 -c 'import os; [os.setxattr(one, "user.origin", b"lab") for one in ["large"]]'`

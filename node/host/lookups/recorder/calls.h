@@ -216,7 +216,7 @@ static void note_write_test(Thread *thread) {
 static void enter_status(Thread *thread, const Call *call) {
   struct stat *status = &thread->target.status;
   bool is_new = call->number == __NR_statx;
-  if (!restore_top_mode(&thread->target)) {
+  if (subjects->link || !restore_mode(&thread->target)) {
     if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME)) return;
     if (S_ISDIR(status->st_mode) && status_of(thread->target.real, status, true)) return;
     if (subjects->link || !restore_change_time(thread->target.real, status)) return;
@@ -269,7 +269,7 @@ static void enter_attributes(Thread *thread, const Call *call) {
   bool sets_mode = flags || call->action == CHMOD;
   if (sets_mode && equals(as_seen(target->real), top)) {
     int mode = flags ? mode_in_acl(ARGUMENT(thread->entry, 2), ARGUMENT(thread->entry, 3)) : next;
-    if (change_top_mode(target, mode, flags)) substitute(thread, 0, __NR_getpid, 0, 0);
+    if (change_top_mode(mode, flags)) substitute(thread, 0, __NR_getpid, 0, 0);
     return;
   }
   if (call->action == MKDIR ? next & S_ISVTX : call->action == CHMOD && next & ~target->status.st_mode & special)
@@ -281,6 +281,8 @@ static void enter_attributes(Thread *thread, const Call *call) {
   // Flags such as those of chattr.
   if ((call->traits & (ATTRIBUTE | NAMED)) == ATTRIBUTE) note(ATTRIBUTED, target->real);
   if (call->action == MKDIR) note_creation(target->real, thread->requested_mode = next, 0777, thread->has_seen_own_mode);
+  if (call->action == CHMOD && S_ISDIR(target->status.st_mode) && target->status.st_mode & ~next & S_ISGID)
+    flags |= MODE_CLEARS_SETGID;
   if (sets_mode) note_mode_change(target->real, flags | thread->has_seen_own_mode * MODE_MAY_BE_COPIED);
   if (call->traits & OWNER) {
     __u32 group = ARGUMENT(thread->entry, call->path + 1);
@@ -419,7 +421,7 @@ static void note_change(const Thread *thread) {
   // The file has had no name, so its mode was not corrected.
   else if (thread->action == LINK) note_numbered(MODE, MODE_IS_SET | MODE_MAY_BE_COPIED, as_seen(target->real));
   if (thread->action == MKDIR || (thread->action == OPEN && thread->flags & O_CREAT && target->error))
-    correct_mode(target->real, thread->requested_mode);
+    correct_mode(target->real, thread->requested_mode, thread->action == MKDIR);
   switch (thread->action) {
   case OPEN:
     note_open(target, thread->flags);

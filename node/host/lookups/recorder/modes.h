@@ -2,7 +2,7 @@
 // may take the place of the umask. Also notes how they got them, because not every ACL can be read.
 
 // These accompany the permission bits of a line. lookups.ts has their meanings.
-enum { MODE_IS_SET = 01000, MODE_MAY_BE_COPIED = 02000, MODE_REPLACES_ACL = 04000 };
+enum { MODE_IS_SET = 01000, MODE_MAY_BE_COPIED = 02000, MODE_REPLACES_ACL = 04000, MODE_CLEARS_SETGID = 010000 };
 
 // Returns the permissions that the home's default ACL leaves to a new entry, or -1. `.gridnode-order`
 // has them under the name `..`, with a further bit if there is an ACL, wherever they begin to apply.
@@ -23,15 +23,29 @@ static int permitted_by_umask(void) {
   return -1;
 }
 
+// The task's directory stays closed to other accounts, and a copy has neither special bits nor a mode that
+// restricts its removal. The task sees the home's mode instead, which `.gridnode-order` has under an empty
+// name. `length` selects the start of the path. Returns NULL if the list has no mode.
+static __u64 *listed_mode_of(const char *seen, size_t length) {
+  static Path path;
+  load_change_times();
+  put(path, seen);
+  put(path + length, "/");
+  Fact *fact = find_fact(hash_of(0, path));
+  return fact && fact->inode ? &fact->inode : NULL;
+}
+
 // Precedes the return of the call that has created an entry.
-static void correct_mode(const char *real, int requested) {
+static void correct_mode(const char *real, int requested, bool is_directory) {
   struct stat status;
-  if (area_of(as_seen(real)) != ORDINARY) return;
-  int permitted = permitted_at_home(real);
+  const char *seen = as_seen(real);
+  if (area_of(seen) != ORDINARY) return;
+  const __u64 *parent = is_directory ? listed_mode_of(seen, base_name(seen) - seen - 1) : NULL;
+  int inherited = parent ? *parent & S_ISGID : 0, permitted = permitted_at_home(real);
   if (permitted < 0) permitted = permitted_by_umask();
-  if (permitted < 0 || SYS(newfstatat, AT_FDCWD, reachable(real), &status, AT_SYMLINK_NOFOLLOW)) return;
-  if ((status.st_mode ^ (requested & permitted)) & 0777 && !S_ISLNK(status.st_mode))
-    SYS(fchmodat, AT_FDCWD, reachable(real), (status.st_mode & 07000) | (requested & permitted));
+  if ((permitted < 0 && !inherited) || SYS(newfstatat, AT_FDCWD, reachable(real), &status, AT_SYMLINK_NOFOLLOW)) return;
+  int found = status.st_mode & 07777, mode = inherited | (permitted < 0 ? found : (found & 07000) | (requested & permitted));
+  if (mode != found && !S_ISLNK(status.st_mode)) SYS(fchmodat, AT_FDCWD, reachable(real), mode);
 }
 
 static void note_mode(int bits, const char *real) {
@@ -62,28 +76,19 @@ static void note_mode_change(const char *real, int flags) {
   note_mode(MODE_IS_SET | flags, real);
 }
 
-// The task's directory stays closed to other accounts. The task sees and changes the mode of the job's
-// directory instead, which `.gridnode-order` has under an empty name. Returns NULL for another path.
-static __u64 *top_mode_of(const Target *target) {
-  static Path path;
-  if (!S_ISDIR(target->status.st_mode) || !equals(as_seen(target->real), top)) return NULL;
-  load_change_times();
-  put(put(path, top), "/");
-  Fact *fact = find_fact(hash_of(0, path));
-  return fact && fact->inode ? &fact->inode : NULL;
-}
-
-static bool restore_top_mode(Target *target) {
-  __u64 *mode = top_mode_of(target);
+static bool restore_mode(Target *target) {
+  const char *seen = as_seen(target->real);
+  __u64 *mode = listed_mode_of(seen, length_of(seen));
+  if (!mode || has_mark(WRITTEN, seen) || has_mark(CREATED, seen)) return false;
   // The resolution of a path may know only the type of a directory.
-  if (!mode || SYS(newfstatat, AT_FDCWD, reachable(target->real), &target->status)) return false;
-  target->status.st_mode = S_IFDIR | *mode;
+  if (SYS(newfstatat, AT_FDCWD, reachable(target->real), &target->status)) return false;
+  target->status.st_mode = (target->status.st_mode & S_IFMT) | *mode;
   return true;
 }
 
 // No tree has this directory, so its line has the permissions. Returns whether the call is complete.
-static bool change_top_mode(const Target *target, int mode, int flags) {
-  __u64 *shown = top_mode_of(target);
+static bool change_top_mode(int mode, int flags) {
+  __u64 *shown = listed_mode_of(top, length_of(top));
   if (!shown || !(mode & 0777) || (!flags && (*shown ^ mode) & 07000)) return note(ATTRIBUTED, top), false;
   *shown = (*shown & 07000) | (mode & 0777);
   note_mode_change(top, flags | (mode & 0777));

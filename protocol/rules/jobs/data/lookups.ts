@@ -117,6 +117,8 @@ export const modeFlags = {
   mayBeCopied: 0o2000,
   /** It has set the mode as an ACL. */
   replacesAcl: 0o4000,
+  /** It has removed the setgid bit of a directory. */
+  clearsSetgid: 0o10000,
 }
 
 export interface Lookup {
