@@ -25,6 +25,8 @@ import { fileOf } from './tree-entries.ts'
 interface Copy extends Pick<Origin, 'location' | 'flags'> {
   readonly mode: number
   readonly isSet: boolean
+  /** The bits of that mode which the entry gets here. */
+  readonly kept: number
   readonly heritage: Heritage
 }
 
@@ -38,11 +40,14 @@ export function openCopyTest(merge: Merge, uses: FileUses): (path: string, copy:
     const readAcl = (): string => (acl ??= namedEntries(aclOf(location, 'access')))
     return { status, isSent: merge.sent.has(treePathOf(layout, location) ?? ''), readAcl }
   }
+  let opened: Input[] | undefined
   let byMode: Map<number, Input[]> | undefined
+  let inLayers: Map<number, Input[]> | undefined
   let byDigest: Map<string, unknown[]> | undefined
-  return (path, { location: source, flags, mode, isSet, heritage }) => {
+  return (path, { location: source, flags, mode, isSet, kept, heritage }) => {
     const [file, location] = [fileOf(merge.returned.get(path)), localPath(merge.share, path)]
-    byMode ??= Map.groupBy(uses.paths.flatMap(inputOf), ({ status }) =>
+    opened ??= uses.paths.flatMap(inputOf)
+    byMode ??= Map.groupBy(opened, ({ status }) =>
       (status.isFile() ? fileModeOf : directoryModeOf)(status.mode),
     )
     const inputs = (byMode.get(mode) ?? []).filter(
@@ -51,6 +56,15 @@ export function openCopyTest(merge: Merge, uses: FileUses): (path: string, copy:
     )
     if (inputs.some(({ status }) => lostBitsOf(status.mode) & (isSet ? 0o7777 : 0o1777)))
       return true
+    // [HOST-22] At a host, everyone may read the files of a layer, and at most the owner may write.
+    if (inputs.length === 0 && file?.sizeBytes && (mode & 0o466) === 0o444) {
+      inLayers ??= Map.groupBy(
+        opened.filter(({ status, isSent }) => !isSent && status.isFile()),
+        ({ status }) => status.size,
+      )
+      const sources = inLayers.get(file.sizeBytes) ?? []
+      if (sources.some(({ status }) => (status.mode ^ mode) & kept)) return true
+    }
     if (inputs.length > 0 || !(flags & modeFlags.replacesAcl))
       return isSet && mayBeCopy(flags, heritage, inputs, merge.local(path)?.status)
     if (namedEntries(heritage.acl) === '') return false

@@ -49,7 +49,7 @@ export interface NewEntries {
 
 const doubts = {
   mode: 'its mode may derive from one that the default ACL here would have changed',
-  copy: 'it may have got the ACL, group or special mode of an input here',
+  copy: 'it may have got the ACL, group or mode of an input here',
   place: 'it was created in a directory that has another default ACL or group here',
   special: 'the task has changed its mode without seeing all of it',
   setgid: 'the task has removed the setgid bit that it would inherit here',
@@ -113,7 +113,8 @@ export function openNewEntries(
       permitted,
     })
     const heritage = heritageAt(location)
-    const copy = { ...origin, mode: given, isSet, heritage }
+    const kept = isSet ? 0o777 : (permitted ?? ~mask & 0o777)
+    const copy = { ...origin, mode: given, isSet, kept, heritage }
     const doubt =
       (isInDoubt && doubts.mode) ||
       (heritage.isSetgid && origin.flags & modeFlags.clearsSetgid && doubts.setgid) ||

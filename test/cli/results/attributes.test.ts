@@ -68,6 +68,23 @@ t('[HOST-21] a mode is in doubt if the host did not know the default ACL', async
   assert.equal(sh(rig.work, 'stat -c %a plain a.gz own'), '660\n640\n600\n')
 })
 
+t('[HOST-22] a copy of software is in doubt if it would get another mode here', async (ctx) => {
+  const base = ctx.tmp()
+  sh(
+    base,
+    'umask 022; echo key >closed; echo text >open; echo shared >wide; chmod 600 closed; chmod 664 wide',
+  )
+  const lines = ['closed', 'open', 'wide'].map(
+    (name) => `opened ${base}/${name}\nmode /${0o644}${base}/work/${name}\n`,
+  )
+  const rig = openMergeRig(base, {
+    uses: fileUsesOf(parseLookups(`full /modes\n${lines.join('')}`)),
+  })
+  rig.send(':')
+  await rig.run(`for name in closed open wide; do cat ${base}/$name >$name; done`)
+  assert.match((await rig.merge()).shortfall!, /mode of an input here: closed$/)
+})
+
 t("[HOST-21] a default ACL of the host does not replace the task's umask", async (ctx) => {
   const script = 'umask 077; touch a; mkdir b; umask 022; touch c; stat -c %a a b c'
   const within = ['sh', '-ec', `${setAcl('.')}; ${setAcl('.gridnode')}; exec "$@"`, 'sh']
