@@ -174,6 +174,8 @@ function follow(
   else {
     if (search.request.sentModules && siteRuntimes.test(name))
       addObstacle(search, `${name} needs the images and privileges that it has at this site`)
+    // No call shows that a host lacks the account, and an ACL does not travel [HOST-12].
+    if (name === 'setfacl') addObstacle(search, 'setfacl names the accounts of this site')
     addProgram(search, program)
     followPackageChanges(search, words)
     if (isProjectTool(name)) followProjectTool(search, words, run)

@@ -280,3 +280,9 @@ test("the scheduler's commands are not software of the job, also outside /usr", 
   })
   assert.equal([...paths, ...roots], ['~/bin/tool'])
 })
+
+test('[HOST-12] a job that sets an ACL stays', (ctx) => {
+  assert.equal(softwareBench(ctx, {}).find('setfacl -m u:grace:r table').obstacles, [
+    'line 1: setfacl names the accounts of this site',
+  ])
+})
