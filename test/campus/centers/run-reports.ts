@@ -1,12 +1,13 @@
-// Records each run of a job at any site. The script reports its start and end to the test over TCP,
-// which is evidence that does not depend on the copy-back.
+// Records each run of a job at any site. The script reports its start and end to the test through a pipe
+// in /run, which is evidence that does not depend on the copy-back. A host would refuse a connection.
 
-import { once } from 'node:events'
-import { createServer, type AddressInfo } from 'node:net'
+import { constants, openSync, writeFileSync } from 'node:fs'
+import { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
 import type { Context } from '../../harness.ts'
 import type { Campus } from '../campus.ts'
-import { relayPorts } from '../relay.ts'
+
+const directory = '/run/reports'
 
 export interface ReportedRun {
   /** The job's name. */
@@ -32,32 +33,36 @@ export async function recordRuns(
   isHeld: (index: number) => boolean = () => false,
 ): Promise<RunReports> {
   const runs: ReportedRun[] = []
-  const server = createServer((socket) => {
-    // A broken connection leaves a run without an end, which fails the test.
-    const lines = createInterface(socket).on('error', () => undefined)
-    lines.once('line', (line) => {
-      const [name = '', site = ''] = line.split(' ')
-      const run = { name, site, hasEnded: false, release: () => void socket.write('\n') }
-      lines.once('line', () => (run.hasEnded = true))
-      if (!isHeld(runs.push(run) - 1)) run.release()
+  const byToken = new Map<string, ReportedRun>()
+  for (const root of campus.sites.map((one) => one.user('root'))) {
+    await root.run(
+      `rm -rf ${directory}; mkdir -m 755 ${directory}; mkfifo -m 666 ${directory}/pipe`,
+    )
+    const fd = openSync(root.path(`${directory}/pipe`), constants.O_RDWR | constants.O_NONBLOCK)
+    const pipe = new Socket({ fd, writable: false })
+    ctx.after(() => void pipe.destroy())
+    createInterface(pipe).on('line', (line) => {
+      const [token = '', name = '', site = ''] = line.split(' ')
+      const known = byToken.get(token)
+      if (known) return void (known.hasEnded = true)
+      const release = () => writeFileSync(root.path(`${directory}/${token}`), '')
+      const run = { name, site, hasEnded: false, release }
+      byToken.set(token, run)
+      if (!isHeld(runs.push(run) - 1)) release()
     })
-  })
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  ctx.after(() => void server.close())
-  const { port } = server.address() as AddressInfo
-  for (const { id } of campus.sites) await relayPorts(ctx, campus.network.within(id), [`${port}`])
-  return { script: script(port), runs }
+  }
+  return { script, runs }
 }
 
-const script = (port: number): string => `#!/bin/bash
+const script = `#!/bin/bash
 #SBATCH -p main,grid -A chem -t 30 --mem 100M -o %x.out
 set -e
 name=$SLURM_JOB_NAME
 echo "first line of $name"
-exec 3<>/dev/tcp/127.0.0.1/${port}
-echo "$name \${GRIDNODE_SITE:-home}" >&3
-read -r -u 3
+read -r run </proc/sys/kernel/random/uuid
+echo "$run $name \${GRIDNODE_SITE:-home}" >${directory}/pipe
+until [ -e "${directory}/$run" ]; do sleep 0.05; done
 echo "$SLURM_JOB_ID $(cat input)" >>"$name.result"
 echo "last line of $name"
-echo end >&3
+echo "$run" >${directory}/pipe
 `
