@@ -40,7 +40,7 @@ const helpForRentals: Readonly<Record<string, string>> = {
   memory: 'memory per machine (default: 1GiB)',
   walltime: 'length of the rental: 90s, 2h (default: 1h)',
   gpus: 'GPUs per machine',
-  out: 'files to return (default with a script: all new files)',
+  out: 'files to return (default: new and changed files)',
   begin: "earliest start: now+2hours, 'fri 16:00', 2030-01-20T12:00+01:00 (default: now)",
   'start-by': 'latest start; it may equal --begin',
   'start-within': 'latest start, counted from --begin (default: 7d)',
@@ -204,8 +204,7 @@ function workOf(context: Context): Promise<Work> | Work {
     args: [],
     fallbackName: '',
     scriptDirectory: terminal.cwd,
-    // What users leave on an interactive machine could exceed the host's limit on results.
-    directives: { ...noDirectives, options: { outputs: [] } },
+    directives: noDirectives,
   }
 }
 

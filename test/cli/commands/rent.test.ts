@@ -130,6 +130,7 @@ t(
     const { name, tasks, rerun, script } = document
     assert.equal([name, tasks, rerun, document.begin_ms], ['rental', '0-3', 0, undefined])
     assert.match(script, 'exec sleep')
+    assert.equal(document.outputs, ['**/**'])
     assert.equal(change as object, {
       budget: 128_000_000n,
       rental: { start_ms: friday(20), machines: [{ site: 'b.example', count: 4 }] },
