@@ -19,6 +19,7 @@ import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
 import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import { isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { uploadsOf } from '../../home/inherited-sources.ts'
 import { hasReturned } from '../../home/stored-results.ts'
 import { get } from '../../loop/tables.ts'
@@ -34,8 +35,9 @@ interface TaskResults {
   readonly emptyDirectories: readonly string[]
   readonly directoryModes: ReadonlyMap<string, number>
   readonly uploads: readonly SourceEntry[]
+  readonly links: NonNullable<ResultFile['links']>
   /** The first links that are not also among the files, as a copy of their target. */
-  readonly links: readonly string[]
+  readonly omittedLinks: readonly string[]
 }
 
 const linksNamedMax = 6
@@ -69,7 +71,11 @@ export async function resultList(
       }
       return parentModes.length > 0 ? { ...file, parentModes } : file
     }
-    for (const file of filesOf(document, job, task, left)) files.push(withParents(file))
+    const links = left.links.map(({ path, target }) => ({ path: prefix + path, target }))
+    for (const file of filesOf(document, job, task, left)) {
+      const hasLinks = options.directories && links.length > 0 && file.path === `${prefix}stdout`
+      files.push(withParents(hasLinks ? { ...file, links } : file))
+    }
     for (const path of options.directories ? left.emptyDirectories : []) {
       const mode = left.directoryModes.get(path)
       const entry = { path: prefix + path, sizeBytes: 0, executable: false, directory: true }
@@ -77,6 +83,20 @@ export async function resultList(
     }
   }
   return [...files, ...directories]
+}
+
+/** Reads each task's tree only when its files are requested. */
+export async function* resultsByTask(
+  tables: Tables,
+  store: ChunkStore,
+  job: Job,
+): AsyncIterable<readonly ResultFile[]> {
+  const { document } = get(tables, 'jobNotes', job.id)!
+  for (const number of rangesValues(numbersOf(tables, job.id))) {
+    const task = get(tables, 'homeTasks', taskKey(job.id, number))
+    const left = task && (await taskResults(store, document, task))
+    if (left) yield filesOf(document, job, task, left)
+  }
 }
 
 /** Returns one page of results, starting at task `from`. */
@@ -114,7 +134,7 @@ function filesOf(
   { array }: JobDocument,
   job: Job,
   task: HomeTask,
-  { files, uploads, links }: TaskResults,
+  { files, uploads, omittedLinks }: TaskResults,
 ): readonly ResultFile[] {
   const prefix = array === 1 ? `${task.task}/` : ''
   const stored = byHomeClock([...files.values()], job, task).map(
@@ -125,7 +145,7 @@ function filesOf(
       executable: executable === 1,
       ...(modifiedEpochUs !== undefined && { modifiedEpochUs }),
       ...(path === 'stdout' &&
-        links.length > 0 && { omittedLinks: links.map((link) => prefix + link) }),
+        omittedLinks.length > 0 && { omittedLinks: omittedLinks.map((link) => prefix + link) }),
     }),
   )
   const uploaded = uploads.map(({ path, size_bytes: sizeBytes, url, sha256 = '' }) => ({
@@ -217,13 +237,19 @@ async function declaredOutputs(
     files: outputs,
     directories,
     directoryModes,
-    links = [],
+    links: returned = [],
   } = ownersResults(document, manifest, sent)
+  const given = new Map(sent?.links?.map(({ path, target }) => [path, target]))
+  const links = returned
+    .map(({ path, target, actualTarget = target }) => ({ path, target: actualTarget }))
+    // The copy-back applies the links outside the job's directory.
+    .filter(({ path, target }) => given.get(path) !== target && !isRootPath(path))
   const byPath = new Map(outputs.map((file) => [file.path, file]))
   const copied = ancestorsOf(links.length > 0 ? [...byPath.keys()] : [])
   const results = {
     files: byPath,
-    links: links
+    links,
+    omittedLinks: links
       .flatMap(({ path }) => (byPath.has(path) || copied.has(path) ? [] : path))
       .slice(0, linksNamedMax),
     emptyDirectories: directories,
@@ -232,11 +258,11 @@ async function declaredOutputs(
   }
   if (known.trees.has(key)) return results
   known.trees.set(key, results)
-  known.files += results.files.size + results.uploads.length + 1
-  for (const [oldest, { files, uploads }] of known.trees) {
+  known.files += results.files.size + results.uploads.length + links.length + 1
+  for (const [oldest, old] of known.trees) {
     if (known.files <= cachedFilesMax || oldest === key) break
     known.trees.delete(oldest)
-    known.files -= files.size + uploads.length + 1
+    known.files -= old.files.size + old.uploads.length + old.links.length + 1
   }
   return results
 }

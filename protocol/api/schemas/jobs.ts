@@ -474,6 +474,12 @@ export const resultFile = named(
         "On a task's stdout: its first symbolic links that no file of the list represents.",
       ),
     ),
+    links: optional(
+      list(
+        object({ path: string(), target: string('The text of the link. Do not trust it.') }),
+        "On a task's stdout, with `directories`: its symbolic links. Files at or below one are copies.",
+      ),
+    ),
     directory: optional(boolean('The entry is an empty directory.')),
     url: optional(string('The host has uploaded the file here, so the home does not have it.')),
     sha256: optional(string('The checksum of an uploaded file.')),
