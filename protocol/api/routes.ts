@@ -340,6 +340,7 @@ export interface Routes {
   'PUT /v1/jobs/:id/native': { body: NativeUpdate; response: undefined }
   'PUT /v1/jobs/:id/progress': { body: ProgressReport; response: undefined }
   'PUT /v1/jobs/:id/copy-back': { body: CopyBackReport; response: undefined }
+  'PUT /v1/jobs/:id/fetched': { body: Record<string, never>; response: undefined }
   'GET /v1/jobs/:id/results/all': { query: { format?: 'tar' | 'zip' }; response: Uint8Array }
   'POST /v1/jobs/:id/results/files': { body: { paths: readonly string[] }; response: Uint8Array }
   'GET /v1/jobs/:id/lookups': {

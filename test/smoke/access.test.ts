@@ -71,7 +71,7 @@ const listed = {
     GET /v1/jobs/:id/tasks, GET /v1/jobs/:id/why, GET /v1/jobs/:id/events, GET /v1/jobs/:id/log,
     GET /v1/jobs/:id/log/lines, GET /v1/jobs/:id/results, GET /v1/jobs/:id/results/file,
     POST /v1/jobs/:id/results/files, GET /v1/jobs/:id/results/all, GET /v1/jobs/:id/tree,
-    GET /v1/jobs/:id/trees, GET /v1/jobs/:id/tree/file,
+    GET /v1/jobs/:id/trees, GET /v1/jobs/:id/tree/file, PUT /v1/jobs/:id/fetched,
     GET /v1/view/jobs/:id/tasks, GET /v1/view/jobs/:id/map,
     GET /v1/view/jobs/:id/results, GET /v1/view/jobs/:id/log`,
   submit: `

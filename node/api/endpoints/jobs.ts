@@ -17,10 +17,9 @@ import { parseRanges } from '../../../protocol/base/ranges.ts'
 import { list, record, text } from '../../../protocol/base/shape.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
-import type { Job } from '../../../protocol/machine/model/home-records.ts'
 import { requestBytesMax } from '../../../protocol/rules/jobs/request.ts'
-import { viewerOf, type Caller } from '../../http/caller.ts'
-import { wholeFile } from '../../http/endpoint.ts'
+import { viewerOf } from '../../http/caller.ts'
+import { wholeFile, type FileStream } from '../../http/endpoint.ts'
 import { askShape } from '../../http/job-request-schema.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { submission } from '../../http/openapi/submission-body.ts'
@@ -69,13 +68,12 @@ import { schedulingOf } from '../../views/site/queue-order.ts'
 import { bearerOf } from '../bearer.ts'
 import { cancelJob } from '../cancel-job.ts'
 import { nextChangeOf } from '../changed-jobs.ts'
+import { ownDelivery, isCopyingBack, type Delivery, type Download } from '../delivery.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
-import type { Services } from '../services.ts'
 import { submitScript } from '../submit/script-submission.ts'
 import { submit } from '../submit/submission.ts'
 import { endpoint, isTrusted, logParams, ofJob, readerOf } from './endpoint.ts'
-import { ownedBy } from './native-jobs.ts'
 
 const jobsMax = 1_000
 const waitSecondsMax = 300
@@ -288,11 +286,16 @@ export const jobEndpoints = [
       ...logParams,
       follow: booleanParam,
     }),
-    ofJob(async (node, job, { stream, follow, ...params }, { signal }) => {
+    ofJob(async (node, job, { stream, follow, ...params }, caller) => {
       const only = selectTask(node.tables, job, params.task)
       if (!only.ok) return only
       const request = { job: job.id, task: only.value, stream, follow }
-      return ok({ sizeBytes: undefined, bytes: taskLog(logPartsOf(node), request, signal) })
+      const bytes = taskLog(logPartsOf(node), request, caller.signal)
+      const delivery = ownDelivery(node, job, caller)
+      return ok({
+        sizeBytes: undefined,
+        bytes: delivery?.countedLog(request, bytes, caller.signal) ?? bytes,
+      })
     }, 'contents'),
   ),
 
@@ -318,8 +321,8 @@ export const jobEndpoints = [
       const { tables, chunks } = node
       const found = await resultNamed(tables, chunks, job, path)
       if (!found) return refused('not_found', `job ${shownJob(job)} has no result ${path}`)
-      noteFetch(node, job, caller)
-      return resultDownload(chunks, found).then(ok, stagingRefusal)
+      const file = await resultDownload(chunks, found).then(ok, stagingRefusal)
+      return counted(ownDelivery(node, job, caller), { path }, file)
     }, 'contents'),
   ),
 
@@ -329,9 +332,20 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'user', remote: 'read', stable: operations.getAllResults },
     query({ format: oneOf(['tar', 'zip'], 'tar') }),
     ofJob(async (node, job, { format }, caller) => {
-      noteFetch(node, job, caller)
       const pack = format === 'zip' ? resultsZip : resultsTar
-      return pack(node.tables, node.chunks, job).then(ok, stagingRefusal)
+      const file = await pack(node.tables, node.chunks, job).then(ok, stagingRefusal)
+      return counted(ownDelivery(node, job, caller), 'archive', file)
+    }, 'contents'),
+  ),
+
+  /** [ARCHIVE-6] The client has stored all results, which only it can know. */
+  endpoint(
+    'PUT /v1/jobs/:id/fetched',
+    { socket: 'user', browser: 'none', remote: 'read' },
+    json(record({})),
+    ofJob(async (node, job, _, caller) => {
+      ownDelivery(node, job, caller)?.complete()
+      return ok(undefined)
     }, 'contents'),
   ),
 
@@ -345,9 +359,7 @@ export const jobEndpoints = [
       }),
       limits.apiBodyBytes,
     ),
-    ofJob(async (node, job, { paths }, caller) => {
-      const { tables, chunks } = node
-      if (!isCopyingBack(job)) noteFetch(node, job, caller)
+    ofJob(async ({ tables, chunks }, job, { paths }) => {
       const hashes: Hash[] = []
       for (const path of paths) {
         const found = await resultNamed(tables, chunks, job, path)
@@ -446,19 +458,19 @@ export const jobEndpoints = [
     }),
     ofJob(async (node, job, params, caller) => {
       const isInput = params.version === 'input'
-      if (!isInput && !isCopyingBack(job)) noteFetch(node, job, caller)
-      return (isInput ? displacedFile : treeFile)(node, job.id, params).catch(stagingRefusal)
+      const file = await (isInput ? displacedFile : treeFile)(node, job.id, params).catch(
+        stagingRefusal,
+      )
+      if (isInput || params.run === 'kept' || isCopyingBack(job)) return file
+      return counted(ownDelivery(node, job, caller), params, file)
     }, 'contents'),
   ),
 ]
 
-/** [ARCHIVE-6] The first download by its owner lets the results of a finished job expire. */
-function noteFetch(node: Services, job: Job, caller: Caller): void {
-  if (job.delivered === 'awaited' && job.state.kind === 'ended' && ownedBy(node, caller)(job.id))
-    node.loop.push({ kind: 'resultsFetched', job: job.id })
-}
-
-/** A copy-back downloads files too, and reports whether it has applied them. */
-function isCopyingBack({ copyBack, native, proxy }: Job): boolean {
-  return copyBack ? !copyBack.complete : (native ?? proxy) !== undefined
+function counted(
+  delivery: Delivery | undefined,
+  download: Download,
+  file: Awaited<Reply<FileStream>>,
+) {
+  return delivery && file.ok ? ok(delivery.counted(download, file.value)) : file
 }

@@ -7,6 +7,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { atMost, booleanParam, count, optional, query } from '../../http/params.ts'
 import { taskLogPieces, type LogPiece } from '../../views/jobs/job-streams.ts'
+import { isCopyingBack, ownDelivery } from '../delivery.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
 import { endpoint, logParams, ofJob } from './endpoint.ts'
@@ -24,12 +25,15 @@ export const logLineEndpoints = [
       tranche: optional('a tranche id', atMost(64)),
       offset: count({ min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 }),
     }),
-    ofJob(async (node, job, params, { signal }) => {
+    ofJob(async (node, job, params, caller) => {
       const task = selectTask(node.tables, job, params.task)
       if (!task.ok) return task
       const { stream, follow, offset, tranche = '' } = params
       const request = { job: job.id, task: task.value, stream, follow, offset, tranche }
-      return ok(logLines(taskLogPieces(logPartsOf(node), request, signal)))
+      const pieces = taskLogPieces(logPartsOf(node), request, caller.signal)
+      const delivery =
+        offset === 0 && !isCopyingBack(job) ? ownDelivery(node, job, caller) : undefined
+      return ok(logLines(delivery?.countedLog(request, pieces, caller.signal) ?? pieces))
     }, 'contents'),
   ),
 ]

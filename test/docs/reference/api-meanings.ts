@@ -66,6 +66,7 @@ export const routeMeanings: Readonly<Record<string, string>> = {
   'PUT /v1/jobs/:id/native': 'Records that tasks leave the scheduler or return, or responds to a request.',
   'PUT /v1/jobs/:id/progress': 'Reports how far the owner has read, uploaded or downloaded the files.',
   'PUT /v1/jobs/:id/copy-back': 'Records how far the owner has copied the results back.',
+  'PUT /v1/jobs/:id/fetched': 'Reports that the owner has stored all results, which may then expire (ARCHIVE-6).',
   'POST /v1/jobs/:id/results/files': 'Downloads small result files, each prefixed with its length.',
   'GET /v1/batch/changes': 'Waits until one of `jobs`, or else a job of the user `agent`, has changed after the position `since`. Returns the new position and the changed jobs.',
   'GET /v1/batch': 'Lists jobs with the fields that the batch commands show. `beside=1` omits those that only the site\'s scheduler shows. `also` adds jobs by ID, and `recent` those of a user that have ended elsewhere in the last ten minutes.',

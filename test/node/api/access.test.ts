@@ -107,6 +107,7 @@ sweoA -u-a -  GET /v1/jobs/:id/metrics
 -w-oA ---- -  GET /v1/jobs/:id/results
 -w-oA -u-a -  GET /v1/jobs/:id/results/file
 -w-oA -u-a -  GET /v1/jobs/:id/results/all
+-w-oA ---- -  PUT /v1/jobs/:id/fetched
 -w-oA ---- -  POST /v1/jobs/:id/results/files
 sweoA ---- -  GET /v1/batch
 sweoA ---- -  GET /v1/batch/changes
@@ -403,6 +404,7 @@ t(
         'sweoA ---- -  GET /v1/jobs/:id/results',
         'sweoA -u-a -  GET /v1/jobs/:id/results/file',
         'sweoA -u-a -  GET /v1/jobs/:id/results/all',
+        'sweoA ---- -  PUT /v1/jobs/:id/fetched',
         'sweoA ---- -  POST /v1/jobs/:id/results/files',
         'sweoA ---- -  GET /v1/jobs/:id/tree',
         'sweoA ---- -  GET /v1/jobs/:id/tree/file',
