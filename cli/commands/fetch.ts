@@ -5,6 +5,7 @@ import { formatBytes, plural } from '../../protocol/base/units.ts'
 import { printResult, type Command, type Context } from '../base/command.ts'
 import { exitCodes, failure, usageFailure } from '../base/failure.ts'
 import { itemTable, printable } from '../base/output.ts'
+import { withLinks } from '../jobs/fetch-links.ts'
 import { fetchResults, uploadsText } from '../jobs/fetch-results.ts'
 import { onlyPatterns, selectResults } from '../jobs/fetch-selection.ts'
 import { unfinishedText } from '../jobs/fetch-warnings.ts'
@@ -45,7 +46,8 @@ async function runFetch(context: Context): Promise<number> {
   const patterns = onlyPatterns(args.list('only'))
   const home = await homeByIdOrName(context, jobArg)
   const { job, label } = home
-  const { files: listed, unmatched } = selectResults(await home.results(), home, patterns)
+  const all = withLinks(await home.results())
+  const { files: listed, unmatched } = selectResults(all, home, patterns)
   const code = unmatched.length > 0 ? exitCodes.failed : exitCodes.done
   const errors = unmatched
     .map(
@@ -61,7 +63,7 @@ async function runFetch(context: Context): Promise<number> {
     (listed.length > 0 ? unfinishedText(home.detail) : '') +
     unreturnedText(context, home.detail)
   if (args.flag('list')) {
-    const files = listed.filter((file) => !file.directory)
+    const files = listed.filter((file) => !file.directory && file.link === undefined)
     if (json || files.length > 0 || errors === '') await listResults(context, files)
     await terminal.err.write(warnings + errors)
     return code
@@ -72,6 +74,7 @@ async function runFetch(context: Context): Promise<number> {
   const fetched = await fetchResults(context, home, {
     detail: home.detail,
     listed,
+    isPartial: listed.length < all.length,
     into: target,
     force: args.flag('force'),
   })

@@ -19,6 +19,7 @@ import { completeMode, requestedMode } from '../base/file-modes.ts'
 import { printable } from '../base/output.ts'
 import { liveLine, transferText } from '../base/progress.ts'
 import { openInterrupt } from '../base/terminal.ts'
+import { chooseLinks, createLinks, withLinks, type Result } from './fetch-links.ts'
 import { fetchSmall, inBundles, isSmall, truncatedError } from './fetch-small.ts'
 import {
   chooseTarget,
@@ -37,9 +38,12 @@ const streamPattern = /^(?:([0-9]+)\/)?std(out|err)$/
 const writeBufferBytes = 2 * 1024 * 1024
 
 export interface Fetch {
+  /** It must not be newer than `listed`. */
   readonly detail: JobDetail
   /** The results to download. The default is all of them. */
-  readonly listed?: readonly ResultFile[]
+  readonly listed?: readonly Result[]
+  /** Whether `listed` omits any result. */
+  readonly isPartial?: boolean
   readonly into: string
   readonly force: boolean
 }
@@ -58,8 +62,7 @@ export async function fetchResults(
   fetch: Fetch,
 ): Promise<Fetched> {
   const directory = resolve(terminal.cwd, fetch.into)
-  const { detail, listed = await job.results() } = fetch
-  const found = listed.filter((file) => file.url === undefined)
+  const { detail, listed = withLinks(await job.results()) } = fetch
   const uploaded = listed.filter((file) => file.url !== undefined)
   const bytes = uploaded.reduce((sum, file) => sum + file.sizeBytes, 0)
   const url = uploaded.length > 0 ? detail.uploads?.url : undefined
@@ -75,12 +78,14 @@ export async function fetchResults(
       `${fetch.into} is not a directory; specify an existing or new directory`,
     )
   }
+  const stored = listed.filter((file) => file.url === undefined)
+  const { kept, omitted } = chooseLinks(stored, { directory, force: fetch.force })
   const { entries, ...collisions } = withFreeTargets(
-    placed(found, { detail, sites, directory }),
+    placed(kept, { detail, sites, directory }),
     directory,
     fetch,
   )
-  const files = entries.filter((entry) => !entry.directory)
+  const files = entries.filter((entry) => !entry.directory && entry.link === undefined)
   const line = liveLine(terminal)
   const sizeBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0)
   using interrupt = openInterrupt(terminal)
@@ -107,6 +112,10 @@ export async function fetchResults(
       for (const file of next) await fetchFile(job, file, { ...location, onBytes })
     })
     for (const file of files) await setFileTime(join(directory, file.target), file)
+    createLinks(
+      directory,
+      entries.filter(({ link }) => link !== undefined),
+    )
   } catch (error) {
     if (!interrupt.signal.aborted) throw error
     const detail = `interrupted; the completed files are in ${directory}`
@@ -114,7 +123,10 @@ export async function fetchResults(
   } finally {
     line.clear()
   }
-  await terminal.err.write(collisionsText(collisions) + omittedLinksText(listed))
+  await terminal.err.write(collisionsText(collisions))
+  if (omitted.length > 0) throw failure('incomplete', omittedLinksText(omitted, fetch.into))
+  // Without the confirmation, as with an older daemon, the results are only kept longer.
+  if (!fetch.isPartial && detail.endedEpochMs) await job.confirmFetch?.().catch(() => undefined)
   // Two streams with the same target count as one file.
   const written = new Set(files.map(({ target }) => target))
   return { directory, files: written.size, sizeBytes, ...(uploads && { uploads }), ...collisions }
@@ -147,7 +159,7 @@ export function uploadsText({ uploads }: Fetched): string {
   return uploads ? `${printable(uploadedText(uploads))}\n` : ''
 }
 
-interface PlacedFile extends ResultFile, Target {
+interface PlacedFile extends Result, Target {
   /** Whether the file is appended to an earlier file with the same target. */
   readonly isAppended: boolean
 }
@@ -162,7 +174,7 @@ interface Placing {
 /**
  * Assigns each file its target path: the name from the script for a stream, otherwise its own path.
  */
-function placed(files: readonly ResultFile[], { detail, sites, directory }: Placing): PlacedFile[] {
+function placed(files: readonly Result[], { detail, sites, directory }: Placing): PlacedFile[] {
   const taken = new Map<string, string>()
   const streams = new Map<string, StreamPaths>()
   const isDirectory = (path: string): boolean =>
@@ -170,7 +182,7 @@ function placed(files: readonly ResultFile[], { detail, sites, directory }: Plac
   return files.toSorted(outFirst).flatMap((file): PlacedFile[] => {
     const plain = { ...file, target: file.path, isAppended: false }
     const match = streamPattern.exec(file.path)
-    if (!match || file.directory || !detail.streams) return [plain]
+    if (!match || file.directory || file.link !== undefined || !detail.streams) return [plain]
     const key = match[1] ?? ''
     const task = Number(match[1] ?? '0')
     const location = { task, site: sites.get(task) ?? '' }

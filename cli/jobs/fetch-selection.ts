@@ -1,6 +1,5 @@
 // Selects the results that `gridnode fetch` downloads, by task and by pattern.
 
-import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { jobLabel } from '../../protocol/api/shown-state.ts'
 import { formatRanges, rangesHave, subtractRanges } from '../../protocol/base/ranges.ts'
 import { describeStageRefusal } from '../../protocol/rules/jobs/manifest.ts'
@@ -10,6 +9,7 @@ import {
   type OutputPattern,
 } from '../../protocol/rules/jobs/output-patterns.ts'
 import { failure, usageFailure } from '../base/failure.ts'
+import type { Result } from './fetch-links.ts'
 import type { JobHome } from './job-home.ts'
 import { taskRanges } from './task-rows.ts'
 
@@ -21,10 +21,10 @@ export function onlyPatterns(texts: readonly string[]): readonly OutputPattern[]
 
 /** Patterns apply within each task's directory. Without patterns, all files are selected. */
 export function selectResults(
-  listed: readonly ResultFile[],
+  listed: readonly Result[],
   { name, detail }: Pick<JobHome, 'name' | 'detail'>,
   patterns: readonly OutputPattern[],
-): { readonly files: readonly ResultFile[]; readonly unmatched: readonly string[] } {
+): { readonly files: readonly Result[]; readonly unmatched: readonly string[] } {
   const all = taskRanges(detail.taskNumbers)
   const tasks = name.tasks === undefined ? all : taskRanges(name.tasks)
   const unknown = formatRanges(subtractRanges(tasks, all))
@@ -41,8 +41,7 @@ export function selectResults(
     ({ path }) => !isArray || rangesHave(tasks, Number.parseInt(path, 10)),
   )
   if (patterns.length === 0) return { files: ofTasks, unmatched: [] }
-  const inTask = ({ path }: ResultFile): string =>
-    isArray ? path.slice(path.indexOf('/') + 1) : path
+  const inTask = ({ path }: Result): string => (isArray ? path.slice(path.indexOf('/') + 1) : path)
   const matched = matchOutputs(patterns, {
     files: ofTasks.filter((file) => !file.directory).map(inTask),
     directories: ofTasks.filter((file) => file.directory).map(inTask),

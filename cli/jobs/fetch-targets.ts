@@ -8,6 +8,7 @@ import type { NumberedJob } from '../../protocol/base/decimal-id.ts'
 import { conflictCopyNames } from '../../protocol/rules/jobs/inherit.ts'
 import { failure } from '../base/failure.ts'
 import { uniqueSuffix } from '../base/shared-files.ts'
+import { isInnerLink } from './fetch-links.ts'
 
 export interface Target {
   /** Relative to the directory. */
@@ -47,13 +48,17 @@ export function chooseTarget(result: Result, into: Destination, isOptional: bool
   )
 }
 
-/** Returns the target or the parent of it that is occupied. A broken link occupies its name too. */
+/**
+ * Returns the target or the parent of it that is occupied. A broken link occupies its name too, and
+ * so does one that an earlier job may have returned.
+ */
 function obstacleOf({ target, directory: isDirectory }: Result, top: string): string | undefined {
   let prefix = ''
   for (const name of target.split('/')) {
     prefix = join(prefix, name)
     if (!exists(join(top, prefix))) return undefined
     if (prefix === target && !isDirectory) return prefix
+    if (isInnerLink(top, prefix)) return prefix
     if (!statSync(join(top, prefix), { throwIfNoEntry: false })?.isDirectory()) return prefix
   }
   return undefined

@@ -1,10 +1,11 @@
 // Formats the warnings of `fetch`: results that are incomplete, and local files that had the name of
 // a result. They go to standard error, also with `--quiet` and `--json`.
 
-import type { JobDetail, ResultFile } from '../../protocol/api/jobs.ts'
+import type { JobDetail } from '../../protocol/api/jobs.ts'
 import { jobLabel, returnText } from '../../protocol/api/shown-state.ts'
 import { plural } from '../../protocol/base/units.ts'
 import { printable } from '../base/output.ts'
+import type { Result } from './fetch-links.ts'
 
 export interface Collisions {
   /** The local files that `--force` has overwritten. */
@@ -22,11 +23,11 @@ export function collisionsText({ replaced = [], conflictCopies = [] }: Collision
   )
 }
 
-export function omittedLinksText(listed: readonly ResultFile[]): string {
+export function omittedLinksText(omitted: readonly Result[], into: string): string {
   return listText(
-    'warning: symbolic links that do not lead to a result file are not downloaded:',
-    listed.flatMap(({ omittedLinks = [] }) => omittedLinks),
-  )
+    `the files are in ${into}, but symbolic links that may lead out of it are not downloaded:`,
+    omitted.map(({ path, link }) => (link ? `${path} -> ${link}` : path)),
+  ).trimEnd()
 }
 
 /** Returns '' if all tasks have succeeded. */

@@ -50,6 +50,8 @@ export interface JobReader {
   resultFile(path: string, signal?: AbortSignal): AsyncIterable<Uint8Array>
   /** Fetches several small files in the format of chunk-bundle.ts. Only for local jobs. */
   smallFiles?(paths: readonly string[], signal: AbortSignal): Promise<Uint8Array>
+  /** [ARCHIVE-6] Reports that all results are stored. Only for local jobs. */
+  confirmFetch?(): Promise<void>
   log(request: LogRequest, signal?: AbortSignal): AsyncIterable<Uint8Array>
 }
 
@@ -284,6 +286,7 @@ export function localJob(client: Client, id: string): JobReader {
       client.bytes('GET /v1/jobs/:id/results/file', { id, query: { path }, signal }),
     smallFiles: (paths, signal) =>
       client.callForBytes('POST /v1/jobs/:id/results/files', { id, body: { paths }, signal }),
+    confirmFetch: () => client.call('PUT /v1/jobs/:id/fetched', { id, body: {} }),
     log({ task, stream, follow }, signal) {
       const args = { id, query: { task, stream, follow: follow ? 1 : 0 }, signal } as const
       return client.remote || follow

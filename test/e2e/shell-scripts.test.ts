@@ -97,12 +97,17 @@ t(
   },
 )
 
-t('fetch names a link that it does not download', async (ctx) => {
-  const { err } = await shell(
+t('fetch creates a link, and fails for one that it does not download', async (ctx) => {
+  const { out, err } = await shell(
     ctx,
-    'mkdir d; ln -s /bin/sh d/sh; gridnode submit --in d --out d --fetch res -- touch d/x',
+    `mkdir d; ln -s /bin/sh d/sh; echo 1 >input.dat
+    gridnode submit --in d --out d --fetch res -- touch d/x >&2 || echo $?
+    gridnode submit --in d --in input.dat --fetch new -- sh -ec 'ln -s input.dat copy
+      echo 2 >a; ln -s a latest; ln -s unsent broken' >&2
+    readlink new/latest new/broken; cat new/copy`,
   )
-  assert.match(err, 'are not downloaded: d/sh')
+  assert.equal(out, '1\na\nunsent\n1\n')
+  assert.match(err, 'are not downloaded: d/sh -> /bin/sh')
 })
 
 t('a job can create a directory that also exists locally', async (ctx) => {

@@ -1,6 +1,6 @@
 // Tests that `fetch` replaces no local file silently, and reports incomplete results.
 
-import { readdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs'
+import { lstatSync, readdirSync, readFileSync, readlinkSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { decimalOf } from '../../../protocol/base/decimal-id.ts'
@@ -17,15 +17,21 @@ const suffix = `.gridnode-${decimalOf(job)}`
 async function bench(
   ctx: Context,
   paths: readonly string[],
-  detail: Partial<JobDetail> = {},
+  { links, ...detail }: Partial<JobDetail> & { links?: Record<string, string> } = {},
   onDownload = (_cwd: string) => {},
 ) {
   const cwd = ctx.tmp()
   const tasks = { ...activeDetail.tasks, total: 1, done: 1 }
-  const { directory } = await fixtureNode(ctx, {
+  const { directory, asked } = await fixtureNode(ctx, {
     [`GET /v1/jobs/${job}`]: { json: { ...activeDetail, tasks, taskNumbers: '0', ...detail } },
     [`GET /v1/jobs/${job}/results`]: {
-      json: paths.map((path) => ({ path, sizeBytes: path.length, executable: false })),
+      json: paths.map((path) => ({
+        path,
+        sizeBytes: path.length,
+        executable: false,
+        ...(path === 'stdout' &&
+          links && { links: Object.entries(links).map(([at, target]) => ({ path: at, target })) }),
+      })),
     },
     [`GET /v1/jobs/${job}/results/file`]({ query }) {
       onDownload(cwd)
@@ -34,6 +40,7 @@ async function bench(
   })
   return {
     cwd,
+    confirmations: () => asked.filter(({ path }) => path.endsWith('/fetched')).length,
     fetch: (...options: string[]) =>
       run(ctx, ['fetch', '--dir', directory, ...options, job, '.'], { cwd }),
     read: (...names: string[]) => names.map((name) => readFileSync(join(cwd, name), 'utf8')),
@@ -95,4 +102,55 @@ t('long names that differ only at their end get different conflict copies', asyn
   const { cwd, fetch } = await bench(ctx, ['stdout', ...names], { outputs: ['**/**'] })
   writeFiles(cwd, Object.fromEntries(names.map((name) => [name, 'own'])))
   assert.equal([(await fetch()).code, readdirSync(cwd).length], [0, 5])
+})
+
+t('[ARCHIVE-6] only a complete fetch of a finished job is confirmed', async (ctx) => {
+  const { fetch, confirmations } = await bench(ctx, ['stdout', 'a'], { endedEpochMs: 1 })
+  assert.equal([(await fetch('--only', 'a')).code, confirmations()], [0, 0])
+  assert.equal([(await fetch()).code, confirmations()], [1, 0])
+  assert.equal([(await fetch('--force')).code, confirmations()], [0, 1])
+  const running = await bench(ctx, ['stdout'])
+  assert.equal([(await running.fetch()).code, running.confirmations()], [0, 0])
+})
+
+t('a link is created, unless only its copy has the content of its target', async (ctx) => {
+  const links = { latest: 'input.dat', 'd/up': '../run/a', current: 'run', best: 'unlisted' }
+  const paths = ['stdout', 'best', 'current/a', 'd/up', 'run/a']
+  const { cwd, fetch, read } = await bench(ctx, paths, { links })
+  for (const options of [[], ['--force']]) {
+    const { code, err } = await fetch(...options)
+    assert.equal(code, 0, err)
+    for (const path of ['latest', 'd/up', 'current'] as const)
+      assert.equal(readlinkSync(join(cwd, path)), links[path])
+    assert.equal(read('best', 'current/a', 'd/up'), ['best', 'run/a', 'run/a'])
+  }
+  const only = await bench(ctx, paths, { links })
+  await only.fetch('--only', 'current')
+  assert.equal(only.read('current/a'), ['current/a'])
+})
+
+t('a link that may lead outside is omitted, which fails the command', async (ctx) => {
+  for (const [path, target] of [
+    ['x', '/etc'],
+    ['x', '..'],
+    ['x', 'here/..'],
+    ['here/x', '..'],
+    ['x', 'own/file'],
+    ['own/x', '../stdout'],
+  ] as const) {
+    const detail = { links: { here: '.', [path]: target }, endedEpochMs: 1 }
+    const { cwd, fetch, read, confirmations } = await bench(ctx, ['stdout'], detail)
+    symlinkSync(ctx.tmp(), join(cwd, 'own'))
+    const { code, err } = await fetch()
+    assert.match(err, `are not downloaded: ${path} -> ${target}`)
+    assert.equal([code, read('stdout'), confirmations()], [1, ['stdout'], 0])
+    assert.equal(lstatSync(join(cwd, path), { throwIfNoEntry: false }), undefined)
+  }
+})
+
+t('nothing is written through a link that an earlier job may have returned', async (ctx) => {
+  const { cwd, fetch, read } = await bench(ctx, ['out/key'], { outputs: ['out'] })
+  writeFiles(cwd, { 'private/key': 'own' })
+  symlinkSync('private', join(cwd, 'out'))
+  assert.equal([(await fetch('--force')).code, read('private/key')], [1, ['own']])
 })

@@ -162,9 +162,10 @@ t("[HOST-21] the job's own directory gets the mode of a direct run", async () =>
 t('[ARCHIVE-6] results get a time of expiry only once they are delivered', async () => {
   const here = remotePlace()
   writeFileSync(join(here.directory, '.gridnodeignore'), 'hidden\n')
-  const { job } = await copiedBack(sbatch(here, '--wrap', 'echo b >hidden'))
+  const { job } = await copiedBack(sbatch(here, '--wrap', 'echo a; echo b >hidden'))
   const expires = async (): Promise<boolean> =>
     'expiresEpochMs' in (await home().client.get<object>(`/v1/jobs/${job}`))
+  gridnode(here, 'fetch', job, 'part', '--only', 'stdout')
   assert.equal(await expires(), false)
   gridnode(here, 'fetch', job, 'fetched')
   await eventually(expires)
