@@ -80,12 +80,12 @@ export async function finishTask(
   }
   if (row.state !== 'done') errors.push(`job ${jobLabel(row)} ${row.state}: ${detail}`)
   const hasFailed = reason in limitExitCodes || (reason === 'exit_code' && logs.length > 0)
+  const isDelivered = isSaved && errors.length === 0
+  // [ARCHIVE-6] The results may then expire.
+  if (isDelivered)
+    await context.client().call('PUT /v1/jobs/:id/fetched', { id: row.job, body: {} })
   return {
-    state: hasFailed
-      ? 'EXECUTOR_ERROR'
-      : isSaved && errors.length === 0
-        ? 'COMPLETE'
-        : 'SYSTEM_ERROR',
+    state: hasFailed ? 'EXECUTOR_ERROR' : isDelivered ? 'COMPLETE' : 'SYSTEM_ERROR',
     log: { logs, outputs: outputs.flat(), system_logs: [...notes, ...errors] },
     task: { ...task, ...(task.outputs && { outputs: found.map(({ output }) => output) }) },
   }
