@@ -56,7 +56,9 @@ export const compatNotes = [
     'a file independently, it sees both versions.',
   'Environment. sbatch and bsub export your environment as usual, except for variables ' +
     'specific to this login or machine and names that look like secrets (*TOKEN*, *PASSWORD*, ' +
-    '*_KEY* and similar). To export such a variable, list it explicitly.',
+    '*_KEY* and similar). To export such a variable, list it explicitly. At another site, ' +
+    'a checked job gets only Booleans, numbers, existing paths, and the variables that a file ' +
+    'which it runs or reads mentions. If it needs another, it runs at your site, or fails.',
   'Defaults. GRIDNODE_BATCH_OPTIONS sets gridnode submit options for all jobs, for example ' +
     "'--walltime=24h --budget=50'; the script and the command line override them. If it includes " +
     "--require, scripts with cluster-specific options may run at any site. The site's " +
