@@ -1,8 +1,16 @@
 // Tests which files count as using a variable that was withheld from a job.
 
-import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import {
+  appendFileSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
-import { deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
+import { deflateRawSync, deflateSync, gzipSync, zstdCompressSync } from 'node:zlib'
 import type { Context as CommandContext } from '../../../cli/base/command.ts'
 import type { SentJob } from '../../../cli/results/check/misses/task-view.ts'
 import {
@@ -10,7 +18,9 @@ import {
   withheldVerdict,
 } from '../../../cli/results/check/misses/withheld-variables.ts'
 import { mentionedIn, mentionedInFile } from '../../../cli/results/check/variables/mentions.ts'
+import { mentionedInLayer } from '../../../cli/results/check/variables/software-mentions.ts'
 import type { Withheld } from '../../../cli/results/check/variables/withheld.ts'
+import type { ListedLayer } from '../../../cli/submit/share/list-layer.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
@@ -39,7 +49,7 @@ function verdictBench(ctx: Context, text: string) {
     return withheldVerdict(context, fileUsesOf([{ kind, path }]), job)?.text
   }
   const needed = () => neededVariables(context, 'k')
-  return { own: own!, library: library!, unsent: unsent!, verdictOn, needed }
+  return { own: own!, library: library!, unsent: unsent!, verdictOn, needed, context }
 }
 
 t('[VAR-14] a text mentions a variable by its name in any case, or by its prefix', () => {
@@ -57,6 +67,7 @@ t('[VAR-14] compressed code mentions a variable', (ctx) => {
   const length = Buffer.alloc(4)
   const archives = {
     gzip: gzipSync(code),
+    zstd: zstdCompressSync(code),
     zip: Buffer.concat([Buffer.from('PK\x03\x04'), Buffer.alloc(26), deflateRawSync(code)]),
     rdb: Buffer.concat([length, deflateSync('first'), length, deflateSync(` ${code}`)]),
   }
@@ -117,4 +128,37 @@ t("[VAR-14] a common word in the system's files is no variable", (ctx) => {
   const { verdictOn } = verdictBench(ctx, '')
   assert.equal(verdictOn('/usr/include/unistd.h', { others: ['SLEEP'] }), undefined)
   assert.match(verdictOn('/usr/include/unistd.h', { others: ['STDIN_FILENO'] })!, 'STDIN_FILENO')
+})
+
+/** Writes a zip file with one member, after `paddingBytes` of other content. */
+function writeZip(path: string, name: string, content: string | Buffer, paddingBytes = 0): Buffer {
+  const entry = Buffer.concat([
+    Buffer.from('PK\x03\x04'),
+    Buffer.alloc(26),
+    deflateRawSync(content),
+  ])
+  const list = Buffer.from(`PK\x01\x02${'\0'.repeat(42)}${name}`)
+  const end = Buffer.from(`PK\x05\x06${'\0'.repeat(18)}`)
+  end.writeUInt32LE(list.length, 12)
+  const bytes = Buffer.concat([entry, list, end])
+  writeFileSync(path, '')
+  truncateSync(path, paddingBytes)
+  appendFileSync(path, bytes)
+  return bytes
+}
+
+t('[VAR-14] a large archive is searched if it has code, and is never skipped then', (ctx) => {
+  const { own, verdictOn, context } = verdictBench(ctx, '')
+  const code = 'x = 1\n'.repeat(50) + 'getenv("REF_BUILD")'
+  const others = ['REF_BUILD']
+  const inner = writeZip(own, 'Main.class', code, 9 * 2 ** 20)
+  assert.match(verdictOn(own, { others })!, 'lacked the variable REF_BUILD')
+  writeZip(own, 'lib/inner.jar', inner, 9 * 2 ** 20)
+  assert.match(verdictOn(own, { others })!, 'lacked the variable REF_BUILD')
+  writeZip(own, 'weights.npy', code, 2 ** 30)
+  assert.equal(verdictOn(own, { others }), undefined)
+  writeZip(own, 'Main.class', '', 2 ** 30)
+  assert.match(verdictOn(own, { others })!, 'cannot be searched')
+  const layer = { path: own, key: '1', names: ['run.py'] } as unknown as ListedLayer
+  assert.throws(() => mentionedInLayer(context.terminal, layer, others), /too large to search/)
 })

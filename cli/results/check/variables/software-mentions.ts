@@ -12,7 +12,7 @@ import { printNote } from '../../../submit/notes.ts'
 import { readCacheFile, writeCacheFile } from '../../../submit/share/file-hashes.ts'
 import type { ListedLayer } from '../../../submit/share/list-layer.ts'
 import { entriesOf } from '../../../submit/software/file-lookup.ts'
-import { mentionedIn, mentionedInFile, searchedText } from './mentions.ts'
+import { mentionedIn, mentionedInFile, searchedTexts } from './mentions.ts'
 
 interface Installation {
   readonly path: string
@@ -24,6 +24,8 @@ interface Installation {
 interface Index {
   readonly version: string
   readonly texts: readonly string[]
+  /** A file with too much code to search. */
+  readonly unsearched?: string | undefined
 }
 
 interface Answers {
@@ -35,11 +37,14 @@ const sourceWords = /["']\w+_["']|[A-Za-z_]\w{0,99}/g
 const compiledWords = /(?<=\0)\w{1,99}(?=\0)|[A-Z][A-Z\d_]*(?:[A-Z\d]|_(?=[\0%]))/g
 /** Data that consists of distinct words would otherwise fill the memory. */
 const wordsMax = 8_000_000
+/** An index is outdated if other kinds of files have become searchable. */
+const searchVersion = 2
 const quietFilesMax = 10_000
 const runtimeParents = ['/usr', '/usr/local'].flatMap((prefix) =>
   ['lib', 'lib64', 'share'].map((name) => `${prefix}/${name}`),
 )
 
+/** @throws if a file cannot be searched */
 export function mentionedInLayer(terminal: Terminal, layer: ListedLayer, names: readonly string[]) {
   const { path, key: version } = layer
   const files = (): string[] =>
@@ -53,7 +58,7 @@ export function mentionedInLayer(terminal: Terminal, layer: ListedLayer, names: 
  *
  * @param isStrict for a verdict. Such a directory has every common word, so it counts only for names
  *   with an underscore.
- * @throws if the program cannot be read
+ * @throws if one of these files cannot be searched
  */
 export function mentionedInSystem(
   terminal: Terminal,
@@ -112,12 +117,15 @@ function mentionedInInstallation(
   software: Installation,
   names: readonly string[],
 ) {
-  const { path, version } = software
+  const { path } = software
+  const version = `${searchVersion} ${software.version}`
   const stored = readCacheFile<Answers>(terminal, `mentions ${path}`)
   const answers = new Map(stored?.version === version ? stored.isMentioned : [])
   const open = names.filter((name) => !answers.has(name))
   if (open.length > 0) {
-    const found = indexOf(terminal, software).texts.flatMap((text) => mentionedIn(text, open))
+    const { texts, unsearched } = indexOf(terminal, { ...software, version })
+    if (unsearched !== undefined) throw new RangeError(`${unsearched} is too large to search`)
+    const found = texts.flatMap((text) => mentionedIn(text, open))
     for (const name of open) answers.set(name, found.includes(name))
     writeCacheFile(terminal, `mentions ${path}`, { version, isMentioned: [...answers] })
   }
@@ -132,16 +140,24 @@ function indexOf(terminal: Terminal, { path, version, files }: Installation): In
   const searched = files().filter((one) => !one.includes('/__pycache__/'))
   if (searched.length > quietFilesMax)
     void printNote(terminal, `gridnode: searching ${path} once for the names of your variables`)
-  for (const file of withLibraries(searched)) {
-    // A job cannot read such a file either.
-    const text = attempt(() => searchedText(file)) ?? ''
+  const addWords = (text: string): void => {
     const [words, pattern] = text.includes('\0') ? [compiled, compiledWords] : [source, sourceWords]
     for (const word of text.match(pattern) ?? []) {
       // A slice would keep its whole text in memory.
       if (!words.has(word) && words.size < wordsMax) words.add(` ${word}`.trimStart())
     }
   }
-  const index = { version, texts: [[...source].join(' '), `\0${[...compiled].join('\0')}\0`] }
+  let unsearched: string | undefined
+  for (const file of withLibraries(searched)) {
+    try {
+      for (const text of searchedTexts(file)) addWords(text)
+    } catch (error) {
+      // A job cannot use an unreadable file either.
+      if (error instanceof RangeError) unsearched = file
+    }
+  }
+  const texts = [[...source].join(' '), `\0${[...compiled].join('\0')}\0`]
+  const index = { version, texts, unsearched }
   writeCacheFile(terminal, `words ${path}`, index)
   return index
 }
