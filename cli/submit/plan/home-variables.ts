@@ -16,10 +16,13 @@ interface Job extends ScannedWork {
   readonly isCheckedSubmit?: boolean
 }
 
+export function isChecked({ handling, sends, isCheckedSubmit }: Job): boolean {
+  return sends === 'directory' ? !handling.unchecked : !!isCheckedSubmit
+}
+
 /** Returns whether the job is to have the surroundings of a run in the real directories. */
-export function isLikeHome({ handling, sends, isCheckedSubmit }: Job): boolean {
-  const isChecked = sends === 'directory' ? !handling.unchecked : !!isCheckedSubmit
-  return isChecked || mayRunInPlace(handling) || handling.asOwner
+export function isLikeHome(work: Job): boolean {
+  return isChecked(work) || mayRunInPlace(work.handling) || work.handling.asOwner
 }
 
 /** A program that needs what these name, and finds it missing, returns the job to its home. */

@@ -26,7 +26,7 @@ import { scriptFacts } from '../../../protocol/scripts/script-facts.ts'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { NamedPath } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Context } from '../../base/command.ts'
-import { failure, usageFailure } from '../../base/failure.ts'
+import { failure, staying, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { userName } from '../../base/user-key.ts'
 import { resolveLinks, statusOf } from '../local-paths.ts'
@@ -35,7 +35,13 @@ import { addCoordination } from '../share/coordination.ts'
 import { requireHome } from '../share/no-export.ts'
 import { openPathRules } from '../share/path-rules.ts'
 import { datasetsOf } from '../share/plan-datasets.ts'
-import { keepAtHome, returnsOnMiss, type Draft, type PlanRequest } from '../share/share-draft.ts'
+import {
+  keepAtHome,
+  returnsOnMiss,
+  type Draft,
+  type Obstacle,
+  type PlanRequest,
+} from '../share/share-draft.ts'
 import {
   sizeLimitsOf,
   listedPaths,
@@ -46,17 +52,8 @@ import {
 import { findSoftware } from '../software/find-software.ts'
 import type { FoundSoftware } from '../software/found-software.ts'
 import { homeNames, type HomeNames } from '../software/home-setup/home-names.ts'
-import {
-  homeSetup,
-  linesOf,
-  type HomeSetup,
-  type SetupRequest,
-} from '../software/home-setup/home-setup.ts'
-import {
-  planSoftware,
-  type SoftwarePlan,
-  type SoftwareSnapshot,
-} from '../software/site-layers/sent-software.ts'
+import type { HomeSetup } from '../software/home-setup/home-setup.ts'
+import type { SoftwarePlan, SoftwareSnapshot } from '../software/site-layers/sent-software.ts'
 import { listedLayerOf, settledPolicy } from '../software/site-layers/site-layers.ts'
 import {
   homeVariables,
@@ -65,12 +62,14 @@ import {
   referencedLogin,
   referencedVariables,
 } from './home-variables.ts'
+import { setupFor } from './job-setup.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
 import { scanForAnyTask, scanWithStartup, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor, ownerFacts } from './share-options.ts'
+import { obstacleText } from './share-text.ts'
 
 export interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
@@ -125,7 +124,7 @@ const noSoftware: FoundSoftware = {
   programs: [],
 }
 
-/** @throws CommandFailure `usage`, `no_export`, `share_too_large`, `no_input` */
+/** @throws CommandFailure `usage`, `no_export`, `not_portable`, `share_too_large`, `no_input` */
 export async function planJobShare(context: Context, request: ShareRequest): Promise<JobShare> {
   const { terminal } = context
   const { options, directory, sends, script, inheritsEnvironment, handling } = request
@@ -193,12 +192,10 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     exportedSoftware: policy.exportedSoftware.map((path) => resolveLinks(path).real),
   }
   const work = { ...request, scan, env, texts, own: [top, rules.home] }
-  const setup = await setupFor(context, work, {
-    policy,
-    isFree: mayStay && !isHomeChosen,
-    hasRoots: !base.isConfined && !noShare,
-  })
-  const mayHaveLinks = isLikeHome(request) && !base.isConfined && !noShare
+  const canStay = mayStay && policy.homeAccess !== 'none'
+  const hasRoots = !base.isConfined && !noShare
+  const setup = await setupFor(context, work, { policy, isHomeChosen, canStay, hasRoots })
+  const mayHaveLinks = isLikeHome(request) && hasRoots
   const logical = mayHaveLinks ? logicalDirectoryOf(request, terminal.env) : undefined
   const links = [
     ...extra.flatMap((one) => one.links),
@@ -214,7 +211,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     policy,
     declared,
     isHomeChosen,
-    mayStay,
+    canStay,
     login,
     texts,
     names,
@@ -275,10 +272,18 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
   if (request.dialect === undefined) addUnreadDirectives(draft, request.script)
   draft.obstacles.push(...setup.obstacles)
   if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
-  requireHome(draft, { ...request, licensedPaths }, job.mayStay && policy.homeAccess !== 'none')
+  requireHome(draft, { ...request, licensedPaths }, job.canStay)
+  if (!job.canStay && !request.queuedBy) refuse(draft, setup.obstacles)
   if (names?.kind === 'stays') draft.obstacles.unshift(names.obstacle)
   if (selection) addSelection(draft, selection, job.isHomeChosen)
   return draft
+}
+
+/** No record shows these differences, so a job that cannot stay for them must not run. */
+function refuse(draft: Draft, [obstacle]: readonly Obstacle[]): void {
+  if (!obstacle) return
+  const text = `the job could get another result than a plain run: ${obstacleText(draft, obstacle)}`
+  throw staying(obstacle.cause, text)
 }
 
 interface Decided {
@@ -286,7 +291,7 @@ interface Decided {
   readonly scanned: Scan
   readonly links: Draft['passedLinks']
   readonly logical: string | undefined
-  readonly mayStay: boolean
+  readonly canStay: boolean
   readonly selection: SelectionPlan | undefined
   readonly terminal: Terminal
   /** The variables with which the job starts. */
@@ -371,51 +376,6 @@ function completed(draft: Draft, decided: Decided): JobShare {
         ...(pinned && { modules: pinned.modules }),
       },
     },
-  }
-}
-
-/**
- * Compares the job with a run at its home, unless it has none or its owner has decided where it runs.
- * A laptop and a task do not have the home's scheduler and modules.
- */
-async function setupFor(
-  context: Context,
-  work: ShareRequest & Omit<SetupRequest, 'scheduler'>,
-  {
-    policy,
-    isFree,
-    hasRoots,
-  }: { readonly policy: SharePolicy; readonly isFree: boolean; readonly hasRoots: boolean },
-): Promise<HomeSetup & SoftwarePlan> {
-  const { terminal } = context
-  const { queuedBy, options } = work
-  const { site, scheduler = 'none', homeAccess, isAlone } = policy
-  const isAtHome = !('credentials' in terminal) && !terminal.env['GRIDNODE_CONTRACT']
-  const mayLeave = isFree && !isAlone && options.place !== 'anywhere'
-  const applies = queuedBy !== undefined || (isAtHome && mayLeave && homeAccess !== 'none')
-  if (!applies || options.image !== undefined) return { obstacles: [] }
-  if (site === '') throw failure('unreachable', 'the daemon does not respond')
-  const maintainers = (queuedBy ?? context).isOnProxyMachine
-    ? (policy.moduleMaintainers ?? [])
-    : undefined
-  const software = hasRoots
-    ? await planSoftware(
-        context,
-        { ...work, maintainers, lines: linesOf(work) },
-        { policy, waits: !queuedBy },
-      )
-    : {}
-  if (software.obstacle) return { ...software, obstacles: [] }
-  const moduleVariables = software.sent?.variables
-  return {
-    ...software,
-    ...(await homeSetup(queuedBy ?? context, {
-      ...work,
-      scheduler,
-      maintainers,
-      moduleVariables,
-      probed: policy.facts?.additions,
-    })),
   }
 }
 

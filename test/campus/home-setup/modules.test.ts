@@ -107,7 +107,7 @@ together(
 )
 
 together(
-  '[PLATFORM-9] names match as before if the home lacks a module, or is excluded',
+  '[PLATFORM-9] names match as before if the home lacks a module, but not if it is only excluded',
   async () => {
     const user = nativeUser(campus, 'slurm', 'slurm', owner)
     await user.enter('names')
@@ -115,7 +115,7 @@ together(
       user.run(`${variables} sbatch -W -t 2 --mem 100 -o log --wrap '${code}' >&2; cat log`)
     assert.equal(await run('module load orca lmp; orca; lmp'), 'orca/5\nlmp/2.0')
     const sites = 'GRIDNODE_BATCH_OPTIONS=--sites=south.example'
-    assert.equal(await run('module load nwchem; nwchem', sites), 'nwchem/2021.1')
+    assert.equal(await run('module load nwchem; nwchem', sites), 'nwchem/2022.5')
   },
 )
 

@@ -120,7 +120,7 @@ export function moduleVersions(job: ModuleJob, run: ModuleRun): ModuleVersions {
 
 /** Returns a command that loads modules which the scan does not list. */
 export function unlistedLoad(
-  { scan, lines }: ModuleJob,
+  { scan, lines, env }: ModuleJob,
   calls = callsOf(scan),
 ): Obstacle | undefined {
   const advice = 'to let the job run elsewhere, load each module in the job script'
@@ -131,6 +131,8 @@ export function unlistedLoad(
   const cause = { code: 'modules_unknown' } as const
   if (origin)
     return { text: 'its modules are not known before the job runs', advice, origin, cause }
+  if (scan.isTruncated && env['MODULEPATH'])
+    return { text: 'its scripts are too long to find all of their modules', cause }
   if (calls.length > commandsMax)
     return { text: `it has more than ${commandsMax} module commands`, cause }
   return undefined

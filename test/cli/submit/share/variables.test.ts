@@ -87,3 +87,31 @@ t(
     assert.equal(await sentWith('date', '--export=NONE'), ['SCRATCH'])
   },
 )
+
+/** A Slurm home whose prolog exports two variables. */
+async function prologBench(ctx: Context) {
+  const layout = {
+    '@/slurm/slurm.conf': '',
+    '@/slurm/prolog': '#!/bin/sh\necho export DISK=/local/a\necho export APP_PRECISION=double\n',
+    '@/slurm/bin/scontrol':
+      '#!/bin/sh\necho SLURM_CONF = @/slurm/slurm.conf\necho TaskProlog = prolog\n',
+  }
+  const bench = await shareBench(ctx, layout, { scheduler: 'slurm' })
+  bench.rig.env['PATH'] = bench.absolute('@/slurm/bin:/usr/bin:/bin')
+  return bench
+}
+
+t(
+  "[PLATFORM-10] a checked job that is forced away must not use a prolog's variable",
+  async (ctx) => {
+    const { rig, call, wrap } = await prologBench(ctx)
+    const script = 'cd $DISK; rm -f *.dat'
+    rig.env['GRIDNODE_BATCH_OPTIONS'] = '--sites=b.example'
+    const { code, err } = await call('sbatch', '--wrap', script)
+    assert.ok(code !== 0)
+    assert.match(err, 'it uses $DISK, which this cluster sets when a job starts')
+    await wrap(`DISK=$(mktemp -d)\n${script}`)
+    rig.env['GRIDNODE_BATCH_CHECK'] = 'off'
+    await wrap(script)
+  },
+)
