@@ -108,6 +108,8 @@ export interface JobShare extends Arrangement {
   readonly options: JobOptions
   /** Whether the user has chosen the home, so that nothing needs to explain it. */
   readonly isHomeChosen: boolean
+  /** [VAR-14] The variables that the job has only at its home, from a prolog. */
+  readonly homeAdditions: readonly string[]
   /** Set if the job takes its home's software along. */
   readonly software?: SoftwareSnapshot
 }
@@ -353,6 +355,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
     login,
     policy,
     isHomeChosen,
+    homeAdditions: setup.lacked ?? [],
     options: {
       ...options,
       ...(place && { place }),

@@ -41,11 +41,13 @@ function verdictBench(ctx: Context, text: string) {
   const verdictOn = (
     path: string,
     given: Partial<Withheld>,
-    kind: 'opened' | 'examined' = 'opened',
+    kind: 'opened' | 'examined' | 'written' = 'opened',
+    host = 'b.example',
   ) => {
     const withheld = { key: 'k', secrets: [], tokens: [], others: [], searched: [], ...given }
     const record = { root, covered: [join(root, 'env')], snapshot: { withheld } }
-    const job = { record, sent: { files: [['run.py']] } } as unknown as SentJob
+    const row = { taskRows: [{ task: 0, site: host }] }
+    const job = { record, row, task: 0, sent: { files: [['run.py']] } } as unknown as SentJob
     return withheldVerdict(context, fileUsesOf([{ kind, path }]), job)?.text
   }
   const needed = () => neededVariables(context, 'k')
@@ -161,4 +163,13 @@ t('[VAR-14] a large archive is searched if it has code, and is never skipped the
   assert.match(verdictOn(own, { others })!, 'cannot be searched')
   const layer = { path: own, key: '1', names: ['run.py'] } as unknown as ListedLayer
   assert.throws(() => mentionedInLayer(context.terminal, layer, others), /too large to search/)
+})
+
+t("[VAR-14] a program that mentions a prolog's variable must run at the home", (ctx) => {
+  const { library, verdictOn, needed } = verdictBench(ctx, 'getenv("APP_PRECISION") # from scratch')
+  const added = { site: 'a.example', names: ['SCRATCH', 'APP_PRECISION'] }
+  const searched = [dirname(library)]
+  assert.match(verdictOn(library, { added, searched })!, 'export APP_PRECISION in the script')
+  assert.equal(needed(), [])
+  assert.equal(verdictOn(library, { added }, 'opened', 'a.example'), undefined)
 })

@@ -8,12 +8,16 @@ import type { Context } from '../../../base/command.ts'
 import { openTable, readEntry } from '../../../base/state-table.ts'
 import { statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import type { BatchTask } from '../../write-streams.ts'
 import type { Verdict } from '../validation/verdict.ts'
 import { mentionedInFile } from '../variables/mentions.ts'
 import { mentionedInSystem } from '../variables/software-mentions.ts'
 import type { Withheld } from '../variables/withheld.ts'
 import { scriptsMax } from './memory.ts'
 import type { SentJob } from './task-view.ts'
+
+/** A run that has ended also has `row`. */
+type Run = SentJob & Partial<Pick<BatchTask, 'row' | 'task'>>
 
 const tableName = 'needed-variables'
 
@@ -41,16 +45,24 @@ function sendingAdvice(name: string, dialect: Dialect | undefined): string {
 export function withheldVerdict(
   context: Context,
   uses: FileUses,
-  job: SentJob,
+  job: Run,
   shown = (path: string): string => path,
 ): Verdict | undefined {
   const { withheld } = job.record.snapshot ?? {}
   if (!withheld) return undefined
   const verdict = (text: string): Verdict => ({ code: 'withheld', text, isTransient: true })
   const found = new Map<string, string>()
+  const added = addedNames(job, withheld)
   let unreadable: string | undefined
   for (const path of uses.paths.filter((one) => uses.has(one, 'opened'))) {
     try {
+      const [lacked] = exactMentionsOf(context, path, added)
+      if (lacked !== undefined) {
+        const text =
+          `lacked the variable ${lacked}, which ${shown(path)} mentions and this cluster sets ` +
+          `when a job starts; to let the job run elsewhere, export ${lacked} in the script`
+        return { code: 'withheld', text }
+      }
       for (const name of mentionsOf(context, path, job, withheld)) found.getOrInsert(name, path)
     } catch (error) {
       // The task has created a file that is absent here, or the host has its own.
@@ -80,6 +92,22 @@ export function withheldVerdict(
   )
 }
 
+function addedNames({ row, task }: Run, { added }: Withheld): readonly string[] {
+  const host = row?.taskRows.find((one) => one.task === task)?.site
+  return added && row && host !== added.site ? added.names : []
+}
+
+/** The next job lacks these too, so a word such as "scratch" must not count. */
+function exactMentionsOf({ terminal }: Context, path: string, names: readonly string[]) {
+  if (names.length === 0) return []
+  if (!isSystemProgram(path)) return mentionedInFile(path, names, { isExact: true })
+  return mentionedInSystem(terminal, path, names, { isStrict: true })
+}
+
+function isSystemProgram(path: string): boolean {
+  return systemDirectories.test(path) && ((statusOf(path)?.mode ?? 0) & 0o111) !== 0
+}
+
 function mentionsOf(
   { terminal }: Context,
   path: string,
@@ -93,8 +121,8 @@ function mentionsOf(
   const sought = secrets.filter((name) => name.length > 2 && !tokens.includes(name))
   const found = mentionedInFile(path, sought, { isExact: true })
   if (others.length === 0 || searched.includes(layer ?? path)) return found
-  const isProgram = isOfSystem && ((statusOf(path)?.mode ?? 0) & 0o111) !== 0
-  if (isProgram) return found.concat(mentionedInSystem(terminal, path, others, { isStrict: true }))
+  if (isSystemProgram(path))
+    return found.concat(mentionedInSystem(terminal, path, others, { isStrict: true }))
   // The system's files have every common word.
   const names = isOfSystem ? others.filter((name) => name.includes('_')) : others
   return found.concat(mentionedInFile(path, names))

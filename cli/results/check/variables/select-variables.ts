@@ -84,10 +84,11 @@ export function selectVariables(
     ...withheld.secret.filter((name) => isExistingPath(env[name]!)),
   ]
   const tokens = secrets.filter((name) => isServiceToken(env[name]!))
+  const added = { site: planned.policy.site, names: planned.homeAdditions }
   return {
     options: { ...options, selectedVariables },
-    ...(others.length + secrets.length > 0 && {
-      withheld: { key, dialect, others, secrets, tokens, searched },
+    ...(others.length + secrets.length + added.names.length > 0 && {
+      withheld: { key, dialect, others, secrets, tokens, searched, added },
     }),
   }
 }

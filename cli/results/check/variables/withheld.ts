@@ -10,6 +10,8 @@ export interface Withheld {
   /** The secrets that are a service's token, which libraries name whether or not the job connects. */
   readonly tokens: readonly string[]
   readonly others: readonly string[]
+  /** The variables that only the prologs of this site set. */
+  readonly added?: { readonly site: string; readonly names: readonly string[] }
   /** The files and layers that mentioned none of `others` at the submission. */
   readonly searched: readonly string[]
 }

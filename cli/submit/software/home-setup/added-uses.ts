@@ -1,10 +1,12 @@
 // Finds where a job uses a variable or directory that its home adds when the job starts. A shell
 // continues with an empty variable or after a failed `cd`, and may then delete the job's inputs.
 //
-// A variable that only a program reads, such as OMP_NUM_THREADS, does not count. Prologs set such
-// variables for every job, so no job could leave. known-additions.ts sends those that it can.
+// Only the record of a run shows whether a program reads one of the other variables [VAR-14].
 
-import { searchPathNames } from '../../../../protocol/rules/jobs/job-variables.ts'
+import {
+  isSchedulerVariable,
+  searchPathNames,
+} from '../../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
 import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import type { Origin, Scan } from '../../../../protocol/scripts/shell/scan-result.ts'
@@ -31,6 +33,8 @@ export interface JobUses {
   readonly jobDirectories: ReadonlyMap<string, Origin>
   /** The paths outside the user's directories. */
   readonly paths: ReadonlyMap<string, Origin>
+  /** Tells whether the job's programs would get the value that a variable has when the job starts. */
+  isInherited(name: string): boolean
 }
 
 /** Every host sets these. Sites give the same prefixes to their own, such as SLURM_TMPDIR. */
@@ -48,6 +52,9 @@ const shellNames = new RegExp(
   '^(HOME|USER|LOGNAME|SHELL|(OLD)?PWD|HOST(NAME|TYPE)?|(OS|MACH)TYPE|S?RANDOM|SECONDS|LINENO|' +
     'EPOCH\\w+|BASH\\w*|FUNCNAME|PIPESTATUS|OPT(ARG|IND)|REPLY|IFS|PS\\d|PPID|E?UID|SHLVL)$',
 )
+/** [VAR-7] These describe a node's disk or network, so the host's values apply. */
+const hostNames =
+  /^(TMP(DIR)?|TEMP|XDG_RUNTIME_DIR|(UCX|NCCL|FI|I_MPI|(OMPI|PRTE)_MCA)_\w+|\w+_(proxy|PROXY))$/
 const environmentNames = /^(CONDA_\w+|VIRTUAL_ENV)$/
 /** A host creates a directory for each task of these dialects, as their schedulers do. */
 const withTemporary: readonly (Dialect | undefined)[] = ['pbs', 'torque', 'grid_engine']
@@ -92,7 +99,7 @@ export function jobUses({ scan, lines, dialect, own }: JobText): JobUses {
     }
   }
   for (const one of scan.paths) if (isOutside(one.path)) note(paths, one.path, one)
-  return { variables, jobDirectories, paths }
+  return { variables, jobDirectories, paths, isInherited }
 }
 
 /** Omits the assignments in branches and loops, which may not run. */
@@ -107,6 +114,17 @@ function certainAssignments(lines: readonly { readonly text: string }[]): string
     if (isContinued && /[{(]$/.test(text.trimEnd())) depth++
     return found.map(([, name]) => name!)
   })
+}
+
+/** Returns the variables that the job's programs would get at its home, and lack elsewhere. */
+export function lackedAdditions(
+  uses: JobUses,
+  site: SiteAdditions,
+  provided: ReadonlySet<string>,
+): string[] {
+  return [...site.variables.difference(provided)].filter(
+    (name) => uses.isInherited(name) && !hostNames.test(name) && !isSchedulerVariable(name),
+  )
 }
 
 /** @param isDefined tells whether the submission or a module sets a variable */

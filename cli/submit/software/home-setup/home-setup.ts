@@ -7,7 +7,7 @@ import type { Context } from '../../../base/command.ts'
 import { messageOf } from '../../../base/failure.ts'
 import type { Obstacle } from '../../share/share-draft.ts'
 import { exists } from '../file-lookup.ts'
-import { addedUse, jobUses, type JobLine, type JobText } from './added-uses.ts'
+import { addedUse, jobUses, lackedAdditions, type JobLine, type JobText } from './added-uses.ts'
 import { provide, type AddedJob, type Provided } from './known-additions.ts'
 import { runModules } from './module-login.ts'
 import {
@@ -34,6 +34,8 @@ export interface SetupRequest extends Omit<JobText & ModuleJob & AddedJob, 'line
 export interface HomeSetup {
   readonly obstacles: readonly Obstacle[]
   readonly provided?: Provided
+  /** [VAR-14] The variables of the home's prologs that no other site provides. */
+  readonly lacked?: readonly string[]
   /** The script for other sites, and the modules that they must have in exactly these versions. */
   readonly pinned?: { readonly script: string; readonly modules: readonly string[] }
 }
@@ -52,17 +54,14 @@ export async function homeSetup(context: Context, request: SetupRequest): Promis
     requiredRepositories(scan).some((one) => !exists(`/cvmfs/${one}`))
   const isDefined = (name: string): boolean =>
     isForeign || env[name] !== undefined || variables.includes(name)
-  const mayUse = uses.variables.size + uses.jobDirectories.size + uses.paths.size > 0
-  const site =
-    (mayUse || probed) &&
-    (await cached(context, `${scheduler} ${probed?.epochMs}`, () =>
-      siteAdditions(context, scheduler, probed),
-    ))
+  const site = await cached(context, `${scheduler} ${probed?.epochMs}`, () =>
+    siteAdditions(context, scheduler, probed),
+  )
   const provided = site ? provide(site.known ?? [], uses, request) : undefined
   const added = site && addedUse(uses, site, { scan, isDefined, provided: provided?.names })
   return {
-    ...(provided && { provided }),
-    obstacles: [added || [], versions.kind === 'unknown' ? versions.obstacle : []].flat(),
+    ...(site && provided && { provided, lacked: lackedAdditions(uses, site, provided.names) }),
+    obstacles: [added ?? [], versions.kind === 'unknown' ? versions.obstacle : []].flat(),
     ...(versions.kind === 'known' && { pinned: versions }),
   }
 }

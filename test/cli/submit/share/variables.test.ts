@@ -1,6 +1,8 @@
 // Tests which of the submitter's variables a checked job gets.
 
 import { writeFileSync } from 'node:fs'
+import type { Terminal } from '../../../../cli/base/terminal.ts'
+import { openRecords } from '../../../../cli/results/records.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { condaEnvironment, type Layout } from '../software/software-bench.ts'
@@ -88,11 +90,13 @@ t(
   },
 )
 
-/** A Slurm home whose prolog exports two variables. */
+/** A Slurm home whose prolog exports variables. */
 async function prologBench(ctx: Context) {
   const layout = {
     '@/slurm/slurm.conf': '',
-    '@/slurm/prolog': '#!/bin/sh\necho export DISK=/local/a\necho export APP_PRECISION=double\n',
+    '@/slurm/prolog': ['DISK', 'APP_PRECISION', 'TMPDIR', 'SLURM_TMPDIR', 'UCX_TLS']
+      .map((name) => `echo export ${name}=a\n`)
+      .join(''),
     '@/slurm/bin/scontrol':
       '#!/bin/sh\necho SLURM_CONF = @/slurm/slurm.conf\necho TaskProlog = prolog\n',
   }
@@ -115,3 +119,16 @@ t(
     await wrap(script)
   },
 )
+
+function withheldOf({ rig }: Awaited<ReturnType<typeof shareBench>>) {
+  const terminal = { env: rig.env } as Terminal
+  return openRecords(terminal).get(rig.job().id)?.snapshot?.withheld
+}
+
+t("[VAR-14] the record has the prolog's variables that the job's programs lack", async (ctx) => {
+  const bench = await prologBench(ctx)
+  assert.ok((await bench.wrap('date')).place !== 'home')
+  assert.equal(withheldOf(bench)?.added?.names, ['DISK', 'APP_PRECISION'])
+  await bench.wrap('export APP_PRECISION=single; date')
+  assert.equal(withheldOf(bench)?.added?.names, ['DISK'])
+})
