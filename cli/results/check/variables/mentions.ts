@@ -81,7 +81,7 @@ export function mentionedInFile(path: string, names: readonly string[], { isExac
  *
  * @throws if the file cannot be read, or RangeError if it has too much code
  */
-export function* searchedTexts(path: string): Generator<string, void> {
+export function* searchedTexts(path: string): Generator<string, void, void> {
   const status = statSync(path)
   if (!status.isFile()) return
   const sections = readBinary(path, (read) => parseConstants(read, constantBytesMax))
@@ -108,7 +108,7 @@ function isCodeArchive(read: ReadBytes, size: number): boolean {
 }
 
 /** Joins the members, because a jar has thousands of small ones. */
-function* codeTexts(archive: Buffer): Iterable<string> {
+function* codeTexts(archive: Buffer): Generator<string, void, void> {
   let [room, text] = [codeBytesMax, '']
   const archives = [archive]
   for (const bytes of archives) {
