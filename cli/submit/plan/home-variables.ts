@@ -9,8 +9,9 @@ import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
 import type { ScannedWork } from './scan-work.ts'
+import { isSharedTemporary } from './session-settings.ts'
 
-interface Job extends ScannedWork {
+export interface Job extends ScannedWork {
   readonly handling: Handling
   readonly sends: string
   readonly isCheckedSubmit?: boolean
@@ -28,26 +29,28 @@ export function isLikeHome(work: Job): boolean {
 /** A program that needs what these name, and finds it missing, returns the job to its home. */
 export function homeVariables(work: Job, env: Terminal['env']): { name: string; value: string }[] {
   if (!isLikeHome(work)) return work.sends === 'directory' ? zoneVariables(work, env) : []
-  const names = [
-    'SHELL',
-    ...(work.inheritsEnvironment ? ['XDG_CONFIG_HOME', 'XDG_DATA_HOME', 'XDG_CACHE_HOME'] : []),
-  ]
-  const settings = names
+  const settings = Object.keys(env)
+    .filter((name) => name === 'SHELL' || (work.inheritsEnvironment && /^XDG_\w+_HOME$/.test(name)))
     .filter((name) => !work.options.environment?.some((one) => one.name === name))
     .flatMap((name) => (env[name]?.startsWith('/') ? { name, value: env[name] } : []))
   return [...zoneVariables(work, env), ...settings]
 }
 
-/** Returns the locations that would be withheld as those of the session, but that the job refers to. */
+/** Returns the locations that would be withheld as those of the session, but that the job may use. */
 export function referencedVariables(
-  { options, inheritsEnvironment }: ScannedWork,
+  work: Job,
   { references }: Scan,
   env: Terminal['env'],
 ): { name: string; value: string }[] {
+  const { options, inheritsEnvironment, dialect, directory } = work
+  // The record shows if a program needs such a directory. Grid Engine replaces TMP.
+  const isStorage = (name: string): boolean =>
+    (name === 'TEMP' || (name === 'TMP' && dialect !== 'grid_engine')) &&
+    isLikeHome(work) &&
+    isSharedTemporary(env[name], directory)
   return (inheritsEnvironment ? locationNames : [])
-    .filter(
-      (name) => references.has(name) && !options.environment?.some((one) => one.name === name),
-    )
+    .filter((name) => references.has(name) || isStorage(name))
+    .filter((name) => !options.environment?.some((one) => one.name === name))
     .flatMap((name) => (env[name] === undefined ? [] : { name, value: env[name] }))
 }
 

@@ -10,8 +10,7 @@ import {
   type SetupRequest,
 } from '../software/home-setup/home-setup.ts'
 import { planSoftware, type SoftwarePlan } from '../software/site-layers/sent-software.ts'
-import { isChecked } from './home-variables.ts'
-import type { ShareRequest } from './job-share.ts'
+import { isChecked, type Job } from './home-variables.ts'
 
 interface Circumstances {
   readonly policy: SharePolicy
@@ -27,7 +26,7 @@ interface Circumstances {
  */
 export async function setupFor(
   context: Context,
-  work: ShareRequest & Omit<SetupRequest, 'scheduler'>,
+  work: Job & Omit<SetupRequest, 'scheduler'> & { readonly queuedBy?: Context | undefined },
   { policy, isHomeChosen, canStay, hasRoots }: Circumstances,
 ): Promise<HomeSetup & SoftwarePlan> {
   const { terminal } = context

@@ -57,6 +57,7 @@ import type { SoftwarePlan, SoftwareSnapshot } from '../software/site-layers/sen
 import { listedLayerOf, settledPolicy } from '../software/site-layers/site-layers.ts'
 import {
   homeVariables,
+  isChecked,
   isLikeHome,
   logicalDirectoryOf,
   referencedLogin,
@@ -67,9 +68,9 @@ import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
 import { scanForAnyTask, scanWithStartup, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
+import { sessionSettings, type SessionSettings } from './session-settings.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
 import { platformOf, variablesFor, ownerFacts } from './share-options.ts'
-import { obstacleText } from './share-text.ts'
 
 export interface ShareRequest extends ScannedWork {
   readonly sends: PlanRequest['sends']
@@ -110,6 +111,7 @@ export interface JobShare extends Arrangement {
   readonly isHomeChosen: boolean
   /** [VAR-14] The variables that the job has only at its home, from a prolog. */
   readonly homeAdditions: readonly string[]
+  readonly temporary: SessionSettings['temporary']
   /** Set if the job takes its home's software along. */
   readonly software?: SoftwareSnapshot
 }
@@ -219,6 +221,7 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     names,
     selection,
     setup,
+    session: isChecked(request) ? sessionSettings(work, setup) : { obstacles: [] },
   }
   const { sent, ...rest } = setup
   const withSoftware =
@@ -272,20 +275,23 @@ function draftOf(given: PlanRequest, job: Decided): Draft {
       keepAtHome(draft, { text, ...(cause && { cause }) })
   if (!options.maySubmit) addWorkflowSubmissions(draft, env)
   if (request.dialect === undefined) addUnreadDirectives(draft, request.script)
-  draft.obstacles.push(...setup.obstacles)
+  draft.obstacles.push(...setup.obstacles, ...job.session.obstacles)
   if (setup.obstacle) draft.obstacles.unshift(setup.obstacle)
   requireHome(draft, { ...request, licensedPaths }, job.canStay)
-  if (!job.canStay && !request.queuedBy) refuse(draft, setup.obstacles)
+  if (!job.canStay && !request.queuedBy) refuse(setup.obstacles)
+  // A copy at the home lacks these settings too.
+  if (!mayRunInPlace(given.handling)) refuse(job.session.obstacles)
   if (names?.kind === 'stays') draft.obstacles.unshift(names.obstacle)
   if (selection) addSelection(draft, selection, job.isHomeChosen)
   return draft
 }
 
 /** No record shows these differences, so a job that cannot stay for them must not run. */
-function refuse(draft: Draft, [obstacle]: readonly Obstacle[]): void {
+function refuse([obstacle]: readonly Obstacle[]): void {
   if (!obstacle) return
-  const text = `the job could get another result than a plain run: ${obstacleText(draft, obstacle)}`
-  throw staying(obstacle.cause, text)
+  const { cause, text, advice } = obstacle
+  const reason = advice ? `${text}; ${advice}` : text
+  throw staying(cause, `the job's result could differ from that of a plain run: ${reason}`)
 }
 
 interface Decided {
@@ -304,6 +310,7 @@ interface Decided {
   readonly login: JobShare['login']
   readonly texts: ReadonlyMap<string, string>
   readonly setup: HomeSetup & SoftwarePlan
+  readonly session: SessionSettings
   readonly names: HomeNames | undefined
 }
 
@@ -356,6 +363,7 @@ function completed(draft: Draft, decided: Decided): JobShare {
     policy,
     isHomeChosen,
     homeAdditions: setup.lacked ?? [],
+    temporary: decided.session.temporary,
     options: {
       ...options,
       ...(place && { place }),

@@ -22,6 +22,7 @@ import { mentionedInLayer } from '../../../cli/results/check/variables/software-
 import type { Withheld } from '../../../cli/results/check/variables/withheld.ts'
 import type { ListedLayer } from '../../../cli/submit/share/list-layer.ts'
 import { fileUsesOf } from '../../../protocol/rules/jobs/data/file-uses.ts'
+import type { Lookup } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { assert, suite, type Context } from '../../harness.ts'
 
 const t = suite('withheld variables')
@@ -41,14 +42,24 @@ function verdictBench(ctx: Context, text: string) {
   const verdictOn = (
     path: string,
     given: Partial<Withheld>,
-    kind: 'opened' | 'examined' | 'written' = 'opened',
+    kind: Lookup['kind'] | readonly Lookup['kind'][] = 'opened',
     host = 'b.example',
   ) => {
     const withheld = { key: 'k', secrets: [], tokens: [], others: [], searched: [], ...given }
     const record = { root, covered: [join(root, 'env')], snapshot: { withheld } }
     const row = { taskRows: [{ task: 0, site: host }] }
-    const job = { record, row, task: 0, sent: { files: [['run.py']] } } as unknown as SentJob
-    return withheldVerdict(context, fileUsesOf([{ kind, path }]), job)?.text
+    const job = {
+      record,
+      row,
+      rules: { home: '/home/ada' },
+      task: 0,
+      sent: { files: [['run.py']] },
+    } as unknown as SentJob
+    return withheldVerdict(
+      context,
+      fileUsesOf([kind].flat().map((one) => ({ kind: one, path }))),
+      job,
+    )?.text
   }
   const needed = () => neededVariables(context, 'k')
   return { own: own!, library: library!, unsent: unsent!, verdictOn, needed, context }
@@ -172,4 +183,13 @@ t("[VAR-14] a program that mentions a prolog's variable must run at the home", (
   assert.match(verdictOn(library, { added, searched })!, 'export APP_PRECISION in the script')
   assert.equal(needed(), [])
   assert.equal(verdictOn(library, { added }, 'opened', 'a.example'), undefined)
+})
+
+t("[VAR-14] a run without its user's TMPDIR may only use files there that it removes", (ctx) => {
+  const { own, library, verdictOn } = verdictBench(ctx, 'getenv("TMPDIR")')
+  const lack = { temporary: '/scratch/ada/tmp' }
+  assert.match(verdictOn('/tmp/out', lack, 'written')!, 'left the file /tmp/out')
+  assert.match(verdictOn(own, lack)!, `${own} mentions that variable`)
+  assert.equal(verdictOn('/tmp/out', lack, ['written', 'deleted']), undefined)
+  assert.equal([verdictOn(own, lack, 'written'), verdictOn(library, lack)], [undefined, undefined])
 })

@@ -3,16 +3,22 @@
 
 import type { FileUses } from '../../../../protocol/rules/jobs/data/file-uses.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
-import { absolutePathOf, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
+import {
+  absolutePathOf,
+  systemDirectories,
+  treePathOf,
+} from '../../../../protocol/rules/jobs/roots.ts'
 import type { Context } from '../../../base/command.ts'
 import { openTable, readEntry } from '../../../base/state-table.ts'
-import { statusOf } from '../../../submit/local-paths.ts'
+import { attempt, statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { layoutOf } from '../../../submit/share/share.ts'
 import type { BatchTask } from '../../write-streams.ts'
-import type { Verdict } from '../validation/verdict.ts'
+import { hasDeleted, type Verdict } from '../validation/verdict.ts'
 import { mentionedInFile } from '../variables/mentions.ts'
 import { mentionedInSystem } from '../variables/software-mentions.ts'
 import type { Withheld } from '../variables/withheld.ts'
+import { isHarmless } from './harmless-paths.ts'
 import { scriptsMax } from './memory.ts'
 import type { SentJob } from './task-view.ts'
 
@@ -51,6 +57,11 @@ export function withheldVerdict(
   const { withheld } = job.record.snapshot ?? {}
   if (!withheld) return undefined
   const verdict = (text: string): Verdict => ({ code: 'withheld', text, isTransient: true })
+  const used = withheld.temporary === undefined ? undefined : temporaryUse(uses, job, shown)
+  if (used !== undefined) {
+    const lack = `lacked your TMPDIR, ${shown(withheld.temporary!)}, and ${used}`
+    return { code: 'withheld', text: `${lack}; to send it, export TMPDIR in the script` }
+  }
   const found = new Map<string, string>()
   const added = addedNames(job, withheld)
   let unreadable: string | undefined
@@ -90,6 +101,26 @@ export function withheldVerdict(
   return verdict(
     `lacked the variable ${name}, which ${shown(found.get(name)!)} mentions; ${advice}`,
   )
+}
+
+/** Every library mentions TMPDIR, but where it puts a file that it removes again does not matter. */
+function temporaryUse(uses: FileUses, job: Run, shown: (path: string) => string) {
+  const { record, row } = job
+  const isOwn = (path: string): boolean => treePathOf(layoutOf(record), path) !== undefined
+  // A sandbox may use /tmp as the home directory too, whose hidden files are judged as such.
+  const isLeft = (path: string): boolean =>
+    uses.has(path, 'written', 'appended') &&
+    !hasDeleted(uses, path) &&
+    !(isOwn(path) || systemDirectories.test(path) || path.startsWith('/tmp/.')) &&
+    !isHarmless(path, job.rules.home)
+  const left = row && uses.paths.find(isLeft)
+  if (left) return `left the file ${shown(left)} at the host`
+  const reader = uses.paths
+    .filter(
+      (path) => uses.has(path, 'opened') && isOwn(path) && !isUnder(path, record.covered ?? []),
+    )
+    .find((path) => attempt(() => mentionedInFile(path, ['TMPDIR'], { isExact: true }))?.length)
+  return reader && `${shown(reader)} mentions that variable`
 }
 
 function addedNames({ row, task }: Run, { added }: Withheld): readonly string[] {

@@ -60,7 +60,10 @@ export function selectVariables(
   planned: JobShare,
 ): { readonly options: JobOptions; readonly withheld?: Withheld } {
   const { env } = context.terminal
-  const { dialect } = planned.work
+  const {
+    temporary,
+    work: { dialect },
+  } = planned
   const { withheldVariable, unfitVariable } = lackingVariables(context, planned)
   if (withheldVariable) {
     const advice = variableAdvice(withheldVariable, dialect)
@@ -87,8 +90,8 @@ export function selectVariables(
   const added = { site: planned.policy.site, names: planned.homeAdditions }
   return {
     options: { ...options, selectedVariables },
-    ...(others.length + secrets.length + added.names.length > 0 && {
-      withheld: { key, dialect, others, secrets, tokens, searched, added },
+    ...((others.length + secrets.length + added.names.length > 0 || !!temporary) && {
+      withheld: { key, dialect, others, secrets, tokens, searched, added, temporary },
     }),
   }
 }

@@ -12,6 +12,8 @@ export interface Withheld {
   readonly others: readonly string[]
   /** The variables that only the prologs of this site set. */
   readonly added?: { readonly site: string; readonly names: readonly string[] }
+  /** The shared directory that a plain run has in TMPDIR. */
+  readonly temporary?: string | undefined
   /** The files and layers that mentioned none of `others` at the submission. */
   readonly searched: readonly string[]
 }

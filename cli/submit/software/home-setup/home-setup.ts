@@ -36,6 +36,8 @@ export interface HomeSetup {
   readonly provided?: Provided
   /** [VAR-14] The variables of the home's prologs that no other site provides. */
   readonly lacked?: readonly string[]
+  /** A prolog sets TMPDIR, whatever its value at the submission. */
+  readonly replacesTemporary?: boolean
   /** The script for other sites, and the modules that they must have in exactly these versions. */
   readonly pinned?: { readonly script: string; readonly modules: readonly string[] }
 }
@@ -61,6 +63,9 @@ export async function homeSetup(context: Context, request: SetupRequest): Promis
   const added = site && addedUse(uses, site, { scan, isDefined, provided: provided?.names })
   return {
     ...(site && provided && { provided, lacked: lackedAdditions(uses, site, provided.names) }),
+    replacesTemporary: !!site?.known?.some(
+      ({ name, replaces }) => name === 'TMPDIR' && replaces === 'always',
+    ),
     obstacles: [added ?? [], versions.kind === 'unknown' ? versions.obstacle : []].flat(),
     ...(versions.kind === 'known' && { pinned: versions }),
   }

@@ -132,3 +132,24 @@ t("[VAR-14] the record has the prolog's variables that the job's programs lack",
   await bench.wrap('export APP_PRECISION=single; date')
   assert.equal(withheldOf(bench)?.added?.names, ['DISK'])
 })
+
+t('[VAR-14] a job gets the locations of its session that outlast it', async (ctx) => {
+  const env = { TMP: '@/scratch/tmp', TEMP: '/tmp', XDG_STATE_HOME: '~/state', TMPDIR: '~/tmp' }
+  const bench = await variableBench(ctx, {}, env)
+  assert.equal(await bench.sentWith('date'), ['TMP', 'XDG_STATE_HOME'])
+  assert.equal(withheldOf(bench)?.temporary, bench.absolute('~/tmp'))
+  await bench.wrap('export TMPDIR=/tmp; date >$TMPDIR/out')
+  assert.equal(withheldOf(bench)?.temporary, undefined)
+})
+
+t('[VAR-14] a job must not leave without a TMPDIR or shell options that it uses', async (ctx) => {
+  const { rig, call, absolute } = await shareBench(ctx, {})
+  const refusal = async (env: Record<string, string>): Promise<string> => {
+    Object.assign(rig.env, env)
+    const { code, err } = await call('sbatch', '--wrap', 'date >$TMPDIR/out')
+    return code === 0 ? '' : err
+  }
+  assert.match(await refusal({ TMPDIR: absolute('~/tmp') }), 'export TMPDIR in the script')
+  assert.equal(await refusal({ TMPDIR: '/tmp/ada', SHELLOPTS: 'braceexpand:emacs' }), '')
+  assert.match(await refusal({ SHELLOPTS: 'braceexpand:errexit' }), 'export -n SHELLOPTS')
+})
