@@ -35,9 +35,11 @@ const stepNames =
   /^SLURM_(LABELIO|STD(IN|OUT|ERR)MODE|UNBUFFEREDIO|KILL_BAD_EXIT|OVERLAP|OVERCOMMIT|EXACT|WAIT)$/
 /** Slurm's pbs plugin, or the owner, sets these for the scripts of other schedulers. */
 const borrowedNames = /^(PBS_(O_\w+|JOBNAME|JOBDIR|ARRAY\w+|ACCOUNT|QUEUE)|SGE_O_\w+|LS_SUBCWD)$/
-/** These describe the proxy node, or would select another key and other records than the agent's. */
+/** The task gets these, but they must not select another key and other records than the agent's. */
+const directoryNames = /^XDG_(STATE|CONFIG)_HOME$/
+/** These describe the proxy node, or are settings of the agent. */
 const foreignNames =
-  /^((CUDA|ROCR)_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SBATCH_\w+|XDG_(STATE|CONFIG)_HOME|GRIDNODE_(?!BATCH_(?!HELPER)|SHARE)\w+)$/
+  /^((CUDA|ROCR)_VISIBLE_DEVICES|GPU_DEVICE_ORDINAL|ZE_AFFINITY_MASK|SBATCH_\w+|GRIDNODE_(?!BATCH_(?!HELPER)|SHARE)\w+)$/
 
 /** [HANDLE-1] Returns the facts that Slurm's record and the launch show without the script. */
 export function recordFacts(
@@ -95,7 +97,9 @@ function exportedNames(env: Variables): string | undefined {
 /** The task sees the IDs and the name that the job has at its home. SLURM_JOB_ID is the job's number. */
 export function identityOptions({ fields }: Pick<SlurmJob, 'fields'>, env: Variables): JobOptions {
   const environment = Object.entries({ ...env, SLURM_JOB_NAME: fields.Name })
-    .filter(([name]) => [identityNames, stepNames, borrowedNames].some((one) => one.test(name)))
+    .filter(([name]) =>
+      [identityNames, stepNames, borrowedNames, directoryNames].some((one) => one.test(name)),
+    )
     .flatMap(([name, value]) => (name === 'PBS_JOBID' ? [] : { name, value }))
   const pbsId = env['PBS_JOBID']
   return {
@@ -117,7 +121,10 @@ export function unsendableVariable(script: string, env: Variables): string | und
 export function submittersVariables(env: Variables): Variables {
   return Object.fromEntries(
     Object.entries(env).filter(
-      ([name, value]) => !foreignNames.test(name) && !isSlurmLauncherSetting(name, value),
+      ([name, value]) =>
+        !foreignNames.test(name) &&
+        !directoryNames.test(name) &&
+        !isSlurmLauncherSetting(name, value),
     ),
   )
 }

@@ -110,3 +110,12 @@ t(
     ])
   },
 )
+
+t("[VAR-14] a task has its owner's XDG_CONFIG_HOME, and the agent keeps its own", () => {
+  const env = { XDG_CONFIG_HOME: '/project/settings' }
+  assert.equal(identityOptions(jobWith({}), env).environment![0], {
+    name: 'XDG_CONFIG_HOME',
+    value: '/project/settings',
+  })
+  assert.equal(submittersVariables(env), {})
+})
