@@ -43,9 +43,11 @@ export function lackingVariables(context: Context, planned: JobShare) {
   const { secret, unfit } = inheritedVariables({ options: offered(planned, env), env }).withheld
   const secrets = secretsAmong(secret, planned, env)
   const needed = secrets.length > 0 ? neededVariables(context, keyOf(planned)) : []
+  // [DATA-8] A directive names the token of a URL, which the job itself does not get.
+  const code = planned.script.replaceAll(/^#GRID\s.*/gm, '')
   return {
     withheldVariable:
-      mentionedIn(planned.script, secrets)[0] ?? secrets.find((name) => needed.includes(name)),
+      mentionedIn(code, secrets)[0] ?? secrets.find((name) => needed.includes(name)),
     unfitVariable: unfit[0],
   }
 }
