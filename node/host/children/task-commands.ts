@@ -4,7 +4,7 @@
 import { quotedWord } from '../../../protocol/base/shell-word.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { systemLayerPath } from '../../../protocol/rules/jobs/platform/home-software.ts'
-import { noSubmission } from '../foreign-scripts/own-job.ts'
+import { writeRefusal } from '../foreign-scripts/own-job.ts'
 
 /** The commands with which a task submits jobs, or those that its script calls in vain. */
 export type SubmitCommands =
@@ -73,8 +73,7 @@ export function submitSetup(commands: SubmitCommands): string {
     return `for gn_name in ${commands.names.join(' ')}; do
   [ $gn_name != gridnode ] || ! command -v gridnode >/dev/null || continue
   mkdir -p .gridnode/bin
-  printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' $gn_name ${quotedWord(quotedWord(noSubmission))} \\
-    >.gridnode/bin/$gn_name
+  ${writeRefusal}
   chmod 700 .gridnode/bin/$gn_name
 done
 PATH=$PWD/.gridnode/bin:$PATH`

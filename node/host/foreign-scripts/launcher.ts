@@ -6,6 +6,7 @@
 
 import { awaitChild } from '../../scheduler/processes/await-child.ts'
 import { readProgram } from '../../system/program-file.ts'
+import { refusalFunctions } from './own-job.ts'
 import { execFunction, patternFunction } from './step.ts'
 
 interface LauncherSpec {
@@ -50,10 +51,11 @@ export const aprunProgram = launcherProgram({
 function launcherProgram({ name, missing, numbers, read }: LauncherSpec): string {
   return `# Emulates ${name} on a host without it: starts a command once per task of the job,
 # on this node. Uses mpiexec if available, so that MPI processes find each other.
-gn_launcher=${name} gn_missing=${missing}
+gn_command=${name} gn_missing=${missing}
 gn_numbers() {
   ${numbers}
 }
+${refusalFunctions}
 ${execFunction}
 ${patternFunction}
 ${setup}

@@ -10,6 +10,7 @@ import { quotedWord, singleQuoted } from '../../../protocol/base/shell-word.ts'
 import type { JobVariables } from '../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect, JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { expandPattern } from '../../../protocol/rules/jobs/output-paths.ts'
+import { refusedDirectory, submitCommands } from '../../../protocol/rules/jobs/refused-commands.ts'
 import { readProgram } from '../../system/program-file.ts'
 
 /** Names of the marker files in `.gridnode/`. Each is the final state that it requests. */
@@ -50,12 +51,19 @@ const commandsOf: Readonly<Record<Dialect, OwnCommands>> = {
   },
 }
 
-const submitCommands = ['sbatch', 'salloc', 'qsub', 'qresub', 'bsub', 'condor_submit']
-
-export const noSubmission =
+const noSubmission =
   'a gridnode job cannot submit jobs unless it was submitted with --may-submit. To continue a ' +
   'long run, requeue the job (scontrol requeue), or submit a chain beforehand ' +
   '(sbatch --dependency=singleton)'
+
+/** [VAR-2] Defines the functions of a stand-in command, whose caller may ignore its exit code. */
+export const refusalFunctions = `note_refusal() { [ -e "${refusedDirectory}/$gn_command" ] || :; }
+fail() { note_refusal; printf '%s: error: %s\\n' "$gn_command" "$1" >&2; exit 1; }`
+
+/** Shell code that writes the command `$gn_name`, which rejects submissions. */
+export const writeRefusal = `printf '#!/bin/sh\\ngn_command=%s\\n%s\\n' $gn_name ${singleQuoted(
+  `${refusalFunctions}\nfail ${quotedWord(noSubmission)}`,
+)} >.gridnode/bin/$gn_name`
 
 const common = readProgram('./programs/own-job.sh', import.meta.url)
 
@@ -65,8 +73,7 @@ export const makeExecutable = 'LC_ALL=C chmod -R u=rwx,g-w,o='
 /** Shell code that rejects submissions, for a task without a preface on a host with a scheduler. */
 export const refuseSubmissions = `mkdir -p .gridnode/bin
 for gn_name in ${submitCommands.join(' ')}; do
-  ! command -v $gn_name >/dev/null || printf '#!/bin/sh\\necho %s: error: %s >&2; exit 1\\n' \\
-    $gn_name ${quotedWord(quotedWord(noSubmission))} >.gridnode/bin/$gn_name
+  ! command -v $gn_name >/dev/null || ${writeRefusal}
 done
 ${makeExecutable} .gridnode/bin
 PATH=$PWD/.gridnode/bin:$PATH`
@@ -105,6 +112,7 @@ export function ownJobCommands(own: OwnJob, named: JobVariables['named']): strin
   const commands = `{ read -r gn_started; read -r gn_pid; read -r gn_node; read -r gn_walltime; read -r gn_scontrol
   read -r gn_directory; } <"$gn_own/job"
 ${lines.join('\n')}
+${refusalFunctions}
 ${common}
 ${functions}`
   return `[ -d .gridnode/bin ] || mkdir -p .gridnode/bin

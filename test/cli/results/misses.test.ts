@@ -260,3 +260,19 @@ t('[MISS-3] an unsent directory of PYTHONPATH counts if the task has run Python'
   assert.equal(misses('missing ~/.local/lib/q'), '')
   assert.equal(misses('missing ~/.local/lib/q, opened /usr/bin/python3.9'), '~/.local/lib/q/n.py')
 })
+
+t('[VAR-2] a request that the host has not served counts, but not its own probes', (ctx) => {
+  const { home, misses, notes } = scene(ctx)
+  for (const name of ['sbatch', 'srun']) writeFileSync(`${home}/bin/${name}`, '')
+  for (const [lines, path] of [
+    ['missing /.gridnode-refused/squeue', '/.gridnode-refused/squeue'],
+    ['missing ~/bin/sbatch', '/.gridnode-refused/sbatch'],
+    ['missing ~/bin/srun, needed ~/bin/srun', '/.gridnode-refused/srun'],
+    ['missing ~/bin/srun, needed ~/bin/srun, opened /usr/bin/srun', ''],
+    ['missing ~/bin/srun, missing ~/bin/qsub', ''],
+  ])
+    assert.equal(misses(lines!), path, lines)
+  assert.equal(notes('missing /.gridnode-refused/sbatch'), [
+    'made a request to sbatch that the host does not serve; submitting needs --may-submit',
+  ])
+})

@@ -15,6 +15,10 @@ import {
 import { projectInTmp } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
 import { blockedText, spoiledTexts } from '../../../../protocol/rules/jobs/data/spoiled-runs.ts'
 import { unloadedDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
+import {
+  refusedDirectory,
+  submitCommands,
+} from '../../../../protocol/rules/jobs/refused-commands.ts'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import { signalOf } from '../../../../protocol/rules/jobs/task-reason.ts'
 import { printable } from '../../../base/output.ts'
@@ -39,6 +43,7 @@ import {
   isLackOfSystem,
   isSiteSoftware,
   nodeFiles,
+  refusalAt,
   replacedProgram,
   soughtEntry,
 } from './system-files.ts'
@@ -79,6 +84,8 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
     misses.set(path, { kind: 'missing', path, named: path })
   for (const path of strandedWrites(view))
     misses.set(path, { kind: 'unwritable', path, named: path })
+  for (const path of [...view.pathsOf('missing')].flatMap((one) => refusalAt(one, view) ?? []))
+    misses.set(path, { kind: 'missing', path, named: path, isNeeded: true })
   // A task that has created and removed a file would have met the one that is here.
   const removed = [...view.pathsOf('deleted')].map((path): Lookup => ({ kind: 'missing', path }))
   for (const lookup of [...view.entries, ...removed, ...changedDirectories(view)]) {
@@ -212,6 +219,11 @@ export function missText(
     return `ran ${shown(path)}, which uses an instruction that the host's CPU lacks`
   if (isInside(path, unloadedDirectory))
     return `could not load the module ${printable(path.slice(unloadedDirectory.length + 1))}`
+  if (isInside(path, refusedDirectory)) {
+    const name = basename(path)
+    const advice = advises && submitCommands.includes(name) ? '; submitting needs --may-submit' : ''
+    return `made a request to ${printable(name)} that the host does not serve${advice}`
+  }
   if (isInside(path, localeDirectory)) {
     const advice = advises ? '; to run without it, submit the job with LC_ALL=C' : ''
     return `used the locale ${printable(basename(path))}, which the host lacks${advice}`

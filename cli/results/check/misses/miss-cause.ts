@@ -1,9 +1,10 @@
 // [STAY-1] Classifies what a run at another site has lacked, without naming a file of its owner.
 
 import { unloadedDirectory } from '../../../../protocol/rules/jobs/platform/home-software.ts'
+import { refusedDirectory } from '../../../../protocol/rules/jobs/refused-commands.ts'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import type { StayCause } from '../../../../protocol/rules/jobs/stay-reasons.ts'
-import { siteDirectoryOf } from '../../../submit/share/share-draft.ts'
+import { isUnder, siteDirectoryOf } from '../../../submit/share/share-draft.ts'
 import { prefixOf } from '../../../submit/software/site-layers/module-paths.ts'
 import { eventKinds, type Miss, type SentJob } from './find-misses.ts'
 import { isSiteSoftware } from './system-files.ts'
@@ -20,7 +21,7 @@ export function missCause([first]: readonly Miss[], job: SentJob): StayCause {
       'permitted',
       ...eventKinds,
     ].includes(first.kind)
-  if (!first || isOfHost || isInside(first.path, unloadedDirectory))
+  if (!first || isOfHost || isUnder(first.path, [unloadedDirectory, refusedDirectory]))
     return { code: 'failed_elsewhere' }
   const { kind, path } = first
   if (kind === 'read') return { code: 'changing_files' }

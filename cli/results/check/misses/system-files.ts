@@ -1,6 +1,10 @@
 // [MISS-3] Decides whether a host lacked a program, a library or another file of the home's system.
 
-import { basename, dirname } from 'node:path'
+import { basename, dirname, resolve } from 'node:path'
+import {
+  refusedDirectory,
+  submitCommands,
+} from '../../../../protocol/rules/jobs/refused-commands.ts'
 import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
 import { isOwn, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { isModule } from '../../../submit/share/listing-order.ts'
@@ -69,6 +73,19 @@ export function isCommandOfHost(path: string, view: TaskView): boolean {
   if (replacedCommands.test(name)) return true
   // At its home, the job would have run the user's own version.
   return !isOnOwnPath && !isUnder(directory, [record.root, rules.home])
+}
+
+/**
+ * [VAR-2] Returns the marker of the command if a missing path shows a request that was not served:
+ * a stand-in has refused it, or the task has bypassed the stand-in with a full path or its own PATH.
+ */
+export function refusalAt(path: string, { pathsOf, openedNames }: TaskView): string | undefined {
+  if (isInside(path, refusedDirectory)) return path
+  const name = basename(path)
+  if (!replacedCommands.test(name) || openedNames.has(name)) return undefined
+  // The host only tests for the other commands, and does not look for those that submit.
+  const isOfTask = submitCommands.includes(name) || pathsOf('needed').has(resolve(path))
+  return isOfTask && statusOf(path)?.isFile() ? `${refusedDirectory}/${name}` : undefined
 }
 
 /**

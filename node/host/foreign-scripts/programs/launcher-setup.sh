@@ -1,7 +1,7 @@
 # The first part of an emulated launcher (launcher.ts). It follows exec-command.sh and file-pattern.sh.
 #
-# Parameters: `gn_launcher`, its name, and the function `gn_numbers`, which exports the variables of
-# task number `$task` of `$GN_TASKS`.
+# Parameters: `gn_command`, its name; `refusalFunctions` of own-job.ts; and the function `gn_numbers`,
+# which exports the variables of task number `$task` of `$GN_TASKS`.
 # shellcheck shell=sh
 
 # The shell variables of the emulations. If the job exports one, the command gets the job's value.
@@ -11,10 +11,6 @@ for gn_name in task tasks line from to gn mpi nodes file signal code got value e
   eval "[ -n \"\${$gn_name+set}\" ] && gn_was_$gn_name=\$$gn_name" &&
     gn_restore="$gn_restore $gn_name=\$gn_was_$gn_name"
 done
-fail() {
-  printf '%s: error: %s\n' "$gn_launcher" "$1" >&2
-  exit 1
-}
 # Runs one task. The arguments are its number and the command.
 one() {
   task=$1

@@ -21,7 +21,7 @@ esac
 for file in "$GN_OUT" "$GN_ERR"; do
   case $gn_mode in [aA]*) break ;; esac
   # Symbols such as %p are not expanded, so several steps may share such a file.
-  case $gn_launcher:$file in jsrun:*%*) continue ;; esac
+  case $gn_command:$file in jsrun:*%*) continue ;; esac
   task=0
   while [ -n "$file" ] && [ "$task" -lt "$GN_TASKS" ]; do
     : >"$(named "$file")" || exit 1

@@ -9,16 +9,18 @@ command_bkill() {
 }
 # shellcheck disable=SC2018,SC2019 # Field names are ASCII.
 command_bjobs() {
-  fields='jobid user stat queue job_name' header=yes head= row=
+  fields='jobid user stat queue job_name' header=yes head= row= asked=
   while [ $# -gt 0 ]; do
     case $1 in
       -noheader) header= ;;
       -o) fields=$2; shift ;;
       -*) fail "$1 is not available inside a gridnode job, which sees only itself" ;;
-      *) require_own "$1" ;;
+      *) require_own "$1"; asked=$1 ;;
     esac
     shift
   done
+  # The home would also list other jobs.
+  [ -n "$asked" ] || note_refusal
   for word in $(printf %s "$fields" | tr A-Z a-z); do
     case ${word%%:*} in
       jobid | id) value=$gn_id ;;

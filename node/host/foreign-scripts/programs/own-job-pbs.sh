@@ -8,6 +8,8 @@ command_qstat() {
     fail "only 'qstat -f \$PBS_JOBID' is available inside a gridnode job" ;;
   esac
   require_last "$@"
+  # Further words select other jobs or another format.
+  [ $# -eq 2 ] || note_refusal
   cat <<END
 Job Id: $word
     Job_Name = $gn_name

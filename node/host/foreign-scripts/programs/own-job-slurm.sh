@@ -82,7 +82,8 @@ command_scontrol() {
   case "$1 $2" in
     'requeue '*) require_own "${2#[Jj]ob[Ii][Dd]=}"; requeue ;;
     'show job' | 'show jobid' | 'show jobs' | 'show job='* | 'show jobid='*)
-      case $2 in *=*) require_own "${2#*=}" ;; *) require_own "${3:-$gn_id}" ;; esac
+      case $2 in *=*) asked=${2#*=} ;; *) asked=$3 ;; esac
+      if [ -n "$asked" ]; then require_own "$asked"; else note_refusal; fi
       if [ -n "$oneliner" ]; then show_job | tr -s '\n ' '  '; echo; else show_job; fi ;;
     'show hostname' | 'show hostnames') shift 2; hostnames "$@" ;;
     'show conf'*)
@@ -128,8 +129,8 @@ field() {
     Z | workdir) title=WORK_DIR value=$gn_work_directory ;;
     o | command) title=COMMAND value=$gn_script ;;
     stdin) title=STDIN value=/dev/null ;;
-    stdout) title=STDOUT value=${gn_stdout:?is not known for this job} ;;
-    stderr) title=STDERR value=${gn_stderr:?is not known for this job} ;;
+    stdout) title=STDOUT value=$gn_stdout; [ -n "$value" ] || fail "$1 is not known for this job" ;;
+    stderr) title=STDERR value=$gn_stderr; [ -n "$value" ] || fail "$1 is not known for this job" ;;
     restartcnt) title=RESTART_COUNT value=$gn_restarts ;;
     *) fail "the field $1 is not available inside a gridnode job" ;;
   esac
@@ -142,7 +143,7 @@ column() {
   head=$head$(printf "$shape" "$title") row=$row$(printf "$shape" "$value")
 }
 command_squeue() {
-  format='%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R' long= header=yes head= row=
+  format='%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R' long= header=yes head= row= asked=
   while [ $# -gt 0 ]; do
     case $1 in
       -h | --noheader) header= ;;
@@ -150,7 +151,7 @@ command_squeue() {
       --*=*) word=$1; shift; set -- "${word%%=*}" "${word#*=}" "$@"; continue ;;
       -[joOutnp]?*) word=$1 rest=${1#-?}; shift
         set -- "${word%"$rest"}" "$rest" "$@"; continue ;;
-      -j | --job | --jobs) require_own "$2"; shift ;;
+      -j | --job | --jobs) require_own "$2"; asked=$2; shift ;;
       -o | --format) format=$2 long=; shift ;;
       -O | --Format) long=$2 format=; shift ;;
       --me | -r | --array) ;;
@@ -158,6 +159,8 @@ command_squeue() {
     esac
     shift
   done
+  # The home would also list other jobs.
+  [ -n "$asked" ] || note_refusal
   for word in $(printf %s "$long" | tr 'A-Z,' 'a-z '); do
     case $word in *:*) size=${word#*:} ;; *) size=20 ;; esac
     column "${word%%:*}" "${size%%[!.0-9]*}"
@@ -189,6 +192,7 @@ command_scancel() {
     shift
   done
   require_own "$1"
+  [ $# -eq 1 ] || note_refusal
   case ${signal#SIG} in '' | KILL | 9) end_job cancelled ;; esac
   is_first_node || fail 'signals can be sent only from the node of the script'
   case $to in
@@ -200,9 +204,14 @@ command_scancel() {
   kill "-${signal#SIG}" $others 2>/dev/null || :
 }
 
-# Scripts often end with one of these commands, which therefore must not fail.
+# Scripts often end by logging their own usage, which must neither fail nor make the run invalid.
 command_sacct() {
   echo "$gn_command: not available inside a gridnode job; run sacct where you submitted it" >&2
+  for word; do
+    word=${word#-j} word=${word#--job*=}
+    ! is_own "${word%.*}" || return 0
+  done
+  note_refusal
 }
-command_sstat() { command_sacct; }
-command_seff() { command_sacct; }
+command_sstat() { command_sacct "$@"; }
+command_seff() { command_sacct "$@"; }

@@ -1,21 +1,24 @@
 # The functions that the commands for a task's own job share. Each dialect's file adds a function
 # `command_NAME` for each command.
 #
-# Parameters: `gn_command`, `gn_own`, and the facts of the job that own-job.ts lists.
+# Parameters: `gn_command`, `gn_own`, and `refusalFunctions` and the facts of the job in own-job.ts.
 # shellcheck shell=sh
 
-fail() { printf '%s: error: %s\n' "$gn_command" "$1" >&2; exit 1; }
 gn_now=$(date +%s)
 gn_used=$((gn_now - gn_started))
 gn_left=$((gn_used < gn_walltime ? gn_walltime - gn_used : 0))
 # Inside a step, the host's scheduler has set its own id.
-require_own() {
+is_own() {
   case $1 in
-    '') fail 'no job id given' ;;
+    '') false ;;
     "$gn_id" | "$gn_raw_id" | "$gn_id"[_.]"$gn_task" | "${gn_id}[$gn_task]") ;;
     "$SLURM_JOB_ID" | "$PBS_JOBID" | "$LSB_JOBID" | "$JOB_ID") ;;
-    *) fail "job $1 is not this job ($gn_id); a gridnode job can query and control only itself" ;;
+    *) false ;;
   esac
+}
+require_own() {
+  [ -n "$1" ] || fail 'no job id given'
+  is_own "$1" || fail "job $1 is not this job ($gn_id); a gridnode job can query and control only itself"
 }
 # For commands that take the job as their last argument.
 require_last() { word=; for word; do :; done; require_own "$word"; }
