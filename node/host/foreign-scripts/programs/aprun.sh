@@ -1,7 +1,7 @@
 # Parses the options of the emulated `aprun`, for a PBS script on a host that is not a Cray with
 # ALPS (launcher.ts). The emulation starts the number of processes given by -n, or one per slot of
 # the job (-B). The host decides their binding and placement. Multiple programs in one command are
-# rejected.
+# rejected. Ignoring an option with another effect, or using fewer nodes, is a refusal [VAR-2].
 # shellcheck shell=sh
 
 depth=1 here= hosts=$(awk 'END { print NR }' "$gn/hosts")
@@ -14,6 +14,9 @@ option() {
     -d | --cpus-per-pe) depth=$2 ;;
     -B | --batch-args) GN_TASKS=$(awk '{ sum += $2 } END { print sum }' "$gn/hosts") ;;
     -e | --environment-override) export "$2" ;;
+    -[CFLSTabjlmqr] | -c[cp] | -s[lns] | --*-numa-node* | --access-mode | --architecture | --bypass-* | \
+    --cpu* | --memory-* | --node-list* | --quiet | --reconnect | --spec* | --strict-* | --sync-output) ;;
+    *) note_refusal ;;
   esac
 }
 while [ $# -gt 0 ]; do
@@ -41,4 +44,4 @@ done
 export ALPS_APP_DEPTH="$depth"
 [ -n "$here" ] || here=$((slots > depth ? slots / depth : 1))
 nodes=$(((GN_TASKS + here - 1) / here))
-[ "$nodes" -le "$hosts" ] || nodes=$hosts
+[ "$nodes" -le "$hosts" ] || { note_refusal; nodes=$hosts; }

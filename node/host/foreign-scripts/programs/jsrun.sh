@@ -1,7 +1,8 @@
 # Parses the options of the emulated `jsrun`, for an LSF script on a host without IBM's Job Step
 # Manager (launcher.ts). Resource sets become tasks: -n sets, or as many as fit, with -a tasks each
 # or -p tasks in total. The host decides their binding and placement. Options that name the cores of
-# a specific machine are rejected.
+# a specific machine are rejected. Ignoring an option with another effect, or using fewer nodes, is
+# a refusal [VAR-2].
 # shellcheck shell=sh
 
 sets= each=1 cores=1 here=
@@ -25,6 +26,9 @@ option() {
     -A | --allocate_only | -F | --env_eval | -f | --appfile | -J | --use_reservation | \
     -S | --save_resources | -U | --use_resources | --erf_input)
       fail "$1 is not supported here" ;;
+    -e | --stdio_mode) [ "$2" = collected ] || note_refusal ;;
+    -[KMXbdlm] | --bind | --exit_on_error | --la* | --memory_per_rs | --rs_per_socket | --smpiargs) ;;
+    *) note_refusal ;;
   esac
 }
 while [ $# -gt 0 ]; do
@@ -53,5 +57,5 @@ done
 [ "$sets" != ALL_HOSTS ] || sets=$hosts here=1
 [ -n "$sets" ] || sets=${GN_TASKS:-$((here * hosts))}
 nodes=$(((sets + here - 1) / here)) GN_SHARE=$each
-[ "$nodes" -le "$hosts" ] || nodes=$hosts
+[ "$nodes" -le "$hosts" ] || { note_refusal; nodes=$hosts; }
 GN_TASKS=${GN_TASKS:-$((sets * each))}

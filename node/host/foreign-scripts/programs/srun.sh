@@ -1,6 +1,6 @@
 # Parses the options of the emulated `srun`, for a Slurm script on a host without Slurm
-# (launcher.ts). The emulation supports the options that are meaningful on a single node and rejects
-# the others, as srun does.
+# (launcher.ts). The emulation supports the options that are meaningful on a single node. Ignoring
+# another is a refusal [VAR-2], unless it concerns only placement, resources or srun's own messages.
 # shellcheck shell=sh
 
 # shellcheck disable=SC2153 # Slurm has both variables.
@@ -25,9 +25,18 @@ option() {
     --export) case ,$2, in
       *,NONE,*) fail '--export=NONE is not supported here' ;;
       *=*) fail "$1 with values is not supported here: export them before srun" ;;
+      *,ALL,*) ;;
+      *) note_refusal ;;
     esac ;;
     --jobid) [ "$2" = "$SLURM_JOB_ID" ] || fail "$1 must be the id of this job" ;;
     --het-group | --pack-group) fail "$1 requires Slurm, which this host does not have" ;;
+    -[ABCEGIJKLOQSTWXkmpqrsuvwx] | --acc* | --*[-_]bind | --*-per-* | --comment | --constraint | \
+    --contiguous | --cpu-freq | --disable-status | --distribution | --exact | --exclu* | --gpu* | \
+    --gres* | --hint | --immediate | --job-name | --kill-on-bad-exit | --licenses | --mem* | \
+    --network | --nice | --no-kill | --nodelist | --over* | --partition | --preserve-env | \
+    --propagate | --qos | --qui* | --relative | --res* | --spread-job | --threads | --unbuffered | \
+    --use-min-nodes | --verbose | --wait | --whole) ;;
+    *) note_refusal ;;
   esac
 }
 while [ $# -gt 0 ]; do
@@ -45,8 +54,8 @@ while [ $# -gt 0 ]; do
       [ $# -gt 1 ] || fail "$1 requires a value"
       option "$1" "$2"
       shift ;;
-    -[EHOQXZlsuv]?*) value=-${1#-?}; shift; set -- "$value" "$@"; continue ;;
-    -[EHIKOQXZklsuv]*) ;;
+    -[EHOQXZlsuv]?*) value=${1#-?}; option "${1%"$value"}" ''; shift; set -- "-$value" "$@"; continue ;;
+    -[EHIKOQXZklsuv]) option "$1" '' ;;
     -?*) value=${1#-?}; option "${1%"$value"}" "$value" ;;
     *) break ;;
   esac
@@ -54,4 +63,5 @@ while [ $# -gt 0 ]; do
 done
 # [VAR-13] gn_cores is set if the job has no task count.
 case ${gn_cores:+$cpus} in '' | 0* | *[!0-9]*) ;; *) [ "$cpus" -gt "$gn_cores" ] || each=${each:-$((gn_cores / cpus))} ;; esac
-GN_TASKS=${GN_TASKS:-${each:-${SLURM_NTASKS:-1}}}
+[ -z "$each" ] || GN_TASKS=${GN_TASKS:-$((each * ${nodes:-1}))}
+GN_TASKS=${GN_TASKS:-${SLURM_NTASKS:-${nodes:-1}}}

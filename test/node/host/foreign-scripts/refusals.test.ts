@@ -48,3 +48,28 @@ t('[VAR-2] probes, and queries about the job itself, are not refused', async (ct
   assert.equal(await refused(ctx, 'lsf', 'bjobs $LSB_JOBID'), '')
   assert.equal(await refused(ctx, 'pbs', 'qstat -f $PBS_JOBID'), '')
 })
+
+t(
+  '[VAR-2] a launcher records an option that it ignores, unless that has no effect',
+  async (ctx) => {
+    for (const options of [
+      '--label',
+      '-ul',
+      '-lu',
+      '-t 1',
+      '--export=A,B',
+      '--task-prolog=a',
+      '-N2',
+    ])
+      assert.equal(await refused(ctx, 'slurm', `srun ${options} true`), 'srun', options)
+    const placed =
+      '-n1 -N1 -c2 -uK --cpu-bind=q --exact --mem=1G --export=ALL --input none --mpi=none'
+    assert.equal(await refused(ctx, 'slurm', `srun ${placed} true`), '')
+    for (const options of ['-t 5', '-n 2 -N 1'])
+      assert.equal(await refused(ctx, 'pbs', `aprun ${options} true`), 'aprun', options)
+    assert.equal(await refused(ctx, 'pbs', 'aprun -n 1 -cc depth -j1 true'), '')
+    for (const options of ['-n 1 -e prepended', '-n 2 -r 1'])
+      assert.equal(await refused(ctx, 'lsf', `jsrun ${options} true`), 'jsrun', options)
+    assert.equal(await refused(ctx, 'lsf', 'jsrun -n 1 -b packed:1 -d packed true'), '')
+  },
+)
