@@ -77,7 +77,7 @@ srun -N1 -n1 sh -c 'exit 9' 2>/dev/null || echo $? >code
 )
 
 together(
-  '[VAR-5] [VAR-6] mpirun spans two nodes, and the ranks on a node share a user namespace',
+  '[VAR-5] mpirun spans two nodes, and the ranks on a node share a user namespace',
   async () => {
     const read = await runJob('mpi', {
       input: 'data\n',
@@ -86,7 +86,6 @@ together(
 mpirun sh -c '${asRank}' >ranks
 srun sh -c 'echo $(hostname) $(readlink /proc/self/ns/user); : >up$SLURM_PROCID
   until [ $(ls up? | wc -l) = 4 ]; do sleep 0.1; done' | sort -u | wc -l >namespaces
-false && command -v apptainer && apptainer exec image.sif true || true
 `,
     })
     assert.equal(
@@ -94,7 +93,6 @@ false && command -v apptainer && apptainer exec image.sif true || true
       ['n1', 'n1', 'n2', 'n2'].map((node) => `${node} /home/${login}/mpi data`),
     )
     assert.equal(read('namespaces'), ['2'])
-    assert.match(read('log').join('\n'), /^gridnode: setuid programs .* if apptainer needs them/)
   },
 )
 

@@ -88,7 +88,6 @@ export function dialectPreface(facts: TaskFacts): string | undefined {
     ...(dialect === 'slurm' ? [pidSetup] : [slurmNodesSetup()]),
     ...signalSetup(dialect, facts.document),
     ...processSetup(facts.document),
-    ...setuidWarning(facts.document),
     runScript,
   ].join('\n')
 }
@@ -244,23 +243,6 @@ function slurmNodesSetup(): string {
   export SLURM_JOBID="$gn_slurm_job" SLURM_NNODES="$gn_count"
   export SLURM_NODELIST="$gn_names" SLURM_TASKS_PER_NODE="$gn_cores_each"
 fi`
-}
-
-/**
- * [VAR-6] Warns about setuid programs: a view sets no_new_privs, and the kernel ignores setuid
- * bits in a user namespace anyway. The errors of the programs themselves do not name the cause.
- */
-function setuidWarning({ script, seen_at: seenAt }: JobDocument): string[] {
-  if (seenAt === undefined) return []
-  const [, name] =
-    /^[^#\n]*?\b(singularity|apptainer|sudo|fusermount3?|newgrp)\s/m.exec(script) ?? []
-  return name === undefined
-    ? []
-    : [
-        `[ -z "$GRIDNODE_VIEW_OF" ] ||
-  echo 'gridnode: setuid programs have no privileges in this job; if ${name} needs them,' \\
-    'submit the script with "gridnode submit --no-share"' >&2`,
-      ]
 }
 
 /** Prologs name a job's scratch directory like a variable of the scheduler, such as SLURM_TMPDIR. */

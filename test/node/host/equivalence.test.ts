@@ -173,7 +173,7 @@ t('[HOST-6] an obstructed task is stopped only if it runs again', async (ctx) =>
 })
 
 t(
-  '[HOST-6] a setuid program is obstructed, unless it would have no privileges anyway',
+  '[HOST-6] [VAR-6] a setuid program is obstructed, unless a declared job would give it no privileges',
   async (ctx) => {
     if (process.getuid!() !== 0) ctx.skip('needs root')
     const program = `${ctx.tmp()}/id`
@@ -182,12 +182,18 @@ t(
     chmodSync(program, 0o4755)
     if (spawnSync(program, ['-u']).stdout.toString() === '0\n')
       ctx.skip('setuid has no effect here')
-    const noted = async (within: string[]) =>
-      (await (await run(ctx, program, { within })).entries()).filter(
+    const noted = async (within: string[], options = '1') =>
+      (await (await run(ctx, program, { within, options })).entries()).filter(
         ({ kind }) => kind === 'traced',
       )
     assert.equal(await noted([]), [{ kind: 'traced', path: program }])
     assert.equal(await noted(['setpriv', '--no-new-privs']), [])
+    const nosuid = `mount --bind ${program} ${program}; mount -o remount,bind,nosuid ${program}`
+    const view = [...withMounts(ctx, nosuid), 'setpriv', '--no-new-privs']
+    // The program's owner is not mapped, and so appears to be the task's user.
+    const asNobody = [...view, 'unshare', '--map-user=65534', '--map-group=65534']
+    for (const within of [view, asNobody])
+      assert.equal(await noted(within, '1,required'), [{ kind: 'traced', path: program }])
   },
 )
 

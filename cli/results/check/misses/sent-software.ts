@@ -1,5 +1,6 @@
 // [SOFT-6] Decides whether a task that had its home's software used anything else in its place.
 
+import type { Stats } from 'node:fs'
 import { basename } from 'node:path'
 import {
   inspectedBytesMax,
@@ -10,11 +11,12 @@ import {
 import { containerPrograms } from '../../../../protocol/rules/jobs/container-program.ts'
 import { listingKinds, type Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import {
+  systemLayerPath,
   unloadedDirectory,
   withheldDirectory,
 } from '../../../../protocol/rules/jobs/platform/home-software.ts'
 import { ancestorsOf, isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
-import { mayAccess, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
+import { isOwn, mayAccess, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { textOf } from '../../../submit/software/file-lookup.ts'
@@ -65,6 +67,8 @@ export function softwareMiss(
       : 'none'
   const layer = software.layers.find((one) => sends(one, real))
   const isSystem = systemDirectories.test(real)
+  const isCopy = layer || (isSystem && software.layers.some((one) => one.path === systemLayerPath))
+  if (kind === 'opened' && isCopy && grantsPrivileges(status)) return { kind: 'traced', path }
   const isOfSite =
     isUnder(real, software.trees) || (kind === 'missing' && !isSystem && isSiteSoftware(real, view))
   const own = [record.root, rules.home, ...(record.directories ?? []), ...view.layers]
@@ -95,6 +99,13 @@ function isInChangedDirectory(path: string, software: SoftwareSnapshot, view: Ta
       changedEpochMs >= layer.listedEpochMs && changedEpochMs < (view.startedEpochMs ?? Infinity)
     )
   })
+}
+
+/** [HOST-6] A layer lacks the setuid and setgid bits, so the recorder cannot notice them. */
+function grantsPrivileges(status: Stats): boolean {
+  const isSetuid = (status.mode & 0o4000) !== 0 && !isOwn(status)
+  const isSetgid = (status.mode & 0o2010) === 0o2010 && status.gid !== process.getegid?.()
+  return status.isFile() && (isSetuid || isSetgid)
 }
 
 function isOptional(path: string, { rules }: TaskView): boolean {

@@ -173,6 +173,8 @@ static bool resolve_argument(Thread *thread, const Call *call, int position, Tar
 
 // Whether setuid programs would have their privileges without the filter.
 static bool could_gain_privileges;
+// The reference is a plain run at the home, and not an unrecorded run here.
+static bool is_checked;
 
 // [HOST-6] `path` is the program if the task has not tried to trace one.
 static void note_obstruction(const char *path) {
@@ -192,14 +194,19 @@ static void note_escape(void) {
   set_incomplete();
 }
 
+// A user namespace shows all unmapped ids as one, which may also be the task's.
+static bool is_other_id(__u32 id, __u32 own) { return id != own || id == OVERFLOW_ID; }
+
+// A view or sandbox sets no_new_privs and mounts with MS_NOSUID, which a plain run does not.
 static bool gains_privileges(const Target *program) {
   const struct stat *status = &program->status;
-  if (!could_gain_privileges || is_contained || program->error || !S_ISREG(status->st_mode)) return false;
+  if (!(could_gain_privileges || is_checked) || is_contained || program->error || !S_ISREG(status->st_mode))
+    return false;
   bool is_setgid = (status->st_mode & (S_ISGID | S_IXGRP)) == (S_ISGID | S_IXGRP);
-  return ((status->st_mode & S_ISUID && status->st_uid != SYS(geteuid, 0)) ||
-          (is_setgid && status->st_gid != SYS(getegid, 0)) ||
+  return ((status->st_mode & S_ISUID && is_other_id(status->st_uid, SYS(geteuid, 0))) ||
+          (is_setgid && is_other_id(status->st_gid, SYS(getegid, 0))) ||
           (SYS(getxattr, program->real, "security.capability") > 0 && SYS(geteuid, 0))) &&
-         !has_mount_flag(program->real, MS_NOSUID);
+         !(could_gain_privileges && has_mount_flag(program->real, MS_NOSUID));
 }
 
 // A script that asks whether it may write acts on the answer.

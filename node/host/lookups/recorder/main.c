@@ -158,6 +158,7 @@ __attribute__((used)) void start(long *stack) {
     own_fd = SYS(openat, AT_FDCWD, ".gridnode", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     command_pid = SYS(getpid, 0);
     may_stop = has_option(",stops");
+    is_checked = has_option(",required");
     is_at_home = has_option(",local");
     network = has_option(",offline") ? OFFLINE : has_option(",gated") ? GATED : has_option(",open") ? OPEN_NETWORK : UNDECLARED;
     count_owner_groups();

@@ -1,6 +1,7 @@
 // Tests that a run does not count if the site's software differed from its layer.
 
 import { execFileSync } from 'node:child_process'
+import { chmodSync, chownSync, writeFileSync } from 'node:fs'
 import { softwareMiss } from '../../../../cli/results/check/misses/sent-software.ts'
 import type { TaskView } from '../../../../cli/results/check/misses/task-view.ts'
 import type { Lookup } from '../../../../protocol/rules/jobs/data/lookups.ts'
@@ -39,4 +40,21 @@ t('[SOFT-6] removed, withheld and unreplaced files are misses', (ctx) => {
   assert.equal(missOf('listed', 'tool/d'), 'listed tool/d/group')
   assert.equal(missOf('missing', 'slurm/bin/sort'), 'missing slurm/bin/sort')
   assert.equal(missOf('missing', 'slurm/bin/squeue'), 'none')
+})
+
+t('[HOST-6] a program of a layer is a miss if it has privileges at the home', (ctx) => {
+  if (process.getuid!() !== 0) ctx.skip('needs root')
+  const top = ctx.tmp()
+  const path = `${top}/tool`
+  const layers = [{ path: top, omitted: [], listedEpochMs: Infinity }]
+  const software = { layers, trees: [top], ofHost: [], probed: [] }
+  const view = { record: { root: '/run', snapshot: { software } }, rules: { home: '/home/ada' } }
+  writeFileSync(path, '')
+  chownSync(path, 1, 1)
+  const missWith = (mode: number) => {
+    chmodSync(path, mode)
+    return softwareMiss({ kind: 'opened', path }, { ...view, layers: [] } as unknown as TaskView)
+  }
+  const miss = { kind: 'traced', path }
+  assert.equal([0o755, 0o4755, 0o2755].map(missWith), ['none', miss, miss])
 })
