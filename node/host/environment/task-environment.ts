@@ -273,6 +273,7 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
       if (name === 'PATH') ownPath = own
     } else if (leadsToJob(job, name, value)) values.set(name, value)
     else if (hasConda && condaNames.test(name)) values.set(name, value)
+    else if (job.check && isOfOtherModule(name, inherited, login)) values.set(name, value)
     else if (
       !isSiteVariable(name) &&
       !(login.has(name) && (proxyNames.test(name) || fabricNames.test(name)))
@@ -288,6 +289,20 @@ function elsewhere(job: Job, inherited: ReadonlyMap<string, string>, { login }: 
       !defaults.some((one) => `${module}/`.startsWith(`${one}/`)),
   )
   return { values, fallbacks, ownPath, modules }
+}
+
+/**
+ * Returns whether the variable describes a module that the host's login lacks. Loading the module
+ * replaces it. Otherwise a use of its path is an ordinary miss, and an unused one has no effect.
+ */
+function isOfOtherModule(
+  name: string,
+  inherited: ReadonlyMap<string, string>,
+  login: ReadonlyMap<string, string>,
+): boolean {
+  const [, module] = /^EB(?:ROOT|VERSION|DEVEL)(.+)/.exec(name) ?? []
+  if (module === undefined) return false
+  return !login.has(name) || login.get(`EBVERSION${module}`) !== inherited.get(`EBVERSION${module}`)
 }
 
 function seenPaths({ seen_at: seenAt, roots }: Job): string[] {

@@ -192,6 +192,30 @@ t('[VAR-8] a bash helper of an sh script has module', (ctx) => {
   assert.equal(outputOf(cwd, '#!/bin/sh\nbash -ue helper\n', environment), 'load gcc\n')
 })
 
+t('[VAR-7] a checked job keeps the variables of a module that the host cannot load', (ctx) => {
+  const cwd = ctx.tmp()
+  const load = 'module() { [ $2 != b/1 ] || export EBROOTB=/host/b1 LOADEDMODULES=b/1; }\n'
+  writeFileSync(join(cwd, 'init'), load)
+  const variablesAt = (site: string, versions: Record<string, number>) =>
+    Object.entries(versions).flatMap(([name, version]): [string, string][] => [
+      [`EBROOT${name}`, `/${site}/${name.toLowerCase()}${version}`],
+      [`EBVERSION${name}`, String(version)],
+    ])
+  const inherited = new Map(variablesAt('home', { A: 1, B: 1, C: 1, D: 1 }))
+  inherited.set('LOADEDMODULES', 'a/1:b/1:c/1:d/1')
+  const login = new Map(variablesAt('host', { C: 1, D: 2 })).set('BASH_ENV', `${cwd}/init`)
+  const environment = taskEnvironmentOf(
+    { environment: encodeVariables({ named: new Map(), inherited }), script: '', check: [] },
+    { login: login.set('LOADEDMODULES', 'c/1:d/2'), isHome: false, isSandboxed: false },
+  )
+  const printed = outputOf(
+    cwd,
+    '#!/bin/sh\necho $EBROOTA $EBROOTB $EBROOTC $EBROOTD\n',
+    environment,
+  )
+  assert.equal(printed.split('\n')[0], '/home/a1 /host/b1 /host/c1 /home/d1')
+})
+
 t("[HOST-14] a task's own commands precede those of modules, also through a link", (ctx) => {
   const cwd = ctx.tmp()
   spawnSync('ln', ['-s', '.', 'link'], { cwd })
