@@ -40,8 +40,7 @@ type Probed = readonly [
 ]
 
 const timeoutMs = 10_000
-const unrecordedProblem =
-  'tasks cannot be recorded, so the site gets no jobs that can also run at their home'
+const unrecordedProblem = 'tasks cannot be recorded, so the site gets only declared jobs'
 const noRootsProblem =
   "jobs that bring software are refused: they require tar, and bubblewrap or Apptainer, in the daemon's " +
   'PATH, and with batch.conf also the drop-in setuid.conf'
