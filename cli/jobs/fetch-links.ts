@@ -5,10 +5,10 @@
 
 import { existsSync, mkdirSync, readlinkSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { ignoring } from '../../node/system/failure.ts'
 import type { ResultFile } from '../../protocol/api/jobs.ts'
 import { isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
 import { isInside } from '../../protocol/rules/jobs/roots.ts'
-import { attempt } from '../submit/local-paths.ts'
 
 export interface Result extends ResultFile {
   /** The text of a symbolic link; '' if an older home has not sent it. */
@@ -36,7 +36,7 @@ function staysInside(path: string, text: string): boolean {
 
 /** Checks whether `path` is a link of the kind that `fetch` creates. */
 export function isInnerLink(directory: string, path: string): boolean {
-  return staysInside(path, attempt(() => readlinkSync(join(directory, path))) ?? '')
+  return staysInside(path, linkText(join(directory, path)))
 }
 
 /**
@@ -79,9 +79,17 @@ export function chooseLinks(
     return { ...link, parentModes: file.parentModes?.slice(0, -depth || undefined) ?? [] }
   })
   kept.push(...chosen.values().filter(({ path }) => !copies.has(path)))
-  const isNew = ({ path, link }: Result) =>
-    !link || attempt(() => readlinkSync(join(top, path))) !== link
+  const isNew = ({ path, link }: Result) => !link || linkText(join(top, path)) !== link
   return { kept: kept.filter(isNew), omitted }
+}
+
+/** Returns '' for anything but a link. */
+function linkText(path: string): string {
+  try {
+    return readlinkSync(path)
+  } catch (error) {
+    return ignoring('EINVAL', 'ENOENT', 'ENOTDIR', 'ELOOP', 'ENAMETOOLONG')(error) ?? ''
+  }
 }
 
 /** Resolves the links in the part of the path that exists. */
