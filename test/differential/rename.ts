@@ -9,7 +9,8 @@ const ignoreName = '.gridnodeignore'
 /** Some patterns mark a program like a path, to hide it from the scan. */
 const fixedNames = [ignoreName, 'flock', 'mkdir']
 /** A marked path or one that patterns.ts and generate.ts leave unmarked, and the rest of its shell word. */
-const words = /(‹[^›]*›|\b(?:table|state|shared\d+|published)\b)([\w./*$]*)/g
+const words =
+  /(‹[^›]*›|(?:\.\.\/side|done|results)\/old|\b(?:table|state|shared\d+|published)\b)([\w./*$]*)/g
 
 export function renamed(one: Case, seed: number): Case {
   const random = seededRandom(seed, 'names')
