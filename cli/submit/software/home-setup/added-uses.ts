@@ -9,6 +9,7 @@ import {
 } from '../../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
 import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
+import { isModuleVariable } from '../../../../protocol/rules/jobs/site-variables.ts'
 import type { Origin, Scan } from '../../../../protocol/scripts/shell/scan-result.ts'
 import type { Obstacle } from '../../share/share-draft.ts'
 import type { SiteAdditions } from './site-additions.ts'
@@ -52,9 +53,9 @@ const shellNames = new RegExp(
   '^(HOME|USER|LOGNAME|SHELL|(OLD)?PWD|HOST(NAME|TYPE)?|(OS|MACH)TYPE|S?RANDOM|SECONDS|LINENO|' +
     'EPOCH\\w+|BASH\\w*|FUNCNAME|PIPESTATUS|OPT(ARG|IND)|REPLY|IFS|PS\\d|PPID|E?UID|SHLVL)$',
 )
-/** [VAR-7] These describe a node's disk or network, so the host's values apply. */
+/** [VAR-7] These describe a node's disk, its network or the terminal, so the host's values apply. */
 const hostNames =
-  /^(TMP(DIR)?|TEMP|XDG_RUNTIME_DIR|(UCX|NCCL|FI|I_MPI|(OMPI|PRTE)_MCA)_\w+|\w+_(proxy|PROXY))$/
+  /^(TERM|TMP(DIR)?|TEMP|XDG_RUNTIME_DIR|(UCX|NCCL|FI|I_MPI|(OMPI|PRTE)_MCA)_\w+|\w+_(proxy|PROXY))$/
 const environmentNames = /^(CONDA_\w+|VIRTUAL_ENV)$/
 /** A host creates a directory for each task of these dialects, as their schedulers do. */
 const withTemporary: readonly (Dialect | undefined)[] = ['pbs', 'torque', 'grid_engine']
@@ -120,11 +121,14 @@ function certainAssignments(lines: readonly { readonly text: string }[]): string
 export function lackedAdditions(
   uses: JobUses,
   site: SiteAdditions,
-  provided: ReadonlySet<string>,
+  { provided, isDefined }: { provided: ReadonlySet<string>; isDefined(name: string): boolean },
 ): string[] {
-  return [...site.variables.difference(provided)].filter(
-    (name) => uses.isInherited(name) && !hostNames.test(name) && !isSchedulerVariable(name),
-  )
+  // The probe also finds what every login sets, which the submission then has too.
+  const isOfLogin = (name: string): boolean =>
+    (isDefined(name) || isModuleVariable(name)) && !site.text.includes(name)
+  return [...site.variables.difference(provided)]
+    .filter((name) => uses.isInherited(name) && !isOfLogin(name))
+    .filter((name) => !hostNames.test(name) && !isSchedulerVariable(name))
 }
 
 /** @param isDefined tells whether the submission or a module sets a variable */

@@ -62,7 +62,11 @@ export async function homeSetup(context: Context, request: SetupRequest): Promis
   const provided = site ? provide(site.known ?? [], uses, request) : undefined
   const added = site && addedUse(uses, site, { scan, isDefined, provided: provided?.names })
   return {
-    ...(site && provided && { provided, lacked: lackedAdditions(uses, site, provided.names) }),
+    ...(site &&
+      provided && {
+        provided,
+        lacked: lackedAdditions(uses, site, { provided: provided.names, isDefined }),
+      }),
     replacesTemporary: !!site?.known?.some(
       ({ name, replaces }) => name === 'TMPDIR' && replaces === 'always',
     ),

@@ -3,6 +3,11 @@
 import { writeFileSync } from 'node:fs'
 import type { Terminal } from '../../../../cli/base/terminal.ts'
 import { openRecords } from '../../../../cli/results/records.ts'
+import {
+  lackedAdditions,
+  type JobUses,
+} from '../../../../cli/submit/software/home-setup/added-uses.ts'
+import type { SiteAdditions } from '../../../../cli/submit/software/home-setup/site-additions.ts'
 import type { JobDocument } from '../../../../protocol/rules/jobs/job.ts'
 import { assert, suite, type Context } from '../../../harness.ts'
 import { condaEnvironment, type Layout } from '../software/software-bench.ts'
@@ -152,4 +157,15 @@ t('[VAR-14] a job must not leave without a TMPDIR or shell options that it uses'
   assert.match(await refusal({ TMPDIR: absolute('~/tmp') }), 'export TMPDIR in the script')
   assert.equal(await refusal({ TMPDIR: '/tmp/ada', SHELLOPTS: 'braceexpand:emacs' }), '')
   assert.match(await refusal({ SHELLOPTS: 'braceexpand:errexit' }), 'export -n SHELLOPTS')
+})
+
+t("[VAR-14] the variables that the probe has got from a login are not a prolog's", () => {
+  const variables = new Set(['TERM', 'MODULEPATH', 'LESSOPEN', 'OF_PLUGIN', 'REPLACED'])
+  const site = { variables, text: 'echo export REPLACED=1' } as unknown as SiteAdditions
+  const uses = { isInherited: () => true } as unknown as JobUses
+  const isDefined = (name: string) => ['LESSOPEN', 'REPLACED'].includes(name)
+  assert.equal(lackedAdditions(uses, site, { provided: new Set(), isDefined }), [
+    'OF_PLUGIN',
+    'REPLACED',
+  ])
 })
