@@ -132,7 +132,7 @@ t('[NATIVE-17] a job without a time limit gets one that fits the backfill hole',
   ctx.after(await centers.fillHome())
   const ids = [await wrap('-p main,grid'), await wrap('-p main,grid -a 1-2')]
   for (const id of ids) await shows(id, /^(COMPLETED gridnode: ran at south.*\n?)+$/)
-  const limits = await host.user('root').run('squeue -h -t all -A guests -S i -o %l | tail -n 3')
+  const limits = await host.user('root').run('squeue -h -t CD -A guests -S i -o %l | tail -n 3')
   assert.equal(limits, '12:01:00\n'.repeat(3))
 })
 
