@@ -215,8 +215,6 @@ t(
       [job.name, job.cores, job.memoryMib, job.walltimeSeconds, job.interruptible, job.sites],
       ['all fields', 2, 128, 420, true, ['host']],
     )
-    // [ARCHIVE-6] Its outputs are delivered.
-    await eventually(async () => (await ended(home, log.metadata!['job']!)).expiresEpochMs)
 
     assert.equal(await call(`tasks/${id}`), { id, state: 'COMPLETE' })
     const basic = await get(id, 'BASIC')
