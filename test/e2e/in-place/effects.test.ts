@@ -130,11 +130,12 @@ t('[HOST-10] each operation leaves the time of a direct run on each type of entr
 t('[HOST-12] an attribute that cannot arrive makes the task fail', async () => {
   await assertUnapplied(
     'mkdir -m 1770 sticky public; mkdir -m 2770 shared; mkdir -m 550 closed; touch closed/a',
-    'chmod o+w .; chmod 750 public; chmod g-s shared; cp -a sticky a; cp -r closed b',
-    'of an input here: b, a',
+    'chmod o+w .; chmod 750 public; chmod g-s shared; cp -r closed b',
+    'of an input here: b',
     'without seeing all of it: public, shared',
     'mode was not applied to /',
   )
+  await assertUnapplied('mkdir -m 1770 sticky', 'cp -a sticky a', 'a special mode bit')
 })
 
 t('the output of a job has any size', async () => {
