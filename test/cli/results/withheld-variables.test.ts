@@ -1,5 +1,6 @@
 // Tests which files count as using a variable that was withheld from a job.
 
+import { execFileSync } from 'node:child_process'
 import {
   appendFileSync,
   mkdirSync,
@@ -192,4 +193,13 @@ t("[VAR-14] a run without its user's TMPDIR may only use files there that it rem
   assert.match(verdictOn(own, lack)!, `${own} mentions that variable`)
   assert.equal(verdictOn('/tmp/out', lack, ['written', 'deleted']), undefined)
   assert.equal([verdictOn(own, lack, 'written'), verdictOn(library, lack)], [undefined, undefined])
+})
+
+t('[VAR-14] the start of a tar archive is searched, whatever its size and compression', (ctx) => {
+  const cwd = ctx.tmp()
+  const script = `echo 'getenv("SIMKIND")' >run.py; truncate -s 70M data
+    tar cJf small.tar.xz run.py; tar cf large.tar run.py data`
+  execFileSync('sh', ['-ec', script], { cwd })
+  for (const name of ['small.tar.xz', 'large.tar'])
+    assert.equal(mentionedInFile(join(cwd, name), ['SIMKIND', 'OTHER']), ['SIMKIND'], name)
 })
