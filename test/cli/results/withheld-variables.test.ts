@@ -203,3 +203,15 @@ t('[VAR-14] the start of a tar archive is searched, whatever its size and compre
   for (const name of ['small.tar.xz', 'large.tar'])
     assert.equal(mentionedInFile(join(cwd, name), ['SIMKIND', 'OTHER']), ['SIMKIND'], name)
 })
+
+t("[VAR-14] a run that looks for a file of its user's TMPDIR is invalid", (ctx) => {
+  const { verdictOn } = verdictBench(ctx, '')
+  const temporary = ctx.tmp()
+  writeFileSync(join(temporary, 'cache.txt'), '')
+  for (const [path, kind] of [
+    ['/local/7/cache.txt', 'missing'],
+    ['/tmp', 'listed'],
+  ] as const)
+    assert.match(verdictOn(path, { temporary }, kind)!, `did not find ${temporary}/cache.txt`)
+  assert.equal(verdictOn('/tmp/other.txt', { temporary }, 'missing'), undefined)
+})

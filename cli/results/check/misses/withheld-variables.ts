@@ -13,6 +13,7 @@ import { openTable, readEntry } from '../../../base/state-table.ts'
 import { attempt, statusOf } from '../../../submit/local-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
 import { layoutOf } from '../../../submit/share/share.ts'
+import { entriesOf } from '../../../submit/software/file-lookup.ts'
 import type { BatchTask } from '../../write-streams.ts'
 import { hasDeleted, type Verdict } from '../validation/verdict.ts'
 import { mentionedInFile } from '../variables/mentions.ts'
@@ -57,9 +58,10 @@ export function withheldVerdict(
   const { withheld } = job.record.snapshot ?? {}
   if (!withheld) return undefined
   const verdict = (text: string): Verdict => ({ code: 'withheld', text, isTransient: true })
-  const used = withheld.temporary === undefined ? undefined : temporaryUse(uses, job, shown)
-  if (used !== undefined) {
-    const lack = `lacked your TMPDIR, ${shown(withheld.temporary!)}, and ${used}`
+  const { temporary } = withheld
+  const used = temporary && temporaryUse(uses, job, temporary, shown)
+  if (used) {
+    const lack = `lacked your TMPDIR, ${shown(temporary)}, and ${used}`
     return { code: 'withheld', text: `${lack}; to send it, export TMPDIR in the script` }
   }
   const found = new Map<string, string>()
@@ -104,7 +106,7 @@ export function withheldVerdict(
 }
 
 /** Every library mentions TMPDIR, but where it puts a file that it removes again does not matter. */
-function temporaryUse(uses: FileUses, job: Run, shown: (path: string) => string) {
+function temporaryUse(uses: FileUses, job: Run, shared: string, shown: (path: string) => string) {
   const { record, row } = job
   const isOwn = (path: string): boolean => treePathOf(layoutOf(record), path) !== undefined
   // A sandbox may use /tmp as the home directory too, whose hidden files are judged as such.
@@ -115,6 +117,16 @@ function temporaryUse(uses: FileUses, job: Run, shown: (path: string) => string)
     !isHarmless(path, job.rules.home)
   const left = row && uses.paths.find(isLeft)
   if (left) return `left the file ${shown(left)} at the host`
+  // The host's directory may have any depth, so each end of a path may be the name in it.
+  const endsOf = (path: string): string[] =>
+    Array.from(path.matchAll(/\//g), ({ index }) => shared + path.slice(index))
+  const sought = uses.paths
+    .filter((path) => uses.has(path, 'missing') && !isOwn(path) && !systemDirectories.test(path))
+    .filter((path) => !isUnder(path, [job.rules.home, ...(record.covered ?? [])]))
+    .flatMap(endsOf)
+    .concat(uses.has('/tmp', 'listed', 'globbed') ? entriesOf(shared) : [])
+    .find((path) => statusOf(path))
+  if (sought) return `did not find ${shown(sought)}`
   const reader = uses.paths
     .filter(
       (path) => uses.has(path, 'opened') && isOwn(path) && !isUnder(path, record.covered ?? []),
