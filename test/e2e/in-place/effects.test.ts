@@ -101,10 +101,14 @@ t('[HOST-21] an ACL that a direct run may have carried along is not guessed', as
 
 t('[HOST-21] a task sees the special bits and restricted modes of its inputs', async () => {
   const setup = 'mkdir -m 1777 drop; mkdir -m 555 ref; echo >tool; chmod 4755 tool; chmod g+s .'
-  const script = `mkdir -p new/deep; chmod 750 new; stat -c '%n %a' drop ref tool new new/deep`
+  const script = `mkdir -p new/deep; chmod 750 new; stat -c '%n %a' drop ref tool new new/deep
+    tar cf - drop ref tool | tar tvf - | cut -c -10`
   const { row, expected, found, log } = await runBoth(setup, script)
   assert.equal([row.state, found], ['done', expected], log)
-  assert.equal(log, 'drop 1777\nref 555\ntool 4755\nnew 2750\nnew/deep 2755\n')
+  assert.equal(
+    log,
+    'drop 1777\nref 555\ntool 4755\nnew 2750\nnew/deep 2755\ndrwxrwxrwt\ndr-xr-xr-x\n-rwsr-xr-x\n',
+  )
   await assertUnapplied('chmod g+s .', 'mkdir new; chmod g-s new', 'would inherit here: new')
 })
 

@@ -46,7 +46,7 @@ typedef struct Thread {
   // See layers.h.
   const Fact *layer_entry;
   // See modes.h.
-  bool has_seen_own_mode;
+  bool has_seen_own_mode, opens_shown_mode;
   int requested_mode;
   int filter_attempts;
   Action action;
@@ -333,6 +333,8 @@ static void enter_path_call(Thread *thread, const Call *call) {
   is_rooted = false;
   if (!is_resolved) return;
   if (!changes && !target->error) thread->layer_entry = layer_entry_at(target->real);
+  // A program that only lists a directory does not need its mode, and would then stop at every fstat.
+  thread->opens_shown_mode = use == OPENED && !target->error && shown_mode_of(target->real);
   if (action == CHMOD && !target->error && !((target->status.st_mode ^ next) & 07777)) changes = false;
   if (action == MKDIR ? target->error : !target->error) enter_attributes(thread, call);
   if (thread->is_repeating) return;

@@ -12,6 +12,23 @@ static bool has_listed_status(const Fact *entry, const char *real) {
          status.st_mtime * SECOND_NS + status.st_mtime_nsec == entry->modified_ns;
 }
 
+// Only a process that needs it stops at fstat.
+static void trace_statuses(Thread *thread) {
+  if (thread->filter_attempts == FILTER_ATTEMPTS_MAX) set_incomplete();
+  else if (!trace_descriptors(thread)) thread->filter_attempts++;
+}
+
+// [HOST-21] tar stores the mode that it gets through a descriptor.
+static void enter_shown_mode(Thread *thread, const Call *call) {
+  if (thread->phase != RUNNING || subjects->link) return;
+  if (thread->opens_shown_mode) trace_statuses(thread);
+  else if (call->traits & STATUS && is_on_descriptor(call, &thread->entry) &&
+           path_of_descriptor(ARGUMENT(thread->entry, 0), thread->target.real) && restore_mode(&thread->target)) {
+    thread->status_address = ARGUMENT(thread->entry, call->number == NR_statx ? 4 : call->path);
+    observe_exit(thread);
+  }
+}
+
 // Follows `enter_linked`. `enter_call` has found the entry of a call by name.
 static void enter_layer(Thread *thread, const Call *call) {
   char *real = thread->target.real;
@@ -23,11 +40,7 @@ static void enter_layer(Thread *thread, const Call *call) {
   if (call->traits & STATUS) observe_exit(thread);
   else if (call->action == EXECUTE || (call->action == ACCESS && ARGUMENT(thread->entry, call->path) & S_IXOTH)) {
     if (entry->mode & DENIES_EXECUTION) answer(thread, -EACCES);
-  } else if (is_opening(call) && !subjects->link && !has_listed_status(entry, real)) {
-    // Only a process that needs it stops at fstat.
-    if (thread->filter_attempts == FILTER_ATTEMPTS_MAX) set_incomplete();
-    else if (!trace_descriptors(thread)) thread->filter_attempts++;
-  }
+  } else if (is_opening(call) && !subjects->link && !has_listed_status(entry, real)) trace_statuses(thread);
 }
 
 // Follows `exit_linked`.

@@ -76,10 +76,15 @@ static void note_mode_change(const char *real, int flags) {
   note_mode(MODE_IS_SET | flags, real);
 }
 
+static const __u64 *shown_mode_of(const char *real) {
+  const char *seen = as_seen(real);
+  const __u64 *mode = listed_mode_of(seen, length_of(seen));
+  return mode && !has_mark(WRITTEN, seen) && !has_mark(CREATED, seen) ? mode : NULL;
+}
+
 static bool restore_mode(Target *target) {
-  const char *seen = as_seen(target->real);
-  __u64 *mode = listed_mode_of(seen, length_of(seen));
-  if (!mode || has_mark(WRITTEN, seen) || has_mark(CREATED, seen)) return false;
+  const __u64 *mode = shown_mode_of(target->real);
+  if (!mode) return false;
   // The resolution of a path may know only the type of a directory.
   if (SYS(newfstatat, AT_FDCWD, reachable(target->real), &target->status)) return false;
   target->status.st_mode = (target->status.st_mode & S_IFMT) | *mode;

@@ -125,6 +125,7 @@ static bool handle_entry(Thread *thread) {
   const Call *call = enter_call(thread);
   if (links) enter_linked(thread, call);
   enter_layer(thread, call);
+  enter_shown_mode(thread, call);
   enter_network(thread, call);
   enter_resolver(thread, call);
   return true;
