@@ -89,6 +89,20 @@ export function changedSpecialModes({ share, sent, local, tree }: Merge, uses: F
   })
 }
 
+/** Returns the directories in which the task has created an entry after it removed their setgid bit. */
+export function filledWithoutSetgid(uses: FileUses): Set<string> {
+  const cleared = new Map<string, number>()
+  for (const line of uses.paths) {
+    const [bits, location] = numberedParts(line)
+    if (bits & modeFlags.clearsSetgid && uses.has(line, 'mode'))
+      cleared.getOrInsert(location, uses.positionOf(line, 'mode'))
+  }
+  const isEarlier = (directory: string, path: string): boolean =>
+    (cleared.get(directory) ?? Infinity) < uses.positionOf(path, 'created', 'written', 'appended')
+  const paths = cleared.size > 0 ? uses.paths : []
+  return new Set(paths.flatMap((path) => ancestorsOf(path).filter((one) => isEarlier(one, path))))
+}
+
 /** What a new entry gets from its directory. */
 export interface Heritage {
   readonly acl: Buffer

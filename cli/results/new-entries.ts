@@ -4,18 +4,21 @@
 
 import { dirname } from 'node:path'
 import { modeFlags } from '../../protocol/rules/jobs/data/lookups.ts'
+import { setgidBit } from '../../protocol/rules/jobs/file-attributes.ts'
 import { treePathOf } from '../../protocol/rules/jobs/roots.ts'
 import {
   ownUmask,
   permittedIn,
   requestedMode,
   resultMode,
+  setMode,
   setUserAttributes,
   userAttributesOf,
 } from '../base/file-modes.ts'
 import { layoutOf } from '../submit/share/share.ts'
 import {
   changedSpecialModes,
+  filledWithoutSetgid,
   hasAttributes,
   heritageOf,
   isSameHeritage,
@@ -27,7 +30,7 @@ import type { Downloads } from './download-results.ts'
 import { openOrigins, type Origin } from './entry-origins.ts'
 import { isHarmlessAt, reasonLines, tryPath, type Merge } from './merge-state.ts'
 import type { Step } from './plan-merge.ts'
-import { localPath, safePath, treeParentsOf } from './result-paths.ts'
+import { localPath, safePath, statusOf, treeParentsOf } from './result-paths.ts'
 import { fileOf, type Entry } from './tree-entries.ts'
 
 export interface NewEntry {
@@ -43,7 +46,7 @@ export interface NewEntries {
   readonly movedFrom: ReadonlyMap<string, string>
   /** Notes the doubts. Call this before any step is applied. */
   check(steps: readonly Step[]): Promise<void>
-  /** Gives the moved entries that were created again the extended attributes that `check` has read. */
+  /** Gives moved entries the extended attributes that `check` has read, and removes inherited setgid bits. */
   restoreAttributes(): void
 }
 
@@ -52,7 +55,7 @@ const doubts = {
   copy: 'it may have got the ACL, group or mode of an input here',
   place: 'it was created in a directory that has another default ACL or group here',
   special: 'the task has changed its mode without seeing all of it',
-  setgid: 'the task has removed the setgid bit that it would inherit here',
+  setgid: 'the task has removed its setgid bit, and then created entries in it',
   move: 'the task has moved it, and it would lose its owner, ACL or extended attributes',
 }
 
@@ -73,6 +76,8 @@ export function openNewEntries(
   }
   const movedFrom = new Map<string, string>()
   const attributes = new Map<string, ReadonlyMap<string, Buffer>>()
+  const withoutSetgid = new Set<string>()
+  const filled = uses && filledWithoutSetgid(uses)
   const permittedAt = openPermitted(downloads)
   const isCopy = uses && openCopyTest(merge, uses)
   const heritages = new Map<string, Heritage>()
@@ -115,9 +120,12 @@ export function openNewEntries(
     const heritage = heritageAt(location)
     const kept = isSet ? 0o777 : (permitted ?? ~mask & 0o777)
     const copy = { ...origin, mode: given, isSet, kept, heritage }
+    const losesSetgid = heritage.isSetgid && (origin.flags & modeFlags.clearsSetgid) !== 0
+    if (losesSetgid) withoutSetgid.add(path)
+    const isFilled = filled!.has(location) || filled!.has(origin.location)
     const doubt =
       (isInDoubt && doubts.mode) ||
-      (heritage.isSetgid && origin.flags & modeFlags.clearsSetgid && doubts.setgid) ||
+      (losesSetgid && isFilled && doubts.setgid) ||
       (!isSameHeritage(heritageAt(origin.location), heritage) && doubts.place) ||
       ((isSet || !isUsual) && isCopy!(path, copy) && doubts.copy)
     return { mode, isFresh: !isSet, ...(doubt && { doubt }) }
@@ -129,7 +137,7 @@ export function openNewEntries(
       const judged = known.getOrInsertComputed(path, judge)
       return 'mode' in judged ? judged : undefined
     },
-    restoreAttributes: () => restoreAttributes(merge, attributes),
+    restoreAttributes: () => restoreAttributes(merge, attributes, withoutSetgid),
     async check(steps) {
       const found = new Map<string, string>()
       const paths = steps.flatMap(({ action, path, origin = path }) =>
@@ -168,11 +176,17 @@ function openPermitted(downloads: Downloads): (path: string) => number | undefin
 function restoreAttributes(
   merge: Merge,
   attributes: ReadonlyMap<string, ReadonlyMap<string, Buffer>>,
+  withoutSetgid: ReadonlySet<string>,
 ): void {
+  const placeOf = (path: string): string | undefined =>
+    merge.refused.has(path) || merge.unapplied.has(path) ? undefined : safePath(merge.share, path)
+  for (const location of [...withoutSetgid].flatMap((path) => placeOf(path) ?? [])) {
+    const status = statusOf(location)
+    if (status?.isDirectory()) setMode(location, status.mode & 0o7777 & ~setgidBit)
+  }
   const lost = new Map<string, string>()
   for (const [path, values] of attributes) {
-    const isPlaced = values.size > 0 && !merge.refused.has(path) && !merge.unapplied.has(path)
-    const location = isPlaced ? safePath(merge.share, path) : undefined
+    const location = values.size > 0 ? placeOf(path) : undefined
     if (location !== undefined && !setUserAttributes(location, values))
       lost.set(path, 'moved without its extended attributes')
   }

@@ -109,7 +109,8 @@ t('[HOST-21] a task sees the special bits and restricted modes of its inputs', a
     log,
     'drop 1777\nref 555\ntool 4755\nnew 2750\nnew/deep 2755\ndrwxrwxrwt\ndr-xr-xr-x\n-rwsr-xr-x\n',
   )
-  await assertUnapplied('chmod g+s .', 'mkdir new; chmod g-s new', 'would inherit here: new')
+  await assertSame('chmod g+s .', 'mkdir -p new/deep; touch new/a; chmod g-s new; install -d empty')
+  await assertUnapplied('chmod g+s .', 'mkdir new; chmod g-s new; >new/a', 'entries in it: new')
 })
 
 t('[HOST-10] a file that is rewritten in place keeps its attributes at any size', async () => {
