@@ -291,7 +291,7 @@ export const jobEndpoints = [
       if (!only.ok) return only
       const request = { job: job.id, task: only.value, stream, follow }
       const bytes = taskLog(logPartsOf(node), request, caller.signal)
-      const delivery = ownDelivery(node, job, caller)
+      const delivery = isCopyingBack(job) ? undefined : ownDelivery(node, job, caller)
       return ok({
         sizeBytes: undefined,
         bytes: delivery?.countedLog(request, bytes, caller.signal) ?? bytes,
