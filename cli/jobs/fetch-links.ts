@@ -1,7 +1,7 @@
 // Selects and creates the symbolic links among a job's results.
 //
 // Invariant: whatever a host has returned, no link leads out of the directory, and no result is
-// written through a link that `fetch` can have created.
+// written through a link that `fetch` can have created, except with `--force`.
 
 import { existsSync, mkdirSync, readlinkSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -55,7 +55,10 @@ export function chooseLinks(
   const copies = Map.groupBy(files, ({ path }) => outermost(path))
   const top = realPathOf(directory)
   // A result whose name is in use may be saved under another one.
-  const getsItsName = (one: Result) => force || one.directory || !existsSync(join(top, one.path))
+  const getsItsName = (one: Result) =>
+    force ||
+    (realPathOf(join(top, one.path)) === join(top, one.path) &&
+      (one.directory || !existsSync(join(top, one.path))))
   const originals = new Set(files.filter(getsItsName).map(({ path }) => path))
   const chosen = new Map<string, Result>()
   const omitted: Result[] = []

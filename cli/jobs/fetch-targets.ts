@@ -35,13 +35,14 @@ interface Result extends Target {
  */
 export function chooseTarget(result: Result, into: Destination, isOptional: boolean): Target {
   const { target } = result
-  const obstacle = obstacleOf(result, into.directory)
+  const obstacle = obstacleOf(result, into)
   if (obstacle === undefined) return { target }
   const path = join(into.directory, obstacle)
   const isReplaceable = obstacle === target && !result.directory && !lstatSync(path).isDirectory()
   if (into.force && isReplaceable) return { target, replaces: true }
   if (isOptional) return { target: conflictCopyOf(obstacle, into) + target.slice(obstacle.length) }
-  const advice = isReplaceable ? 'use fetch --force to overwrite' : 'rename it'
+  const isForced = isReplaceable || (!into.force && isInnerLink(into.directory, obstacle))
+  const advice = isForced ? 'use fetch --force to overwrite' : 'rename it'
   throw failure(
     'exists',
     `${path} already exists; nothing was written. Choose another directory, or ${advice}.`,
@@ -50,15 +51,18 @@ export function chooseTarget(result: Result, into: Destination, isOptional: bool
 
 /**
  * Returns the target or the parent of it that is occupied. A broken link occupies its name too, and
- * so does one that an earlier job may have returned.
+ * without `--force` so does one that an earlier job may have returned.
  */
-function obstacleOf({ target, directory: isDirectory }: Result, top: string): string | undefined {
+function obstacleOf(
+  { target, directory: isDirectory }: Result,
+  { directory: top, force }: Destination,
+): string | undefined {
   let prefix = ''
   for (const name of target.split('/')) {
     prefix = join(prefix, name)
     if (!exists(join(top, prefix))) return undefined
     if (prefix === target && !isDirectory) return prefix
-    if (isInnerLink(top, prefix)) return prefix
+    if (!force && isInnerLink(top, prefix)) return prefix
     if (!statSync(join(top, prefix), { throwIfNoEntry: false })?.isDirectory()) return prefix
   }
   return undefined

@@ -103,10 +103,11 @@ t('fetch creates a link, and fails for one that it does not download', async (ct
     `mkdir d; ln -s /bin/sh d/sh; echo 1 >input.dat
     gridnode submit --in d --out d --fetch res -- touch d/x >&2 || echo $?
     gridnode submit --in d --in input.dat --fetch new -- sh -ec 'ln -s input.dat copy
-      echo 2 >a; ln -s a latest; ln -s unsent broken' >&2
-    readlink new/latest new/broken; cat new/copy`,
+      echo 2 >a; ln -s a latest; ln -s unsent broken; ln -s $PWD/a whole' >&2
+    readlink new/latest new/broken new/whole; cat new/copy
+    gridnode submit --fetch failed -- sh -c 'ln -s /bin/sh sh; exit 3' >&2 || echo $?`,
   )
-  assert.equal(out, '1\na\nunsent\n1\n')
+  assert.equal(out, '1\na\nunsent\na\n1\n3\n')
   assert.match(err, 'are not downloaded: d/sh -> /bin/sh')
 })
 

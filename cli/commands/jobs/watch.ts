@@ -10,7 +10,7 @@ import { uploadedText } from '../../../protocol/rules/jobs/data/upload-text.ts'
 import { stagingText } from '../../../protocol/rules/market/locality/transfer-text.ts'
 import { wrap, type Context } from '../../base/command.ts'
 import { ConnectionLost } from '../../base/exchange.ts'
-import { exitCodes, hasCode, messageOf } from '../../base/failure.ts'
+import { CommandFailure, exitCodes, hasCode, messageOf } from '../../base/failure.ts'
 import { inLocalTime, printable } from '../../base/output.ts'
 import { bar, liveLine, transferText, type LiveLine } from '../../base/progress.ts'
 import { resumed } from '../../base/resume.ts'
@@ -323,6 +323,9 @@ async function finish(context: Context, watch: Watch, summary: JobSummary): Prom
       if (hasCode(error, 'exists')) {
         error.message += `\n  ${context.suggest('fetch', '--force', watch.label, shellWord(watch.fetchInto!))}`
       }
+      // The job's own failure matters more to a script than an omitted link.
+      if (detail && hasCode(error, 'incomplete'))
+        throw new CommandFailure(exitCodeOf(detail), error.code, error.message)
       throw error
     })
     const text = json

@@ -3,7 +3,7 @@
 // Invariant: the owner gets only the declared outputs and the standard streams, whatever a host has
 // put in the tree. A result therefore cannot overwrite a file such as a user's .profile.
 
-import { dirname } from 'node:path'
+import { dirname, join } from 'node:path'
 import type { ResultsPage } from '../../../protocol/api/console.ts'
 import type { ResultFile } from '../../../protocol/api/jobs.ts'
 import { parseHash, type Hash } from '../../../protocol/base/ids.ts'
@@ -241,9 +241,16 @@ async function declaredOutputs(
   } = ownersResults(document, manifest, sent)
   const given = new Map(sent?.links?.map(({ path, target }) => [path, target]))
   const links = returned
-    .map(({ path, target, actualTarget = target }) => ({ path, target: actualTarget }))
     // The copy-back applies the links outside the job's directory.
-    .filter(({ path, target }) => given.get(path) !== target && !isRootPath(path))
+    .filter(
+      ({ path, target, actualTarget = target }) =>
+        given.get(path) !== actualTarget && !isRootPath(path),
+    )
+    // The relative text also holds in the directory of a download.
+    .map(({ path, target, actualTarget = target }) => ({
+      path,
+      target: isRootPath(join(dirname(path), target)) ? actualTarget : target,
+    }))
   const byPath = new Map(outputs.map((file) => [file.path, file]))
   const copied = ancestorsOf(links.length > 0 ? [...byPath.keys()] : [])
   const results = {

@@ -148,9 +148,12 @@ t('a link that may lead outside is omitted, which fails the command', async (ctx
   }
 })
 
-t('nothing is written through a link that an earlier job may have returned', async (ctx) => {
+t('only --force writes through a link that an earlier job may have returned', async (ctx) => {
   const { cwd, fetch, read } = await bench(ctx, ['out/key'], { outputs: ['out'] })
   writeFiles(cwd, { 'private/key': 'own' })
   symlinkSync('private', join(cwd, 'out'))
-  assert.equal([(await fetch('--force')).code, read('private/key')], [1, ['own']])
+  const { code, err } = await fetch()
+  assert.equal([code, read('private/key')], [1, ['own']])
+  assert.match(err, '--force')
+  assert.equal([(await fetch('--force')).code, read('private/key')], [0, ['out/key']])
 })
