@@ -75,6 +75,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
       'node/overflow/service/start-agent.ts',
       'node/overflow/setup/supervise.ts',
       'cli/results/check/misses/missing-locale.ts',
+      'cli/results/check/variables/tar-start.ts',
       'cli/results/start-agent.ts',
       'cli/submit/share/pack-layer.ts',
       'node/system/compile-library.ts',

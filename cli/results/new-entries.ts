@@ -140,12 +140,7 @@ export function openNewEntries(
     restoreAttributes: () => restoreAttributes(merge, attributes, withoutSetgid),
     async check(steps) {
       const found = new Map<string, string>()
-      const paths = steps.flatMap(({ action, path, origin = path }) =>
-        action === 'keep' ? [] : [...treeParentsOf(share, origin), origin],
-      )
-      for (const path of new Set(paths)) {
-        if (returned.get(path)?.kind === 'directory' && merge.sent.get(path)?.kind === 'directory')
-          continue
+      for (const path of pathsToJudge(merge, steps)) {
         const { doubt } =
           (await tryPath(merge.unapplied, path, () => known.getOrInsertComputed(path, judge))) ?? {}
         if (doubt && !isHarmlessAt(merge, path)) found.set(path, doubt)
@@ -161,6 +156,16 @@ export function openNewEntries(
       merge.notes.push(...reasonLines(merge, found))
     },
   }
+}
+
+/** Returns the results of these steps and the directories above them, except those that were sent. */
+function pathsToJudge({ share, sent, returned }: Merge, steps: readonly Step[]): string[] {
+  const paths = steps.flatMap(({ action, path, origin = path }) =>
+    action === 'keep' ? [] : [...treeParentsOf(share, origin), origin],
+  )
+  return [...new Set(paths)].filter(
+    (path) => returned.get(path)?.kind !== 'directory' || sent.get(path)?.kind !== 'directory',
+  )
 }
 
 /** Returns what a default ACL leaves to a new entry at a tree path, if there is one. */

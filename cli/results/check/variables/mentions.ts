@@ -1,7 +1,6 @@
 // [VAR-14] Finds the variables that a text or a file mentions. Reading a variable is no system call,
 // so a job counts as using one if a file that it runs or reads has its name.
 
-import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import {
   gunzipSync,
@@ -15,8 +14,8 @@ import { readBinary, type ReadBytes } from '../../../../node/packing/elf.ts'
 import { fileVersion } from '../../../../node/packing/file-version.ts'
 import { readUntimed } from '../../../../node/packing/untimed-reads.ts'
 import { BoundedMap } from '../../../../node/system/bounded-map.ts'
-import { ignoring } from '../../../../node/system/failure.ts'
 import { attempt, mayAccess } from '../../../submit/local-paths.ts'
+import { startOfTar } from './tar-start.ts'
 
 /** A larger file is data, unless it is a program or an archive of code. */
 export const textBytesMax = 8 * 2 ** 20
@@ -27,8 +26,6 @@ const archiveBytesMax = 500 * 2 ** 20
 const codeBytesMax = 2 * 2 ** 30
 const [zipEntry, zipListEntry, zipEnd] = ['PK\x03\x04', 'PK\x01\x02', 'PK\x05\x06']
 const zipEndBytesMax = 22 + 2 ** 16
-const tarName = /\.(tar(\.\w+)?|t[gbx]z2?|tzst)$/
-const tarMsMax = 60_000
 /** Java and Python run such members of a zip file. */
 const codeMember = /\.(class|jar)(?![a-z])|__(init|main)__\.py/
 
@@ -94,24 +91,12 @@ export function* searchedTexts(path: string): Generator<string, void, void> {
     if (status.size > archiveBytesMax) throw new RangeError(`${path} is too large to search`)
     return yield* codeTexts(readUntimed(path))
   }
-  const unpacked = tarName.test(path) && startOfTar(path)
+  const unpacked = startOfTar(path, unpacking.maxOutputLength)
   if (unpacked) return yield unpacked
   if (status.size > textBytesMax && mayAccess(path, 'read')) return
   const bytes = readUntimed(path)
   const members = attempt(() => Buffer.concat([...membersOf(bytes)]))
   yield (members?.length ? members : bytes).toString('latin1')
-}
-
-/** A task runs the code that it unpacks, and the record does not show that. tar knows every compression. */
-function startOfTar(path: string): string {
-  const { stdout, error } = spawnSync('tar', ['-xOf', path], {
-    env: { PATH: process.env['PATH'] },
-    stdio: ['ignore', 'pipe', 'ignore'],
-    maxBuffer: unpacking.maxOutputLength,
-    timeout: tarMsMax,
-  })
-  if (error) ignoring('ENOBUFS')(error)
-  return stdout.toString('latin1')
 }
 
 /** Reads only the list of members at the end of a zip file, so that large data stays cheap. */
