@@ -105,7 +105,10 @@ t('[NATIVE-13] [NATIVE-14] the host frees first, and jobs see their current file
   }
   assert.equal(await snapshotOf(plain), snapshot)
   const { native } = await busy.until(reads, (one) => hasEnded(one) || one.native!.staysBecause)
-  assert.match(native!.staysBecause!, 'may have used ~/busy/run1.log')
+  assert.match(
+    native!.staysBecause!,
+    'did not see the change that another job or program made to run1.log',
+  )
   await free(campus.site('slurm'))
   await eventually(async () => (await busy.plain('squeue -h --me')) === '')
   assert.equal([edited.read('result'), edited.read('ran')], ['new\n', 'at sge.example\n'])

@@ -11,6 +11,7 @@ const together = inOneBatch(t)
 let campus: SharedCampus
 t.before(async (ctx) => {
   campus = await storageCampus()
+  await campus.site('embedded').user('ada').run('touch .bashrc')
   ctx.after(() => endWork(campus.site('embedded'), 'ada'))
 })
 
@@ -47,7 +48,7 @@ for (const host of ['slurm', 'embedded'] as const) {
     async () => {
       const commands = `mv raw ..; mkdir -p /lustre/ada ~/.ccache; echo M >/lustre/ada/model
       echo H | tee ~/h ~/.ccache/c; chmod -R go-rwx .`
-      assert.equal(await outsideResults(host, host, commands), [
+      assert.equal(await outsideResults(host, host, commands, '#SBATCH -o /dev/null'), [
         './gridnode-home/h:H',
         `./home/ada/${host}/raw:R`,
         './lustre/ada/model:M',
