@@ -90,6 +90,8 @@ export function openDataObserver(
         }),
       )
       const missing = checked.flat()
+      // A daemon that cannot unpack software, as under accounts.conf, can still record its tasks.
+      const mayRecord = driver.abilities.seenAt && !hasPods
       const { images } = config.data
       const reason = support.runtime || images === 'none' ? undefined : support.reason
       const exceedsDisk = diskBytes > 0 && bytesMax > diskBytes
@@ -104,7 +106,7 @@ export function openDataObserver(
         images: support.runtime === 'bubblewrap' ? 'cpu' : support.runtime ? 'gpu' : 'none',
         ...(support.runtime === 'kubelet' && { pullsImages: true }),
         ...(hasRoots && { hasRoots }),
-        ...(hasRoots && whyUnrecorded === undefined && { recordsLookups: true }),
+        ...(mayRecord && whyUnrecorded === undefined && { recordsLookups: true }),
         ...(hasRoots && mountsSystem && { mountsSystem }),
         missingDatasets: missing.map(({ name }) => name),
         programs,
@@ -113,9 +115,7 @@ export function openDataObserver(
           ...missing.map(({ problem }) => problem),
           ...unknownHomes,
           ...(driver.abilities.apptainer && !hasRoots ? [noRootsProblem] : []),
-          ...(hasRoots && whyUnrecorded !== undefined
-            ? [`${unrecordedProblem}: ${whyUnrecorded}`]
-            : []),
+          ...(whyUnrecorded !== undefined ? [`${unrecordedProblem}: ${whyUnrecorded}`] : []),
           ...(exceedsDisk
             ? [`data.cache_max exceeds its file system of ${formatBytes(diskBytes)}`]
             : []),

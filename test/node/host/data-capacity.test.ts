@@ -56,3 +56,20 @@ t('[SYSTEM-8] a site that refuses images also refuses the system of a home', asy
   if (!(await accepts('auto'))) ctx.skip('this machine restricts user namespaces')
   assert.equal(await accepts('none'), false)
 })
+
+t(
+  '[MISS-6] a cluster records its tasks although its daemon cannot unpack software',
+  async (ctx) => {
+    const config = { ...site, data: { images: 'none', datasets: new Map() } } as unknown as Config
+    const driver = { kind: 'slurm', abilities: { seenAt: true } } as Driver
+    const path = process.env['PATH']
+    const capacity = () =>
+      openDataObserver({ config }, driver, () => true).capacity({ bytesMax: 0, diskBytes: 0 })
+    // This builds the recorder.
+    await capacity()
+    ctx.after(() => void (process.env['PATH'] = path))
+    process.env['PATH'] = ctx.tmp()
+    const { hasRoots, recordsLookups } = await capacity()
+    assert.equal([hasRoots, recordsLookups], [undefined, true])
+  },
+)
