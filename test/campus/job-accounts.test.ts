@@ -119,10 +119,12 @@ async function reconfigure(id: SiteId, edit: string): Promise<void> {
   await admin.run(`sed -i '${edit}' /srv/gridnode/gridnode.toml && gridnode admin reload`)
 }
 
-/** Runs a script as a job and returns the job's id and output. */
+/** Runs a script and returns the job's id and output. The job is declared, because a checked one could not misbehave. */
 async function runJob(user: User, host: SiteId, script: string): Promise<[string, string]> {
   user.write('pool/job.sh', `#!/bin/sh\n${script}\n`)
-  const job = (await user.run(`${submit(host)} --quiet --wait job.sh`, { cwd: 'pool' })).trim()
+  const job = (
+    await user.run(`${submit(host)} --no-share --quiet --wait job.sh`, { cwd: 'pool' })
+  ).trim()
   return [job, await user.run(`gridnode logs ${job}`)]
 }
 
