@@ -44,6 +44,8 @@ t.alone(
     await occupyMain(group.home())
     ctx.after(() => group.home().user('ada').run('gridnode cancel --name own'))
     await forward('solve', '-c 2', solver)
+    // The service notices this job later than the daemon would notice bob's.
+    await lists('software_not_exported /apps/solver 1 2')
     await native('solve', '', solver)
     await submit('ada', 'own', 'gridnode submit --name own --walltime 5m --memory 100MiB', solver)
     await forward('input', '-a 1-9 -i /etc/passwd', 'cat')
