@@ -118,10 +118,12 @@ t("gridnode job exec and gridnode job shell run inside the job's image", async (
   const options = { user: 'ann', folder }
   const words = ['exec', job, '--', 'cat', '/version']
   await eventually(async () => (await gridnodeAs(home, words, options)).out === 'data set\n')
-  const input = 'cat /version; touch stop; exit\n'
+  const input = 'cat /version; exit\n'
   const { out } = await gridnodeAs(home, ['shell', job], { ...options, input })
   assert.match(out, 'data set')
   assert.ok(!out.includes('/dev/pts'), out)
+  // A session ends with its task, and may then lose its last output.
+  await gridnodeAs(home, ['exec', job, '--', 'touch', 'stop'], options)
   await outputOf(job)
 })
 
