@@ -66,6 +66,8 @@ t(
   },
 )
 
+const findPause = 'pgrep -of "^sh -c trap.* pause$"'
+
 t('[CONNECT-4] one command sets up both centers, and a script runs at the other', async () => {
   await connect('alpha beta')
   await shows(/password: /)
@@ -89,10 +91,12 @@ t('[CONNECT-4] one command sets up both centers, and a script runs at the other'
 t(
   '[CONNECT-5] after a sleep, an unanswered prompt delays no other host and is not repeated',
   async () => {
-    await alpha.run(`sed '/^count/i sleep 1000' job.sh | ~/.gridnode/bin/sbatch`, {
+    // A process that dies of a signal from outside would make the run invalid.
+    const pause = 'sh -c "trap exit TERM; while sleep 0.2; do :; done" pause'
+    await alpha.run(`sed '/^count/i ${pause}' job.sh | ~/.gridnode/bin/sbatch`, {
       cwd: 'project',
     })
-    await eventually(async () => (await beta.attempt('pgrep -xf "sleep 1000"')).code === 0)
+    await eventually(async () => (await beta.attempt(findPause)).code === 0)
     seen += screen().length
     // The centers have closed the connections by the time the laptop wakes.
     await laptop.run('for one in .config/gridnode/ssh/*; do ssh -F none -S $one -O exit host; done')
@@ -129,7 +133,7 @@ t('[CONNECT-3] a running job survives a full quota and the upgrade of its host',
   invariant(() =>
     assert.ok(refused.code === 1 && alpha.exists('.gridnode') && beta.exists('.gridnode')),
   )
-  await beta.run('kill $(pgrep -xf "sleep 1000")')
+  await beta.run(`kill $(${findPause})`)
   await laptop.run('cp /opt/gridnode/package.json program')
   await connect('alpha beta')
   await shows(/99.0.0 there is newer/)
