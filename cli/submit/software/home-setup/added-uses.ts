@@ -8,6 +8,7 @@ import {
   searchPathNames,
 } from '../../../../protocol/rules/jobs/job-variables.ts'
 import type { Dialect } from '../../../../protocol/rules/jobs/job.ts'
+import { threadNames } from '../../../../protocol/rules/jobs/platform/home-facts.ts'
 import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import { isModuleVariable } from '../../../../protocol/rules/jobs/site-variables.ts'
 import type { Origin, Scan } from '../../../../protocol/scripts/shell/scan-result.ts'
@@ -129,6 +130,8 @@ export function lackedAdditions(
   return [...site.variables.difference(provided)]
     .filter((name) => uses.isInherited(name) && !isOfLogin(name))
     .filter((name) => !hostNames.test(name) && !isSchedulerVariable(name))
+    // Without such a count, a program uses the cores of its allocation, which depend on the node anyway.
+    .filter((name) => !threadNames.test(name))
 }
 
 /** @param isDefined tells whether the submission or a module sets a variable */

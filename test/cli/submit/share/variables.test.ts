@@ -160,7 +160,14 @@ t('[VAR-14] a job must not leave without a TMPDIR or shell options that it uses'
 })
 
 t("[VAR-14] the variables that the probe has got from a login are not a prolog's", () => {
-  const variables = new Set(['TERM', 'MODULEPATH', 'LESSOPEN', 'OF_PLUGIN', 'REPLACED'])
+  const variables = new Set([
+    'TERM',
+    'MODULEPATH',
+    'LESSOPEN',
+    'OMP_NUM_THREADS',
+    'OF_PLUGIN',
+    'REPLACED',
+  ])
   const site = { variables, text: 'echo export REPLACED=1' } as unknown as SiteAdditions
   const uses = { isInherited: () => true } as unknown as JobUses
   const isDefined = (name: string) => ['LESSOPEN', 'REPLACED'].includes(name)
