@@ -2,8 +2,9 @@
 // whatever their messages say, and the others have neither lost nor invented anything.
 
 import { mkdtempSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { messageOf } from '../../node/system/failure.ts'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
 import { editedLine, editedMode, isConcurrent, operationsOf, type Case } from './case.ts'
 import { openOracle, type Ending, type Oracle } from './oracle.ts'
 import type { Bench } from './site.ts'
@@ -234,13 +235,17 @@ function checkReports({ after, output, endings }: Observed): Violation[] {
   ].map((detail) => ({ kind: 'unreported', detail }))
 }
 
+/** The copy of a long name is truncated, and has a hash of the whole name. */
+function isCopyOf(path: string, copy: string): boolean {
+  const [stem, mark] = [copy.replace(copySuffix, ''), `~${sha256Hex(basename(path)).slice(0, 8)}`]
+  return path.startsWith(stem.endsWith(mark) ? stem.slice(0, -mark.length) : stem)
+}
+
 async function checkRestore(one: Case, observed: Observed): Promise<Violation[]> {
   const { before, after } = observed
   const copies = [...after].filter(([path]) => copySuffix.test(path))
   const hasCopy = (path: string, entry: Entry): boolean =>
-    copies.some(
-      ([name, copy]) => path.startsWith(name.replace(copySuffix, '')) && isPreserved(entry, copy),
-    )
+    copies.some(([name, copy]) => isCopyOf(path, name) && isPreserved(entry, copy))
   const replaced = [...before].filter(
     ([path, entry]) => !isPreserved(entry, after.get(path)) && !hasCopy(path, entry),
   )
