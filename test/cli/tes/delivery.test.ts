@@ -42,6 +42,7 @@ async function open(ctx: Context, outcome: Outcome) {
     [`GET /v1/jobs/${job}/tree/file`]: () => ({
       write: (response: ServerResponse) => void response.end(served),
     }),
+    [`PUT /v1/jobs/${job}/fetched`]: () => ({ json: {} }),
   })
   const terminal = {
     env: { HOME: ctx.tmp() },
@@ -57,6 +58,7 @@ async function open(ctx: Context, outcome: Outcome) {
   }
   const row = { job, state: 'done', taskRows: [], submittedEpochMs: Infinity, ...outcome.row }
   return {
+    isConfirmed: () => node.asked.some(({ path }) => path.endsWith('/fetched')),
     files: () =>
       Object.fromEntries(
         readdirSync(url).map((name) => [name, readFileSync(`${url}/${name}`, 'utf8')]),
@@ -108,6 +110,8 @@ for (const [name, outcome, state, report, files] of [
     const first = await task.finish()
     assert.equal([first.state, task.files()], [state, files], first.text)
     assert.match(first.text, report)
+    // [ARCHIVE-6] Only then may the results expire.
+    assert.equal(task.isConfirmed(), state === 'COMPLETE')
     assert.equal([(await task.finish()).state, task.files()], [state, files])
   })
 }
