@@ -216,6 +216,8 @@ t('a command that reads input, waits or changes a job has its own process', asyn
       GRIDNODE_USER: 'other',
     })
     assert.equal(node.asked.filter(({ path }) => path === '/v1/jobs').length, 1, line)
+    // The check of the job asks Slurm for its prologs.
+    assert.equal(take('parents'), ['process'], line)
   }
   await run('scontrol -o show job 7')
   assert.equal(take('parents'), ['client'])
