@@ -157,3 +157,17 @@ t('only --force writes through a link that an earlier job may have returned', as
   assert.match(err, '--force')
   assert.equal([(await fetch('--force')).code, read('private/key')], [0, ['out/key']])
 })
+
+t('a link stays a copy if its target is stored under another name', async (ctx) => {
+  const links = { latest: 'run' }
+  const { cwd, fetch, read } = await bench(ctx, ['stdout', 'latest/a', 'run/a'], {
+    links,
+    outputs: ['**/**'],
+  })
+  writeFiles(cwd, { 'store/own': 'own' })
+  symlinkSync('store', join(cwd, 'run'))
+  const { code, err } = await fetch()
+  assert.equal(code, 0, err)
+  assert.equal(read('latest/a', `run${suffix}/a`), ['latest/a', 'run/a'])
+  assert.equal(readdirSync(join(cwd, 'store')), ['own'])
+})
