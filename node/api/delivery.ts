@@ -17,10 +17,10 @@ export type Download = { readonly task?: number; readonly path: string } | 'arch
 const jobsMax = 1_000
 const deliveries = new WeakMap<object, BoundedMap<string, Delivery>>()
 
-/** Returns undefined unless the job has ended, and its results await this caller. */
+/** Returns undefined unless this caller's downloads count. */
 export function ownDelivery(node: Services, job: Job, caller: Caller): Delivery | undefined {
-  if (job.delivered !== 'awaited' || job.state.kind !== 'ended') return undefined
-  if (!ownedBy(node, caller)(job.id)) return undefined
+  if (job.state.kind !== 'ended' || isCopyingBack(job) || !awaits(node, job, caller))
+    return undefined
   const known = deliveries.getOrInsertComputed(node.tables, () => new BoundedMap(jobsMax))
   const key = `${job.id} ${job.state.epochMs}`
   const delivery = known.get(key) ?? new Delivery(node, job)
@@ -28,8 +28,21 @@ export function ownDelivery(node: Services, job: Job, caller: Caller): Delivery 
   return delivery
 }
 
-/** A copy-back downloads files too, and reports whether it has applied them. */
-export function isCopyingBack({ copyBack, native, proxy }: Job): boolean {
+/** The caller has stored all results, which also replaces a copy-back that cannot finish. */
+export function confirmDelivery(node: Services, job: Job, caller: Caller): void {
+  if (job.state.kind === 'ended' && awaits(node, job, caller)) noteFetched(node, job)
+}
+
+function awaits(node: Services, job: Job, caller: Caller): boolean {
+  return job.delivered === 'awaited' && ownedBy(node, caller)(job.id)
+}
+
+function noteFetched({ loop }: Parts, { id }: Job): void {
+  loop.push({ kind: 'resultsFetched', job: id })
+}
+
+/** A copy-back also applies deletions and output files, and reports when it has done so. */
+function isCopyingBack({ copyBack, native, proxy }: Job): boolean {
   return copyBack ? !copyBack.complete : (native ?? proxy) !== undefined
 }
 
@@ -45,10 +58,6 @@ export class Delivery {
   constructor(node: Parts, job: Job) {
     this.#node = node
     this.#job = job
-  }
-
-  complete(): void {
-    this.#node.loop.push({ kind: 'resultsFetched', job: this.#job.id })
   }
 
   /** `path` is relative to the directory of `task`, or else as in the list of results. */
@@ -116,6 +125,6 @@ export class Delivery {
         while (!this.#hasArchive && !this.#sent.delete(path)) yield
       }
     }
-    this.complete()
+    noteFetched(this.#node, this.#job)
   }
 }

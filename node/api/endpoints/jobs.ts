@@ -68,7 +68,7 @@ import { schedulingOf } from '../../views/site/queue-order.ts'
 import { bearerOf } from '../bearer.ts'
 import { cancelJob } from '../cancel-job.ts'
 import { nextChangeOf } from '../changed-jobs.ts'
-import { ownDelivery, isCopyingBack, type Delivery, type Download } from '../delivery.ts'
+import { confirmDelivery, ownDelivery, type Delivery, type Download } from '../delivery.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
 import { submitScript } from '../submit/script-submission.ts'
@@ -291,7 +291,7 @@ export const jobEndpoints = [
       if (!only.ok) return only
       const request = { job: job.id, task: only.value, stream, follow }
       const bytes = taskLog(logPartsOf(node), request, caller.signal)
-      const delivery = isCopyingBack(job) ? undefined : ownDelivery(node, job, caller)
+      const delivery = ownDelivery(node, job, caller)
       return ok({
         sizeBytes: undefined,
         bytes: delivery?.countedLog(request, bytes, caller.signal) ?? bytes,
@@ -344,7 +344,7 @@ export const jobEndpoints = [
     { socket: 'user', browser: 'none', remote: 'read' },
     json(record({})),
     ofJob(async (node, job, _, caller) => {
-      ownDelivery(node, job, caller)?.complete()
+      confirmDelivery(node, job, caller)
       return ok(undefined)
     }, 'contents'),
   ),
@@ -461,7 +461,7 @@ export const jobEndpoints = [
       const file = await (isInput ? displacedFile : treeFile)(node, job.id, params).catch(
         stagingRefusal,
       )
-      if (isInput || params.run === 'kept' || isCopyingBack(job)) return file
+      if (isInput || params.run === 'kept') return file
       return counted(ownDelivery(node, job, caller), params, file)
     }, 'contents'),
   ),

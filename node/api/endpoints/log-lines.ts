@@ -7,7 +7,7 @@ import { ok } from '../../../protocol/base/outcome.ts'
 import { operations } from '../../http/openapi/operations.ts'
 import { atMost, booleanParam, count, optional, query } from '../../http/params.ts'
 import { taskLogPieces, type LogPiece } from '../../views/jobs/job-streams.ts'
-import { isCopyingBack, ownDelivery } from '../delivery.ts'
+import { ownDelivery } from '../delivery.ts'
 import { logPartsOf } from '../job-requests.ts'
 import { selectTask } from '../request-target.ts'
 import { endpoint, logParams, ofJob } from './endpoint.ts'
@@ -31,8 +31,7 @@ export const logLineEndpoints = [
       const { stream, follow, offset, tranche = '' } = params
       const request = { job: job.id, task: task.value, stream, follow, offset, tranche }
       const pieces = taskLogPieces(logPartsOf(node), request, caller.signal)
-      const delivery =
-        offset === 0 && !isCopyingBack(job) ? ownDelivery(node, job, caller) : undefined
+      const delivery = offset === 0 ? ownDelivery(node, job, caller) : undefined
       return ok(logLines(delivery?.countedLog(request, pieces, caller.signal) ?? pieces))
     }, 'contents'),
   ),

@@ -1,6 +1,8 @@
 // Tests which downloads let the results of a job expire.
 
-import { Delivery } from '../../../node/api/delivery.ts'
+import { confirmDelivery, Delivery, ownDelivery } from '../../../node/api/delivery.ts'
+import type { Services } from '../../../node/api/services.ts'
+import type { Caller } from '../../../node/http/caller.ts'
 import { firstBytes } from '../../../node/http/range.ts'
 import { storeTree } from '../../../node/staging/stored-tree.ts'
 import { resultNamed } from '../../../node/views/jobs/job-results.ts'
@@ -75,4 +77,16 @@ t('[ARCHIVE-6] an archive counts if its ranges leave no gap', async (ctx) => {
 t('[ARCHIVE-6] an archive does not count if it lacks a link', async (ctx) => {
   const { isDeliveredBy, archive } = await scene(ctx, [{ path: 'latest', target: 'input.dat' }])
   assert.equal(await isDeliveredBy(archive.bytes), false)
+})
+
+t('[ARCHIVE-6] during a copy-back, only a confirmation counts', () => {
+  const events: unknown[] = []
+  const node = { tables: new Map(), logins: {}, loop: events } as unknown as Services
+  const caller = { via: 'socket', isAdmin: true } as Caller
+  const ended = { id: 'ab'.repeat(6), delivered: 'awaited', state: { kind: 'ended', epochMs: 1 } }
+  const jobWith = (complete: boolean) => ({ ...ended, copyBack: { complete } }) as unknown as Job
+  assert.equal(ownDelivery(node, jobWith(false), caller), undefined)
+  assert.ok(ownDelivery(node, jobWith(true), caller))
+  confirmDelivery(node, jobWith(false), caller)
+  assert.equal(events, [{ kind: 'resultsFetched', job: ended.id }])
 })
