@@ -20,10 +20,11 @@ const failsElsewhere = '[ -z "$GRIDNODE_SITE" ] || exit 1'
 const spool = '/run/gridnode-overflow/users/$UID'
 const waits = 'trap "touch stop" USR1; until [ -e stop ]; do sleep 1 & wait || :; done'
 
-/** Returns the reply of the service. */
+/** Returns the reply of the service. The agent uses the same file, and removes it after its own reply. */
 const request = (id: string, change: string, user = 'ada') =>
   run(
-    `mkdir -p ${spool}/changes; cd ${spool}/changes; echo '${change}' >${id}
+    `mkdir -p ${spool}/changes; cd ${spool}/changes
+    while [[ -e ${id} ]]; do sleep 0.2; done; echo '${change}' >${id}
     until [[ $(wc -l <${id}) == 2 ]]; do sleep 0.2; done; tail -n 1 ${id}; rm ${id}`,
     user,
   )
