@@ -240,13 +240,13 @@ export async function paidForWhatRan(load: Load): Promise<void> {
       if (kind !== 'usage' || body['final'] !== 1) continue
       claimed.set(contract, (claimed.get(contract) ?? 0) + Number(body['tasks']))
     }
+    const details = await Promise.all(jobs.map(({ job }) => jobOf(home, job)))
     for (const [sid, tasks] of claimed) {
       const ran = runs.filter(({ contract }) => sid.startsWith(contract)).length
-      invariant(() =>
-        assert.ok(tasks <= ran, `${home.name}: ${tasks} tasks claimed, ${ran} ran under ${sid}`),
-      )
+      const job = details.find((one) => one.contracts.some((it) => sid.startsWith(it.contract)))
+      const text = `${home.name}: ${tasks} tasks claimed, ${ran} ran under ${sid}`
+      invariant(() => assert.ok(tasks <= ran, `${text}\n${JSON.stringify(job)}`))
     }
-    const details = await Promise.all(jobs.map(({ job }) => jobOf(home, job)))
     const spent = details.reduce((sum, one) => sum + BigInt(one.spent), 0n)
     const paid = [...accepted.values()].reduce((sum, one) => sum + one, 0n)
     invariant(() =>
