@@ -143,7 +143,8 @@ t(
 t("git's settings are sent to a job that may run it, unless they have a login", async (ctx) => {
   const name = '[user]\n\tname = Ada\n[credential]\n\thelper = store\n'
   const sentBy = async (script: string, files: Record<string, string>) => {
-    const { wrap } = await shareBench(ctx, { '~/.gitconfig': name, ...files })
+    const repository = { '~/job/.git/HEAD': 'ref: refs/heads/main\n' }
+    const { wrap } = await shareBench(ctx, { ...repository, '~/.gitconfig': name, ...files })
     const { files: sent, place } = await wrap(script)
     assert.ok(place !== 'home')
     return sent.filter((path) => path.startsWith('~/.'))

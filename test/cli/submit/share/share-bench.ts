@@ -14,9 +14,11 @@ import { run } from '../../fixture-node.ts'
 import { writeFiles } from '../data-bench.ts'
 import type { Layout } from '../software/software-bench.ts'
 
+const checkout = join(import.meta.dirname, '../../../..')
+
 /** The planner treats paths below /tmp as node-local, so `ctx.tmp()` cannot hold a layout. */
 function layoutDirectory(ctx: Context): string {
-  const cache = join(import.meta.dirname, '../../../../.cache')
+  const cache = join(checkout, '.cache')
   const parent = /^(\/var)?\/tmp\//.test(cache) ? userInfo().homedir : cache
   mkdirSync(parent, { recursive: true })
   const root = realpathSync(mkdtempSync(join(parent, 'share-')))
@@ -84,6 +86,8 @@ export async function shareBench(
     const files = Object.keys(body['inputs'] === '' ? {} : sent(rig))
       .filter((path) => !isArchivePath(path))
       .map((path) => short(absolutePathOf((body['seen_at'] as string) ?? rig.cwd, path)))
+    // git searches upward, so a layout without its own repository would send that of the checkout.
+    assert.ok(!files.includes(join(checkout, '.git/HEAD')), 'the layout needs a repository')
     const layers = roots?.layers.map(({ path }) => path).toSorted() ?? []
     return { err, roots, layers, files: files.toSorted(), place: body['place'] }
   }
