@@ -66,6 +66,10 @@ export interface FileAttributes {
   readonly isReadDenied?: true
   /** [HOST-10] The results with the same number are hard links of one file. */
   readonly linkGroup?: number
+  /** [SUPPLY-1] A host gets this input only when a task uses it. Files of one owner have the same number. */
+  readonly offeredBy?: number
+  /** [SUPPLY-1] The size of a private input, whose entry is empty because no host gets its content. */
+  readonly withheldBytes?: number
 }
 
 interface TimedFile extends FileAttributes {
@@ -148,10 +152,14 @@ export const attributesShape = openRecord({
   modes: optional(list(modeShape, { max: limits.filesPerManifest })),
   /** For each other file in order: microseconds since 1970, or 0 if the time is unknown. */
   modified_us: timesShape,
+  /** For each other file in order: a number for its owner if it is sent only on use [SUPPLY-1], or 0. */
+  offered_by: optional(timesShape),
   /** The indexes of the files that the task made unreadable for their owner. */
   read_denied: optional(
     list(integer({ min: 0, max: limits.filesPerManifest }), { max: limits.filesPerManifest }),
   ),
+  /** For each other file in order: its real size if it is private and therefore listed as empty, or 0. */
+  withheld_bytes: optional(timesShape),
 })
 
 /** Sorts the deleted paths. A list that exceeds the limits is truncated, and so incomplete. */
@@ -179,8 +187,9 @@ export function encodeAttributes(
     column('changedEpochUs'),
     column('mode'),
   ]
-  if (links.length + directoryModes.length === 0 && !modified && !modes && !changes)
-    return undefined
+  const [offered, withheld] = [column('offeredBy'), column('withheldBytes')]
+  const hasColumn = [modified, modes, offered, withheld].some(Boolean)
+  if (links.length + directoryModes.length === 0 && !hasColumn && !changes) return undefined
   const groups = column('linkGroup')
   const extraNs = column('modifiedExtraNs')
   const denied = files.flatMap((file, at) => (file.isReadDenied ? at : []))
@@ -212,7 +221,9 @@ export function encodeAttributes(
       })),
       ...(modes && { modes }),
       modified_us: modified ?? files.map(() => 0),
+      ...(offered && { offered_by: offered }),
       ...(denied.length > 0 && { read_denied: denied }),
+      ...(withheld && { withheld_bytes: withheld }),
     }),
   )
 }
@@ -226,9 +237,9 @@ export function decodeAttributes(
   const read = value.ok ? shaped(attributesShape, value.value) : value
   if (!read.ok || read.value.files !== hashOfFiles(files)) return undefined
   const { modified_us: times, changed_us: changed, modes, links, changes } = read.value
-  const extraNs = read.value.extra_ns
-  if ([times, changed, modes, extraNs].some((one) => one && one.length !== files.length))
-    return undefined
+  const { extra_ns: extraNs, offered_by: offered, withheld_bytes: withheld } = read.value
+  const columns = [times, changed, modes, extraNs, offered, withheld]
+  if (columns.some((one) => one && one.length !== files.length)) return undefined
   const [denied, groups] = [new Set(read.value.read_denied), read.value.link_groups]
   return {
     files: times.map((time, at) => ({
@@ -237,6 +248,8 @@ export function decodeAttributes(
       ...(modes?.[at] ? { mode: fileModeOf(modes[at]) } : {}),
       ...(groups?.[at] ? { linkGroup: groups[at] } : {}),
       ...(denied.has(at) && { isReadDenied: true }),
+      ...(offered?.[at] ? { offeredBy: offered[at] } : {}),
+      ...(withheld?.[at] ? { withheldBytes: withheld[at] } : {}),
     })),
     links: links.map(({ path, target, actual_target: actualTarget, ...time }) => ({
       path,
@@ -259,6 +272,11 @@ export function decodeAttributes(
  */
 export function fileModeOf(mode: number): number {
   return (mode & 0o777) | 0o400
+}
+
+/** [SUPPLY-1] Returns whether a task starts without the content of an input. */
+export function isStub({ offeredBy, withheldBytes }: FileAttributes): boolean {
+  return offeredBy !== undefined || withheldBytes !== undefined
 }
 
 export function resultModeOf(statMode: number): Pick<FileAttributes, 'mode' | 'isReadDenied'> {

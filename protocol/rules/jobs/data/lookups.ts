@@ -46,6 +46,8 @@ export const lookupKinds = [
   'imported',
   /** [MISS-11] Its listings have shown this entry, of which only the name was sent. */
   'unsent',
+  /** [SUPPLY-3] The task was stopped, because it needed the content of this private input. */
+  'withheld',
   /** [MISS-13] The task has opened its own output file, and got what it had written in this run. */
   'streamed',
   /** A write failed, or a mode denied it. */
