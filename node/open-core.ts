@@ -46,6 +46,7 @@ import { openWaivers } from './host/lookups/waivers.ts'
 import type { ProbedSite } from './host/probe/site-facts.ts'
 import { openSiteProbe, type SiteProbe } from './host/probe/site-probe.ts'
 import { openPeerFiles } from './host/rentals/peer-files.ts'
+import { openSupply } from './host/supply/supply.ts'
 import { metricsHandler } from './host/watch/serve-metrics.ts'
 import { openTaskAccess, type TaskAccess } from './host/watch/task-access.ts'
 import { watchCapacity } from './host/watch/watch-capacity.ts'
@@ -312,7 +313,9 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const probe = opened.add(openSiteProbe({ ...probed, facts, native, offered }), (one) =>
     one.stop(),
   )
-  const watch = watchCapacity(parts, probe.observed, loop, { data, jobsSpace, space, facts })
+  const supply = opened.add(openSupply(performers.host), (one) => one.stop())
+  const sources = { data, jobsSpace, space, facts, supply }
+  const watch = watchCapacity(parts, probe.observed, loop, sources)
   opened.add(watch, (one) => one.stop())
   pollRequested.add(() => watch.poll())
   submitted.add(() => watch.pollWhenRested())

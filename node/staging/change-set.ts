@@ -7,7 +7,7 @@
 import type { Dirent } from 'node:fs'
 import type { FileHandle } from 'node:fs/promises'
 import { limits } from '../../protocol/base/limits.ts'
-import { changeSetOf, isNewer } from '../../protocol/rules/jobs/file-attributes.ts'
+import { changeSetOf, isNewer, isStub } from '../../protocol/rules/jobs/file-attributes.ts'
 import { reservedName } from '../../protocol/rules/jobs/manifest.ts'
 import { changedFilesPattern } from '../../protocol/rules/jobs/output-names.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
@@ -18,6 +18,7 @@ import type { Baseline, CollectOptions, Comparison } from './collect.ts'
 import { below, openDirectory, pathOf, restoreAccess, type OriginalModes } from './confined.ts'
 import { callsOf } from './file-calls.ts'
 import { openOutputFilter } from './output-filter.ts'
+import { hasStubMode } from './stubs.ts'
 import { ancestorsOf as allAncestorsOf, pathsOf } from './tree-builder.ts'
 import { walkEntriesMax, type Problem } from './walk.ts'
 
@@ -117,6 +118,7 @@ function unmatchedTest(
     const input = files.get(path)
     if (!input) return true
     const stats = await callsOf(directory).lstat(below(directory, entry.name))
+    if (isStub(input) && hasStubMode(stats)) return false
     const linked = large?.linkedInput(stats)
     if (linked) return linked.path !== path
     const modifiedEpochUs = Number(stats.mtimeNs / 1_000n)

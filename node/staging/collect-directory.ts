@@ -2,6 +2,7 @@
 // small-file thread, or else by the main thread.
 
 import type { FileHandle } from 'node:fs/promises'
+import { isStub } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
 import type { OutputPattern } from '../../protocol/rules/jobs/output-patterns.ts'
 import { compareWithBaseline } from './change-set.ts'
@@ -72,6 +73,7 @@ export async function collectDirectory(
     !hasOutside &&
     !external &&
     !roots &&
+    !baseline?.staged.files.some(isStub) &&
     /^\d+$/.test(task[1])
   const comparison = await compare()
   const changes = comparison?.changes

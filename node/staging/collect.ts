@@ -46,6 +46,7 @@ import { inputLinkFollower } from './input-links.ts'
 import { openOutputFilter } from './output-filter.ts'
 import { StagingError } from './staging-error.ts'
 import { storeTree } from './stored-tree.ts'
+import { hasStubMode, openStubs } from './stubs.ts'
 import {
   openTreeBuilder,
   type BuiltTree,
@@ -137,6 +138,7 @@ export async function collectTree(
   const sent: ExternalFile[] = []
   const given = options.baseline?.staged ?? options.inputs
   const inputLinks = new Map(given?.links?.map(({ path, target }) => [path, target]))
+  const stubOf = openStubs(top.path, options.inputs)
   // Without patterns, the directory need not be searched.
   if (patterns.length > 0) {
     const walk: Walk = {
@@ -147,8 +149,11 @@ export async function collectTree(
       takes: (path, kind) =>
         filter.takes(path, kind) || (kind === 'file' && filter.isShadowed(path)),
       async file(path, handle, stats) {
-        if (filter.isShadowed(path)) return noteShadowed(builder, options, { path, stats })
-        if (!external) {
+        const stub = hasStubMode(stats) && (await stubOf(handle))
+        if (filter.isShadowed(path))
+          return stub ? undefined : noteShadowed(builder, options, { path, stats })
+        if (stub) builder.stored({ ...stub, path })
+        else if (!external) {
           await builder.file(path, handle, stats)
         } else if (sent.push(await externalFile(top, path, handle)) > limits.filesPerManifest) {
           throw new StagingError('TREE_TOO_LARGE', `more than ${limits.filesPerManifest} files`)

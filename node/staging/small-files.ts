@@ -51,6 +51,7 @@ import { codeOf } from '../system/failure.ts'
 import { setFileTimeSync } from '../system/file-times.ts'
 import { below, O_PATH, pathOf, type Opened } from './confined.ts'
 import { openOutputFilter, type OutputFilter } from './output-filter.ts'
+import { hasStubMode } from './stubs.ts'
 import { manifestFrom, withAttributes } from './tree-builder.ts'
 
 export interface SmallFile extends FileTime {
@@ -348,6 +349,8 @@ export function readSmallFile(
   if ((mode & constants.S_IFMT) !== constants.S_IFREG) throw new NotSmall()
   // [HOST-10] Only the general path finds the other names of a file.
   if (stats.nlink > 1) throw new NotSmall()
+  // [SUPPLY-5] Only it has the inputs.
+  if (hasStubMode(stats)) throw new NotSmall()
   const executable = (mode & 0o100) === 0 ? 0 : 1
   const attributed = (hashes: readonly Hash[]): ManifestFile =>
     withAttributes({ path, executable, sizeBytes: size, chunks: hashes }, stats, timeOf(found))

@@ -54,6 +54,8 @@ interface BuildOptions {
   readonly inputs?: Manifest | undefined
   /** Omits unchanged inputs from the tree. */
   readonly isChangedOnly?: boolean | undefined
+  /** [SUPPLY-5] The tree is a checkpoint, from which a later run gets its stubs. */
+  readonly baseline?: { readonly isCheckpoint?: boolean } | undefined
   /** Omits only the unchanged inputs of the job's roots. */
   readonly omitsUnchangedRoots?: boolean | undefined
 }
@@ -131,7 +133,7 @@ export function openTreeBuilder(options: BuildOptions): TreeBuilder {
     const mayOmit =
       (isChangedOnly && !isNewer(file, input)) ||
       (options.omitsUnchangedRoots && isRootPath(file.path) && !file.linkGroup)
-    if (isUnchanged && mayOmit) return
+    if ((isUnchanged && mayOmit) || (file.withheldBytes && !options.baseline?.isCheckpoint)) return
     if (admit(file.path, isUnchanged ? 0 : file.sizeBytes)) files.set(file.path, file)
   }
   const entriesOver = (): number => {

@@ -10,6 +10,7 @@ import {
   readdir,
   rename,
   rmdir,
+  writeFile,
   type FileHandle,
 } from 'node:fs/promises'
 import { dirname, isAbsolute, join, relative, resolve } from 'node:path'
@@ -49,6 +50,8 @@ import type { PlaceSmall } from './small-files.ts'
 import { writeError } from './staging-error.ts'
 import { openTask, type Peeked } from './task-readers.ts'
 
+type OwnContent = string | AsyncIterable<Uint8Array>
+
 export interface Workspace {
   directory(trancheId: TrancheId, taskIndex: number): string
   /**
@@ -83,7 +86,7 @@ export interface Workspace {
   /** Returns the first of these files that the task has created in its `.gridnode/`. */
   marker<Name extends string>(directory: string, names: readonly Name[]): Promise<Name | undefined>
   /** Atomically replaces a file in the `.gridnode/` of a task, which may be running. */
-  replaceOwnFile(directory: string, name: string, text: string): Promise<void>
+  replaceOwnFile(directory: string, name: string, content: OwnContent): Promise<void>
   /**
    * Reads at most `bytesMax` bytes of a file in the task's `.gridnode/`, such as `stdout`, or none
    * if it does not exist yet.
@@ -253,12 +256,12 @@ export async function openWorkspace(options: WorkspaceOptions): Promise<Workspac
       const found = await readTask(reading, 'marker', { task: namesOf(directory), names })
       return names.find((name) => name === found)
     },
-    replaceOwnFile: (directory, name, text) =>
+    replaceOwnFile: (directory, name, content) =>
       opened(directory, async (handle) => {
         await using own = await openDirectory(handle, reservedName)
         {
           await using file = await createFile(own, temporaryName(name), 0o644)
-          await file.writeFile(text)
+          await writeFile(file, content)
           // The umask may have removed bits, and the task may run under another account.
           await file.chmod(0o644)
         }

@@ -23,7 +23,12 @@ import {
 import { isInside, rootsDirectory } from '../../../protocol/rules/jobs/roots.ts'
 import { sharingFind } from '../../scheduler/batch/share-results.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
-import { run, type RunResult } from '../../scheduler/processes/exec.ts'
+import {
+  run,
+  type RunOptions,
+  type RunResult,
+  type Streamable,
+} from '../../scheduler/processes/exec.ts'
 import { ownEnvironment } from '../../scheduler/processes/inherited-environment.ts'
 import { sudoArguments, usesSudo } from '../../scheduler/processes/switch-account.ts'
 import type { Workspace } from '../../staging/workspace.ts'
@@ -68,8 +73,8 @@ done | ${appendOriginals}; :`
 /** The modes of the inputs are preserved. The task's directory keeps other accounts out. */
 const extractTasks = `cd -- "$1" && shift && tar -xpf - && chmod 750 -- "$@" &&
 for task; do set -- "$@" "$task/${reservedName}"; shift; done && chmod -R g+rX,o= -- "$@"`
-const replaceFile = `umask 027 && rm -f -- "$3" &&
-printf %s "$2" | dd of="$3" conv=excl status=none && mv -fT -- "$3" "$1"`
+const replaceFile = `umask 027 && rm -f -- "$2" &&
+dd of="$2" bs=1M conv=excl status=none && mv -fT -- "$2" "$1"`
 const empty =
   'chmod -R u+rwX -- "$@"; chmod 750 -- "$@" && chgrp "$(id -g)" -- "$@" && ' +
   'find "$@" -mindepth 1 -delete'
@@ -106,12 +111,12 @@ export function withJobAccounts(workspace: Workspace): Workspace {
         await asOwner(directory, sharePaths, [directory, join(directory, reservedName)])
       return workspace.marker(directory, names)
     },
-    async replaceOwnFile(directory, name, text) {
+    async replaceOwnFile(directory, name, input) {
       const isOwn = (await jobAccountOf(directory)) === undefined
-      if (isOwn) await workspace.replaceOwnFile(directory, name, text)
+      if (isOwn) await workspace.replaceOwnFile(directory, name, input)
       else {
         const path = join(directory, reservedName, name)
-        await asOwner(directory, replaceFile, [path, text, temporaryName(path)])
+        await asOwner(directory, replaceFile, [path, temporaryName(path)], { input })
       }
     },
     peek: (directory, stream, range) =>
@@ -262,13 +267,13 @@ async function asOwner(
   directory: string,
   script: string,
   paths: readonly string[],
-  limits: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number } = {},
+  options: Partial<Pick<RunOptions<Streamable>, 'signal' | 'timeoutMs' | 'input'>> = {},
 ): Promise<string> {
   const uid = await jobAccountOf(directory)
   if (uid === undefined) return ''
   const result = await run([...sudoArguments(uid), 'sh', '-c', script, 'sh', ...paths], {
     timeoutMs,
-    ...limits,
+    ...options,
     env: ownEnvironment(),
     cwd: '/',
   })

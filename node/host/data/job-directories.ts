@@ -46,6 +46,7 @@ import { dialectPreface, hasPreface } from '../foreign-scripts/variables.ts'
 import { inPlaceSetup, privateVariablesName } from '../in-place/start.ts'
 import { logPaths, logPathsName } from '../lookups/log-paths.ts'
 import { recorderFiles } from '../lookups/recorder.ts'
+import { stubFiles } from '../supply/stubs.ts'
 import { systemFiles } from '../system/entry-program.ts'
 import { isDataTarget } from './data-directory.ts'
 import { initialFiles } from './initial-files.ts'
@@ -133,11 +134,12 @@ export async function createTaskDirectories(
   given: DirectoryPlan,
   signal: AbortSignal,
 ): Promise<void> {
+  const initial = initialFiles(given, clock.systemNow())
   const plan = {
     ...given,
-    manifest: initialFiles(given, clock.systemNow()),
+    manifest: initial,
     cached: cachedInputsOf(given),
-    ownFiles: await ownFilesFor(given),
+    ownFiles: new Map([...(await ownFilesFor(given)), ...stubFiles(initial, given.environment)]),
   }
   const accessedEpochMs = clock.systemNow()
   const shared = await plan.share?.({ ...plan, manifest: withoutLinked(plan) })

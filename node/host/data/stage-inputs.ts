@@ -3,6 +3,7 @@
 
 import { rangesValues } from '../../../protocol/base/ranges.ts'
 import { dataListPath, type DataList } from '../../../protocol/rules/jobs/data/data-list.ts'
+import { checkOf } from '../../../protocol/rules/jobs/data/lookups.ts'
 import { inheritedListPath } from '../../../protocol/rules/jobs/data/uploads.ts'
 import {
   withoutLinkCopies,
@@ -13,6 +14,7 @@ import {
 import { emptyManifest } from '../../staging/stored-tree.ts'
 import { codeOf } from '../../system/failure.ts'
 import { earlierRecordIn } from '../lookups/task-record.ts'
+import { withStubs } from '../supply/stubs.ts'
 import { checkDataList } from './check-list.ts'
 import type { DataDirectory } from './data-directory.ts'
 import { invalidList, listFileOf, readDataList, type InputTree } from './input-trees.ts'
@@ -38,22 +40,27 @@ export async function stageInputs(staging: Staging): Promise<StagedInputs | unde
   const inheritedIn = (manifest: Manifest) =>
     trees.later ? listFileOf(manifest, inheritedListPath) : []
   // A tree without any list or large file is fetched entirely, in this one pass.
+  // The attributes, which show the stubs, arrive only with the first pass.
   const isPlain = (manifest: Manifest): boolean =>
-    !data && !roots && inheritedIn(manifest).length === 0
+    !data && !roots && inheritedIn(manifest).length === 0 && !checkOf(document)?.required
   const hasLarge = ({ files }: Manifest): boolean => largeFilesOf(staging, files).length > 0
-  const manifest = await given?.fetch(
+  const fetched = await given?.fetch(
     (found) =>
       isPlain(found) && !hasLarge(found)
         ? found.files
         : [...inheritedIn(found), ...(trees.later ? [] : listFileOf(found, dataListPath))],
     { signal, ...(!data && !roots && { onProgress }) },
   )
+  const manifest = fetched && withStubs(fetched, { document, isLocal: !given?.peer })
   if (given && manifest && isPlain(manifest) && hasLarge(manifest))
     return { manifest, large: await fetchFiles(staging, given, withoutLinkCopies(manifest).files) }
-  if (isPlain(manifest ?? emptyManifest)) return { manifest: manifest ?? emptyManifest }
+  if (manifest ? isPlain(manifest) : !data && !roots) return { manifest: manifest ?? emptyManifest }
   if (!given || !manifest) throw invalidList('the job has no input tree')
   const [inheritedFile] = inheritedIn(manifest)
   if (inheritedFile && !mayDownload) return undefined
+
+  if (!data && !roots && !inheritedFile)
+    return { manifest, large: await fetchFiles(staging, given, withoutLinkCopies(manifest).files) }
 
   const { submitted, dataList } = await submittedInputs(staging, manifest)
   const inherited = inheritedFile && (await readDataList(staging.store, given, inheritedFile))

@@ -14,6 +14,7 @@ import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { removeTree } from '../../data/cache-tree.ts'
 import type { LocalAccount } from '../../scheduler/driver.ts'
 import type { CachedInputs } from '../../staging/place.ts'
+import { stubBit } from '../../staging/stubs.ts'
 import { ancestorsOf, pathsOf } from '../../staging/tree-builder.ts'
 import { filesName, treeDirectoryName } from '../../staging/tree-record.ts'
 import type { Workspace } from '../../staging/workspace.ts'
@@ -68,12 +69,13 @@ export async function unpackInputs(
       setgid.map(({ path }) => path),
     )
   const readable = (path: string, mode: number, bits: number): number => {
-    const changed = (mode | bits) & ~0o022
+    // cp(1) does not copy the bit of a stub either.
+    const changed = (reader ? (mode | bits) & ~0o022 : mode) & ~stubBit
     const name = `mode-${mode.toString(8)}`
     if (changed !== mode) (lists.get(name) ?? lists.set(name, []).get(name)!).push(path)
     return changed
   }
-  const stored = reader && {
+  const stored = {
     ...manifest,
     files: manifest.files.map((file) => ({
       ...file,
@@ -86,7 +88,7 @@ export async function unpackInputs(
   }
   await removeTree(entry)
   await mkdir(tree, { recursive: true, mode: 0o700 })
-  await workspace.place(stored ?? manifest, placed, signal, cached)
+  await workspace.place(stored, placed, signal, cached)
   await rmdir(join(placed, reservedName))
   await rename(placed, join(tree, filesName))
   await chmod(dirname(placed), 0o700)

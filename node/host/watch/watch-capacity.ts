@@ -13,6 +13,7 @@ import type { HostData } from '../data/host-data.ts'
 import type { KnownFacts } from '../facts/known-facts.ts'
 import { watchPlatform } from '../platform/watch-platform.ts'
 import type { ProbedSite } from '../probe/site-facts.ts'
+import type { Supply } from '../supply/supply.ts'
 import { watchScheduler, type Watch } from './watch-scheduler.ts'
 
 interface Sources {
@@ -20,13 +21,14 @@ interface Sources {
   readonly jobsSpace: JobsSpace
   readonly space: SpoolSpace
   readonly facts: KnownFacts
+  readonly supply: Pick<Supply, 'track'>
 }
 
 export function watchCapacity(
   { config, current, logger }: { config: Config; current: CurrentConfig; logger: Logger },
   driver: Driver,
   loop: Loop,
-  { data, jobsSpace, space, facts }: Sources,
+  { data, jobsSpace, space, facts, supply }: Sources,
 ): Watch & Pick<ProbedSite, 'offered'> {
   const hasData = traitsOf(driver.kind).images !== 'none'
   const platform = watchPlatform({ current, logger, facts, onChange: () => watch.poll() })
@@ -43,6 +45,7 @@ export function watchCapacity(
     acceptsCopies: () => current.config.guestQueue.acceptsCopies,
     space: space.capacity,
     jobsSpace,
+    onTasks: supply.track,
     ...(hasData && { dataCapacity: () => data.capacity() }),
     ...config.polling,
   })

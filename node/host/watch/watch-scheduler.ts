@@ -48,6 +48,8 @@ interface WatchOptions extends Polling {
   /** Without it, the site accepts no jobs that have a data list. */
   dataCapacity?(): Promise<DataCapacity>
   readonly platform?: Pick<PlatformWatch, 'read'>
+  /** Receives all tasks after each query. */
+  onTasks?(tasks: readonly Observation[]): void
 }
 
 export interface Watch {
@@ -234,7 +236,9 @@ export function watchScheduler(options: WatchOptions): Watch {
   const pollOnce = async (): Promise<void> => {
     const signal = AbortSignal.any([stopping.signal, clock.deadline(timeoutMs)])
     try {
-      const { changed, isActive } = changesIn(await driver.query(signal))
+      const tasks = await driver.query(signal)
+      const { changed, isActive } = changesIn(tasks)
+      options.onTasks?.(tasks)
       // A node may still count the cores of a job that has just finished, so capacity is read
       // twice.
       const hasEnds = changed.some(({ status }) => status.kind === 'ended')

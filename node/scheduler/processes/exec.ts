@@ -7,15 +7,16 @@
 
 import { spawn, type ChildProcess } from 'node:child_process'
 import { constants } from 'node:os'
+import { Readable } from 'node:stream'
 import { clock } from '../../system/clock.ts'
 import { SchedulerFailure } from '../driver.ts'
 import { sendSignal } from './process-table.ts'
 
-export interface RunOptions {
+export interface RunOptions<Input = string> {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
   /** Standard input. Default: empty. */
-  readonly input?: string
+  readonly input?: Input
   /** Complete environment. Default: that of this process. */
   readonly env?: Readonly<Record<string, string>>
   readonly cwd?: string
@@ -24,6 +25,8 @@ export interface RunOptions {
   /** Called with the process ID, which is also the process group ID. */
   readonly onStarted?: (pid: number) => void
 }
+
+export type Streamable = string | AsyncIterable<Uint8Array>
 
 export interface RunResult {
   /** 128 + the signal number if the command was killed. */
@@ -42,7 +45,10 @@ const graceMs = 1_000
  * @throws SchedulerFailure `missing` (the program does not exist or cannot be started), `timeout`,
  * `aborted`, `malformed` (output limit exceeded)
  */
-export async function run(argv: readonly string[], options: RunOptions): Promise<RunResult> {
+export async function run(
+  argv: readonly string[],
+  options: RunOptions<Streamable>,
+): Promise<RunResult> {
   const [program = '', ...rest] = argv
   if (options.signal?.aborted) {
     throw new SchedulerFailure('aborted', `${program} was not started`, options.signal.reason)
@@ -83,7 +89,16 @@ export async function run(argv: readonly string[], options: RunOptions): Promise
     const stderr = collect(child.stderr, outputBytesMax, onOverflow)
     // A command may exit without reading its input. Its exit code reports the result.
     child.stdin.on('error', () => {})
-    child.stdin.end(options.input ?? '')
+    const { input = '' } = options
+    if (typeof input === 'string') child.stdin.end(input)
+    else {
+      // The command must not take the end of a failed stream for that of its input.
+      Readable.from(input)
+        .on('error', (cause) =>
+          end(new SchedulerFailure('aborted', `the input of ${program} failed`, cause)),
+        )
+        .pipe(child.stdin)
+    }
 
     const settle = (): void => {
       timer.stop()

@@ -10,7 +10,11 @@ import { matchOutputs, parseOutputPatterns, type OutputPattern } from './output-
 export const streamNames: readonly string[] = ['stdout', 'stderr']
 
 export function hasSameContent(left: ManifestFile, right: ManifestFile): boolean {
-  return left.executable === right.executable && left.chunks.join() === right.chunks.join()
+  return (
+    left.executable === right.executable &&
+    left.withheldBytes === right.withheldBytes &&
+    left.chunks.join() === right.chunks.join()
+  )
 }
 
 /** @param inputs the submitted input files, for a job that returns only changed files */
@@ -22,7 +26,8 @@ export function ownersResults(
   const parsed = parseOutputPatterns(document.outputs)
   const patterns = parsed.ok ? parsed.value : []
   const { files, directories, links = [] } = inputs ? withoutUnchanged(tree, inputs) : tree
-  const paths = [...files, ...links]
+  // [SUPPLY-1] The entry of a private input is empty.
+  const paths = [...files.filter(({ withheldBytes }) => !withheldBytes), ...links]
     .map(({ path }) => path)
     .filter((path) => !isDataPath(path) && !isGeneratedInput(path))
   const matched = matchOutputs(patterns, { files: paths, directories })

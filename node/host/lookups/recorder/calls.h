@@ -1,69 +1,6 @@
 // Determines the lines of the record for each call on a path. Only a call that may change a file, or whose
 // result the tracer provides, also stops at its exit.
 
-typedef enum {
-  RUNNING,
-  // The thread will stop at the exit of its call.
-  CHANGING, SUBSTITUTED, OBSERVED, INSERTED, PERMITTING,
-  // See `transfer` in tracer.h.
-  ARRIVING, ARRIVED,
-} Phase;
-
-// The stop that the tracer awaits at a call which the filter may allow.
-typedef enum {
-  NO_SEQUEL,
-  // See restarts.h.
-  RESTART, RESTART_EXIT,
-  // See resolvers.h.
-  SERVICES_EXIT, BEFORE_REQUEST, REQUEST,
-} Sequel;
-
-typedef struct Thread {
-  struct Thread *chain;
-  int tid, contended_stops;
-  Phase phase;
-  bool is_transferable, has_source, is_listing_deferred, is_illegal, may_be_rm, is_forced;
-  Sequel sequel;
-  // See restarts.h: the signals that a restarted call blocks, and what its exit restores.
-  struct { __u64 ignored, mask; long argument, stack; } shield;
-  // See signals.h.
-  int outside_signal;
-  // See connections.h: a new datagram socket that awaits its filter, and the filter that the process had.
-  bool is_of_scheduler;
-  int socket, watch, watch_attempts, cache_socket;
-  long socket_stack;
-  // The path that the thread has examined last, how often in a row, and how often before opening it.
-  __u64 examined;
-  int examinations, examinations_before_open;
-  // Identifies the name that `target` has, while only queries for extended attributes have followed.
-  __u64 resolved;
-  bool is_repeating;
-  __u64 signal_mask;
-  // The status that the call returns needs the home's change time.
-  long status_address;
-  // See logs.h.
-  bool is_redirected;
-  // See layers.h.
-  const Fact *layer_entry;
-  // See modes.h.
-  bool has_seen_own_mode, opens_shown_mode;
-  int requested_mode;
-  int filter_attempts;
-  Action action;
-  long flags, result;
-  // See linked.h: how often the call has waited, and what remains to be done at its exit.
-  long attempts, waiting_stack;
-  struct {
-    Link *held[2], *shown;
-    long address, names;
-    bool is_emptied, has_other_argument, has_path;
-  } linked;
-  // The remaining fields are not cleared for a new thread.
-  Registers entry;
-  Target target, source;
-  Path deferred_listing, illegal_program;
-} Thread;
-
 // Returns whether the caller has a short or long option with this initial, or -1 for another program.
 static int option_of(const char *program, char letter) {
   static char words[1 << 16];
@@ -223,7 +160,13 @@ static void note_write_test(Thread *thread) {
 static void enter_status(Thread *thread, const Call *call) {
   struct stat *status = &thread->target.status;
   bool is_new = call->number == __NR_statx;
-  if (subjects->link || !restore_mode(&thread->target)) {
+  Target *target = &thread->target;
+  bool has_shown_mode = !subjects->link && !has_stub_mode(status) && restore_mode(target);
+  if ((thread->shows_stub = show_stub(target))) {
+    const __u64 *mode = shown_mode_of(target->real);
+    if (mode) status->st_mode = S_IFREG | *mode;
+  }
+  if (!has_shown_mode && !thread->shows_stub) {
     if (is_new && !(ARGUMENT(thread->entry, 3) & STATX_CTIME)) return;
     if (S_ISDIR(status->st_mode) && status_of(thread->target.real, status, true)) return;
     if (subjects->link || !restore_change_time(thread->target.real, status)) return;
@@ -244,6 +187,14 @@ static void show_change_time(Thread *thread) {
   write_memory(caller, thread->status_address + offset, time, sizeof time);
   offset = is_new ? offsetof(struct statx, stx_mode) : offsetof(struct stat, st_mode);
   write_memory(caller, thread->status_address + offset, &(__u16){status->st_mode}, sizeof(__u16));
+  if (!thread->shows_stub) return;
+  thread->shows_stub = false;
+  long modified[] = {status->st_mtime, status->st_mtime_nsec}, address = thread->status_address;
+#define FIELD(new, old) (address + (is_new ? offsetof(struct statx, new) : offsetof(struct stat, old)))
+  write_memory(caller, FIELD(stx_mtime, st_mtime), modified, sizeof modified);
+  write_memory(caller, FIELD(stx_size, st_size), &status->st_size, sizeof(long));
+  write_memory(caller, FIELD(stx_blocks, st_blocks), &status->st_blocks, sizeof(long));
+#undef FIELD
 }
 
 // The other namespaces belong to the system, and ls queries them for every file. cp sets a mode as an
@@ -300,6 +251,8 @@ static void enter_attributes(Thread *thread, const Call *call) {
   if (call->traits & NAMED && names_own_attribute(call, &thread->entry)) note(ATTRIBUTED, target->real);
 }
 
+static bool holds_for_stubs(Thread *thread, const Call *call);
+
 static void enter_path_call(Thread *thread, const Call *call) {
   Target *target = &thread->target;
   Action action = call->action;
@@ -331,7 +284,7 @@ static void enter_path_call(Thread *thread, const Call *call) {
   is_rooted = how.resolve & IN_ROOT;
   bool is_resolved = resolve_argument(thread, call, position, target, follows, use);
   is_rooted = false;
-  if (!is_resolved) return;
+  if (!is_resolved || (stub_list && holds_for_stubs(thread, call))) return;
   if (!changes && !target->error) thread->layer_entry = layer_entry_at(target->real);
   // A program that only lists a directory does not need its mode, and would then stop at every fstat.
   thread->opens_shown_mode = use == OPENED && !target->error && shown_mode_of(target->real);
@@ -472,7 +425,8 @@ static void note_failed_change(Thread *thread, int error) {
   Action action = thread->action;
   bool creates = action == OPEN ? thread->flags & O_CREAT : action >= MKDIR && action <= RENAME;
   if (error == ENOTDIR || (action == RENAME && thread->flags & RENAME_EXCHANGE)) creates = false;
-  if (!is_answer(error)) note_fault(error, target->real);
+  if (!is_answer(error) || (thread->has_emptied_stub && error != EINTR && error < ERESTARTSYS))
+    note_fault(error, target->real);
   else if (source && is_absence(source->error)) note_absence(source, true);
   else if (error == EEXIST || error == ENOTEMPTY || error == EADDRINUSE) note(EXAMINED, target->real);
   else if (error == EXDEV) {

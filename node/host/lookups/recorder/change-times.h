@@ -77,9 +77,15 @@ static bool is_in_repository(const char *path) {
   return false;
 }
 
+// A stub that has been filled has this fact, and counts as staged until it changes again.
+static __u64 key_of_version(const struct stat *status) {
+  return hash_of(hash_of(status->st_ino, "version") + status->st_ctime * SECOND_NS + status->st_ctime_nsec, "staged");
+}
+
 static bool is_staged(const struct stat *status) {
   return status->st_ctime < staged_status.st_mtime ||
-         (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec <= staged_status.st_mtime_nsec);
+         (status->st_ctime == staged_status.st_mtime && status->st_ctime_nsec <= staged_status.st_mtime_nsec) ||
+         find_fact(key_of_version(status));
 }
 
 // Replaces the change time in the status of an input that the task has not changed.

@@ -74,7 +74,7 @@ static void note_foreign(const Thread *thread) {
 static const Call *enter_call(Thread *thread) {
   const Call *call = call_of(thread->entry.words[NUMBER]);
   thread->layer_entry = NULL;
-  thread->opens_shown_mode = false;
+  thread->opens_shown_mode = thread->has_emptied_stub = thread->shows_stub = false;
   subjects[0].link = subjects[1].link = NULL;
   if (!(call->traits & (NAMED | NAMES)) || call->traits & DESCRIPTOR) thread->resolved = 0;
   long first = ARGUMENT(thread->entry, 0), second = ARGUMENT(thread->entry, 1);

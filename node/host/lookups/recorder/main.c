@@ -19,14 +19,17 @@
 #include "crossings.h"
 #include "attributes.h"
 #include "modes.h"
+#include "stubs.h"
 #include "link-list.h"
 #include "link-readers.h"
 #include "link-copy.h"
 #include "filter.h"
+#include "thread.h"
 #include "calls.h"
 #include "signals.h"
 #include "dispatch.h"
 #include "linked.h"
+#include "supply.h"
 #include "layers.h"
 #include "peers.h"
 #include "datagrams.h"
@@ -85,6 +88,9 @@ static bool prepare_tracer(const char *mode) {
       number_of(path) != SYS(getpid, 0) || SYS(getcwd, top, PATH_MAX) < 0 ||
       SYS(newfstatat, AT_FDCWD, ".", &top_status) || SYS(fstat, own_fd, &own_status))
     return false;
+  if (!load_stubs()) return false;
+  // An earlier run in this directory may have been killed with the claim.
+  if (stub_list && !equals(mode, "--step")) release_stubs();
   if (links && !watch_readers(!equals(mode, "--step"))) return false;
   SYS(newfstatat, own_fd, "lookups-intact", &staged_status);
   could_gain_privileges = !SYS(prctl, PR_GET_NO_NEW_PRIVS);

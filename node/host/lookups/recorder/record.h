@@ -7,12 +7,12 @@
 
 typedef enum {
   FULL, INCOMPLETE, HOME, DIRECTORY, COST, TRACED, ILLEGAL, CALLED, FAULTED, KILLED,
-  BLOCKED, UNANSWERED, FORWARDED, CONNECTING, CONNECTED, ATTRIBUTED, PERMITTED, MODE, MOVED, RESOLVED,
+  BLOCKED, UNANSWERED, FORWARDED, CONNECTING, CONNECTED, ATTRIBUTED, PERMITTED, MODE, MOVED, RESOLVED, WITHHELD,
   MISSING, NEEDED, UNWRITABLE, DENIED, CROSSED,
   LISTED, GLOBBED, IMPORTED, UNSENT, STREAMED, OPENED, EXAMINED, OVERLAID, EMPTIED, LOCKED,
   APPENDED, WRITTEN, CLAIMED, CREATED, ENSURED, DELETED,
   // These marks have no lines.
-  REPLACED, EXECUTED, SEARCHED, LOCKABLE, ANNOUNCED, SERVED,
+  REPLACED, EXECUTED, SEARCHED, LOCKABLE, ANNOUNCED, STUB, SERVED,
 } Kind;
 
 _Static_assert(SERVED < 64, "a kind is a bit of the marks");
@@ -20,7 +20,7 @@ _Static_assert(SERVED < 64, "a kind is a bit of the marks");
 static const char *const kind_names[] = {
   "full", "incomplete", "home", "directory", "cost", "traced", "illegal", "foreign", "faulted", "killed",
   "blocked", "unanswered", "forwarded", "connecting", "connected", "attribute", "permitted", "mode", "moved",
-  "resolved",
+  "resolved", "withheld",
   "missing", "needed", "unwritable", "denied", "crossed",
   "listed", "globbed", "imported", "unsent", "streamed", "opened", "examined", "overlaid", "emptied", "locked",
   "appended", "written", "claimed", "created", "ensured", "deleted",
@@ -38,7 +38,7 @@ typedef struct {
   // See listings.h. The `inode` of a path is its change time at the home.
   __u32 parent, next, last, scan, name;
   __u64 inode;
-  // Only for an entry of a data layer. See layers.h.
+  // Only for an entry of a data layer, or a stub. See layers.h and stubs.h.
   __u64 modified_ns;
   __u32 mode;
   __u8 type;
@@ -46,7 +46,7 @@ typedef struct {
 
 static struct {
   __u32 fact_count, name_bytes, writes, generation, moves, tracers;
-  __u64 cost_ns, probe_due_ns, freed_bytes;
+  __u64 cost_ns, paused_until_ns, probe_due_ns, freed_bytes;
   bool is_incomplete, has_other_roots, has_order, has_change_times, has_layers, allows_any_tracer, has_written, has_ended;
   __u32 buckets[BUCKETS];
   Fact facts[FACTS_MAX];

@@ -215,6 +215,8 @@ static void handle_death(int tid, int signal, bool has_failed) {
     set_caller(tid);
     decide_listing(thread, NULL);
     if (thread->phase == CHANGING && has_target(thread)) note_interrupted(thread);
+    // [SUPPLY-3] A timeout of the program may have ended the wait, which a plain run does not have.
+    if (thread->supply_pauses) note_numbered(FAULTED, ETIMEDOUT, thread->awaited_stub);
     if (thread->is_illegal && signal == SIGILL) note_anywhere(ILLEGAL, thread->illegal_program);
     // The program's own filter may forbid a call that the tracer has put in.
     if (links && signal == SIGSYS && awaits_exit(thread)) set_conflict("a process could not be traced\n");
