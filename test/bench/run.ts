@@ -26,6 +26,7 @@ const benches: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'large-inputs': () => measure('large-inputs', 'current'),
   'copy-back': () => measure('copy-back', 'current'),
   'small-inputs': () => measure('small-inputs', 'current'),
+  'files-on-use': () => measure('files-on-use', 'current'),
   recording: async () => (await import('./recording.ts')).recordingFigures(),
   'at-home': () => measure('at-home', 'current'),
   overflow: async () => [

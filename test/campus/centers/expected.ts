@@ -43,6 +43,8 @@ resubmit         stayed    ?         stayed    stayed    ?         stayed
 driver           returned  ?         returned  returned  ?         returned
 failure          returned  ?         returned  returned  ?         returned
 script-directory elsewhere ?         elsewhere elsewhere ?         elsewhere
+umask            ?         ?         ?         ?         ?         ?
+venv             ?         ?         ?         ?         ?         ?
 conda            elsewhere ?         elsewhere elsewhere ?         elsewhere
 own-lammps       elsewhere ?         elsewhere elsewhere ?         elsewhere
 own-r            stayed    ?         elsewhere stayed    ?         elsewhere

@@ -100,6 +100,17 @@ export const ordinaryJobs = {
     prepare: buildModel,
     result: ['result.csv', /^2\.7,/],
   },
+  umask: {
+    prepare: `mkdir raw; seq 4 >raw/lung; seq 9 >raw/unused
+    echo '{"samples": [{"name": "lung", "table": "raw/lung"}]}' >settings.json; chmod -R go= .`,
+    submit: 'umask 077; sbatch job.sh',
+    result: ['totals.txt', /^lung 10\n$/],
+  },
+  venv: {
+    prepare: `python3 -m venv --without-pip .venv
+    echo 'from statistics import mean' >$(echo .venv/lib/python*/site-packages)/labtools.py`,
+    result: ['mean.txt', /^3\n$/],
+  },
   conda: { own: ['conda'], result: ['primes.txt', /envs\/analysis 2 168\n$/] },
   'own-lammps': { ...restarted, folders: ['lammps', 'own-lammps'], own: ['lammps'] },
   'own-r': {
