@@ -107,7 +107,7 @@ const modules: readonly (readonly [module: string, mayImport: readonly string[]]
   ['openid-client', ['node/console/sign-on/']],
   ['oidc-provider', ['test/']],
   ['aws4', ['node/data/s3.ts', 'test/']],
-  ['ignore', ['cli/submit/share/ignore-file.ts', 'cli/submit/secrets/git-ignored.ts']],
+  ['ignore', ['cli/submit/share/ignore-file.ts']],
   ['smol-toml', ['node/config/', 'node/migrations/']],
   ['toml-eslint-parser', ['node/config/', 'node/migrations/']],
   ['valibot', ['protocol/', 'node/', 'cli/', 'test/']],

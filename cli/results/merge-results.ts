@@ -16,7 +16,7 @@ import {
 import { applySteps, noteInexactResults, planAttributes } from './apply-steps.ts'
 import { planOwnDirectory } from './directory-mode.ts'
 import { planDirectoryTimes } from './directory-times.ts'
-import { openDownloads } from './download-results.ts'
+import { openDownloads, type ResultFile } from './download-results.ts'
 import { adoptCopies } from './early/final-names.ts'
 import { hasRemovedJournal } from './files-in-use.ts'
 import { holdChangedFiles, movedFiles, restoreLinks } from './linked-results.ts'
@@ -33,7 +33,14 @@ import { openRecords } from './records.ts'
 import { localPath, statusOf } from './result-paths.ts'
 import { selectChanges } from './select-changes.ts'
 import { syncResults } from './sync-results.ts'
-import { entriesOf, fileOf, openLocalTree, sentEntries, type SentFile } from './tree-entries.ts'
+import {
+  entriesOf,
+  fileOf,
+  isWithheld,
+  openLocalTree,
+  sentEntries,
+  type SentFile,
+} from './tree-entries.ts'
 import { openUndoLog } from './undo-log.ts'
 
 /** A merge that has not changed any file yet. */
@@ -52,11 +59,18 @@ export async function mergeResults(...args: Parameters<typeof planResults>): Pro
 }
 
 export function openMerge(task: MergeTask, sent: TreeListing, results: ResultTree): Merge {
+  const given = sentEntries(sent, results)
+  // [SUPPLY-8] A host that returns an untouched stub must not empty the user's file.
+  const isStub = ({ path, sizeBytes, modifiedEpochUs: time }: ResultFile): boolean =>
+    sizeBytes === 0 &&
+    isWithheld(given.get(path)) &&
+    (!time || time === fileOf(given.get(path))!.modifiedEpochUs)
+  const tree = { ...results, files: results.files.filter((file) => !isStub(file)) }
   return {
     ...task,
-    tree: results,
-    sent: sentEntries(sent, results),
-    returned: entriesOf(results),
+    tree,
+    sent: given,
+    returned: entriesOf(tree),
     records: openRecords(task.context.terminal),
     local: openLocalTree(task.share, task.record.snapshot?.epochMs),
     undo: openUndoLog(task),
@@ -88,7 +102,7 @@ export async function planResults(
   const merge: Merge = {
     ...opened,
     tree: withDeleted(
-      results,
+      opened.tree,
       added.filter((path) => !opened.returned.has(path)),
     ),
     sent: given,

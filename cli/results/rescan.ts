@@ -20,6 +20,7 @@ import { uploadSnapshot } from '../submit/upload.ts'
 import { isSettled } from './lost-records.ts'
 import { rowsOf } from './open-jobs.ts'
 import { openRecords, type JobRecord, type PendingRescan, type Records } from './records.ts'
+import { withheldDigest } from './tree-entries.ts'
 
 /** Time that a program has after submission to write the job's files. */
 export const rescanDelayMs = 1_000
@@ -39,10 +40,10 @@ export function listingOf({ manifest }: Pick<Listing, 'manifest'>) {
       (file) =>
         [
           file.path,
-          digestOf(file.chunks),
+          file.withheldBytes ? withheldDigest : digestOf(file.chunks),
           file.executable,
           file.modifiedEpochUs ?? 0,
-          file.sizeBytes,
+          file.withheldBytes ?? file.sizeBytes,
           file.mode ?? 0,
         ] as const,
     ),

@@ -19,7 +19,7 @@ import { partPrefix } from '../submit/share/select-files.ts'
 import { writeSparse } from './download-results.ts'
 import { openRecords } from './records.ts'
 import { statusOf } from './result-paths.ts'
-import { isSame, localEntry, requireUnchanged } from './tree-entries.ts'
+import { isSame, isWithheld, localEntry, requireUnchanged } from './tree-entries.ts'
 import { readUndoLog, type Displaced } from './undo-log.ts'
 
 export interface RestoreOptions {
@@ -127,13 +127,15 @@ async function createPart(
   if (before.kind === 'directory') mkdirSync(location, { mode: 0o700 })
   else {
     const { backup, digest } = before.file
+    if (isWithheld(before) && !(backup && statusOf(backup)))
+      throw failure('not_found', 'the file was not sent with the job, and no copy of it was kept')
     const download = async (run?: 'kept'): Promise<void> => {
       const query = { task, path, version: 'input', ...(run && { run }) } as const
       const bytes = backup
         ? createReadStream(backup)
         : context.client().bytes('GET /v1/jobs/:id/tree/file', { id: job, query })
       await writeSparse(location, bytes, 0o600)
-      if ((await digestNow(location)) !== digest) {
+      if (!isWithheld(before) && (await digestNow(location)) !== digest) {
         throw failure('cut_short', 'the home site did not return the earlier version')
       }
     }

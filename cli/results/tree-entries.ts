@@ -6,6 +6,7 @@ import { dirname, isAbsolute } from 'node:path'
 import type { ResultTree, TreeListing } from '../../protocol/api/batch.ts'
 import {
   attributesName,
+  epochUsOf,
   isBelowLink,
   knownTimeOf,
   type FileTime,
@@ -17,6 +18,9 @@ import { digestNow } from '../submit/share/file-hashes.ts'
 import type { Destination } from '../submit/share/share.ts'
 import type { ResultFile } from './download-results.ts'
 import { safePath, statusOf } from './result-paths.ts'
+
+/** [SUPPLY-8] Stands for the digest of a private input, which is identified by its size and time. */
+export const withheldDigest = 'withheld'
 
 /** A file as the task received it. A stored listing may lack the size and the mode. */
 export interface SentFile {
@@ -136,7 +140,17 @@ export async function isSame(
     return status.isSymbolicLink() && readlinkSync(location) === entry.target
   }
   const { digest, sizeBytes = status.size } = entry.file
-  return status.isFile() && status.size === sizeBytes && (await local.digest()) === digest
+  if (!status.isFile() || status.size !== sizeBytes) return false
+  return isWithheld(entry) ? hasSentTime(status, entry.file) : (await local.digest()) === digest
+}
+
+export function isWithheld(entry: Entry | undefined): boolean {
+  return fileOf(entry)?.digest === withheldDigest
+}
+
+/** The time that was sent is truncated to microseconds, and this one is rounded. */
+export function hasSentTime({ mtimeMs }: Stats, file: SentFile | undefined): boolean {
+  return Math.abs(epochUsOf(mtimeMs) - (file?.modifiedEpochUs ?? Infinity)) <= 1
 }
 
 /** Like `isSame`, but a local link may have been sent with an equivalent target, or as a copy. */

@@ -1,16 +1,28 @@
 // Records the local entries that copy-back deletes or replaces, for `gridnode job restore`. The log
-// has one file for each task, and no contents: the home keeps those with the job's results.
+// has one file for each task, and no contents: the home keeps those with the job's results. It has
+// no private file [SUPPLY-8], so these are copied to the user's state directory.
 
-import { mkdirSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import {
+  constants,
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  rmSync,
+} from 'node:fs'
 import { dirname, join } from 'node:path'
+import { sha256Hex } from '../../protocol/base/crypto.ts'
+import { dayMs } from '../../protocol/base/units.ts'
 import { epochUsOf } from '../../protocol/rules/jobs/file-attributes.ts'
 import { replaceThrough, revalidate } from '../base/shared-files.ts'
 import { prune, stateDirectory } from '../base/state-directory.ts'
 import type { Terminal } from '../base/terminal.ts'
+import { attempt } from '../submit/local-paths.ts'
 import { isMissingFile } from '../submit/share/file-hashes.ts'
 import type { TaskSource } from './download-results.ts'
 import { parentsOf, statusOf } from './result-paths.ts'
-import { fileOf, type Entries, type Entry, type LocalTree } from './tree-entries.ts'
+import { fileOf, isWithheld, type Entries, type Entry, type LocalTree } from './tree-entries.ts'
 
 export interface Displaced {
   readonly task: number
@@ -34,6 +46,9 @@ export interface UndoLog {
 }
 
 const jobsMax = 20_000
+/** For each task. Home directories have small quotas. */
+const backupBytesMax = 64 * 2 ** 20
+const backupMsMax = 30 * dayMs
 
 /** @param created the paths that are the task's own, and so have no earlier version */
 export function openUndoLog(
@@ -51,7 +66,8 @@ export function openUndoLog(
   return {
     add(entries) {
       const added = entries.filter(({ path }) => !all.has(path) && !created.has(path))
-      for (const one of added) all.set(one.path, one)
+      for (const one of withBackups(context.terminal, job, added, [...all.values()]))
+        all.set(one.path, one)
       if (added.length > 0) store()
     },
     withdraw(paths) {
@@ -63,6 +79,33 @@ export function openUndoLog(
       return { deleted, replaced: files.length - deleted }
     },
   }
+}
+
+/** Copies the private files that fit, and removes the expired copies of all jobs. */
+function withBackups(
+  terminal: Terminal,
+  job: string,
+  added: readonly Displaced[],
+  earlier: readonly Displaced[],
+): readonly Displaced[] {
+  if (!added.some(({ before }) => isWithheld(before))) return added
+  const directory = join(stateDirectory(terminal), 'undo-files')
+  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  for (const path of readdirSync(directory).map((name) => join(directory, name)))
+    if (terminal.nowEpochMs() - (statusOf(path)?.ctimeMs ?? 0) > backupMsMax)
+      rmSync(path, { force: true })
+  let bytes = 0
+  for (const { before } of earlier) if (fileOf(before)?.backup) bytes += fileOf(before)!.sizeBytes!
+  return added.map((one) => {
+    const file = fileOf(one.before)
+    if (!file || !isWithheld(one.before) || bytes + file.sizeBytes! > backupBytesMax) return one
+    const backup = join(directory, `${job}-${one.task}-${sha256Hex(one.path).slice(0, 32)}`)
+    // A plain run would also delete a file that its user cannot read.
+    if (!attempt(() => (copyFileSync(one.location, backup, constants.COPYFILE_FICLONE), true)))
+      return one
+    bytes += file.sizeBytes!
+    return { ...one, before: { kind: 'file', file: { ...file, backup } } }
+  })
 }
 
 /** Describes a sent entry that exists locally, with its local attributes. */

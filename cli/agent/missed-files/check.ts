@@ -10,7 +10,7 @@ import { updateNative } from '../../jobs/native/owner-scheduler.ts'
 import { reportStay } from '../../jobs/stay-causes.ts'
 import { taskRanges } from '../../jobs/task-rows.ts'
 import { findMisses, missText, type SentJob } from '../../results/check/misses/find-misses.ts'
-import { rememberMisses } from '../../results/check/misses/memory.ts'
+import { openedInputs, rememberMisses } from '../../results/check/misses/memory.ts'
 import { missCause } from '../../results/check/misses/miss-cause.ts'
 import { noteCost } from '../../results/check/misses/recorder-cost.ts'
 import { sendMissed } from '../../results/check/misses/repair.ts'
@@ -202,7 +202,7 @@ async function check(
   const isDecided = isFinished || (isSuspect && isInvalid)
   const key = job?.record.snapshot?.key
   if (key !== undefined && lookups?.entries.length && (isDecided || misses.length === 0))
-    rememberMisses(context, key, misses)
+    rememberMisses(context, key, misses, { opened: openedInputs(lookups.entries, job!) })
   if (!isDecided && !isInvalid && lookups?.isWaiting && isComplete(lookups.entries))
     await updateNative(context, row.job, { checked: { task, may_connect: 1 } })
   if (!isDecided) return isInvalid ? 'suspect' : 'clean'

@@ -8,11 +8,11 @@
 import { basename, dirname, relative } from 'node:path'
 import type { Scan } from '../../../protocol/scripts/shell/scan-result.ts'
 import { isFixed as isFixedPath } from '../../../protocol/scripts/shell/values.ts'
-import { isHarmless } from '../../results/check/misses/harmless-paths.ts'
 import { forAnyJob } from '../../results/check/misses/job-outputs.ts'
 import type { Outdated } from '../../results/check/misses/outdated-files.ts'
 import { resolveLinks, withDirectoriesAbove } from '../../submit/local-paths.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
+import { isHarmless } from '../../submit/share/harmless-paths.ts'
 
 export interface FileVersions {
   /** By absolute path: the files, directories, links and layers. */

@@ -15,9 +15,9 @@ import { taskDirectory, type Work } from '../../submit/job-script.ts'
 import type { JobShare } from '../../submit/plan/job-share.ts'
 import { planSubmitShare, type SubmitShare } from '../../submit/plan/submit-share.ts'
 import type { PreparedJob } from '../../submit/prepared-job.ts'
+import { isHarmless } from '../../submit/share/harmless-paths.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import type { JobRecord } from '../records.ts'
-import { isHarmless } from './misses/harmless-paths.ts'
 import { planFactsOf, withCheck } from './request.ts'
 
 export type CheckedShare = SubmitShare & Pick<JobRecord, 'snapshot'>
@@ -32,7 +32,11 @@ export async function planSubmission(
 ): Promise<CheckedShare> {
   const epochMs = context.terminal.nowEpochMs()
   const plan = (mayBeChecked: boolean) =>
-    planSubmitShare(context, work, inputs, { mayRunAsOwner: true, mayBeChecked })
+    planSubmitShare(context, work, inputs, {
+      mayRunAsOwner: true,
+      mayBeChecked,
+      isUnchecked: false,
+    })
   // Only the plan of a command shows whether gridnode chooses any file for it.
   const hasScript = work.source !== undefined
   const first = await plan(hasScript)

@@ -17,7 +17,7 @@ import { planJobShare, type JobShare, type ShareRequest } from '../../submit/pla
 import { isStorage } from '../../submit/plan/plan-share.ts'
 import { homeOnlyCommands, obstacleText } from '../../submit/plan/share-text.ts'
 import { withListings } from '../../submit/share/listing-order.ts'
-import { addPart, readableEntries, type Part } from '../../submit/share/select-files.ts'
+import { addPart, hasContent, readableEntries, type Part } from '../../submit/share/select-files.ts'
 import { sentLocales } from '../../submit/share/sent-locale.ts'
 import { isUnder } from '../../submit/share/share-draft.ts'
 import {
@@ -26,11 +26,12 @@ import {
   protectionOf,
   type Destination,
 } from '../../submit/share/share.ts'
+import { storedSupply } from '../../submit/share/supply.ts'
 import type { JobRecord } from '../records.ts'
 import { agentMayRun } from '../start-agent.ts'
 import { addMissed } from './misses/add-missed.ts'
 import { findMisses, missText, type SentJob } from './misses/find-misses.ts'
-import { knownMisses, knownVerdict, scriptKey } from './misses/memory.ts'
+import { knownMisses, knownOpened, knownVerdict, scriptKey } from './misses/memory.ts'
 import { missCause } from './misses/miss-cause.ts'
 import { addedSecondsFor } from './misses/recorder-cost.ts'
 import { selectVariables } from './variables/select-variables.ts'
@@ -87,12 +88,16 @@ export function withCheck(
   const mayReturn = mayRunInPlace(job.handling)
   const key = keyOf(planned, job)
   const extensible = [
-    ...planned.share.parts.filter(({ extent, isUnnamed }) => extent === 'small' && !isUnnamed),
+    ...planned.share.parts.filter(
+      ({ extent, isUnnamed, stubs }) => extent === 'small' && !isUnnamed && stubs !== 'work_tree',
+    ),
     ...draft.listed.filter(({ path, isReadOnly }) => !isReadOnly && draft.writable.has(path)),
   ].flatMap(({ path }) => (isStorage(draft, path) ? [] : path))
   // The plan was checked against `data.no_export` before these additions.
   const covered = new Set([...draft.covered, ...planned.share.excluded])
   const added = addMissed({ ...draft, covered }, extensible, knownMisses(context, key) ?? [])
+  for (const path of knownOpened(context, key))
+    if (hasContent(draft.selection, path)) draft.supply?.expected.add(path)
   const isSingle = !draft.isArray && !job.isTask
   const share = {
     ...withListings(planned, {
@@ -101,6 +106,7 @@ export function withCheck(
       inherits: !mayReturn && !isSingle && !!options.dependencies,
     }),
     parts: [...planned.share.parts, ...added, ...addEmptyDirectories(planned)],
+    ...(draft.supply && { supply: storedSupply(draft.supply) }),
     ...sentLocales(context.terminal.env),
   }
   const snapshot = snapshotOf(context, planned, job.epochMs)
@@ -205,7 +211,7 @@ function usesTracer({ commands, wrappers }: Scan): boolean {
 /** @throws CommandFailure `stays_home` if the job still lacks what an earlier one needed */
 export function requireKnownFiles(
   context: Context,
-  { draft: { rules } }: JobShare,
+  { draft: { rules, selection } }: JobShare,
   {
     record,
     sent,
@@ -216,6 +222,7 @@ export function requireKnownFiles(
   // The job may have been given the directory since.
   const entries = known
     .filter(({ kind, path }) => kind !== 'unwritable' || protectionOf(record, rules, path))
+    .filter(({ kind, path }) => kind !== 'withheld' || selection.stubs.has(path))
     .flatMap(({ kind, named: path }) => (kind === 'read' ? [] : { kind, path }))
   const job = { record, sent, rules }
   const misses = entries.length > 0 ? findMisses({ entries, exitCode: 0 }, job) : []

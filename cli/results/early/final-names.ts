@@ -28,6 +28,7 @@ import {
 import {
   fileOf,
   isSame,
+  isWithheld,
   localEntry,
   type Entries,
   type Entry,
@@ -66,6 +67,8 @@ export async function replaceable(
     const isGone = !statusOf(record.root) || treeParentsOf(record, path).some(isRemoved)
     return before || isGone ? false : undefined
   }
+  // [SUPPLY-8] The home has no copy from which to restore it.
+  if (isWithheld(before)) return false
   const { status } = local
   const isPlain = status.isFile() && isOwn(status) && (status.mode & 0o600) === 0o600
   if (!isPlain || status.size > earlyBytesMax || !(await isSame(local, before))) return false

@@ -21,7 +21,6 @@ import {
 } from '../inputs.ts'
 import { resolveLinks } from '../local-paths.ts'
 import { printNote } from '../notes.ts'
-import { gitIgnored, gitIgnoredText } from '../secrets/git-ignored.ts'
 import { openHashes } from '../share/file-hashes.ts'
 import { openPathRules } from '../share/path-rules.ts'
 import { credentialsNamedMax } from '../share/private-paths.ts'
@@ -82,11 +81,6 @@ async function findPublicInputs({ terminal }: Context, { local, options }: JobIn
       `note: sent as named inputs, but may contain credentials: ${listed(named)}`,
     )
   }
-  const ignored = gitIgnored(
-    given.filter((path) => !sent.has(path)),
-    sent,
-  )
-  if (ignored.length > 0) await printNote(terminal, `note: ${gitIgnoredText(ignored)}`)
   return found
 }
 

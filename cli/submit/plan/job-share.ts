@@ -66,7 +66,8 @@ import {
 import { setupFor } from './job-setup.ts'
 import { mpiVariables } from './mpi-plugin.ts'
 import { planShare } from './plan-share.ts'
-import { scanForAnyTask, scanWithStartup, type ScannedWork } from './scan-work.ts'
+import { supplyOf } from './plan-supply.ts'
+import { scanForAnyTask, scanWithStartup, workTreeOf, type ScannedWork } from './scan-work.ts'
 import { addUnreadDirectives, addWorkflowSubmissions } from './scheduler-uses.ts'
 import { sessionSettings, type SessionSettings } from './session-settings.ts'
 import { arrange, type Arrangement } from './share-layout.ts'
@@ -86,6 +87,8 @@ export interface ShareRequest extends ScannedWork {
   readonly isMoved?: boolean
   /** [MISS-8] A job of `gridnode submit` that is checked. */
   readonly isCheckedSubmit?: boolean
+  /** Its command requests no record, whatever its handling. */
+  readonly isUnchecked?: boolean
   readonly handling: Handling
   readonly missedPaths?: readonly string[]
   /** The site's policy, if the caller has it. */
@@ -177,6 +180,8 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
     top,
     sends,
     listed: extra,
+    knownSupply: isHomeChosen ? undefined : supplyOf(request, { scan, top, ...rules }, listed),
+    workTree: workTreeOf(scan, directory),
     storage: storageDirectories(terminal),
     ...sizeLimitsOf(terminal, policy),
     spoolBytesMax: policy.spoolBytesMax,
@@ -230,12 +235,19 @@ export async function planJobShare(context: Context, request: ShareRequest): Pro
   if (withSoftware?.obstacles.length === 0) return completed(withSoftware, job)
   // A job that stays has the originals of the site's software.
   const first = draftOf(base, job)
-  const isConfined = (withSoftware ?? first).obstacles.length > 0 && base.homeAccess === 'plain'
-  const draft = isConfined && !base.isConfined ? draftOf({ ...base, isConfined }, job) : first
-  return completed(
-    { ...draft, obstacles: (withSoftware ?? draft).obstacles },
-    { ...job, setup: rest },
-  )
+  return completed(atHome(base, first, withSoftware || first, job), { ...job, setup: rest })
+}
+
+/** Plans a job again if `decisive` keeps it at its home, where a copy has all of its files. */
+function atHome(base: PlanRequest, first: Draft, decisive: Draft, job: Decided): Draft {
+  if (decisive.obstacles.length === 0) return first
+  const isConfined = base.isConfined || base.homeAccess === 'plain'
+  const needsAll = base.knownSupply !== undefined && !mayRunInPlace(base.handling)
+  const knownSupply = needsAll ? undefined : base.knownSupply
+  const isSame = isConfined === base.isConfined && !needsAll
+  const draft = isSame ? first : draftOf({ ...base, isConfined, knownSupply }, job)
+  const stays = decisive === first && draft.obstacles.length > 0
+  return stays ? draft : { ...draft, obstacles: decisive.obstacles }
 }
 
 /** `--share` must apply. GRIDNODE_SHARE, whose entries follow, applies only where it can. */

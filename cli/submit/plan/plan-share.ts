@@ -19,7 +19,7 @@ import { markNamedInputs, markSiblings } from '../share/named-inputs.ts'
 import { openSiblings, usedPath, usedPaths, type UsedPath } from '../share/path-uses.ts'
 import { addDatasetsAt, containsRoot, usableDatasets } from '../share/plan-datasets.ts'
 import { credentialReason, isSentSetting } from '../share/private-paths.ts'
-import type { Part } from '../share/select-files.ts'
+import { hasContent, type Part } from '../share/select-files.ts'
 import {
   add,
   copiesAtHome,
@@ -37,6 +37,7 @@ import {
 } from '../share/share-draft.ts'
 import { isHomeSetting } from '../share/share.ts'
 import { withStepRecords } from '../share/step-records.ts'
+import { privacyTexts } from '../share/supply.ts'
 import { installationAbove } from '../software/installation-above.ts'
 import {
   addDataLayer,
@@ -46,6 +47,7 @@ import {
   shareAdvice,
   tooLarge,
 } from './plan-layers.ts'
+import { declaredPaths, isSelected, isWanted, lacksHistory, nameUsed } from './plan-supply.ts'
 
 interface Planner {
   readonly draft: Draft
@@ -100,14 +102,18 @@ export function planShare(request: PlanRequest): Draft {
   }
   queue.push(...(software.settings ?? []).map((path) => usedPath(path, 'read', 'linked')))
   queue.push(...(draft.missedPaths ?? []).map((path) => usedPath(path, 'read', 'suggested')))
+  queue.push(...declaredPaths(draft))
   draft.usableDatasets.push(...usableDatasets(draft, queue))
   for (const used of [...queue, ...listed]) addDatasetsAt(draft, { links: [], ...used })
   queue.push(...addSoftware(draft, queue), ...addListedLayers(draft))
   markNamedInputs(draft, queue, (path) => isStorage(draft, path))
+  for (const used of queue) nameUsed(draft, used, (path) => isStorage(draft, path))
+  // git compares all files of the work tree.
+  if (draft.workTree) queue.push({ ...usedPath(draft.workTree, 'read', 'named'), isWorkTree: true })
   if (sends === 'directory') addWorkingDirectory(planner, top)
   const seen = new Set<string>()
   for (const used of queue) {
-    const key = `${[...used.uses].join()} ${used.path}`
+    const key = `${[...used.uses].join()} ${used.path} ${used.isIncidental} ${used.isWorkTree}`
     if (seen.size > pathsMax)
       keepAtHome(draft, {
         text: `the job uses more than ${pathsMax} paths`,
@@ -146,6 +152,7 @@ function decide(planner: Planner, used: UsedPath): void {
   const { path, uses, certainty, origin } = used
   const { rules, top } = draft
   addDatasetsAt(draft, used)
+  nameUsed(draft, used, (one) => isStorage(draft, one))
   const byName = rules.privacyOf(path)
   // A start-up file is a script like any other, but no pattern or link selects it.
   const isStartup = byName === 'startup' && (certainty === 'named' || uses.has('run'))
@@ -165,6 +172,10 @@ function decide(planner: Planner, used: UsedPath): void {
   if (isLocal || isCovered(draft, path)) return
   const status = statusOf(path)
   const isInput = certainty === 'named' && !uses.has('write') && !isOnly(used, 'parent')
+  if (isInput && lacksHistory(draft, path)) {
+    const text = `${path} is not sent, because ${privacyTexts.repository}`
+    return withhold(draft, path, 'other', { text, advice: `add --share ${path}`, origin })
+  }
   if (privacy || rules.isIgnored(path, status?.isDirectory())) {
     const why = privacy ? 'may contain credentials' : 'is excluded by .gridnodeignore'
     const isScript = privacy === 'credential' && uses.has('run')
@@ -183,7 +194,9 @@ function decide(planner: Planner, used: UsedPath): void {
     return
   }
   if (status?.isFile() && withholdsSecret(draft, used)) return
-  if (isUnder(path, planner.whole) && isSelected(draft, path, status)) return
+  if (isUnder(path, planner.whole) && isSelected(draft, path, status))
+    return draft.supply && !status?.isDirectory() ? queueSiblings(planner, used) : undefined
+  if (draft.supply?.hasRecord === false && (used.isIncidental || used.isWorkTree)) return
   if (status && !status.isFile() && !status.isDirectory()) {
     if (isInput)
       withhold(draft, path, 'other', { text: `${path} is a pipe, socket or device`, origin })
@@ -198,7 +211,7 @@ function decide(planner: Planner, used: UsedPath): void {
     else draft.selection.omitted.push({ path, why: "it is outside the job's directory" })
     return
   }
-  if (!isUsers) return addForeign(planner, used, directory)
+  if (!isUsers) return used.isWorkTree ? undefined : addForeign(planner, used, directory)
   if (draft.sends !== 'directory' && isInside(path, top) && !isWanted(draft, used)) return
   if (draft.sends !== 'directory' && draft.isListedOnly && !isListed(draft, path)) {
     const text = `${path} is not sent, because of --no-share`
@@ -218,7 +231,7 @@ function decide(planner: Planner, used: UsedPath): void {
 /** A job that probably reads a file with a token, such as a module that it imports, stays at its home. */
 function withholdsSecret(draft: Draft, used: UsedPath): boolean {
   const { path, uses, certainty, origin } = used
-  if (draft.selection.files.has(path)) return false
+  if (hasContent(draft.selection, path)) return false
   using inspection = draft.rules.inspect(path)
   const secret = inspection.secretOf(path)
   if (!secret) return false
@@ -255,19 +268,6 @@ function isBesideJob(draft: Draft, directory: string): boolean {
   )
 }
 
-/** A path below a directory that was added whole is missing only if `.gridnoderesults` lists it. */
-function isSelected({ rules }: Draft, path: string, status: ReturnType<typeof statusOf>): boolean {
-  return !rules.isResult(path, status?.isDirectory()) && !path.startsWith(`${rules.home}/.`)
-}
-
-/** `submit` sends what the job may read, even if it also writes it. */
-function isWanted({ sends }: Draft, { path, uses, certainty, mayBeRead }: UsedPath): boolean {
-  const isDirectory = statusOf(path)?.isDirectory() ?? false
-  const isOnlyWritten = uses.has('write') && !uses.has('read') && !mayBeRead
-  if (sends === 'named') return isDirectory || !isOnlyWritten
-  return !isDirectory && certainty === 'named' && !isOnlyWritten
-}
-
 function existingParent(path: string): string {
   let parent = dirname(path)
   while (parent !== '/' && !statusOf(parent)?.isDirectory()) parent = dirname(parent)
@@ -301,8 +301,7 @@ export function isStorage({ rules, top, storage }: Draft, path: string): boolean
 
 function addWorkingDirectory(planner: Planner, path: string): void {
   const { draft } = planner
-  const isHome = path === draft.rules.home && !statusOf(`${path}/.gridnodeignore`)
-  if (isHome) return void addTo(planner, { path, extent: 'empty' })
+  if (path === draft.rules.home) return void addTo(planner, { path, extent: 'empty' })
   if (addTo(planner, { path, extent: 'whole' })) return
   // Siblings are costly to find, and matter only for a directory that is too large.
   const marked = planner.queue.filter(
@@ -315,8 +314,9 @@ function addWorkingDirectory(planner: Planner, path: string): void {
 function addReduced(planner: Planner, path: string, origin?: Origin): void {
   const { draft } = planner
   planner.isReduced = true
-  addTo(planner, { path, extent: 'small' })
-  if (!mayStayInPlace(draft) || draft.hasDeclaredInputs) return
+  const hasStubs = draft.supply?.hasRecord
+  addTo(planner, { path, extent: 'small', ...(hasStubs && { stubs: 'large' }) })
+  if (hasStubs || !mayStayInPlace(draft) || draft.hasDeclaredInputs) return
   const advice = 'to let the job run elsewhere, list its inputs with #GRID --in'
   keepAtHome(draft, {
     text: `${path} is too large to send whole`,
@@ -331,6 +331,12 @@ function addDirectory(planner: Planner, used: UsedPath): void {
   const { path, uses, certainty, origin } = used
   if (path === draft.top || isOnly(used, 'parent')) return
   const isRead = uses.has('read') || uses.has('run') || uses.has('search')
+  if (used.isWorkTree && draft.supply && !isInside(path, draft.top)) {
+    if (isInside(draft.rules.home, path) || draft.storage.has(path)) return
+    const part = { path, stubs: 'work_tree' } as const
+    if (!addTo(planner, { ...part, extent: 'whole' })) addTo(planner, { ...part, extent: 'small' })
+    return
+  }
   if (isStorage(draft, path)) {
     const isEntered =
       uses.has('enter') && !isInside(draft.rules.home, path) && dirname(path) !== '/'
@@ -367,12 +373,13 @@ function addFile(planner: Planner, used: UsedPath): void {
   const { path, uses, certainty, origin } = used
   const { rules, scan, top } = draft
   const isResult = rules.isResult(path, false)
-  if (draft.selection.files.has(path)) return queueSiblings(planner, used)
+  if (hasContent(draft.selection, path)) return queueSiblings(planner, used)
   // A step lists its inputs, but its workflow may list a directory to find the names of its samples.
   if (scan.declaresInputs && certainty === 'matched' && (isResult || planner.isReduced)) {
     return void draft.placeholders.push(path)
   }
-  if (certainty === 'linked' && planner.isReduced) return void draft.selection.withheld.push(path)
+  if (certainty === 'linked' && planner.isReduced && !draft.supply?.named.has(path))
+    return void draft.selection.withheld.push(path)
   queueSiblings(planner, used)
   const isOutside = !isInside(path, top)
   if (uses.has('run') && isOutside && !isStorage(draft, dirname(path))) {
@@ -387,7 +394,8 @@ function addFile(planner: Planner, used: UsedPath): void {
 
 /** Returns whether tasks can share a file of the user. A program may replace any other argument. */
 function isShared(draft: Draft, { path, uses, certainty, isChanged }: UsedPath): boolean {
-  if (uses.has('write') || draft.selection.files.has(path)) return false
+  if (uses.has('write') || draft.selection.files.has(path) || draft.supply?.privacyOf(path))
+    return false
   // A read-only file can still be renamed or removed.
   if (!mayAccess(path, 'write') && !(isChanged && mayAccess(dirname(path), 'write'))) return true
   if (draft.listed.some((one) => one.isReadOnly && isInside(path, one.path))) return true
@@ -474,13 +482,19 @@ function inputSiblings({ draft, siblingsOf }: Planner, used: UsedPath): UsedPath
 }
 
 /** Adds a part, and queues what its links lead to. Returns false if it does not fit. */
-function addTo({ draft, queue, whole }: Planner, part: Part): boolean {
-  const { recordsDirectory } = draft.scan
+function addTo({ draft, queue, whole }: Planner, given: Part): boolean {
+  const { supply, scan } = draft
+  const { recordsDirectory } = scan
+  // Nothing would notice that a job without a record lacks a file, so it is offered none.
+  const isOffered = supply?.hasRecord === false && !supply.isNamed(given.path)
+  const part = isOffered ? ({ ...given, extent: 'empty' } as const) : given
   const added = add(draft, recordsDirectory ? { ...part, recordsDirectory } : part)
-  if (!added) return false
+  if (!added || part.stubs === 'work_tree') return !!added
   if (part.extent === 'whole' && !added.files.has(part.path)) whole.push(part.path)
   for (const [path, { place }] of added.links) {
-    if (place === 'outside') queue.push(usedPath(path, 'read', 'linked'))
+    const isIncidental = supply && !supply.isNamed(path)
+    if (place === 'outside')
+      queue.push({ ...usedPath(path, 'read', 'linked'), ...(isIncidental && { isIncidental }) })
   }
   return true
 }

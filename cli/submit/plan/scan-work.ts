@@ -8,7 +8,11 @@ import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { JobOptions } from '../../../protocol/scripts/options/job-options.ts'
 import { requiredRepositories } from '../../../protocol/scripts/script-modules.ts'
 import { scanJob } from '../../../protocol/scripts/shell/scan-job.ts'
-import type { NamedPath, Scan } from '../../../protocol/scripts/shell/scan-result.ts'
+import type {
+  NamedPath,
+  Scan,
+  ScannedCommand,
+} from '../../../protocol/scripts/shell/scan-result.ts'
 import { hasStartupName } from '../../../protocol/scripts/shell/startup-files.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { localFiles } from '../local-files.ts'
@@ -141,15 +145,24 @@ function scanWork(
   }
 }
 
-/** git searches the directories above its own, and compares the files of the entire work tree. */
-function repositoryOf({ commands }: Scan, directory: string): NamedPath[] {
-  const git = commands.find(
+/** Returns the first command that uses a repository. */
+export function gitCommandOf({ commands }: Scan): ScannedCommand | undefined {
+  return commands.find(
     ({ words }) => words[0] === 'git' && !/^(clone|init|--version)$/.test(words[1] ?? ''),
   )
-  for (let at = git && (git.directory ?? directory); at && at !== '/'; at = dirname(at)) {
-    if (!statusOf(`${at}/.git`)) continue
-    const named = { file: git!.file, line: git!.line, use: 'read', isGuess: false } as const
-    return [`${at}/.git`, at].map((path) => ({ ...named, path }))
-  }
-  return []
+}
+
+/** git searches the directories above its own. */
+export function workTreeOf(scan: Scan, directory: string): string | undefined {
+  const git = gitCommandOf(scan)
+  for (let at = git && (git.directory ?? directory); at && at !== '/'; at = dirname(at))
+    if (statusOf(`${at}/.git`)) return at
+  return undefined
+}
+
+function repositoryOf(scan: Scan, directory: string): NamedPath[] {
+  const tree = workTreeOf(scan, directory)
+  if (tree === undefined) return []
+  const { file, line } = gitCommandOf(scan)!
+  return [{ file, line, use: 'read', isGuess: false, path: `${tree}/.git` }]
 }

@@ -17,6 +17,7 @@ import type { ListedLayer } from '../share/list-layer.ts'
 import { limitsOfRescan } from '../share/named-inputs.ts'
 import { isUnder, type Draft } from '../share/share-draft.ts'
 import type { Share } from '../share/share.ts'
+import { storedSupply } from '../share/supply.ts'
 import { commonDirectory } from './plan-share.ts'
 
 export interface Arrangement {
@@ -78,6 +79,7 @@ export function arrange(draft: Draft, { keepsLinks }: { keepsLinks: boolean }): 
     covered: [...layerPaths, ...originals],
     parts: draft.parts.filter(({ path }) => isFree(path)),
     ...limitsOfRescan(draft),
+    ...(draft.supply && { supply: storedSupply(draft.supply) }),
     links: [...links, ...placeholders].filter(({ path }) => isUnder(path, mounted)),
     ...(keepsLinks && { outerLinks: [] }),
     generated: [],

@@ -4,14 +4,7 @@ import { formatBytes } from '../../../protocol/base/units.ts'
 import type { Context } from '../../base/command.ts'
 import { printable, table } from '../../base/output.ts'
 import type { JobShare } from './job-share.ts'
-import {
-  datasetPaths,
-  gitIgnoredPaths,
-  obstacleLines,
-  obstacleText,
-  sharedPaths,
-  warningsOf,
-} from './share-text.ts'
+import { datasetPaths, obstacleLines, obstacleText, sharedPaths, warningsOf } from './share-text.ts'
 
 const rowsShown = 100
 
@@ -29,14 +22,13 @@ export function shareJson(planned: JobShare) {
       ...large,
       ...layers.flatMap((layer) => layer.withheld),
     ],
-    gitIgnored: gitIgnoredPaths(planned),
     runsAtHome: draft.obstacles.map((one) => obstacleText(draft, one)),
     warnings: warningsOf(planned).map((one) => obstacleText(draft, one)),
   }
 }
 
 export function shareTable({ terminal, style }: Context, planned: JobShare): string {
-  const { paths, omitted, gitIgnored, warnings } = shareJson(planned)
+  const { paths, omitted, warnings } = shareJson(planned)
   const hasKind = paths.some(({ kind }) => kind !== '')
   const rows = paths
     .slice(0, rowsShown)
@@ -66,7 +58,6 @@ export function shareTable({ terminal, style }: Context, planned: JobShare): str
       'not sent',
       omitted.map(({ path, why }) => `${path}: ${why}`),
     ),
-    section('ignored by git, but sent', gitIgnored),
     section('the job runs at this site', obstacleLines(planned.draft)),
     section('warnings', warnings),
   ].join('')

@@ -1,11 +1,10 @@
 // Describes what is sent with a job: in one line at submission, and as a list for `explain`.
 
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, relative } from 'node:path'
 import { formatBytes } from '../../../protocol/base/units.ts'
 import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import { stepImageWarnings, submissionWarnings } from '../../../protocol/scripts/script-warnings.ts'
 import type { Origin } from '../../../protocol/scripts/shell/scan-result.ts'
-import { gitIgnored, gitIgnoredText } from '../secrets/git-ignored.ts'
 import { credentialReason, credentialsNamedMax, isSentSetting } from '../share/private-paths.ts'
 import type { OmittedPath } from '../share/select-files.ts'
 import { isUnder, type Draft, type Obstacle } from '../share/share-draft.ts'
@@ -92,7 +91,6 @@ export function shareLines(planned: JobShare): string[] {
     ...(first ? [] : limited(datasetPaths(planned).map(omissionText))),
     ...(first ? [`the job runs at this site: ${obstacleText(draft, first)}${more}`] : []),
     ...omissionLines(planned),
-    ...gitIgnoredLine(planned),
     ...limited(warningsOf(planned).map((one) => `warning: ${obstacleText(draft, one)}`)),
   ]
 }
@@ -146,29 +144,6 @@ export function credentialLines(omitted: readonly OmittedPath[]): string[] {
 
 function omissionText({ path, why }: OmittedPath): string {
   return `${path} is not sent: ${why}`
-}
-
-/** Returns the paths that git ignores and that may leave the site. */
-export function gitIgnoredPaths({ draft, share, layers, isHomeChosen }: JobShare): string[] {
-  if (isHomeChosen || draft.obstacles.length > 0) return []
-  const data = layers.filter(({ isSoftware }) => !isSoftware)
-  const roots = [...share.parts.filter(({ extent }) => extent !== 'empty'), ...data]
-  return gitIgnored(
-    roots.map(({ path }) => path),
-    [
-      ...draft.selection.files.keys(),
-      ...data.flatMap(({ path, names }) => names.map((name) => join(dirname(path), name))),
-    ],
-  )
-}
-
-function gitIgnoredLine(planned: JobShare): string[] {
-  const names = gitIgnoredPaths(planned).map(
-    (path) => shown(planned.draft, path.replace(/\/$/, '')) + (path.endsWith('/') ? '/' : ''),
-  )
-  return names.length > 0
-    ? [`${gitIgnoredText(names)}; to exclude a path, list it in .gridnodeignore`]
-    : []
 }
 
 /** States the size limit only for the first path that exceeds it. */

@@ -42,7 +42,7 @@ interface SharedJob extends Pick<SentLayers, 'options' | 'roots'> {
 
 type SubmitInputs = JobInputs &
   Required<Pick<ShareRequest, 'policy' | 'handling'>> &
-  Pick<ShareRequest, 'asOwner' | 'isCheckedSubmit'>
+  Pick<ShareRequest, 'asOwner' | 'isCheckedSubmit' | 'isUnchecked'>
 
 export interface SubmitShare extends JobShare {
   readonly facts: JobFacts
@@ -59,12 +59,15 @@ export type SubmitPlanner = (
   inputs: JobInputs,
 ) => Promise<SubmitShare>
 
-/** @param mayBeChecked [MISS-8] unless the job is declared, its tasks see the owner's paths */
+/**
+ * @param mayBeChecked [MISS-8] unless the job is declared, its tasks see the owner's paths
+ * @param isUnchecked the caller requests no record
+ */
 export async function planSubmitShare(
   context: Context,
   work: Work,
   inputs: JobInputs,
-  { mayRunAsOwner = false, mayBeChecked = false } = {},
+  { mayRunAsOwner = false, mayBeChecked = false, isUnchecked = true } = {},
 ): Promise<SubmitShare> {
   const { options, data } = inputs
   const policy = await sharePolicy(context, options)
@@ -78,7 +81,7 @@ export async function planSubmitShare(
   const handling = handlingOf(facts)
   const asOwner = handling.asOwner ? { uid: userInfo().uid } : undefined
   const isChecked = mayBeChecked && !handling.unchecked
-  const request = { ...inputs, policy, handling, asOwner, isCheckedSubmit: isChecked }
+  const request = { ...inputs, policy, handling, asOwner, isCheckedSubmit: isChecked, isUnchecked }
   const planned = await planFiles(context, work, request)
   const seenAt =
     planned.roots || isChecked ? planned.share.root : taskDirectory(options, context.terminal.cwd)
@@ -193,6 +196,7 @@ function planWithout(
     asOwner,
     handling,
     isCheckedSubmit,
+    isUnchecked: inputs.isUnchecked ?? false,
     isMoved: taskDirectory(options, cwd) !== undefined,
     ...(data?.localImage && { image: resolveLinks(resolve(cwd, options.image!)).real }),
   })

@@ -1,5 +1,5 @@
 // Hashes the selected files of a share, and builds the job's tree from them. A growing file is read
-// up to its current length.
+// up to its current length. The attributes of each file state its class [SUPPLY-1].
 
 import { lstatSync, type BigIntStats } from 'node:fs'
 import { dirname } from 'node:path'
@@ -28,6 +28,7 @@ import { openPathRules } from './path-rules.ts'
 import { addPart, emptySelection, type Selection, type Selector } from './select-files.ts'
 import { localeFiles } from './sent-locale.ts'
 import { layoutOf, type Share } from './share.ts'
+import { openSupply, type SupplyRule } from './supply.ts'
 
 export interface Listing {
   readonly manifest: Manifest
@@ -43,6 +44,7 @@ export function selectorOf(share: Share, terminal: Terminal): Selector {
     bytesMax: share.bytesMax,
     named: new Set(share.awaited?.paths),
     namedBytesMax: share.awaited?.bytesMax,
+    supply: share.supply && openSupply(share.supply, share.top ?? share.root),
     selection: emptySelection(),
   }
 }
@@ -66,23 +68,32 @@ export async function listShare(
       ? undefined
       : treePathOf(layout, path) || undefined
   const truncated = share.truncated?.filter((path) => selection.files.has(path)) ?? []
-  const listed = [...selection.files].filter(([path]) => !truncated.includes(path))
+  const selector = selectorOf(share, terminal)
+  const { listed = [], stubs = [] } = Object.groupBy(selection.files, ([path]) =>
+    truncated.includes(path) ? 'truncated' : selection.stubs.has(path) ? 'stubs' : 'listed',
+  )
+  const offerOf = openOffers(listed, selector.supply)
   const cache = openHashes(share.root, terminal)
   const chunks = new Map<Hash, ChunkLocation>()
-  const files: ManifestFile[] = []
+  const files = stubs.flatMap(([path, stats]): ManifestFile | [] => {
+    const name = nameOf(path)
+    if (name === undefined) return []
+    const { sizeBytes, ...file } = treeFileOf({ name, path, hashes: [], stats }, chunks)
+    return { ...file, sizeBytes: 0, ...(sizeBytes > 0 && { withheldBytes: sizeBytes }) }
+  })
   const line = liveLine(terminal)
   const onBytes = readingProgress(listed, cache, line, signal)
   await inParallel(listed, concurrentFiles, async ([path, listedStats]) => {
     signal?.throwIfAborted()
     const name = nameOf(path)
     const hashed = name !== undefined && (await hashOf(path, listedStats, cache, onBytes))
-    if (hashed) files.push(treeFileOf({ name, path, ...hashed }, chunks))
+    if (!hashed) return
+    const file = treeFileOf({ name, path, ...hashed }, chunks)
+    files.push({ ...file, ...(file.sizeBytes > 0 && offerOf(path, listedStats)) })
   }).finally(() => line.clear())
   cache.save()
   const generated = new Map<string, string | Buffer>([...share.generated, ...localeFiles(share)])
-  const order =
-    share.orderedLayers &&
-    listingOrder(share, selection, { ...selectorOf(share, terminal), terminal })
+  const order = share.orderedLayers && listingOrder(share, selection, { ...selector, terminal })
   // The file is also sent without entries, because the job may inherit some.
   if (order !== undefined) generated.set(`${share.root}/${listingOrderName}`, order)
   for (const [path, text] of generated) {
@@ -126,6 +137,16 @@ export async function listShare(
   })
   const directories = named.filter((path) => !parents.has(path))
   return { manifest: { files, directories, links, directoryModes }, chunks }
+}
+
+/** The owners are numbered, because a host needs only to tell them apart. */
+function openOffers(
+  files: readonly (readonly [string, BigIntStats])[],
+  supply: SupplyRule | undefined,
+): (path: string, stats: BigIntStats) => Pick<ManifestFile, 'offeredBy'> {
+  const owners = [...new Set(files.map(([, { uid }]) => uid))].toSorted((a, b) => Number(a - b))
+  return (path, { uid }) =>
+    supply?.hasRecord && !supply.isNamed(path) ? { offeredBy: owners.indexOf(uid) + 1 } : {}
 }
 
 /** Describes the file at `path` as `name`, and adds the locations of its chunks. */

@@ -2,7 +2,7 @@
 // their files [HOST-2]. Jobs may select their work by either.
 //
 // Invariant: the name of an entry that is not sent appears only if `namingTest` accepts its directory,
-// or if it is a Python module beside one that is sent.
+// or if it is a Python module beside one that is sent. None comes from a private directory [SUPPLY-1].
 
 import { lstatSync, opendirSync, type BigIntStats, type Dirent } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
@@ -19,7 +19,7 @@ import { withArrayOutputs } from './array-outputs.ts'
 import { layerStatuses } from './layer-status.ts'
 import { listLayer, type ListedLayer } from './list-layer.ts'
 import type { PathRules } from './path-rules.ts'
-import { partPrefix, type Selection } from './select-files.ts'
+import { partPrefix, type Selection, type Selector } from './select-files.ts'
 import { isUnder, type Draft } from './share-draft.ts'
 import type { Share } from './share.ts'
 
@@ -63,7 +63,7 @@ export function withListings(
 export function listingOrder(
   share: Share,
   selection: Selection,
-  { rules, terminal }: { readonly rules: PathRules; readonly terminal: Terminal },
+  { rules, supply, terminal }: Pick<Selector, 'rules' | 'supply'> & { readonly terminal: Terminal },
 ): string {
   const { covered = [], orderedLayers = [], directories = [], hasHostOrder } = share
   const tops = [share.root, ...directories, ...orderedLayers]
@@ -95,12 +95,18 @@ export function listingOrder(
     !basename(path).startsWith(partPrefix) &&
     !path.includes('\ufffd') &&
     !isOfSibling(path, false)
+  const roots = new Set(share.parts.flatMap(({ path, extent }) => (extent === 'empty' ? [] : path)))
+  const isPrivate = (directory: string): boolean => {
+    const root = ancestorsOf(directory).findLast((one) => roots.has(one))
+    return supply?.privacyOf(directory, root) === 'restricted'
+  }
   let [bytes, unsentLeft] = [0, unsentNamesMax]
   const wordsOf = (directory: string, paths: readonly string[]): string[] => {
     const own = new Set(hasHostOrder ? [] : paths.map((path) => basename(path)))
     const namesAll = mayName(directory)
     // Python lists the directory of a script, wherever that is.
-    const isNamed = namesAll || (!!share.naming && paths.some((path) => path.endsWith('.py')))
+    const hasModules = !!share.naming && paths.some((path) => path.endsWith('.py'))
+    const isNamed = (namesAll || hasModules) && !isPrivate(directory)
     const isWanted = (path: string): boolean => isShown(path) && (namesAll || isModule(path))
     if (own.size < 2 && !(isNamed && unsentLeft > 0)) return [...own]
     const words = hasHostOrder ? ['..'] : []

@@ -2,7 +2,7 @@
 
 import { homedir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { isInside } from '../../../protocol/rules/jobs/roots.ts'
+import { ancestorsOf, isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { isOwn, resolveLinks, statusOf } from '../local-paths.ts'
 import { withArrayOutputs } from './array-outputs.ts'
@@ -35,32 +35,38 @@ export function openPathRules(
   return {
     home,
     isEarlyDirectory: (path) => (early ??= earlyDirectories(terminal)).has(path),
-    isIgnored: matcherOf(ignoreName, top),
+    // An ignore file only narrows, so it cannot disable one above it.
+    isIgnored: matcherOf(ignoreName, top, (from) => marksAbove(from, ignoreName).at(-1)),
     isResult: withArrayOutputs(
-      matcherOf(resultsName, markedAbove(top, resultsName) ?? top),
+      matcherOf(resultsName, top, (from) => marksAbove(from, resultsName)[0]),
       terminal,
     ),
     ...openPrivatePaths(home, terminal, inputs),
   }
 }
 
-/** Returns the nearest directory at or above `from` that has a pattern file of this name. */
-export function markedAbove(from: string, name = ignoreName): string | undefined {
-  for (let at = from; at !== '/'; at = dirname(at)) {
-    const status = statusOf(join(at, name))
+/** Returns the directories at and above `from` that have a pattern file of this name, the nearest first. */
+function marksAbove(from: string, name: string): string[] {
+  return [from, ...ancestorsOf(from).toReversed()].filter((directory) => {
+    const status = directory.length < 2 ? undefined : statusOf(join(directory, name))
     // Only the user or root may decide which files are sent.
-    if (status?.isFile() && (isOwn(status) || status.uid === 0)) return at
-  }
-  return undefined
+    return status?.isFile() && (isOwn(status) || status.uid === 0)
+  })
 }
 
-function matcherOf(name: string, top: string): Ignores {
+/** @param baseOf returns the directory from which the pattern files of another one are read */
+function matcherOf(
+  name: string,
+  directory: string,
+  baseOf: (from: string) => string | undefined,
+): Ignores {
+  const top = baseOf(directory) ?? directory
   const tops = new Map<string, string | undefined>()
   const matchers = new Map<string, Ignores>()
   return (path, isDirectory) => {
     const parent = dirname(path)
     const base = tops.getOrInsertComputed(parent, () =>
-      isInside(parent, top) ? top : markedAbove(parent, name),
+      isInside(parent, top) ? top : baseOf(parent),
     )
     if (base === undefined) return false
     const matches = matchers.getOrInsertComputed(base, () => readIgnored(base, name))

@@ -31,6 +31,10 @@ export interface UsedPath {
   isChanged?: boolean
   /** See `NamedPath`. */
   mayBeRead?: boolean
+  /** [SUPPLY-1] Only a link that the job does not name leads to it. */
+  readonly isIncidental?: boolean
+  /** [SUPPLY-1] It is the work tree of a repository, and only git would read it. */
+  readonly isWorkTree?: boolean
 }
 
 const indexSuffix = /^\.(bai|crai|csi|tbi|fai|idx|dict|shx|dbf|prj|cpg|hdr|bim|fam)$/

@@ -3,7 +3,8 @@
 //
 // Invariants: the cost of a walk is bounded by its limits, whatever the size of the directory.
 // Links are preserved; a gateway site has none, so targets inside the part are also selected as copies.
-// Every omitted path is listed, unless the user's pattern files exclude it.
+// Every omitted path is listed, unless the user's pattern files exclude it. No stub is opened, and
+// no private directory is listed [SUPPLY-1].
 
 import { lstatSync, opendirSync, statSync, type BigIntStats, type Dirent } from 'node:fs'
 import { basename, dirname } from 'node:path'
@@ -15,9 +16,11 @@ import { failure, messageOf } from '../../base/failure.ts'
 import { readLink, type FoundLink } from '../links.ts'
 import { attempt, resolveLinks } from '../local-paths.ts'
 import { isMissingFile } from './file-hashes.ts'
+import { isHarmless } from './harmless-paths.ts'
 import type { PathRules } from './path-rules.ts'
 import { credentialReason } from './private-paths.ts'
 import { withStepRecords } from './step-records.ts'
+import { isAtOrBelow, privacyTexts, type Privacy, type SupplyRule } from './supply.ts'
 
 /**
  * A file or directory, by its real path. Of a directory, tasks get everything (`whole`), its
@@ -30,6 +33,8 @@ export interface Part {
   readonly isKeptAtHome?: boolean
   /** [MISS-5] The job names only a program in this directory, so a host cannot ask for more. */
   readonly isUnnamed?: boolean
+  /** [SUPPLY-1] `large`: the files that do not fit into a `small` part are stubs. `work_tree`: all are. */
+  readonly stubs?: Extract<Privacy, 'large' | 'work_tree'>
   /** See step-records.ts. */
   readonly recordsDirectory?: string
 }
@@ -43,6 +48,8 @@ export interface OmittedPath {
 /** All keys are absolute paths. */
 export interface Selection {
   readonly files: Map<string, BigIntStats>
+  /** Those of `files` whose content is not sent. They do not count toward `bytes`. */
+  readonly stubs: Map<string, Privacy>
   readonly directories: Set<string>
   readonly links: Map<string, FoundLink>
   readonly omitted: OmittedPath[]
@@ -61,11 +68,14 @@ export interface Selector {
   /** [SPACE-3] The files at and below these paths count toward `namedBytesMax` instead. */
   readonly named?: ReadonlySet<string>
   readonly namedBytesMax?: number | undefined
+  /** Absent if the job can run only at its home, where it gets all files. */
+  readonly supply?: SupplyRule | undefined
   /** The files of all parts so far. */
   readonly selection: Selection
 }
 
 interface Walk extends Selector {
+  readonly stubs: Part['stubs']
   /** The links into this directory are copied. */
   readonly root: string
   readonly found: Selection
@@ -86,6 +96,7 @@ const listedMax = 2 * limits.filesPerManifest
 export function emptySelection(): Selection {
   return {
     files: new Map(),
+    stubs: new Map(),
     directories: new Set(),
     links: new Map(),
     omitted: [],
@@ -93,6 +104,10 @@ export function emptySelection(): Selection {
     bytes: 0,
     namedBytes: 0,
   }
+}
+
+export function hasContent({ files, stubs }: Selection, path: string): boolean {
+  return files.has(path) && !stubs.has(path)
 }
 
 /**
@@ -103,7 +118,7 @@ export function emptySelection(): Selection {
  */
 export function addPart(
   selector: Selector,
-  { path, extent, recordsDirectory, isKeptAtHome }: Part,
+  { path, extent, recordsDirectory, isKeptAtHome, stubs }: Part,
 ): Selection | undefined {
   const { selection, bytesMax } = selector
   const rules = withStepRecords(selector.rules, recordsDirectory)
@@ -111,6 +126,7 @@ export function addPart(
   const walk: Walk = {
     ...selector,
     rules,
+    stubs,
     root: path,
     found: emptySelection(),
     room: { bytes: bytesMax - selection.bytes + selection.namedBytes, entries },
@@ -119,6 +135,7 @@ export function addPart(
   }
   const status = statusNow(path)
   if (!status?.isDirectory()) addFile(walk, path)
+  else if (extent !== 'empty' && isClosed(walk, path)) walk.found.directories.add(path)
   else if (extent === 'whole') walkDirectory(walk, path)
   else if (extent === 'small') addSmallEntries(walk)
   else walk.found.directories.add(path)
@@ -133,6 +150,7 @@ function removeSecrets({ found, rules, root }: Walk): void {
   using inspection = rules.inspect(root)
   const links = new Set([...found.links.keys()].map((path) => path.slice(root.length + 1)))
   for (const [path, status] of found.files) {
+    if (found.stubs.has(path)) continue
     const isCopy = links.size > 0 && isLinked(path.slice(root.length + 1), links)
     if (!inspection.secretOf(isCopy ? resolveLinks(path).real : path, status)) continue
     found.files.delete(path)
@@ -148,7 +166,11 @@ function isFull({ room }: Walk): boolean {
 }
 
 function merge(into: Selection, from: Selection): void {
-  for (const [path, status] of from.files) into.files.set(path, status)
+  for (const [path, status] of from.files) {
+    into.files.set(path, status)
+    into.stubs.delete(path)
+  }
+  for (const [path, privacy] of from.stubs) into.stubs.set(path, privacy)
   for (const path of from.directories) into.directories.add(path)
   for (const [path, link] of from.links) into.links.set(path, link)
   for (const one of from.omitted) into.omitted.push(one)
@@ -158,45 +180,67 @@ function merge(into: Selection, from: Selection): void {
 }
 
 function addSmallEntries(walk: Walk): void {
-  const { root, found } = walk
+  const { root, found, stubs } = walk
   found.directories.add(root)
-  let examined = 0
   const listed = entriesOf(root, examinedMax)
   if (listed.length === examinedMax) found.withheld.push(root)
-  const measured = listed.map((entry) => {
-    const entries = Math.min(smallEntriesMax, examinedMax - examined)
-    const own = { ...walk, found: emptySelection(), room: { bytes: smallBytesMax, entries } }
-    addEntry(own, root, entry)
-    const count = entries - own.room.entries
-    examined += count
-    return { entry, count, found: isFull(own) ? undefined : own.found }
-  })
+  const bytes = Math.min(smallBytesMax, walk.room.bytes)
   const room = {
-    bytes: Math.min(smallBytesMax, walk.room.bytes),
+    bytes: stubs ? Infinity : bytes,
     entries: Math.min(examinedMax, walk.room.entries),
   }
-  const bytesOf = (one: (typeof measured)[number]): number => one.found?.bytes ?? smallBytesMax + 1
-  const large: string[] = []
-  for (const one of measured.toSorted((a, b) => bytesOf(a) - bytesOf(b))) {
-    if (one.found && one.found.bytes <= room.bytes && one.count <= room.entries) {
-      room.bytes -= one.found.bytes
-      room.entries -= one.count
-      merge(found, one.found)
-    } else {
-      found.withheld.push(`${root}/${one.entry.name}`)
-      if (one.entry.isDirectory()) large.push(`${root}/${one.entry.name}`)
-    }
+  /** Returns the entries that do not fit. */
+  const addFitting = (candidates: readonly Dirent[], entriesMax: number): Dirent[] => {
+    let examined = 0
+    const measured = candidates.map((entry) => {
+      const entries = Math.min(entriesMax, examinedMax - examined)
+      const own = { ...walk, found: emptySelection(), room: { bytes: room.bytes, entries } }
+      addEntry(own, root, entry)
+      const count = entries - own.room.entries
+      examined += count
+      return { entry, count, own: own.found, fits: !isFull(own) }
+    })
+    return measured
+      .toSorted((a, b) => a.own.bytes - b.own.bytes)
+      .flatMap(({ entry, count, own, fits }) => {
+        if (!fits || own.bytes > room.bytes || count > room.entries) return entry
+        room.bytes -= own.bytes
+        room.entries -= count
+        merge(found, own)
+        return []
+      })
   }
-  addOutline(walk, large)
+  // A directory with many entries must not displace the others, so it gets what they leave.
+  const first = addFitting(listed, smallEntriesMax)
+  const left = stubs ? addFitting(first, room.entries) : first
+  const pathOf = ({ name }: Dirent): string => `${root}/${name}`
+  found.withheld.push(...left.map(pathOf))
+  addOutline(walk, left.filter((entry) => entry.isDirectory()).map(pathOf))
+  if (stubs) keepSmallest(walk, bytes)
+}
+
+/** Turns the other files into stubs. Those that the job is known to read come first. */
+function keepSmallest({ found, supply, rules }: Walk, bytesMax: number): void {
+  const files = [...found.files]
+    .filter(([path]) => !found.stubs.has(path))
+    .map(([path, { size }]) => ({ path, size: Number(size), rank: supply?.isNamed(path) ? 0 : 1 }))
+  found.bytes = 0
+  for (const { path, size } of files.toSorted((a, b) => a.rank - b.rank || a.size - b.size)) {
+    if (found.bytes + size <= bytesMax) found.bytes += size
+    else if (isHarmless(path, rules.home)) found.files.delete(path)
+    else found.stubs.set(path, 'large')
+  }
 }
 
 /** Adds directories without their files, breadth first, because a job may write into them. */
-function addOutline({ found, rules, covered }: Walk, directories: readonly string[]): void {
+function addOutline(walk: Walk, directories: readonly string[]): void {
+  const { found, rules, covered, supply, root } = walk
   const queue = [...directories]
   let examined = 0
   for (const directory of queue.slice(0, outlineMax)) found.directories.add(directory)
   for (const directory of queue) {
-    const entries = examined < examinedMax ? readableEntries(directory, smallEntriesMax) : []
+    if (examined >= examinedMax || supply?.privacyOf(directory, root)) continue
+    const entries = readableEntries(directory, smallEntriesMax)
     examined += entries.length
     for (const entry of entries) {
       const path = `${directory}/${entry.name}`
@@ -214,7 +258,7 @@ function addOutline({ found, rules, covered }: Walk, directories: readonly strin
  * directories are not followed
  */
 function walkDirectory(walk: Walk, directory: string, real?: string): void {
-  const entries = entriesOf(directory, listedMax)
+  const entries = isClosed(walk, directory, real) ? [] : entriesOf(directory, listedMax)
   // Ignored entries use no capacity, so the remaining ones could otherwise be lost.
   if (entries.length === listedMax) walk.room.entries = -1
   const count = (): number => walk.found.files.size + walk.found.directories.size
@@ -226,6 +270,13 @@ function walkDirectory(walk: Walk, directory: string, real?: string): void {
   if (count() > before) return
   walk.found.directories.add(directory)
   walk.room.entries--
+}
+
+/** A repository is entered, so that its files become stubs. */
+function isClosed({ supply, root, found }: Walk, path: string, real = path): boolean {
+  const privacy = supply?.privacyOf(real, path === root ? undefined : root)
+  if (privacy && !supply!.hasRecord) found.omitted.push({ path, why: privacyTexts[privacy] })
+  return privacy === 'restricted' || (!!privacy && !supply!.hasRecord)
 }
 
 function addEntry(walk: Walk, directory: string, entry: Dirent, real?: string): void {
@@ -251,7 +302,7 @@ function addEntry(walk: Walk, directory: string, entry: Dirent, real?: string): 
   else if (walk.skipsResults && rules.isResult(path, isDirectory)) {
     if (isDirectory) addOutline(walk, [path])
   } else if (isDirectory) walkDirectory(walk, path, realPath)
-  else if (entry.isFile()) addFile(walk, path)
+  else if (entry.isFile()) addFile(walk, path, realPath)
   else omit('it is neither a file nor a directory')
 }
 
@@ -278,7 +329,7 @@ function addLink(walk: Walk, path: string, isCopy: boolean): void {
     place === 'inside' &&
     ![...walk.covered].some((one) => isInside(real, one)) &&
     !(walk.skipsResults && (rules.isResult(real) || rules.isResult(path)))
-  if (isCopied && kind === 'file') addFile(walk, path)
+  if (isCopied && kind === 'file') addFile(walk, path, real)
   if (isCopy) return
   if (isCopied && kind === 'directory' && !isInside(dirname(path), real))
     walkDirectory(walk, path, real)
@@ -288,22 +339,27 @@ function addLink(walk: Walk, path: string, isCopy: boolean): void {
   }
 }
 
-function addFile(walk: Walk, path: string): void {
-  const { found, selection, room, named, namedBytesMax = 0 } = walk
-  if (selection.files.has(path) || found.files.has(path)) return
+/** @param real the resolved path, if this one leads through a link */
+function addFile(walk: Walk, path: string, real = path): void {
+  const { found, selection, room, named, namedBytesMax = 0, supply, root, stubs } = walk
+  if (hasContent(selection, path) || found.files.has(path)) return
   const status = statusNow(path)
   if (!status?.isFile() || basename(path).startsWith(partPrefix)) return
+  const privacy =
+    supply?.privacyOf(real, path === root ? undefined : root, status) ??
+    (stubs === 'work_tree' ? stubs : undefined)
+  // A program does without such a file, but would open its stub.
+  if (privacy && (selection.files.has(path) || isHarmless(path, walk.rules.home))) return
+  if (privacy && !supply?.hasRecord)
+    return void found.omitted.push({ path, why: privacyTexts[privacy] })
   found.files.set(path, status)
+  if (!selection.files.has(path)) room.entries--
+  if (privacy) return void found.stubs.set(path, privacy)
   const size = Number(status.size)
   found.bytes += size
   const fits = selection.bytes + found.bytes <= namedBytesMax
   if (fits && named && isAtOrBelow(path, named)) found.namedBytes += size
   else room.bytes -= size
-  room.entries--
-}
-
-function isAtOrBelow(path: string, paths: ReadonlySet<string>): boolean {
-  return paths.has(path) || (path !== '/' && isAtOrBelow(dirname(path), paths))
 }
 
 function statusNow(path: string): BigIntStats | undefined {

@@ -19,6 +19,7 @@ import {
   type Selection,
   type Selector,
 } from './select-files.ts'
+import { openSupply, type Supply } from './supply.ts'
 
 export interface PlanRequest {
   readonly scan: Scan
@@ -30,6 +31,10 @@ export interface PlanRequest {
   readonly sends: 'directory' | 'named' | 'named_files'
   /** The entries of `--share`, with real paths. */
   readonly listed: readonly { readonly path: string; readonly isReadOnly: boolean }[]
+  /** [SUPPLY-1] What is known before the plan. Absent if the job can run only at its home. */
+  readonly knownSupply?: Supply | undefined
+  /** The work tree in which the job runs git. */
+  readonly workTree?: string | undefined
   /** The real paths in variables such as SCRATCH, which are never sent whole. */
   readonly storage: ReadonlySet<string>
   readonly bytesMax: number
@@ -106,6 +111,7 @@ export function openDraft(request: PlanRequest): Draft {
   const layers = request.isConfined ? [] : [...(request.siteLayers ?? [])]
   return {
     ...request,
+    supply: request.knownSupply && openSupply(request.knownSupply, request.top),
     selection: emptySelection(),
     covered: new Set([...request.skipped, ...layers.map(({ path }) => path)]),
     named: new Set(),

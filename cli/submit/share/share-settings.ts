@@ -12,7 +12,6 @@ import { isUnreachable, usageFailure } from '../../base/failure.ts'
 import type { Terminal } from '../../base/terminal.ts'
 import { userName } from '../../base/user-key.ts'
 import { resolveLinks, statusOf, type PassedLink } from '../local-paths.ts'
-import { markedAbove } from './path-rules.ts'
 
 /** An entry of `--share` with its real path, and the links through which it was named. */
 interface ListedPath extends ShareOption {
@@ -38,11 +37,11 @@ export function listedPaths({ share = [] }: JobOptions, { env, cwd }: Terminal):
   })
 }
 
-/** Returns the job's directory, or the one above it that `--share` names or that has an ignore file. */
+/** Returns the job's directory, or the one above it that `--share` names. */
 export function topOf(directory: string, listed: readonly ShareOption[]): string {
   const above = listed.filter(({ path, isReadOnly }) => !isReadOnly && isInside(directory, path))
   const [nearest] = above.toSorted((a, b) => b.path.length - a.path.length)
-  const top = nearest?.path ?? markedAbove(directory) ?? directory
+  const top = nearest?.path ?? directory
   if (top !== '/' && top !== '/tmp' && !systemDirectories.test(top)) return top
   throw usageFailure(`cannot send all of ${top} with the job; submit from a project directory`)
 }

@@ -8,6 +8,7 @@ import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 import type { PathRules } from './path-rules.ts'
 import { isSentSetting } from './private-paths.ts'
 import type { Part } from './select-files.ts'
+import type { Supply } from './supply.ts'
 
 /** All paths are absolute, without symbolic links. */
 export interface Destination {
@@ -28,6 +29,8 @@ export interface Share extends Destination {
   readonly bytesMax: number
   /** [SPACE-3] Named inputs that an earlier job may still create. */
   readonly awaited?: { readonly paths: readonly string[]; readonly bytesMax: number }
+  /** [SUPPLY-1] Absent if tasks get all files at their start, as those do that can run only at the home. */
+  readonly supply?: Supply
   /** Links in the roots that lead to the parts, and placeholders. */
   readonly links: readonly ManifestLink[]
   /** [HOST-17] Set if links keep their text: the links that tasks have outside the roots. */

@@ -11,14 +11,16 @@ export function addMissed(
   extensible: readonly string[],
   misses: readonly Miss[],
 ): Part[] {
-  const { rules, covered } = selector
+  const { rules, covered, supply } = selector
   const added: Part[] = []
   const tooLarge = new Set<string>()
   for (const { kind, path } of misses) {
     const directory = extensible.findLast((one) => isUnder(path, [one]))
     const isAdded = added.some((one) => isUnder(path, [one.path]))
     const isOfHost = ['unwritable', 'crossed', 'attribute', 'permitted'].includes(kind)
-    if (isOfHost || directory === undefined || isAdded) continue
+    if (isOfHost || directory === undefined || supply?.privacyOf(path, directory)) continue
+    if (statusOf(path)?.isFile()) supply?.expected.add(path)
+    if (isAdded) continue
     const isExcluded =
       rules.privacyOf(path) ||
       rules.isIgnored(path, statusOf(path)?.isDirectory()) ||

@@ -2,9 +2,9 @@
 // the home, as it was when the task started. This runs in the user's own process.
 
 import { constants } from 'node:os'
-import { basename, dirname, resolve } from 'node:path'
+import { basename, dirname, relative, resolve } from 'node:path'
 import { isCredentialName } from '../../../../node/packing/private-files.ts'
-import type { TaskLookups } from '../../../../protocol/api/batch.ts'
+import type { TaskLookups, TreeListing } from '../../../../protocol/api/batch.ts'
 import { shellWord } from '../../../../protocol/base/shell-word.ts'
 import {
   listingKinds,
@@ -19,14 +19,22 @@ import {
   refusedDirectory,
   submitCommands,
 } from '../../../../protocol/rules/jobs/refused-commands.ts'
-import { isInside, systemDirectories } from '../../../../protocol/rules/jobs/roots.ts'
+import {
+  absolutePathOf,
+  ancestorsOf,
+  isInside,
+  systemDirectories,
+} from '../../../../protocol/rules/jobs/roots.ts'
 import { signalOf } from '../../../../protocol/rules/jobs/task-reason.ts'
+import { ownUmask } from '../../../base/file-modes.ts'
 import { printable } from '../../../base/output.ts'
 import { isOwn, resolveLinks, statusOf } from '../../../submit/local-paths.ts'
+import { isHarmless } from '../../../submit/share/harmless-paths.ts'
 import { readableEntries } from '../../../submit/share/select-files.ts'
 import { localeDirectory } from '../../../submit/share/sent-locale.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
-import { isHarmless } from './harmless-paths.ts'
+import { openSupply, privacyTexts, repositoryAbove } from '../../../submit/share/supply.ts'
+import { withheldDigest } from '../../tree-entries.ts'
 import { openListings, usedUnsent } from './listings.ts'
 import { isSystemService, listensHere } from './local-listeners.ts'
 import { missingLocale } from './missing-locale.ts'
@@ -94,7 +102,9 @@ export function findMisses(lookups: TaskLookups, job: SentJob): Miss[] {
     const path = lack ? undefined : judge(lookup, check)
     if (path === undefined) continue
     const kind = lookup.kind === 'denied' ? 'unwritable' : lookup.kind
-    const isNeeded = kind === 'missing' && view.pathsOf('needed').has(resolve(lookup.path))
+    const isNeeded =
+      kind === 'withheld' ||
+      (kind === 'missing' && view.pathsOf('needed').has(resolve(lookup.path)))
     if (!misses.has(path) || isNeeded)
       misses.set(path, { kind, path, named: lookup.path, ...(isNeeded && { isNeeded }) })
   }
@@ -125,6 +135,7 @@ function judge({ kind, path }: Lookup, check: Check): string | undefined {
   const { record, seen } = check
   const only = (counts: boolean): string | undefined => (counts ? path : undefined)
   if (kind === 'traced' || kind === 'illegal' || eventKinds.includes(kind)) return path
+  if (kind === 'withheld') return resolveLinks(path).real
   if (kind === 'unanswered') {
     const wasForwarded = check.pathsOf('forwarded').has(path)
     const isOnItsNodes = !runsOnOtherNodes(record) || isSystemService(path)
@@ -235,11 +246,42 @@ export function missText(
     const word = shownPath(shared, job.rules.home, shellWord)
     return `could not write ${shown(path)}; to allow that, add '#GRID --share ${word}'`
   }
+  if (kind === 'withheld') return withheldText(path, job, advises)
   const more = others.length > 0 ? ', among others' : ''
   const what = listingKinds.includes(kind)
     ? `listed ${shown(dirname(path))}, of which ${shown(path)} was not sent${more}`
     : `needed ${shown(path)}, which was not sent${more}`
   return advises ? what + adviceFor(first!, job) : what
+}
+
+/** [SUPPLY-9] Describes the use of a private file. */
+function withheldText(path: string, job: SentJob, advises: boolean): string {
+  const { record, rules } = job
+  const top = record.top ?? record.root
+  const supply = { named: [], declared: [], expected: [], runsGit: false, hasRecord: true }
+  const rule = openSupply({ ...supply, umask: record.umask ?? ownUmask() }, top)
+  const tree = isInside(path, top) ? undefined : workTreeAbove(top, path)
+  const privacy = rule.privacyOf(path) ?? (tree ? 'work_tree' : 'large')
+  const what = `needed ${shownPath(path, rules.home)}, which was not sent because ${privacyTexts[privacy]}`
+  const entry = repositoryAbove(path) ?? (privacy === 'work_tree' ? tree! : path)
+  // A host must not be able to suggest that a user send a key.
+  if (!advises || nameable(entry) !== entry || rules.privacyOf(path)) return what
+  const word = isInside(entry, dirname(top))
+    ? printable(shellWord(relative(record.directory ?? top, entry) || '.'))
+    : shownPath(entry, rules.home, shellWord)
+  return `${what}; to send it, add '#GRID --share ${word}'`
+}
+
+function workTreeAbove(top: string, path: string): string | undefined {
+  return ancestorsOf(top).findLast((one) => isInside(path, one) && statusOf(`${one}/.git`))
+}
+
+/** [SUPPLY-9] Returns whether a task with these inputs would get the file that was withheld from another. */
+export function isSupplied({ kind, path }: Miss, root: string, { files }: TreeListing): boolean {
+  return (
+    kind === 'withheld' &&
+    files.some(([name, digest]) => digest !== withheldDigest && absolutePathOf(root, name) === path)
+  )
 }
 
 /** Sites run Linux, and a user's own machine may not. */

@@ -5,8 +5,8 @@ import { crossedPaths } from '../../../../protocol/rules/jobs/data/lookups.ts'
 import { ancestorsOf, isInside } from '../../../../protocol/rules/jobs/roots.ts'
 import { attributeNamesOf } from '../../../base/file-modes.ts'
 import { isOwn, mayAccess, statusOf } from '../../../submit/local-paths.ts'
+import { isHarmless, isUpkeep } from '../../../submit/share/harmless-paths.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
-import { isHarmless, isUpkeep } from './harmless-paths.ts'
 import type { TaskView } from './task-view.ts'
 
 /** [HOST-5] A program may try a write before it creates the directory. Copy-back judges what it has made. */

@@ -11,11 +11,13 @@ import { packSnapshot } from '../../../submit/inputs.ts'
 import { listShare, selectorOf } from '../../../submit/share/list-share.ts'
 import { addPart } from '../../../submit/share/select-files.ts'
 import { isUnder } from '../../../submit/share/share-draft.ts'
+import { storedSupply } from '../../../submit/share/supply.ts'
 import { uploadSnapshot } from '../../../submit/upload.ts'
 import { openRecords, type JobRecord } from '../../records.ts'
 import { listingOf } from '../../rescan.ts'
 import { addMissed } from './add-missed.ts'
-import { faultKinds, type Miss } from './find-misses.ts'
+import { faultKinds, isSupplied, type Miss } from './find-misses.ts'
+import { timedOutPaths } from './memory.ts'
 
 export interface Lack {
   /** Empty if the task needs only the present versions of its files. */
@@ -49,13 +51,16 @@ export async function sendMissed(
   const extensible = snapshot?.extensible ?? []
   if (!rescan?.share || !misses.every(({ path }) => isUnder(path, extensible))) return undefined
   const suffices = (given: TreeListing): boolean =>
-    misses.length === 0 || missesWith(given).length === 0
-  if (repaired && suffices(repaired)) return repaired
+    misses.length === 0 || missesWith(given).every((one) => isSupplied(one, record.root, given))
+  const awaited = timedOutPaths(found)
+  if (repaired && awaited.length === 0 && suffices(repaired)) return repaired
   const selector = selectorOf(rescan.share, terminal)
   if (!rescan.share.parts.every((part) => addPart(selector, part))) return undefined
   const parts = [...rescan.share.parts, ...addMissed(selector, extensible, misses)]
+  for (const path of awaited) selector.supply?.expected.add(path)
   const share = {
     ...rescan.share,
+    ...(selector.supply && { supply: storedSupply(selector.supply) }),
     parts: [...new Map(parts.map((one) => [`${one.extent} ${one.path}`, one])).values()],
   }
   const listed = { ...share, truncated: [...(share.truncated ?? []), ...outputs] }

@@ -13,7 +13,7 @@ import type { JobRecord } from '../../records.ts'
 
 export interface SentJob {
   readonly record: Pick<JobRecord, 'root' | 'directories' | 'covered' | 'snapshot' | 'after'> &
-    Partial<Pick<JobRecord, 'streams' | 'directory' | 'name' | 'inPlace'>>
+    Partial<Pick<JobRecord, 'streams' | 'directory' | 'name' | 'inPlace' | 'top' | 'umask'>>
   readonly sent: TreeListing
   readonly startedEpochMs?: number | undefined
   readonly rules: PathRules

@@ -15,7 +15,7 @@ import type { Task } from '../../merge-state.ts'
 import { expiredJobs, openRecords } from '../../records.ts'
 import { markDiscardedRun, outputFilesOf, type BatchTask } from '../../write-streams.ts'
 import { findMisses, missText } from '../misses/find-misses.ts'
-import { rememberMisses } from '../misses/memory.ts'
+import { openedInputs, rememberMisses } from '../misses/memory.ts'
 import { missCause } from '../misses/miss-cause.ts'
 import { sendMissed } from '../misses/repair.ts'
 import type { Review } from './review-run.ts'
@@ -54,7 +54,10 @@ export async function runsAgain(context: Context, one: Task, judged: Judged): Pr
   const { key, hasHome: mayRunInPlace } = one.record.snapshot ?? {}
   const isLasting = verdict && !verdict.isTransient && review.misses.length === 0
   if (key !== undefined && tree.lookups)
-    rememberMisses(context, key, review.misses, isLasting ? verdict.text : undefined)
+    rememberMisses(context, key, review.misses, {
+      verdict: isLasting ? verdict.text : undefined,
+      opened: openedInputs(tree.lookups.entries, review.job),
+    })
   if (!verdict) return false
   const records = openRecords(context.terminal)
   if (verdict.code !== 'unapplied') writeReceipt(records, verdictKey(one), JSON.stringify(verdict))

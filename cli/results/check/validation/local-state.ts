@@ -5,11 +5,7 @@ import { dirname } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import type { TreeListing } from '../../../../protocol/api/batch.ts'
 import { listingKinds } from '../../../../protocol/rules/jobs/data/lookups.ts'
-import {
-  directoryModeOf,
-  epochUsOf,
-  fileModeOf,
-} from '../../../../protocol/rules/jobs/file-attributes.ts'
+import { directoryModeOf, fileModeOf } from '../../../../protocol/rules/jobs/file-attributes.ts'
 import { linesBytesMax, linesDigestOf } from '../../../../protocol/rules/jobs/redirections.ts'
 import { ancestorsOf, treePathOf } from '../../../../protocol/rules/jobs/roots.ts'
 import { revalidate } from '../../../base/shared-files.ts'
@@ -22,6 +18,7 @@ import { hasGivenLines, type Step } from '../../plan-merge.ts'
 import { localPath, statusOf } from '../../result-paths.ts'
 import {
   fileOf,
+  hasSentTime,
   isAsSent,
   isSame,
   isSentMode,
@@ -172,10 +169,8 @@ async function hasDiverged(merge: Merge, path: string, own: Divergence['own']): 
   if (!local || !before) return local ? isNew(merge, local) : before !== undefined
   const [file, { status }] = [fileOf(before), local]
   const hasSize = status.isFile() && status.size === file?.sizeBytes
-  // The time that was sent is truncated to microseconds, and this one is rounded.
-  const hasTime = Math.abs(epochUsOf(status.mtimeMs) - (file?.modifiedEpochUs ?? Infinity)) <= 1
   // Reading every input again would cost as much as the run's own reads.
-  if (own === 'nothing' && hasSize && hasTime) return false
+  if (own === 'nothing' && hasSize && hasSentTime(status, file)) return false
   if (await isAsSent(local, before)) return false
   if (after && (await hasGivenLines({ path, before, after }, local))) return false
   const result = fileOf(after)

@@ -2,10 +2,8 @@
 
 import { execFileSync } from 'node:child_process'
 import { statSync, utimesSync, writeFileSync } from 'node:fs'
-import { gitIgnored } from '../../../../cli/submit/secrets/git-ignored.ts'
 import { openInspection } from '../../../../cli/submit/secrets/inspect-files.ts'
 import { assert, suite } from '../../../harness.ts'
-import { writeFiles } from '../data-bench.ts'
 import { shareBench } from '../share/share-bench.ts'
 import { venv } from '../software/software-bench.ts'
 import { ordinaryFiles, secretFiles, tokenOf } from './secret-samples.ts'
@@ -148,26 +146,6 @@ t('a file is read again only if its version or the kind of its name changes', (c
     ],
     [undefined, 'token', 'token'],
   )
-})
-
-t('the ignored files are those that git reports', (ctx) => {
-  const root = ctx.tmp()
-  const git = (...args: string[]) => execFileSync('git', args, { cwd: root, encoding: 'utf8' })
-  git('init', '-q')
-  const names = ['a.csv', 'keep.csv', 'x.so', 'x.sh', 'top', 'raw/a', 'c++', '#a', 'own', 'm/n/z1']
-  const files = ['job', 'job/sub'].flatMap((one) => names.map((name) => `${root}/${one}/${name}`))
-  writeFiles('/', Object.fromEntries(files.map((path) => [path, ''])))
-  writeFiles(root, {
-    '.gitignore': '*.csv\r\n!keep.csv\n*.s[ao]\n/job/top\nraw/\nc++ \n**/m/**/z?\n',
-    'job/sub/.gitignore': '!a.csv\n\\#a\n',
-    '.git/info/exclude': 'own\n',
-  })
-  const expected = git('ls-files', '-oi', '--exclude-standard').trim().split('\n')
-  assert.equal(
-    gitIgnored([`${root}/job`], files),
-    expected.map((one) => `${root}/${one.replace('raw/a', 'raw/')}`),
-  )
-  assert.equal(gitIgnored([`${root}/job/raw`], files), [])
 })
 
 t('--share FILE sends a file with a token, also as part of a layer', async (ctx) => {

@@ -1,7 +1,7 @@
 // [MISS-3] Lists the paths on which no result depends. Each group states why.
 
-import { homeCaches, isHomeCache } from '../../../../protocol/rules/jobs/data/outside-writes.ts'
-import { isInside } from '../../../../protocol/rules/jobs/roots.ts'
+import { homeCaches, isHomeCache } from '../../../protocol/rules/jobs/data/outside-writes.ts'
+import { isInside } from '../../../protocol/rules/jobs/roots.ts'
 
 const anywhere = [
   // Python checks bytecode against its source, and compiles it again if it is absent.
