@@ -184,7 +184,7 @@ async function openServices(parts: CoreParts, opened: Opened): Promise<Omit<Core
   const { onServed, openProgress } = progressOf(loop, watchers)
   const liveLog = await openOwnLog(parts, loop)
   const log = openPeerLog(liveLog)
-  const serving = openServing({ loop, store: chunks, workspace, log, onServed })
+  const serving = openServing({ loop, store: chunks, workspace, log, watchers, onServed })
   const kept = new KeptTasks({
     jobsDirectory,
     workspace,

@@ -15,19 +15,19 @@ import { limits } from '../protocol/base/limits.ts'
 import { integer, record, shaped, text, trancheId } from '../protocol/base/shape.ts'
 import { taskKey } from '../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../protocol/rules/jobs/job.ts'
-import { chunksOf } from '../protocol/rules/jobs/manifest.ts'
+import { hasChunk, inputClassesOf } from './home/input-classes.ts'
+import { supplyInputs } from './home/supply-inputs.ts'
 import { accountOf } from './host/accounts/local-account.ts'
 import type { FileIndex } from './host/files/file-index.ts'
 import { peekInPlace } from './host/in-place/streams.ts'
 import type { PeerLog } from './ledger/peer-log.ts'
 import type { Loop } from './loop/loop.ts'
 import { get } from './loop/tables.ts'
+import type { Watchers } from './loop/watchers.ts'
 import type { ChunkStore } from './staging/chunk-store.ts'
 import { decodeRequest } from './staging/frames.ts'
 import { serve, type ServeOptions } from './staging/serve.ts'
-import { loadTree } from './staging/stored-tree.ts'
 import type { Workspace } from './staging/workspace.ts'
-import { BoundedMap } from './system/bounded-map.ts'
 import { clock } from './system/clock.ts'
 import { Failure } from './system/failure.ts'
 
@@ -36,8 +36,12 @@ export interface ServingParts {
   readonly store: ChunkStore
   readonly workspace: Workspace
   readonly log: PeerLog
-  /** Reports the input bytes sent for a contract, for clients that watch the job. */
-  onServed(contract: string, bytes: number): void
+  readonly watchers: Watchers
+  /**
+   * Reports the input bytes sent for a contract, for clients that watch the job.
+   * @param deferredBytes the size of the inputs that the host does not fetch while staging
+   */
+  onServed(contract: string, bytes: number, deferredBytes: number): void
 }
 
 /** Prefix of a job request. Requests without a prefix are JSON. */
@@ -46,11 +50,6 @@ export const jobRequestPrefix = 'gridnode/ask\n'
 export function isJobRequest(text: string): boolean {
   return text.startsWith(jobRequestPrefix)
 }
-
-/**
- * Number of trees whose chunk sets are cached in memory, because a transfer makes many requests.
- */
-const cachedTreesMax = 64
 
 /** Handles one kind of request from other sites. */
 interface RequestHandler {
@@ -70,15 +69,6 @@ export interface Serving {
 }
 
 export function openServing(parts: ServingParts): Serving {
-  const trees = new BoundedMap<Hash, ReadonlySet<Hash>>(cachedTreesMax)
-  const chunksIn = async (tree: Hash): Promise<ReadonlySet<Hash>> => {
-    const known = trees.get(tree)
-    if (known) return known
-    const { manifest, packing } = await loadTree(parts.store, tree)
-    const set = new Set([...chunksOf(manifest).keys(), ...packing])
-    trees.set(tree, set)
-    return set
-  }
   const handlers: RequestHandler[] = []
   let mayLeave: Parameters<Serving['restrict']>[0] | undefined
   const isWithheld = async (contract: string): Promise<boolean> => {
@@ -110,16 +100,20 @@ export function openServing(parts: ServingParts): Serving {
         yield* parts.log.serve(from, header)
         return
       }
-      const { scope } = decodeRequest(header)
+      const { scope, hashes } = decodeRequest(header)
+      const [kind, name = '', part = ''] = scope.split('/')
+      const isInput = kind === 'in'
       const tree = treeOf(parts.loop, from, scope)
-      const contract = scope.startsWith('in/') ? scope.split('/')[1] : undefined
-      const isServed = tree && !(contract && (await isWithheld(contract)))
-      const set = isServed ? await chunksIn(tree) : new Set<Hash>()
-      const store = tree && !contract ? await resultChunks(scope.split('/')[1]!) : parts.store
-      const allowed = (_: string, hash: Hash): boolean => set.has(hash)
+      const isServed = tree && !(isInput && (await isWithheld(name)))
+      const source = { contract: name, tranche: part }
+      const supply = isServed && isInput && (await supplyInputs(parts, source, tree, hashes))
+      const results = isServed && !isInput && (await inputClassesOf(parts.store, tree))
+      const allowed = (_: string, hash: Hash): boolean =>
+        supply ? supply.allowed.has(hash) : !!results && hasChunk(results, hash)
+      const store = results ? await resultChunks(name) : parts.store
       for await (const piece of serve({ header, store, allowed, signal })) {
         yield piece
-        if (contract) parts.onServed(contract, piece.length)
+        if (supply && supply.isStaging) parts.onServed(name, piece.length, supply.deferredBytes)
       }
     },
     request(from, text) {

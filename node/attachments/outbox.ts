@@ -13,6 +13,7 @@ import {
   type MessageOf,
 } from '../../protocol/machine/model/messages.ts'
 import { siteLayersOf } from '../../protocol/rules/jobs/platform/home-software.ts'
+import { defersOffered } from '../home/input-classes.ts'
 import { get } from '../loop/tables.ts'
 import type { Network } from '../net/interface.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
@@ -126,7 +127,9 @@ function inputsOf(tables: Tables, { tranche: id }: MessageOf<'documents'>): Name
   // [EXPORT-9] The host must fetch these.
   if (document && siteLayersOf(document).length > 0) return []
   const isAcknowledged = (): boolean => get(tables, 'homeTranches', id)?.state.kind !== 'awarded'
-  return namedOf([document?.inputs ?? '', tranche.inputs?.tree ?? ''], isAcknowledged)
+  // [SUPPLY-7] A host has chosen the classes in a checkpoint, so its files are recorded when fetched.
+  const later = document && tranche.restarts && defersOffered(document) ? undefined : tranche.inputs
+  return namedOf([document?.inputs ?? '', later?.tree ?? ''], isAcknowledged)
 }
 
 function namedOf(trees: readonly string[], isAcknowledged: () => boolean): Named[] {

@@ -1,8 +1,15 @@
-// Reads the part of a stored tree that is small enough to be attached [ATTACH-2]: the entire tree,
-// or only its root and manifest, which still saves the peer two requests.
+// Reads the part of a stored tree that is small enough to be attached [ATTACH-2]: the tree
+// without its offered files, or only its root and manifest, which still saves the peer two requests.
 
 import type { Hash } from '../../protocol/base/ids.ts'
-import { chunksOf, unpackManifest, unpackRoot } from '../../protocol/rules/jobs/manifest.ts'
+import { isStub } from '../../protocol/rules/jobs/file-attributes.ts'
+import {
+  applyAttributes,
+  attributesFileOf,
+  chunksOf,
+  unpackManifest,
+  unpackRoot,
+} from '../../protocol/rules/jobs/manifest.ts'
 import { isArchivePath } from '../../protocol/rules/jobs/roots.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { lengthBytes } from './format.ts'
@@ -41,8 +48,16 @@ export async function readSmallTree(
   const manifestBytes = await read(root.value.chunks[0]!)
   const manifest = manifestBytes && unpackManifest(root.value, manifestBytes)
   if (!manifest?.ok) return undefined
-  // [EXPORT-7] An attached chunk enters the host's spool, which serves all homes.
-  const own = manifest.value.files.filter(({ path }) => !isArchivePath(path))
+  const attributes = attributesFileOf(manifest.value)
+  // The attributes say which files are offered, so no file is attached without them.
+  const isKnown = !attributes || bytesWith([attributes.sizeBytes]) <= treeBytesMax
+  const content = attributes && isKnown ? await read(attributes.chunks[0]!) : undefined
+  const listed = content ? applyAttributes(manifest.value, content) : manifest.value
+  // [EXPORT-7] An attached chunk enters the host's spool, which serves all homes. [SUPPLY-6]
+  const own =
+    attributes && !content
+      ? []
+      : listed.files.filter((file) => !isArchivePath(file.path) && !isStub(file))
   const files = chunksOf({ ...manifest.value, files: own })
   if (files.size <= fileChunksMax && bytesWith(files.values()) <= treeBytesMax) {
     await Promise.all(Array.from(files.keys(), read))

@@ -5,6 +5,7 @@ import { parseHash, type Hash, type JobId } from '../../protocol/base/ids.ts'
 import { limits } from '../../protocol/base/limits.ts'
 import { parseRanges, rangesValues } from '../../protocol/base/ranges.ts'
 import { inputTrees } from '../../protocol/machine/home/inherited-inputs.ts'
+import { suppliedOf } from '../../protocol/machine/home/supplied-files.ts'
 import type { Effect } from '../../protocol/machine/model/effects.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import { asksForLookups, lookupsPath } from '../../protocol/rules/jobs/data/lookups.ts'
@@ -218,7 +219,10 @@ export async function releaseInputs(parts: HomeParts, job: JobId): Promise<void>
   if (get(loop.tables, 'jobs', job)) {
     await releaseCheckpoints(parts, job)
     const lists = new Set<Hash>()
-    for (const tree of inputTrees(viewOf(loop.tables), job)) {
+    const view = viewOf(loop.tables)
+    // [SUPPLY-7] The names of the supplied files are in their manifests.
+    const supplied = suppliedOf(view, job).map(({ tree }) => tree)
+    for (const tree of new Set([...inputTrees(view, job), ...supplied])) {
       const stored = await loadTreeIfStored(store, tree)
       if (!stored) continue
       // A finished job passes its inherited list on to its children.

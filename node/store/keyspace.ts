@@ -161,6 +161,7 @@ const numbers: Readonly<Record<StoredTable, number>> = {
   jobPieces: 126,
   sitePieces: 127,
   siteRates: 128,
+  suppliedFiles: 129,
   poolAccounts: 135,
   accountHistory: 136,
   startRecords: 140,

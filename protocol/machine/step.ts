@@ -43,6 +43,7 @@ import { onDeclined, onHeld, onReports, onVoid } from './home/reports.ts'
 import { onVerbRequested } from './home/requests.ts'
 import { onResultFailed, onResultTaken, retryResultsFrom } from './home/results.ts'
 import { adoptMarked } from './home/silence/adoption.ts'
+import { onFilesSupplied } from './home/supplied-files.ts'
 import { onControlled } from './home/task-control.ts'
 import { ackMarked, onDocumentsWanted } from './home/tranches.ts'
 import { eraseUser } from './home/users/erase-user.ts'
@@ -324,6 +325,8 @@ function route(turn: Turn, event: Event): void {
       return onInputsMerged(turn, event)
     case 'inputsMergeFailed':
       return onInputsMergeFailed(turn, event)
+    case 'filesSupplied':
+      return onFilesSupplied(turn, event)
     case 'resultTaken':
       return onResultTaken(turn, event)
     case 'resultFailed':

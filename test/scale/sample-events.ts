@@ -137,6 +137,7 @@ export function sampleEvents({ at, peer, job, tranche, call }: Subject): Map<str
     trancheRemoved: {},
     inputsMerged: { generation: 1, tasks, inputs, past: [], from: [] },
     inputsMergeFailed: { generation: 1, tasks, permanent: true },
+    filesSupplied: { source: id, tree: hash, positions: [0, 9] },
     resultTaken: {},
     resultFailed: {},
   }

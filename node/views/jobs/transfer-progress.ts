@@ -4,6 +4,7 @@ import type { HomeParts } from '../../home/home-work.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
+import type { ServingParts } from '../../serving.ts'
 import { openTransferMeter } from '../../system/transfer-meter.ts'
 import { paced } from './job-streams.ts'
 import { noteTransfer } from './long-transfers.ts'
@@ -12,19 +13,20 @@ export function progressOf(
   loop: Loop,
   watchers: Watchers,
 ): {
-  onServed(contract: string, bytes: number): void
+  onServed: ServingParts['onServed']
   openProgress: HomeParts['openProgress']
 } {
   const served = new Map<string, number>()
   const emit = paced((job, event) => watchers.publish(job, event))
   return {
-    onServed(contract, bytes) {
+    onServed(contract, bytes, deferredBytes) {
       const record = get(loop.tables, 'homeContracts', contract)
-      const bytesTotal =
+      const inputBytes =
         record &&
         (get(loop.tables, 'inherited', record.job)?.inputs?.bytes ??
           get(loop.tables, 'jobNotes', record.job)?.document.inputs_bytes)
-      if (!record || !bytesTotal) return
+      const bytesTotal = (inputBytes ?? 0) - deferredBytes
+      if (!record || bytesTotal <= 0) return
       const bytesDone = Math.min(bytesTotal, (served.get(contract) ?? 0) + bytes)
       served.set(contract, bytesDone)
       const { host: site, job } = record

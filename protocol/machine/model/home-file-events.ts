@@ -1,6 +1,6 @@
 // Defines the events with which a home reports its work on inputs and results.
 
-import type { JobId, TrancheId } from '../../base/ids.ts'
+import type { ContractId, Hash, JobId, TrancheId } from '../../base/ids.ts'
 import type { Ranges } from '../../base/ranges.ts'
 import type { Past } from '../../rules/jobs/inherit.ts'
 import type { InputTree } from '../../rules/market/contract.ts'
@@ -28,6 +28,14 @@ export type HomeFileEvent =
       /** Set if a retry cannot succeed, for example because there are too many files. */
       readonly permanent: boolean
       readonly detail: string
+    }
+  /** [SUPPLY-7] A host is about to get the offered files at these positions of `tree`. */
+  | {
+      readonly kind: 'filesSupplied'
+      readonly request: string
+      readonly source: ContractId | TrancheId
+      readonly tree: Hash
+      readonly positions: readonly number[]
     }
   | {
       readonly kind: 'resultTaken'

@@ -344,6 +344,13 @@ export interface HomeTranche {
   readonly state: HomeTrancheState
 }
 
+/** [SUPPLY-7] The offered files of one tree that a host has fetched. */
+export interface SuppliedFiles {
+  readonly tree: Hash
+  /** In base64: one bit for each offered file, in the order of the manifest, lowest bit first. */
+  readonly files: string
+}
+
 export interface ExpectedStart {
   readonly awardedEpochMs: number
   /** When the last task should start. */

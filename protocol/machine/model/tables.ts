@@ -34,7 +34,14 @@ import type { CalendarRecord } from './calendar-records.ts'
 import type { CapacityRecord, LocalCapacity } from './capacity-records.ts'
 import type { ControlTables } from './control-records.ts'
 import { volatileFailureTables, type FailureTables } from './failure-records.ts'
-import type { Auction, HomeContract, HomeTask, HomeTranche, Job } from './home-records.ts'
+import type {
+  Auction,
+  HomeContract,
+  HomeTask,
+  HomeTranche,
+  Job,
+  SuppliedFiles,
+} from './home-records.ts'
 import type {
   AnsweredCall,
   GuestLoss,
@@ -217,6 +224,8 @@ export interface CoreTables
   auctionKeys: string
   homeContracts: HomeContract
   homeTranches: HomeTranche
+  /** By contract for the inputs of the signed job, and by tranche for its own. */
+  suppliedFiles: SuppliedFiles
   /** By `job/task`. */
   homeTasks: HomeTask
   /** By `home/auction`. */

@@ -27,6 +27,7 @@ export type JobTable =
   | 'homeContracts'
   | 'homeTranches'
   | 'trancheOrders'
+  | 'suppliedFiles'
 
 const jobOfTranche = ({ job }: HomeTranche): string => job
 
@@ -56,9 +57,10 @@ export function recordKeysOf(view: Reads, job: Job): (readonly [JobTable, string
     const auction = view.get('auctions', auctionKey(id, round))
     if (auction) keys.push(['auctions', auctionKey(id, round)], ['auctionKeys', auction.id])
   }
-  for (const contract of job.contracts) keys.push(['homeContracts', contract])
+  for (const contract of job.contracts)
+    keys.push(['homeContracts', contract], ['suppliedFiles', contract])
   for (const tranche of trancheIdsOf(view, id)) {
-    keys.push(['homeTranches', tranche], ['trancheOrders', tranche])
+    keys.push(['homeTranches', tranche], ['trancheOrders', tranche], ['suppliedFiles', tranche])
   }
   return keys
 }
