@@ -9,7 +9,7 @@ import { isDataPath } from '../../protocol/rules/jobs/data/data-list.ts'
 import { isBelowLink } from '../../protocol/rules/jobs/file-attributes.ts'
 import { chunksOf, type Manifest, type ManifestFile } from '../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../protocol/rules/jobs/output-names.ts'
-import { hasSameContent } from '../../protocol/rules/jobs/results.ts'
+import { hasContent, hasSameContent } from '../../protocol/rules/jobs/results.ts'
 import { isRootPath, rootsDirectory } from '../../protocol/rules/jobs/roots.ts'
 import { get, viewOf } from '../loop/tables.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
@@ -45,9 +45,9 @@ export async function displacedInputs(
   const isRootsOnly = returnsChangedFiles(document) || document.outputs.includes(rootsDirectory)
   const given = kept?.inputs ?? firstInputs(viewOf(tables), task) ?? parseHash(document.inputs)
   const inputs = given ? await loadTreeIfStored(chunks, given) : undefined
-  const files = (inputs?.manifest.files ?? []).filter(
-    ({ path }) => !isDataPath(path) && (!isRootsOnly || isRootPath(path)),
-  )
+  const files = (inputs?.manifest.files ?? [])
+    .filter(hasContent)
+    .filter(({ path }) => !isDataPath(path) && (!isRootsOnly || isRootPath(path)))
   return files.length === 0 ? [] : displacedBy((await loadTree(chunks, tree)).manifest, files)
 }
 

@@ -11,7 +11,7 @@ import {
   type AppendEvidence,
   type Redirections,
 } from '../../protocol/rules/jobs/redirections.ts'
-import { hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
+import { hasContent, hasSameContent, streamNames } from '../../protocol/rules/jobs/results.ts'
 import type { ChunkStore } from '../staging/chunk-store.ts'
 import { storeGeneratedFile } from '../staging/generated-file.ts'
 import { storedContent } from '../staging/stored-tree.ts'
@@ -44,12 +44,15 @@ export function openAppends(store: ChunkStore): Appends {
   const listed = new WeakMap<Manifest, ReadonlyMap<string, ManifestFile>>()
   const fileOf = (manifest: Manifest, path: string): ManifestFile | undefined => {
     if (!listed.has(manifest))
-      listed.set(manifest, new Map(manifest.files.map((file) => [file.path, file])))
+      listed.set(
+        manifest,
+        new Map(manifest.files.filter(hasContent).map((file) => [file.path, file])),
+      )
     return listed.get(manifest)!.get(path)
   }
   return {
     add(taskFiles, redirections, earlier) {
-      for (const left of taskFiles.left.files) {
+      for (const left of taskFiles.left.files.filter(hasContent)) {
         const { path } = left
         const [sent, given] = [fileOf(taskFiles.sent, path), fileOf(taskFiles.given, path)]
         if (streamNames.includes(path) || (isSame(sent, left) && isSame(given, left))) continue

@@ -66,6 +66,7 @@ import {
   withCompleteness,
 } from './inherit-evidence.ts'
 import { inheritedSources, uploadsOf } from './inherited-sources.ts'
+import { withClasses } from './input-classes.ts'
 import { loadPieces } from './job-pieces.ts'
 import { withoutReplacedInputs } from './replace-inputs.ts'
 import { storedLookups } from './stored-results.ts'
@@ -164,7 +165,7 @@ export async function mergeInputs(
     }
     const past = [...replaced, ...merged.value.past]
     const { manifest: stored, sources } = splitPlaceholders(merged.value.manifest)
-    const manifest = withFiles(stored, [
+    const manifest = withFiles(withClasses(stored, sent, document), [
       ...(await ownDataFiles(store, parseHash(document.inputs))),
       ...(sources.length > 0 ? [await storeSourceList(store, sources)] : []),
     ])

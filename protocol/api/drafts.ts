@@ -174,7 +174,7 @@ export interface ResubmissionResponse {
     /** The inputs include an image, URLs, data sets or per-task files. */
     readonly hasData?: boolean
   }
-  /** Present if the site no longer has the inputs. */
+  /** Present if the site no longer has the inputs, or they include offered or private files. */
   readonly inputsGone?: { readonly sizeBytes: number }
   /** Only for the command line. */
   readonly original?: {

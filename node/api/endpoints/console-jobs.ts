@@ -18,6 +18,7 @@ import {
 import { shownJob } from '../../../protocol/machine/home/archive/job-numbers.ts'
 import { isDataPath } from '../../../protocol/rules/jobs/data/data-list.ts'
 import { summarizeList } from '../../../protocol/rules/jobs/data/list-summary.ts'
+import { isStub } from '../../../protocol/rules/jobs/file-attributes.ts'
 import {
   chunksOf,
   manifestBytesMax,
@@ -128,25 +129,25 @@ export const consoleJobEndpoints = [
     { socket: 'user', browser: 'user', remote: 'submit' },
     json(treeShape, manifestBytesMax),
     async (node, { files, directories, again, draft }, caller) => {
-      const { chunks, uploads } = node
+      const { uploads } = node
       const [viewer, uploader] = [viewerOf(caller), uploaderOf(caller)]
       if (draft && caller.via !== 'browser')
         return refused('malformed', 'draft: only the web console may send a draft')
       const before =
         again === undefined || (await uploads.checkInputs(uploader, again))
           ? undefined
-          : await loadTree(chunks, again).catch(() => undefined)
+          : await reusableTree(node, again)
       if (again !== undefined && !before) {
         return refused(
           'not_found',
-          'the inputs of that job are no longer stored; upload them again',
+          'the site has no complete copy of the inputs of that job; upload them again',
         )
       }
       const own = files.map((file): ManifestFile => ({
         ...file,
         executable: file.executable === 1 ? 1 : 0,
       }))
-      const manifest = withEarlier({ files: own, directories }, before?.manifest)
+      const manifest = withEarlier({ files: own, directories }, before)
       const data =
         draft && viewer
           ? await dataOf(node, draft, await draftContext(node, viewer))
@@ -335,14 +336,22 @@ async function dataOf(
   return resolveDraftData(lookups, options, { ...stored.value, declared })
 }
 
+/**
+ * [SUPPLY-6] A job from stored inputs is not checked. Its hosts would get all offered files, and its
+ * tasks would find the private ones empty.
+ */
+async function reusableTree({ chunks }: Services, inputs: Hash): Promise<Manifest | undefined> {
+  const tree = await loadTree(chunks, inputs).catch(() => undefined)
+  return tree?.manifest.files.some(isStub) ? undefined : tree?.manifest
+}
+
 /** Returns undefined if any of the files is no longer stored. */
 async function storedInputs(
-  { chunks }: Services,
+  node: Services,
   inputs: Hash,
 ): Promise<ResubmissionResponse['inputs'] | undefined> {
-  const tree = await loadTree(chunks, inputs).catch(() => undefined)
-  if (!tree || (await chunks.missing(chunksOf(tree.manifest))).size > 0) return undefined
-  const { manifest } = tree
+  const manifest = await reusableTree(node, inputs)
+  if (!manifest || (await node.chunks.missing(chunksOf(manifest))).size > 0) return undefined
   const files = manifest.files.filter(({ path }) => !isDataPath(path))
   return {
     treeHash: inputs,

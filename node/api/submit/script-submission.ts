@@ -11,6 +11,7 @@ import type { Signer } from '../../../protocol/base/note.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
 import type { Microcredits } from '../../../protocol/base/units.ts'
 import { jobNumbers } from '../../../protocol/machine/home/archive/job-numbers.ts'
+import { isStub } from '../../../protocol/rules/jobs/file-attributes.ts'
 import { jobIdOf, signJob, type JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import { packedSizeOf } from '../../../protocol/rules/jobs/manifest.ts'
 import { asChildOf } from '../../../protocol/rules/jobs/users/task-token.ts'
@@ -160,7 +161,11 @@ async function inputsOf(
     const refusal = await node.uploads.checkInputs(viewer, files.tree)
     if (refusal) return refusal
     return loadTree(node.chunks, files.tree).then(
-      ({ manifest }) => ok({ treeHash: files.tree, manifest, chunks: [] }),
+      ({ manifest }) =>
+        // [SUPPLY-6] This job is not checked.
+        manifest.files.some(isStub)
+          ? refused('conflict', 'the tree has offered or private files; upload the inputs again')
+          : ok({ treeHash: files.tree, manifest, chunks: [] }),
       stagingRefusal,
     )
   }

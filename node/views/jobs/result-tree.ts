@@ -21,7 +21,12 @@ import {
   redirectionsOf,
   withRecordedAppends,
 } from '../../../protocol/rules/jobs/redirections.ts'
-import { hasSameContent, ownersResults, streamNames } from '../../../protocol/rules/jobs/results.ts'
+import {
+  hasContent,
+  hasSameContent,
+  ownersResults,
+  streamNames,
+} from '../../../protocol/rules/jobs/results.ts'
 import { hasReturned, storedLookups } from '../../home/stored-results.ts'
 import type { FileStream } from '../../http/endpoint.ts'
 import { refused, type Reply } from '../../http/refusal.ts'
@@ -206,7 +211,7 @@ export async function treeFile(
   const run = await selectRun(parts.tables, job, query)
   if (!run.ok) return run
   const { files } = await declaredOutputs(parts, job, run.value.tree)
-  const file = files.find((one) => one.path === path)
+  const file = files.find((one) => one.path === path && hasContent(one))
   if (!file) return refused('not_found', `task ${task} has no output file ${path}`)
   await requireStored(parts.chunks, file)
   return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })

@@ -23,7 +23,7 @@ import {
   type StageRefusal,
 } from './manifest.ts'
 import type { OutputPattern } from './output-patterns.ts'
-import { hasSameContent, matchingPaths } from './results.ts'
+import { hasContent, hasSameContent, matchingPaths } from './results.ts'
 
 /** Earlier versions of the files of a merged tree, except those that the owner submitted. */
 export type Past = readonly { readonly path: string; readonly versions: readonly string[] }[]
@@ -124,6 +124,7 @@ export function openInheritance(): Inheritance {
       const [sent, given] = [filesOf(taskFiles.sent), filesOf(taskFiles.given)]
       const past = new Map(taskFiles.past.map(({ path, versions }) => [path, versions]))
       const note = (path: string, file: ManifestFile | undefined): void => {
+        if (file && !hasContent(file)) return
         const version = versionOf(file)
         const before = given.get(path)?.version ?? absent
         const first = sent.get(path)?.version ?? absent
@@ -235,9 +236,20 @@ function listFiles({ files }: Manifest): Files {
 /** Returns a short fingerprint of a file's content and mode. */
 function versionOf(file: ManifestFile | undefined): string {
   if (!file) return absent
+  if (!hasContent(file)) return privateVersionOf(file)
   const { chunks, executable } = file
   const content = chunks.length === 1 ? chunks[0]! : sha256Hex(chunks.join(','))
   return `${executable}${content.slice(0, 32)}`
+}
+
+/** Only its size and time identify a file that is private in one of two jobs. */
+function privateVersionOf({ sizeBytes, withheldBytes, modifiedEpochUs }: ManifestFile): string {
+  return `p${withheldBytes ?? sizeBytes}-${modifiedEpochUs}`
+}
+
+/** Returns whether a change follows the submitted file, although the content of one is unknown. */
+function followsPrivate({ file, past }: Change, sent: ManifestFile): boolean {
+  return past.has(privateVersionOf(sent)) || (!hasContent(sent) && !!file && !isNewer(sent, file))
 }
 
 /** Returns the newer of two changes with their merged history, or undefined if they conflict. */
@@ -367,9 +379,11 @@ function applyChanges(
   let characters = 0
   const written: { readonly path: string; readonly file: ManifestFile }[] = []
   for (const [path, change] of changes) {
-    const now = versionOf(files.get(path))
+    const own = files.get(path)
+    const now = versionOf(own)
     // A file that was not submitted cannot conflict.
-    const isKnown = now === change.version || now === absent || change.past.has(now)
+    const isKnown =
+      !own || now === change.version || change.past.has(now) || followsPrivate(change, own)
     if (!isKnown && change.file) late.push({ path, change })
     if (!isKnown) continue
     if (now !== change.version && change.file) written.push({ path, file: change.file })

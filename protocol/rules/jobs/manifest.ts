@@ -17,6 +17,7 @@ import {
   encodeAttributes,
   isBelowLink,
   isLinked,
+  isStub,
   linksMax,
   type ChangeSet,
   type DirectoryMode,
@@ -235,6 +236,13 @@ export interface PackedTree {
 /** Encodes a manifest and computes the tree hash. */
 export function packTree(manifest: Manifest): Outcome<PackedTree, StageRefusal> {
   const attributes = attributesOf(manifest)
+  // Without its attributes, an offered file would be named and a private one empty.
+  if ((!attributes || attributes.length > attributesBytesMax) && manifest.files.some(isStub)) {
+    const count = manifest.files.length + manifest.directories.length + 1
+    return attributes
+      ? tooMany('bytes of attributes', attributes.length, attributesBytesMax)
+      : tooMany('files and directories', count, limits.filesPerManifest)
+  }
   const attributePieces = attributes ? piecesOf(attributes) : []
   const files = !attributes
     ? manifest.files

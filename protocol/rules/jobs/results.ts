@@ -9,6 +9,11 @@ import { matchOutputs, parseOutputPatterns, type OutputPattern } from './output-
 
 export const streamNames: readonly string[] = ['stdout', 'stderr']
 
+/** [SUPPLY-1] The entry of a private input is empty, but the file is not. */
+export function hasContent({ withheldBytes }: ManifestFile): boolean {
+  return withheldBytes === undefined
+}
+
 export function hasSameContent(left: ManifestFile, right: ManifestFile): boolean {
   return (
     left.executable === right.executable &&

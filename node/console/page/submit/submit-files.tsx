@@ -51,7 +51,7 @@ export function Files({
       <input type="file" webkitdirectory hidden ref={directory} onChange={chosen} />
       {gone && (
         <p class="refusal">
-          The site no longer has the inputs of {gone.job.slice(0, 4)} ({formatBytes(gone.sizeBytes)}
+          The site cannot reuse the inputs of {gone.job.slice(0, 4)} ({formatBytes(gone.sizeBytes)}
           ): add them here, or{' '}
           <button type="button" class="link" onClick={() => change({ gone: undefined })}>
             submit without them
