@@ -36,6 +36,7 @@ export const status: Command = {
     queue: { kind: 'value', short: 'q', value: 'NAME', help: 'only jobs in this queue' },
     project: { kind: 'value', value: 'NAME', help: 'only jobs of this project' },
     home: { kind: 'value', value: 'SITE', help: 'your jobs at another home site' },
+    received: { kind: 'flag', help: 'with JOB: name all files that other sites fetched on use' },
     limit: { kind: 'value', short: 'n', value: 'N', help: 'maximum number of jobs (default: 20)' },
   },
   examples: [
@@ -70,6 +71,7 @@ async function runStatus(context: Context): Promise<number> {
     const { showJobs } = await import('./jobs/show-jobs.ts')
     return showJobs(context, async (jobs) => (await withAgent(context, jobs)).jobs)
   }
+  if (args.flag('received')) throw usageFailure('--received requires a job')
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
   if (chosen.length > 1) throw usageFailure(`--${chosen.join(' and --')} are mutually exclusive`)
   const limit =

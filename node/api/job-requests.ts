@@ -49,6 +49,7 @@ import { listJobs } from '../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../views/jobs/job-results.ts'
 import { fileBytes, isTaskOver, taskLog, type LogParts } from '../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../views/jobs/job-view.ts'
+import { receivedFiles } from '../views/jobs/received-files.ts'
 import { estimateStart } from '../views/jobs/start/start-estimate.ts'
 import { schedulingOf } from '../views/site/queue-order.ts'
 import { whyInputsExceedShare } from '../views/site/spool-share.ts'
@@ -234,15 +235,9 @@ async function handleLocally(parts: RequestParts, incoming: IncomingRequest): Re
       const detail = request.tasks
         ? stored
         : withRunning(stored, (await liveMetrics(parts, job.value.id)).tasks, clock.now())
-      return ok(
-        value(
-          await withFailures(
-            { tables, chunks: parts.chunks },
-            detail,
-            selectedTasks(request.tasks),
-          ),
-        ),
-      )
+      const source = { tables, chunks: parts.chunks }
+      const full = { ...detail, ...(!request.tasks && (await receivedFiles(source, job.value.id))) }
+      return ok(value(await withFailures(source, full, selectedTasks(request.tasks))))
     }
     case 'why':
       return ok(

@@ -301,7 +301,10 @@ export interface Routes {
     response: readonly BatchRow[]
   }
   'POST /v1/ask': { body: AskBody; response: AskResponse }
-  'GET /v1/jobs/:id': { query: { tasks?: List | number; wait?: number }; response: JobDetail }
+  'GET /v1/jobs/:id': {
+    query: { tasks?: List | number; wait?: number; received?: number }
+    response: JobDetail
+  }
   'GET /v1/jobs/:id/tasks': { query: TaskQuery; response: TasksPage }
   'GET /v1/jobs/:id/metrics': { response: JobMetrics }
   'GET /v1/jobs/:id/why': { response: WhyResponse }

@@ -20,6 +20,7 @@ import {
   shownState,
   stateText,
 } from '../../../protocol/api/shown-state.ts'
+import { receivedText } from '../../../protocol/api/text/received-text.ts'
 import { recallText, schedulingFacts } from '../../../protocol/api/text/scheduling-text.ts'
 import { queuedSiteTexts, startText } from '../../../protocol/api/text/start-text.ts'
 import { unusableSiteTexts } from '../../../protocol/api/text/unusable-sites.ts'
@@ -36,6 +37,7 @@ import { outputsText } from '../../../protocol/rules/jobs/output-names.ts'
 import { preemptionText } from '../../../protocol/rules/jobs/preemption-text.ts'
 import { signalOf } from '../../../protocol/rules/jobs/task-reason.ts'
 import { printResult, wrap, type Context } from '../../base/command.ts'
+import { failure } from '../../base/failure.ts'
 import {
   age,
   clockText,
@@ -83,12 +85,41 @@ export async function showJobs(
       ...(name.tasks === undefined ? detail : await ofTasks({ ...home, detail }, name.tasks)),
       ...(await verdictsOf(context, home.job, name.tasks)),
       ...(handling && { handling }),
+      ...(args.flag('received') && (await allReceived(context, home))),
     })
   }
   const jobs = await withAgent(details)
   return printResult(context, jobs.length === 1 ? jobs[0] : jobs, () =>
     jobs.map((detail, at) => detailText(context, detail, isSelection[at]!)).join('\n'),
   )
+}
+
+/** The list would not fit into a message between sites. */
+async function allReceived(
+  context: Context,
+  { job, site, label }: JobHome,
+): Promise<Pick<JobDetail, 'received'>> {
+  if (site !== '')
+    throw failure('conflict', `job ${label} was submitted at ${site}; use --received there`)
+  const query = { received: 1 } as const
+  const { received } = await context.client().call('GET /v1/jobs/:id', { id: job, query })
+  return received ? { received } : {}
+}
+
+/** A path is not wrapped, so that it can be copied. */
+function receivedLines(context: Context, detail: JobDetail): string[] {
+  const command = context.suggest('status', '--received', jobLabel(detail))
+  return (detail.received ?? [])
+    .flatMap((row) => {
+      const more = row.offered - row.offeredPaths.length
+      const rest = context.args.flag('received') ? ', whose names are lost' : `: ${command}`
+      const paths = [...row.offeredPaths, ...(more > 0 ? [`${more} more${rest}`] : [])]
+      return [receivedText(row), ...paths.map((path) => `  ${path}`)]
+    })
+    .map((line, at) => {
+      const name = context.style.dim((at === 0 ? 'received' : '').padEnd(10))
+      return `  ${name} ${printable(line)}`
+    })
 }
 
 /** The scheduler's lines have the reason for which a job in its queue stays. */
@@ -248,6 +279,8 @@ function detailText(context: Context, detail: WithAgent<JobDetail>, isSelection:
   if (detail.queue !== undefined) fact('queue', detail.queue)
   if (detail.requirements !== '') fact('requires', detail.requirements)
   for (const [label, text] of inputFacts(detail)) fact(label, text)
+  // The list may be longer than a call has arguments.
+  for (const line of receivedLines(context, detail)) lines.push(line)
   if (detail.outputs.length > 0 && detail.native?.away !== '')
     fact('outputs', outputsText(detail.outputs))
   if (detail.number !== undefined) fact('id', detail.job)

@@ -51,6 +51,7 @@ import { listJobs } from '../../views/jobs/job-list.ts'
 import { resultList, resultNamed } from '../../views/jobs/job-results.ts'
 import { jobEnd, jobEvents, taskLog } from '../../views/jobs/job-streams.ts'
 import { jobDetail, whyResponse } from '../../views/jobs/job-view.ts'
+import { receivedFiles } from '../../views/jobs/received-files.ts'
 import { resultDownload, resultsTar, resultsZip } from '../../views/jobs/result-downloads.ts'
 import { resultTree, treeFile } from '../../views/jobs/result-tree.ts'
 import { estimateStart } from '../../views/jobs/start/start-estimate.ts'
@@ -188,8 +189,9 @@ export const jobEndpoints = [
         parseRanges(ranges, { last: task.max }),
       ),
       wait: count({ min: 0, max: waitSecondsMax, otherwise: 0 }),
+      received: count({ min: 0, max: 1, otherwise: 0 }),
     }),
-    ofJob(async (node, found, { tasks, wait }, { reader, signal }) => {
+    ofJob(async (node, found, { tasks, wait, received }, { reader, signal }) => {
       const { tables, users } = node
       if (wait > 0) await jobEnd(node, found.id, { timeoutMs: wait * 1_000, signal })
       const job = get(tables, 'jobs', found.id)
@@ -208,9 +210,12 @@ export const jobEndpoints = [
       })
       if (!maySee(tables, job.id, reader, 'contents')) return ok(publicDetail(detail))
       const controls = maySee(tables, job.id, reader, 'control')
-      return ok(
-        await withFailures(node, { ...detail, ...(controls && users.nearlySpentFor(job)) }, tasks),
-      )
+      const full = {
+        ...detail,
+        ...(controls && users.nearlySpentFor(job)),
+        ...(!tasks && (await receivedFiles(node, job.id, received === 1))),
+      }
+      return ok(await withFailures(node, full, tasks))
     }, 'summary'),
   ),
 

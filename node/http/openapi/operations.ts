@@ -75,6 +75,7 @@ export const operations = {
     parameters: {
       tasks: 'The tasks to include in `taskRows`, as ranges such as `3-5,9`.',
       wait: 'Delays the response until the job has finished, for at most this many seconds. Repeat the request until the job has `endedEpochMs`. Web servers often allow less than 60.',
+      received: 'With 1, lists all files that other sites have fetched on use, not only the first.',
     },
     response: json(jobDetail),
   },

@@ -22,6 +22,7 @@ import {
 } from './auctions.ts'
 import { copyBack, keptRuns } from './copy-back.ts'
 import { nativeJob, proxyJob } from './native.ts'
+import { receivedFiles } from './received.ts'
 import {
   amount,
   anyOf,
@@ -419,6 +420,7 @@ export const jobDetail = named(
     givenBack: optional(list(givenBackRow)),
     failsAt: optional(list(failingPlaceRow)),
     keptRuns: optional(keptRuns),
+    received: optional(list(receivedFiles, 'Absent with `tasks`.')),
     unreturned: optional(matching<Unreturned & { readonly task: number }>()(unreturned)),
     uploads: optional(matching<Uploads>()(uploads)),
     isSummary: flag("Another user's job: its script, output and results are not shown."),

@@ -2,6 +2,7 @@
 
 import { useEffect, useState } from 'preact/hooks'
 import type { JobDetail } from '../../../../protocol/api/jobs.ts'
+import { receivedText, type ReceivedRow } from '../../../../protocol/api/text/received-text.ts'
 import type { RemoteInputs, TransferRow } from '../../../../protocol/api/transfers.ts'
 import { formatBytes } from '../../../../protocol/base/units.ts'
 import { uploadedText } from '../../../../protocol/rules/jobs/data/upload-text.ts'
@@ -27,6 +28,7 @@ export function JobInputs({ job }: { job: JobDetail }): Rendered | null {
           sourceBytes > 0 && ['From URLs', formatBytes(sourceBytes)],
           ['Data sets', datasets.join(', ')],
           remote && remote.total > 0 && ['Sources', <RemoteInputList inputs={remote} />],
+          job.received && ['Received by', <ReceivedList key={job.job} job={job} />],
           ['Outputs', outputs.length > 0 ? plain(outputsText(outputs)) : 'stdout and stderr only'],
           checkpoint && ['Checkpoint', plain(checkpoint.join(' '))],
           uploads && ['Uploads', capitalized(plain(uploadedText(uploads)))],
@@ -61,6 +63,38 @@ function RemoteInputList({ inputs: { rows, total } }: { inputs: RemoteInputs }):
         </li>
       ))}
       {total > rows.length && <li class="note">{grouped(total - rows.length)} more</li>}
+    </ul>
+  )
+}
+
+/** [SUPPLY-7] The complete list may be long, so it is requested only on a click. */
+function ReceivedList({ job: { job: id, received = [] } }: { job: JobDetail }): Rendered {
+  const [all, setAll] = useState<readonly ReceivedRow[]>()
+  const [error, setError] = useState('')
+  const showAll = (): void =>
+    void call('GET /v1/jobs/:id', { id, query: { received: 1 } }).then(
+      (job) => (setAll(job.received), setError('')),
+      () => setError('The list could not be loaded.'),
+    )
+  // A list that was loaded earlier lacks the files that were fetched since.
+  const rows = received.map((row) => {
+    const loaded = all?.find(({ site }) => site === row.site)
+    return loaded ? { ...row, offeredPaths: loaded.offeredPaths } : row
+  })
+  return (
+    <ul class="remote-inputs" aria-label="Files that other sites have received">
+      {rows.map((row) => (
+        <li>
+          {receivedText(row)}
+          <code class="note received-paths">{row.offeredPaths.map(plain).join('\n')}</code>
+          {row.offered > row.offeredPaths.length && (
+            <button type="button" class="link" onClick={showAll}>
+              Show all {grouped(row.offered)}
+            </button>
+          )}
+        </li>
+      ))}
+      {error && <li class="refusal">{error}</li>}
     </ul>
   )
 }
