@@ -42,6 +42,8 @@ export interface Work {
   readonly atOnce?: number
   /** Paths of files and directories, with the name in the job's directory. */
   readonly inputs?: readonly { readonly path: string; readonly name: string }[]
+  /** The names of the inputs that a host gets on use. */
+  readonly offered?: readonly string[]
   readonly outputs?: readonly string[]
   readonly cores?: number
   readonly memoryMib?: number
@@ -55,10 +57,13 @@ export interface Work {
 }
 
 /** Reads and hashes the inputs, without uploading them. */
-export async function takeSnapshot(inputs: readonly PlacedInput[]): Promise<Snapshot> {
+export async function takeSnapshot(inputs: readonly PlacedInput[], offered: readonly string[] = []): Promise<Snapshot> {
   const chunks = new Map<Hash, ChunkLocation>()
   const found = await findInputs(inputs)
-  const manifest = { ...found, files: await hashInputs(found.files, chunks, noLine) }
+  const files = (await hashInputs(found.files, chunks, noLine)).map((file) =>
+    offered.includes(file.path) ? { ...file, offeredBy: 1 } : file,
+  )
+  const manifest = { ...found, files }
   return inputs.length === 0
     ? { treeHash: '', sizeBytes: 0, manifest, files: 0, chunks }
     : packSnapshot(manifest, chunks)
@@ -74,7 +79,7 @@ export interface Prepared {
 export async function prepare(work: Work): Promise<Prepared> {
   const { user = tester } = work
   const inputs = (work.inputs ?? []).map((input) => ({ ...input, from: '/' }))
-  const snapshot = await takeSnapshot(inputs)
+  const snapshot = await takeSnapshot(inputs, work.offered)
   const tasks = work.tasks === undefined ? undefined : parseRanges(work.tasks, { last: 999_999 })
   const document = jobDocument({
     options: {

@@ -1,10 +1,12 @@
 // Tests a job that is queued at two full sites, whose daemons are killed while it is at its gate.
 
+import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Note } from '../../../node/scheduler/embedded/session.ts'
 import type { StoredTranche } from '../../../node/scheduler/tranche-store.ts'
+import { openStore } from '../../../node/store/level.ts'
 import { assert, eventually, suite, type Context } from '../../harness.ts'
 import {
   askedEntriesOf,
@@ -16,7 +18,7 @@ import {
   waitForLinks,
   type Federation,
 } from '../federation.ts'
-import { cancel, submit } from '../jobs.ts'
+import { cancel, submit, type Work } from '../jobs.ts'
 import type { Site } from '../site.ts'
 
 const t = suite('copies among running sites')
@@ -52,7 +54,7 @@ function untilStored(site: Site, job: string, holds: (notes: Note[]) => boolean)
   )
 }
 
-async function queueAtBoth(ctx: Context) {
+async function queueAtBoth(ctx: Context, options: Work['options'] = {}) {
   const directory = ctx.tmp()
   const starts = join(directory, 'starts')
   const free = ({ name }: Site): void => writeFileSync(join(directory, name), '')
@@ -68,6 +70,7 @@ async function queueAtBoth(ctx: Context) {
   const job = await submit(home, {
     script: `echo $GRIDNODE_SITE >>${starts}`,
     startWithinSeconds: 7_200,
+    options,
   })
   for (const site of federation.sites) await untilStored(site, job, (notes) => notes.length === 1)
   const runsOnceAt = async (winner: Site): Promise<void> => {
@@ -95,6 +98,27 @@ t('the copy runs if its host has free cores first', async (ctx) => {
   const { free, runsOnceAt } = await queueAtBoth(ctx)
   free(host)
   await runsOnceAt(host)
+})
+
+t('[VAR-15] a host keeps no variable of a copy, whether or not it has started', async (ctx) => {
+  const values = ['Tq3vNx8Kd5Wb2Rj7', 'Gm6yCf1Zs9Hp4Lu0']
+  const filesWith = (value: string, ...more: string[]): string =>
+    spawnSync('grep', ['-rlsD', 'skip', ...more, value, host.directory], { encoding: 'utf8' }).stdout
+  for (const [at, winner] of [home, host].entries()) {
+    const value = values[at]!
+    const { free, runsOnceAt } = await queueAtBoth(ctx, { environment: [{ name: 'SAMPLE_SET', value }] })
+    assert.ok(filesWith(value, '--exclude-dir=db') !== '', 'the queued copy has the value')
+    free(winner)
+    await runsOnceAt(winner)
+    await eventually(() => filesWith(value, '--exclude-dir=db') === '')
+  }
+  // The daemon does the same every five minutes.
+  await host.stop()
+  const store = await openStore(join(host.directory, 'db'))
+  const contracts = (await store.loadAll()).get('hostJobs')?.size ?? 0
+  await store.inspection!.purge()
+  await store.close()
+  assert.equal([contracts, ...values.map((value) => filesWith(value))], [0, '', ''])
 })
 
 t('the original starts while the host is down', async (ctx) => {

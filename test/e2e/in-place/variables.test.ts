@@ -8,6 +8,7 @@ import { attempt, type Place } from '../batch-place.ts'
 import {
   computed,
   copiedBack,
+  ended,
   gridnode,
   newPlace,
   openSites,
@@ -89,4 +90,15 @@ t('[VAR-15] outside its database, a host keeps no value of a job that has ended'
   assert.equal(read(here, 'result'), `${marker.length}\n`)
   const grep = ['grep', '-rlsD', 'skip', '--exclude-dir=db', marker, sites()[1]!.directory]
   await eventually(() => attempt(here, grep).out === '')
+})
+
+t('[VAR-14] the value of an unused variable is in no file of the host', async (ctx) => {
+  const [used, unused] = ['Hc4nRt8Yb2Qd6Fs9', 'Jw5kPm1Xz7Vg3Ln8']
+  const here = remotePlace({}, { SAMPLE_SET: used, LAB_MOTTO: unused, DB_PW: unused })
+  const id = sbatch(here, '--wrap', 'echo ${#SAMPLE_SET}; sleep 600')
+  ctx.after(() => (attempt(here, ['scancel', id]), ended(id)))
+  await eventually(async () => (await rowOf(id)).tasks.running === 1)
+  const isAtHost = (value: string): boolean =>
+    attempt(here, ['grep', '-rlsD', 'skip', value, sites()[1]!.directory]).out !== ''
+  assert.equal([isAtHost(used), isAtHost(unused)], [true, false])
 })
