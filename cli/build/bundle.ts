@@ -3,6 +3,7 @@
 // step; a checkout runs the sources. The output has the layout of an installed package:
 //
 //   cli/gridnode, cli/demo/job/   copied unchanged
+//   cli/topics/                   the help topics
 //   lib/                          the program, its parts in C, and the libraries' licenses
 //   node/console/page/            static files of the web console
 //   cli/compat/drmaa/             source of a library that is compiled on the target
@@ -10,7 +11,7 @@
 // The programs that `readProgram` reads become strings in lib/.
 // Native packages are not bundled. They are loaded from the nearest `node_modules`.
 
-import { cpSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, globSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { machine } from 'node:os'
 import { basename, join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -29,6 +30,7 @@ const native = ['classic-level', 'sodium-native']
 const copied = [
   'cli/gridnode',
   'cli/demo/job',
+  'cli/topics/*.md',
   'package.json',
   'node/console/page/console-page.html',
   'node/console/page/icon.svg',
@@ -124,7 +126,8 @@ export async function bundleProgram(
   writeFileSync(join(directory, 'lib/LICENCES.txt'), licensesOf(root, inputs))
   writePrograms(programs, directory)
   if (directory === root) return
-  for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true })
+  for (const path of globSync(copied, { cwd: root }))
+    cpSync(join(root, path), join(directory, path), { recursive: true })
 }
 
 /** Compiles a command a second time, as the one function that script-entry.ts calls. */

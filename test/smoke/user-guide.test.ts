@@ -32,6 +32,11 @@ function prepare(heading: string, files: Readonly<Record<string, string>>) {
   }
 }
 
+t('the compiled program prints a help topic', async () => {
+  const ada = campus.site('embedded').user('ada')
+  assert.match(await ada.run('gridnode help inputs'), /^Input and output files\n/)
+})
+
 t('an existing script runs at another site', async () => {
   const { commands, run, result } = prepare('Run an existing script', {
     'job.sh': '#!/bin/sh\n#PBS -l walltime=60\nsort in.txt >out.txt\necho ran at $GRIDNODE_SITE\n',
