@@ -37,7 +37,10 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
       writeFileSync(at(`old${n}.dat`), randomBytes(fileBytes))
       truncateSync(at(`old${n}.dat`), 1e9)
     }
-    const env = { ...here.env, GRIDNODE_BATCH_OPTIONS: `--walltime=10m --memory=256MiB --sites=remote ${options}` }
+    const env = {
+      ...here.env,
+      GRIDNODE_BATCH_OPTIONS: `--walltime=10m --memory=256MiB --sites=remote ${options}`,
+    }
     return seconds(async () => {
       run({ ...here, env }, ['sbatch', '-W', '-o', 'out', '--wrap', `python3 read.py ${opened}`])
       assert.equal(readFileSync(at('out'), 'utf8'), `${opened * fileBytes}\n`)
@@ -48,7 +51,12 @@ export async function figures(ctx: Context, program: string): Promise<Figure[]> 
   const measured: Figure[] = []
   for (const [name, peerName, ours, peer] of [
     ['3 files on use', 'sent before', { opened: 3 }, { opened: 3, options: '--share data' }],
-    ['10,000 files on use', 'sent before', { opened: 10_000 }, { opened: 10_000, options: '--share data' }],
+    [
+      '10,000 files on use',
+      'sent before',
+      { opened: 10_000 },
+      { opened: 10_000, options: '--share data' },
+    ],
     ['a job beside 50 GB', 'an empty directory', { unreadGigabytes: 50 }, {}],
   ] as const) {
     const pairs = []

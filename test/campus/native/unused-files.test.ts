@@ -9,9 +9,9 @@ import { isSettled, workAt } from './native-site.ts'
 
 const t = suite('campus: files that a job does not use')
 
-/** Each marker has two parts, so that no script or command line contains it. */
+/** Each marker has two parts, so that no command contains it. A spool would compress a smaller file. */
 const plant = (marker: string, path: string): string =>
-  `mkdir -p $(dirname ${path}); printf 'planted-%s\\n' ${marker} >${path}`
+  `mkdir -p $(dirname ${path}); { printf 'planted-%s\\n' ${marker}; seq 9999; } >${path}`
 const unused = {
   offered: 'notes.txt',
   hidden: '.history/old',
@@ -36,10 +36,10 @@ const hidden = (path: string): string => `"$(echo ${btoa(path)} | base64 -d)"`
 const script = `#!/bin/sh
 #SBATCH -t 2 --requeue
 echo "at $GRIDNODE_SITE" >>ran
-cat data/named.csv ${hidden('data/first.csv')} ${hidden('data/second.csv')} | wc -c >sum
+head -qn1 data/named.csv ${hidden('data/first.csv')} ${hidden('data/second.csv')} | wc -c >sum
 git rev-parse HEAD >revision
 ls -l data >/dev/null
-wc -c <${hidden('data/last.csv')} >>sum
+head -n1 ${hidden('data/last.csv')} | wc -c >>sum
 `
 
 for (const [first, expected] of [
@@ -54,7 +54,9 @@ for (const [first, expected] of [
     await Promise.all(campus.sites.map(fill))
     const user = await workAt({ campus, owner }, 'slurm', 'work')
     await user.plain(`set -e; ${prepare}`)
-    await home.user('root').run(`cd ~${owner}/work; chown bob:${owner} theirs.txt; chmod 640 theirs.txt`)
+    await home
+      .user('root')
+      .run(`cd ~${owner}/work; chown bob:${owner} theirs.txt; chmod 640 theirs.txt`)
     user.write('job.sh', script)
     const job = await user.run(`DB_PW=planted-$(echo variable) sbatch --parsable job.sh`)
     await host.user('bob').run(shellWait(`qstat -u '*' | grep -q gridjob`))
@@ -63,7 +65,8 @@ for (const [first, expected] of [
       `sha256sum <.git/objects/$(git rev-parse HEAD~:key | sed 's,..,&/,') | cut -c-64`,
     )
     const found = async () => {
-      const { out } = await host.user('root').attempt(`cd /; set -- srv shared scratch local tmp var/spool
+      const { out } = await host.user('root')
+        .attempt(`cd /; set -- srv shared scratch local tmp var/spool
         LC_ALL=C grep -rhaoE 'planted-[a-z-]+' "$@" | cut -d- -f2-
         find "$@" -name '*${object.slice(8)}*' -printf 'history\\n'
         find "$@" -path '*/.git/objects/*' -type f -size +0 -exec sha256sum {} + | grep -o ${object}`)
@@ -75,13 +78,10 @@ for (const [first, expected] of [
     assert.equal([state, sites], ['done', [`${first}.example`]], note)
     assert.equal(await found(), expected)
     await user.waitFor('[ -z "$(squeue -h --me)" ]')
-    assert.equal(
-      ['ran', 'sum', 'revision'].map(user.read),
-      [
-        `at ${first === 'sge' ? 'sge.example' : ''}\n`,
-        '58\n18\n',
-        `${await user.plain('git rev-parse HEAD')}\n`,
-      ],
-    )
+    assert.equal(['ran', 'sum', 'revision'].map(user.read), [
+      `at ${first === 'sge' ? 'sge.example' : ''}\n`,
+      '58\n18\n',
+      `${await user.plain('git rev-parse HEAD')}\n`,
+    ])
   })
 }

@@ -4,6 +4,7 @@
 import { spawnSync } from 'node:child_process'
 import { chmodSync, existsSync, globSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import type { JobDetail } from '../../../protocol/api/jobs.ts'
 import { assert, eventually, suite } from '../../harness.ts'
 import { run } from '../batch-place.ts'
 import {
@@ -21,10 +22,10 @@ import {
 const t = suite('files on use at an embedded site')
 t.before(openSites)
 
-/** Each file has the marker `PREFIX-NAME`. */
+/** Each file starts with the marker `PREFIX-NAME`. A spool would compress a smaller one. */
 function placeWith(prefix: string, paths: readonly string[]) {
   const here = remotePlace()
-  for (const path of paths) put(join(here.directory, path), `${prefix}-${path}\n`)
+  for (const path of paths) put(join(here.directory, path), `${prefix}-${path}\n`, 8_192)
   const atHost = (): string[] => {
     const found = spawnSync('grep', ['-rhaoE', `${prefix}-[a-z0-9/.]+`, sites()[1]!.directory])
     const markers = found.stdout.toString().split('\n')
@@ -35,79 +36,102 @@ function placeWith(prefix: string, paths: readonly string[]) {
 
 async function assertDoneOnce(id: string): Promise<void> {
   const { state, note, job } = await copiedBack(id)
-  const tasks = await home().client.get<{ attempts: number }[]>(`/v1/jobs/${job}/tasks`)
-  assert.equal([state, tasks.map(({ attempts }) => attempts)], ['done', [1]], note)
+  const { keptRuns, lostWork } = await home().client.get<JobDetail>(`/v1/jobs/${job}`)
+  assert.equal([state, keptRuns, lostWork], ['done', undefined, undefined], note)
 }
 
-t('[SUPPLY-3] [SUPPLY-5] a job has the result of a plain run, and its host only what it used', async () => {
-  const paths = ['opened', 'moved/a', 'changed', 'removed', 'emptied', 'unread', 'sub/unread']
-  const hidden = ['private/kept', 'private/removed', 'private/replaced', 'private/emptied']
-  const script = `set -e; find . -type f ! -name out -printf '%p %s %m\\n' | sort
-    cat ${computed('opened')}; mv ${computed('moved')} there; echo more >>${computed('changed')}
+t(
+  '[SUPPLY-3] [SUPPLY-5] a job has the result of a plain run, and its host only what it used',
+  async () => {
+    const paths = ['opened', 'moved/a', 'changed', 'removed', 'emptied', 'unread', 'sub/unread']
+    const hidden = ['private/kept', 'private/removed', 'private/replaced', 'private/emptied']
+    const script = `set -e; find . -type f ! -name out -printf '%p %s %m\\n' | sort
+    head -qn1 ${computed('opened')}; mv ${computed('moved')} there; echo more >>${computed('changed')}
     rm ${computed('removed')} ${computed('private/removed')}; echo new >${computed('private/replaced')}
     : >${computed('emptied')}; : >${computed('private/emptied')}; ln -s ${computed('unread')} link`
-  const [{ here, atHost }, plain] = [0, 1].map(() => placeWith('one', [...paths, ...hidden]))
-  for (const { directory } of [here, plain!.here])
-    for (const path of hidden) chmodSync(join(directory, path), 0o600)
-  await assertDoneOnce(sbatch(here, '-o', 'out', '--wrap', script))
-  run(plain!.here, ['sh', '-c', `exec >out; ${script}`])
-  const state = `find . -printf '%p %y %m ' -type f -exec cat {} \\; -o -printf '%l\\n' | sort`
-  assert.equal(run(here, ['sh', '-c', state]), run(plain!.here, ['sh', '-c', state]))
-  assert.equal(atHost(), ['opened', 'moved/a', 'changed'])
-})
+    const [{ here, atHost }, plain] = [0, 1].map(() => placeWith('one', [...paths, ...hidden]))
+    for (const { directory } of [here, plain!.here])
+      for (const path of hidden) chmodSync(join(directory, path), 0o600)
+    await assertDoneOnce(sbatch(here, '-o', 'out', '--wrap', script))
+    run(plain!.here, ['sh', '-c', `exec >out; ${script}`])
+    const state = `find . -printf '%p %y %m ' -type f -exec cksum {} \\; -o -printf '%l\\n' | sort`
+    assert.equal(run(here, ['sh', '-c', state]), run(plain!.here, ['sh', '-c', state]))
+    assert.equal(atHost(), ['opened', 'moved/a', 'changed'])
+  },
+)
 
 t('[SUPPLY-3] a job that opens a private file is stopped, and told how to send it', async () => {
   const { here, atHost } = placeWith('two', ['diary'])
   chmodSync(join(here.directory, 'diary'), 0o600)
-  const script = `cat ${computed('diary')} >copy || true`
+  const script = `head -qn1 ${computed('diary')} >copy || true`
   const [task] = (await copiedBack(sbatch(here, '-o', 'out', '--wrap', script))).taskRows
-  assert.equal([task!.state, existsSync(join(here.directory, 'copy')), atHost()], ['failed', false, []])
+  assert.equal(
+    [task!.state, existsSync(join(here.directory, 'copy')), atHost()],
+    ['failed', false, []],
+  )
   assert.match(read(here, 'out'), /needed \S+\/diary.*#GRID --share/)
 })
 
 t('[SUPPLY-4] a job that opens many files gets only similar ones unasked', async () => {
   const numbered = Array.from({ length: 300 }, (_, at) => `data/${at}.csv`)
   const { here, atHost } = placeWith('three', [...numbered, 'data/notes.txt', 'other/1.csv'])
-  const script = `d=${computed('data')}; for n in $(seq 0 199); do cat $d/$n.csv; done >all`
+  const script = `d=${computed('data')}; for n in $(seq 0 199); do head -n1 $d/$n.csv; done >all`
   await assertDoneOnce(sbatch(here, '--wrap', script))
-  assert.equal(read(here, 'all'), numbered.slice(0, 200).map((path) => `three-${path}\n`).join(''))
+  assert.equal(
+    read(here, 'all'),
+    numbered
+      .slice(0, 200)
+      .map((path) => `three-${path}\n`)
+      .join(''),
+  )
   assert.equal(atHost(), numbered)
 })
 
 t('[SUPPLY-2] the tasks of an array copy stubs from their shared tree', async () => {
   const paths = Array.from({ length: 80 }, (_, at) => `in/${at}`)
   const { here, atHost } = placeWith('four', paths)
-  const script = `cat ${computed('in')}/$SLURM_ARRAY_TASK_ID >out$SLURM_ARRAY_TASK_ID`
+  const script = `head -qn1 ${computed('in')}/$SLURM_ARRAY_TASK_ID >out$SLURM_ARRAY_TASK_ID`
   const row = await copiedBack(sbatch(here, '-a', '0-3', '--wrap', script))
-  assert.equal([row.state, read(here, 'out3'), atHost()], ['done', 'four-in/3\n', paths.slice(0, 4)], row.note)
-  assert.equal(read(here, 'in/79'), 'four-in/79\n')
+  assert.equal(
+    [row.state, read(here, 'out3'), atHost()],
+    ['done', 'four-in/3\n', paths.slice(0, 4)],
+    row.note,
+  )
+  assert.match(read(here, 'in/79'), /^four-in\/79\n/)
 })
 
 t('[SUPPLY-5] a dependent job and a requeued one get the remaining stubs', async () => {
   const { here, atHost } = placeWith('five', ['a', 'b', 'c', 'unread', 'private'])
   chmodSync(join(here.directory, 'private'), 0o600)
-  const again = `[ -e first ] || { cat ${computed('a')} >first; scontrol requeue $SLURM_JOB_ID; sleep 100; }`
-  const parent = sbatch(here, '--requeue', '--wrap', `${again}; cat ${computed('b')} >second`)
-  const last = `cat ${computed('first')} ${computed('second')} ${computed('c')} >third; stat -c %s ${computed('private')} >>third`
+  const again = `[ -e first ] || { head -qn1 ${computed('a')} >first; scontrol requeue $SLURM_JOB_ID; sleep 100; }`
+  const parent = sbatch(here, '--requeue', '--wrap', `${again}; head -qn1 ${computed('b')} >second`)
+  const last = `head -qn1 ${computed('first')} ${computed('second')} ${computed('c')} >third; stat -c %s ${computed('private')} >>third`
   await assertDoneOnce(sbatch(here, '-d', `afterok:${parent}`, '--wrap', last))
-  assert.equal([read(here, 'third'), atHost()], ['five-a\nfive-b\nfive-c\n13\n', ['a', 'b', 'c']])
-  assert.equal([read(here, 'unread'), read(here, 'private')], ['five-unread\n', 'five-private\n'])
+  assert.equal([read(here, 'third'), atHost()], ['five-a\nfive-b\nfive-c\n8192\n', ['a', 'b', 'c']])
+  assert.match(read(here, 'unread') + read(here, 'private'), /^five-unread\n\0+five-private\n/)
 })
 
 t('[SUPPLY-1] a job leaves from a directory with 50 GB that it does not read', async () => {
   const { here } = placeWith('six', ['small'])
-  const large = Array.from({ length: 50 }, (_, at) => put(join(here.directory, `old/${at}`), '', 1e9))
-  await assertDoneOnce(sbatch(here, '-o', 'out', '--wrap', `cat ${computed('small')}`))
+  const large = Array.from({ length: 50 }, (_, at) =>
+    put(join(here.directory, `old/${at}`), '', 1e9),
+  )
+  await assertDoneOnce(sbatch(here, '-o', 'out', '--wrap', `head -qn1 ${computed('small')}`))
   assert.equal([read(here, 'out'), statSync(large[0]!).size], ['six-small\n', 1e9])
 })
 
-for (const [name, at] of [['home', 0], ['host', 1]] as const) {
+for (const [name, at] of [
+  ['home', 0],
+  ['host', 1],
+] as const) {
   t(`[SUPPLY-3] a task waits for its file while the daemon of its ${name} is down`, async () => {
     const { here } = placeWith(name, ['late'])
-    const script = `echo ${name} >.gridnode/started; until [ -e .gridnode/go ]; do sleep 0.05; done; cat ${computed('late')}`
+    const script = `echo ${name} >.gridnode/started; until [ -e .gridnode/go ]; do sleep 0.05; done; head -qn1 ${computed('late')}`
     const id = sbatch(here, '-o', 'out', '--wrap', script)
     const started = await eventually(() =>
-      globSync(`${sites()[1]!.directory}/**/.gridnode/started`).find((one) => readFileSync(one, 'utf8') === `${name}\n`),
+      globSync(`${sites()[1]!.directory}/**/.gridnode/started`).find(
+        (one) => readFileSync(one, 'utf8') === `${name}\n`,
+      ),
     )
     await sites()[at]!.kill()
     writeFileSync(join(dirname(started), 'go'), '')
