@@ -155,6 +155,9 @@ export interface ResultTree {
   readonly given?: TreeListing
 }
 
+/** Stands for the digest of a private input, which is identified by its size and time. */
+export const withheldDigest = 'withheld'
+
 export interface TreeListing {
   /** A time or mode of 0 means unknown. */
   readonly files: readonly (readonly [

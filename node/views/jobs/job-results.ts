@@ -18,7 +18,7 @@ import { withTimesUpTo } from '../../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../../protocol/rules/jobs/job.ts'
 import type { ManifestFile } from '../../../protocol/rules/jobs/manifest.ts'
 import { returnsChangedFiles } from '../../../protocol/rules/jobs/output-names.ts'
-import { hasContent, ownersResults } from '../../../protocol/rules/jobs/results.ts'
+import { ownersResults } from '../../../protocol/rules/jobs/results.ts'
 import { isRootPath } from '../../../protocol/rules/jobs/roots.ts'
 import { uploadsOf } from '../../home/inherited-sources.ts'
 import { hasReturned } from '../../home/stored-results.ts'
@@ -251,7 +251,7 @@ async function declaredOutputs(
       path,
       target: isRootPath(join(dirname(path), target)) ? actualTarget : target,
     }))
-  const byPath = new Map(outputs.filter(hasContent).map((file) => [file.path, file]))
+  const byPath = new Map(outputs.map((file) => [file.path, file]))
   const copied = ancestorsOf(links.length > 0 ? [...byPath.keys()] : [])
   const results = {
     files: byPath,

@@ -2,7 +2,12 @@
 //
 // Invariant: only the declared outputs in a host's tree are exposed, as in job-results.ts.
 
-import type { ResultTree, ResultTrees, TreeListing } from '../../../protocol/api/batch.ts'
+import {
+  withheldDigest,
+  type ResultTree,
+  type ResultTrees,
+  type TreeListing,
+} from '../../../protocol/api/batch.ts'
 import { sha256Hex, toBase64 } from '../../../protocol/base/crypto.ts'
 import { parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import { ok } from '../../../protocol/base/outcome.ts'
@@ -170,10 +175,10 @@ export function listingOf({
   return {
     files: files.map((file) => [
       file.path,
-      digestOf(file),
+      hasContent(file) ? digestOf(file) : withheldDigest,
       file.executable,
       file.modifiedEpochUs ?? 0,
-      file.sizeBytes,
+      file.withheldBytes ?? file.sizeBytes,
       file.mode ?? 0,
     ]),
     directories,
@@ -211,7 +216,7 @@ export async function treeFile(
   const run = await selectRun(parts.tables, job, query)
   if (!run.ok) return run
   const { files } = await declaredOutputs(parts, job, run.value.tree)
-  const file = files.find((one) => one.path === path && hasContent(one))
+  const file = files.find((one) => one.path === path)
   if (!file) return refused('not_found', `task ${task} has no output file ${path}`)
   await requireStored(parts.chunks, file)
   return ok({ sizeBytes: file.sizeBytes, bytes: fileBytes(parts.chunks, file) })

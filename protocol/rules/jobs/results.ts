@@ -38,7 +38,9 @@ export function ownersResults(
   const matched = matchOutputs(patterns, { files: paths, directories })
   const outputs = new Set(matched.files)
   return {
-    files: files.filter(({ path }) => streamNames.includes(path) || outputs.has(path)),
+    files: files
+      .filter(hasContent)
+      .filter(({ path }) => streamNames.includes(path) || outputs.has(path)),
     directories: matched.directories,
     links: links.filter(({ path }) => outputs.has(path)),
     ...(tree.directoryModes && { directoryModes: tree.directoryModes }),

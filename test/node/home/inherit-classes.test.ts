@@ -6,7 +6,7 @@ import { mergeInputs } from '../../../node/home/inherit-inputs.ts'
 import { get } from '../../../node/loop/tables.ts'
 import { loadTree, storedContent, storeTree } from '../../../node/staging/stored-tree.ts'
 import { resultList, resultNamed } from '../../../node/views/jobs/job-results.ts'
-import { treeFile } from '../../../node/views/jobs/result-tree.ts'
+import { listingOf, treeFile } from '../../../node/views/jobs/result-tree.ts'
 import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import type { Hash, JobId } from '../../../protocol/base/ids.ts'
 import type { EventOf } from '../../../protocol/machine/model/events.ts'
@@ -42,7 +42,13 @@ async function openHome(ctx: Context) {
     put('jobNotes', id, { document: { ...common, ...text, inputs, ...fields } })
   }
   const report = (job: JobId, tree: Hash, task = 0): void =>
-    put('homeTasks', taskKey(job, task), { job, task, state: 'done', tranche: job, report: { tree } })
+    put('homeTasks', taskKey(job, task), {
+      job,
+      task,
+      state: 'done',
+      tranche: job,
+      report: { tree },
+    })
   return {
     ...{ store, tables, parts, events, submit, report },
     finish: async (job: JobId, left: Entries, task = 0) =>
@@ -56,7 +62,10 @@ async function openHome(ctx: Context) {
       put('homeTranches', job, { inputs: event.inputs })
       const { files } = (await loadTree(store, event.inputs.tree)).manifest
       const shown = files.map(async ({ path, chunks, offeredBy, withheldBytes }) => {
-        const marks = [offeredBy && `offered ${offeredBy}`, withheldBytes && `private ${withheldBytes}`]
+        const marks = [
+          offeredBy && `offered ${offeredBy}`,
+          withheldBytes && `private ${withheldBytes}`,
+        ]
         const content = await storedContent(store, chunks)
         return [path, `${marks.filter(Boolean).join() || 'named'}: ${content}`] as const
       })
@@ -88,25 +97,32 @@ t('[SUPPLY-6] a file whose time a parent has changed keeps its class', async (ct
   await home.submit(first, { a: ['a', at(1)], b: offered('b', at(1)), key: withheld('k', at(1)) })
   await home.finish(first, { a: ['a', at(2)], b: offered('b', at(2)), key: withheld('k', at(2)) })
   const own = { a: offered('a', at(1)), b: ['b', at(1)], key: ['', at(1)] } as const
-  assert.equal(await home.inherit(second, own), { a: 'offered 1: a', b: 'named: b', key: 'named: ' })
-})
-
-t('[SUPPLY-6] a result replaces a file that is private in either job, unless that is newer', async (ctx) => {
-  const home = await openHome(ctx)
-  const old = ['old', at(1)] as const
-  const hidden = withheld(...old)
-  await home.submit(first, { a: old, b: hidden, c: hidden, edited: old })
-  const result = ['new', at(2)] as const
-  await home.finish(first, { a: result, b: result, c: ['', at(2)], edited: result })
-  const own = { a: hidden, b: old, c: hidden, edited: withheld('later', at(3)) }
   assert.equal(await home.inherit(second, own), {
-    a: 'offered 1: new',
-    b: 'named: new',
-    c: 'named: ',
-    edited: 'private 5: ',
-    'edited.gridnode-1': 'offered 1: new',
+    a: 'offered 1: a',
+    b: 'named: b',
+    key: 'named: ',
   })
 })
+
+t(
+  '[SUPPLY-6] a result replaces a file that is private in either job, unless that is newer',
+  async (ctx) => {
+    const home = await openHome(ctx)
+    const old = ['old', at(1)] as const
+    const hidden = withheld(...old)
+    await home.submit(first, { a: old, b: hidden, c: hidden, edited: old })
+    const result = ['new', at(2)] as const
+    await home.finish(first, { a: result, b: result, c: ['', at(2)], edited: result })
+    const own = { a: hidden, b: old, c: hidden, edited: withheld('later', at(3)) }
+    assert.equal(await home.inherit(second, own), {
+      a: 'offered 1: new',
+      b: 'named: new',
+      c: 'named: ',
+      edited: 'private 5: ',
+      'edited.gridnode-1': 'offered 1: new',
+    })
+  },
+)
 
 t('[SUPPLY-6] a private file is neither downloaded nor restored as an empty one', async (ctx) => {
   const { store, tables, ...home } = await openHome(ctx)
@@ -114,10 +130,15 @@ t('[SUPPLY-6] a private file is neither downloaded nor restored as an empty one'
   await home.finish(first, { key: withheld('k'), replaced: ['new'], notes: offered('n') })
   const [job, task] = [get(tables, 'jobs', first)!, get(tables, 'homeTasks', taskKey(first, 0))!]
   const listed = await resultList(tables, store, job, { directories: false })
-  assert.equal(listed.map(({ path }) => path), ['notes', 'replaced'])
+  assert.equal(
+    listed.map(({ path }) => path),
+    ['notes', 'replaced'],
+  )
   assert.equal(await resultNamed(tables, store, job, 'key'), undefined)
   const source = { tables, chunks: store }
   assert.equal((await treeFile(source, first, { task: 0, path: 'key' })).ok, false)
+  const [key] = listingOf((await loadTree(store, task.report!.tree as Hash)).manifest).files
+  assert.equal([key![0], key![1], key![4]], ['key', 'withheld', 1])
   assert.equal(await displacedInputs(source, task, task.report!.tree as Hash), [])
 })
 
@@ -130,9 +151,15 @@ t('[SUPPLY-6] a result may list an offered file that its host never had', async 
   const tree = await storeTree(host, { files, directories: [] }, 'out')
   home.report(first, tree)
   const wire = wireTo(host)
-  const network = { prepare() {}, fetch: (_: string, ...rest: [string, AbortSignal]) => wire.fetch(...rest, 0) }
+  const network = {
+    prepare() {},
+    fetch: (_: string, ...rest: [string, AbortSignal]) => wire.fetch(...rest, 0),
+  }
   const openProgress = () => ({ update() {}, [Symbol.dispose]() {} })
   const parts = { ...home.parts, network, openProgress } as unknown as HomeParts
   await fetchResult(parts, { job: first, task: 0, host: 'b', tree } as never, ctx.signal)
-  assert.equal([home.events.at(-1)?.kind, await host.has(sha256Hex('notes'))], ['resultTaken', false])
+  assert.equal(
+    [home.events.at(-1)?.kind, await host.has(sha256Hex('notes'))],
+    ['resultTaken', false],
+  )
 })
