@@ -57,7 +57,10 @@ export interface Work {
 }
 
 /** Reads and hashes the inputs, without uploading them. */
-export async function takeSnapshot(inputs: readonly PlacedInput[], offered: readonly string[] = []): Promise<Snapshot> {
+export async function takeSnapshot(
+  inputs: readonly PlacedInput[],
+  offered: readonly string[] = [],
+): Promise<Snapshot> {
   const chunks = new Map<Hash, ChunkLocation>()
   const found = await findInputs(inputs)
   const files = (await hashInputs(found.files, chunks, noLine)).map((file) =>

@@ -16,7 +16,10 @@ t('[SUPPLY-7] status lists them after a crash, but not for another user', async 
   await home.kill()
   await home.start()
   const status = async (...words: string[]): Promise<string> => {
-    const ran = await gridnodeAs(home, ['status', job, ...words], { user: 'tester', folder: ctx.tmp() })
+    const ran = await gridnodeAs(home, ['status', job, ...words], {
+      user: 'tester',
+      folder: ctx.tmp(),
+    })
     assert.equal(ran.code, 0, ran.err)
     return ran.out
   }
@@ -33,7 +36,10 @@ t('[SUPPLY-7] status lists them after a crash, but not for another user', async 
   home.configure(ctx, { 'api.socket_mode': '"0660"' })
   await home.bringUp()
   const stranger = { socketPath: join(home.directory, 'node.sock'), agent: false }
-  const [response] = await once(get({ ...stranger, path: `/v1/jobs/${job}?received=1` }), 'response')
+  const [response] = await once(
+    get({ ...stranger, path: `/v1/jobs/${job}?received=1` }),
+    'response',
+  )
   const summary = (await json(response as IncomingMessage)) as JobDetail
   assert.equal([summary.job, summary.isSummary, summary.received], [job, true, undefined])
 })

@@ -103,10 +103,13 @@ t('the copy runs if its host has free cores first', async (ctx) => {
 t('[VAR-15] a host keeps no variable of a copy, whether or not it has started', async (ctx) => {
   const values = ['Tq3vNx8Kd5Wb2Rj7', 'Gm6yCf1Zs9Hp4Lu0']
   const filesWith = (value: string, ...more: string[]): string =>
-    spawnSync('grep', ['-rlsD', 'skip', ...more, value, host.directory], { encoding: 'utf8' }).stdout
+    spawnSync('grep', ['-rlsD', 'skip', ...more, value, host.directory], { encoding: 'utf8' })
+      .stdout
   for (const [at, winner] of [home, host].entries()) {
     const value = values[at]!
-    const { free, runsOnceAt } = await queueAtBoth(ctx, { environment: [{ name: 'SAMPLE_SET', value }] })
+    const { free, runsOnceAt } = await queueAtBoth(ctx, {
+      environment: [{ name: 'SAMPLE_SET', value }],
+    })
     assert.ok(filesWith(value, '--exclude-dir=db') !== '', 'the queued copy has the value')
     free(winner)
     await runsOnceAt(winner)

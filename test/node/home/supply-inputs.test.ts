@@ -33,10 +33,17 @@ const contents = ['<script>', '<alpha>', '<beta>']
 async function race(ctx: Context, files = entries, change: Partial<JobDocument> = checked) {
   let now = Date.now()
   const store = await openSpool(ctx, { graceMs: 1_000, now: () => now })
-  const [world, ...sites] = pair.federation(3, [{ finishedJobsResident: 0, keepResultsSeconds: 60 }])
+  const [world, ...sites] = pair.federation(3, [
+    { finishedJobsResident: 0, keepResultsSeconds: 60 },
+  ])
   const [home, b, c] = sites as [pair.Site, pair.Site, pair.Site]
   for (const site of sites) {
-    const data = { cacheBytesMax: 0, images: 'none', recordsLookups: true, missingDatasets: [] } as const
+    const data = {
+      cacheBytesMax: 0,
+      images: 'none',
+      recordsLookups: true,
+      missingDatasets: [],
+    } as const
     const capacity = pair.capacity({ coresFree: 0, gates: 'all', data })
     pair.dispatch(world, site, { kind: 'capacityObserved', capacity })
     pair.pass(world, 2_000)
@@ -103,24 +110,30 @@ async function race(ctx: Context, files = entries, change: Partial<JobDocument> 
   }
 }
 
-t('[SUPPLY-6] only a sibling that was chosen gets offered files, until its task ends', async (ctx) => {
-  const { world, b, c, see, fetch, grantToB } = await race(ctx)
-  see(c, { kind: 'queued' })
-  assert.equal([await fetch(b), await fetch(c)], [['<script>'], ['<script>']])
-  see(b, { kind: 'queued', isAtGate: true })
-  assert.equal(await fetch(b), ['<script>'], 'at its gate')
-  grantToB()
-  assert.equal([await fetch(b), await fetch(c)], [contents, ['<script>']], 'no start is reported')
-  pair.runOpen(world, b)
-  assert.equal(await fetch(b), ['<script>'])
-})
+t(
+  '[SUPPLY-6] only a sibling that was chosen gets offered files, until its task ends',
+  async (ctx) => {
+    const { world, b, c, see, fetch, grantToB } = await race(ctx)
+    see(c, { kind: 'queued' })
+    assert.equal([await fetch(b), await fetch(c)], [['<script>'], ['<script>']])
+    see(b, { kind: 'queued', isAtGate: true })
+    assert.equal(await fetch(b), ['<script>'], 'at its gate')
+    grantToB()
+    assert.equal([await fetch(b), await fetch(c)], [contents, ['<script>']], 'no start is reported')
+    pair.runOpen(world, b)
+    assert.equal(await fetch(b), ['<script>'])
+  },
+)
 
-t('[SUPPLY-6] the hosts of a job that is not checked get offered files as named ones', async (ctx) => {
-  const { b, fetch, received } = await race(ctx, entries, {})
-  assert.equal(await fetch(b), contents)
-  const named = { files: 4, bytes: 29 }
-  assert.equal((await received())[0], { site: b.name, named, offered: 0, offeredPaths: [] })
-})
+t(
+  '[SUPPLY-6] the hosts of a job that is not checked get offered files as named ones',
+  async (ctx) => {
+    const { b, fetch, received } = await race(ctx, entries, {})
+    assert.equal(await fetch(b), contents)
+    const named = { files: 4, bytes: 29 }
+    assert.equal((await received())[0], { site: b.name, named, offered: 0, offeredPaths: [] })
+  },
+)
 
 t('[SUPPLY-6] no offered file is attached, even if its attributes do not fit', async (ctx) => {
   const store = await openSpool(ctx)
@@ -164,7 +177,8 @@ t('[SUPPLY-7] the record precedes the bytes, and lasts as long as the job', asyn
   assert.ok(pair.view(home).get('archivedJobs', job.id), 'the job is archived')
   assert.equal([home.tables.get('suppliedFiles')?.size, await received(true)], [0, expected])
   pair.pass(world, 60_000)
-  const left = pair.view(home).get('jobs', job.id) ?? pair.view(home).get('suppliedFiles', rest.contractOf(b))
+  const left =
+    pair.view(home).get('jobs', job.id) ?? pair.view(home).get('suppliedFiles', rest.contractOf(b))
   assert.equal(left, undefined)
 })
 
