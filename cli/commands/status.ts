@@ -67,11 +67,10 @@ const remoteJobsMax = 200
 async function runStatus(context: Context): Promise<number> {
   const { args, terminal, json } = context
   // Loaded lazily, because the list needs neither the signature packages nor the detail formatting.
-  if (args.words.length > 0) {
+  if (args.words.length > 0 || args.flag('received')) {
     const { showJobs } = await import('./jobs/show-jobs.ts')
     return showJobs(context, async (jobs) => (await withAgent(context, jobs)).jobs)
   }
-  if (args.flag('received')) throw usageFailure('--received requires a job')
   const chosen = (['all', 'open', 'ended'] as const).filter((name) => args.flag(name))
   if (chosen.length > 1) throw usageFailure(`--${chosen.join(' and --')} are mutually exclusive`)
   const limit =

@@ -2,8 +2,9 @@
 // those that only offered files have. Assigns these classes to inherited files.
 
 import type { Hash } from '../../protocol/base/ids.ts'
+import { defersOffered } from '../../protocol/machine/home/supplied-files.ts'
 import { isDataPath } from '../../protocol/rules/jobs/data/data-list.ts'
-import { checkOf, isGeneratedInput } from '../../protocol/rules/jobs/data/lookups.ts'
+import { isGeneratedInput } from '../../protocol/rules/jobs/data/lookups.ts'
 import { isStub } from '../../protocol/rules/jobs/file-attributes.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
 import type { Manifest } from '../../protocol/rules/jobs/manifest.ts'
@@ -27,11 +28,6 @@ export interface InputClasses {
 /** A transfer makes many requests for one tree. */
 const cachedTreesMax = 64
 const caches = new WeakMap<ChunkStore, BoundedMap<Hash, InputClasses>>()
-
-/** The host of any other job fetches the offered files with the named ones. */
-export function defersOffered(document: JobDocument): boolean {
-  return checkOf(document)?.required === true
-}
 
 /** @throws CHUNK_MISSING, TREE_REFUSED */
 export async function inputClassesOf(store: ChunkStore, tree: Hash): Promise<InputClasses> {

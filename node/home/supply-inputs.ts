@@ -2,15 +2,21 @@
 // files among them before any is sent [SUPPLY-7].
 
 import { parseHash, type Hash } from '../../protocol/base/ids.ts'
-import { mayRunTasks } from '../../protocol/machine/home/supplied-files.ts'
+import { defersOffered, mayRunTasks } from '../../protocol/machine/home/supplied-files.ts'
 import type { HomeTranche } from '../../protocol/machine/model/home-records.ts'
 import { taskKey } from '../../protocol/machine/model/tables.ts'
 import type { JobDocument } from '../../protocol/rules/jobs/job.ts'
+import type { Loop } from '../loop/loop.ts'
 import { get, viewOf } from '../loop/tables.ts'
-import type { ServingParts } from '../serving.ts'
-import { defersOffered, hasChunk, inputClassesOf } from './input-classes.ts'
+import type { Watchers } from '../loop/watchers.ts'
+import type { ChunkStore } from '../staging/chunk-store.ts'
+import { hasChunk, inputClassesOf } from './input-classes.ts'
 
-type Parts = Pick<ServingParts, 'loop' | 'store' | 'watchers'>
+interface Parts {
+  readonly loop: Loop
+  readonly store: ChunkStore
+  readonly watchers: Watchers
+}
 
 export interface Supply {
   readonly allowed: ReadonlySet<Hash>
@@ -56,7 +62,7 @@ export async function supplyInputs(
  * because a host has chosen those of the checkpoint, and the home keeps no checkpoint for long.
  */
 function firstInputsOf(
-  { tables }: Parts['loop'],
+  { tables }: Loop,
   { id, job, tasks }: HomeTranche,
   document: JobDocument,
 ): Hash | undefined {

@@ -37,7 +37,7 @@ import { outputsText } from '../../../protocol/rules/jobs/output-names.ts'
 import { preemptionText } from '../../../protocol/rules/jobs/preemption-text.ts'
 import { signalOf } from '../../../protocol/rules/jobs/task-reason.ts'
 import { printResult, wrap, type Context } from '../../base/command.ts'
-import { failure } from '../../base/failure.ts'
+import { failure, usageFailure } from '../../base/failure.ts'
 import {
   age,
   clockText,
@@ -71,6 +71,7 @@ export async function showJobs(
   withAgent: (jobs: readonly JobDetail[]) => Promise<readonly WithAgent<JobDetail>[]>,
 ): Promise<number> {
   const { args } = context
+  if (args.words.length === 0) throw usageFailure('--received requires a job')
   const details: JobDetail[] = []
   const isSelection: boolean[] = []
   for (const jobArg of args.words) {

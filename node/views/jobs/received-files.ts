@@ -5,9 +5,13 @@ import { sha256Hex } from '../../../protocol/base/crypto.ts'
 import { compareBytes, parseHash, type Hash, type JobId } from '../../../protocol/base/ids.ts'
 import type { Tables } from '../../../protocol/base/tables.ts'
 import { trancheIdsOf } from '../../../protocol/machine/home/archive/job-records.ts'
-import { positionsOf, suppliedOf } from '../../../protocol/machine/home/supplied-files.ts'
+import {
+  defersOffered,
+  positionsOf,
+  suppliedOf,
+} from '../../../protocol/machine/home/supplied-files.ts'
 import type { SuppliedFiles } from '../../../protocol/machine/model/home-records.ts'
-import { defersOffered, inputClassesOf } from '../../home/input-classes.ts'
+import { inputClassesOf } from '../../home/input-classes.ts'
 import { get, viewOf } from '../../loop/tables.ts'
 import type { ChunkStore } from '../../staging/chunk-store.ts'
 import { ignoreStagingError } from '../../staging/staging-error.ts'

@@ -4,7 +4,6 @@ import type { HomeParts } from '../../home/home-work.ts'
 import type { Loop } from '../../loop/loop.ts'
 import { get } from '../../loop/tables.ts'
 import type { Watchers } from '../../loop/watchers.ts'
-import type { ServingParts } from '../../serving.ts'
 import { openTransferMeter } from '../../system/transfer-meter.ts'
 import { paced } from './job-streams.ts'
 import { noteTransfer } from './long-transfers.ts'
@@ -13,7 +12,7 @@ export function progressOf(
   loop: Loop,
   watchers: Watchers,
 ): {
-  onServed: ServingParts['onServed']
+  onServed(contract: string, bytes: number, deferredBytes: number): void
   openProgress: HomeParts['openProgress']
 } {
   const served = new Map<string, number>()

@@ -50,7 +50,12 @@ async function openHome(ctx: Context) {
       report: { tree },
     })
   return {
-    ...{ store, tables, parts, events, submit, report },
+    store,
+    tables,
+    parts,
+    events,
+    submit,
+    report,
     finish: async (job: JobId, left: Entries, task = 0) =>
       report(job, await storeEntries(store, left), task),
     /** Returns the class and content of each input of a dependent job. */
@@ -67,7 +72,7 @@ async function openHome(ctx: Context) {
           withheldBytes && `private ${withheldBytes}`,
         ]
         const content = await storedContent(store, chunks)
-        return [path, `${marks.filter(Boolean).join() || 'named'}: ${content}`] as const
+        return [path, `${marks.filter(Boolean).join() || 'named'}: ${content.toString()}`] as const
       })
       return Object.fromEntries(await Promise.all(shown))
     },

@@ -84,7 +84,15 @@ async function race(ctx: Context, files = entries, change: Partial<JobDocument> 
     return serving.fetch(site.name, header, ctx.signal)
   }
   return {
-    ...{ world, home, b, c, store, job, open, see, trancheAt },
+    world,
+    home,
+    b,
+    c,
+    store,
+    job,
+    open,
+    see,
+    trancheAt,
     contractOf: (site: pair.Site) => contracts.get(site)!,
     /** Returns the contents that the site gets. */
     async fetch(site: pair.Site, wanted = contents, tranche = '') {
@@ -147,7 +155,7 @@ t('[SUPPLY-6] no offered file is attached, even if its attributes do not fit', a
   assert.equal(await attached({ ...entries, ...Object.fromEntries(many) }), [])
 })
 
-t('[SUPPLY-6] a tree that has no room for the classes of its files is refused', () => {
+t('[SUPPLY-6] a tree that lacks an entry for the classes of its files is refused', () => {
   const file = { executable: 0, sizeBytes: 0, chunks: [], withheldBytes: 1 } as const
   const directories = Array.from({ length: limits.filesPerManifest - 1 }, (_, at) => `d${at}`)
   const packed = packTree({ files: [{ ...file, path: 'key' }], directories })
