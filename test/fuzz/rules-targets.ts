@@ -431,7 +431,17 @@ const packed = must(
   ),
 )
 const timed = {
-  files: [{ path: 'a/b', executable: 0, sizeBytes: 3, chunks: [chunk], modifiedEpochUs: 17 }],
+  files: [
+    {
+      path: 'a/b',
+      executable: 0,
+      sizeBytes: 3,
+      chunks: [chunk],
+      modifiedEpochUs: 17,
+      offeredBy: 1,
+    },
+    { path: 'c', executable: 0, sizeBytes: 0, chunks: [], withheldBytes: 5 },
+  ],
   directories: [],
   links: [
     { path: 'a/up', target: '../a/b' },
