@@ -160,6 +160,7 @@ export const layouts: Readonly<Record<SiteId, Layout>> = {
 /** Prices, credit and budgets keep their defaults. The long timeouts tolerate a busy machine. */
 const everySite = {
   'api.socket_mode': '"0660"',
+  'credit.require_approval': 'false',
   'market.window': '"15s"',
   'market.bid_validity': '"30s"',
   'market.award_within': '"60s"',

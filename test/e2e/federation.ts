@@ -65,6 +65,7 @@ const quick = {
   'market.lease': '"3m"',
   'market.queue_ahead': '0.0',
   'credit.default_limit': '"10000 cr"',
+  'credit.require_approval': 'false',
   'tariff.core_hour': '"3600 cr"',
   'tariff.load_factor_max': '1.0',
   'log.level': '"debug"',

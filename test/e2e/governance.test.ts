@@ -14,16 +14,16 @@ const embedded = ['--scheduler', 'embedded', '--cores', '1', '--set', 'scheduler
 
 async function openSites(ctx: Context) {
   const [folder, cwd] = [ctx.tmp(), ctx.tmp()]
-  const add = (name: string, sponsor?: Site, ...more: string[]): Promise<Site> =>
+  const add = (name: string, sponsor?: Site, requireApproval = false): Promise<Site> =>
     addSite(ctx, folder, {
       name,
-      options: [...embedded, ...more],
+      options: [...embedded, `--set=credit.require_approval=${requireApproval}`],
       ...(sponsor && { sponsor }),
     })
   const a = await add('a')
   const other = await add('other', a)
   const b = await add('b', a)
-  const c = await add('c', a, '--set', 'credit.require_approval=true')
+  const c = await add('c', a, true)
   await waitForLinks({ sites: [a, b, c, other] })
   const attempt = (site: Site, command: string) => {
     const env = {

@@ -38,6 +38,7 @@ export async function openSites(
       '--dir',
       directory,
       ...(options.includes('--listen') ? [] : ['--listen', listen]),
+      '--set=credit.require_approval=false',
       ...options,
     ]
     const [token] = await Promise.all([

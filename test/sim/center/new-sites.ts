@@ -50,7 +50,7 @@ export function openNewSites(
   set: Readonly<Record<string, string>> = {},
 ): NewSites {
   const cpuSecondsEnd = cpuSeconds() + cpuSecondsMax
-  const settings = initialSettings(set)
+  const settings = initialSettings({ 'credit.require_approval': 'false', ...set })
   let calls = 0
   const federation = openFederation(sites, {
     seed,
